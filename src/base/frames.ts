@@ -5,58 +5,6 @@ import { TransportError } from './errors.ts'
 /** A frame on the wire: payload length (u32, big endian), kind (u8), payload. */
 export const FRAME_HEADER_BYTES = 5
 
-export interface Frame {
-  /** One byte. */
-  kind: number
-  payload: Uint8Array
-}
-
-/** Smallest payload that is not copied. */
-const LARGE_BYTES = 16 * 1024
-
-/**
- * Encodes frames one after the other. Large payloads are not copied, because memory for the copies keeps the garbage collector busy.
- * @returns the pieces to write, in their order; mostly one
- */
-export function encodeFrames(frames: readonly Frame[]): Uint8Array[] {
-  const pieces: Uint8Array[] = []
-  let begin = 0
-  for (const [i, { payload }] of frames.entries()) {
-    if (payload.length < LARGE_BYTES) continue
-    pieces.push(joined(frames.slice(begin, i + 1)), payload)
-    begin = i + 1
-  }
-  if (begin < frames.length) pieces.push(joined(begin === 0 ? frames : frames.slice(begin)))
-  return pieces
-}
-
-/** Of a large frame it has the header only. */
-function joined(frames: readonly Frame[]): Buffer {
-  let bytes = 0
-  for (const { payload } of frames) bytes += FRAME_HEADER_BYTES + (payload.length < LARGE_BYTES ? payload.length : 0)
-  const piece = Buffer.allocUnsafe(bytes)
-  let at = 0
-  for (const { kind, payload } of frames) {
-    piece.writeUInt32BE(payload.length, at)
-    piece[at + 4] = kind
-    at += FRAME_HEADER_BYTES
-    if (payload.length >= LARGE_BYTES) break
-    piece.set(payload, at)
-    at += payload.length
-  }
-  return piece
-}
-
-/** Writes pieces to a stream together. */
-export function writePieces(
-  stream: { cork(): void; uncork(): void; write(piece: Uint8Array): boolean },
-  pieces: readonly Uint8Array[],
-): void {
-  if (pieces.length > 1) stream.cork()
-  for (const piece of pieces) stream.write(piece)
-  if (pieces.length > 1) stream.uncork()
-}
-
 const NO_BYTES = Buffer.alloc(0)
 
 /**

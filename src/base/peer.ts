@@ -26,11 +26,12 @@ export interface PeerChannel {
   /** Aborted, with a TransportError as reason, when the channel is closed by either side. */
   readonly closed: AbortSignal
   /**
-   * Queues one frame; the payload must not be changed afterwards.
+   * Queues a copy of one frame.
+   * @param rest second part of the payload
    * @throws {TransportError} P2P_TRANSPORT_CHANNEL_CLOSED; P2P_TRANSPORT_OVERLOADED when the peer reads
    *   too slowly and the send queue is full; P2P_TRANSPORT_TOO_LARGE beyond the frame limit
    */
-  send(kind: FrameKind, payload: Uint8Array): void
+  send(kind: FrameKind, payload: Uint8Array, rest?: Uint8Array): void
   close(reason?: string): void
 }
 

@@ -200,8 +200,8 @@ export class IncomingCalls implements Answers {
   #sinkOf(serving: Serving): StreamSink {
     return {
       hasRoom: () => this.#unconfirmed < CONNECTION_WINDOW_BYTES,
-      sendItem: (message, cost) => {
-        this.#writer.send(message)
+      sendItem: (cost, message, rest) => {
+        this.#writer.send(message, rest)
         this.#unconfirmed += cost
         this.#touch(serving)
       },

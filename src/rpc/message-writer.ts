@@ -1,4 +1,5 @@
 import { P2PError } from '../base/errors.ts'
+import { soon } from '../base/soon.ts'
 import type { RawJson } from './raw-json.ts'
 import type { OutgoingHeader } from './call-header.ts'
 import {
@@ -55,9 +56,8 @@ export class MessageWriter {
   #failure: P2PError | undefined
   #hasGreeted = false
   #isCompact = false
-  /** Holds the batch that is being written, from `#begin` to its `at`. */
+  /** Holds the batch that is being written. */
   #buffer: WriteBuffer | undefined
-  #begin = 0
   #firstRequest: number | undefined
   #hasResults = false
   #willFlush = false
@@ -117,10 +117,10 @@ export class MessageWriter {
   }
 
   /** Sends any other message, behind those written before. @throws as {@link RpcChannel.send} */
-  send(message: Uint8Array): void {
+  send(message: Uint8Array, rest?: Uint8Array): void {
     this.#greet()
     this.flush()
-    this.#channel.send(message)
+    this.#channel.send(message, rest)
   }
 
   /** Sends the batch. Never throws. */
@@ -129,14 +129,12 @@ export class MessageWriter {
     const buffer = this.#buffer
     if (!buffer) return
     const batch = { firstRequest: this.#firstRequest, hasResults: this.#hasResults }
-    const payload = buffer.bytes.subarray(this.#begin, buffer.at)
+    const payload = buffer.bytes.subarray(0, buffer.at)
     this.#buffer = undefined
     this.#firstRequest = undefined
     this.#hasResults = false
-    releaseBuffer(buffer)
-    if (this.#channel.closed.aborted) return
     try {
-      this.#channel.send(payload)
+      if (!this.#channel.closed.aborted) this.#channel.send(payload)
     } catch (error) {
       if (!(error instanceof P2PError)) throw error
       // The lost batch may have had headings in it.
@@ -144,6 +142,7 @@ export class MessageWriter {
       this.#failure = error
       this.#unsent(error, batch)
     }
+    releaseBuffer(buffer)
   }
 
   #greet(): void {
@@ -171,10 +170,9 @@ export class MessageWriter {
     let buffer = this.#buffer
     if (!buffer) {
       buffer = this.#buffer = acquireBuffer(BATCH_HEADER_BYTES + LENGTH_BYTES + bytesMax)
-      this.#begin = buffer.at
       buffer.bytes[buffer.at] = BATCH
       buffer.at += BATCH_HEADER_BYTES
-      if (!this.#willFlush) queueMicrotask(this.flush)
+      if (!this.#willFlush) soon(this.flush)
       this.#willFlush = true
     }
     return { bytes: buffer.bytes, at: buffer.at + LENGTH_BYTES }
@@ -185,6 +183,6 @@ export class MessageWriter {
     const buffer = this.#buffer as WriteBuffer
     buffer.bytes.writeUInt32BE(end - begin, begin - LENGTH_BYTES)
     buffer.at = end
-    if (end - this.#begin >= BATCH_BYTES) this.flush()
+    if (end >= BATCH_BYTES) this.flush()
   }
 }

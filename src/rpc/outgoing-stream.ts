@@ -2,14 +2,14 @@ import { RpcError } from '../base/errors.ts'
 import { RawItem } from './raw-item.ts'
 import { textOf } from './raw-json.ts'
 import { ITEM_COST_BYTES, STREAM_CREDIT_BYTES, STREAM_ITEM_BYTES_MAX } from './connection-limits.ts'
-import { bytesItemMessage, jsonItemMessage } from './rpc-message.ts'
+import { bytesItemHeader, jsonItemMessage } from './rpc-message.ts'
 
 /** Sends the items of a stream over its connection. */
 export interface StreamSink {
   /** Whether the streams of this connection may send more now. */
   hasRoom(): boolean
   /** @throws {TransportError} */
-  sendItem(message: Buffer, cost: number): void
+  sendItem(cost: number, message: Buffer, rest?: Uint8Array): void
 }
 
 /** Sends the items of a streaming method as fast as its reader takes them. It asks for an item only when it can be sent. */
@@ -100,6 +100,7 @@ export class OutgoingStream {
   #sendItem(item: unknown): void {
     let bytes: number
     let message: Buffer
+    let rest: Uint8Array | undefined
     if (item instanceof RawItem) {
       bytes = item.length
       this.#checkSize(bytes)
@@ -107,7 +108,8 @@ export class OutgoingStream {
     } else if (item instanceof Uint8Array) {
       bytes = item.length
       this.#checkSize(bytes)
-      message = bytesItemMessage(this.#id, item)
+      message = bytesItemHeader(this.#id)
+      rest = item
     } else {
       const text = textOf(this.#method, item)
       bytes = Buffer.byteLength(text)
@@ -116,7 +118,7 @@ export class OutgoingStream {
     }
     const cost = bytes + ITEM_COST_BYTES
     this.#credit -= cost
-    this.#sink.sendItem(message, cost)
+    this.#sink.sendItem(cost, message, rest)
   }
 
   #checkSize(bytes: number): void {

@@ -92,7 +92,7 @@ function linkChannel(channel: PeerChannel): RpcChannel {
   return {
     label: `node ${channel.peer.nodeId}`,
     closed: channel.closed,
-    send: (payload) => channel.send('rpc', payload),
+    send: (payload, rest) => channel.send('rpc', payload, rest),
     close: (reason) => channel.close(reason),
   }
 }

@@ -8,10 +8,11 @@ export interface RpcChannel {
   /** Aborted, with an error as reason, when either side has closed. */
   readonly closed: AbortSignal
   /**
-   * Queues one message, which must not be changed afterwards.
+   * Queues a copy of one message.
+   * @param rest second part of the message
    * @throws {TransportError} P2P_TRANSPORT_CHANNEL_CLOSED; P2P_TRANSPORT_OVERLOADED when the other end reads too slowly;
    *   P2P_TRANSPORT_TOO_LARGE
    */
-  send(payload: Uint8Array): void
+  send(payload: Uint8Array, rest?: Uint8Array): void
   close(reason?: string): void
 }

@@ -86,12 +86,12 @@ export function streamMessage(id: number): Buffer {
   return Buffer.from(`{"jsonrpc":"2.0","method":"${STREAM_METHOD}","params":{"id":${id}}}`)
 }
 
-export function bytesItemMessage(id: number, item: Uint8Array): Buffer {
-  const message = Buffer.allocUnsafe(BINARY_HEADER_BYTES + item.length)
-  message[0] = BYTES_ITEM
-  message.writeUIntBE(id, 1, 6)
-  message.set(item, BINARY_HEADER_BYTES)
-  return message
+/** First part of the message of an item of bytes; the item is the second. */
+export function bytesItemHeader(id: number): Buffer {
+  const header = Buffer.allocUnsafe(BINARY_HEADER_BYTES)
+  header[0] = BYTES_ITEM
+  header.writeUIntBE(id, 1, 6)
+  return header
 }
 
 /** @param bytes length of the JSON text in UTF-8 */

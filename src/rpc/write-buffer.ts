@@ -1,28 +1,26 @@
 import { Buffer } from 'node:buffer'
 
-/** Memory that is written once, from its beginning to its end. */
+/** Memory for one batch. */
 export interface WriteBuffer {
   readonly bytes: Buffer
   /** Position of the next byte to write. */
   at: number
 }
 
-const SLAB_BYTES = 64 * 1024
-/** Smallest rest that is kept for the next batch. */
-const LEFT_MIN = 4 * 1024
+/** Room for a full batch: less than 8 KiB, and one message of 16 KiB. */
+const BUFFER_BYTES = 32 * 1024
+const SPARE_MAX = 4
 
-/** Rest of the last batch's memory. All connections share it, so that idle ones hold none. */
-let spare: WriteBuffer | undefined
+/** All connections share them, so that idle ones hold none. */
+const spare: WriteBuffer[] = []
 
-/** @returns a buffer that belongs to the caller until {@link releaseBuffer} */
+/** @returns an empty buffer that belongs to the caller until {@link releaseBuffer} */
 export function acquireBuffer(bytes: number): WriteBuffer {
-  const buffer = spare
-  spare = undefined
-  if (buffer && buffer.bytes.length - buffer.at >= bytes) return buffer
-  return { bytes: Buffer.allocUnsafeSlow(Math.max(SLAB_BYTES, bytes)), at: 0 }
+  const buffer = bytes <= BUFFER_BYTES ? spare.pop() : undefined
+  return buffer ?? { bytes: Buffer.allocUnsafeSlow(Math.max(BUFFER_BYTES, bytes)), at: 0 }
 }
 
-/** Leaves the written part unchanged, and keeps the rest for the next batch. */
 export function releaseBuffer(buffer: WriteBuffer): void {
-  if (buffer.bytes.length - buffer.at >= LEFT_MIN) spare = buffer
+  buffer.at = 0
+  if (buffer.bytes.length === BUFFER_BYTES && spare.length < SPARE_MAX) spare.push(buffer)
 }

@@ -133,10 +133,10 @@ class SimulatedChannel implements ReleasableChannel {
     return this.#hasCarriedCalls
   }
 
-  send(kind: FrameKind, payload: Uint8Array): void {
+  send(kind: FrameKind, payload: Uint8Array, rest: Uint8Array = NO_PAYLOAD): void {
     if (this.closed.aborted) throw this.closed.reason
     this.#hasCarriedCalls ||= kind !== 'gossip'
-    this.#enqueue(kind, payload)
+    this.#enqueue(kind, Buffer.concat([payload, rest]))
   }
 
   get isOutOfUse(): boolean {

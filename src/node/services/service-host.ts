@@ -49,7 +49,7 @@ function hostOverSocket(): ChildHost {
       const opened = new ChildChannel({ label: 'the node', pipe: socketPipe(socket), ...handlers })
       channel = opened
       closeWithSocket(socket, opened)
-      process.on('exit', () => writeLastLines(opened.takeUnsent() as ChildReport[]))
+      process.on('exit', () => writeLastLines(opened.unsent as ChildReport[]))
       return opened
     },
     exit(code) {

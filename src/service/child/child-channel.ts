@@ -1,23 +1,18 @@
 import { formatBytes } from '../../base/bytes.ts'
 import { messageOf, TransportError } from '../../base/errors.ts'
-import { encodeFrames, FRAME_HEADER_BYTES, type Frame, FrameParser } from '../../base/frames.ts'
+import { type ByteSink, FrameWriter } from '../../base/frame-writer.ts'
+import { FRAME_HEADER_BYTES, FrameParser } from '../../base/frames.ts'
 import type { RpcChannel } from '../../rpc/index.ts'
 
 /** Same limit as between nodes, so that every message can be passed on. */
 export const FRAME_BYTES_MAX = 8 * 1024 * 1024
-/** Size at which queued messages are sent at once, so that the other end can already work on them. */
-const WRITE_BYTES = 4 * 1024
 const SEND_QUEUE_BYTES_MAX = 32 * 1024 * 1024
 /** Frame kinds: a message of the RPC connection, or a command or report (JSON). */
 const CALL = 1
 const CONTROL = 2
 
 /** Carries bytes to the other end: a socket, or the port of a thread. */
-export interface BytePipe {
-  /** Bytes written and not yet taken by the other end. */
-  readonly backlogBytes: number
-  /** Writes the pieces one behind the other, and owns them from here on. */
-  write(pieces: readonly Uint8Array[]): void
+export interface BytePipe extends ByteSink {
   /** Closes the pipe after everything written has been sent. */
   close(): void
 }
@@ -39,12 +34,19 @@ export class ChildChannel implements RpcChannel {
   readonly #pipe: BytePipe
   readonly #parser: FrameParser
   readonly #closed = new AbortController()
-  #queue: Frame[] = []
-  #queueBytes = 0
+  readonly #writer: FrameWriter
+  /** Control messages since the last write to the pipe. */
+  #unsent: object[] | undefined
 
   constructor(needs: ChildChannelNeeds) {
     this.label = needs.label
     this.#pipe = needs.pipe
+    this.#writer = new FrameWriter({
+      write: (bytes, done) => {
+        this.#unsent = undefined
+        if (!this.#closed.signal.aborted) needs.pipe.write(bytes, done)
+      },
+    })
     this.#parser = new FrameParser(FRAME_BYTES_MAX, (kind, payload) => {
       if (this.#closed.signal.aborted) return
       if (kind === CALL) needs.onCall(payload)
@@ -56,21 +58,23 @@ export class ChildChannel implements RpcChannel {
     return this.#closed.signal
   }
 
-  send(payload: Uint8Array): void {
-    this.#enqueue(CALL, payload)
+  send(payload: Uint8Array, rest?: Uint8Array): void {
+    this.#checkRoom(payload.length + (rest?.length ?? 0))
+    this.#writer.write(CALL, payload, rest)
   }
 
   /** @throws as `send` */
   sendControl(message: object): void {
-    this.#enqueue(CONTROL, Buffer.from(JSON.stringify(message)))
+    const payload = Buffer.from(JSON.stringify(message))
+    this.#checkRoom(payload.length)
+    this.#unsent ??= []
+    this.#unsent.push(message)
+    this.#writer.write(CONTROL, payload)
   }
 
-  /** Takes back the control messages that have not left yet, for a process that exits at once. */
-  takeUnsent(): unknown[] {
-    const frames = this.#queue.filter(({ kind }) => kind === CONTROL)
-    this.#queue = []
-    this.#queueBytes = 0
-    return frames.map(({ payload }) => JSON.parse(Buffer.from(payload).toString('utf8')))
+  /** The control messages that have not left yet, for a process that exits at once. */
+  get unsent(): readonly object[] {
+    return this.#unsent ?? []
   }
 
   close(reason = 'this end closed it'): void {
@@ -96,26 +100,14 @@ export class ChildChannel implements RpcChannel {
     this.#closed.abort(new TransportError('P2P_TRANSPORT_CHANNEL_CLOSED', message, { peer: this.label, reason }))
   }
 
-  #enqueue(kind: number, payload: Uint8Array): void {
-    if (this.#closed.signal.aborted) throw this.#closed.signal.reason
-    if (payload.length > FRAME_BYTES_MAX) throw this.#tooLarge(payload.length)
-    const bytes = FRAME_HEADER_BYTES + payload.length
-    const queued = this.#queueBytes + this.#pipe.backlogBytes
-    if (queued + bytes > SEND_QUEUE_BYTES_MAX) throw this.#overloaded(queued)
-    // The RPC connection has already gathered the messages of this turn, so waiting for more would be in vain.
-    if (this.#queueBytes === 0) queueMicrotask(this.flush)
-    this.#queue.push({ kind, payload })
-    this.#queueBytes += bytes
-    if (this.#queueBytes >= WRITE_BYTES) this.flush()
-  }
+  /** Writes all that waits, as a thread that exits must do. */
+  readonly flush = (): void => this.#writer.drain()
 
-  /** Writes what was sent since the last turn of the event loop, as a process that exits must do. */
-  readonly flush = (): void => {
-    if (this.#queueBytes === 0) return
-    const pieces = encodeFrames(this.#queue)
-    this.#queue = []
-    this.#queueBytes = 0
-    if (!this.#closed.signal.aborted) this.#pipe.write(pieces)
+  #checkRoom(bytes: number): void {
+    if (this.#closed.signal.aborted) throw this.#closed.signal.reason
+    if (bytes > FRAME_BYTES_MAX) throw this.#tooLarge(bytes)
+    const queued = this.#writer.backlogBytes
+    if (queued + FRAME_HEADER_BYTES + bytes > SEND_QUEUE_BYTES_MAX) throw this.#overloaded(queued)
   }
 
   #tooLarge(bytes: number): TransportError {

@@ -7,13 +7,10 @@ import type { BytePipe, ChildChannel } from './child-channel.ts'
  */
 export function portPipe(port: MessagePort | Worker, close: () => void): BytePipe {
   return {
-    backlogBytes: 0,
-    write(pieces) {
-      for (const piece of pieces) {
-        // Buffers from Node's pool cannot be transferred, so the bytes are copied.
-        const owned = new Uint8Array(piece)
-        port.postMessage(owned, [owned.buffer])
-      }
+    write(bytes, done) {
+      const copy = new Uint8Array(bytes)
+      port.postMessage(copy, [copy.buffer])
+      done()
     },
     close,
   }

@@ -1,15 +1,19 @@
 import type { Duplex } from 'node:stream'
-import { writePieces } from '../../base/frames.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { BytePipe, ChildChannel } from './child-channel.ts'
+
+const NO_BYTES = Buffer.alloc(0)
 
 /** The socket between a node and the process of a service, at either end. */
 export function socketPipe(socket: Duplex): BytePipe {
   return {
-    get backlogBytes() {
-      return socket.writableLength
+    write(bytes, done) {
+      if (socket.destroyed) return
+      // Nearly every write is taken at once, but its callback would come a tick later and hold up the next one.
+      socket.write(bytes)
+      if (socket.writableLength === 0) done()
+      else socket.write(NO_BYTES, done)
     },
-    write: (pieces) => void (socket.destroyed || writePieces(socket, pieces)),
     close: () => void socket.end(),
   }
 }

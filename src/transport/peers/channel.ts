@@ -5,7 +5,8 @@ import { messageOf, TransportError } from '../../base/errors.ts'
 import type { NodeIdentity } from '../../base/identity.ts'
 import { FRAME_KINDS, type FrameKind, type PeerChannel } from '../../base/peer.ts'
 import type { Clock } from '../../base/time.ts'
-import { encodeFrames, FRAME_HEADER_BYTES, type Frame, FrameParser, writePieces } from '../../base/frames.ts'
+import { FrameWriter } from '../../base/frame-writer.ts'
+import { FRAME_HEADER_BYTES, FrameParser } from '../../base/frames.ts'
 import { type SessionPatience, SessionProbe } from '../session-probe.ts'
 import type { TurnShare } from './turn-share.ts'
 
@@ -62,14 +63,13 @@ export class Http2Channel implements PeerChannel {
   readonly #session: Http2Session
   readonly #clock: Clock
   readonly #limits: ChannelLimits
+  readonly #writer: FrameWriter
   readonly #probe: SessionProbe
   readonly #closed = new AbortController()
   readonly #finish: () => void
   readonly #socket: TLSSocket | undefined
   #hasCarriedCalls = false
   #isOutOfUse = false
-  #queue: Frame[] = []
-  #queueBytes = 0
   /** A call or an answer was sent since the last frame arrived. */
   #isAnswerAwaited = false
 
@@ -83,6 +83,7 @@ export class Http2Channel implements PeerChannel {
     this.#session = parts.session
     this.#clock = parts.clock
     this.#limits = parts.limits
+    this.#writer = new FrameWriter(parts.stream)
     this.#probe = new SessionProbe(parts.session, parts.limits.patience)
     this.#session.setLocalWindowSize(WINDOW_BYTES)
     this.#socket = parts.socket
@@ -103,25 +104,16 @@ export class Http2Channel implements PeerChannel {
     return this.#hasCarriedCalls
   }
 
-  send(kind: FrameKind, payload: Uint8Array): void {
+  send(kind: FrameKind, payload: Uint8Array, rest?: Uint8Array): void {
     if (this.closed.aborted) throw this.closed.reason
-    if (payload.length > this.#limits.frameBytesMax) throw this.#tooLarge(payload.length)
-    const bytes = FRAME_HEADER_BYTES + payload.length
-    const queued = this.#queueBytes + this.#stream.writableLength
-    if (queued + bytes > this.#limits.sendQueueBytesMax) throw this.#overloaded(queued)
+    const bytes = payload.length + (rest?.length ?? 0)
+    if (bytes > this.#limits.frameBytesMax) throw this.#tooLarge(bytes)
+    const queued = this.#writer.backlogBytes
+    if (queued + FRAME_HEADER_BYTES + bytes > this.#limits.sendQueueBytesMax) throw this.#overloaded(queued)
     this.#noteUse(FRAME_KINDS[kind])
-    this.#enqueue({ kind: FRAME_KINDS[kind], payload }, bytes)
+    this.#writer.write(FRAME_KINDS[kind], payload, rest)
     // Gossip is left out: it notices silent members by itself, and half of its messages are answers, which get no answer.
     if (kind !== 'gossip') this.#isAnswerAwaited = true
-  }
-
-  #enqueue(frame: Frame, bytes: number): void {
-    // Frames sent by one callback and the promises it settles are written together. node:http2 itself gathers what is
-    // written during one turn of the event loop, so that waiting for its end here (setImmediate) only adds a turn:
-    // measured, a quarter fewer frames per second at 64 in flight and a longer median.
-    if (this.#queueBytes === 0) queueMicrotask(this.#flush)
-    this.#queue.push(frame)
-    this.#queueBytes += bytes
   }
 
   close(reason = 'this node closed it'): void {
@@ -180,7 +172,7 @@ export class Http2Channel implements PeerChannel {
 
   /** Tells the peer that this side has taken the channel out of use. The peer does not reply. */
   announceRelease(): void {
-    if (!this.closed.aborted) this.#enqueue({ kind: RELEASE_KIND, payload: NO_PAYLOAD }, FRAME_HEADER_BYTES)
+    if (!this.closed.aborted) this.#writer.write(RELEASE_KIND, NO_PAYLOAD)
   }
 
   #receive({ stream, limits, onFrame }: ChannelParts): void {
@@ -208,15 +200,6 @@ export class Http2Channel implements PeerChannel {
     stream.once('close', () => this.close('the connection ended'))
   }
 
-  readonly #flush = (): void => {
-    if (this.#queueBytes === 0) return
-    const pieces = encodeFrames(this.#queue)
-    this.#queue = []
-    this.#queueBytes = 0
-    if (this.#stream.destroyed) return
-    writePieces(this.#stream, pieces)
-  }
-
   #noteUse(kind: number): void {
     if (kind !== FRAME_KINDS.gossip && kind !== RELEASE_KIND) this.#hasCarriedCalls = true
   }
@@ -224,7 +207,7 @@ export class Http2Channel implements PeerChannel {
   /** @returns false when it was closed before */
   #markClosed(reason: string): boolean {
     if (this.closed.aborted) return false
-    this.#flush()
+    this.#writer.drain()
     const message = `The channel to ${this.peer.nodeId} at ${this.remoteAddress} is closed: ${reason}.`
     const details = { peer: this.peer.nodeId, address: this.remoteAddress }
     this.#closed.abort(new TransportError('P2P_TRANSPORT_CHANNEL_CLOSED', message, details))

@@ -2,11 +2,20 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
 import { codeOf } from '../../../src/base/errors.ts'
-import { encodeFrames, type Frame, FrameParser } from '../../../src/base/frames.ts'
+import { FrameWriter } from '../../../src/base/frame-writer.ts'
+import { FrameParser } from '../../../src/base/frames.ts'
+
+interface Frame {
+  kind: number
+  payload: Uint8Array
+}
 
 function encode(frames: Frame[]): Buffer {
-  const pieces = encodeFrames(frames)
-  return pieces.length === 1 ? (pieces[0] as Buffer) : Buffer.concat(pieces)
+  const pieces: Uint8Array[] = []
+  const writer = new FrameWriter({ write: (bytes) => pieces.push(bytes) })
+  for (const { kind, payload } of frames) writer.write(kind, payload)
+  writer.drain()
+  return Buffer.concat(pieces)
 }
 
 function collector(frameBytesMax = 1024): { parser: FrameParser; frames: Frame[] } {
@@ -50,19 +59,61 @@ test('frames come out when every byte arrives alone', () => {
   assert.deepEqual(received, frames)
 })
 
-test('large payloads are not copied, and stay in order among small ones', () => {
-  const payloads = ['a', 'b'.repeat(20_000), 'c'.repeat(30_000), 'd', 'e', 'f'.repeat(16_384), ''].map((text) =>
-    Buffer.from(text),
+/** A sink that reads what it was given as late as it may: when it says that it is done. */
+function slowLine() {
+  const { parser, frames: received } = collector(1024 * 1024)
+  const open: (() => void)[] = []
+  const writer = new FrameWriter({
+    write: (bytes, done) =>
+      open.push(() => {
+        parser.push(Buffer.from(bytes))
+        done()
+      }),
+  })
+  return { writer, open, received, sent: [] as Frame[] }
+}
+
+test('writers that share their memory deliver every frame as it was when it was written, however slow their sinks are', () => {
+  const nearEndOfBlock = [16_384, 131_072].map((end) => fc.integer({ min: end - 12, max: end }))
+  const length = fc.oneof(fc.nat(50), fc.nat(300_000), ...nearEndOfBlock)
+  const step = fc.record({ isFirst: fc.boolean(), length, cut: fc.nat(20), taken: fc.nat(3) })
+  fc.assert(
+    fc.property(fc.array(step, { maxLength: 20 }), (steps) => {
+      const lines = [slowLine(), slowLine()] as const
+      for (const [kind, { isFirst, length, cut, taken }] of steps.entries()) {
+        const { writer, open, sent } = lines[isFirst ? 0 : 1]
+        const payload = Buffer.alloc(length, `frame ${kind}`)
+        sent.push({ kind, payload: Buffer.from(payload) })
+        writer.write(kind, payload.subarray(0, cut), payload.subarray(cut))
+        payload.fill(0)
+        assert.ok(open.length <= 1, 'one block at a time')
+        for (let i = 0; i < taken; i++) open.shift()?.()
+      }
+      for (const { writer, open, sent, received } of lines) {
+        writer.drain()
+        for (const take of open) take()
+        assert.deepEqual(received, sent)
+        assert.equal(writer.backlogBytes, 0)
+      }
+    }),
   )
-  const frames = payloads.map((payload, kind) => ({ kind, payload }))
-  const pieces = encodeFrames(frames)
-  assert.deepEqual(
-    pieces.filter((piece) => payloads.some((payload) => payload === piece)),
-    payloads.filter(({ length }) => length > 16_000),
-  )
-  const { parser, frames: received } = collector(40_000)
-  for (const piece of pieces) parser.push(Buffer.from(piece))
-  assert.deepEqual(received, frames)
+})
+
+test('a stream of large frames is written from the same memory, but a block whose write has failed is not used again', () => {
+  const blocks = new Set<ArrayBufferLike>()
+  const writerThatEnds = (error?: Error): FrameWriter =>
+    new FrameWriter({
+      write(bytes, done) {
+        blocks.add(bytes.buffer)
+        done(error)
+      },
+    })
+  const [working, payload] = [writerThatEnds(), Buffer.alloc(65_536)]
+  for (let i = 0; i < 100; i++) working.write(1, payload)
+  assert.equal(blocks.size, 1)
+  writerThatEnds(new Error('reset')).write(1, payload)
+  working.write(1, payload)
+  assert.equal(blocks.size, 2)
 })
 
 test('a frame in one chunk is not copied', () => {

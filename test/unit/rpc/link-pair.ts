@@ -35,11 +35,11 @@ export class PairChannel implements RpcChannel {
     return this.#closing.signal
   }
 
-  send(payload: Uint8Array): void {
+  send(payload: Uint8Array, rest?: Uint8Array): void {
+    const message = Buffer.concat(rest ? [payload, rest] : [payload])
     if (this.closed.aborted) throw this.closed.reason
     if (this.failure) throw this.failure
-    if (payload.length > this.bytesMax) throw new TransportError('P2P_TRANSPORT_TOO_LARGE', 'too large')
-    const message = Buffer.copyBytesFrom(payload)
+    if (message.length > this.bytesMax) throw new TransportError('P2P_TRANSPORT_TOO_LARGE', 'too large')
     this.sent.push(message)
     if (this.held) this.held.push(message)
     else this.#deliver(message)

@@ -3,7 +3,7 @@ import { describe, test } from 'node:test'
 import fc from 'fast-check'
 import type { CallHeader } from '../../../src/rpc/call-header.ts'
 import {
-  bytesItemMessage,
+  bytesItemHeader,
   cancelMessage,
   confirmMessage,
   creditMessage,
@@ -71,7 +71,7 @@ describe('a message', () => {
         assert.deepEqual(read(streamMessage(number)), { kind: 'stream', id: number })
         assert.deepEqual(read(creditMessage(number, count)), { kind: 'credit', id: number, bytes: count })
         assert.deepEqual(read(confirmMessage(count)), { kind: 'confirm', bytes: count })
-        const item = read(bytesItemMessage(number, bytes))
+        const item = read(Buffer.concat([bytesItemHeader(number), bytes]))
         assert.ok(item.kind === 'item' && item.item.content instanceof Uint8Array)
         assert.deepEqual([item.id, [...item.item.content], item.item.cost], [number, [...bytes], bytes.length + 64])
         const text = read(jsonItemMessage(number, json, Buffer.byteLength(json)))
@@ -124,7 +124,7 @@ describe('a message', () => {
       resultMessage(17, '{"a":1}'),
       Buffer.from('{"jsonrpc":"2.0","error":{"code":1,"message":"x","data":{"code":"P2P_RPC_INTERNAL"}},"id":17}'),
       cancelMessage(17),
-      bytesItemMessage(17, Buffer.from('abc')),
+      Buffer.concat([bytesItemHeader(17), Buffer.from('abc')]),
       creditMessage(17, 4),
     ]
     const change = fc.record({ at: fc.nat(400), to: fc.nat(255), cut: fc.boolean(), twice: fc.boolean() })

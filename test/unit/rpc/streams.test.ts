@@ -10,7 +10,7 @@ import {
   STREAM_ITEM_BYTES_MAX,
   STREAMS_PER_CONNECTION_MAX,
 } from '../../../src/rpc/connection-limits.ts'
-import { bytesItemMessage } from '../../../src/rpc/rpc-message.ts'
+import { bytesItemHeader } from '../../../src/rpc/rpc-message.ts'
 import type { RawItem } from '../../../src/rpc/raw-item.ts'
 import type { RawJson } from '../../../src/rpc/raw-json.ts'
 import { readResult } from '../../../src/rpc/read-result.ts'
@@ -295,7 +295,7 @@ describe('a stream over a link', () => {
       yield 0
     })
     const items = await open(pair)
-    const flood = bytesItemMessage(1, Buffer.alloc(STREAM_ITEM_BYTES_MAX))
+    const flood = Buffer.concat([bytesItemHeader(1), Buffer.alloc(STREAM_ITEM_BYTES_MAX)])
     for (let i = 0; i < 7; i++) pair.nearChannel.arrive(flood)
     assert.equal(pair.near.pending, 0)
     await assert.rejects(
@@ -312,7 +312,7 @@ describe('a stream over a link', () => {
       yield 2
     })
     for (const channel of [pair.nearChannel, pair.farChannel]) {
-      channel.arrive(bytesItemMessage(77, Buffer.from('x')))
+      channel.arrive(Buffer.concat([bytesItemHeader(77), Buffer.from('x')]))
       channel.arrive(Buffer.from([3, 0, 0, 0, 0, 0, 77, 0, 0, 1, 0]))
       channel.arrive(Buffer.from([4, 0, 0, 0, 0, 0, 0, 255, 255, 255, 255]))
       channel.arrive('{"jsonrpc":"2.0","method":"$/stream","params":{"id":77}}')

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { FRAME_HEADER_BYTES } from '../../../../src/base/frames.ts'
 import { FRAME_BYTES_MAX, ChildChannel } from '../../../../src/service/child/child-channel.ts'
 import { closed } from '../../../../src/rpc/connection-errors.ts'
 import { turn } from '../support/node.ts'
@@ -9,10 +10,10 @@ function pair() {
   const received: string[] = []
   const control: unknown[] = []
   const writes: Buffer[] = []
-  let backlogBytes = 0
+  let isStalled = false
   const far: ChildChannel = new ChildChannel({
     label: 'far',
-    pipe: { backlogBytes: 0, write: () => {}, close: () => {} },
+    pipe: { write: () => {}, close: () => {} },
     onCall: (payload) => received.push(Buffer.from(payload).toString()),
     onControl: (message) => control.push(message),
   })
@@ -20,12 +21,11 @@ function pair() {
   const near = new ChildChannel({
     label: 'service shop#1',
     pipe: {
-      get backlogBytes() {
-        return backlogBytes
-      },
-      write(pieces) {
-        writes.push(Buffer.concat(pieces))
-        far.receive(Buffer.concat(pieces))
+      write(bytes, done) {
+        if (isStalled) return
+        writes.push(Buffer.from(bytes))
+        far.receive(Buffer.from(bytes))
+        done()
       },
       close: () => (isClosed = true),
     },
@@ -39,7 +39,7 @@ function pair() {
     control,
     writes,
     isClosed: () => isClosed,
-    fill: (bytes: number) => (backlogBytes = bytes),
+    stall: () => (isStalled = true),
   }
 }
 
@@ -75,9 +75,10 @@ test('a call that its end cuts short names the other end once', () => {
 })
 
 test('too large, and too much for who does not read, is refused', () => {
-  const { near, fill } = pair()
+  const { near, stall } = pair()
   assert.throws(() => near.send(Buffer.alloc(FRAME_BYTES_MAX + 1)), { code: 'P2P_TRANSPORT_TOO_LARGE' })
-  fill(32 * 1024 * 1024)
+  stall()
+  for (let i = 0; i < 4; i++) near.send(Buffer.alloc(FRAME_BYTES_MAX - FRAME_HEADER_BYTES))
   assert.throws(() => near.send(Buffer.from('x')), {
     code: 'P2P_TRANSPORT_OVERLOADED',
     message: /service shop#1 reads too slowly/,

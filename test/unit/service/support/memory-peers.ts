@@ -123,7 +123,8 @@ export class MemoryChannel implements PeerChannel {
     return this.#closing.signal
   }
 
-  send(kind: FrameKind, payload: Uint8Array): void {
+  send(kind: FrameKind, first: Uint8Array, rest?: Uint8Array): void {
+    const payload = Buffer.concat(rest ? [first, rest] : [first])
     if (this.closed.aborted) throw this.closed.reason
     if (this.isFull) throw new TransportError('P2P_TRANSPORT_OVERLOADED', 'The send queue is full')
     if (payload.length > FRAME_BYTES_MAX) throw new TransportError('P2P_TRANSPORT_TOO_LARGE', 'The frame is too large')

@@ -1,0 +1,121 @@
+import type { Buffer } from 'node:buffer'
+import { returnBlock, SMALL_BLOCK_BYTES, takeBlock } from './block-pool.ts'
+import { FRAME_HEADER_BYTES } from './frames.ts'
+import { soon } from './soon.ts'
+
+/** Size at which frames are written at once, so that the other end can already work on them. */
+const EAGER_BYTES = 4 * 1024
+
+/** Takes bytes, as a writable stream does. */
+export interface ByteSink {
+  /** @param done called, perhaps at once, when the memory of `bytes` may be used again; or with an error */
+  write(bytes: Uint8Array, done: (error?: Error | null) => void): unknown
+}
+
+/** A block in the queue. */
+interface Queued {
+  readonly block: Buffer
+  length: number
+  next: Queued | undefined
+}
+
+/**
+ * Writes frames to a sink. Those of one callback, and of the promises it settles, leave together. They are copied into blocks, and the
+ * sink gets one block at a time: a TLS socket would copy several into new memory of their whole size.
+ */
+export class FrameWriter {
+  readonly #sink: ByteSink
+  #first: Queued | undefined
+  #last: Queued | undefined
+  #inSink: Queued | undefined
+  #backlogBytes = 0
+  #willFlush = false
+  #isFlushing = false
+
+  constructor(sink: ByteSink) {
+    this.#sink = sink
+  }
+
+  /** Bytes that the sink is not done with. Bounding them is up to the caller. */
+  get backlogBytes(): number {
+    return this.#backlogBytes
+  }
+
+  /** Queues a copy of one frame. @param rest second part of the payload */
+  write(kind: number, payload: Uint8Array, rest?: Uint8Array): void {
+    const length = payload.length + (rest?.length ?? 0)
+    this.#backlogBytes += FRAME_HEADER_BYTES + length
+    const queued = this.#withRoomFor(FRAME_HEADER_BYTES)
+    queued.block.writeUInt32BE(length, queued.length)
+    queued.block[queued.length + 4] = kind
+    queued.length += FRAME_HEADER_BYTES
+    this.#append(payload)
+    if (rest) this.#append(rest)
+    if (this.#backlogBytes >= EAGER_BYTES) this.#flush()
+    else if (!this.#willFlush) {
+      this.#willFlush = true
+      soon(this.#flushGathered)
+    }
+  }
+
+  /** Hands the whole queue to the sink now, because the sink is about to be ended. */
+  drain(): void {
+    for (let queued = this.#shift(); queued; queued = this.#shift()) {
+      this.#backlogBytes -= queued.length
+      this.#sink.write(queued.block.subarray(0, queued.length), () => {})
+    }
+  }
+
+  #append(bytes: Uint8Array): void {
+    for (let at = 0; at < bytes.length; ) {
+      const queued = this.#withRoomFor(1)
+      const count = Math.min(bytes.length - at, queued.block.length - queued.length)
+      queued.block.set(count === bytes.length ? bytes : bytes.subarray(at, at + count), queued.length)
+      queued.length += count
+      at += count
+    }
+  }
+
+  #withRoomFor(bytes: number): Queued {
+    const last = this.#last
+    if (last && last.length + bytes <= last.block.length) return last
+    const block = takeBlock(this.#backlogBytes <= SMALL_BLOCK_BYTES ? 'small' : 'large')
+    this.#last = { block, length: 0, next: undefined }
+    if (last) last.next = this.#last
+    else this.#first = this.#last
+    return this.#last
+  }
+
+  #shift(): Queued | undefined {
+    const first = this.#first
+    this.#first = first?.next
+    if (!this.#first) this.#last = undefined
+    return first
+  }
+
+  readonly #flushGathered = (): void => {
+    this.#willFlush = false
+    this.#flush()
+  }
+
+  #flush(): void {
+    if (this.#isFlushing) return
+    this.#isFlushing = true
+    while (this.#first && !this.#inSink) {
+      const queued = this.#shift() as Queued
+      this.#inSink = queued
+      this.#sink.write(queued.block.subarray(0, queued.length), this.#onWritten)
+    }
+    this.#isFlushing = false
+  }
+
+  readonly #onWritten = (error?: Error | null): void => {
+    // A sink that has failed may still refer to its block, and takes no other.
+    if (error) return
+    const { block, length } = this.#inSink as Queued
+    this.#inSink = undefined
+    this.#backlogBytes -= length
+    returnBlock(block)
+    this.#flush()
+  }
+}

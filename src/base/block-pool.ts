@@ -2,10 +2,10 @@ import { Buffer } from 'node:buffer'
 
 /** One TLS record: room for a batch of calls, and cheap enough to write to every peer at once. */
 export const SMALL_BLOCK_BYTES = 16 * 1024
-const LARGE_BLOCK_BYTES = 128 * 1024
+const LARGE_BLOCK_BYTES = 256 * 1024
 const SMALL_BLOCKS_MAX = 8
 /** As much as the streams of two connections may have under way. */
-const LARGE_BLOCKS_MAX = 64
+const LARGE_BLOCKS_MAX = 32
 
 const small: Buffer[] = []
 /** Held weakly, so that a process which has come to rest gives them back. */

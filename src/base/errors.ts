@@ -233,3 +233,8 @@ export function messageOf(error: unknown): string {
     return 'something was thrown that says nothing of itself'
   }
 }
+
+/** Whether a code that came from elsewhere is one that this version knows. */
+export function isErrorCode(code: unknown): code is ErrorCode {
+  return typeof code === 'string' && Object.hasOwn(ERROR_CODES, code)
+}

@@ -1,7 +1,7 @@
 import type { Buffer } from 'node:buffer'
 import { returnBlock, SMALL_BLOCK_BYTES, takeBlock } from './block-pool.ts'
 import { FRAME_HEADER_BYTES } from './frames.ts'
-import { soon } from './soon.ts'
+import { flushSoon } from './flush-queue.ts'
 
 /** Size at which frames are written at once, so that the other end can already work on them. */
 const EAGER_BYTES = 4 * 1024
@@ -20,7 +20,7 @@ interface Queued {
 }
 
 /**
- * Writes frames to a sink. Those of one callback, and of the promises it settles, leave together. They are copied into blocks, and the
+ * Writes frames to a sink. Small ones of one callback leave together. They are copied into blocks, and the
  * sink gets one block at a time: a TLS socket would copy several into new memory of their whole size.
  */
 export class FrameWriter {
@@ -54,7 +54,7 @@ export class FrameWriter {
     if (this.#backlogBytes >= EAGER_BYTES) this.#flush()
     else if (!this.#willFlush) {
       this.#willFlush = true
-      soon(this.#flushGathered)
+      flushSoon(this.#flushGathered)
     }
   }
 

@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer'
 import { formatBytes } from './bytes.ts'
 import { TransportError } from './errors.ts'
+import { gather } from './flush-queue.ts'
 
 /** A frame on the wire: payload length (u32, big endian), kind (u8), payload. */
 export const FRAME_HEADER_BYTES = 5
@@ -29,10 +30,14 @@ export class FrameParser {
   }
 
   /**
-   * Takes the next bytes and calls back for each frame that is now complete.
+   * Takes the next bytes and calls back for each frame that is now complete. What the callbacks send leaves together.
    * @throws {TransportError} P2P_TRANSPORT_TOO_LARGE: a frame says it is larger than allowed; the rest of the stream cannot be read
    */
   push(chunk: Buffer): void {
+    gather(this.#parse, chunk)
+  }
+
+  readonly #parse = (chunk: Buffer): void => {
     let at = 0
     while (at < chunk.length) {
       if (this.#payload) at += this.#continuePayload(this.#payload, chunk, at)

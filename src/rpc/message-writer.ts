@@ -1,5 +1,5 @@
 import { P2PError } from '../base/errors.ts'
-import { soon } from '../base/soon.ts'
+import { flushSoon } from '../base/flush-queue.ts'
 import type { RawJson } from './raw-json.ts'
 import type { OutgoingHeader } from './call-header.ts'
 import {
@@ -172,7 +172,7 @@ export class MessageWriter {
       buffer = this.#buffer = acquireBuffer(BATCH_HEADER_BYTES + LENGTH_BYTES + bytesMax)
       buffer.bytes[buffer.at] = BATCH
       buffer.at += BATCH_HEADER_BYTES
-      if (!this.#willFlush) soon(this.flush)
+      if (!this.#willFlush) flushSoon(this.flush)
       this.#willFlush = true
     }
     return { bytes: buffer.bytes, at: buffer.at + LENGTH_BYTES }

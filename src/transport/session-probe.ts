@@ -1,4 +1,9 @@
-import type { Http2Session } from 'node:http2'
+/** A connection that can be asked for a sign of life, as an HTTP/2 session by PING (RFC 9113 section 6.7). */
+export interface Pingable {
+  readonly destroyed: boolean
+  readonly socket: { readonly bytesRead: number }
+  ping(onAnswer: (error: Error | null) => void): unknown
+}
 
 /** Limits in checks, not in time: a process that was suspended must not take the time it missed for silence of the peer. */
 export interface SessionPatience {
@@ -8,16 +13,16 @@ export interface SessionPatience {
   answerChecks: number
 }
 
-/** Tells a dead HTTP/2 session from an idle one by PING (RFC 9113 section 6.7): whatever arrives is a sign of life. */
+/** Tells a dead session from an idle one by PING: whatever arrives is a sign of life. */
 export class SessionProbe {
-  readonly #session: Http2Session
+  readonly #session: Pingable
   readonly #patience: SessionPatience
   #bytesRead = -1
   #silentChecks = 0
   /** Undefined while no PING is under way. */
   #checksSincePing: number | undefined
 
-  constructor(session: Http2Session, patience: SessionPatience) {
+  constructor(session: Pingable, patience: SessionPatience) {
     this.#session = session
     this.#patience = patience
   }

@@ -72,6 +72,16 @@ export interface StreamRequest {
 
 export type StreamHandler = (request: StreamRequest) => void
 
+/** A connection that speaks something else than HTTP. Its handler takes it over, with its time limits and revocation. */
+export interface ProtocolConnection {
+  readonly socket: TLSSocket
+  readonly connection: ConnectionFacts
+  /** Its address has too many connections open: it is to be told so, and not served. */
+  readonly isSurplus: boolean
+}
+
+export type ProtocolHandler = (connection: ProtocolConnection) => void
+
 /**
  * The node's one port: TLS with an optional client certificate, HTTP/2 and HTTP/1.1 by ALPN. Handlers are registered
  * before or after `start`; a request goes to its route, else to the fallback, else it gets 404.
@@ -83,7 +93,9 @@ export interface Transport {
   route(method: string, path: string, handler: RouteHandler): void
   /** Serves `GET` of an exact path to those who speak HTTP without TLS; everything else sends them to HTTPS. */
   plainRoute(path: string, handler: PlainHandler): void
-  /** Hands over whole HTTP/2 streams (peer channels); over HTTP/1.1 the path answers 505. */
+  /** Hands over whole connections (peer channels) whose client offers this name by ALPN. */
+  protocol(name: string, handler: ProtocolHandler): void
+  /** Hands over whole HTTP/2 streams (channels of earlier releases); over HTTP/1.1 the path answers 505. */
   stream(method: string, path: string, handler: StreamHandler): void
   /** Gets every request that no route takes. */
   fallback(handler: FallbackHandler): void
@@ -125,6 +137,7 @@ class TlsServer implements Transport, Component {
 
   readonly #routes = new Map<string, RouteHandler>()
   readonly #streamHandlers = new Map<string, StreamHandler>()
+  readonly #protocolHandlers = new Map<string, ProtocolHandler>()
   #fallback: FallbackHandler = answerNotFound
   /** By protocol; that of all others under the empty name. */
   readonly #upgradeHandlers = new Map<string, UpgradeHandler>()
@@ -190,6 +203,11 @@ class TlsServer implements Transport, Component {
     this.#plainHttp.route(path, handler)
   }
 
+  protocol(name: string, handler: ProtocolHandler): void {
+    assert(!this.#protocolHandlers.has(name), `${name} is registered once`)
+    this.#protocolHandlers.set(name, handler)
+  }
+
   stream(method: string, path: string, handler: StreamHandler): void {
     this.#register(this.#streamHandlers, method, path, handler)
   }
@@ -233,6 +251,8 @@ class TlsServer implements Transport, Component {
   #createServer(): Http2SecureServer {
     const limits = this.#limits
     const server = createHttpsServer(this.#credentials.current(), limits, {
+      otherProtocols: () => this.#protocolHandlers.keys(),
+      takeConnection: (socket) => this.#takeConnection(socket),
       onHttp1Request: (request, response) => this.#onHttp1Request(request, response),
       takeStream: (stream, headers, flags) => this.#takeStream(stream, headers, flags),
       onHttp2Request: (request, response) => this.#fallback(request, response),
@@ -245,8 +265,6 @@ class TlsServer implements Transport, Component {
       // Closed before the handshake, it would look like a broken network to the client.
       if (admission === 'refused') socket.destroy()
     })
-    // Before Node's own listener, which already reads the first request from the socket.
-    server.prependListener('secureConnection', (socket) => this.#onSecureConnection(socket))
     server.on('session', (session) => this.#onSession(session))
     server.on('drop', () =>
       this.#log.warning('Refused a connection: too many are open.', { limit: limits.connectionsMax }),
@@ -267,11 +285,19 @@ class TlsServer implements Transport, Component {
     }
   }
 
-  #onSecureConnection(socket: TLSSocket): void {
-    if (socket.alpnProtocol === 'h2') return
+  /** @returns false when the connection is for HTTP */
+  #takeConnection(socket: TLSSocket): boolean {
+    if (socket.alpnProtocol === 'h2') return false
     const facts = connectionFacts(socket, this.#cluster, this.#trust)
+    const handler = this.#protocolHandlers.get(socket.alpnProtocol || '')
+    if (handler) {
+      socket.on('error', () => socket.destroy())
+      handler({ socket, connection: facts, isSurplus: this.#sockets.isSurplus(socket) })
+      return true
+    }
     this.#http1Connections.set(socket, { facts, cut: () => socket.destroy() })
     socket.once('close', () => this.#http1Connections.delete(socket))
+    return false
   }
 
   readonly #admitUpgrade: UpgradeHandler = (request, socket, head) => {

@@ -1,6 +1,6 @@
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { request, type RequestOptions } from 'node:https'
-import { CliError, codeOf, ERROR_CODES, type ErrorCode, type P2PError, PkiError, RpcError } from '../../base/errors.ts'
+import { CliError, codeOf, type ErrorCode, isErrorCode, type P2PError, PkiError, RpcError } from '../../base/errors.ts'
 
 export interface ApiTarget {
   /** `https://host:port` of a node. */
@@ -232,7 +232,7 @@ export function rpcError(member: unknown): RpcError {
 }
 
 function knownCode(code: unknown): ErrorCode | undefined {
-  return typeof code === 'string' && Object.hasOwn(ERROR_CODES, code) ? (code as ErrorCode) : undefined
+  return isErrorCode(code) ? code : undefined
 }
 
 function recordOf(value: unknown): Record<string, unknown> {

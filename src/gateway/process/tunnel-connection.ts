@@ -174,7 +174,7 @@ export class TunnelConnection {
         async (address, signal) => {
           const inTime = AbortSignal.any([signal, AbortSignal.timeout(DIAL_MS_MAX)])
           const expected = { cluster, nodeId, self: undefined }
-          const { socket } = await connectToPeer(address, expected, trust, inTime, 'http/1.1')
+          const { socket } = await connectToPeer(address, expected, trust, inTime, ['http/1.1'])
           return speakHttp2(await upgradeToTunnels(socket, { host: address }, inTime))
         },
         (late) => late.close(),

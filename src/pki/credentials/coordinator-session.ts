@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import type { CertificateAnswer, CertificateRequest, NonceAnswer, TrustAnswer } from '../contract/enrolment.ts'
-import { ERROR_CODES, type ErrorCode, PkiError } from '../../base/errors.ts'
+import { isErrorCode, PkiError } from '../../base/errors.ts'
 import { type Clock, withDeadline } from '../../base/time.ts'
 import { SUCCESSIONS_MAX } from '../succession.ts'
 
@@ -115,10 +115,10 @@ export class CoordinatorSession {
   #refusal(status: number, path: string, body: unknown): Error {
     const problem = problemSchema.safeParse(body)
     const code = problem.data?.code
-    const isKnown = code !== undefined && Object.hasOwn(ERROR_CODES, code)
-    if (!isKnown) return this.#obstacle(`answered ${path} with status ${status}; is it the address of a coordinator?`)
+    if (!isErrorCode(code))
+      return this.#obstacle(`answered ${path} with status ${status}; is it the address of a coordinator?`)
     const detail = problem.data?.detail ?? code
-    return new PkiError(code as ErrorCode, `Coordinator ${this.address}: ${detail}`, { coordinator: this.address })
+    return new PkiError(code, `Coordinator ${this.address}: ${detail}`, { coordinator: this.address })
   }
 
   /** Makes an error that may be gone at the next try. */

@@ -1,5 +1,5 @@
 import { cutText } from '../../base/cut-text.ts'
-import { ERROR_CODES, type ErrorCode, type ErrorDetails, P2PError, RpcError } from '../../base/errors.ts'
+import { type ErrorCode, isErrorCode, type ErrorDetails, P2PError, RpcError } from '../../base/errors.ts'
 import { toJsonValue } from './json-value.ts'
 
 /** The error object of JSON-RPC 2.0 section 5.1. `data` is ours. */
@@ -64,7 +64,7 @@ export function errorFromRpcObject(value: unknown, from: string): RpcError {
   const { message, data } = (typeof value === 'object' && value !== null ? value : {}) as Record<string, unknown>
   const { code, details } = (typeof data === 'object' && data !== null ? data : {}) as Record<string, unknown>
   const text = typeof message === 'string' ? message : `${from} answered with an error it did not describe`
-  const isKnown = typeof code === 'string' && Object.hasOwn(ERROR_CODES, code)
+  const isKnown = isErrorCode(code)
   const facts = typeof details === 'object' && details !== null ? (details as Record<string, unknown>) : {}
-  return new RpcError(isKnown ? (code as ErrorCode) : 'P2P_RPC_INTERNAL', text, facts)
+  return new RpcError(isKnown ? code : 'P2P_RPC_INTERNAL', text, facts)
 }

@@ -1,5 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
-import type { Indexed } from './dispatch/swap-remove-list.ts'
+import type { Indexed } from '../../base/swap-remove-list.ts'
 import { type Call, Cancellation, newSpanId, type ReceivedCall, type Reply } from '../../rpc/index.ts'
 import type { NodeId, Principal, Subject } from '../../base/identity.ts'
 import type { Random } from '../../base/random.ts'

@@ -26,8 +26,8 @@ export interface ChildChannelNeeds {
 }
 
 /**
- * The channel between a node and the process or thread of one service. It carries calls, commands and reports. Messages of one callback and
- * the promises it settles leave together, in a few writes.
+ * The channel between a node and the process or thread of one service. It carries calls, commands and reports. Messages of one callback
+ * leave together, in a few writes.
  */
 export class ChildChannel implements RpcChannel {
   readonly label: string

@@ -4,8 +4,8 @@ import { parseHostPort } from '../host-port.ts'
 
 /** TLS options in which the verified and the unverified way of dialling differ. */
 export type TlsOptions = Pick<ConnectionOptions, 'ca' | 'cert' | 'key' | 'minVersion' | 'rejectUnauthorized'> & {
-  /** Protocol to speak, by ALPN. Default: `h2`. */
-  protocol?: 'h2' | 'http/1.1'
+  /** Protocols of which the server is to choose one, by ALPN. Default: `h2`. */
+  protocols?: readonly string[]
   /** Name to ask for (SNI). Default: that of the address. */
   servername?: string
 }
@@ -19,14 +19,19 @@ export type TlsOptions = Pick<ConnectionOptions, 'ca' | 'cert' | 'key' | 'minVer
  */
 export function connectTls(
   address: string,
-  { protocol = 'h2', ...options }: TlsOptions,
+  { protocols = ['h2'], ...options }: TlsOptions,
   signal: AbortSignal,
 ): Promise<TLSSocket> {
   const target = parseHostPort(address)
   if (!target) return Promise.reject(unreachable(address, 'it is not of the form host:port'))
   if (signal.aborted) return Promise.reject(signal.reason)
   return new Promise((resolve, reject) => {
-    const socket = connect({ ...options, ...target, ALPNProtocols: [protocol], checkServerIdentity: () => undefined })
+    const socket = connect({
+      ...options,
+      ...target,
+      ALPNProtocols: [...protocols],
+      checkServerIdentity: () => undefined,
+    })
     socket.setNoDelay(true)
     const onAbort = (): void => {
       socket.destroy()
@@ -40,10 +45,10 @@ export function connectTls(
     })
     socket.once('secureConnect', () => {
       signal.removeEventListener('abort', onAbort)
-      if (socket.alpnProtocol === protocol) resolve(socket)
+      if (socket.alpnProtocol) resolve(socket)
       else {
         socket.destroy()
-        reject(unreachable(address, `no P2P Core node answers there (it does not speak ${protocol})`))
+        reject(unreachable(address, `no P2P Core node answers there (it does not speak ${protocols.join(' or ')})`))
       }
     })
   })

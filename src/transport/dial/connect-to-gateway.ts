@@ -20,7 +20,7 @@ export async function connectToGateway(
   signal: AbortSignal,
 ): Promise<{ socket: TLSSocket; serials: string[] }> {
   const { trustPem: ca } = trust.credentials.current()
-  const options = { ca, minVersion: 'TLSv1.3', rejectUnauthorized: true, protocol: 'http/1.1', servername } as const
+  const options = { ca, minVersion: 'TLSv1.3', rejectUnauthorized: true, protocols: ['http/1.1'], servername } as const
   const socket = await connectTls(address, options, signal)
   const certificate = socket.getPeerX509Certificate() as X509Certificate
   const gateway = gatewayOf(certificate)

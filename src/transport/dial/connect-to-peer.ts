@@ -3,7 +3,7 @@ import type { TLSSocket } from 'node:tls'
 import type { Credentials, RevocationList } from '../../base/credentials.ts'
 import { TransportError } from '../../base/errors.ts'
 import { formatSpiffeId, type NodeId, type NodeIdentity } from '../../base/identity.ts'
-import { connectTls, type TlsOptions } from './connect-tls.ts'
+import { connectTls } from './connect-tls.ts'
 import { plainAddress } from '../connection-facts.ts'
 import { nodeIdentityOf, serialOf, serialsOf } from '../peer-certificate.ts'
 
@@ -44,12 +44,19 @@ export async function connectToPeer(
   expected: ExpectedPeer,
   trust: { credentials: Pick<Credentials, 'current'>; revocations: Pick<RevocationList, 'isRevoked'> },
   signal: AbortSignal,
-  protocol?: TlsOptions['protocol'],
+  protocols: readonly string[],
 ): Promise<PeerConnection> {
   const { certificateChainPem, keyPem, trustPem } = trust.credentials.current()
   const socket = await connectTls(
     address,
-    { cert: certificateChainPem, key: keyPem, ca: trustPem, minVersion: 'TLSv1.3', rejectUnauthorized: true, protocol },
+    {
+      cert: certificateChainPem,
+      key: keyPem,
+      ca: trustPem,
+      minVersion: 'TLSv1.3',
+      rejectUnauthorized: true,
+      protocols,
+    },
     signal,
   )
   const certificate = socket.getPeerX509Certificate() as X509Certificate

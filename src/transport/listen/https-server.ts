@@ -7,7 +7,7 @@ import {
   type IncomingHttpHeaders,
   type ServerHttp2Stream,
 } from 'node:http2'
-import type { SecureContextOptions } from 'node:tls'
+import type { SecureContextOptions, TLSSocket } from 'node:tls'
 import { assert } from '../../base/assert.ts'
 import type { TlsMaterial } from '../../base/credentials.ts'
 import { CIPHERS, SERVER_SECURE_OPTIONS } from '../tls-profile.ts'
@@ -20,6 +20,10 @@ const INVALID_FRAMES_MAX = 100
 
 /** Handlers of what comes over the connections of a server. */
 export interface HttpsHandlers {
+  /** Names in ALPN of what is spoken besides HTTP, and preferred to it. */
+  otherProtocols: () => Iterable<string>
+  /** Gets every connection after its handshake. @returns false when it is for HTTP */
+  takeConnection: (socket: TLSSocket) => boolean
   onHttp1Request: (request: IncomingMessage, response: ServerResponse) => void
   /** @returns false when the stream is for `onHttp2Request` */
   takeStream: (stream: ServerHttp2Stream, headers: IncomingHttpHeaders, flags: number) => boolean
@@ -37,6 +41,8 @@ export function createHttpsServer(
     ...http1Limits(limits),
     ...serverContext(credentials),
     allowHTTP1: true,
+    ALPNCallback: ({ protocols }) =>
+      [...handlers.otherProtocols(), 'h2', 'http/1.1'].find((name) => protocols.includes(name)),
     // Anyone may connect; who may do what is decided per request, by the certificate shown (`ConnectionFacts`).
     requestCert: true,
     rejectUnauthorized: false,
@@ -47,6 +53,7 @@ export function createHttpsServer(
     streamResetRate: limits.resetsMax,
   })
   server.maxConnections = limits.connectionsMax
+  splitConnections(server, handlers)
   splitRequests(server, handlers)
   return server
 }
@@ -71,6 +78,16 @@ export function http1Limits(limits: TransportLimits): ServerOptions {
     connectionsCheckingInterval: Math.min(HTTP1_CHECK_MS, limits.headersTimeoutMs),
     maxHeaderSize: limits.headerBytesMax,
   }
+}
+
+/** Node takes every protocol that it does not know for HTTP/2. Its listener is taken off and called only for HTTP. */
+function splitConnections(server: Http2SecureServer, { takeConnection }: HttpsHandlers): void {
+  const [speakHttp] = server.listeners('secureConnection') as ((socket: TLSSocket) => void)[]
+  assert(speakHttp, 'node:http2 listens to its own connections')
+  server.off('secureConnection', speakHttp)
+  server.on('secureConnection', (socket) => {
+    if (!takeConnection(socket)) speakHttp.call(server, socket)
+  })
 }
 
 /**

@@ -1,5 +1,3 @@
-import type { Http2Session, Http2Stream } from 'node:http2'
-import type { TLSSocket } from 'node:tls'
 import { formatBytes } from '../../base/bytes.ts'
 import { messageOf, TransportError } from '../../base/errors.ts'
 import type { NodeIdentity } from '../../base/identity.ts'
@@ -7,8 +5,10 @@ import { FRAME_KINDS, type FrameKind, type PeerChannel } from '../../base/peer.t
 import type { Clock } from '../../base/time.ts'
 import { FrameWriter } from '../../base/frame-writer.ts'
 import { FRAME_HEADER_BYTES, FrameParser } from '../../base/frames.ts'
-import { type SessionPatience, SessionProbe } from '../session-probe.ts'
-import type { TurnShare } from './turn-share.ts'
+import { type Pingable, type SessionPatience, SessionProbe } from '../session-probe.ts'
+import type { Carrier } from './carriers/carrier.ts'
+import { FramePings } from './frame-pings.ts'
+import type { TurnShare } from '../turn-share.ts'
 
 export interface ChannelLimits {
   /** Maximum payload of one frame. */
@@ -22,10 +22,7 @@ export interface ChannelLimits {
 }
 
 export interface ChannelParts {
-  stream: Http2Stream
-  session: Http2Session
-  /** Its connection, where this node dialled: the server keeps those that it has accepted. */
-  socket: TLSSocket | undefined
+  carrier: Carrier
   peer: NodeIdentity
   peerSerial: string
   remoteAddress: string
@@ -35,39 +32,36 @@ export interface ChannelParts {
   /** The peer's share of this node's attention, for all its channels together. */
   share: TurnShare
   /** Called for every frame; must not throw. */
-  onFrame: (channel: Http2Channel, kind: number, payload: Uint8Array) => void
+  onFrame: (channel: Channel, kind: number, payload: Uint8Array) => void
 }
-
-/**
- * Flow-control windows (RFC 9113 section 5.2) of a channel's stream and session. With the default of 64 KiB a stream
- * carries at most 64 KiB per round trip: 1.3 MB/s at 50 ms. 4 MiB fill 1 Gbit/s at 32 ms.
- */
-export const WINDOW_BYTES = 4 * 1024 * 1024
 
 /** Kind of the empty frame with which a side says that it sends nothing new on this channel. */
 export const RELEASE_KIND = 0
 /** Bytes in the middle of a large frame are only copied: so many of them take as long as one of a frame that is handled. */
 const COPIED_COST = 16
+/** Room for pings and pongs beyond a full queue. */
+const SIGNAL_BYTES_MAX = 64 * 1024
 const NO_PAYLOAD = new Uint8Array(0)
 
-/** A peer channel on one stream of an HTTP/2 session that carries nothing else. */
-export class Http2Channel implements PeerChannel {
+/** A peer channel on a connection that carries nothing else. */
+export class Channel implements PeerChannel {
   readonly peer: NodeIdentity
   readonly peerSerial: string
   readonly remoteAddress: string
   readonly dialled: boolean
-  /** Resolves when the session and its socket are closed too, or when a closing peer has had its time. */
+  /** Resolves when its connection is closed too, or when a closing peer has had its time. */
   readonly finished: Promise<void>
   readonly share: TurnShare
-  readonly #stream: Http2Stream
-  readonly #session: Http2Session
+  readonly #carrier: Carrier
   readonly #clock: Clock
   readonly #limits: ChannelLimits
   readonly #writer: FrameWriter
+  readonly #pings: Pingable
+  /** The same, where pings are frames. */
+  readonly #framePings: FramePings | undefined
   readonly #probe: SessionProbe
   readonly #closed = new AbortController()
   readonly #finish: () => void
-  readonly #socket: TLSSocket | undefined
   #hasCarriedCalls = false
   #isOutOfUse = false
   /** A call or an answer was sent since the last frame arrived. */
@@ -79,19 +73,16 @@ export class Http2Channel implements PeerChannel {
     this.remoteAddress = parts.remoteAddress
     this.dialled = parts.dialled
     this.share = parts.share
-    this.#stream = parts.stream
-    this.#session = parts.session
+    this.#carrier = parts.carrier
     this.#clock = parts.clock
     this.#limits = parts.limits
-    this.#writer = new FrameWriter(parts.stream)
-    this.#probe = new SessionProbe(parts.session, parts.limits.patience)
-    this.#session.setLocalWindowSize(WINDOW_BYTES)
-    this.#socket = parts.socket
+    this.#writer = new FrameWriter(parts.carrier.stream)
+    this.#pings = parts.carrier.pings ?? (this.#framePings = new FramePings((kind) => this.#signal(kind)))
+    this.#probe = new SessionProbe(this.#pings, parts.limits.patience)
     const { promise, resolve } = Promise.withResolvers<void>()
     this.finished = promise
     this.#finish = resolve
-    if (parts.session.destroyed) resolve()
-    else parts.session.once('close', resolve)
+    void parts.carrier.closed.then(resolve)
     this.#receive(parts)
   }
 
@@ -118,27 +109,24 @@ export class Http2Channel implements PeerChannel {
 
   close(reason = 'this node closed it'): void {
     if (!this.#markClosed(reason)) return
-    // Frames sent before still go out, followed by END_STREAM and GOAWAY.
-    this.#stream.end()
+    this.#carrier.end()
     const cutting = this.#clock.after(this.#limits.closeGraceMs, () => {
-      this.#session.destroy()
-      // A session that was closing still waits for the peer to end its side, and a machine that hangs never does.
-      this.#socket?.destroy()
+      this.#carrier.destroy()
       this.#finish()
     })
-    this.#session.once('close', () => cutting.cancel())
-    this.#session.close()
+    void this.#carrier.closed.then(() => cutting.cancel())
   }
 
   /** Closes the channel without delivering what was sent. */
   cut(reason: string): void {
     this.#markClosed(reason)
-    this.#session.destroy()
+    this.#carrier.destroy()
   }
 
   /** Call once per check period; cuts the channel of a peer that has gone silent. */
   checkAlive(): void {
     if (this.closed.aborted) return
+    this.#framePings?.reassure()
     if (!this.#probe.check(this.#isAnswerAwaited)) this.cut('the peer does not answer any more')
     // From here on the answer to the PING decides.
     this.#isAnswerAwaited = false
@@ -151,7 +139,7 @@ export class Http2Channel implements PeerChannel {
     const onClosed = (): void => resolve(false)
     const timer = this.#clock.after(limitMs, onClosed)
     this.closed.addEventListener('abort', onClosed, { once: true })
-    this.#session.ping((error) => resolve(error === null))
+    this.#pings.ping((error) => resolve(error === null))
     return promise.finally(() => {
       timer.cancel()
       this.closed.removeEventListener('abort', onClosed)
@@ -172,19 +160,28 @@ export class Http2Channel implements PeerChannel {
 
   /** Tells the peer that this side has taken the channel out of use. The peer does not reply. */
   announceRelease(): void {
-    if (!this.closed.aborted) this.#writer.write(RELEASE_KIND, NO_PAYLOAD)
+    this.#signal(RELEASE_KIND)
   }
 
-  #receive({ stream, limits, onFrame }: ChannelParts): void {
+  /** Sends a frame without payload, also when the queue is full. */
+  #signal(kind: number): void {
+    if (this.closed.aborted) return
+    if (this.#writer.backlogBytes < this.#limits.sendQueueBytesMax + SIGNAL_BYTES_MAX)
+      this.#writer.write(kind, NO_PAYLOAD)
+    else this.cut('the peer sends pings and does not read their answers')
+  }
+
+  #receive({ carrier: { stream }, limits, onFrame }: ChannelParts): void {
     let hasFrame = false
     const parser = new FrameParser(limits.frameBytesMax, (kind, payload) => {
       hasFrame = true
-      if (this.closed.aborted) return
+      if (this.closed.aborted || this.#framePings?.take(kind)) return
       this.#noteUse(kind)
       onFrame(this, kind, payload)
     })
     stream.on('data', (chunk: Buffer) => {
       this.#isAnswerAwaited = false
+      this.#framePings?.heard(chunk.length)
       hasFrame = false
       try {
         parser.push(chunk)
@@ -198,6 +195,7 @@ export class Http2Channel implements PeerChannel {
     stream.once('end', () => this.close('the peer closed it'))
     stream.on('error', (error) => this.cut(messageOf(error)))
     stream.once('close', () => this.close('the connection ended'))
+    stream.resume()
   }
 
   #noteUse(kind: number): void {
@@ -207,7 +205,7 @@ export class Http2Channel implements PeerChannel {
   /** @returns false when it was closed before */
   #markClosed(reason: string): boolean {
     if (this.closed.aborted) return false
-    this.#writer.drain()
+    if (this.#carrier.stream.writable) this.#writer.drain()
     const message = `The channel to ${this.peer.nodeId} at ${this.remoteAddress} is closed: ${reason}.`
     const details = { peer: this.peer.nodeId, address: this.remoteAddress }
     this.#closed.abort(new TransportError('P2P_TRANSPORT_CHANNEL_CLOSED', message, details))

@@ -5,14 +5,14 @@ export interface DialId {
   count: number
 }
 
-/** As the value of the `p2p-dial` header: `0123456789abcdef.42`. */
+/** As it travels: `0123456789abcdef.42`. */
 export function formatDialId({ instance, count }: DialId): string {
   return `${instance}.${count}`
 }
 
-/** @returns undefined when the header is missing or has another form */
-export function parseDialId(header: string | string[] | undefined): DialId | undefined {
-  const match = typeof header === 'string' ? /^([0-9a-f]{16})\.(\d{1,15})$/.exec(header) : undefined
+/** @returns undefined when the text is missing or has another form */
+export function parseDialId(text: unknown): DialId | undefined {
+  const match = typeof text === 'string' ? /^([0-9a-f]{16})\.(\d{1,15})$/.exec(text) : undefined
   return match ? { instance: match[1] as string, count: Number(match[2]) } : undefined
 }
 

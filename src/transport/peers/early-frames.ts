@@ -1,13 +1,13 @@
 import { FRAME_HEADER_BYTES } from '../../base/frames.ts'
 import { FRAME_KINDS } from '../../base/peer.ts'
-import type { Http2Channel } from './channel.ts'
+import type { Channel } from './channel.ts'
 
 /** A moment's calls and gossip. What is beyond it is lost, as all of it was to a node that had not begun. */
 const EARLY_BYTES_MAX = 4 * 1024 * 1024
 const KNOWN_KINDS: ReadonlySet<number> = new Set(Object.values(FRAME_KINDS))
 
 interface EarlyFrame {
-  readonly channel: Http2Channel
+  readonly channel: Channel
   readonly kind: number
   readonly payload: Uint8Array
 }
@@ -21,7 +21,7 @@ export class EarlyFrames {
   #bytes = 0
 
   /** @returns false: it is of no kind that there will be a handler for, or there is no room */
-  keep(channel: Http2Channel, kind: number, payload: Uint8Array): boolean {
+  keep(channel: Channel, kind: number, payload: Uint8Array): boolean {
     const bytes = FRAME_HEADER_BYTES + payload.length
     if (!KNOWN_KINDS.has(kind) || this.#bytes + bytes > EARLY_BYTES_MAX) return false
     this.#bytes += bytes

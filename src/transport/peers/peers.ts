@@ -17,23 +17,24 @@ import {
 import type { Random } from '../../base/random.ts'
 import { SharedTask } from '../../base/shared-task.ts'
 import { abortAfter, type Clock, type Timer } from '../../base/time.ts'
-import { type ChannelParts, Http2Channel, RELEASE_KIND, WINDOW_BYTES } from './channel.ts'
+import type { Carrier, ChannelRequest, IncomingRequest, Refusal } from './carriers/carrier.ts'
+import { CHANNEL_PATH, incomingOverHttp2, requestOverHttp2 } from './carriers/http2-carrier.ts'
+import { CHANNEL_PROTOCOL, incomingOverTls, requestOverTls } from './carriers/tls-carrier.ts'
+import { Channel, RELEASE_KIND } from './channel.ts'
 import { unreachable } from '../dial/connect-tls.ts'
 import { connectToPeer, type PeerConnection } from '../dial/connect-to-peer.ts'
-import { type DialId, formatDialId, isLaterDial, isOtherRun, parseDialId } from './dial-id.ts'
+import { type DialId, isLaterDial, isOtherRun } from './dial-id.ts'
 import { EarlyFrames } from './early-frames.ts'
 import { formatHostPort, parseHostPort } from '../host-port.ts'
-import { DEFAULT_PEERS_LIMITS, type PeersLimits } from './peers-limits.ts'
+import { DEFAULT_PEERS_LIMITS, type PeersLimits, TURN_BYTES } from './peers-limits.ts'
 import { serialOf } from '../peer-certificate.ts'
 import { raceAddresses } from '../dial/race-addresses.ts'
-import { CHANNEL_PATH, type ChannelAnswer, MOVE_HEADER, PROTOCOL_VERSION, requestChannel } from './request-channel.ts'
-import { answerHttp2, problem } from '../route.ts'
-import type { StreamRequest, Transport } from '../transport.ts'
+import type { ProtocolConnection, Transport } from '../transport.ts'
 import { TrustedIssuers } from '../trusted-issuers.ts'
-import { TurnShare } from './turn-share.ts'
+import { TurnShare } from '../turn-share.ts'
 
 export interface PeersNeeds {
-  transport: Pick<Transport, 'stream'>
+  transport: Pick<Transport, 'protocol' | 'stream'>
   clock: Clock
   random: Random
   log: Logger
@@ -87,7 +88,7 @@ export function createPeers(needs: PeersNeeds, options: PeersOptions): MovablePe
 
 /** An open channel, and the last dial of its peer that is known to be older than it. */
 interface Registered {
-  channel: Http2Channel
+  channel: Channel
   peerDial: DialId
   verified: Verified
 }
@@ -129,7 +130,7 @@ class ChannelRegistry implements MovablePeers, Component {
   /** Requests of peers that wait because this node's own request to the same peer goes first. */
   readonly #parked = new Map<NodeId, () => void>()
   /** Every channel whose socket is not closed yet. */
-  readonly #unfinished = new Set<Http2Channel>()
+  readonly #unfinished = new Set<Channel>()
 
   constructor(needs: PeersNeeds, options: PeersOptions) {
     this.#needs = needs
@@ -146,7 +147,9 @@ class ChannelRegistry implements MovablePeers, Component {
     signal.throwIfAborted()
     this.#instance = toHex(this.#needs.random.bytes(8))
     this.#isRunning = true
-    this.#needs.transport.stream('POST', CHANNEL_PATH, (request) => this.#onRequest(request))
+    const { transport } = this.#needs
+    transport.protocol(CHANNEL_PROTOCOL, (connection) => void this.#onConnection(connection))
+    transport.stream('POST', CHANNEL_PATH, (request) => this.#onRequest(incomingOverHttp2(request)))
     this.#unsubscribe = this.#needs.revocations.onChange(() => this.#cutRevoked())
     this.#timer = this.#clock.every(this.#limits.checkMs, () => {
       for (const channel of this.#unfinished) channel.checkAlive()
@@ -253,7 +256,7 @@ class ChannelRegistry implements MovablePeers, Component {
             this.#clock,
             this.#limits.dialTimeoutMs,
             { signal: ended, late: () => unreachable(address, 'it did not answer in time') },
-            (inTime) => connectToPeer(address, expected, this.#needs, inTime),
+            (inTime) => connectToPeer(address, expected, this.#needs, inTime, [CHANNEL_PROTOCOL, 'h2']),
           ),
         (late) => late.socket.destroy(),
         signal,
@@ -267,30 +270,26 @@ class ChannelRegistry implements MovablePeers, Component {
     const { peer, address } = connection
     const dial = { instance: this.#instance, count: ++this.#dialCount }
     const late = (): Error => unreachable(address, 'it did not answer in time')
+    const request = connection.socket.alpnProtocol === CHANNEL_PROTOCOL ? requestOverTls : requestOverHttp2
     const answer = await abortAfter(this.#clock, this.#limits.dialTimeoutMs, { signal, late }, (inTime) =>
-      requestChannel(connection, { dial, isMove }, inTime),
+      request(connection, { dial, isMove }, inTime),
     )
     if (!answer.isOpen) return this.#onRefusal(peer, address, answer)
-    const { stream, session, peerDial } = answer
+    const { carrier, peerDial } = answer
     if (isMove && this.#isOtherProcess(peer.nodeId, peerDial)) {
-      session.destroy()
+      carrier.destroy()
       throw unreachable(address, `another machine there is ${peer.nodeId}, too`)
     }
-    if (signal.aborted || stream.destroyed || this.#needs.revocations.isRevoked(connection.serial)) {
-      session.destroy()
+    if (signal.aborted || !carrier.stream.readable || this.#needs.revocations.isRevoked(connection.serial)) {
+      carrier.destroy()
       throw signal.aborted ? signal.reason : unreachable(address, 'the connection ended at once')
     }
     const remoteAddress = formatHostPort(connection.remoteAddress, connection.remotePort)
     const facts = { peer, peerSerial: connection.serial, remoteAddress, dialled: true }
-    return this.#register(
-      this.#channelOn({ stream, session, socket: connection.socket }, facts),
-      peerDial,
-      connection,
-      isMove,
-    )
+    return this.#register(this.#channelOn(carrier, facts), peerDial, connection, isMove)
   }
 
-  #onRefusal(peer: NodeIdentity, address: string, refusal: ChannelAnswer & { isOpen: false }): PeerChannel {
+  #onRefusal(peer: NodeIdentity, address: string, refusal: Refusal): PeerChannel {
     const open = this.get(peer.nodeId)
     // The peer's own request came first, and the channel it made is there.
     if (refusal.status === 409 && open) return open
@@ -305,18 +304,24 @@ class ChannelRegistry implements MovablePeers, Component {
 
   // ---- Accepting ----
 
-  #onRequest(request: StreamRequest): void {
-    const { connection, headers } = request
+  /** Never rejects. */
+  async #onConnection(connection: ProtocolConnection): Promise<void> {
+    const request = await incomingOverTls(connection, this.#clock, this.#limits.dialTimeoutMs)
+    if (!request) return
+    if (connection.isSurplus) refuse(request, 503, 'your address has as many connections open here as it may')
+    else this.#onRequest(request)
+  }
+
+  #onRequest(request: IncomingRequest): void {
+    const { connection, asked, version } = request
     const peer = connection.identity
-    const dial = parseDialId(headers['p2p-dial'])
     if (!this.#isRunning) refuse(request, 503, 'this node is stopping')
     else if (!peer) refuse(request, 403, this.#whyUnverified(request))
     else if (connection.tlsVersion !== 'TLSv1.3') refuse(request, 403, 'a channel needs TLS 1.3')
-    else if (headers['p2p-protocol'] !== PROTOCOL_VERSION || !dial)
-      refuse(request, 400, `this node speaks version ${PROTOCOL_VERSION} of the channel protocol`)
+    else if (!asked) refuse(request, 400, `this node speaks version ${version} of the channel protocol here`)
     else if (peer.nodeId === this.#nodeId) refuse(request, 403, `this node is ${peer.nodeId} itself`)
-    else if (this.#isOtherProcess(peer.nodeId, dial)) void this.#acceptUnlessCopied(request, peer)
-    else this.#acceptInTurn(request, peer, dial)
+    else if (this.#isOtherProcess(peer.nodeId, asked.dial)) void this.#acceptUnlessCopied(request, peer)
+    else this.#acceptInTurn(request, peer, asked)
   }
 
   #isOtherProcess(nodeId: NodeId, dial: DialId): boolean {
@@ -328,7 +333,7 @@ class ChannelRegistry implements MovablePeers, Component {
    * A node that was started again has lost its channel. Where that still answers, a second machine has its identity, with a copy of its
    * disk: the one that was there first stays. Never rejects.
    */
-  async #acceptUnlessCopied(request: StreamRequest, { nodeId }: NodeIdentity): Promise<void> {
+  async #acceptUnlessCopied(request: IncomingRequest, { nodeId }: NodeIdentity): Promise<void> {
     const first = this.#channels.get(nodeId)?.channel
     if (!(await first?.answers(this.#limits.copyProbeMs))) {
       first?.cut('its node was started again')
@@ -343,10 +348,10 @@ class ChannelRegistry implements MovablePeers, Component {
   }
 
   /** Two nodes that dial each other at once: the request of the smaller node id goes first. */
-  #acceptInTurn(request: StreamRequest, peer: NodeIdentity, dial: DialId): void {
+  #acceptInTurn(request: IncomingRequest, peer: NodeIdentity, asked: ChannelRequest): void {
     const own = this.#requests.get(peer.nodeId)
     if (!own || peer.nodeId < this.#nodeId) {
-      this.#accept(request, peer, dial)
+      this.#accept(request, peer, asked)
       return
     }
     // Only the last of a peer's requests can still be wanted.
@@ -362,10 +367,8 @@ class ChannelRegistry implements MovablePeers, Component {
     own.settled.then(settle, settle)
   }
 
-  #accept(request: StreamRequest, peer: NodeIdentity, dial: DialId): void {
-    const { stream, connection } = request
-    const session = stream.session
-    if (stream.destroyed || stream.closed || !session) return
+  #accept(request: IncomingRequest, peer: NodeIdentity, { dial, isMove }: ChannelRequest): void {
+    const { connection } = request
     const current = this.#channels.get(peer.nodeId)
     // It was sent before the channel that is open now, and comes late. A request that the peer sent after it means that
     // the peer has lost that channel, whatever this node thinks of it.
@@ -373,20 +376,20 @@ class ChannelRegistry implements MovablePeers, Component {
       refuse(request, 409, 'another request came first')
       return
     }
-    session.settings({ initialWindowSize: WINDOW_BYTES })
-    stream.respond({ ':status': 200, 'p2p-protocol': PROTOCOL_VERSION, 'p2p-dial': this.#dialId() })
+    const carrier = request.accept({ instance: this.#instance, count: this.#dialCount })
+    if (!carrier) return
     const remoteAddress = formatHostPort(connection.remoteAddress, connection.remotePort)
     const facts = { peer, peerSerial: connection.serial as string, remoteAddress, dialled: false }
-    const channel = this.#channelOn({ stream, session, socket: undefined }, facts)
+    const channel = this.#channelOn(carrier, facts)
     const { issuer, notAfterMs = 0 } = connection
     const verified = { issuer, notAfterMs, verifiedUnder: this.#issuers.trustPem }
-    this.#register(channel, dial, verified, request.headers[MOVE_HEADER] === '1')
+    this.#register(channel, dial, verified, isMove)
     // Callers waiting for this peer get its channel.
     this.#dials.get(peer.nodeId)?.fulfil(channel)
     this.#requests.get(peer.nodeId)?.fulfil(channel)
   }
 
-  #whyUnverified({ connection }: StreamRequest): string {
+  #whyUnverified({ connection }: IncomingRequest): string {
     if (!connection.serial) return 'a channel needs a node certificate'
     if (this.#needs.revocations.isRevoked(connection.serial)) return `certificate ${connection.serial} has been revoked`
     return `certificate ${connection.serial} has expired or is not a node certificate of cluster ${this.#cluster()}`
@@ -394,17 +397,14 @@ class ChannelRegistry implements MovablePeers, Component {
 
   // ---- Open channels ----
 
-  #channelOn(
-    connection: Pick<ChannelParts, 'stream' | 'session' | 'socket'>,
-    facts: Pick<PeerChannel, 'peer' | 'peerSerial' | 'remoteAddress' | 'dialled'>,
-  ): Http2Channel {
-    const share = this.#channelsOf(facts.peer.nodeId)[0]?.share ?? new TurnShare()
+  #channelOn(carrier: Carrier, facts: Pick<PeerChannel, 'peer' | 'peerSerial' | 'remoteAddress' | 'dialled'>): Channel {
+    const share = this.#channelsOf(facts.peer.nodeId)[0]?.share ?? new TurnShare(TURN_BYTES)
     const shared = { clock: this.#clock, limits: this.#limits, share, onFrame: this.#onFrame }
-    return new Http2Channel({ ...connection, ...facts, ...shared })
+    return new Channel({ carrier, ...facts, ...shared })
   }
 
   #register(
-    channel: Http2Channel,
+    channel: Channel,
     peerDial: DialId,
     { issuer, notAfterMs, verifiedUnder }: Verified,
     isMove: boolean,
@@ -424,7 +424,7 @@ class ChannelRegistry implements MovablePeers, Component {
   }
 
   /** Oldest first. */
-  #channelsOf(nodeId: NodeId): Http2Channel[] {
+  #channelsOf(nodeId: NodeId): Channel[] {
     return [...this.#unfinished].filter(({ peer }) => peer.nodeId === nodeId)
   }
 
@@ -435,7 +435,7 @@ class ChannelRegistry implements MovablePeers, Component {
     for (const channel of channels.slice(0, surplus)) channel.cut('the peer has too many channels')
   }
 
-  #onClosed(channel: Http2Channel): void {
+  #onClosed(channel: Channel): void {
     const peerId = channel.peer.nodeId
     if (this.#channels.get(peerId)?.channel === channel) this.#channels.delete(peerId)
     this.#log.debug('A channel is closed.', { peer: peerId, why: messageOf(channel.closed.reason) })
@@ -444,7 +444,7 @@ class ChannelRegistry implements MovablePeers, Component {
   }
 
   /** Takes a channel out of use. Calls in flight, and frames sent before the peer knew, are still answered. */
-  #takeOutOfUse(channel: Http2Channel): void {
+  #takeOutOfUse(channel: Channel): void {
     const peerId = channel.peer.nodeId
     if (this.#channels.get(peerId)?.channel !== channel) return
     this.#channels.delete(peerId)
@@ -452,7 +452,7 @@ class ChannelRegistry implements MovablePeers, Component {
     this.#notify(this.#closeListeners, channel)
   }
 
-  readonly #onFrame = (channel: Http2Channel, kind: number, payload: Uint8Array): void => {
+  readonly #onFrame = (channel: Channel, kind: number, payload: Uint8Array): void => {
     if (kind === RELEASE_KIND) {
       this.#takeOutOfUse(channel)
       return
@@ -463,7 +463,7 @@ class ChannelRegistry implements MovablePeers, Component {
       this.#log.debug('Dropped a frame of a kind that nobody handles.', { kind, peer: channel.peer.nodeId })
   }
 
-  #handle(handler: FrameHandler, channel: Http2Channel, payload: Uint8Array): void {
+  #handle(handler: FrameHandler, channel: Channel, payload: Uint8Array): void {
     try {
       handler(channel, payload)
     } catch (error) {
@@ -496,10 +496,6 @@ class ChannelRegistry implements MovablePeers, Component {
     })
   }
 
-  #dialId(): string {
-    return formatDialId({ instance: this.#instance, count: this.#dialCount })
-  }
-
   #stopped(): TransportError {
     return new TransportError('P2P_TRANSPORT_CHANNEL_CLOSED', `Node ${this.#nodeId} opens no channels: it is stopping.`)
   }
@@ -512,10 +508,8 @@ class ChannelRegistry implements MovablePeers, Component {
   }
 }
 
-function refuse({ stream }: StreamRequest, status: number, detail: string, code?: ErrorCode): void {
-  if (stream.destroyed || stream.closed) return
-  answerHttp2(stream, problem(status, 'Channel refused', detail, code))
-  stream.close()
+function refuse(request: IncomingRequest, status: number, detail: string, code?: ErrorCode): void {
+  request.refuse({ status, detail, code })
 }
 
 /** One error for all addresses: with their common code if they have one. */

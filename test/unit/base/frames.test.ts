@@ -74,7 +74,7 @@ function slowLine() {
 }
 
 test('writers that share their memory deliver every frame as it was when it was written, however slow their sinks are', () => {
-  const nearEndOfBlock = [16_384, 131_072].map((end) => fc.integer({ min: end - 12, max: end }))
+  const nearEndOfBlock = [16_384, 262_144].map((end) => fc.integer({ min: end - 12, max: end }))
   const length = fc.oneof(fc.nat(50), fc.nat(300_000), ...nearEndOfBlock)
   const step = fc.record({ isFirst: fc.boolean(), length, cut: fc.nat(20), taken: fc.nat(3) })
   fc.assert(

@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import type { Http2Session } from 'node:http2'
 import { test } from 'node:test'
 import { SessionProbe } from '../../../src/transport/session-probe.ts'
 
@@ -10,7 +9,7 @@ function stubSession() {
 }
 
 function probeOf(stub: ReturnType<typeof stubSession>): SessionProbe {
-  const probe = new SessionProbe(stub as unknown as Http2Session, { idleChecks: 4, answerChecks: 2 })
+  const probe = new SessionProbe(stub, { idleChecks: 4, answerChecks: 2 })
   assert.equal(probe.check(), true)
   return probe
 }

@@ -7,7 +7,7 @@ import { type Clock, delay } from '../../../base/time.ts'
 import { RECORD_MS_MAX } from '../routing/resilience.ts'
 import { refusalOf, refusalOfPeer } from './access.ts'
 import { CallersErrors } from './callers-errors.ts'
-import { SwapRemoveList } from './swap-remove-list.ts'
+import { SwapRemoveList } from '../../../base/swap-remove-list.ts'
 import {
   DeadlineTimer,
   idle,

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { TURN_BYTES, TurnShare } from '../../../../src/transport/peers/turn-share.ts'
+import { TURN_BYTES } from '../../../src/transport/peers/peers-limits.ts'
+import { TurnShare } from '../../../src/transport/turn-share.ts'
 
 test('a share is used up by bytes, comes back whole with the next turn, and then calls who waited', () => {
   const turns: (() => void)[] = []
-  const share = new TurnShare((callback) => turns.push(callback))
+  const share = new TurnShare(TURN_BYTES, (callback) => turns.push(callback))
   const renewed: string[] = []
   assert.equal(share.take(TURN_BYTES - 1), true)
   assert.equal(share.take(1), false)
@@ -19,7 +20,7 @@ test('a share is used up by bytes, comes back whole with the next turn, and then
 
 test('who waits again right away waits for one more turn', () => {
   const turns: (() => void)[] = []
-  const share = new TurnShare((callback) => turns.push(callback))
+  const share = new TurnShare(TURN_BYTES, (callback) => turns.push(callback))
   let count = 0
   const readOn = (): void => {
     if (++count < 3 && !share.take(TURN_BYTES)) share.whenRenewed(readOn)

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { SwapRemoveList } from '../../../../../src/service/calls/dispatch/swap-remove-list.ts'
+import { SwapRemoveList } from '../../../src/base/swap-remove-list.ts'
 
 test('a bag does what a set does, in no order', () => {
   const step = fc.record({ which: fc.nat(9), isAdded: fc.boolean() })

@@ -1,0 +1,139 @@
+import {
+  type ClientHttp2Session,
+  type ClientHttp2Stream,
+  connect,
+  type Http2Session,
+  type Http2Stream,
+  type IncomingHttpHeaders,
+  type IncomingHttpStatusHeader,
+} from 'node:http2'
+import type { TLSSocket } from 'node:tls'
+import { readBody } from '../../body.ts'
+import { unreachable } from '../../dial/connect-tls.ts'
+import type { PeerConnection } from '../../dial/connect-to-peer.ts'
+import { answerHttp2, problem } from '../../route.ts'
+import type { StreamRequest } from '../../transport.ts'
+import { formatDialId, parseDialId } from '../dial-id.ts'
+import {
+  type Carrier,
+  type ChannelAnswer,
+  type ChannelRequest,
+  type IncomingRequest,
+  membersOf,
+  OPENING_BYTES_MAX,
+  refusedAnswer,
+} from './carrier.ts'
+
+/* Version 1 of the channel protocol, which nodes of earlier releases speak: frames on one stream of HTTP/2. */
+
+export const CHANNEL_PATH = '/p2p/v1/channel'
+const VERSION = '1'
+const MOVE_HEADER = 'p2p-move'
+
+/**
+ * Flow-control windows (RFC 9113 section 5.2) of a channel's stream and session. With the default of 64 KiB a stream
+ * carries at most 64 KiB per round trip: 1.3 MB/s at 50 ms. 4 MiB fill 1 Gbit/s at 32 ms.
+ */
+const WINDOW_BYTES = 4 * 1024 * 1024
+
+/**
+ * Asks a verified peer for a channel, on its connection, which then carries nothing else; ends the connection unless
+ * the answer is a channel.
+ * @throws {TransportError} P2P_TRANSPORT_UNREACHABLE
+ * @throws the signal's reason when it is aborted
+ */
+export async function requestOverHttp2(
+  { socket, address }: PeerConnection,
+  request: ChannelRequest,
+  signal: AbortSignal,
+): Promise<ChannelAnswer> {
+  const session = connect(`https://${address}`, {
+    createConnection: () => socket,
+    settings: { enablePush: false, initialWindowSize: WINDOW_BYTES },
+  })
+  // Its stream tells of its end.
+  session.on('error', () => {})
+  const onAbort = (): void => session.destroy()
+  signal.addEventListener('abort', onAbort, { once: true })
+  try {
+    signal.throwIfAborted()
+    const { stream, headers } = await ask(session, address, request)
+    const peerDial = parseDialId(headers['p2p-dial'])
+    if (headers[':status'] === 200 && peerDial && !stream.destroyed)
+      return { isOpen: true, carrier: carrierOn(stream, session, socket), peerDial }
+    const body = await readBody(stream, OPENING_BYTES_MAX, headers['content-length'])
+    session.destroy()
+    return refusedAnswer(headers[':status'] ?? 0, membersOf(body))
+  } catch (error) {
+    session.destroy()
+    throw signal.aborted ? signal.reason : error
+  } finally {
+    signal.removeEventListener('abort', onAbort)
+  }
+}
+
+/** The request on a stream that this node has accepted. */
+export function incomingOverHttp2({ stream, headers, connection }: StreamRequest): IncomingRequest {
+  const dial = headers['p2p-protocol'] === VERSION ? parseDialId(headers['p2p-dial']) : undefined
+  return {
+    connection,
+    version: VERSION,
+    asked: dial && { dial, isMove: headers[MOVE_HEADER] === '1' },
+    accept(ownDial) {
+      const { session } = stream
+      if (stream.destroyed || stream.closed || !session) return undefined
+      session.settings({ initialWindowSize: WINDOW_BYTES })
+      stream.respond({ ':status': 200, 'p2p-protocol': VERSION, 'p2p-dial': formatDialId(ownDial) })
+      return carrierOn(stream, session)
+    },
+    refuse({ status, detail, code }) {
+      if (stream.destroyed || stream.closed) return
+      answerHttp2(stream, problem(status, 'Channel refused', detail, code))
+      stream.close()
+    },
+  }
+}
+
+/** @param socket where this node dialled: the server keeps those that it has accepted */
+function carrierOn(stream: Http2Stream, session: Http2Session, socket?: TLSSocket): Carrier {
+  session.setLocalWindowSize(WINDOW_BYTES)
+  return {
+    stream,
+    pings: session,
+    closed: new Promise((resolve) => session.once('close', resolve)),
+    end() {
+      stream.end()
+      session.close()
+    },
+    destroy() {
+      const wasClosing = session.closed
+      session.destroy()
+      // A session that was closing still waits for the peer to end its side, and a machine that hangs never does.
+      if (wasClosing) socket?.destroy()
+    },
+  }
+}
+
+type AnswerHeaders = IncomingHttpHeaders & IncomingHttpStatusHeader
+
+function ask(
+  session: ClientHttp2Session,
+  address: string,
+  { dial, isMove }: ChannelRequest,
+): Promise<{ stream: ClientHttp2Stream; headers: AnswerHeaders }> {
+  return new Promise((resolve, reject) => {
+    const headers = {
+      ':method': 'POST',
+      ':path': CHANNEL_PATH,
+      'content-type': 'application/octet-stream',
+      'p2p-protocol': VERSION,
+      'p2p-dial': formatDialId(dial),
+      ...(isMove && { [MOVE_HEADER]: '1' }),
+    }
+    const stream = session.request(headers, { endStream: false })
+    const onLost = (): void => reject(unreachable(address, 'the connection ended before the peer answered'))
+    stream.once('close', onLost)
+    stream.on('error', onLost)
+    stream.once('response', (answer) => resolve({ stream, headers: answer }))
+  })
+}

@@ -1,0 +1,119 @@
+import type { TLSSocket } from 'node:tls'
+import type { Clock } from '../../../base/time.ts'
+import { unreachable } from '../../dial/connect-tls.ts'
+import type { PeerConnection } from '../../dial/connect-to-peer.ts'
+import type { ProtocolConnection } from '../../transport.ts'
+import { formatDialId, parseDialId } from '../dial-id.ts'
+import {
+  type Carrier,
+  type ChannelAnswer,
+  type ChannelRequest,
+  type IncomingRequest,
+  membersOf,
+  OPENING_BYTES_MAX,
+  refusedAnswer,
+} from './carrier.ts'
+
+/* Version 2 of the channel protocol: a line of JSON each way, then frames on the TLS connection itself. */
+
+const VERSION = '2'
+/** Its name in ALPN (RFC 7301). */
+export const CHANNEL_PROTOCOL = `p2p/${VERSION}`
+
+const LINE_FEED = 0x0a
+
+/**
+ * Asks a verified peer for a channel; ends the connection unless the answer is one.
+ * @throws {TransportError} P2P_TRANSPORT_UNREACHABLE
+ * @throws the signal's reason when it is aborted
+ */
+export async function requestOverTls(
+  { socket, address }: PeerConnection,
+  { dial, isMove }: ChannelRequest,
+  signal: AbortSignal,
+): Promise<ChannelAnswer> {
+  const cut = (): void => void socket.destroy()
+  signal.addEventListener('abort', cut, { once: true })
+  if (signal.aborted) cut()
+  else socket.write(lineOf({ dial: formatDialId(dial), move: isMove }))
+  const answer = await readOpening(socket)
+  signal.removeEventListener('abort', cut)
+  signal.throwIfAborted()
+  if (!answer) throw unreachable(address, 'the connection ended before the peer answered')
+  const { status } = answer
+  const peerDial = parseDialId(answer['dial'])
+  if (status === 200 && peerDial) return { isOpen: true, carrier: carrierOn(socket), peerDial }
+  cut()
+  return refusedAnswer(typeof status === 'number' ? status : 0, answer)
+}
+
+/**
+ * Reads the request on a connection that this node has accepted. Never rejects.
+ * @param patienceMs how long the other end may take for its request, and to leave when it is refused
+ * @returns undefined when the connection has ended without one
+ */
+export async function incomingOverTls(
+  { socket, connection }: ProtocolConnection,
+  clock: Clock,
+  patienceMs: number,
+): Promise<IncomingRequest | undefined> {
+  const cut = (): void => void socket.destroy()
+  let late = clock.after(patienceMs, cut)
+  socket.setNoDelay(true).once('close', () => late.cancel())
+  const request = await readOpening(socket)
+  late.cancel()
+  if (!request) return undefined
+  const dial = parseDialId(request['dial'])
+  return {
+    connection,
+    version: VERSION,
+    asked: dial && { dial, isMove: request['move'] === true },
+    accept(ownDial) {
+      if (!socket.writable || !socket.readable) return undefined
+      socket.write(lineOf({ status: 200, dial: formatDialId(ownDial) }))
+      return carrierOn(socket)
+    },
+    refuse(refusal) {
+      if (!socket.writable) return
+      late = clock.after(patienceMs, cut)
+      socket.end(lineOf(refusal))
+    },
+  }
+}
+
+function carrierOn(socket: TLSSocket): Carrier {
+  return {
+    stream: socket,
+    closed: new Promise((resolve) => (socket.closed ? resolve() : socket.once('close', () => resolve()))),
+    end: () => void socket.end(),
+    destroy: () => void socket.destroy(),
+  }
+}
+
+function lineOf(message: object): string {
+  return `${JSON.stringify(message)}\n`
+}
+
+/**
+ * Reads the first line, and leaves the socket paused before what follows it.
+ * @returns undefined when the connection has ended before, or was cut because the line is too long
+ */
+function readOpening(socket: TLSSocket): Promise<Record<string, unknown> | undefined> {
+  if (socket.destroyed) return Promise.resolve(undefined)
+  return new Promise((resolve) => {
+    let bytes = Buffer.alloc(0)
+    const onClose = (): void => resolve(undefined)
+    const onData = (chunk: Buffer): void => {
+      bytes = Buffer.concat([bytes, chunk])
+      const end = bytes.subarray(0, OPENING_BYTES_MAX).indexOf(LINE_FEED)
+      if (end === -1) {
+        if (bytes.length >= OPENING_BYTES_MAX) socket.destroy()
+        return
+      }
+      socket.pause().off('data', onData).off('close', onClose)
+      if (end + 1 < bytes.length) socket.unshift(bytes.subarray(end + 1))
+      resolve(membersOf(bytes.subarray(0, end)))
+    }
+    socket.on('data', onData).once('close', onClose)
+  })
+}

@@ -66,6 +66,8 @@ export async function serveHttp2Route(
   stream: ServerHttp2Stream,
   headers: IncomingHttpHeaders,
 ): Promise<void> {
+  // Reset while it waited for its turn.
+  if (stream.destroyed || stream.closed) return
   const answer = await answerOf(context, stream, stream, headers)
   if (!answer || stream.destroyed || stream.closed) return
   answerHttp2(stream, answer)

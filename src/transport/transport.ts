@@ -343,7 +343,8 @@ class TlsServer implements Transport, Component {
       this.#factsOfStream.set(stream, connection.facts)
       return false
     }
-    void serveHttp2Route(this.#routeContext(handler, method, url, connection.facts), stream, headers)
+    const context = this.#routeContext(handler, method, url, connection.facts)
+    connection.share.run(() => void serveHttp2Route(context, stream, headers))
     return true
   }
 

@@ -11,6 +11,7 @@ import { codeOf } from '../../src/base/errors.ts'
 import { silentLogger } from '../../src/base/log.ts'
 import { systemClock } from '../../src/platform/index.ts'
 import { createTransport, type RouteRequest } from '../../src/transport/index.ts'
+import { TURN_REQUESTS } from '../../src/transport/listen/http2-connection.ts'
 import { createTestAuthority, TestCredentials, TestRevocations } from '../unit/transport/certificates.ts'
 import { ManualClock } from '../support/manual-clock.ts'
 import {
@@ -552,4 +553,24 @@ test('stop is not held open by clients that read nothing, say nothing or speak s
   ends.push(once(working.resume(), 'close'))
   clock.advance(3_000)
   await Promise.all([stopped, ...ends])
+})
+
+test('many requests of one connection begin in their order, a share of them in each turn of the event loop', async () => {
+  const { port, transport } = await startServer()
+  const begun: string[] = []
+  let inTurn = 0
+  let most = 0
+  transport.route('POST', '/count', async (request) => {
+    if (inTurn === 0) setImmediate(() => (inTurn = 0))
+    most = Math.max(most, ++inTurn)
+    begun.push(request.query.get('n') as string)
+    return { status: 200, body: await request.body() }
+  })
+  const session = await openHttp2(port)
+  const numbers = Array.from({ length: 100 }, (_, n) => String(n))
+  const answers = await Promise.all(numbers.map((n) => askHttp2(session, `/count?n=${n}`, n)))
+  assert.deepEqual([answers.map(({ text }) => text), begun], [numbers, numbers])
+  // This test's turn may begin in the midst of the server's.
+  assert.ok(most <= 2 * TURN_REQUESTS, `${most} requests in one turn`)
+  session.destroy()
 })

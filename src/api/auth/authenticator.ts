@@ -67,7 +67,8 @@ class StandardAuthenticator implements Authenticator {
   }
 
   async authenticate({ headers, connection }: Credentialed): Promise<Principal> {
-    if (connection.identity) return nodePrincipal(connection.identity, this.#cluster())
+    const { identity } = connection
+    if (identity) return nodePrincipal(identity, this.#cluster())
     const token = tokenOf(headers)
     if (token === undefined) return ANONYMOUS
     const principal = await this.#ownerOf(token)

@@ -8,14 +8,14 @@ export interface RequestCounts {
 }
 
 export function createRequestCounts(): RequestCounts {
-  const counts = new Map<string, { route: string; status: number; count: number }>()
+  const counts = new Map<string, Map<number, number>>()
   return {
     add(route = 'unknown' as RouteKey, status) {
-      const key = `${route} ${status}`
-      const entry = counts.get(key)
-      if (entry) entry.count++
-      else counts.set(key, { route, status, count: 1 })
+      const byStatus = counts.get(route)
+      if (byStatus) byStatus.set(status, (byStatus.get(status) ?? 0) + 1)
+      else counts.set(route, new Map([[status, 1]]))
     },
-    list: () => [...counts.values()],
+    list: () =>
+      [...counts].flatMap(([route, byStatus]) => [...byStatus].map(([status, count]) => ({ route, status, count }))),
   }
 }

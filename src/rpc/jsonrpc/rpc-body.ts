@@ -72,10 +72,10 @@ function entryOf(value: unknown): RpcEntry {
   if (params !== undefined && (typeof params !== 'object' || params === null)) {
     return reject('"params" must be an object or an array')
   }
-  const call = { kind: 'call', id: hasId ? usableId : undefined, method, params } as const
-  if (jsonrpc === '2.0') return { ...call, envelope: '2.0' }
+  if (jsonrpc === '2.0') return { kind: 'call', envelope: '2.0', id: hasId ? usableId : undefined, method, params }
   // The older envelope always has an id; without one nothing would mark the object as a request.
-  if (jsonrpc === undefined && hasId && id !== null) return { ...call, envelope: 'legacy' }
+  if (jsonrpc === undefined && usableId !== null)
+    return { kind: 'call', envelope: 'legacy', id: usableId, method, params }
   return reject('"jsonrpc" must be exactly "2.0"')
 }
 

@@ -1,25 +1,38 @@
 import { constants, type ServerHttp2Session, type ServerHttp2Stream } from 'node:http2'
+import { type Indexed, SwapRemoveList } from '../../base/swap-remove-list.ts'
 import type { Clock } from '../../base/time.ts'
 import type { ConnectionFacts } from '../connection-facts.ts'
 import { type SessionPatience, SessionProbe } from '../session-probe.ts'
 import type { TransportLimits } from '../transport-limits.ts'
+import { TurnShare } from '../turn-share.ts'
 
 /** Counted in checks, one every `keepAliveMs`. */
 const PATIENCE: SessionPatience = { idleChecks: 1, answerChecks: 1 }
 
 /**
+ * Requests to routes that one connection may begin in a turn of the event loop. node:http2 sends answers at the end of a turn: with a
+ * hundred requests in one, client and node would wait for each other, and everybody else for both.
+ */
+export const TURN_REQUESTS = 16
+
+interface OpenStream extends Indexed {
+  readonly stream: ServerHttp2Stream
+  /** Its start, if its body has a time limit; else infinity. */
+  readonly sinceMs: number
+}
+
+/**
  * A client's HTTP/2 session and its open streams; finds those that are dead, idle or overdue. The work per stream is kept small on
- * purpose: no closure, no timer.
+ * purpose: no timer, no hash table.
  */
 export class Http2Connection {
   readonly facts: ConnectionFacts
+  readonly share = new TurnShare(TURN_REQUESTS)
   readonly #session: ServerHttp2Session
   readonly #clock: Clock
   readonly #probe: SessionProbe
-  /** Start of each open stream whose body has a time limit; infinity for the others. */
-  readonly #streams = new Map<ServerHttp2Stream, number>()
-  readonly #handedOver = new Set<ServerHttp2Stream>()
-  readonly #onStreamClose: (this: ServerHttp2Stream) => void
+  readonly #streams = new SwapRemoveList<OpenStream>()
+  #handedOver = 0
   #hasHadStreams = false
   #idleSinceMs: number
 
@@ -29,26 +42,23 @@ export class Http2Connection {
     this.#clock = clock
     this.#probe = new SessionProbe(session, PATIENCE)
     this.#idleSinceMs = clock.nowMs()
-    const forget = (stream: ServerHttp2Stream): void => {
-      this.#streams.delete(stream)
-      this.#handedOver.delete(stream)
-      if (this.#streams.size === 0) this.#idleSinceMs = clock.nowMs()
-    }
-    this.#onStreamClose = function onClose() {
-      forget(this)
-    }
   }
 
   /** @param isReceiptBounded whether the request must have been received whole within the request time */
   addStream(stream: ServerHttp2Stream, isReceiptBounded: boolean): void {
     this.#hasHadStreams = true
-    this.#streams.set(stream, isReceiptBounded ? this.#clock.nowMs() : Number.POSITIVE_INFINITY)
-    stream.on('close', this.#onStreamClose)
+    const open = { stream, sinceMs: isReceiptBounded ? this.#clock.nowMs() : Infinity, place: -1 }
+    this.#streams.add(open)
+    stream.on('close', () => {
+      this.#streams.delete(open)
+      if (this.#streams.size === 0) this.#idleSinceMs = this.#clock.nowMs()
+    })
   }
 
   /** Leaves the session to the handler of this stream for as long as the stream is open. */
   handOver(stream: ServerHttp2Stream): void {
-    this.#handedOver.add(stream)
+    this.#handedOver++
+    stream.once('close', () => this.#handedOver--)
   }
 
   /**
@@ -56,14 +66,14 @@ export class Http2Connection {
    * idle for too long, and resets streams whose body is overdue.
    */
   check(limits: Pick<TransportLimits, 'headersTimeoutMs' | 'idleTimeoutMs' | 'requestTimeoutMs'>): void {
-    if (this.#handedOver.size === 0 && !this.#probe.check()) {
+    if (this.#handedOver === 0 && !this.#probe.check()) {
       this.cut()
       return
     }
     const nowMs = this.#clock.nowMs()
     const idleMsMax = this.#hasHadStreams ? limits.idleTimeoutMs : limits.headersTimeoutMs
     if (this.#streams.size === 0 && nowMs - this.#idleSinceMs >= idleMsMax) this.#session.close()
-    for (const [stream, sinceMs] of this.#streams) {
+    for (const { stream, sinceMs } of this.#streams.list()) {
       const isOverdue = nowMs - sinceMs >= limits.requestTimeoutMs && !stream.readableEnded
       if (isOverdue) stream.close(constants.NGHTTP2_CANCEL)
     }

@@ -15,7 +15,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { isBuiltin } from 'node:module'
-import { basename, dirname, join, resolve } from 'node:path'
+import { basename, dirname, join, relative, resolve } from 'node:path'
 import { brotliCompressSync, constants, gzipSync } from 'node:zlib'
 import { build, type BuildOptions, type OutputFile, type Plugin } from 'esbuild'
 import { build as buildPage } from 'vite'
@@ -53,18 +53,22 @@ const asExternalSdk: Plugin = {
 /**
  * `import` makes Node read every export of its module, also those that are made when first read: of `node:http` the whole
  * implementation of fetch and WebSocket (11 MB of resident memory nobody uses), of `node:tls` the texts of all well-known
- * authorities, of `node:process` the three standard streams, of `node:fs` and `node:util` what few use. `require` does not.
+ * authorities, of `node:process` the three standard streams, of `node:fs` and `node:util` what few use. So each file
+ * gets a module of its own in its place, of which only the names that it uses are left in the bundle.
  */
-const byRequire: Plugin = {
-  name: 'by-require',
+const usedOfBuiltins: Plugin = {
+  name: 'used-of-builtins',
   setup(pluginBuild) {
-    pluginBuild.onResolve({ filter: /^(node:)?(fs|http|tls|process|util)$/ }, ({ path, kind }) => {
-      const name = path.startsWith('node:') ? path : `node:${path}`
-      return kind === 'require-call' ? { path: name, external: true } : { path: name, namespace: 'by-require' }
+    pluginBuild.onResolve({ filter: /^[^./]/ }, ({ path, kind, importer }) => {
+      if (kind !== 'import-statement' || !isBuiltin(path)) return undefined
+      return { path, suffix: `?${relative(root, importer)}`, namespace: 'builtin', sideEffects: false }
     })
-    pluginBuild.onLoad({ filter: /.*/, namespace: 'by-require' }, ({ path }) => ({
-      contents: `module.exports = require('${path}')`,
-    }))
+    pluginBuild.onLoad({ filter: /.*/, namespace: 'builtin' }, ({ path }) => {
+      const whole = `/* @__PURE__ */ process.getBuiltinModule('${path}')`
+      const names = Object.keys(process.getBuiltinModule(path) as object)
+      const exports = names.map((name) => `export const ${name} = /* @__PURE__ */ Reflect.get(${whole}, '${name}')`)
+      return { contents: [...exports, `export default ${whole}`].join('\n') }
+    })
   },
 }
 
@@ -140,7 +144,7 @@ const PROGRAM = {
   target: 'node24',
   conditions: ['source'],
   external: EXTERNAL,
-  plugins: [byRequire, versionOutside, withoutUnused, englishOnly, namesOfPackages, zod3Names],
+  plugins: [usedOfBuiltins, versionOutside, withoutUnused, englishOnly, namesOfPackages, zod3Names],
   banner: { js: REQUIRE_BANNER },
   legalComments: 'none',
   minifySyntax: true,
@@ -148,6 +152,16 @@ const PROGRAM = {
   logLevel: 'warning',
   write: false,
 } as const satisfies BuildOptions
+
+/**
+ * Entry points that nobody loads: they make esbuild cut Zod into several chunks. V8 needs ten times the size of a file to parse it, and
+ * whether `malloc` can give that back afterwards is chance: 3 MB in the process of every second service.
+ */
+const ZOD_CUTS = Object.fromEntries(
+  ['core/checks', 'core/schemas', 'core/json-schema-processors', 'core/api', 'core/index', 'classic/schemas'].map(
+    (name, i) => [`chunks/zod-cut-${i}`, join(root, 'node_modules/zod/v4', `${name}.js`)],
+  ),
+)
 
 /** All of it, or nothing: what was built before stays until this is complete, for those who run it meanwhile. */
 async function buildProgram(): Promise<void> {
@@ -161,6 +175,7 @@ async function buildProgram(): Promise<void> {
         testing: join(root, 'src/testing/index.ts'),
         'backup-process': join(root, 'src/node/backup/process.ts'),
         'log-store-thread': join(root, 'src/telemetry/logs/thread/main.ts'),
+        ...ZOD_CUTS,
       },
       chunkNames: 'chunks/[name]-[hash]',
       splitting: true,
@@ -207,7 +222,7 @@ async function buildServices(): Promise<void> {
       platform: 'node',
       target: 'node24',
       tsconfigRaw: '{}',
-      plugins: [asExternalSdk, byRequire],
+      plugins: [asExternalSdk, usedOfBuiltins],
       banner: { js: REQUIRE_BANNER },
       sourcemap: 'inline',
       sourcesContent: false,

@@ -2,6 +2,7 @@
  * What a node costs: from process start to the first 200 of /health on an existing vault, from the start of a new worker to
  * its being joined, and resident memory a minute after it was ready, with nothing to do; beside a bare node:http2 server and
  * a bare Node process in the same run. Uses the built program.
+ *   node --conditions=source bench/node.ts [--idle-seconds 60]
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -10,11 +11,13 @@ import { request } from 'node:https'
 import { tmpdir } from 'node:os'
 import { basename, join, resolve } from 'node:path'
 import { setTimeout as after } from 'node:timers/promises'
+import { parseArgs } from 'node:util'
 import { familyOf, residentOf } from '../src/service/processes/linux-processes.ts'
 
 const ROUNDS = 5
 const CLUSTERS = 3
-const IDLE_MS = 60_000
+const { values: flags } = parseArgs({ options: { 'idle-seconds': { type: 'string', default: '60' } } })
+const IDLE_MS = Number(flags['idle-seconds']) * 1_000
 const root = resolve(import.meta.dirname, '..')
 const home = mkdtempSync(join(tmpdir(), 'p2p-bench-'))
 const children: ChildProcess[] = []
@@ -80,11 +83,17 @@ async function secondsToHealthy(file: string, port: number): Promise<number> {
   return seconds
 }
 
-/** A minute after it was ready. */
-async function idleMb(pid: number): Promise<number> {
+/** Megabytes. What is not its own are pages of Node's binary and its libraries, which all processes of a machine share. */
+interface Memory {
+  resident: number
+  own: number
+}
+
+/** After it has been idle. */
+async function idleMb(pid: number): Promise<Memory> {
   await after(IDLE_MS)
   const { own = Number.NaN, shared = 0 } = (await residentOf(pid)) ?? {}
-  return (own + shared) / 2 ** 20
+  return { resident: (own + shared) / 2 ** 20, own: own / 2 ** 20 }
 }
 
 async function bareServer(): Promise<ChildProcess> {
@@ -120,7 +129,7 @@ function isNode(pid: number): boolean {
 async function idleCluster(
   name: string,
   port: number,
-): Promise<{ coordinator: number; worker: number; services: number[] }> {
+): Promise<{ coordinator: Memory; worker: Memory; services: Memory[] }> {
   const file = config(`coordinator-${name}`, port, 'coordinator_mode: true\n')
   await stop((await start(file)).child)
   const coordinator = await start(file)
@@ -129,13 +138,13 @@ async function idleCluster(
   const [coordinatorMb, workerMb, ...servicesMb] = await Promise.all(
     [coordinator.child.pid as number, node as number, ...services].map(idleMb),
   )
-  return { coordinator: coordinatorMb as number, worker: workerMb as number, services: servicesMb }
+  return { coordinator: coordinatorMb as Memory, worker: workerMb as Memory, services: servicesMb }
 }
 
-async function idleBare(): Promise<{ server: number; process: number }> {
+async function idleBare(): Promise<{ server: Memory; process: Memory }> {
   const both = await Promise.all([bareServer(), bareProcess()])
   const [server, process] = await Promise.all(both.map(({ pid }) => idleMb(pid as number)))
-  return { server: server as number, process: process as number }
+  return { server: server as Memory, process: process as Memory }
 }
 
 async function printIdle(port: number): Promise<void> {
@@ -149,13 +158,17 @@ async function printIdle(port: number): Promise<void> {
   const services = clusters.flatMap((cluster) => cluster.services)
   const servers = bare.map(({ server }) => server)
   const processes = bare.map(({ process }) => process)
-  const print = (label: string, values: number[], beside: number[]): void =>
-    console.log(`  ${label} ${median(values, 1)} MB, ${(middleOf(values) / middleOf(beside)).toFixed(2)} of it`)
+  const resident = (all: Memory[]): number[] => all.map((memory) => memory.resident)
+  const print = (label: string, all: Memory[], beside?: Memory[]): void => {
+    const ratio = beside ? `, ${(middleOf(resident(all)) / middleOf(resident(beside))).toFixed(2)} of it` : ''
+    const own = all.map((memory) => memory.own)
+    console.log(`  ${label} ${median(resident(all), 1)} MB${ratio}; its own ${median(own, 1)} MB`)
+  }
   console.log(`resident memory ${IDLE_MS / 1000} s after ready, of ${CLUSTERS} clusters:`)
-  console.log(`  bare node:http2 server ${median(servers, 1)} MB`)
+  print('bare node:http2 server', servers)
   print('worker', workers, servers)
   print('coordinator', coordinators, servers)
-  console.log(`  bare Node process ${median(processes, 1)} MB`)
+  print('bare Node process', processes)
   if (services.length > 0) print('process of a service', services, processes)
 }
 

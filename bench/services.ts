@@ -234,7 +234,7 @@ function print({ calls, streams, crashes, resident }: ServicesBenchResult): void
   }
   const ratesOf = (begin: string, inFlight: number): number[] | undefined =>
     calls.find((row) => row.name.startsWith(begin) && row.inFlight === inFlight)?.rates
-  for (const inFlight of [64, 256]) {
+  for (const inFlight of ALL) {
     const moleculer = ratesOf('(e)', inFlight)
     for (const way of ['(c)', '(d)']) {
       const ratios = moleculer && ratesOf(way, inFlight)?.map((rate, round) => rate / (moleculer[round] as number))
@@ -249,6 +249,12 @@ function print({ calls, streams, crashes, resident }: ServicesBenchResult): void
   for (const { name, megabytesPerSecond, cpuMs } of streams) {
     const cpu = cpuMs.length > 0 ? `, CPU of all processes ${spread(cpuMs, 2)} ms/MB` : ''
     console.log(`stream of 64 KiB items, ${name}: ${spread(megabytesPerSecond, 0)} MB/s${cpu}`)
+  }
+  const bare = streams.find(({ name }) => name.startsWith('bare'))?.megabytesPerSecond
+  for (const { name, megabytesPerSecond } of streams) {
+    if (!bare || megabytesPerSecond === bare) continue
+    const ratios = megabytesPerSecond.map((rate, round) => rate / (bare[round] as number))
+    console.log(`stream, ${name} / bare TLS socket, of each round: ${spread(ratios, 2)}`)
   }
   if (crashes.length > 0) {
     const of = (field: keyof CrashFacts): string =>

@@ -1,3 +1,4 @@
-import { runCli, systemHost } from '../src/cli/index.ts'
+import { whileLoading } from '../src/platform/while-loading.ts'
 
-process.exitCode = await runCli(systemHost())
+const { runCli, systemHost } = await whileLoading(() => import('../src/cli/index.ts'))
+process.exitCode = await runCli(systemHost(whileLoading))

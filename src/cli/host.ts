@@ -45,4 +45,6 @@ export interface CliHost {
   readonly sendToParent: ((message: object) => void) | undefined
   /** The node itself: loaded only by the commands that need it. */
   loadContext(): Promise<NodeRunner>
+  /** Loads a large part of the program. */
+  load: <T>(part: () => Promise<T>) => Promise<T>
 }

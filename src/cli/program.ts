@@ -1,10 +1,5 @@
 import { Command } from 'commander'
 import { VERSION } from '../base/version.ts'
-import { defineClusterCommands } from './define/cluster-commands.ts'
-import { defineDeployCommands } from './define/deploy-commands.ts'
-import { defineHostCommands } from './define/hosts.ts'
-import { defineDevelopCommands } from './define/develop-commands.ts'
-import { defineMachineCommands } from './define/machine-commands.ts'
 import { defineRun } from './define/run-command.ts'
 import type { CliHost } from './host.ts'
 
@@ -22,7 +17,7 @@ export async function createProgram(host: CliHost, onExitCode: (code: number) =>
   const act: Act =
     (load) =>
     async (...words) => {
-      const handler = await load()
+      const handler = await host.load(load)
       // Commander appends the command itself to the arguments and options.
       onExitCode((await handler(host, ...(words.slice(0, -1) as never[]))) ?? 0)
     }
@@ -40,11 +35,8 @@ export async function createProgram(host: CliHost, onExitCode: (code: number) =>
   // A node would keep the definitions of all commands in its memory for as long as it runs.
   if (runsNode(host.argv, act)) return program
   program.addCommand(await localCommand(host, onExitCode))
-  defineClusterCommands(program, act)
-  defineDeployCommands(program, act)
-  defineHostCommands(program, act)
-  defineDevelopCommands(program, act)
-  defineMachineCommands(program, act)
+  const { defineCommands } = await import('./define/all-commands.ts')
+  defineCommands(program, act)
   await addCompletions(program, host)
   return program.addHelpText('after', EXAMPLES)
 }

@@ -5,7 +5,7 @@ import { explainSystemError } from '../base/system-errors.ts'
 import type { CliHost, Interruption } from './host.ts'
 
 /** The process this program is. */
-export function systemHost(): CliHost {
+export function systemHost(load: CliHost['load'] = (part) => part()): CliHost {
   // A reader such as `head` may go away early: that is no failure of ours.
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code === 'EPIPE') process.exit(0)
@@ -25,7 +25,8 @@ export function systemHost(): CliHost {
     pause: (durationMs, signal) => pause(durationMs, undefined, { signal }),
     interruption,
     sendToParent: process.send === undefined ? undefined : sendToParent,
-    loadContext: () => import('../node/index.ts'),
+    load,
+    loadContext: () => load(() => import('../node/index.ts')),
   }
 }
 

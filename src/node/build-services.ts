@@ -5,6 +5,7 @@ import {
   systemClock as clock,
   systemFiles as files,
   systemRandom as random,
+  whileLoading,
 } from '../platform/index.ts'
 import { dashboardOrigin, OpenTunnels } from '../gateway/index.ts'
 import { createServiceManager, type ServiceManager } from '../service/index.ts'
@@ -150,7 +151,7 @@ export async function buildServices(
   )
 
   // Only a coordinator loads what only a coordinator has.
-  const memory = role === 'coordinator' ? await import('./telemetry/timeline.ts') : undefined
+  const memory = role === 'coordinator' ? await whileLoading(() => import('./telemetry/timeline.ts')) : undefined
   const openThread = memory?.createDatabases()
   const logStore = memory && openThread && (await stack.start(memory.createClusterLogs({ log, openThread }, config)))
   const backups =

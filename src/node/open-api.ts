@@ -5,6 +5,7 @@ import {
   type FollowedRevocations,
   followRevocations,
   type HttpApiNeeds,
+  loadHttpApp,
   type RateLimits,
   signInFacts,
 } from '../api/index.ts'
@@ -12,7 +13,7 @@ import type { ProgramRecord } from '../base/member.ts'
 import type { NodeConfig } from '../config/index.ts'
 import { contextOfNode, createNodeControl } from '../deploy/index.ts'
 import type { Gossip } from '../network/index.ts'
-import { systemClock as clock, systemFiles as files, systemRandom as random } from '../platform/index.ts'
+import { systemClock as clock, systemFiles as files, systemRandom as random, whileLoading } from '../platform/index.ts'
 import { createRateLimiter, formatHostPort } from '../transport/index.ts'
 import type { BuiltNode } from './build-services.ts'
 import { announcedSecrets } from './development.ts'
@@ -60,6 +61,7 @@ export async function openApi(stack: ComponentStack, node: BuiltNode, options: N
     createHttpApi(
       { ...apiNeeds(node, options, revokedTokens), ...(dns && { dnsStats: () => dns.stats() }), ...(oidc && { oidc }) },
       { assetsDirectory: assetsDirectory() },
+      (needs) => whileLoading(() => loadHttpApp(needs)),
     ),
   )
 

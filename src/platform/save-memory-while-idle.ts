@@ -6,6 +6,9 @@ const PERIOD_MS = 30_000
 const SAVING_MS = 12_000
 /** A process that uses less of a processor is idle. */
 const IDLE_CPU_SHARE = 0.05
+/** With them V8 also drops the bytecode of functions that ran seldom, and not since its last collection: most ran once, at the start. */
+const SAVING = ['--optimize-for-size', '--bytecode-old-age=1'] as const
+const USUAL = ['--no-optimize-for-size', '--bytecode-old-age=6'] as const
 
 /**
  * Lets V8 give unused memory back to the machine when this process has come to rest: what its start has left behind, and what each rush
@@ -25,8 +28,10 @@ export function saveMemoryWhileIdle(
     const isIdle = nowMs - beforeMs < PERIOD_MS * IDLE_CPU_SHARE
     beforeMs = nowMs
     if (isIdle && !hasSaved) {
-      setFlag('--optimize-for-size')
-      clock.after(SAVING_MS, () => setFlag('--no-optimize-for-size'))
+      for (const flag of SAVING) setFlag(flag)
+      clock.after(SAVING_MS, () => {
+        for (const flag of USUAL) setFlag(flag)
+      })
     }
     hasSaved = isIdle
   })

@@ -25,7 +25,12 @@ import {
 } from '../../gateway/index.ts'
 import { gatewayHolder, hostHolder } from '../../pki/contract/enrolment.ts'
 import type { CertificateAuthority } from '../../pki/coordinator/index.ts'
-import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
+import {
+  systemClock as clock,
+  systemFiles as files,
+  systemRandom as random,
+  whileLoading,
+} from '../../platform/index.ts'
 import type { ServiceDefinition, ServiceManager } from '../../service/index.ts'
 import type { ClusterMetricsNeeds } from '../../telemetry/index.ts'
 import type { ClusterAccess } from '../join-cluster.ts'
@@ -92,7 +97,7 @@ export async function createFrontDoorParts(
   const frontDoor =
     ca &&
     deployments &&
-    (await import('../../gateway/coordinator/index.ts')).createFrontDoor(
+    (await whileLoading(() => import('../../gateway/coordinator/index.ts'))).createFrontDoor(
       {
         ...common,
         signer,

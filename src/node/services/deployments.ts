@@ -28,7 +28,12 @@ import type { ArtifactDigest } from '../../deploy/contract/deployment.ts'
 import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import type { ClusterRecovery } from '../../deploy/contract/recovery.ts'
 import type { Secrets } from '../../deploy/contract/secrets.ts'
-import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
+import {
+  systemClock as clock,
+  systemFiles as files,
+  systemRandom as random,
+  whileLoading,
+} from '../../platform/index.ts'
 import type { OrchestratorArtifacts } from '../../deploy/coordinator/index.ts'
 import {
   type Caller,
@@ -103,7 +108,7 @@ export async function createDeployments(
       ? await stack.start(createArtifactRepository({ store, signer, clock, log }, { cluster }))
       : undefined
 
-  const parts = repository && (await import('../../deploy/coordinator/index.ts'))
+  const parts = repository && (await whileLoading(() => import('../../deploy/coordinator/index.ts')))
   const upgrades = parts?.createUpgradeCoordinator({ ...common, store: vault.store, artifacts: store }, options)
   const coordinator =
     repository &&

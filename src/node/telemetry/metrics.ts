@@ -11,6 +11,7 @@ import {
   folderSizes,
   systemClock as clock,
   systemRandom as random,
+  whileLoading,
 } from '../../platform/index.ts'
 import type { GatewayTraffic } from '../../gateway/contract/host-traffic.ts'
 import type { ServiceDefinition, ServiceManager } from '../../service/index.ts'
@@ -59,7 +60,8 @@ export async function createMetrics(
   { identity: { nodeId, role }, stateDirectory }: { identity: NodeIdentity; stateDirectory: string },
 ): Promise<Metrics> {
   // Only a coordinator loads what only a coordinator has.
-  const coordinator = role === 'coordinator' ? await import('../../telemetry/coordinator/index.ts') : undefined
+  const coordinator =
+    role === 'coordinator' ? await whileLoading(() => import('../../telemetry/coordinator/index.ts')) : undefined
   const sampler = createMachineSampler(
     { clock, log, machine, io: createIoCounters(), openLoopLag: createLoopLagMeter },
     { statePath: stateDirectory },

@@ -4,7 +4,7 @@ import type { HttpApiNeeds } from '../../api/index.ts'
 import { createMemberRevocations, type Gossip } from '../../network/index.ts'
 import type { CertificateAuthority, RevocationLog } from '../../pki/coordinator/index.ts'
 import { createWorkerCredentials, type RenewableCredentials, rootFingerprint } from '../../pki/index.ts'
-import { systemClock, systemFiles, systemRandom } from '../../platform/index.ts'
+import { systemClock, systemFiles, systemRandom, whileLoading } from '../../platform/index.ts'
 import type { Oidc, TokenIssuer } from '../../api/coordinator/index.ts'
 import { dialUnverified } from '../../transport/index.ts'
 import { createCaFollower } from './ca-follower.ts'
@@ -56,7 +56,7 @@ export async function establishTrust(
 ): Promise<Trust> {
   const establish =
     options.config.role === 'coordinator'
-      ? (await import('./coordinator-trust.ts')).establishCoordinator
+      ? (await whileLoading(() => import('./coordinator-trust.ts'))).establishCoordinator
       : establishWorker
   return establish(stack, storage, options)
 }

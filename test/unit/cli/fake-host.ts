@@ -93,6 +93,7 @@ function hostOf(user: FakeUser, argv: string[], said: { output: string; talk: st
     },
     interruption: () => ({ signal: user.stop.signal, dispose: () => {} }),
     sendToParent: toParent && ((message) => void toParent.push(message)),
+    load: (part) => part(),
     loadContext: async () => ({
       keepOutOfRepository: async () => {},
       runNode: () => Promise.reject(new Error('no node expected')),

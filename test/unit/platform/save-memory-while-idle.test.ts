@@ -19,9 +19,9 @@ test('V8 saves memory for a moment when the process has come to rest, and again 
   }
 
   assert.deepEqual(pass(6_000), [])
-  assert.deepEqual(pass(90), ['--optimize-for-size'])
-  assert.deepEqual(pass(90), ['--no-optimize-for-size'])
+  assert.deepEqual(pass(90), ['--optimize-for-size', '--bytecode-old-age=1'])
+  assert.deepEqual(pass(90), ['--no-optimize-for-size', '--bytecode-old-age=6'])
   assert.deepEqual(pass(90), [])
   assert.deepEqual(pass(6_000), [])
-  assert.deepEqual(pass(0), ['--optimize-for-size'])
+  assert.deepEqual(pass(0), ['--optimize-for-size', '--bytecode-old-age=1'])
 })

@@ -13,7 +13,7 @@ export interface PeerTarget {
 
 /**
  * A framed, ordered, bidirectional stream to one verified peer, over mutual TLS. Either side may
- * have dialled. Frames sent in one tick leave in one write.
+ * have dialled. Small frames of one callback leave in one write.
  */
 export interface PeerChannel {
   readonly peer: NodeIdentity

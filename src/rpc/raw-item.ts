@@ -8,7 +8,7 @@ export const JSON_ITEM = 2
 /** Kind and number of the call. */
 export const BINARY_HEADER_BYTES = 7
 
-/** An item of a stream in the message with which it came. A node sends that very message on, without a copy. */
+/** An item of a stream in the message with which it came. A node sends that very message on. */
 export class RawItem {
   readonly #message: Buffer
 

@@ -1,6 +1,6 @@
 /**
  * Carries the messages of an {@link RpcConnection}, whole and in order: a channel to another node, or the socket to the process of
- * a service. Messages sent in one tick leave in one write.
+ * a service. Small messages of one callback leave in one write.
  */
 export interface RpcChannel {
   /** For messages to people: `node worker-1`, `service inventory#2`. */

@@ -2,7 +2,7 @@ import type { ChannelLimits } from './channel.ts'
 
 /**
  * Maximum number of bytes read from one peer in a turn of the event loop. The rest waits for the next turn; beyond the window of the
- * channel it waits at the peer. The shortest call has 35 bytes: 1,900 calls, or some 300 of the usual ones.
+ * connection it waits at the peer. The shortest call has 35 bytes: 1,900 calls, or some 300 of the usual ones.
  */
 export const TURN_BYTES = 64 * 1024
 

@@ -155,7 +155,8 @@ function registerFastRoutes(app: App): void {
     schema: {
       operationId: 'openChannel',
       summary: 'The stream of frames between two nodes: gossip and calls',
-      description: 'For nodes of earlier releases, not for clients: HTTP/2 and TLS 1.3 only, both sides with certificates (docs/protocol).',
+      description:
+        'For nodes of earlier releases, not for clients: HTTP/2 and TLS 1.3 only, both sides with certificates (docs/protocol).',
       tags: ['cluster'],
       response: responses({ 200: bodyOf('application/octet-stream', 'Frames, until either side closes') }),
     },

@@ -27,9 +27,9 @@ if (isCi && leftOut.some((part) => part.condaPackage === undefined)) {
   process.exit(1)
 }
 
-/** Starts or confines services, takes over sockets, or uses `node:sqlite` or flags of V8: there versions of Node differ. */
+/** Starts or confines services, or uses `node:sqlite` or flags of V8: there versions of Node differ. */
 const ON_OLDEST_NODE = [
-  'test/e2e/{deploy,logs,package,service-*,transport-peers}.test.ts',
+  'test/e2e/{deploy,logs,package,service-*}.test.ts',
   'test/unit/platform/{file-lock,while-loading}.test.ts',
   'test/unit/telemetry/{logs/log-store,timeline/event-store}.test.ts',
 ]

@@ -32,7 +32,7 @@ interface Draft {
  */
 export function fitRecord(whole: NodeRecord, worth: MethodPriority): FittedRecord {
   const record = { ...whole, addresses: whole.addresses.slice(0, ADDRESSES_MAX) }
-  // The record's version is set later, when it is signed, and may have more digits.
+  // Reserve space for the longest version number, because the version is set only at signing.
   const bytesMax = LIMITS.recordBytesMax - String(Number.MAX_SAFE_INTEGER).length
   if (sizeOf(record) <= bytesMax && record.services.length <= SERVICES_MAX) return { record, left: new Map() }
   const room = new ByteBudget(bytesMax - sizeOf({ ...record, services: [], hasMoreServices: true }))

@@ -47,7 +47,7 @@ export async function resolveUnlock(
 
 function plotMissing(plotPath: string, vaultPath: string): StorageError {
   const message =
-    `There is no plot (key file) at ${plotPath}, but the vault ${vaultPath} exists and a new plot could not open it. ` +
+    `The plot (key file) for the vault ${vaultPath} is missing from ${plotPath}. A new plot would not open this vault. ` +
     'To recover, copy the plot from its backup or from another node that shares it (scp, then chmod 600). ' +
     'If the vault has a password, you can start with --manual-password instead. Otherwise, set P2P_RECOVERY_KEY and create a new plot: "p2p storage rekey --new-plot ' +
     `${plotPath} --config FILE"`

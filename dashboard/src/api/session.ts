@@ -99,7 +99,7 @@ export function takeOidcError(): string | undefined {
   if (reason === 'denied') return 'Sign-in was cancelled or denied at the identity provider.'
   return reason === 'unavailable'
     ? 'Single sign-on is unavailable. Sign in with your username and password, and check the coordinator log for the cause.'
-    : 'The identity provider did not verify your identity, or has not assigned you a role in this cluster.'
+    : 'Sign-in failed. Either the identity provider could not verify you, or you have no role in this cluster.'
 }
 
 /** Returns the invited user. @throws {ApiError} if the invitation is used, expired or invalid */

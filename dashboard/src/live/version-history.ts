@@ -25,7 +25,7 @@ export function versionsOf(history: readonly DeploymentHistoryEntry[]): RanVersi
     const known = versions.at(-1)
     const { deployment } = entry
     if (known && isSame(known.entry.deployment, deployment)) {
-      // This entry is an earlier generation of the same version, so use it as the start of the version.
+      // The same version was also deployed earlier, so move its start time back to that deployment.
       known.entry = entry
       known.fromMs = deployment.at_ms
     } else versions.push({ entry, fromMs: deployment.at_ms, toMs: known?.fromMs })

@@ -147,7 +147,10 @@ export function registerSignInRoutes(
       if (isServiceAccountToken(shown)) {
         const { name, role, rights } = serviceAccountOf(shown, known().users.serviceAccounts())
         if (rights === 'metrics')
-          throw new RpcError('P2P_RPC_ACCESS_DENIED', `${name} is a service account that can only read metrics`)
+          throw new RpcError(
+            'P2P_RPC_ACCESS_DENIED',
+            `${name} cannot sign in: this service account can only read metrics`,
+          )
         request.actNote = name
         await request.recordAct({ name, role })
         void reply.header('set-cookie', sessionCookie(shown, SERVICE_ACCOUNT_COOKIE_TTL_S))

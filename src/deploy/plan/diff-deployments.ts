@@ -8,7 +8,7 @@ export type Change = DeployPlan['changes'][number]
 const TEXT_MAX = 80
 /** Fields that are always shown for a new service, even with their default values. */
 const ALWAYS_SHOWN: ReadonlySet<string> = new Set(['version', 'artifact', 'count', 'job'])
-/** Maximum nesting depth at which configuration values are compared individually. */
+/** Configuration is compared key by key down to this depth. Deeper objects are compared as a whole. */
 const DEPTH_MAX = 6
 
 /**

@@ -26,7 +26,7 @@ export const PERMIT_HEADER = 'p2p-permit'
 export const INSTANCE_HEADER = 'p2p-instance'
 /** The instance's listening port, if it has one. */
 export const PORT_HEADER = 'p2p-port'
-/** For a host with sticky sessions: a short hash of the client's address. A node echoes the header if it used the hash to choose the instance. */
+/** For a host with sticky sessions: a short hash of the client's address. If the node picked the instance by this hash, its response has the same header. */
 export const CLIENT_TAG_HEADER = 'p2p-client-tag'
 /** For a host with sticky sessions: a short hash of the ID of the instance that the client is pinned to. */
 export const PINNED_HEADER = 'p2p-pinned'

@@ -14,7 +14,7 @@ export interface LogSpoolNeeds {
   clock: Clock
   random: Random
   files: Files
-  /** Returns the logger. This is a function because the logger writes to the spool and is therefore created after it. */
+  /** Returns the logger. A getter, because the logger depends on the spool and does not exist yet when the spool is created. */
   log: () => Logger
   /** Returns the trace ID of the current call. */
   traceId?: () => string | undefined

@@ -91,7 +91,7 @@ export function NodeServiceButtons(props: { nodeId: string; service: string; isR
   if (!isRunning) {
     return (
       <ConfirmButton text="Start" title={`Start ${service} on ${nodeId}`} look="link" act={control('start')}>
-        The service starts on this node again.
+        This starts the stopped service on this node.
       </ConfirmButton>
     )
   }

@@ -14,7 +14,7 @@ const LINES_MAX = 100
  */
 const CRASH_HEAD_LINES_MAX = 24
 
-/** Matches a line that always continues a trace in Java, JavaScript, .NET, Python, Ruby or Go. */
+/** Matches lines that can only be the continuation of a stack trace in Java, JavaScript, .NET, Python, Ruby or Go. */
 const FRAME =
   /^\s+(?:at |File ".*", line \d+|from \S+:\d+|\.\.\. \d+ (?:more|common frames))|^\t\S+\.go:\d+|^Caused by: |^\s*Suppressed: /
 const PYTHON = /^(?:Traceback \(most recent call last\):|\s*[+|] Exception Group Traceback)/

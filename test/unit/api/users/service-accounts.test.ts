@@ -36,7 +36,7 @@ test('a metrics service account can read metrics at any time, and nothing else',
     await node.ask('/rpc', { ...call, token }),
   ]) {
     assert.equal(answer.status, 403, answer.text)
-    assert.match(answer.json().detail, /prometheus is a service account that can only read metrics/)
+    assert.match(answer.json().detail, /prometheus cannot sign in: this service account can only read metrics/)
   }
   assert.equal(node.calls.length, 0)
 })

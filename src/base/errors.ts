@@ -35,6 +35,7 @@ export const ERROR_CODES = {
   P2P_STORAGE_LEASE_UNKNOWN: { rpc: -32065, http: 404, retryable: false },
   P2P_STORAGE_LOCKED: { rpc: -32066, http: 409, retryable: true, exit: 75 },
   P2P_STORAGE_NOT_FOUND: { rpc: -32073, http: 404, retryable: false, exit: 78 },
+  P2P_STORAGE_OUTCOME_UNKNOWN: { rpc: -32076, http: 503, retryable: false, exit: 75 },
   P2P_STORAGE_OVERLOADED: { rpc: -32074, http: 503, retryable: true },
   P2P_STORAGE_PASSWORD_INVALID: { rpc: -32067, http: 400, retryable: false, exit: 2 },
   P2P_STORAGE_PERMISSIONS: { rpc: -32067, http: 403, retryable: false, exit: 77 },
@@ -45,6 +46,10 @@ export const ERROR_CODES = {
   P2P_STORAGE_UNLOCK_FAILED: { rpc: -32068, http: 401, retryable: false, exit: 77 },
   P2P_STORAGE_UNSUPPORTED: { rpc: -32069, http: 400, retryable: false, exit: 78 },
   P2P_STORAGE_VALUE_TOO_LARGE: { rpc: -32070, http: 413, retryable: false },
+  // several coordinators and their etcd
+  P2P_CLUSTER_ETCD_UNAVAILABLE: { rpc: -32078, http: 503, retryable: true, exit: 75 },
+  P2P_CLUSTER_NO_LEADER: { rpc: -32077, http: 503, retryable: true, exit: 75 },
+  P2P_CLUSTER_REFUSED: { rpc: -32079, http: 409, retryable: false },
   // pki
   P2P_PKI_BANNED: { rpc: -32016, http: 403, retryable: false, exit: 77 },
   P2P_PKI_BUSY: { rpc: -32019, http: 503, retryable: true, exit: 75 },

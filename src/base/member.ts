@@ -65,6 +65,11 @@ export interface NodeRecord {
   issuerId?: string
   /** Unix milliseconds. */
   startedAtMs: number
+  /**
+   * Coordinator only: the term in which this node was elected leader, or 0 on a standby. Absent on a single coordinator, which leads without
+   * an election. See `leaderOf`.
+   */
+  term?: number | undefined
   /** Coordinator only: the public keys (JWKs) that verify users' access tokens, as a JSON string. */
   tokenKeys?: string
   /** Coordinator only: the service accounts. Accounts that are not listed here are rejected. */

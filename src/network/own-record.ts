@@ -10,10 +10,12 @@ import type { RecordSigner } from './record-signature.ts'
 import type { SignedRecord } from './swim/message.ts'
 import { OmittedMethods } from './omitted-methods.ts'
 
-/** The fields of this node's gossip record that can change at runtime. */
+/** The fields of this node's gossip record that can change at runtime. `role` must match the node's current certificate. */
 export type RecordPatch = Partial<
   Pick<
     NodeRecord,
+    | 'role'
+    | 'term'
     | 'addresses'
     | 'services'
     | 'labels'

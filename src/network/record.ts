@@ -53,6 +53,7 @@ const nodeRecord = z.object({
     .regex(/^[0-9a-f]{64}$/)
     .optional(),
   startedAtMs: count,
+  term: count.optional(),
   tokenKeys: z.string().max(8_192).optional(),
   programs: z
     .array(z.object({ name: z.string().max(63), rights: z.string().max(32), hash: z.string().length(43) }))

@@ -101,6 +101,11 @@ export function announce(cli: CliContext, event: NodeEvent): void {
         `${style('yellow', 'Waiting for approval.')} Fingerprint of this node's key: ${event.fingerprint}\n` +
           `  On the coordinator: p2p nodes approve ${event.nodeId} --fingerprint ${event.fingerprint.slice(0, 16)}`,
       )
+    case 'challenge-failed':
+      return say(
+        style('yellow', `The coordinator cannot connect to port ${event.port} of this machine; retrying`) +
+          `\n  ${event.reason}`,
+      )
     case 'unreachable':
       return say(
         style('yellow', `Cannot reach the coordinator at ${event.addresses.join(', ')} (${event.reason}); retrying`),

@@ -13,6 +13,8 @@ export type NodeEvent =
   | { type: 'ca-created'; fingerprint: string }
   /** This node is waiting for a user to approve it. `fingerprint` identifies its key. */
   | { type: 'pending'; nodeId: string; fingerprint: string; coordinator: string }
+  /** The coordinator could not connect back to this node's challenge port, and the node is retrying. Sent on the first failure. */
+  | { type: 'challenge-failed'; port: number; reason: string }
   /** The coordinator is unreachable and the node is retrying. Sent on the first failure, not on every attempt. */
   | { type: 'unreachable'; addresses: readonly string[]; reason: string }
   /** Another member responded for the first time, so the node has joined its cluster. */

@@ -53,6 +53,9 @@ export function createScreen(output: NodeJS.WriteStream = process.stdout): Scree
         case 'pending':
           line(nodeId, style('yellow', `waiting for approval: p2p nodes approve ${event.nodeId}`))
           return
+        case 'challenge-failed':
+          line(nodeId, style('yellow', `the coordinator cannot connect to port ${event.port}; retrying`))
+          return
         case 'unreachable':
           line(nodeId, style('yellow', `cannot reach ${event.addresses.join(', ')} (${event.reason}); retrying`))
           return

@@ -46,6 +46,7 @@ export async function startOnce({ user, service }: InstallPlan, needs: FirstStar
   child.on('message', (message) => {
     const event = message as NodeEvent
     if (event.type === 'unreachable') outcome.reject(unreachable(event))
+    else if (event.type === 'challenge-failed') outcome.reject(challengeFailed(event))
     else if (event.type !== 'ready' && event.type !== 'stopping') onEvent(event)
     if (event.type === 'ready' || event.type === 'pending') outcome.resolve(event.type)
   })
@@ -61,6 +62,11 @@ export async function startOnce({ user, service }: InstallPlan, needs: FirstStar
     child.kill('SIGTERM')
     await closed
   }
+}
+
+function challengeFailed({ port, reason }: Extract<NodeEvent, { type: 'challenge-failed' }>): CliError {
+  const message = `The coordinator cannot connect to port ${port} of this machine, so nothing was installed. ${reason}`
+  return new CliError('P2P_PKI_CHALLENGE_FAILED', message)
 }
 
 function unreachable({ addresses, reason }: Extract<NodeEvent, { type: 'unreachable' }>): CliError {

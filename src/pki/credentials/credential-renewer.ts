@@ -454,7 +454,7 @@ export class CredentialRenewer implements RenewableCredentials, Component {
       code: codeOf(error),
       reason: messageOf(error),
     })
-    if (!this.#active)
+    if (!this.#active && obstacle !== 'P2P_PKI_CHALLENGE_FAILED')
       this.#options.onWaiting?.({ type: 'unreachable', addresses: this.#source.addresses, reason: messageOf(error) })
   }
 

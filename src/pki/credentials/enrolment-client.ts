@@ -172,6 +172,9 @@ export class EnrolmentClient implements CertificateSource {
       if (answer.status === 'issued') return this.#accept(answer, recognised, wanted)
       this.#notePending(answer.fingerprint, recognised.trust.ca_fingerprint, address)
       return { status: 'pending', rootPem: recognised.trust.ca_certificate }
+    } catch (error) {
+      if (error instanceof PkiError && error.code === 'P2P_PKI_CHALLENGE_FAILED') this.#noteChallengeFailure(error)
+      throw error
     } finally {
       await connection.close()
     }
@@ -320,6 +323,12 @@ export class EnrolmentClient implements CertificateSource {
       caFingerprint: trust.ca_fingerprint,
       trustedBy: trustReason.how,
     })
+    if (leaf.ipAddresses.length === 0) {
+      this.#needs.log.info(
+        "The coordinator cannot connect to this machine's challenge port, so the certificate names no address. The node is a full member. Open the port only if HTTPS clients connect to this node directly",
+        { port: this.#challengeServer?.port },
+      )
+    }
     return { status: 'issued', certificateChainPem: joinPem(chain), trustPem: joinPem(trusted) }
   }
 
@@ -371,6 +380,11 @@ export class EnrolmentClient implements CertificateSource {
       )
       onWaiting?.({ type: 'pending', nodeId, fingerprint, coordinator })
     })
+  }
+
+  #noteChallengeFailure({ message: reason }: PkiError): void {
+    const port = this.#challengeServer?.port ?? this.#options.challengePort
+    this.#warnOnce('challenge', () => this.#options.onWaiting?.({ type: 'challenge-failed', port, reason }))
   }
 
   #warnOnce(what: string, write: () => void): void {

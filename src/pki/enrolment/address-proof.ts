@@ -8,10 +8,12 @@ import type { FetchChallenge } from '../challenge.ts'
 import { createGate } from '../gate.ts'
 
 const CALLBACK_MS_MAX = 5_000
+/** A node behind NAT waits this long at every join and renewal. The time allows for one lost packet on a slow link. */
+const ADMITTED_CALLBACK_MS_MAX = 3_000
 const RESOLVE_MS_MAX = 2_000
 /** Maximum number of concurrent callbacks to unauthenticated nodes. Each callback may hang for 5 s. Admitted nodes have a separate limit. */
 const UNAUTHENTICATED_MAX = 32
-const ADMITTED_MAX = 64
+const ADMITTED_MAX = 128
 const WAITING_MAX = 2_048
 
 /** Resolves a hostname to all of its IP addresses. */
@@ -52,30 +54,24 @@ export class AddressProver {
   }
 
   /**
-   * Calls the requester back at its own address.
+   * Calls a requester that has no proof back at its own address.
    * @throws {PkiError} P2P_PKI_CHALLENGE_FAILED, P2P_PKI_BUSY
    */
-  async proveRequester(
-    remoteAddress: string,
-    challenge: Challenge,
-    isAdmitted: boolean,
-    signal: AbortSignal,
-  ): Promise<void> {
-    const gate = isAdmitted ? this.#admitted : this.#unauthenticated
-    const failure = await gate.run(() => this.#call(remoteAddress, challenge, signal))
+  async proveRequester(remoteAddress: string, challenge: Challenge, signal: AbortSignal): Promise<void> {
+    const failure = await this.#unauthenticated.run(() => this.#call(remoteAddress, challenge, CALLBACK_MS_MAX, signal))
     if (failure === undefined) return
     throw new PkiError(
       'P2P_PKI_CHALLENGE_FAILED',
-      `The coordinator could not verify the node's key. Its request to the node's challenge server at ${remoteAddress}, port ${challenge.port} failed: ${failure}. Allow the coordinator to reach that port while the node joins`,
+      `The address challenge at ${remoteAddress}, port ${challenge.port} failed: ${failure}. A node needs that port only to request manual approval. Open it to the coordinator, or join with a token (p2p token create)`,
       { address: remoteAddress, port: challenge.port },
     )
   }
 
   /**
-   * Validates an admitted node's additional addresses and the names that resolve to them. Anything that fails validation is skipped and
-   * logged, since an unreachable interface is not an error. Called only for admitted nodes, so that an unauthenticated client cannot make the
-   * coordinator connect to other machines.
-   * @param remoteAddress an address that is already validated
+   * Validates an admitted node's addresses and the names that resolve to them. Anything that fails validation is skipped and logged, so the
+   * result is empty for a node behind NAT. Called only for admitted nodes, so that an unauthenticated client cannot make the coordinator
+   * connect to other machines.
+   * @param remoteAddress the request's source address, which is validated like the others
    */
   async proveNames(
     remoteAddress: string,
@@ -84,17 +80,20 @@ export class AddressProver {
     signal: AbortSignal,
   ): Promise<ProvenNames> {
     const isSameHost = isLoopback(remoteAddress)
-    const addresses = new Set([remoteAddress, ...(isSameHost ? ['127.0.0.1', '::1'] : [])])
-    const callable = wanted.ipAddresses
-      .map((text) => canonicalAddress(text))
-      .filter((address) => address !== undefined && !addresses.has(address) && mayBeCalledBack(address, isSameHost))
-    await Promise.all(
-      [...new Set(callable as string[])].map(async (address) => {
-        const failure = await this.#admitted.run(() => this.#call(address, challenge, signal))
-        if (failure === undefined) addresses.add(address)
-      }),
+    const others = wanted.ipAddresses
+      .flatMap((text) => canonicalAddress(text) ?? [])
+      .filter((address) => mayBeCalledBack(address, isSameHost))
+    const candidates = [...new Set([remoteAddress, ...others])]
+    const failures = await Promise.all(
+      candidates.map((address) =>
+        this.#admitted.run(() => this.#call(address, challenge, ADMITTED_CALLBACK_MS_MAX, signal)),
+      ),
     )
-    const names = await this.#proveDnsNames(wanted, addresses, isSameHost, signal)
+    const passed = candidates.filter((_, index) => failures[index] === undefined)
+    // A request through an SSH tunnel or a local proxy also arrives over loopback, but fails the challenge there.
+    const isLocal = isSameHost && passed.includes(remoteAddress)
+    const addresses = new Set(isLocal ? [remoteAddress, '127.0.0.1', '::1', ...passed] : passed)
+    const names = await this.#proveDnsNames(wanted, addresses, isLocal, signal)
     const proven = { ipAddresses: [...addresses], dnsNames: [...names] }
     this.#logOmitted(wanted, proven)
     return proven
@@ -121,11 +120,16 @@ export class AddressProver {
   }
 
   /** Connects back to one address. @returns the reason for the failure, or undefined on success */
-  async #call(address: string, challenge: Challenge, signal: AbortSignal): Promise<string | undefined> {
-    const late = (): Error => new Error(`no response within ${CALLBACK_MS_MAX / 1_000} s`)
+  async #call(
+    address: string,
+    challenge: Challenge,
+    limitMs: number,
+    signal: AbortSignal,
+  ): Promise<string | undefined> {
+    const late = (): Error => new Error(`no response within ${limitMs / 1_000} s`)
     const target = { address, port: challenge.port, challenge: challenge.challenge }
     try {
-      const body = await withDeadline(this.#needs.clock, CALLBACK_MS_MAX, { signal, late }, (until) =>
+      const body = await withDeadline(this.#needs.clock, limitMs, { signal, late }, (until) =>
         this.#needs.fetchChallenge(target, until),
       )
       return body.trim() === challenge.keyAuthorization ? undefined : 'its response is for a different key or challenge'

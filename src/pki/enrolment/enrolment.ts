@@ -137,8 +137,9 @@ class CoordinatorEnrolment implements Enrolment, TrustAdmin, Component {
       challenge: request.challenge,
       keyAuthorization: keyAuthorization(request.challenge, csr.publicKeyDer),
     }
-    await this.#prover.proveRequester(remoteAddress, challenge, isAdmitted, signal)
     if (!isAdmitted) {
+      // The admin who approves the request is shown this address, so it must belong to the holder of the key.
+      await this.#prover.proveRequester(remoteAddress, challenge, signal)
       const waiting = await this.#awaitDecision(checked, remoteAddress, signal)
       if (waiting) return { status: 'pending', request_id: waiting.request_id, fingerprint: csr.keyFingerprint }
     }

@@ -362,46 +362,58 @@ test('lists an expired token for a day', async () => {
   assert.deepEqual(coordinator.store.keys('pki/tokens/'), [])
 })
 
-test('issues nothing and consumes no token use if the challenge gets no response', async () => {
-  const { coordinator, create, createToken } = await setUp()
-  const requester = await create()
-  requester.remoteAddress = '10.0.0.7'
-  const token = await createToken()
-  const elsewhere = requester.withToken(coordinator, token)
-  requester.remoteAddress = '10.0.0.8'
-  const connection = connectionOf('10.0.0.7', requester.exporter)
-  await assert.rejects(coordinator.enrolment.request(elsewhere, connection, new AbortController().signal), {
-    code: 'P2P_PKI_CHALLENGE_FAILED',
-    message: /10\.0\.0\.7, port 8802.*connection refused/,
+test('issues a certificate without addresses to a token holder that fails the challenge', async () => {
+  const { coordinator, create, createToken } = await setUp({
+    fetchChallenge: () => Promise.reject(new Error('connection refused')),
+    resolveHost: async () => ['10.0.0.7'],
   })
-  assert.equal((await coordinator.enrolment.listTokens())[0]?.uses_left, 1)
+  const requester = await create()
+  const request = { ...requester.withToken(coordinator, await createToken()), dns_names: ['home.test'] }
+  const leaf = leafOf(await requester.send(coordinator, request))
+  assert.deepEqual([leaf.ipAddresses, leaf.dnsNames], [[], []])
+  assert.equal((await coordinator.enrolment.listTokens())[0]?.uses_left, 0)
 })
 
-test('rejects a challenge response for a different key', async () => {
+test('does not accept a challenge response for a different key', async () => {
   const { coordinator, create } = await setUp({
     fetchChallenge: async ({ challenge }) => `${challenge}.${'x'.repeat(43)}`,
   })
   const requester = await create()
-  const request = requester.request(coordinator, { key: plotJoinKey })
-  await assert.rejects(requester.send(coordinator, request), {
+  await assert.rejects(requester.send(coordinator, requester.request(coordinator)), {
     code: 'P2P_PKI_CHALLENGE_FAILED',
-    message: /different key/,
+    message: /10\.0\.0\.7, port 8802.*different key.*join with a token/,
   })
+  const answer = await requester.send(coordinator, requester.request(coordinator, { key: plotJoinKey }))
+  assert.deepEqual(leafOf(answer).ipAddresses, [])
 })
 
-test('times out an unresponsive challenge server after 5 s', async () => {
-  const asked = Promise.withResolvers<void>()
+test('certifies no loopback names for a request through a tunnel', async () => {
+  const { coordinator, create } = await setUp({ fetchChallenge: () => Promise.reject(new Error('connection refused')) })
+  const requester = await create()
+  requester.remoteAddress = '127.0.0.1'
+  const leaf = leafOf(await requester.send(coordinator, requester.request(coordinator, { key: plotJoinKey })))
+  assert.deepEqual([leaf.ipAddresses, leaf.dnsNames], [[], []])
+})
+
+test('times out an unresponsive challenge server after 5 s, or after 3 s for an admitted node', async () => {
+  let asked = 0
   const { coordinator, create } = await setUp({
     fetchChallenge: () => {
-      asked.resolve()
+      asked++
       return new Promise(() => {})
     },
   })
   const requester = await create()
-  const answer = requester.send(coordinator, requester.request(coordinator, { key: plotJoinKey }))
-  await asked.promise
+  const unknown = requester.send(coordinator, requester.request(coordinator))
+  await until(() => asked === 1)
   coordinator.clock.advance(5_000)
-  await assert.rejects(answer, { code: 'P2P_PKI_CHALLENGE_FAILED', message: /no response within 5 s/ })
+  await assert.rejects(unknown, { code: 'P2P_PKI_CHALLENGE_FAILED', message: /no response within 5 s/ })
+
+  const ip_addresses = ['192.168.1.20', '192.168.2.20']
+  const admitted = requester.send(coordinator, requester.request(coordinator, { key: plotJoinKey, ip_addresses }))
+  await until(() => asked === 4)
+  coordinator.clock.advance(3_000)
+  assert.deepEqual(leafOf(await admitted).ipAddresses, [])
 })
 
 test('certifies only validated addresses and logs the omitted ones', async () => {

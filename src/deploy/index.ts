@@ -14,7 +14,7 @@ export {
 export type { AgentArtifacts, UnpackedArtifact } from './agent/agent-artifacts.ts'
 export type { Assignment, AssignmentReport, NodePlan, PlanReport } from './model.ts'
 export { Delivery } from './delivery.ts'
-export { requireService } from './internal-caller.ts'
+export { requireLeader, requireService } from './internal-caller.ts'
 export { contextOfNode } from './node-call.ts'
 export type { NodeSigner, NodeVerifier } from './node-signature.ts'
 export { type ControlRequest, createNodeControl, type NodeControl } from './node-control.ts'

@@ -1,5 +1,7 @@
 import { RpcError } from '../base/errors.ts'
 import { type NodeId, type Principal, principalLabel } from '../base/identity.ts'
+import { leaderOf, mayLead } from '../base/leader.ts'
+import type { Membership } from '../base/member.ts'
 
 /**
  * Rejects every caller except the given built-in service of a node. The calling node supplies the service name, and a deployed service cannot
@@ -19,6 +21,19 @@ export function requireService(
     method,
     `it is reserved for the ${service} service of ${role === undefined ? 'a node' : `a ${role}`}`,
   )
+}
+
+/**
+ * Rejects every caller except the given built-in service of the leader. The error is retryable, because a new leader's call may arrive before
+ * its gossip record does.
+ * @throws {RpcError} P2P_RPC_ACCESS_DENIED, P2P_CLUSTER_NO_LEADER
+ */
+export function requireLeader(caller: Principal, method: string, service: string, membership: Membership): void {
+  requireService(caller, method, service, 'coordinator')
+  if (mayLead(membership, caller.nodeId)) return
+  const leader = leaderOf(membership)?.record.nodeId ?? 'not known yet'
+  const message = `Node ${membership.self().record.nodeId} refused ${method} from ${caller.nodeId}: the leader is ${leader}`
+  throw new RpcError('P2P_CLUSTER_NO_LEADER', message, { method })
 }
 
 /**

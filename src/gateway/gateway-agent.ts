@@ -10,7 +10,7 @@ import { ADDRESSES_MAX, type Membership } from '../base/member.ts'
 import type { Recovery } from '../base/recovery.ts'
 import { SerialQueue } from '../base/serial-queue.ts'
 import { transactSteps } from '../base/transact-steps.ts'
-import { requireService } from '../deploy/index.ts'
+import { requireLeader, requireService } from '../deploy/index.ts'
 import { defineService, method, type ServiceDefinition } from '../service/index.ts'
 import type { Transport } from '../transport/index.ts'
 import type { GatewayPlan, HostCertificate } from './contract/gateway-admin.ts'
@@ -77,7 +77,7 @@ class StoredGatewayAgent implements GatewayAgent {
           requiredRole: 'admin',
           params: z.strictObject({ plan: z.string().nullable() }),
           handler: async ({ plan }, { caller }) => {
-            requireService(caller, 'gateway/take_plan', 'front_door', 'coordinator')
+            requireLeader(caller, 'gateway/take_plan', 'front_door', needs.membership)
             await this.#changes.run(() =>
               this.#applyPlan(plan === null ? undefined : (JSON.parse(plan) as GatewayPlan)),
             )
@@ -93,7 +93,7 @@ class StoredGatewayAgent implements GatewayAgent {
           requiredRole: 'admin',
           params: z.strictObject({}),
           handler: (_params, { caller }) => {
-            requireService(caller, 'gateway/get_plan', 'front_door', 'coordinator')
+            requireLeader(caller, 'gateway/get_plan', 'front_door', needs.membership)
             return { plan: this.#plan ? JSON.stringify(this.#plan) : null }
           },
         }),

@@ -9,6 +9,7 @@ import type { Random } from '../base/random.ts'
 import type { Clock, Timer } from '../base/time.ts'
 import { orderForPeer } from './addresses.ts'
 import { compress, decompress } from './compression.ts'
+import { CoordinatorChannels } from './coordinator-channels.ts'
 import type { MethodPriority } from './fit-record.ts'
 import { GossipSender } from './gossip-sender.ts'
 import { openRecord } from './record.ts'
@@ -51,8 +52,8 @@ export interface GossipOptions {
   softwareVersion: string
   /** Initial content of this node's gossip record. `update` can change it at any time, even before `start`. */
   record: RecordPatch
-  /** Coordinator addresses as `host:port`, from the `coordinator_addresses` config key. */
-  seeds: readonly string[]
+  /** Coordinator addresses as `host:port`, from the `coordinator_addresses` config key. Pass a function to add addresses learnt at runtime. */
+  seeds: readonly string[] | (() => readonly string[])
   /** Minimum and maximum time between state exchanges, from `gossip_interval_min` and `gossip_interval_max`. */
   intervalMsMin: number
   intervalMsMax: number
@@ -143,6 +144,7 @@ class SwimGossip implements Gossip, Acquaintable, Component {
   readonly #own: OwnRecord
   readonly #outbox: GossipSender
   readonly #seeds: SeedDialler
+  readonly #coordinators: CoordinatorChannels
   readonly #listeners = new Set<(event: MemberEvent) => void>()
   readonly #unsubscribe: (() => void)[] = []
   readonly #dropped: Record<FrameFault, number> = { malformed: 0, oversized: 0, version: 0, cluster: 0 }
@@ -169,10 +171,13 @@ class SwimGossip implements Gossip, Acquaintable, Component {
       targetOf: (nodeId) => this.targetOf(nodeId),
       onUnreachable: (nodeId, isRefused) => this.#step({ type: 'unreachable', nodeId, isRefused }),
     })
-    this.#seeds = new SeedDialler(
-      { ...needs, log: this.#log, isNeeded: () => !this.#knowsCoordinator() },
-      options.seeds,
+    this.#seeds = new SeedDialler({ ...needs, log: this.#log, isNeeded: () => !this.#knowsCoordinator() }, () =>
+      typeof options.seeds === 'function' ? options.seeds() : options.seeds,
     )
+    this.#coordinators = new CoordinatorChannels({
+      ...needs,
+      targetOf: (nodeId) => (this.#isOneOfSeveralCoordinators(nodeId) ? this.targetOf(nodeId) : undefined),
+    })
   }
 
   async start(signal: AbortSignal): Promise<void> {
@@ -214,7 +219,7 @@ class SwimGossip implements Gossip, Acquaintable, Component {
     this.#tickTimer?.cancel()
     this.#own.stop()
     this.#onDrained?.()
-    await Promise.all([this.#outbox.stop(), this.#seeds.stop()])
+    await Promise.all([this.#outbox.stop(), this.#seeds.stop(), this.#coordinators.stop()])
   }
 
   // ---- Membership ----
@@ -326,6 +331,7 @@ class SwimGossip implements Gossip, Acquaintable, Component {
     if (this.#needs.peers.get(nodeId)) return
     const isReleased = !channel.closed.aborted
     this.#step({ type: 'channel-closed', nodeId, isExpected: isReleased || this.#outbox.wasClosedLocally(channel) })
+    this.#coordinators.check(nodeId)
   }
 
   #onFrame(channel: PeerChannel, payload: Uint8Array): void {
@@ -413,7 +419,9 @@ class SwimGossip implements Gossip, Acquaintable, Component {
     this.#logChange(member, previous)
     this.#notify({ member, previous })
     this.#removeIfRevoked(member)
-    if (member.record.role === 'coordinator') this.#seeds.check()
+    if (member.record.role !== 'coordinator' && nodeId !== this.#options.nodeId) return
+    this.#seeds.check()
+    this.#coordinators.check(nodeId)
   }
 
   #notify(event: MemberEvent): void {
@@ -455,7 +463,15 @@ class SwimGossip implements Gossip, Acquaintable, Component {
     else this.#log.info(previous === undefined ? 'Member discovered' : 'Member is alive again', fields)
   }
 
+  #isOneOfSeveralCoordinators(nodeId: NodeId): boolean {
+    const member = nodeId === this.#options.nodeId ? undefined : this.#swim?.get(nodeId)
+    return member?.record.term !== undefined && !isGone(member.status)
+  }
+
   #knowsCoordinator(): boolean {
+    // A single coordinator has no other coordinator to find, although its config file may still name a former one.
+    const { role, term } = this.#own.current
+    if (role === 'coordinator' && term === undefined) return true
     for (const { nodeId, record, status } of this.#swim?.members() ?? []) {
       if (record.role === 'coordinator' && nodeId !== this.#options.nodeId && !isGone(status)) return true
     }

@@ -2,6 +2,7 @@ import type { Component } from '../base/component.ts'
 import type { RevocationList } from '../base/credentials.ts'
 import { messageOf } from '../base/errors.ts'
 import type { NodeId } from '../base/identity.ts'
+import { leadershipOf, mayLead } from '../base/leader.ts'
 import { Listeners } from '../base/listeners.ts'
 import type { Logger } from '../base/log.ts'
 import type { Membership, NodeRecord } from '../base/member.ts'
@@ -11,6 +12,8 @@ import { type Clock, delay } from '../base/time.ts'
 export interface MemberRevocations extends RevocationList {
   /** Returns all known serials, oldest first. */
   serials(): string[]
+  /** Adds serials that this node knows to be revoked. */
+  learn(serials: readonly string[]): void
   /** Returns a component that, while running, watches the coordinators' gossip records for revocations. */
   follow(membership: Membership, source?: RevocationSource): Component
 }
@@ -21,7 +24,7 @@ export interface RevocationSource {
   log: Logger
   /** Fetches the serials after the first `known` entries, at most a few thousand per call. */
   fetch: (coordinator: NodeId, known: number, signal: AbortSignal) => Promise<readonly string[]>
-  /** Called once for each coordinator process, with all the serials that the coordinator initially reported. */
+  /** Called once each time a coordinator starts to lead, with all the serials that the coordinator initially reported. */
   compare?: (coordinator: NodeId, named: ReadonlySet<string>, signal: AbortSignal) => Promise<void>
 }
 
@@ -46,6 +49,7 @@ export function createMemberRevocations(known: readonly string[] = []): MemberRe
   return {
     isRevoked: (serialHex) => revoked.has(serialHex),
     serials: () => [...revoked],
+    learn,
     onChange(listener) {
       return listeners.add(listener)
     },
@@ -55,8 +59,8 @@ export function createMemberRevocations(known: readonly string[] = []): MemberRe
 
 /** How much of a coordinator's list is known. */
 interface Progress {
-  /** When the coordinator process started. Each process builds a new list, so a restart resets the progress. */
-  startedAtMs: number
+  /** A coordinator builds a new list each time it starts to lead, which resets the progress. */
+  leadership: string
   known: number
   /** Serials reported so far. Cleared once they have been compared. */
   named: Set<string> | undefined
@@ -93,13 +97,16 @@ class RecordFollower implements Component {
     await Promise.all([...this.#progress.values()].flatMap(({ fetching }) => fetching ?? []))
   }
 
-  #onRecord({ nodeId, role, startedAtMs, revokedSerials = [], revokedCount }: NodeRecord): void {
+  #onRecord(record: NodeRecord): void {
+    const { nodeId, role, revokedSerials = [], revokedCount } = record
     if (role !== 'coordinator') return
+    // A revocation is committed before it is published and is never undone, so the record of a former leader is still true.
     this.#learn(revokedSerials)
     // A coordinator that has just started publishes the count a moment later.
     if (!this.#source || revokedCount === undefined) return
     const before = this.#progress.get(nodeId)
-    const progress = before?.startedAtMs === startedAtMs ? before : { startedAtMs, known: 0, named: new Set<string>() }
+    const leadership = leadershipOf(record)
+    const progress = before?.leadership === leadership ? before : { leadership, known: 0, named: new Set<string>() }
     this.#progress.set(nodeId, progress)
     if (this.#next(nodeId, progress)) progress.fetching ??= this.#fetch(nodeId, progress, this.#source)
   }
@@ -136,10 +143,11 @@ class RecordFollower implements Component {
     delete progress.fetching
   }
 
-  #next(nodeId: NodeId, { startedAtMs, known, named }: Progress): 'fetch' | 'compare' | undefined {
+  #next(nodeId: NodeId, { leadership, known, named }: Progress): 'fetch' | 'compare' | undefined {
     const { status, record } = this.#membership.get(nodeId) ?? {}
     const isThere = status === 'alive' || status === 'suspect'
-    if (!isThere || record?.startedAtMs !== startedAtMs) return undefined
+    if (!isThere || !record || leadershipOf(record) !== leadership || !mayLead(this.#membership, nodeId))
+      return undefined
     if ((record.revokedCount ?? 0) > known) return 'fetch'
     return named && 'compare'
   }

@@ -17,24 +17,24 @@ export interface SeedDiallerNeeds {
   isNeeded: () => boolean
 }
 
-/** Dials the configured coordinators while none is known to be alive, using capped exponential backoff with jitter. */
+/** Dials the configured and remembered coordinators while none is known to be alive, using capped exponential backoff with jitter. */
 export class SeedDialler {
   readonly #needs: SeedDiallerNeeds
-  readonly #seeds: readonly string[]
+  readonly #seeds: () => readonly string[]
   readonly #stopped = new AbortController()
   #timer: Timer | undefined
   #dial: Promise<void> | undefined
   #failures = 0
   #hasWarned = false
 
-  constructor(needs: SeedDiallerNeeds, seeds: readonly string[]) {
+  constructor(needs: SeedDiallerNeeds, seeds: () => readonly string[]) {
     this.#needs = needs
     this.#seeds = seeds
   }
 
   /** Call on startup and after every membership change. */
   check(): void {
-    if (this.#seeds.length === 0 || this.#stopped.signal.aborted) return
+    if (this.#seeds().length === 0 || this.#stopped.signal.aborted) return
     if (!this.#needs.isNeeded()) this.#reset()
     else if (!this.#timer && !this.#dial) this.#begin()
   }
@@ -68,13 +68,14 @@ export class SeedDialler {
   /** Never rejects. */
   async #dialAll(): Promise<void> {
     const { peers, log } = this.#needs
-    const dials = this.#seeds.map((seed) => peers.open({ addresses: [seed] }, this.#stopped.signal))
+    const seeds = [...new Set(this.#seeds())]
+    const dials = seeds.map((seed) => peers.open({ addresses: [seed] }, this.#stopped.signal))
     const results = await Promise.allSettled(dials)
     const failures = results.filter((result) => result.status === 'rejected')
     if (failures.length < results.length || this.#hasWarned || this.#stopped.signal.aborted) return
     this.#hasWarned = true
     log.warning('No coordinator is reachable; retrying', {
-      addresses: this.#seeds,
+      addresses: seeds,
       why: failures.map((failure) => messageOf(failure.reason)),
     })
   }

@@ -15,6 +15,8 @@ import { shareRecords, simulatedSigner, simulatedVerifier } from './simulated-si
 export interface SimulatedClusterOptions {
   /** Number of nodes. `n0` is the coordinator; the rest are workers configured with its address. */
   nodes: number
+  /** Number of coordinators, starting with `n0`. If there are several, they start as standbys, and the test publishes the terms. @default 1 */
+  coordinators?: number
   /** Seed of the random source. The same seed reproduces the same simulation. */
   seed: number
   conditions?: Partial<NetworkConditions>
@@ -93,7 +95,7 @@ export class SimulatedCluster {
     this.network = new SimulatedNetwork(this.clock, random.fork(), { ...LAN_CONDITIONS, ...options.conditions })
     for (let i = 0; i < options.nodes; i++) {
       const nodeId = `n${i}`
-      const role = i === 0 ? 'coordinator' : 'worker'
+      const role = i < (options.coordinators ?? 1) ? 'coordinator' : 'worker'
       const address = `10.0.${i >> 8}.${i & 255}:8001`
       this.network.add({ cluster: 'sim', role, nodeId }, [address])
       this.#nodes.set(nodeId, {
@@ -171,8 +173,9 @@ export class SimulatedCluster {
           addresses: [node.address],
           capacity: { cpus: 8, memoryBytes: 16 * 2 ** 30 },
           services: exampleRecords(this.#options.exampleServices ?? 0),
+          ...(node.role === 'coordinator' && (this.#options.coordinators ?? 1) > 1 && { term: 0 }),
         },
-        seeds: node.role === 'worker' ? [this.#node('n0').address] : [],
+        seeds: nodeId === 'n0' ? [] : [this.#node('n0').address],
         intervalMsMin: 5_000,
         intervalMsMax: 30_000,
         compressionEnabled: true,

@@ -2,6 +2,7 @@ import type { Component } from '../../base/component.ts'
 import type { ControlStore } from '../../base/control-store.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { NodeId } from '../../base/identity.ts'
+import { mayLead } from '../../base/leader.ts'
 import { Listeners } from '../../base/listeners.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Member, Membership } from '../../base/member.ts'
@@ -88,9 +89,10 @@ class StoredFollowedRevocations implements FollowedRevocations {
   }
 
   #onMemberChange({ record }: Member): void {
-    const { nodeId, role, tokenKeys } = record
-    if (role !== 'coordinator' || tokenKeys === undefined || nodeId === this.#needs.membership.self().record.nodeId)
-      return
+    const { nodeId, role, term, tokenKeys } = record
+    if (role !== 'coordinator' || tokenKeys === undefined) return
+    // An elected leader follows its own record too, because it must still reject these tokens after it has stepped down.
+    if (term === undefined && nodeId === this.#needs.membership.self().record.nodeId) return
     const { revoked, hasMoreRevoked } = parseKeySet(tokenKeys)
     // If the oldest ID in the gossip record is already known, then the record overlaps the list that this node has, and no revocations were
     // missed.
@@ -107,12 +109,12 @@ class StoredFollowedRevocations implements FollowedRevocations {
   }
 
   /**
-   * Fetches a coordinator's full revocation list, retrying until it responds or becomes unreachable. If the coordinator comes back later, the
+   * Fetches a coordinator's full revocation list, retrying until it responds or stops leading. If the coordinator comes back later, the
    * membership change starts a new fetch. Never rejects.
    */
   async #fetch(nodeId: NodeId): Promise<void> {
     const { signal } = this.#stopped
-    for (let isLogged = false; !this.#complete.has(nodeId) && this.#isReachable(nodeId); ) {
+    for (let isLogged = false; !this.#complete.has(nodeId) && this.#canAnswer(nodeId); ) {
       // Mark the list as complete before sending the request. If the gossip record changes during the request, the list can then be marked as
       // incomplete again.
       this.#complete.add(nodeId)
@@ -129,9 +131,9 @@ class StoredFollowedRevocations implements FollowedRevocations {
     }
   }
 
-  #isReachable(nodeId: NodeId): boolean {
+  #canAnswer(nodeId: NodeId): boolean {
     const status = this.#needs.membership.get(nodeId)?.status
-    return status === 'alive' || status === 'suspect'
+    return (status === 'alive' || status === 'suspect') && mayLead(this.#needs.membership, nodeId)
   }
 
   /** Rejects the tokens immediately and stores their IDs in the background. */

@@ -1,3 +1,4 @@
+import { trackLeaderRecord } from '../../base/leader.ts'
 import type { Membership } from '../../base/member.ts'
 import type { SignInFacts } from '../../gateway/contract/gateway-settings.ts'
 import type { FollowedRevocations } from './followed-revocations.ts'
@@ -12,13 +13,14 @@ export interface SignInFactsNeeds {
   issuer: Pick<TokenIssuer, 'revokedIds' | 'onKeysChange'> | undefined
 }
 
-/** Provides the keys and revocations of all coordinators, which a gateway needs to verify sign-ins. */
+/** Provides the leader's keys and all known revocations, which a gateway needs to verify sign-ins. */
 export function signInFacts({ membership, followed, issuer }: SignInFactsNeeds) {
+  const leaderRecord = trackLeaderRecord(membership)
   return {
     current(): SignInFacts {
-      const coordinators = membership.members().filter(({ record }) => record.role === 'coordinator')
+      const tokenKeys = leaderRecord()?.tokenKeys
       return {
-        keys: coordinators.flatMap(({ record }) => (record.tokenKeys ? parseKeySet(record.tokenKeys).keys : [])),
+        keys: tokenKeys ? parseKeySet(tokenKeys).keys : [],
         revoked: [...(issuer?.revokedIds() ?? []), ...followed.ids()],
       }
     },

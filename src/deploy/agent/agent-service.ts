@@ -1,9 +1,10 @@
 import { z } from 'zod'
 import { RpcError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/identity.ts'
+import type { Membership } from '../../base/member.ts'
 import { isServiceName } from '../../base/service-name.ts'
 import { defineService, method, type ServiceDefinition } from '../../service/index.ts'
-import { requireUser, requireService } from '../internal-caller.ts'
+import { requireLeader, requireService, requireUser } from '../internal-caller.ts'
 import type { DataItem } from '../data/data-stream.ts'
 import type { DataSize } from '../data/service-data.ts'
 import type { PlanReport } from '../model.ts'
@@ -28,6 +29,7 @@ const COMMANDS_MAX = 8
 const COMMAND_IDLE_MS_MAX = 60_000
 
 export interface AgentServiceNeeds {
+  membership: Membership
   load(): Promise<void>
   take(signed: SignedPlan): Promise<{ revision: number }>
   /** Returns the current plan with its signature. */
@@ -77,7 +79,7 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
         params: z.strictObject({ plan: z.string(), signature: z.string(), chain: z.string() }),
         result: z.object({ revision: z.number() }),
         handler(signed, { caller }) {
-          requireService(caller, 'deploy_agent/take_plan', 'orchestrator', 'coordinator')
+          requireLeader(caller, 'deploy_agent/take_plan', 'orchestrator', needs.membership)
           return needs.take(signed)
         },
       }),

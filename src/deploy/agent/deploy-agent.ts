@@ -4,6 +4,7 @@ import { RunningCommands } from './running-command.ts'
 import type { ControlStore } from '../../base/control-store.ts'
 import { codeOf, DeployError, messageOf, RpcError } from '../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../base/identity.ts'
+import { leaderOf, leadershipOf } from '../../base/leader.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Membership } from '../../base/member.ts'
 import type { Random } from '../../base/random.ts'
@@ -80,7 +81,7 @@ export interface DeployAgent extends Component {
 
 /**
  * Keeps this node in the state that its plan describes. Works without a coordinator, because the plan and its secrets are stored in the node's
- * vault and the artifacts on its disk. Every change is reported to the coordinators.
+ * vault and the artifacts on its disk. Every change is reported to the leader.
  */
 export function createDeployAgent(needs: DeployAgentNeeds, options: DeployAgentOptions): DeployAgent {
   return new VaultDeployAgent(needs, options)
@@ -102,8 +103,8 @@ class VaultDeployAgent implements DeployAgent {
   readonly #unsubscribe: (() => void)[] = []
   readonly #callers = new RecentCallers()
   #callerTimer: Timer | undefined
-  /** The coordinators that were available at the last membership change. When this set changes, the node sends its report again. */
-  #knownCoordinators = ''
+  /** The leadership at the last membership change. When it changes, the node sends its report again. */
+  #leadership: string | undefined
   #plan: NodePlan | undefined
   #installation: string | undefined
   #isRunning = false
@@ -136,6 +137,7 @@ class VaultDeployAgent implements DeployAgent {
     const host = { runCommand: (service: string, command: RunnerCommand) => this.#runCommand(service, command) }
     this.service = createAgentService(
       {
+        membership: needs.membership,
         load: () => this.#load(),
         take: (signed) => this.#turns.run(() => this.#acceptPlan(signed)),
         signedPlan: () => this.#plan && this.#state.plan,
@@ -412,30 +414,33 @@ class VaultDeployAgent implements DeployAgent {
   }
 
   async #sendReport(signal: AbortSignal): Promise<void> {
-    // No coordinator is available. When a coordinator comes back, the membership event triggers a new report.
-    if (this.#coordinators().length === 0) return
+    // When a leader is available again, the membership event triggers a new report.
+    if (this.#aliveLeadership() === undefined) return
     const { startedAtMs } = this.#needs.membership.self().record
     await this.#callCoordinator('orchestrator/report', { report: this.report(), started_at_ms: startedAtMs }, signal)
   }
 
   #callCoordinator(method: string, params: object, signal: AbortSignal): Promise<unknown> {
     const context = contextOfNode(this.#needs, this.#identity, AGENT_SERVICE, CALL_TIMEOUT_MS, signal)
-    return this.#needs.calls.call(method, params, context, 'coordinator')
+    return this.#needs.calls.call(
+      method,
+      params,
+      context,
+      leaderOf(this.#needs.membership)?.record.nodeId ?? 'coordinator',
+    )
   }
 
-  #coordinators(): string[] {
-    return this.#needs.membership
-      .members()
-      .filter(({ record, status }) => record.role === 'coordinator' && status === 'alive')
-      .map(({ record }) => `${record.nodeId}@${record.startedAtMs}`)
+  #aliveLeadership(): string | undefined {
+    const leader = leaderOf(this.#needs.membership)
+    return leader?.status === 'alive' ? leadershipOf(leader.record) : undefined
   }
 
   /** Resumes work that was waiting for a membership change or for a service on another node. */
   #membersChanged(): void {
     for (const keeper of this.#controllers.values()) if (keeper.waitsForOthers) keeper.retryNow()
-    const coordinators = this.#coordinators().join()
-    if (coordinators === this.#knownCoordinators) return
-    this.#knownCoordinators = coordinators
+    const leadership = this.#aliveLeadership()
+    if (leadership === this.#leadership) return
+    this.#leadership = leadership
     for (const keeper of this.#controllers.values()) if (keeper.failure !== undefined) keeper.retryNow()
     this.#reports.request()
   }

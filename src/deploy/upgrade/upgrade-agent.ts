@@ -1,15 +1,16 @@
 import { z } from 'zod'
 import type { Component } from '../../base/component.ts'
 import { DeployError, messageOf } from '../../base/errors.ts'
-import type { NodeId, NodeIdentity } from '../../base/identity.ts'
+import type { NodeIdentity } from '../../base/identity.ts'
+import { leaderOf, leadershipOf } from '../../base/leader.ts'
 import type { Logger } from '../../base/log.ts'
-import type { Membership } from '../../base/member.ts'
+import type { Membership, NodeRecord } from '../../base/member.ts'
 import type { Random } from '../../base/random.ts'
 import { abortAfter, type Clock, type Timer } from '../../base/time.ts'
 import { type Caller, defineService, method, type ServiceDefinition } from '../../service/index.ts'
 import type { UnpackedBundle } from '../bundle/bundle-folders.ts'
 import { Delivery } from '../delivery.ts'
-import { requireService } from '../internal-caller.ts'
+import { requireLeader } from '../internal-caller.ts'
 import type { ArtifactDigest } from '../contract/deployment.ts'
 import { contextOfNode } from '../node-call.ts'
 import { UPGRADE_AGENT_SERVICE } from './prepare-upgrade.ts'
@@ -69,7 +70,7 @@ class SwitchingUpgradeAgent implements UpgradeAgent {
   readonly #reports: Delivery
   readonly #stopped = new AbortController()
   readonly #unsubscribe: (() => void)[] = []
-  #knownCoordinators = ''
+  #leadership: string | undefined
   /** The current upgrade request. A request that failed before changing anything stays here, together with the reason. */
   #order: (Order & { failure?: string }) | undefined
   #work: Promise<void> = Promise.resolve()
@@ -129,7 +130,7 @@ class SwitchingUpgradeAgent implements UpgradeAgent {
             version: z.string().max(64),
           }),
           handler: (order, { caller }) => {
-            requireService(caller, `${UPGRADE_AGENT_SERVICE}/switch`, UPGRADES_SERVICE, 'coordinator')
+            requireLeader(caller, `${UPGRADE_AGENT_SERVICE}/switch`, UPGRADES_SERVICE, this.#needs.membership)
             this.#accept(order)
             return {}
           },
@@ -223,26 +224,22 @@ class SwitchingUpgradeAgent implements UpgradeAgent {
     const { nodeId, version, upgrade } = this.#report()
     const params = { node_id: nodeId, version, ...(upgrade && { upgrade }) }
     const context = contextOfNode(this.#needs, this.#identity, UPGRADE_AGENT_SERVICE, REPORT_TIMEOUT_MS, signal)
-    await Promise.all(this.#coordinators().map((id) => calls.call(`${UPGRADES_SERVICE}/report`, params, context, id)))
+    const leader = this.#leader()
+    if (leader) await calls.call(`${UPGRADES_SERVICE}/report`, params, context, leader.nodeId)
   }
 
-  /** Returns the coordinators that support upgrades. Coordinators that run an older release may lack this support. */
-  #coordinators(): NodeId[] {
-    return this.#needs.membership
-      .members()
-      .filter(({ record, status }) => record.role === 'coordinator' && status === 'alive')
-      .filter(({ record }) => record.services.some(({ name }) => name === UPGRADES_SERVICE))
-      .map(({ record }) => record.nodeId)
+  /** Returns the leader's record if the leader is alive and supports upgrades. An older release may lack this support. */
+  #leader(): NodeRecord | undefined {
+    const { record, status } = leaderOf(this.#needs.membership) ?? {}
+    return status === 'alive' && record?.services.some(({ name }) => name === UPGRADES_SERVICE) ? record : undefined
   }
 
   #membersChanged(): void {
     this.#considerConfirming()
-    const { membership } = this.#needs
-    const coordinators = this.#coordinators()
-      .map((id) => `${id}@${membership.get(id)?.record.startedAtMs}`)
-      .join()
-    if (coordinators === this.#knownCoordinators) return
-    this.#knownCoordinators = coordinators
+    const leader = this.#leader()
+    const leadership = leader && leadershipOf(leader)
+    if (leadership === this.#leadership) return
+    this.#leadership = leadership
     this.#reports.request()
   }
 

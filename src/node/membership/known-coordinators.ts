@@ -1,6 +1,8 @@
 import type { Component } from '../../base/component.ts'
 import { type ControlStore, getJson, jsonValue, put } from '../../base/control-store.ts'
+import { leaderOf } from '../../base/leader.ts'
 import type { Logger } from '../../base/log.ts'
+import type { Member } from '../../base/member.ts'
 import type { Gossip } from '../../network/index.ts'
 
 const KEY = 'cluster/coordinators'
@@ -12,10 +14,10 @@ type Addresses = readonly string[]
 
 /** Coordinator addresses learnt through gossip. */
 export interface KnownCoordinators {
-  /** Returns `host:port` addresses, including those saved before the last start. */
+  /** Returns `host:port` addresses, the leader's first, including those saved before the last start. */
   addresses(): Addresses
   /** Returns a component that tracks the coordinators' addresses while it runs. */
-  follow(gossip: Pick<Gossip, 'members' | 'onChange' | 'targetOf'>): Component
+  follow(gossip: Pick<Gossip, 'self' | 'members' | 'onChange' | 'targetOf'>): Component
 }
 
 /**
@@ -26,12 +28,19 @@ export async function loadKnownCoordinators(store: ControlStore, log: Logger): P
   let known: Addresses = (await getJson<Addresses>(store, KEY)) ?? []
   let saving: Promise<unknown> = Promise.resolve()
 
-  function learn(gossip: Pick<Gossip, 'members' | 'targetOf'>): void {
-    const living = gossip.members().filter(({ record, status }) => record.role === 'coordinator' && status === 'alive')
-    const addresses = living
+  function learn(gossip: Pick<Gossip, 'self' | 'members' | 'targetOf'>): void {
+    const self = gossip.self().record.nodeId
+    const leader = leaderOf(gossip)?.record.nodeId
+    const coordinators = gossip.members().filter(({ record }) => record.role === 'coordinator')
+    // If no coordinator is alive, keep the last known addresses.
+    if (!coordinators.some(({ status }) => status === 'alive')) return
+    const order = ({ record, status }: Member): number => (record.nodeId === leader ? 0 : status === 'alive' ? 1 : 2)
+    const addresses = coordinators
+      // One of several coordinators is kept while it is down, because it may be the leader when this node next starts.
+      .filter(({ record, status }) => record.nodeId !== self && (status === 'alive' || record.term !== undefined))
+      .sort((a, b) => order(a) - order(b))
       .slice(0, COORDINATORS_SAVED_MAX)
       .flatMap(({ record }) => gossip.targetOf(record.nodeId)?.addresses.slice(0, ADDRESSES_SAVED_MAX) ?? [])
-    // If no coordinator is alive, keep the last known addresses.
     if (addresses.length === 0 || String(addresses) === String(known)) return
     known = addresses
     saving = saving
@@ -48,7 +57,9 @@ export async function loadKnownCoordinators(store: ControlStore, log: Logger): P
         async start() {
           learn(gossip)
           unlisten = gossip.onChange(({ member }) => {
-            if (member.record.role === 'coordinator') learn(gossip)
+            const { role, addresses } = member.record
+            // A worker at a known address is a former coordinator.
+            if (role === 'coordinator' || addresses.some((address) => known.includes(address))) learn(gossip)
           })
         },
         async stop() {

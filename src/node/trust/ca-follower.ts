@@ -1,4 +1,5 @@
 import type { Component } from '../../base/component.ts'
+import { mayLead } from '../../base/leader.ts'
 import type { Member, Membership } from '../../base/member.ts'
 import type { RenewableCredentials } from '../../pki/index.ts'
 
@@ -8,14 +9,14 @@ export interface CaFollowerNeeds {
 }
 
 /**
- * Makes a worker fetch the CA again when a coordinator's gossip record names a different CA. The worker also does so at startup and when a
- * coordinator is marked dead, because the CA may have changed while the worker or the coordinator was offline.
+ * Makes a worker fetch the CA again when the leader's gossip record names a different CA. The worker also does so at startup and when the
+ * leader is marked dead, because the CA may have changed while the worker or the coordinator was offline.
  */
 export function createCaFollower({ membership, credentials }: CaFollowerNeeds): Component {
   let unlisten: (() => void) | undefined
 
   function checkMember({ record, status }: Member): void {
-    if (record.role !== 'coordinator') return
+    if (record.role !== 'coordinator' || !mayLead(membership, record.nodeId)) return
     const own = credentials.trust()
     const isOtherIssuer = record.issuerId !== undefined && record.issuerId !== own.issuerId
     const isOtherTrust = record.trustedRoots !== undefined && !isSameSet(record.trustedRoots, own.roots)

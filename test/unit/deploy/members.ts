@@ -37,6 +37,7 @@ export class StubMembers implements Membership {
       status?: MemberStatus
       services?: ServiceRecord[]
       startedAtMs?: number
+      term?: number
       labels?: Record<string, string>
     } = {},
   ): void {
@@ -54,6 +55,7 @@ export class StubMembers implements Membership {
       capacity: { cpus: 4, memoryBytes: 8_000_000_000 },
       certificateSerial: '01',
       startedAtMs,
+      ...(options.term !== undefined && { term: options.term }),
     }
     const sinceMs = before?.status === status ? before.sinceMs : this.#wallMs()
     const member: Member = { record, status, incarnation: 1, sinceMs }

@@ -196,7 +196,7 @@ export class Router implements Caller, UnreadCaller, OwnCaller {
 
   #mayRunHere(target: CallTarget): boolean {
     if (target === undefined || target === 'local') return true
-    return target === this.#self.nodeId || target === this.#self.role
+    return target === this.#self.nodeId || target === this.#needs.membership.self().record.role
   }
 
   #follow(invocation: Invocation, request: CallRequest): void {

@@ -432,7 +432,27 @@ describe('a job', () => {
   })
 })
 
+test('takes plans only from the coordinator with the highest term', async () => {
+  node.members.set('c1', 'coordinator', { term: 0 })
+  await assert.rejects(node.take({ revision: 1 }), { code: 'P2P_CLUSTER_NO_LEADER' })
+  node.members.set('c1', 'coordinator', { term: 1 })
+  await node.take({ revision: 1 })
+  node.members.set('c2', 'coordinator', { term: 2 })
+  await assert.rejects(node.take({ revision: 2 }), { code: 'P2P_CLUSTER_NO_LEADER', message: /the leader is c2/ })
+  assert.equal(node.agent.plan()?.revision, 1)
+})
+
 describe('reports', () => {
+  test('are sent again when the term changes, but not when a standby appears', async () => {
+    const before = node.reports.length
+    node.members.set('c2', 'coordinator', { term: 0 })
+    await node.settled()
+    assert.equal(node.reports.length, before)
+    node.members.set('c1', 'coordinator', { term: 4 })
+    await node.settled()
+    assert.equal(node.reports.length, before + 1)
+  })
+
   test('are sent when a coordinator returns, even if nothing has changed', async () => {
     await node.take({ revision: 1, assignments: [assignment(deployment('web'))] })
     const before = node.reports.length

@@ -8,10 +8,11 @@ import { MemoryStore } from '../../../support/memory-store.ts'
 const { signal } = new AbortController()
 
 /** Fake gossip whose members' addresses and states the test can change. */
-function gossipOf(members: { nodeId: string; role: string; status: string; addresses: string[] }[]) {
+function gossipOf(members: { nodeId: string; role: string; status: string; addresses: string[]; term?: number }[]) {
   const listeners = new Set<(event: MemberEvent) => void>()
   const seen = (): Member[] => members.map(({ status, ...record }) => ({ record, status }) as unknown as Member)
   return {
+    self: () => seen()[0] as Member,
     members: seen,
     targetOf: (nodeId: string) => members.find((member) => member.nodeId === nodeId),
     onChange(listener: (event: MemberEvent) => void) {
@@ -39,4 +40,18 @@ test('saves the addresses of live coordinators and loads them after a restart', 
   await following.stop()
   const again = await loadKnownCoordinators(store, silentLogger)
   assert.deepEqual(again.addresses(), ['10.0.0.88:8001', '[fd00::88]:8001'])
+})
+
+test('saves the leader first, keeps a standby that is down, and forgets a demoted coordinator', async () => {
+  const standby = { nodeId: 'a', role: 'coordinator', status: 'dead', addresses: ['10.0.0.1:8001'], term: 0 }
+  const leader = { nodeId: 'b', role: 'coordinator', status: 'alive', addresses: ['10.0.0.2:8001'], term: 3 }
+  const gossip = gossipOf([{ nodeId: 'w', role: 'worker', status: 'alive', addresses: [] }, standby, leader])
+  const known = await loadKnownCoordinators(new MemoryStore(), silentLogger)
+  const following = known.follow(gossip)
+  await following.start(signal)
+  assert.deepEqual(known.addresses(), ['10.0.0.2:8001', '10.0.0.1:8001'])
+  standby.role = 'worker'
+  gossip.tell()
+  assert.deepEqual(known.addresses(), ['10.0.0.2:8001'])
+  await following.stop()
 })

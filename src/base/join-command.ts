@@ -15,6 +15,26 @@ export function addressForOthers(reached: string, announced: readonly string[]):
   return [reached, ...announced].find((address) => !isLoopback(address.replace(/:\d+$/, '')))
 }
 
+/** Private IPv4 ranges (RFC 1918), shared address space (RFC 6598) and unique local IPv6 addresses (RFC 4193). */
+const PRIVATE =
+  /^(?:(?:10\.\d+|192\.168|172\.(?:1[6-9]|2\d|3[01])|100\.(?:6[4-9]|[7-9]\d|1[01]\d|12[0-7]))\.\d+\.\d+:|\[f[cd]..:)/i
+
+/**
+ * Says which address to use instead of `chosen` on a machine in another network.
+ * @returns undefined if there is no reason to think that `chosen` works only in some networks
+ */
+export function addressHint(
+  chosen: string,
+  { addresses = [], public_addresses: found = [] }: { addresses?: string[]; public_addresses?: string[] },
+): string | undefined {
+  const [local] = addresses
+  if (found.includes(chosen) && local !== undefined && !found.includes(local))
+    return `Workers have reached the coordinator at ${chosen}. In the coordinator's own network, you can also use ${local}.`
+  if (!PRIVATE.test(chosen)) return undefined
+  const other = found[0] ?? "the coordinator's public address"
+  return `${chosen} is a private address. On a machine in another network, replace it with ${other}.`
+}
+
 /**
  * Returns a command that installs the coordinator's release on a Linux machine and joins that machine to the cluster. The command needs only
  * curl, and pins the coordinator's public keys.

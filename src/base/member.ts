@@ -40,6 +40,15 @@ export interface ServiceAccountRecord {
   hash: string
 }
 
+/** Maximum number of seeds in a node's gossip record. */
+export const SEEDS_MAX = 8
+
+/** One of a node's `coordinator_addresses`, and the node that responded at that address. */
+export interface Seed {
+  address: string
+  nodeId: NodeId
+}
+
 /**
  * A node's description of itself. It is signed with the key of the node's certificate, and other nodes relay it unchanged. `recordVersion`
  * increases with every change and determines which of two records is newer.
@@ -53,6 +62,10 @@ export interface NodeRecord {
   softwareVersion: string
   /** Every `host:port` (IPv6 in brackets) at which the node can be dialled, best first. */
   addresses: string[]
+  /** The `addresses` that are not on the machine's interfaces, such as a cloud's public address. They are listed last in `addresses`. */
+  publicAddresses?: string[] | undefined
+  /** Configured addresses at which this node has reached a coordinator, if they are not on that coordinator's interfaces. */
+  seeds?: Seed[] | undefined
   services: ServiceRecord[]
   /** Set if `services` was truncated because the record was full. */
   hasMoreServices?: true

@@ -3,7 +3,7 @@ import type { RevocationList } from '../base/credentials.ts'
 import type { NodeId, NodeRole } from '../base/identity.ts'
 import type { InterfaceFact } from '../base/interface-fact.ts'
 import type { Logger } from '../base/log.ts'
-import type { Member, MemberEvent, Membership } from '../base/member.ts'
+import type { Member, MemberEvent, Membership, Seed } from '../base/member.ts'
 import type { PeerChannel, PeerTarget, ReleasablePeers } from '../base/peer.ts'
 import type { Random } from '../base/random.ts'
 import type { Clock, Timer } from '../base/time.ts'
@@ -107,6 +107,8 @@ export interface Gossip extends Membership {
   update(patch: RecordPatch): void
   /** Returns a member's addresses, best first, and the node ID that it must authenticate as. Undefined for an unknown member. */
   targetOf(nodeId: NodeId): PeerTarget | undefined
+  /** Returns the configured seed addresses that have been reached, each with the node that responded. */
+  reachedSeeds(): Seed[]
   /** Returns the member state to persist across a restart of this node. Undefined for an unknown member. */
   former(nodeId: NodeId): FormerMember | undefined
   /** Restores a member that was dead or had left before this node restarted. The member is skipped if its gossip record fails verification. */
@@ -260,7 +262,16 @@ class SwimGossip implements Gossip, Acquaintable, Component {
 
   targetOf(nodeId: NodeId): PeerTarget | undefined {
     const record = this.#swim?.get(nodeId)?.record
-    return record && { nodeId, addresses: orderForPeer(this.#needs.interfaces(), record.addresses) }
+    return (
+      record && {
+        nodeId,
+        addresses: orderForPeer(this.#needs.interfaces(), this.#seeds.withSeeds(record, this.#options.seeds)),
+      }
+    )
+  }
+
+  reachedSeeds(): Seed[] {
+    return this.#seeds.reached()
   }
 
   former(nodeId: NodeId): FormerMember | undefined {

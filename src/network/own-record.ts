@@ -17,6 +17,8 @@ export type RecordPatch = Partial<
     | 'role'
     | 'term'
     | 'addresses'
+    | 'publicAddresses'
+    | 'seeds'
     | 'services'
     | 'labels'
     | 'capacity'

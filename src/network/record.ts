@@ -7,6 +7,7 @@ import {
   type NodeRecord,
   SERVICE_ACCOUNTS_MAX,
   REVOKED_SERIALS_MAX,
+  SEEDS_MAX,
   SERVICES_MAX,
 } from '../base/member.ts'
 import { canonicalJson } from '../base/canonical-json.ts'
@@ -25,6 +26,11 @@ const nodeRecord = z.object({
   recordVersion: count,
   softwareVersion: z.string().max(64),
   addresses: z.array(z.string().max(300)).max(ADDRESSES_MAX),
+  publicAddresses: z.array(z.string().max(300)).max(ADDRESSES_MAX).optional(),
+  seeds: z
+    .array(z.object({ address: z.string().max(300), nodeId: z.string().refine(isNodeId) }))
+    .max(SEEDS_MAX)
+    .optional(),
   services: z
     .array(
       z.object({

@@ -1,6 +1,8 @@
 import { backoffMs } from '../base/backoff.ts'
 import { messageOf } from '../base/errors.ts'
 import type { Logger } from '../base/log.ts'
+import type { NodeId } from '../base/identity.ts'
+import type { NodeRecord, Seed } from '../base/member.ts'
 import type { Peers } from '../base/peer.ts'
 import type { Random } from '../base/random.ts'
 import type { Clock, Timer } from '../base/time.ts'
@@ -22,6 +24,8 @@ export class SeedDialler {
   readonly #needs: SeedDiallerNeeds
   readonly #seeds: () => readonly string[]
   readonly #stopped = new AbortController()
+  /** The node that last responded at each seed address. */
+  readonly #reached = new Map<string, NodeId>()
   #timer: Timer | undefined
   #dial: Promise<void> | undefined
   #failures = 0
@@ -30,6 +34,23 @@ export class SeedDialler {
   constructor(needs: SeedDiallerNeeds, seeds: () => readonly string[]) {
     this.#needs = needs
     this.#seeds = seeds
+  }
+
+  /** Returns the seeds that have been reached. */
+  reached(): Seed[] {
+    return [...this.#reached].map(([address, nodeId]) => ({ address, nodeId }))
+  }
+
+  /**
+   * Adds the seeds to a member's announced addresses, because a coordinator behind NAT may announce only addresses that this node cannot reach.
+   * Seeds that have reached the member come first. For a coordinator, `configured` seeds that have never been reached come last.
+   */
+  withSeeds({ nodeId, role, addresses }: NodeRecord, configured: readonly string[]): string[] {
+    const known = [...this.#reached.keys()].filter(
+      (seed) => this.#reached.get(seed) === nodeId && !addresses.includes(seed),
+    )
+    const untried = role === 'coordinator' ? configured.filter((seed) => !this.#reached.has(seed)) : []
+    return [...new Set([...known, ...addresses, ...untried])]
   }
 
   /** Call on startup and after every membership change. */
@@ -69,7 +90,11 @@ export class SeedDialler {
   async #dialAll(): Promise<void> {
     const { peers, log } = this.#needs
     const seeds = [...new Set(this.#seeds())]
-    const dials = seeds.map((seed) => peers.open({ addresses: [seed] }, this.#stopped.signal))
+    for (const address of this.#reached.keys()) if (!seeds.includes(address)) this.#reached.delete(address)
+    const dials = seeds.map(async (seed) => {
+      const channel = await peers.open({ addresses: [seed] }, this.#stopped.signal)
+      this.#reached.set(seed, channel.peer.nodeId)
+    })
     const results = await Promise.allSettled(dials)
     const failures = results.filter((result) => result.status === 'rejected')
     if (failures.length < results.length || this.#hasWarned || this.#stopped.signal.aborted) return

@@ -47,7 +47,15 @@ export async function startServices(
   }
   for (const component of trust.follow(gossip, ask)) await stack.start(component)
   await stack.start(
-    createRecordPublisher({ gossip, services, credentials: trust.credentials, addresses: node.addresses, clock, log }),
+    createRecordPublisher({
+      gossip,
+      services,
+      credentials: trust.credentials,
+      addresses: node.addresses,
+      port: node.transport.address().port,
+      clock,
+      log,
+    }),
   )
   await stack.start(createCertificatePublisher({ gossip, peers, clock, log, trust }))
   await stack.start(node.tasks)

@@ -143,6 +143,9 @@ export const CREATED_JOIN_TOKEN = z.object({
   addresses: z.array(z.string()).optional().register(SCHEMA_DOCS, {
     description: 'The `HOST:PORT` addresses at which other machines can reach this coordinator, in order of preference',
   }),
+  public_addresses: z.array(z.string()).optional().register(SCHEMA_DOCS, {
+    description: "The `addresses` that are not on the coordinator's interfaces, but at which workers have reached it",
+  }),
   key_pins: z.array(z.string()).optional().register(SCHEMA_DOCS, {
     description:
       "This coordinator's current and next public keys, in the format of curl's `--pinnedpubkey`. Present only if the coordinator can install P2P Core on new machines through `GET /install`",

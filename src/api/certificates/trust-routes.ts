@@ -268,10 +268,11 @@ function registerTokenRoutes(app: App, admin: () => TrustAdmin, { membership, ma
       const made = await admin().createToken({ role, uses, ttlMs: ttlS * 1000 })
       const obstacle = await machineInstaller?.obstacle()
       const keyPins = obstacle === undefined ? await machineInstaller?.keyPins() : undefined
-      const { addresses } = membership.self().record
+      const { addresses, publicAddresses } = membership.self().record
       return reply.code(201).send({
         ...made,
         addresses,
+        ...(publicAddresses && { public_addresses: publicAddresses }),
         ...(keyPins && { key_pins: keyPins }),
         ...(obstacle !== undefined && { install_obstacle: obstacle }),
       })

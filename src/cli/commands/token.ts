@@ -1,7 +1,7 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import { JOIN_TOKEN } from '../../base/bounds.ts'
 import { CliError } from '../../base/errors.ts'
-import { addressForOthers, installCommand, joinCommand } from '../../base/join-command.ts'
+import { addressForOthers, addressHint, installCommand, joinCommand } from '../../base/join-command.ts'
 import { parseDuration } from '../../config/index.ts'
 import type { CliContext } from '../context.ts'
 import { type Act, countOption, type FlagsOf, withConnection, withOutput } from '../options.ts'
@@ -39,19 +39,27 @@ async function createToken(cli: CliContext, flags: FlagsOf<typeof createTokenCom
   const session = await connect(cli, flags)
   const body = { role: flags.role, uses: flags.uses, ttl_s: ttlMs / 1_000 }
   const made = await session.call('POST /api/tokens', { body })
-  const { token, facts, key_pins: pins, install_obstacle: obstacle, addresses = [] } = made
+  const {
+    token,
+    facts,
+    key_pins: pins,
+    install_obstacle: obstacle,
+    addresses = [],
+    public_addresses: found = [],
+  } = made
   await show(cli, flags.output, { token, facts }, () => `${token}\n`)
   const { uses_left: uses, expires_at_ms: endMs } = facts
   const { host: reached } = new URL(session.url)
-  const forOthers = addressForOthers(reached, addresses)
+  const forOthers = addressForOthers(reached, [...found, ...addresses])
   const address = forOthers ?? reached
+  const hint = addressHint(address, made)
   const onBareMachine = pins
     ? `To install P2P Core as a system service on a new machine and join:
   ${installCommand(address, pins, token)}
 `
     : obstacle && `${obstacle}\n`
   cli.stderr.write(`Valid for ${uses} ${uses === 1 ? 'node' : 'nodes'}; expires ${relativeTime(endMs, cli.wallMs())}.
-${onBareMachine ?? ''}If p2p is already installed:
+${hint === undefined ? '' : `${hint}\n`}${onBareMachine ?? ''}If p2p is already installed:
   ${joinCommand(address, flags.role, token)}
 ${forOthers === undefined ? LOOPBACK_ONLY : ''}`)
 }

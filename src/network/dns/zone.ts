@@ -202,8 +202,11 @@ function validName(name: string): string | undefined {
   return NAME.test(name) ? name : undefined
 }
 
+/** Public addresses are omitted, because a firewall usually forwards only the node's own port to them. */
 function endpointsOf({ record }: Member): HostPort[] {
-  return record.addresses.flatMap((address) => parseHostPort(address) ?? [])
+  return record.addresses
+    .filter((address) => !record.publicAddresses?.includes(address))
+    .flatMap((address) => parseHostPort(address) ?? [])
 }
 
 /** Returns the record type for an address, or undefined for a hostname or an IPv6 address with a zone. */

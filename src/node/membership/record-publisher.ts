@@ -1,16 +1,20 @@
 import type { Component } from '../../base/component.ts'
 import type { Logger } from '../../base/log.ts'
-import { ADDRESSES_MAX } from '../../base/member.ts'
+import { ADDRESSES_MAX, SEEDS_MAX } from '../../base/member.ts'
 import type { Clock } from '../../base/time.ts'
 import type { Gossip } from '../../network/index.ts'
 import type { RenewableCredentials } from '../../pki/index.ts'
 import type { ServiceManager } from '../../service/index.ts'
+import { interfaceFacts } from '../../platform/index.ts'
 import { watchAddresses } from './address-watch.ts'
+import { publicAddresses, seedsToReport } from './public-addresses.ts'
 
 export interface RecordPublisherNeeds {
-  gossip: Pick<Gossip, 'update'>
+  gossip: Gossip
   services: Pick<ServiceManager, 'records' | 'onChange'>
-  credentials: Pick<RenewableCredentials, 'addressesChanged'>
+  credentials: Pick<RenewableCredentials, 'addressesChanged' | 'certificate' | 'onChange'>
+  /** The port that this node listens on. */
+  port: number
   /** Returns this node's current addresses, best first. */
   addresses: () => string[]
   clock: Clock
@@ -19,21 +23,33 @@ export interface RecordPublisherNeeds {
 
 /** Keeps the services and addresses in this node's gossip record up to date. Also keeps the node's certificate valid for those addresses. */
 export function createRecordPublisher(needs: RecordPublisherNeeds): Component {
-  const { gossip, services, credentials, addresses, clock, log } = needs
-  const publishAddresses = addressPublisher(gossip, log)
+  const { gossip, services, credentials, addresses, clock } = needs
+  const publishAddresses = addressPublisher(needs)
+  const publishSeeds = (): void => {
+    const seeds = seedsToReport(gossip.reachedSeeds(), (nodeId) => gossip.get(nodeId)).slice(0, SEEDS_MAX)
+    gossip.update({ seeds: seeds.length > 0 ? seeds : undefined })
+  }
   const unlisten: (() => void)[] = []
   return {
     name: 'record',
     async start() {
       unlisten.push(
         services.onChange(() => gossip.update({ services: services.records() })),
-        watchAddresses(clock, addresses, (now) => {
-          publishAddresses(now)
+        watchAddresses(clock, addresses, () => {
+          publishAddresses()
           credentials.addressesChanged()
         }),
+        credentials.onChange(publishAddresses),
+        gossip.onChange(({ member: { record } }) => {
+          const self = gossip.self().record
+          if (record.nodeId === self.nodeId) return
+          if (record.role === 'coordinator') publishSeeds()
+          if (self.role === 'coordinator' && (record.seeds || self.publicAddresses)) publishAddresses()
+        }),
       )
+      publishSeeds()
       gossip.update({ services: services.records() })
-      publishAddresses(addresses())
+      publishAddresses()
       // An interface may have come up since the certificate was requested.
       credentials.addressesChanged()
     },
@@ -44,10 +60,17 @@ export function createRecordPublisher(needs: RecordPublisherNeeds): Component {
 }
 
 /** Returns a function that publishes addresses. The function warns once if they do not all fit in the gossip record. */
-function addressPublisher(gossip: Pick<Gossip, 'update'>, log: Logger): (addresses: string[]) => void {
+function addressPublisher({ gossip, credentials, addresses: local, port, log }: RecordPublisherNeeds): () => void {
   let hasWarned = false
-  return (addresses) => {
-    gossip.update({ addresses })
+  return () => {
+    const addresses = local()
+    const found = publicAddresses(gossip, {
+      local: addresses,
+      interfaces: interfaceFacts().map(({ address }) => address),
+      certified: credentials.certificate().ipAddresses,
+      port,
+    }).slice(0, Math.max(0, ADDRESSES_MAX - addresses.length))
+    gossip.update({ addresses: [...addresses, ...found], publicAddresses: found.length > 0 ? found : undefined })
     const left = addresses.slice(ADDRESSES_MAX)
     if (left.length === 0 || hasWarned) return
     hasWarned = true

@@ -339,3 +339,12 @@ test('detects a refused dial in nested errors', () => {
   circle.cause = circle
   assert.equal(isRefused(circle), false)
 })
+
+test('dials the configured address of a coordinator that announces only an unreachable one', async () => {
+  const world = new World()
+  await world.node('a', { role: 'coordinator', record: { addresses: ['172.31.0.10:8001'], certificateSerial: 'a' } })
+  const { gossip } = await world.node('b', { seeds: ['down:8001', 'a:8001'] })
+  await world.until(() => gossip.get('a') !== undefined)
+  assert.deepEqual(gossip.reachedSeeds(), [{ address: 'a:8001', nodeId: 'a' }])
+  assert.deepEqual(gossip.targetOf('a')?.addresses, ['a:8001', '172.31.0.10:8001', 'down:8001'])
+})

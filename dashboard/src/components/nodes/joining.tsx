@@ -2,7 +2,7 @@ import { Button, NumberInput } from '@mantine/core'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { type FormEvent, useState } from 'react'
 import type { CreatedJoinToken } from '../../../../src/api/types.ts'
-import { addressForOthers, installCommand, joinCommand } from '../../../../src/base/join-command.ts'
+import { addressForOthers, addressHint, installCommand, joinCommand } from '../../../../src/base/join-command.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { ConfirmButton } from '../confirm-button.tsx'
 import { CopyButton } from '../copy-button.tsx'
@@ -51,9 +51,17 @@ export function PendingNodes() {
 
 /** Commands to run on the new machine. The commands use this page's address, unless that is a loopback address. */
 function JoinCommands({ made }: { made: CreatedJoinToken }) {
-  const { token, facts, key_pins: keyPins, install_obstacle: obstacle, addresses = [] } = made
+  const {
+    token,
+    facts,
+    key_pins: keyPins,
+    install_obstacle: obstacle,
+    addresses = [],
+    public_addresses: found = [],
+  } = made
   const reached = window.location.host
-  const host = addressForOthers(reached, addresses) ?? reached
+  const host = addressForOthers(reached, [...found, ...addresses]) ?? reached
+  const hint = addressHint(host, made)
   const installing = keyPins && installCommand(host, keyPins, token)
   const joining = joinCommand(host, facts.role, token)
   return (
@@ -73,6 +81,7 @@ function JoinCommands({ made }: { made: CreatedJoinToken }) {
       <div>
         <CopyButton text={joining} />
       </div>
+      {hint !== undefined && <span>{hint}</span>}
       <p className="muted small">This token will not be shown again.</p>
     </div>
   )

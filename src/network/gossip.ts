@@ -173,8 +173,14 @@ class SwimGossip implements Gossip, Acquaintable, Component {
       targetOf: (nodeId) => this.targetOf(nodeId),
       onUnreachable: (nodeId, isRefused) => this.#step({ type: 'unreachable', nodeId, isRefused }),
     })
-    this.#seeds = new SeedDialler({ ...needs, log: this.#log, isNeeded: () => !this.#knowsCoordinator() }, () =>
-      typeof options.seeds === 'function' ? options.seeds() : options.seeds,
+    this.#seeds = new SeedDialler(
+      {
+        ...needs,
+        log: this.#log,
+        isNeeded: () => !this.#knowsCoordinator(),
+        isAnnounced: (address) => this.members().some(({ record }) => record.addresses.includes(address)),
+      },
+      () => (typeof options.seeds === 'function' ? options.seeds() : options.seeds),
     )
     this.#coordinators = new CoordinatorChannels({
       ...needs,
@@ -265,7 +271,7 @@ class SwimGossip implements Gossip, Acquaintable, Component {
     return (
       record && {
         nodeId,
-        addresses: orderForPeer(this.#needs.interfaces(), this.#seeds.withSeeds(record, this.#options.seeds)),
+        addresses: orderForPeer(this.#needs.interfaces(), this.#seeds.withSeeds(record)),
       }
     )
   }

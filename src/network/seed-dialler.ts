@@ -17,6 +17,8 @@ export interface SeedDiallerNeeds {
   log: Logger
   /** Whether the seed addresses need to be dialled, which is the case while no other coordinator is known to be alive. */
   isNeeded: () => boolean
+  /** Whether any member announces this address. */
+  isAnnounced: (address: string) => boolean
 }
 
 /** Dials the configured and remembered coordinators while none is known to be alive, using capped exponential backoff with jitter. */
@@ -43,13 +45,14 @@ export class SeedDialler {
 
   /**
    * Adds the seeds to a member's announced addresses, because a coordinator behind NAT may announce only addresses that this node cannot reach.
-   * Seeds that have reached the member come first. For a coordinator, `configured` seeds that have never been reached come last.
+   * Seeds that have reached the member come first. For a coordinator, seeds that belong to no known member come last.
    */
-  withSeeds({ nodeId, role, addresses }: NodeRecord, configured: readonly string[]): string[] {
+  withSeeds({ nodeId, role, addresses }: NodeRecord): string[] {
     const known = [...this.#reached.keys()].filter(
       (seed) => this.#reached.get(seed) === nodeId && !addresses.includes(seed),
     )
-    const untried = role === 'coordinator' ? configured.filter((seed) => !this.#reached.has(seed)) : []
+    const isUnclaimed = (seed: string): boolean => !this.#reached.has(seed) && !this.#needs.isAnnounced(seed)
+    const untried = role === 'coordinator' ? this.#seeds().filter(isUnclaimed) : []
     return [...new Set([...known, ...addresses, ...untried])]
   }
 

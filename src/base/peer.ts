@@ -25,14 +25,34 @@ export interface PeerChannel {
   readonly dialled: boolean
   /** Aborted, with a TransportError as reason, when the channel is closed by either side. */
   readonly closed: AbortSignal
+  /** Time since any byte arrived from the peer, less the time that this link may need for retransmissions. Never negative. */
+  readonly silentMs?: number
+  /** Absent if the channel sends all frames in order, ignoring their lanes. */
+  readonly lanes?: Lanes | undefined
   /**
    * Queues a copy of one frame.
    * @param rest second part of the payload
+   * @param lane marks the frame as bulk data, which is paced by the link's rate. Frames of one kind and lane stay in order, lanes take turns,
+   *   and frames without a lane overtake them all. Any integer is a lane.
    * @throws {TransportError} P2P_TRANSPORT_CHANNEL_CLOSED; P2P_TRANSPORT_OVERLOADED when the peer reads
    *   too slowly and the send queue is full; P2P_TRANSPORT_TOO_LARGE beyond the frame limit
    */
-  send(kind: FrameKind, payload: Uint8Array, rest?: Uint8Array): void
+  send(kind: FrameKind, payload: Uint8Array, rest?: Uint8Array, lane?: number): void
   close(reason?: string): void
+}
+
+/** The state of a channel's bulk data. See {@link PeerChannel.send}. */
+export interface Lanes {
+  /** Whether no lane has a frame waiting to be sent. */
+  isEmpty(): boolean
+  /** Whether the lane has a frame waiting to be sent. */
+  isSending(kind: FrameKind, lane: number): boolean
+  /** Whether a frame of the peer's lane has partly arrived. */
+  isReceiving(kind: FrameKind, lane: number): boolean
+  /** Whether the lane's producer should pause until `whenDrained` calls back. */
+  isFull(kind: FrameKind, lane: number): boolean
+  /** Calls back once, as soon as the lane is not full. Never calls back if the channel closes first. */
+  whenDrained(kind: FrameKind, lane: number, callback: () => void): void
 }
 
 /**

@@ -13,7 +13,7 @@ export const BATCH_BYTES_MAX = 64 * 1024
 /** Maximum number of streams of one connection, in each direction. */
 export const STREAMS_PER_CONNECTION_MAX = 256
 
-/** Maximum size of a stream item. Each item is sent as a single message, and other calls must wait until that message has been sent. */
+/** Maximum size of a stream item. Each item is sent as a single message. */
 export const STREAM_ITEM_BYTES_MAX = 1024 * 1024
 
 /** Fixed overhead added to each item's size for flow control, so that the number of empty items is also bounded. */

@@ -1,3 +1,4 @@
+import { codeOf } from '../base/errors.ts'
 import { DeadlineTimer } from './deadline-timer.ts'
 import { errorText, lostInJson } from './jsonrpc/index.ts'
 import { isStream, RawJson, textOf } from './raw-json.ts'
@@ -144,8 +145,9 @@ export class IncomingCalls implements Responder {
     try {
       if (!channel.closed.aborted) this.#writer.result(id, result)
     } catch (error) {
-      const failure = notSent(channel, error)
-      if (failure.code === 'P2P_TRANSPORT_TOO_LARGE') this.#sendError(id, failure, traceId)
+      // Full lanes mean that the link is slow. Only this call fails, since a small message can still be sent.
+      const isLinkBusy = codeOf(error) === 'P2P_TRANSPORT_OVERLOADED' && channel.lanes?.isEmpty() === false
+      if (isLinkBusy || notSent(channel, error).code === 'P2P_TRANSPORT_TOO_LARGE') this.#sendError(id, error, traceId)
     }
   }
 
@@ -198,12 +200,19 @@ export class IncomingCalls implements Responder {
   }
 
   #sinkOf(serving: Serving): StreamSink {
+    const { id } = serving
+    const { lanes } = this.#needs.channel
+    const onDrained = (): void => {
+      this.#touch(serving)
+      serving.stream?.onCapacity()
+    }
     return {
-      hasRoom: () => this.#unconfirmed < CONNECTION_WINDOW_BYTES,
+      hasRoom: () => this.#unconfirmed < CONNECTION_WINDOW_BYTES && !lanes?.isFull('rpc', id),
       sendItem: (cost, message, rest) => {
-        this.#writer.send(message, rest)
+        this.#writer.send(message, rest, id)
         this.#unconfirmed += cost
         this.#touch(serving)
+        if (lanes?.isFull('rpc', id)) lanes.whenDrained('rpc', id, onDrained)
       },
     }
   }
@@ -215,6 +224,8 @@ export class IncomingCalls implements Responder {
   #endIdle(nowMs: number): number {
     let nextMs = Infinity
     for (const serving of this.#serving.list()) {
+      // A stream is not idle while it waits for a slow link.
+      if (serving.deadlineMs <= nowMs && this.#needs.channel.lanes?.isSending('rpc', serving.id)) this.#touch(serving)
       if (serving.deadlineMs <= nowMs) {
         serving.deadlineMs = Infinity
         this.#cancel(serving, idle(serving.method, serving.idleMs))
@@ -224,7 +235,8 @@ export class IncomingCalls implements Responder {
   }
 
   #sendError(id: number, error: unknown, traceId: string): void {
-    this.#send(Buffer.from(errorText('2.0', id, error, traceId)))
+    const message = Buffer.from(errorText('2.0', id, error, traceId))
+    sendOrClose(this.#needs.channel, () => this.#writer.sendInOrder(id, message))
   }
 
   #send(message: Uint8Array): void {

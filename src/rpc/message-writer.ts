@@ -25,6 +25,8 @@ import { type WriteBuffer, acquireBuffer, releaseBuffer } from './write-buffer.t
 
 /** Maximum size of a batched message. Larger messages are sent alone. */
 const BATCHED_BYTES_MAX = 16 * 1024
+/** An unbatched message above this size is bulk data. */
+const BULK_BYTES_MIN = 4 * 1024
 /** Size at which a batch is sent immediately, so that the other end can start processing it. */
 const BATCH_BYTES = 8 * 1024
 /**
@@ -33,12 +35,16 @@ const BATCH_BYTES = 8 * 1024
  */
 const HEADING_CHARACTERS_MAX = 1_024
 
+/** The lane of all ordered requests. Any other request uses its negated ID as its lane, and a response uses the ID itself. */
+const ORDERED_LANE = 0
+
 export interface Request {
   id: number
   method: string
   params: RawJson | undefined
   timeoutMs: number
   context: OutgoingHeader
+  isOrdered?: boolean | undefined
 }
 
 export interface MessageWriterNeeds {
@@ -77,14 +83,15 @@ export class MessageWriter {
   }
 
   /** @throws the same errors as {@link RpcChannel.send}; failures of batched messages are reported through `unsent` */
-  request({ id, method, params, timeoutMs, context }: Request): void {
-    const { target = '' } = context
-    if (!this.#isCompact || method.length + target.length > HEADING_CHARACTERS_MAX) {
-      this.send(requestMessage(id, method, params?.text, timeoutMs, context))
+  request({ id, method, params, timeoutMs, context, isOrdered }: Request): void {
+    const lane = isOrdered ? ORDERED_LANE : -id
+    const headings = this.#headings
+    const mustQueue = isOrdered && this.#channel.lanes?.isSending('rpc', lane)
+    const heading = mustQueue ? undefined : this.#headingOf(method, context)
+    if (heading === undefined) {
+      this.sendInOrder(lane, requestMessage(id, method, params?.text, timeoutMs, context))
       return
     }
-    const headings = this.#headings
-    const heading = headings.numberOf(method, context) ?? this.#sendHeading(method, context)
     const bytesMax = REQUEST_HEADER_BYTES_MAX + (params?.bytesMax ?? 0)
     const header = { id, timeoutMs: wholeMs(timeoutMs), heading, hasParams: params !== undefined }
     if (bytesMax > BATCHED_BYTES_MAX) {
@@ -92,7 +99,7 @@ export class MessageWriter {
       const at = writeRequestHeader(message, 0, header, context)
       this.flush()
       this.#assertHeadingSent(headings)
-      this.send(message.subarray(0, params?.writeTo(message, at) ?? at))
+      this.sendInOrder(lane, message.subarray(0, params?.writeTo(message, at) ?? at))
       return
     }
     const { bytes, at } = this.#reserve(bytesMax)
@@ -104,14 +111,14 @@ export class MessageWriter {
 
   /** @throws the same errors as {@link RpcChannel.send}; failures of batched messages are reported through `unsent` */
   result(id: number, result: RawJson): void {
-    if (!this.#isCompact) {
-      this.send(resultMessage(id, result.text))
+    if (!this.#isCompact || this.#channel.lanes?.isSending('rpc', id)) {
+      this.sendInOrder(id, resultMessage(id, result.text))
       return
     }
     const bytesMax = RESULT_HEADER_BYTES + result.bytesMax
     if (bytesMax > BATCHED_BYTES_MAX) {
       const message = Buffer.allocUnsafe(bytesMax)
-      this.send(message.subarray(0, result.writeTo(message, writeResultHeader(message, 0, id))))
+      this.sendInOrder(id, message.subarray(0, result.writeTo(message, writeResultHeader(message, 0, id))))
       return
     }
     const { bytes, at } = this.#reserve(bytesMax)
@@ -120,13 +127,22 @@ export class MessageWriter {
   }
 
   /**
-   * Sends a message other than a request or result, after all messages written so far.
+   * Sends a message other than a request or result, after the current batch.
    * @throws the same errors as {@link RpcChannel.send}
    */
-  send(message: Uint8Array, rest?: Uint8Array): void {
+  send(message: Uint8Array, rest?: Uint8Array, lane?: number): void {
     this.#greet()
     this.flush()
-    this.#channel.send(message, rest)
+    this.#channel.send(message, rest, lane)
+  }
+
+  /**
+   * Sends a message after the earlier messages of its lane. A small message bypasses an empty lane.
+   * @throws the same errors as {@link RpcChannel.send}
+   */
+  sendInOrder(lane: number, message: Uint8Array): void {
+    const isBulk = message.length > BULK_BYTES_MIN || this.#channel.lanes?.isSending('rpc', lane)
+    this.send(message, undefined, isBulk ? lane : undefined)
   }
 
   /** Sends the batch. Never throws. */
@@ -160,6 +176,15 @@ export class MessageWriter {
   /** Throws if a request's heading was lost, because the heading's number may since have been reused. */
   #assertHeadingSent(headings: HeaderTable): void {
     if (this.#headings !== headings) throw this.#failure
+  }
+
+  /** Returns the number of the request's heading, and sends the heading if it is new. Undefined if the request must be sent as JSON. */
+  #headingOf(method: string, context: OutgoingHeader): number | undefined {
+    if (!this.#isCompact || method.length + (context.target?.length ?? 0) > HEADING_CHARACTERS_MAX) return undefined
+    const known = this.#headings.numberOf(method, context)
+    // A new heading could take over the number that a request waiting in a lane refers to, and would arrive first.
+    if (known !== undefined || this.#channel.lanes?.isEmpty() === false) return known
+    return this.#sendHeading(method, context)
   }
 
   #sendHeading(method: string, context: OutgoingHeader): number {

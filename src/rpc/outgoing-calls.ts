@@ -43,6 +43,8 @@ interface Reading {
   readonly extraCredit: number
   /** Flow control cost of the items that have been read since the sender last received new credit. */
   taken: number
+  /** When the sender last received new credit. */
+  creditedMs: number
 }
 
 /** Handles the outgoing calls of a connection. */
@@ -87,7 +89,7 @@ export class OutgoingCalls {
     if (this.#pending.size >= CALLS_PER_CONNECTION_MAX) throw overloaded(method, `to ${channel.label}`)
     const id = this.#nextId++
     // This throws if the channel is closed or full, so register the call only after the request has been written.
-    this.#writer.request({ id, method, params: paramsOf(call), timeoutMs, context })
+    this.#writer.request({ id, method, params: paramsOf(call), timeoutMs, context, isOrdered: call.isOrdered })
     const pending: Pending = {
       id,
       method,
@@ -141,7 +143,7 @@ export class OutgoingCalls {
     })
     const left = CONNECTION_CREDIT_BYTES_MAX - this.#extraCredit
     const extraCredit = Math.min(STREAM_CREDIT_BYTES_MAX - STREAM_CREDIT_BYTES, left)
-    pending.reading = { stream, extraCredit, taken: 0 }
+    pending.reading = { stream, extraCredit, taken: 0, creditedMs: this.#needs.clock.nowMs() }
     this.#streams++
     this.#extraCredit += extraCredit
     this.#touch(pending)
@@ -195,7 +197,8 @@ export class OutgoingCalls {
   #giveUp(id: number, error: unknown): void {
     if (!this.#pending.get(id)) return
     this.#fail(id, error)
-    this.#send(cancelMessage(id))
+    // The request may still be waiting in its lane, and its cancellation must not arrive first.
+    sendOrClose(this.#needs.channel, () => this.#writer.sendInOrder(-id, cancelMessage(id)))
   }
 
   #noteTaken(id: number, cost: number): void {
@@ -204,7 +207,11 @@ export class OutgoingCalls {
     this.#touch(pending)
     const { reading } = pending
     reading.taken += cost
-    if (reading.taken < (STREAM_CREDIT_BYTES + reading.extraCredit) / 4) return
+    // Credit also shows the sender that a slow reader is making progress, so it is sent well within the idle timeout.
+    const nowMs = pending.deadlineMs - pending.idleMs
+    const isDue = nowMs - reading.creditedMs >= pending.idleMs / 4
+    if (!isDue && reading.taken < (STREAM_CREDIT_BYTES + reading.extraCredit) / 4) return
+    reading.creditedMs = nowMs
     this.#send(creditMessage(id, reading.taken))
     reading.taken = 0
   }
@@ -224,6 +231,8 @@ export class OutgoingCalls {
     let nextMs = Infinity
     for (const pending of this.#pending.list()) {
       const { id } = pending
+      // A stream is not idle while a large item is arriving.
+      if (pending.reading && this.#needs.channel.lanes?.isReceiving('rpc', id)) this.#touch(pending)
       if (pending.deadlineMs > nowMs) {
         if (pending.deadlineMs < nextMs) nextMs = pending.deadlineMs
       } else if (pending.reading) this.#giveUp(id, idle(pending.method, pending.idleMs))

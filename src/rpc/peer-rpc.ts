@@ -92,7 +92,8 @@ function linkChannel(channel: PeerChannel): RpcChannel {
   return {
     label: `node ${channel.peer.nodeId}`,
     closed: channel.closed,
-    send: (payload, rest) => channel.send('rpc', payload, rest),
+    lanes: channel.lanes,
+    send: (payload, rest, lane) => channel.send('rpc', payload, rest, lane),
     close: (reason) => channel.close(reason),
   }
 }

@@ -18,6 +18,8 @@ export interface OutgoingRequest extends Pick<CallRequest, 'deadlineMs' | 'signa
   /** Any JSON value, or a {@link RawJson}, which is forwarded without parsing. */
   params: unknown
   context: OutgoingHeader
+  /** Requests with this flag arrive in the order in which they were sent. Otherwise a small request may overtake a large one. */
+  isOrdered?: boolean
 }
 
 /**

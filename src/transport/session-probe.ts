@@ -36,9 +36,10 @@ export class SessionProbe {
   /**
    * Call once per check period.
    * @param isAnswerAwaited whether data was sent since the last check and nothing has been received since
+   * @param extraChecks additional checks to wait for the reply to a PING, for a link with long round trips
    * @returns false if a PING timed out and no other data arrived
    */
-  check(isAnswerAwaited = false): boolean {
+  check(isAnswerAwaited = false, extraChecks = 0): boolean {
     if (this.#session.destroyed) return true
     const { bytesRead } = this.#session.socket
     if (bytesRead === this.#bytesRead) this.#silentChecks++
@@ -47,7 +48,8 @@ export class SessionProbe {
       this.#silentChecks = 0
       this.#checksSincePing = undefined
     }
-    if (this.#checksSincePing !== undefined) return ++this.#checksSincePing < this.#thresholds.answerChecks
+    if (this.#checksSincePing !== undefined)
+      return ++this.#checksSincePing < this.#thresholds.answerChecks + extraChecks
     if (isAnswerAwaited || this.#silentChecks >= this.#thresholds.idleChecks) {
       this.#checksSincePing = 0
       this.#session.ping(() => {})

@@ -190,6 +190,12 @@ export class EventHub {
     const { topic, from, data, traceId, subject, hops } = event
     const head = JSON.stringify({ topic, service: from.service, balanced })
     const params = new RawJson(`${head.slice(0, -1)},"data":${data.text}}`)
-    await remote.call(channel, { method: EVENT_METHOD, params, deadlineMs, context: { traceId, subject, hops } })
+    await remote.call(channel, {
+      method: EVENT_METHOD,
+      params,
+      deadlineMs,
+      context: { traceId, subject, hops },
+      isOrdered: true,
+    })
   }
 }

@@ -1,12 +1,15 @@
 import { formatBytes } from '../../base/bytes.ts'
 import { messageOf, TransportError } from '../../base/errors.ts'
 import type { NodeIdentity } from '../../base/identity.ts'
-import { FRAME_KINDS, type FrameKind, type PeerChannel } from '../../base/peer.ts'
+import { FRAME_KINDS, type FrameKind, type Lanes, type PeerChannel } from '../../base/peer.ts'
 import type { Clock } from '../../base/time.ts'
 import { FrameWriter } from '../../base/frame-writer.ts'
 import { FRAME_HEADER_BYTES, FrameParser } from '../../base/frames.ts'
 import { type Pingable, type ProbeThresholds, SessionProbe } from '../session-probe.ts'
 import type { Carrier } from './carriers/carrier.ts'
+import { BulkSender } from './bulk-sender.ts'
+import { FRAGMENT_KIND, laneKey, Reassembly } from './fragments.ts'
+import { RoundTrips } from '../round-trips.ts'
 import { FramePings } from './frame-pings.ts'
 import type { TurnShare } from '../turn-share.ts'
 
@@ -17,6 +20,8 @@ export interface ChannelLimits {
   sendQueueBytesMax: number
   /** How long a channel may stay silent before it counts as dead. */
   patience: ProbeThresholds
+  /** Interval between liveness checks. `patience` is measured in these intervals. */
+  checkMs: number
   /** Time a closing channel has to deliver the frames already sent. */
   closeGraceMs: number
 }
@@ -44,6 +49,8 @@ export const RELEASE_KIND = 0
 const COPIED_COST = 16
 /** Extra queue space reserved for pings and pongs. */
 const SIGNAL_BYTES_MAX = 64 * 1024
+/** Receiving this many bytes in one check period means that the sender may have a backlog. */
+const BUSY_BYTES = 2 * 1024
 const NO_PAYLOAD = new Uint8Array(0)
 
 /** A channel to a peer, running on a dedicated connection. */
@@ -55,6 +62,7 @@ export class Channel implements PeerChannel {
   /** Resolves once the underlying connection has closed or the close grace period has elapsed. */
   readonly finished: Promise<void>
   readonly share: TurnShare
+  readonly lanes: Lanes | undefined
   readonly #carrier: Carrier
   readonly #clock: Clock
   readonly #limits: ChannelLimits
@@ -62,6 +70,10 @@ export class Channel implements PeerChannel {
   readonly #pings: Pingable
   /** Same object as `#pings` if pings are sent as frames; otherwise undefined. */
   readonly #framePings: FramePings | undefined
+  /** Undefined on HTTP/2, whose pings overtake data and therefore cannot acknowledge it. */
+  readonly #bulk: BulkSender | undefined
+  readonly #reassembly: Reassembly
+  readonly #roundTrips = new RoundTrips()
   readonly #probe: SessionProbe
   readonly #closed = new AbortController()
   readonly #finish: () => void
@@ -69,6 +81,8 @@ export class Channel implements PeerChannel {
   #isOutOfUse = false
   /** Whether a call or response has been sent since the last frame arrived. */
   #isAwaitingResponse = false
+  #receivedMs: number
+  #bytesSinceCheck = 0
 
   constructor(parts: ChannelParts) {
     this.peer = parts.peer
@@ -81,7 +95,28 @@ export class Channel implements PeerChannel {
     this.#limits = parts.limits
     this.#writer = new FrameWriter(parts.carrier.stream)
     this.#pings = parts.carrier.pings ?? (this.#framePings = new FramePings((kind) => this.#signal(kind)))
-    this.#probe = new SessionProbe(this.#pings, parts.limits.patience)
+    const pings = this.#pings
+    const timed = {
+      get destroyed() {
+        return pings.destroyed
+      },
+      get socket() {
+        return pings.socket
+      },
+      ping: () => this.#ping(),
+    }
+    this.#probe = new SessionProbe(timed, parts.limits.patience)
+    this.#receivedMs = parts.clock.nowMs()
+    this.#reassembly = new Reassembly(parts.limits)
+    this.#bulk =
+      this.#framePings &&
+      new BulkSender({
+        clock: parts.clock,
+        writer: this.#writer,
+        ping: (onAnswer) => this.#ping(onAnswer),
+        acceptsFragments: parts.carrier.acceptsFragments === true,
+      })
+    this.lanes = this.#bulk && lanesOf(this.#bulk, this.#reassembly)
     const { promise, resolve } = Promise.withResolvers<void>()
     this.finished = promise
     this.#finish = resolve
@@ -98,14 +133,21 @@ export class Channel implements PeerChannel {
     return this.#hasCarriedCalls
   }
 
-  send(kind: FrameKind, payload: Uint8Array, rest?: Uint8Array): void {
+  get silentMs(): number {
+    return Math.max(0, this.#clock.nowMs() - this.#receivedMs - this.#roundTrips.graceMs)
+  }
+
+  send(kind: FrameKind, payload: Uint8Array, rest?: Uint8Array, lane?: number): void {
     if (this.closed.aborted) throw this.closed.reason
     const bytes = payload.length + (rest?.length ?? 0)
     if (bytes > this.#limits.frameBytesMax) throw this.#tooLarge(bytes)
-    const queued = this.#writer.backlogBytes
+    // Bulk data that is held back never causes a small frame to be rejected.
+    const queued = this.#writer.backlogBytes + (lane === undefined ? 0 : (this.#bulk?.backlogBytes ?? 0))
     if (queued + FRAME_HEADER_BYTES + bytes > this.#limits.sendQueueBytesMax) throw this.#overloaded(queued)
-    this.#noteUse(FRAME_KINDS[kind])
-    this.#writer.write(FRAME_KINDS[kind], payload, rest)
+    const code = FRAME_KINDS[kind]
+    this.#noteUse(code)
+    if (lane !== undefined && this.#bulk) this.#bulk.send(laneKey(code, lane), code, payload, rest)
+    else this.#writer.write(code, payload, rest)
     // Gossip is excluded: it has its own failure detection, and half of its messages are acknowledgements that get no reply.
     if (kind !== 'gossip') this.#isAwaitingResponse = true
   }
@@ -129,8 +171,12 @@ export class Channel implements PeerChannel {
   /** Call once per check period. Closes the channel if the peer is unresponsive. */
   checkAlive(): void {
     if (this.closed.aborted) return
-    this.#framePings?.pingIfBusy()
-    if (!this.#probe.check(this.#isAwaitingResponse)) this.cut('the peer stopped responding')
+    // The peer's own ping may be stuck behind the data that it is sending, so show unprompted that this node is alive.
+    if (this.#bytesSinceCheck >= BUSY_BYTES) this.#ping()
+    this.#bytesSinceCheck = 0
+    const isAwaiting = this.#isAwaitingResponse || (this.#bulk?.backlogBytes ?? 0) > 0
+    const extraChecks = Math.floor(this.#roundTrips.graceMs / this.#limits.checkMs)
+    if (!this.#probe.check(isAwaiting, extraChecks)) this.cut('the peer stopped responding')
     // From now on, liveness depends on the reply to the PING.
     this.#isAwaitingResponse = false
   }
@@ -166,6 +212,17 @@ export class Channel implements PeerChannel {
     this.#signal(RELEASE_KIND)
   }
 
+  /** Sends a ping and records its round-trip time. */
+  #ping(onAnswer?: () => void): void {
+    if (this.#pings.destroyed) return
+    const sentMs = this.#clock.nowMs()
+    this.#pings.ping((error) => {
+      if (error) return
+      this.#roundTrips.note(this.#clock.nowMs() - sentMs)
+      onAnswer?.()
+    })
+  }
+
   /** Sends an empty frame, even if the queue is full. */
   #signal(kind: number): void {
     if (this.closed.aborted) return
@@ -180,10 +237,17 @@ export class Channel implements PeerChannel {
       hasFrame = true
       if (this.closed.aborted || this.#framePings?.take(kind)) return
       this.#noteUse(kind)
-      onFrame(this, kind, payload)
+      if (kind !== FRAGMENT_KIND) {
+        onFrame(this, kind, payload)
+        return
+      }
+      const frame = this.#reassembly.add(payload)
+      if (frame) onFrame(this, frame.kind, frame.payload)
     })
     stream.on('data', (chunk: Buffer) => {
       this.#isAwaitingResponse = false
+      this.#receivedMs = this.#clock.nowMs()
+      this.#bytesSinceCheck += chunk.length
       this.#framePings?.countReceived(chunk.length)
       hasFrame = false
       try {
@@ -208,7 +272,10 @@ export class Channel implements PeerChannel {
   /** @returns false if the channel was already closed */
   #markClosed(reason: string): boolean {
     if (this.closed.aborted) return false
-    if (this.#carrier.stream.writable) this.#writer.drain()
+    if (this.#carrier.stream.writable) {
+      this.#bulk?.drain()
+      this.#writer.drain()
+    }
     const message = `The channel to ${this.peer.nodeId} at ${this.remoteAddress} is closed: ${reason.replace(/\.$/, '')}.`
     const details = { peer: this.peer.nodeId, address: this.remoteAddress }
     this.#closed.abort(new TransportError('P2P_TRANSPORT_CHANNEL_CLOSED', message, details))
@@ -224,5 +291,15 @@ export class Channel implements PeerChannel {
   #overloaded(queued: number): TransportError {
     const message = `${this.peer.nodeId} is reading too slowly: ${formatBytes(queued)} already queued. Send less data or try again later.`
     return new TransportError('P2P_TRANSPORT_OVERLOADED', message, { peer: this.peer.nodeId, queued })
+  }
+}
+
+function lanesOf(bulk: BulkSender, reassembly: Reassembly): Lanes {
+  return {
+    isEmpty: () => bulk.backlogBytes === 0,
+    isSending: (kind, lane) => bulk.has(laneKey(FRAME_KINDS[kind], lane)),
+    isReceiving: (kind, lane) => reassembly.has(laneKey(FRAME_KINDS[kind], lane)),
+    isFull: (kind, lane) => bulk.isFull(laneKey(FRAME_KINDS[kind], lane)),
+    whenDrained: (kind, lane, callback) => bulk.whenDrained(laneKey(FRAME_KINDS[kind], lane), callback),
   }
 }

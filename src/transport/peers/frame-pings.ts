@@ -5,9 +5,7 @@ const PING_KIND = 3
 const PONG_KIND = 4
 
 /** Maximum number of pending ping callbacks. Bounds memory if a peer keeps sending but never replies. */
-const WAITING_MAX = 64
-/** Receiving this many bytes in one check period indicates bulk traffic, which means that the sender may have a backlog. */
-const BULK_BYTES = 16 * 1024
+const WAITING_MAX = 1_024
 
 /** Implements pings for carriers that have none of their own. Pings are sent in order with all other frames. */
 export class FramePings implements Pingable {
@@ -18,7 +16,6 @@ export class FramePings implements Pingable {
   readonly #waiting = new Map<number, (error: null) => void>()
   #pings = 0
   #pongs = 0
-  #bytesReadAtCheck = 0
 
   constructor(send: (kind: number) => void) {
     this.#send = send
@@ -45,15 +42,5 @@ export class FramePings implements Pingable {
       this.#waiting.delete(this.#pongs)
     }
     return true
-  }
-
-  /**
-   * Call once per check period. On a slow link, a peer's ping can wait behind that peer's other outgoing data until the ping times out. A node
-   * that is receiving bulk traffic therefore sends an unsolicited ping to show that it is alive.
-   */
-  pingIfBusy(): void {
-    const { bytesRead } = this.socket
-    if (bytesRead - this.#bytesReadAtCheck >= BULK_BYTES) this.ping()
-    this.#bytesReadAtCheck = bytesRead
   }
 }

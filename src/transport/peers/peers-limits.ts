@@ -16,8 +16,6 @@ export interface PeersLimits extends ChannelLimits {
    * the probe's response.
    */
   copyProbeMs: number
-  /** Interval between liveness checks. `patience` is measured in these intervals. */
-  checkMs: number
   /** How long a moved or released channel stays open for outstanding responses. */
   moveGraceMs: number
   /** Maximum number of open channels per peer, counting both the active channel and retired ones. */

@@ -9,6 +9,8 @@ export interface Carrier {
   readonly stream: Duplex
   /** The carrier's native ping mechanism. If absent, the channel sends pings as frames. */
   readonly pings?: Pingable
+  /** Whether the peer can reassemble fragments. Earlier releases cannot. */
+  readonly acceptsFragments?: boolean
   /** Resolves when the connection is closed. */
   readonly closed: Promise<void>
   /** Closes the connection after flushing pending writes. */

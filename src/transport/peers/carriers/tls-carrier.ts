@@ -35,14 +35,14 @@ export async function requestOverTls(
   const cut = (): void => void socket.destroy()
   signal.addEventListener('abort', cut, { once: true })
   if (signal.aborted) cut()
-  else socket.write(lineOf({ dial: formatDialId(dial), move: isMove }))
+  else socket.write(lineOf({ dial: formatDialId(dial), move: isMove, fragments: true }))
   const answer = await readOpening(socket)
   signal.removeEventListener('abort', cut)
   signal.throwIfAborted()
   if (!answer) throw unreachable(address, 'the connection closed before the peer responded')
   const { status } = answer
   const peerDial = parseDialId(answer['dial'])
-  if (status === 200 && peerDial) return { isOpen: true, carrier: carrierOn(socket), peerDial }
+  if (status === 200 && peerDial) return { isOpen: true, carrier: carrierOn(socket, answer), peerDial }
   cut()
   return refusalResponse(typeof status === 'number' ? status : 0, answer)
 }
@@ -70,8 +70,8 @@ export async function incomingOverTls(
     asked: dial && { dial, isMove: request['move'] === true },
     accept(ownDial) {
       if (!socket.writable || !socket.readable) return undefined
-      socket.write(lineOf({ status: 200, dial: formatDialId(ownDial) }))
-      return carrierOn(socket)
+      socket.write(lineOf({ status: 200, dial: formatDialId(ownDial), fragments: true }))
+      return carrierOn(socket, request)
     },
     refuse(refusal) {
       if (!socket.writable) return
@@ -81,9 +81,11 @@ export async function incomingOverTls(
   }
 }
 
-function carrierOn(socket: TLSSocket): Carrier {
+/** @param opening the peer's first line */
+function carrierOn(socket: TLSSocket, opening: Record<string, unknown>): Carrier {
   return {
     stream: socket,
+    acceptsFragments: opening['fragments'] === true,
     closed: new Promise((resolve) => (socket.closed ? resolve() : socket.once('close', () => resolve()))),
     end: () => void socket.end(),
     destroy: () => void socket.destroy(),

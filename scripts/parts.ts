@@ -85,7 +85,7 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'etcd, etcdctl',
-    usedBy: 'gRPC through a gateway',
+    usedBy: 'several coordinators, and gRPC through a gateway',
     isThere: () => ['etcd', 'etcdctl'].every(hasCommand),
     debianPackages: ['etcd-server', 'etcd-client'],
   },

@@ -75,6 +75,7 @@ const BORDERS = new Set([
   'service/child/index.ts',
   'tasks/thread/index.ts',
   'service/sdk/index.ts',
+  'storage/etcd/index.ts',
   'api/types.ts',
 ])
 
@@ -192,7 +193,10 @@ test('each process loads only the modules it needs', () => {
   // Anything the CLI entry point loads delays every command.
   mayNotLoad('bin/p2p.ts', /^(zod|yaml)$|^src\/(node|service|api)\//)
   // Anything the node entry point loads stays in the memory of every worker.
-  mayNotLoad('src/node/index.ts', /\/coordinator\/|\/log-store\.ts$|\/metrics-dashboard\.ts$|\/dashboard-schemas\.ts$/)
+  mayNotLoad(
+    'src/node/index.ts',
+    /\/coordinator\/|\/etcd\/|\/log-store\.ts$|\/metrics-dashboard\.ts$|\/dashboard-schemas\.ts$/,
+  )
   assert.deepEqual(wrong, [])
 })
 

@@ -55,7 +55,7 @@ export interface VaultOptions {
 
 export interface VaultStatus {
   path: string
-  /** Random hex ID of the vault. Never changes. */
+  /** Random hex ID of the vault. Changes only with its master key. */
   storageId: string
   /** Incremented by every snapshot. */
   generation: number
@@ -72,6 +72,11 @@ export interface VaultStatus {
   dirty: boolean
 }
 
+/** The master key of a vault, and the slots that hold encrypted copies of it. */
+export interface VaultKeys extends Pick<VaultHeader, 'storageId' | 'slots'> {
+  masterKey: Uint8Array
+}
+
 /** The encrypted storage of a node: see docs/reference/protocol/vault.md. */
 export interface Vault {
   /** Usable after `start` resolves and until `stop` is called. */
@@ -86,6 +91,10 @@ export interface Vault {
   snapshot(): Promise<void>
   /** Writes the current state to a new, verified vault file. @throws {StorageError} P2P_STORAGE_EXISTS, P2P_STORAGE_FULL, P2P_STORAGE_CLOSED */
   backup(targetPath: string): Promise<void>
+  /** @throws {StorageError} P2P_STORAGE_CLOSED */
+  keys(): VaultKeys
+  /** Atomically re-encrypts the vault with other keys. @throws {StorageError} as {@link snapshot} does */
+  replaceKeys(keys: VaultKeys): Promise<void>
 }
 
 /** Parts of the vault that exist only while it is open. */
@@ -199,8 +208,18 @@ class FileVault implements Vault, Component {
   }
 
   async backup(targetPath: string): Promise<void> {
-    const { header, masterKey, queue } = this.#opened()
-    await queue.exclusive(() => writeBackup(this.#needs, targetPath, header, masterKey, queue.state))
+    const open = this.#opened()
+    const { queue } = open
+    await queue.exclusive(() => writeBackup(this.#needs, targetPath, open.header, open.masterKey, queue.state))
+  }
+
+  keys(): VaultKeys {
+    const { header, masterKey } = this.#opened()
+    return { masterKey, storageId: header.storageId, slots: header.slots }
+  }
+
+  async replaceKeys(keys: VaultKeys): Promise<void> {
+    await this.#compact(this.#opened(), keys)
   }
 
   async #create(): Promise<void> {
@@ -282,12 +301,12 @@ class FileVault implements Vault, Component {
   }
 
   /** Compacts the journal. Commits are blocked meanwhile. */
-  #compact(open: OpenVault): Promise<void> {
+  #compact(open: OpenVault, keys?: VaultKeys): Promise<void> {
     return open.queue.exclusive(async () => {
       if (this.failed.aborted) throw this.failed.reason
-      if (open.queue.state.revision === open.snapshotRevision) return
+      if (!keys && open.queue.state.revision === open.snapshotRevision) return
       try {
-        await this.#nextGeneration(open)
+        await this.#nextGeneration(open, keys ?? { ...open.header, masterKey: open.masterKey })
       } catch (error) {
         if (codeOf(error) === 'P2P_STORAGE_FAILED') open.queue.fail(error as StorageError)
         throw error
@@ -295,12 +314,12 @@ class FileVault implements Vault, Component {
     })
   }
 
-  async #nextGeneration(open: OpenVault): Promise<void> {
+  async #nextGeneration(open: OpenVault, { masterKey, storageId, slots }: VaultKeys): Promise<void> {
     const { files, random, clock, log } = this.#needs
     const { path } = this.#options
-    const { masterKey, queue } = open
+    const { queue } = open
     const startedMs = clock.nowMs()
-    const header = { ...open.header, generation: open.header.generation + 1 }
+    const header = { generation: open.header.generation + 1, storageId, slots }
     const { bytes, position } = await writeVault(this.#needs, nextPath(path), header, masterKey, queue.state)
     await closeQuietly(queue.journal)
     await promoteNext(files, path)
@@ -313,6 +332,7 @@ class FileVault implements Vault, Component {
       { path, file, end: bytes, position },
     )
     open.header = header
+    open.masterKey = masterKey
     open.snapshotRevision = queue.state.revision
     open.compactAtBytes = compactAtBytes(bytes)
     this.#lastSnapshotMs = clock.wallMs()

@@ -185,6 +185,19 @@ export function controlStoreSuite(name: string, make: () => Promise<ControlStore
       await put(store, 'é'.repeat(256), new Uint8Array(1024 * 1024))
     })
 
+    check('accepts the largest transactions, and rejects one more compare', async (store) => {
+      const absent = Array.from({ length: 128 }, (_, i) => ({ key: `absent/${i}`, revision: 0 }))
+      assert.ok((await store.transact({ compares: absent.slice(1), operations: [putOf('a', '1')] })).succeeded)
+      await assert.rejects(store.transact({ compares: absent, operations: [] }), {
+        code: 'P2P_STORAGE_VALUE_TOO_LARGE',
+      })
+      const value = new Uint8Array(32_000).fill(7)
+      await store.transact({ operations: absent.map((_, i) => ({ type: 'put', key: `large/${i}`, value })) })
+      const stored = await store.range('large/')
+      assert.equal(stored.length, 128)
+      assert.deepEqual(stored[127]?.value, value)
+    })
+
     check(
       'takes a list of any length in steps, while the condition on an entry that they change themselves holds',
       async (store) => {

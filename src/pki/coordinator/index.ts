@@ -13,6 +13,7 @@ export type { Admission, IssuedChain, IssueRequest } from '../authority/certific
 export { mayBeCalledBack } from '../address.ts'
 export { createCoordinatorCredentials, type CoordinatorCredentialsNeeds } from '../authority/coordinator-credentials.ts'
 export { createEnrolment, type EnrolmentNeeds, type EnrolmentOptions } from '../enrolment/enrolment.ts'
+export { createPeerAuthority, issuePeerCertificate } from '../authority/peer-authority.ts'
 export { RevocationLog } from '../authority/revocation-log.ts'
 export { type CaRotationDriver, createCaRotation } from '../rotation/ca-rotation.ts'
 export { watchTrustEvents } from '../authority/trust-events.ts'

@@ -93,6 +93,10 @@ export function checkedTransaction(transaction: Transaction): { transaction: Tra
   if (transaction.operations.length + compares.length > TRANSACTION_OPERATIONS_MAX) {
     throw tooLarge(`A transaction can have at most ${TRANSACTION_OPERATIONS_MAX} operations and compares`)
   }
+  // On etcd, one comparison is reserved for fencing.
+  if (compares.length === TRANSACTION_OPERATIONS_MAX) {
+    throw tooLarge(`A transaction can have at most ${TRANSACTION_OPERATIONS_MAX - 1} compares`)
+  }
   const keys = new Set<string>()
   for (const { key } of compares) checkKey(key)
   const operations = transaction.operations.map((operation): Operation => {

@@ -1,0 +1,161 @@
+import { assert } from '../../base/assert.ts'
+import type {
+  ChangeEvent,
+  ControlStore,
+  Entry,
+  Operation,
+  Transaction,
+  TransactionResult,
+} from '../../base/control-store.ts'
+import { messageOf, StorageError } from '../../base/errors.ts'
+import { LeaseTimers } from '../lease-timers.ts'
+import { checkedTransaction, leaseUnknown } from '../vault/transaction-batch.ts'
+import { outcomeUnknown } from './errors.ts'
+import { EtcdError } from './failure.ts'
+import { entryOf, keysOf, type Keyspace, readRange, seal } from './keyspace.ts'
+import { grantLease, renewLease, revokeLease } from './leases.ts'
+import type { EtcdNeeds } from './needs.ts'
+import { watchEntries } from './watch.ts'
+import { changedAt, createdAt, encode, putRequest, type RangeResponse, revisionOf, type TxnResponse } from './wire.ts'
+
+/** etcd counts leases in whole seconds, so the store expires them itself. etcd's longer lease removes the keys if the term ends first. */
+const LEASE_MARGIN_S = 30
+
+/** The right to write. It lasts while `key` is the one that was created at `createRevision`. */
+export interface Fence {
+  readonly key: string
+  readonly createRevision: number
+  /** Aborted once the right is lost, with the error that callers receive from then on. */
+  readonly signal: AbortSignal
+  /** Whether the right is still held, as far as this process can tell. */
+  isCurrent(): boolean
+  /** Gives up the right. @param reason a lower-case clause */
+  end(reason: string): void
+}
+
+/**
+ * etcd as a {@link ControlStore}, for one term. Every transaction also compares the fence, so a deposed leader stores nothing. A write is
+ * never repeated: if it gets no response, the term ends, and the next leader reads what is really there.
+ */
+export class EtcdStore implements ControlStore {
+  readonly #needs: Pick<EtcdNeeds, 'clock' | 'random'>
+  readonly #keyspace: Keyspace
+  readonly #fence: Fence
+  readonly #prefix: string
+  readonly #leases: LeaseTimers
+  #revision: number
+
+  constructor(needs: Pick<EtcdNeeds, 'clock' | 'random'>, keyspace: Keyspace, fence: Fence) {
+    this.#needs = needs
+    this.#keyspace = keyspace
+    this.#fence = fence
+    this.#prefix = keysOf(keyspace).data
+    this.#revision = fence.createRevision
+    this.#leases = new LeaseTimers(needs.clock, (leaseId) => void revokeLease(keyspace.client, leaseId).catch(() => {}))
+    fence.signal.addEventListener('abort', () => this.#leases.clear(), { once: true })
+  }
+
+  /** The revision of this term's last transaction. Other users of the same etcd cluster cause gaps. */
+  get revision(): number {
+    return this.#revision
+  }
+
+  async get(key: string): Promise<Entry | undefined> {
+    this.#checkTerm()
+    const request = { key: encode(this.#prefix + key) }
+    const { kvs } = await this.#keyspace.client.call<RangeResponse>('kv/range', request, { isRepeatable: true })
+    return kvs?.[0] && entryOf(this.#keyspace, kvs[0])
+  }
+
+  async range(prefix: string, limit = Infinity): Promise<Entry[]> {
+    this.#checkTerm()
+    return (await readRange(this.#keyspace, prefix, { limit })).entries
+  }
+
+  /** @throws {StorageError} also P2P_CLUSTER_NO_LEADER (nothing was stored) and P2P_STORAGE_OUTCOME_UNKNOWN */
+  async transact(transaction: Transaction): Promise<TransactionResult> {
+    this.#checkTerm()
+    const { compares = [], operations } = checkedTransaction(transaction).transaction
+    const fence = this.#fence
+    const request = {
+      compare: [
+        createdAt(fence.key, fence.createRevision),
+        ...compares.map(({ key, revision }) => changedAt(this.#prefix + key, revision)),
+      ],
+      success: operations.map((operation) => this.#requestFor(operation)),
+      // Shows whether the fence or one of the caller's comparisons failed.
+      failure: [{ request_range: { key: encode(fence.key) } }],
+    }
+    const response = await this.#keyspace.client.call<TxnResponse>('kv/txn', request).catch((error: unknown) => {
+      throw this.#writeError(error, operations)
+    })
+    const succeeded = response.succeeded === true
+    const holder = response.responses?.[0]?.response_range?.kvs?.[0]
+    if (!succeeded && Number(holder?.create_revision) !== fence.createRevision) {
+      fence.end('its lease in etcd has expired')
+      throw fence.signal.reason
+    }
+    this.#revision = Math.max(this.#revision, revisionOf(response))
+    return { succeeded, revision: revisionOf(response) }
+  }
+
+  /** Also finishes, without an error, when the term ends. */
+  watch(
+    prefix: string,
+    { fromRevision = this.#revision + 1, signal }: { fromRevision?: number; signal: AbortSignal },
+  ): AsyncIterable<ChangeEvent> {
+    const either = AbortSignal.any([signal, this.#fence.signal])
+    const options = { prefix, revision: Math.max(1, fromRevision), signal: either }
+    return watchEntries(this.#needs.clock, this.#keyspace, options)
+  }
+
+  async grantLease(ttlMs: number): Promise<string> {
+    assert(Number.isSafeInteger(ttlMs) && ttlMs > 0, 'a lease TTL must be a positive whole number of milliseconds')
+    this.#checkTerm()
+    const leaseId = await grantLease(this.#keyspace.client, Math.ceil(ttlMs / 1000) + LEASE_MARGIN_S)
+    this.#checkTerm()
+    this.#leases.arm(leaseId, ttlMs)
+    return leaseId
+  }
+
+  async keepAlive(leaseId: string): Promise<void> {
+    this.#checkTerm()
+    this.#leases.renew(leaseId)
+    if (!(await renewLease(this.#keyspace.client, leaseId))) throw leaseUnknown(leaseId)
+  }
+
+  async revokeLease(leaseId: string): Promise<void> {
+    this.#checkTerm()
+    this.#leases.disarm(leaseId)
+    await revokeLease(this.#keyspace.client, leaseId)
+  }
+
+  #checkTerm(): void {
+    if (!this.#fence.isCurrent()) throw this.#fence.signal.reason
+  }
+
+  #requestFor(operation: Operation): object {
+    const key = this.#prefix + operation.key
+    if (operation.type === 'delete') return { request_delete_range: { key: encode(key) } }
+    return putRequest(key, seal(this.#keyspace, this.#needs.random, operation.key, operation.value), operation.leaseId)
+  }
+
+  #writeError(error: unknown, operations: readonly Operation[]): StorageError {
+    const reason = messageOf(error)
+    if (!(error instanceof EtcdError && error.failure.isRejected)) {
+      this.#fence.end(`a write was not confirmed (${reason})`)
+      return outcomeUnknown(reason)
+    }
+    const { kind } = error.failure
+    if (kind === 'lease-unknown') {
+      return leaseUnknown(operations.flatMap((one) => (one.type === 'put' && one.leaseId) || []).join(', '))
+    }
+    if (kind === 'too-large') {
+      const message =
+        'The change exceeds the request limits of etcd. Start etcd with --max-request-bytes 5242880 and at least the default --max-txn-ops'
+      return new StorageError('P2P_STORAGE_VALUE_TOO_LARGE', message)
+    }
+    if (kind === 'busy') return new StorageError('P2P_STORAGE_OVERLOADED', 'etcd is overloaded. Retry shortly')
+    return new StorageError('P2P_CLUSTER_NO_LEADER', `Nothing was changed: ${reason}`)
+  }
+}

@@ -65,6 +65,8 @@ export interface HttpApiNeeds {
   transport: Pick<Transport, 'route' | 'fallback' | 'facts' | 'onUpgrade'>
   authenticator: Authenticator
   membership: Membership
+  /** On one of several coordinators: returns why no leader can be elected, if that is known. */
+  leaderObstacle?: () => string | undefined
   /** Provides this node's services, and calls services on any node on behalf of the client that sent a request. */
   services: ServiceDirectory & ServiceMetricsSource & RpcEndpoint & Caller
   nodeFacts: () => NodeFacts

@@ -146,6 +146,9 @@ export const CREATED_JOIN_TOKEN = z.object({
   public_addresses: z.array(z.string()).optional().register(SCHEMA_DOCS, {
     description: "The `addresses` that are not on the coordinator's interfaces, but at which workers have reached it",
   }),
+  standby_addresses: z.array(z.string()).optional().register(SCHEMA_DOCS, {
+    description: 'One `HOST:PORT` address of each other coordinator. Present only if there are several coordinators',
+  }),
   key_pins: z.array(z.string()).optional().register(SCHEMA_DOCS, {
     description:
       "This coordinator's current and next public keys, in the format of curl's `--pinnedpubkey`. Present only if the coordinator can install P2P Core on new machines through `GET /install`",

@@ -16,6 +16,7 @@ import type { CaRotationAdmin, RevokeOptions, TrustAdmin } from '../../pki/contr
 import { NetworkError, PkiError } from '../../base/errors.ts'
 import { isNodeId, principalLabel } from '../../base/identity.ts'
 import type { App } from '../server/fastify-app.ts'
+import { coordinatorAddresses } from '../server/coordinator-headers.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { responses } from '../server/response-schemas.ts'
@@ -269,9 +270,11 @@ function registerTokenRoutes(app: App, admin: () => TrustAdmin, { membership, ma
       const obstacle = await machineInstaller?.obstacle()
       const keyPins = obstacle === undefined ? await machineInstaller?.keyPins() : undefined
       const { addresses, publicAddresses } = membership.self().record
+      const standbys = coordinatorAddresses(membership).filter((address) => !addresses.includes(address))
       return reply.code(201).send({
         ...made,
         addresses,
+        ...(standbys.length > 0 && { standby_addresses: standbys }),
         ...(publicAddresses && { public_addresses: publicAddresses }),
         ...(keyPins && { key_pins: keyPins }),
         ...(obstacle !== undefined && { install_obstacle: obstacle }),

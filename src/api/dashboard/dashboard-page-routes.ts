@@ -2,6 +2,7 @@ import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { z } from 'zod'
 import { DASHBOARD_FILE_NAME, readDashboardFile } from './dashboard-files.ts'
+import { otherLeaderAddress } from '../server/coordinator-headers.ts'
 import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { pagePolicy } from '../server/security-headers.ts'
@@ -19,6 +20,11 @@ const SEGMENT = z.string().max(200)
 /** Routes for the dashboard page and its assets. These files contain no cluster data; the page loads that data with authenticated requests. */
 export function registerDashboardPageRoutes(app: App, needs: RouteNeeds): void {
   async function sendPage(request: FastifyRequest, reply: FastifyReply): Promise<void> {
+    const leader = needs.membership.self().record.role === 'coordinator' && otherLeaderAddress(needs.membership)
+    if (leader) {
+      await reply.redirect(`https://${leader}${request.url}`, 302)
+      return
+    }
     void reply.header('content-security-policy', DASHBOARD_POLICY)
     await send(request, reply, 'index.html')
   }
@@ -61,7 +67,10 @@ export function registerDashboardPageRoutes(app: App, needs: RouteNeeds): void {
         summary: 'Get the dashboard page',
         tags,
         ...(url !== '/dashboard' && { params }),
-        response: responses({ 200: bodyOf('text/html', 'The page') }),
+        response: responses({
+          200: bodyOf('text/html', 'The page'),
+          302: z.undefined().register(SCHEMA_DOCS, { description: 'On a standby: redirect to the leader' }),
+        }),
       },
       handler: sendPage,
     })

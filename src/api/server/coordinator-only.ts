@@ -1,12 +1,26 @@
 import { RpcError } from '../../base/errors.ts'
+import { leaderOf } from '../../base/leader.ts'
 import type { Membership } from '../../base/member.ts'
+import { coordinatorAddresses, otherLeaderAddress } from './coordinator-headers.ts'
 
 /**
- * Returns the error for a request that only a coordinator can handle but that was sent to a worker. The error message lists the coordinators
- * to use instead.
+ * Returns the error for a request that only the leader can handle but that was sent to a worker or a standby. The error names the address to
+ * use instead. It is P2P_CLUSTER_NO_LEADER while several coordinators have no leader.
  */
 export function coordinatorOnly(membership: Membership, what: string): RpcError {
   const { record } = membership.self()
+  const leader = otherLeaderAddress(membership)
+  if (leader !== undefined) {
+    const role = record.role === 'coordinator' ? 'standby' : record.role
+    const message = `${record.nodeId} is a ${role} and does not ${what}. Send the request to the leader, ${leaderOf(membership)?.record.nodeId}, at ${leader}`
+    return new RpcError('P2P_HTTP_COORDINATOR_ONLY', message, {
+      leader,
+      coordinators: coordinatorAddresses(membership),
+    })
+  }
+  const living = leaderOf(membership)?.record
+  const hasSingle = living !== undefined && living.term === undefined
+  if (!hasSingle && membership.members().some((member) => member.record.term !== undefined)) return noLeader(membership)
   const coordinators = membership
     .members()
     .filter((member) => member.record.role === 'coordinator' && member.status === 'alive')
@@ -33,4 +47,17 @@ export function coordinatorPart<Part>(part: Part | undefined, membership: Member
     if (part !== undefined) return part
     throw coordinatorOnly(membership, what)
   }
+}
+
+function noLeader(membership: Membership): RpcError {
+  const missing = membership
+    .members()
+    .filter(({ record, status }) => record.term !== undefined && status !== 'alive')
+    .map(({ record }) => record.nodeId)
+  const cause =
+    missing.length > 0
+      ? `Unreachable coordinators: ${missing.join(', ')}. If this persists, start them`
+      : 'If this persists, check etcd with: p2p coordinators'
+  const message = `${membership.self().record.nodeId} knows no leader, so nothing was done. An election takes up to 10 s. ${cause}`
+  return new RpcError('P2P_CLUSTER_NO_LEADER', message, { coordinators: coordinatorAddresses(membership) })
 }

@@ -25,6 +25,7 @@ import type { RouteNeeds } from '../http-needs.ts'
 import { DeferredAudit } from './deferred-audit.ts'
 import { type Problem, problemHeaders } from './problem.ts'
 import { nearestPaths, routesAt } from './route-table.ts'
+import { coordinatorHeaders } from './coordinator-headers.ts'
 import { SECURITY_HEADERS, VERSION_HEADERS } from './security-headers.ts'
 import { traceIdOf } from './trace.ts'
 
@@ -137,6 +138,8 @@ export function createApp(needs: RouteNeeds): App {
     } else request.endAct = await audit.begin(act())
   })
   app.addHook('onSend', async (request, reply, payload) => {
+    // Computed last, because the request itself may have changed the coordinators.
+    if (isSignedIn(request, reply)) void reply.headers(coordinatorHeaders(needs.membership))
     const type = String(reply.getHeader('content-type'))
     const isStream = payload instanceof Readable && STREAMING_TYPES.test(type)
     if (!isStream) return
@@ -156,12 +159,21 @@ export function createApp(needs: RouteNeeds): App {
   })
   app.setErrorHandler((error, request, reply) => {
     const problem = toProblem(error, request, log)
+    const obstacle = problem.code === 'P2P_CLUSTER_NO_LEADER' && isSignedIn(request, reply) && needs.leaderObstacle?.()
+    if (obstacle && !problem.detail.includes(obstacle)) problem.detail += `. Cause: ${obstacle}`
     return reply.code(problem.status).headers(problemHeaders(problem)).send(problemBytes(problem))
   })
   app.setNotFoundHandler((request) => {
     throw notFound(request.method, pathOf(request))
   })
   return app
+}
+
+/** Whether the caller is authenticated, or has just signed in with this request. */
+function isSignedIn(request: FastifyRequest, reply: FastifyReply): boolean {
+  const caller = (request.caller as Principal | undefined) ?? ANONYMOUS
+  const { url } = request.routeOptions
+  return caller.kind !== 'anonymous' || (reply.statusCode === 200 && (url === '/auth/token' || url === '/auth/refresh'))
 }
 
 /** Describes a request for the audit log. Includes path parameters, but never the query or body. */

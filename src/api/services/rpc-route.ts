@@ -3,6 +3,7 @@ import type { AuditTrail } from '../../base/audit.ts'
 import { P2PError, RpcError } from '../../base/errors.ts'
 import { isNodeId, type Principal } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
+import type { Membership } from '../../base/member.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
 import { traceparent } from '../../base/traceparent.ts'
@@ -12,6 +13,7 @@ import type { Authenticator } from '../auth/authenticator.ts'
 import { CredentialWatch } from '../server/credential-watch.ts'
 import { recordRejectedToken } from '../server/rejected-tokens.ts'
 import type { RequestGuard } from '../server/request-guard.ts'
+import { coordinatorHeaders, hasElections } from '../server/coordinator-headers.ts'
 import { problemResponse } from '../server/problem.ts'
 import type { RequestCounts } from '../server/request-counts.ts'
 import { VERSION_HEADERS } from '../server/security-headers.ts'
@@ -23,6 +25,7 @@ export interface RpcRouteNeeds {
   random: Random
   log: Logger
   gate: RequestGuard
+  membership: Membership
   authenticator: Authenticator
   services: RpcEndpoint
   counts: RequestCounts
@@ -91,15 +94,18 @@ async function respond(
     await request.body(),
     new CallByHttp(request, caller, traceId, clock.nowMs()),
   )
+  // A single coordinator omits the list, which would add to the cost of every call.
+  const listed = caller.kind !== 'anonymous' && hasElections(needs.membership) && coordinatorHeaders(needs.membership)
+  const withList = (headers: Record<string, string>) => (listed ? { ...headers, ...listed } : headers)
   if (lines) {
     const stream = Readable.from(lines)
     stream.once(
       'close',
       watch.follow(request, () => stream.destroy(), { outlivesToken: true }),
     )
-    return { status, headers: NDJSON_HEADERS, body: stream }
+    return { status, headers: withList(NDJSON_HEADERS), body: stream }
   }
-  return body === undefined ? { status, headers: HEADERS } : { status, headers: JSON_HEADERS, body }
+  return body === undefined ? { status, headers: withList(HEADERS) } : { status, headers: withList(JSON_HEADERS), body }
 }
 
 class CallByHttp implements RpcRequest {

@@ -71,8 +71,16 @@ async function events(cli: CliContext, flags: EventFlags): Promise<void> {
     flags.output === 'json' ? `${JSON.stringify(event)}\n` : eventText(event, style)
   const write = (told: readonly TimelineEvent[]): void => void cli.output.write(told.map(textOf).join(''))
   write(page.events.toReversed())
-  const { path } = requestFor('GET /api/events/follow', { query: { after: Number(page.latest), ...query } })
-  for await (const told of followList<TimelineEvent>(cli, session, { path, name: 'events' })) write(told)
+  const followed = followList<TimelineEvent>(cli, session, {
+    name: 'events',
+    shown: page.events.toReversed(),
+    after: Number(page.latest),
+    pathOf: ({ after, ...range }) =>
+      requestFor('GET /api/events/follow', { query: { after, ...query, ...range } }).path,
+    timeOf: (event) => event.time,
+    keyOf: (event) => `${event.time} ${event.node_id} ${event.title}`,
+  })
+  for await (const told of followed) write(told)
 }
 
 /** Builds the event filter from the flags. @throws {CliError} P2P_CLI_USAGE */

@@ -46,7 +46,7 @@ Examples:
 async function login(cli: CliContext, url: string | undefined, flags: LoginFlags): Promise<void> {
   if (flags.link) {
     const file = await chooseCredentialFile(cli, flags.credentialFile)
-    cli.output.write(`${await loginLink(file, checkedUrl(url ?? cli.environment.P2P_URL))}\n`)
+    cli.output.write(`${await loginLink(file, checkedUrl(url ?? cli.environment.P2P_URL), cli)}\n`)
     cli.stderr.write('Open the link in a browser. It works once and expires in 10 minutes.\n')
     return
   }
@@ -59,7 +59,7 @@ async function login(cli: CliContext, url: string | undefined, flags: LoginFlags
     tokenFile !== undefined
       ? await signInByToken(cli, asked, { ...flags, tokenFile, profile })
       : name === undefined
-        ? await signIn(cli, await chooseCredentialFile(cli, flags.credentialFile), asked)
+        ? await signIn(cli, await chooseCredentialFile(cli, flags.credentialFile), { url: asked, profile })
         : await signInByName(cli, asked, { ...flags, name, profile })
   const files = writeLogin(cli, profile, made)
   const more = profile === DEFAULT_PROFILE ? '' : ` --profile ${profile}`

@@ -3,7 +3,7 @@ import { codeOf } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
 import type { Act, FlagsOf } from '../options.ts'
 import { relativeTime } from '../output/relative-time.ts'
-import { callRoute } from '../session/api-client.ts'
+import { LeaderFinder } from '../session/leader-finder.ts'
 import { DEFAULT_PROFILE, type Login, readLogin, removeLogin } from '../session/sign-in/login-file.ts'
 
 export function register(command: Command, act: Act): void {
@@ -17,18 +17,20 @@ async function logout(cli: CliContext, flags: FlagsOf<typeof logoutCommand>): Pr
   const profile = flags.profile ?? DEFAULT_PROFILE
   const stored = readLogin(cli, profile)
   if (stored && !stored.is_program && Math.max(stored.expires_at_ms, stored.session_ends_at_ms ?? 0) > cli.wallMs())
-    await revoke(cli, stored)
+    await revoke(cli, profile, stored)
   const wasKnown = removeLogin(cli, profile)
   cli.stderr.write(wasKnown ? 'Signed out\n' : 'Not signed in\n')
 }
 
 /** Revokes the login's token. If that fails, warns that the token stays valid until it expires. */
-async function revoke(cli: CliContext, stored: Login): Promise<void> {
+async function revoke(cli: CliContext, profile: string, stored: Login): Promise<void> {
   const { url, ca_certificate: caCertificate, access_token: accessToken, refresh_token } = stored
   try {
     // The refresh token identifies the session even after the access token has expired.
     const session = refresh_token === undefined ? {} : { body: { refresh_token } }
-    await callRoute({ url, caCertificate, accessToken }, 'POST /auth/revoke', { ...session })
+    await new LeaderFinder(cli, { url, profile }).call({ caCertificate, accessToken }, 'POST /auth/revoke', {
+      ...session,
+    })
   } catch (error) {
     if (codeOf(error)?.startsWith('P2P_AUTH_TOKEN_')) return
     const end = relativeTime(stored.expires_at_ms, cli.wallMs())

@@ -76,11 +76,14 @@ async function logs(cli: CliContext, service: string | undefined, flags: LogFlag
 /** Fetches the newest `limit` lines. This may take several requests, because each response holds a limited number of lines. */
 async function newestLines(session: Session, query: LogQuery, limit: number): Promise<Logs> {
   const first = await session.call('GET /api/logs', { query: { limit: Math.min(limit, ROWS_MAX), ...query } })
+  const { url } = session
   const lines = [...first.logs]
   let { next_cursor: cursor } = first
   while (cursor !== undefined && cursor !== null && lines.length < limit) {
     const rest = Math.min(limit - lines.length, ROWS_MAX)
     const page = await session.call('GET /api/logs', { query: { limit: rest, cursor, ...query } })
+    // The cursor is meaningless on another coordinator.
+    if (session.url !== url) return newestLines(session, query, limit)
     if (page.logs.length === 0) break
     lines.push(...page.logs)
     cursor = page.next_cursor
@@ -136,8 +139,15 @@ async function follow(
     if (lines.length > 0) cli.output.write(lines.map(textOf).join(''))
   }
   write(page.logs.toReversed())
-  const { path } = requestFor('GET /api/logs/events', { query: { after: page.latest_cursor ?? 0, ...query } })
-  for await (const told of followList<LogLine>(cli, session, { path, name: 'lines' })) write(told)
+  const followed = followList<LogLine>(cli, session, {
+    name: 'lines',
+    shown: page.logs.toReversed(),
+    after: page.latest_cursor ?? 0,
+    pathOf: ({ after, ...range }) => requestFor('GET /api/logs/events', { query: { after, ...query, ...range } }).path,
+    timeOf: (line) => line.timestamp,
+    keyOf: (line) => `${line.node_id} ${line.seq} ${line.message}`,
+  })
+  for await (const lines of followed) write(lines)
 }
 
 function lineText(line: LogLine, style: ReturnType<typeof styler>): string {

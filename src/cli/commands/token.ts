@@ -60,7 +60,7 @@ async function createToken(cli: CliContext, flags: FlagsOf<typeof createTokenCom
     : obstacle && `${obstacle}\n`
   cli.stderr.write(`Valid for ${uses} ${uses === 1 ? 'node' : 'nodes'}; expires ${relativeTime(endMs, cli.wallMs())}.
 ${hint === undefined ? '' : `${hint}\n`}${onBareMachine ?? ''}If p2p is already installed:
-  ${joinCommand(address, flags.role, token)}
+  ${joinCommand([address, ...(made.standby_addresses ?? [])].join(), flags.role, token)}
 ${forOthers === undefined ? LOOPBACK_ONLY : ''}`)
 }
 

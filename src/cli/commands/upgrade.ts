@@ -73,7 +73,7 @@ async function upgrade(cli: CliContext, file: string, flags: FlagsOf<typeof upgr
     plan = (await callMethod(session, {
       method: 'upgrades/plan',
       params: { ...request, version },
-      node: 'local',
+      node: session.leaderTarget,
     })) as SnakeCased<UpgradePlan>
     cli.stderr.write(planText(plan))
     if (plan.refusals.length > 0) return false
@@ -96,7 +96,7 @@ async function upgrade(cli: CliContext, file: string, flags: FlagsOf<typeof upgr
   const begun = (await callMethod(session, {
     method: 'upgrades/begin',
     params: { ...request, digest, version, ...(flags.interrupt && plan?.waits_for_jobs && { interrupt: true }) },
-    node: 'local',
+    node: session.leaderTarget,
   })) as Rollout
   const { rollout, exitCode } = await followUpgrade(cli, session, begun)
   if (rollout.state === 'succeeded') cli.stderr.write(`${commandText(version, file)}\n`)

@@ -1,7 +1,7 @@
 import { codeOf, messageOf } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
 import { relativeTime } from '../output/relative-time.ts'
-import { callRoute } from '../session/api-client.ts'
+import { LeaderFinder } from '../session/leader-finder.ts'
 import { DEFAULT_PROFILE, type Login, readLogin } from '../session/sign-in/login-file.ts'
 import { type Finding, ok, problem, skipped, warning } from './finding.ts'
 
@@ -16,10 +16,11 @@ export async function checkLogin(cli: CliContext): Promise<Finding[]> {
   if (!login) return [skipped('Login', 'not signed in')]
   const end = relativeTime(login.expires_at_ms, cli.wallMs())
   const target = { url: login.url, caCertificate: login.ca_certificate, accessToken: login.access_token }
+  const finder = new LeaderFinder(cli, { url: login.url, profile: DEFAULT_PROFILE })
   try {
-    await callRoute(target, 'GET /api/status', { timeoutMs: 5_000 })
+    await finder.call(target, 'GET /api/status', { timeoutMs: 5_000 })
     return [
-      ok('TLS trust', `${login.url} presents a certificate from cluster ${login.cluster}`),
+      ok('TLS trust', `${finder.url} presents a certificate from cluster ${login.cluster}`),
       ok('Login', `as ${login.role}; expires ${end}`),
     ]
   } catch (error) {

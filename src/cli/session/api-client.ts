@@ -1,4 +1,4 @@
-import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
+import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { request, type RequestOptions } from 'node:https'
 import type { ApiResult, ApiRoute, CallArguments } from '../../api/types.ts'
 import { CliError, codeOf, type ErrorCode, isErrorCode, type P2PError, PkiError, RpcError } from '../../base/errors.ts'
@@ -10,6 +10,8 @@ export interface ApiTarget {
   /** Root certificate to trust, PEM. */
   caCertificate: string
   accessToken: string | undefined
+  /** Time limit for connecting, including the TLS handshake. Set if there are other nodes to try. */
+  connectMsMax?: number | undefined
 }
 
 export interface ApiRequest {
@@ -51,6 +53,31 @@ export async function callRoute<Route extends ApiRoute>(
 
 const TIMEOUT_MS_DEFAULT = 30_000
 const RESPONSE_BYTES_MAX = 32 * 1024 * 1024
+/** Idle time after which TCP starts to probe the node, so that a long request notices a machine that has lost power. */
+const KEEPALIVE_MS = 3_000
+
+const unsent = new WeakSet<Error>()
+
+/** Whether {@link callApi} failed with this error before the TLS handshake completed. The node has then received nothing. */
+export function wasNotSent(error: Error): boolean {
+  return unsent.has(error)
+}
+
+/** Applies the target's connection time limit. @returns a function that returns whether the TLS handshake has completed */
+export function watchConnection(outgoing: ClientRequest, { connectMsMax }: ApiTarget): () => boolean {
+  let isConnected = false
+  const giveUp = (): void => void outgoing.destroy(Object.assign(new Error('timed out'), { code: 'ETIMEDOUT' }))
+  const limit = connectMsMax === undefined ? undefined : AbortSignal.timeout(connectMsMax)
+  limit?.addEventListener('abort', giveUp)
+  outgoing.once('socket', (socket) =>
+    socket.once('secureConnect', () => {
+      isConnected = true
+      limit?.removeEventListener('abort', giveUp)
+      if (limit) socket.setKeepAlive(true, KEEPALIVE_MS)
+    }),
+  )
+  return () => isConnected
+}
 
 /**
  * Sends one request to a node and parses its JSON response.
@@ -122,8 +149,11 @@ function exchange(target: ApiTarget, call: ApiRequest): Promise<RawResponse> {
     outgoing.on('timeout', () => {
       outgoing.destroy(Object.assign(new Error('request timed out'), { code: 'ETIMEDOUT' }))
     })
+    const isConnected = watchConnection(outgoing, target)
     outgoing.on('error', (error) => {
-      reject(call.signal?.aborted ? call.signal.reason : connectionError(error, target.url))
+      const failure = connectionError(error, target.url)
+      if (!isConnected()) unsent.add(failure)
+      reject(call.signal?.aborted ? call.signal.reason : failure)
     })
     outgoing.end(payload)
   })

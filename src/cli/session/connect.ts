@@ -4,7 +4,8 @@ import type { ApiResult, ApiRoute } from '../../api/types.ts'
 import { CliError, codeOf, RpcError } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
 import type { FlagsOf, withConnection, withOutput } from '../options.ts'
-import { type ApiRequest, type ApiTarget, callApi, requestFor, type RouteArguments } from './api-client.ts'
+import { type ApiRequest, type ApiTarget, requestFor, type RouteArguments } from './api-client.ts'
+import { type Access, LeaderFinder } from './leader-finder.ts'
 import { type ResponseListener, noticeOlderCommand } from './older-command.ts'
 import { type EventsRequest, type ServerEvent, serverEvents } from './server-events.ts'
 import { chooseCredentialFile, type OperatorCredential, readCredential } from './sign-in/credential-file.ts'
@@ -16,15 +17,17 @@ import { withinLimit } from './within-limit.ts'
 /** The flags that select the node to connect to. */
 export type ConnectionFlags = FlagsOf<typeof withConnection> & Partial<FlagsOf<typeof withOutput>>
 
-/** A signed-in connection to one node. */
+/** A signed-in connection to one node, which moves to the leader if the node cannot serve a request. */
 export interface Session {
-  /** URL of the node. */
+  /** URL of the node that responded last. */
   readonly url: string
+  /** Call target for services that run only on the leader. A standby passes calls with this target on to the leader. */
+  readonly leaderTarget: 'local' | 'coordinator'
   readonly login: Login
-  /** Like {@link callApi}, but renews an expired token once if possible, and waits out rate limits. */
+  /** Like `callApi`, but renews an expired token once if possible, and waits out rate limits. */
   call<Route extends ApiRoute>(route: Route, ...options: RouteArguments<Route>): Promise<ApiResult<Route>>
   /** Like {@link serverEvents}, with the same retries as `call`. */
-  events(request: EventsRequest): AsyncGenerator<ServerEvent>
+  events(requestAt: (url: string) => EventsRequest, signal: AbortSignal): AsyncGenerator<ServerEvent>
   /** Returns a session for another node, using the same login. */
   at(url: string): Session
 }
@@ -54,23 +57,27 @@ export async function connect(
   // Do not save a login that was made automatically, because a command run from another directory may be meant for a different cluster.
   if (!stored) {
     const login = await signIn(cli, await chooseCredentialFile(cli, undefined))
-    return new NodeSession(asked ?? login.url, login, {
+    const finder = new LeaderFinder(cli, { url: asked ?? login.url, isChosen: asked !== undefined })
+    return new NodeSession(finder, login, {
       renew: async () => signIn(cli, login.credential_file),
-      pause: cli.pause,
+      cli,
       onAnswer,
     })
   }
   const renew = async (login: Login): Promise<Login> => {
     if (login.refresh_token !== undefined) return refreshLogin(cli, profile, login)
     const url = stored.url === stored.credential_url ? undefined : stored.url
-    const renewed = await signIn(cli, stored.credential_file, url)
+    const renewed = await signIn(cli, stored.credential_file, { url, profile })
     writeLogin(cli, profile, renewed)
     return renewed
   }
   const login = isStale(stored, cli.wallMs()) ? await renewOrExplain(stored, renew) : stored
-  return new NodeSession(asked ?? login.url, login, {
+  // P2P_URL is often set once for a whole script, which should survive a failover like any other use of the login.
+  const isChosen = asked !== undefined && (flags.url !== undefined || asked !== login.url)
+  const finder = new LeaderFinder(cli, isChosen ? { url: asked, isChosen } : { url: login.url, profile })
+  return new NodeSession(finder, login, {
     renew: (refused) => renewOrExplain(refused, renew),
-    pause: cli.pause,
+    cli,
     onAnswer,
   })
 }
@@ -111,19 +118,27 @@ async function renewOrExplain(login: Login, renew: (login: Login) => Promise<Log
 interface SessionNeeds {
   /** Returns a new login to replace the login that the node rejected. */
   renew: (refused: Login) => Promise<Login>
-  pause: CliContext['pause']
+  cli: CliContext
   onAnswer: ResponseListener
 }
 
 class NodeSession implements Session {
-  readonly url: string
+  readonly #finder: LeaderFinder
   #login: Login
   readonly #needs: SessionNeeds
 
-  constructor(url: string, login: Login, needs: SessionNeeds) {
-    this.url = url
+  constructor(finder: LeaderFinder, login: Login, needs: SessionNeeds) {
+    this.#finder = finder
     this.#login = login
     this.#needs = needs
+  }
+
+  get url(): string {
+    return this.#finder.url
+  }
+
+  get leaderTarget(): 'local' | 'coordinator' {
+    return this.#finder.hasSeveral ? 'coordinator' : 'local'
   }
 
   get login(): Login {
@@ -135,21 +150,22 @@ class NodeSession implements Session {
     return (await this.#admitted(() => this.#send(request), request.signal)) as ApiResult<Route>
   }
 
-  async *events(request: EventsRequest): AsyncGenerator<ServerEvent> {
-    yield* await this.#admitted(() => serverEvents(this.#target(), request), request.signal)
+  async *events(requestAt: (url: string) => EventsRequest, signal: AbortSignal): AsyncGenerator<ServerEvent> {
+    const open = (target: ApiTarget) => serverEvents(target, requestAt(target.url), signal)
+    yield* await this.#admitted(() => this.#finder.ask(this.#access(), open, { isRead: true, signal }), signal)
   }
 
   at(url: string): Session {
-    return new NodeSession(url, this.#login, this.#needs)
+    return new NodeSession(new LeaderFinder(this.#needs.cli, { url, isChosen: true }), this.#login, this.#needs)
   }
 
   async #admitted<T>(ask: () => Promise<T>, signal: AbortSignal | undefined): Promise<T> {
     try {
-      return await withinLimit(this.#needs, ask, signal)
+      return await withinLimit(this.#needs.cli, ask, signal)
     } catch (error) {
       if (!isTokenRefused(error)) throw error
       this.#login = await this.#needs.renew(this.#login)
-      return withinLimit(this.#needs, ask, signal)
+      return withinLimit(this.#needs.cli, ask, signal)
     }
   }
 
@@ -159,14 +175,14 @@ class NodeSession implements Session {
       told = headers
       request.onHeaders?.(headers)
     }
-    const answer = await callApi(this.#target(), { ...request, onHeaders })
+    const answer = await this.#finder.send(this.#access(), { ...request, onHeaders })
     await this.#needs.onAnswer(told)
     return answer
   }
 
-  #target(): ApiTarget {
+  #access(): Access {
     const { ca_certificate: caCertificate, access_token: accessToken } = this.#login
-    return { url: this.url, caCertificate, accessToken }
+    return { caCertificate, accessToken }
   }
 }
 

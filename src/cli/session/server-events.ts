@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http'
 import { request } from 'node:https'
 import { CliError, codeOf } from '../../base/errors.ts'
-import { type ApiTarget, connectionError, problemError, requestOptions } from './api-client.ts'
+import { type ApiTarget, connectionError, problemError, requestOptions, watchConnection } from './api-client.ts'
 
 /** A server-sent event (HTML standard, section 9.2). Comments are reported as `heartbeat` events. */
 export interface ServerEvent {
@@ -15,11 +15,12 @@ export interface EventsRequest {
   path: string
   /** Resume after this event. */
   lastEventId: string | undefined
-  signal: AbortSignal
 }
 
 /** Idle timeout. Nodes send a heartbeat every 15 s. */
 const IDLE_MS_MAX = 45_000
+/** Idle timeout if another coordinator can take over the stream. */
+const FAILOVER_IDLE_MS_MAX = 20_000
 const EVENT_CHARACTERS_MAX = 32 * 1024 * 1024
 const REFUSAL_BYTES_MAX = 64 * 1024
 
@@ -27,10 +28,14 @@ const REFUSAL_BYTES_MAX = 64 * 1024
  * Opens an event stream and yields its events until the node closes it.
  * @throws {P2PError} like `callApi`; also P2P_CLI_UNREACHABLE if the connection drops
  */
-export async function serverEvents(target: ApiTarget, events: EventsRequest): Promise<AsyncGenerator<ServerEvent>> {
+export async function serverEvents(
+  target: ApiTarget,
+  events: EventsRequest,
+  signal: AbortSignal,
+): Promise<AsyncGenerator<ServerEvent>> {
   const explained = (error: unknown): unknown =>
     codeOf(error) === undefined ? connectionError(error as Error, target.url) : error
-  const incoming = await opened(target, events).catch((error: unknown) => {
+  const incoming = await opened(target, events, signal).catch((error: unknown) => {
     throw explained(error)
   })
   return (async function* () {
@@ -42,7 +47,11 @@ export async function serverEvents(target: ApiTarget, events: EventsRequest): Pr
   })()
 }
 
-async function opened(target: ApiTarget, { path, lastEventId, signal }: EventsRequest): Promise<IncomingMessage> {
+async function opened(
+  target: ApiTarget,
+  { path, lastEventId }: EventsRequest,
+  signal: AbortSignal,
+): Promise<IncomingMessage> {
   const incoming = await responseTo(target, path, {
     signal,
     headers: { accept: 'text/event-stream', ...(lastEventId !== undefined && { 'last-event-id': lastEventId }) },
@@ -68,11 +77,13 @@ function responseTo(
   { headers, signal }: { headers: Record<string, string>; signal: AbortSignal },
 ): Promise<IncomingMessage> {
   const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>()
-  const options = requestOptions(target, { method: 'GET', path, timeoutMs: IDLE_MS_MAX, headers })
+  const timeoutMs = target.connectMsMax === undefined ? IDLE_MS_MAX : FAILOVER_IDLE_MS_MAX
+  const options = requestOptions(target, { method: 'GET', path, timeoutMs, headers })
   const outgoing = request(new URL(path, target.url), { ...options, signal }, resolve)
   outgoing.on('timeout', () =>
     outgoing.destroy(Object.assign(new Error('event stream timed out'), { code: 'ETIMEDOUT' })),
   )
+  watchConnection(outgoing, target)
   outgoing.on('error', reject)
   outgoing.end()
   return promise

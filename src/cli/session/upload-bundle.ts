@@ -54,6 +54,7 @@ async function sendFrom(session: Session, file: FileHandle, upload: BundleUpload
   let failures = 0
   let status: Upload | undefined = begun
   for (;;) {
+    const { url } = session
     try {
       status ??= await begin(session, upload)
       upload.onProgress(status.offset)
@@ -63,7 +64,9 @@ async function sendFrom(session: Session, file: FileHandle, upload: BundleUpload
       failures = 0
       partBytes = nextPartBytes(partBytes, wallMs() - startedMs)
     } catch (error) {
-      if (signal.aborted || !isRetryable(error) || ++failures >= FAILURES_MAX) throw error
+      // A new leader knows nothing of the upload, so it starts again.
+      const hasMoved = session.url !== url
+      if (signal.aborted || !(hasMoved || isRetryable(error)) || ++failures >= FAILURES_MAX) throw error
       upload.onLost(messageOf(error))
       await upload.pause(RETRY_MS, signal)
       partBytes = PART_BYTES_MIN

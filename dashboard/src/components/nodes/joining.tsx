@@ -63,7 +63,7 @@ function JoinCommands({ made }: { made: CreatedJoinToken }) {
   const host = addressForOthers(reached, [...found, ...addresses]) ?? reached
   const hint = addressHint(host, made)
   const installing = keyPins && installCommand(host, keyPins, token)
-  const joining = joinCommand(host, facts.role, token)
+  const joining = joinCommand([host, ...(made.standby_addresses ?? [])].join(), facts.role, token)
   return (
     <div className="note form" role="status">
       {installing !== undefined && (

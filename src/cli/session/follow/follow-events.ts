@@ -1,6 +1,6 @@
 import { messageOf, P2PError } from '../../../base/errors.ts'
 import type { Session } from '../connect.ts'
-import type { ServerEvent } from '../server-events.ts'
+import type { EventsRequest, ServerEvent } from '../server-events.ts'
 
 /** Delay before reconnecting. */
 const RETRY_MS = 2_000
@@ -18,24 +18,30 @@ export interface FollowOptions {
 }
 
 /**
- * Yields the events at `path` indefinitely, reconnecting and resuming after the last event if the connection drops.
+ * Yields the events at `path` indefinitely, reconnecting and resuming after the last event if the connection drops. An event ID is
+ * valid only at the node that issued it.
+ * @param path a function if the path depends on the node
  * @throws {P2PError} if the first connection fails, or on a later non-retryable error
  */
 export async function* followEvents(
   session: Session,
-  path: string,
+  path: string | ((url: string) => string),
   options: FollowOptions,
 ): AsyncGenerator<ServerEvent> {
   const { signal, pause, onLost } = options
-  let lastEventId: string | undefined
+  let last: { url: string; id: string } | undefined
+  const requestAt = (url: string): EventsRequest => ({
+    path: typeof path === 'string' ? path : path(url),
+    lastEventId: url === last?.url ? last.id : undefined,
+  })
   let wasOpen = false
   let told: string | undefined
   for (;;) {
     try {
-      for await (const event of session.events({ path, lastEventId, signal })) {
+      for await (const event of session.events(requestAt, signal)) {
         wasOpen = true
         told = undefined
-        lastEventId = event.id ?? lastEventId
+        if (event.id !== undefined) last = { url: session.url, id: event.id }
         yield event
       }
     } catch (error) {

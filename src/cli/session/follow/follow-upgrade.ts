@@ -27,7 +27,11 @@ export async function followUpgrade(cli: CliContext, session: Session, begun: Ro
     view.show(rollout)
     while (rollout.state === 'running' && !signal.aborted) {
       try {
-        await callMethod(session, { method: 'upgrades/follow', params: {}, node: 'local', signal }, onStatus)
+        await callMethod(
+          session,
+          { method: 'upgrades/follow', params: {}, node: session.leaderTarget, signal },
+          onStatus,
+        )
       } catch (error) {
         if (signal.aborted) break
         if (!(error instanceof P2PError) || !error.facts.retryable) throw error

@@ -1,6 +1,7 @@
+import { randomUUID } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { CliError } from '../../../base/errors.ts'
+import { CliError, messageOf } from '../../../base/errors.ts'
 import type { CliContext } from '../../context.ts'
 
 /** Login to one cluster, as `p2p login` stores it. */
@@ -26,6 +27,15 @@ export interface Login {
   credential_url: string
 }
 
+/** The coordinators of a cluster that has, or had, several. */
+export interface CoordinatorUrls {
+  /** URL of the login that these addresses belong to. */
+  url: string
+  /** The URL to try first. */
+  leader: string
+  coordinators: string[]
+}
+
 interface LoginFile {
   profiles: Record<string, Login>
 }
@@ -38,6 +48,7 @@ export interface ProfileFiles {
   login: string
   curl: string
   ca: string
+  coordinators: string
 }
 
 /**
@@ -56,6 +67,7 @@ export function profileFiles(cli: CliContext, profile: string): ProfileFiles {
     login: join(folder, 'login.json'),
     curl: join(folder, `curlrc${suffix}`),
     ca: join(folder, `ca${suffix}.pem`),
+    coordinators: join(folder, `coordinators${suffix}.json`),
   }
 }
 
@@ -76,6 +88,30 @@ export function writeLogin(cli: CliContext, profile: string, login: Login): Prof
   return files
 }
 
+/** @returns undefined if no addresses are stored or the file is corrupt. The next response lists them again. */
+export function readCoordinators(cli: CliContext, profile: string): CoordinatorUrls | undefined {
+  try {
+    const known = JSON.parse(readFileSync(profileFiles(cli, profile).coordinators, 'utf8')) as CoordinatorUrls
+    return [known.url, known.leader, ...known.coordinators].every((url) => URL.canParse(url)) ? known : undefined
+  } catch {
+    return undefined
+  }
+}
+
+/**
+ * Stores the coordinators' addresses. They have their own file because any command may write them without a lock, which must never undo
+ * another command's token refresh. A failure is only a warning, because the request itself has succeeded.
+ */
+export function writeCoordinators(cli: CliContext, profile: string, known: CoordinatorUrls): void {
+  const path = profileFiles(cli, profile).coordinators
+  try {
+    mkdirSync(join(path, '..'), { recursive: true, mode: 0o700 })
+    writePrivate(path, `${JSON.stringify(known, null, 2)}\n`, `${path}.${randomUUID()}`)
+  } catch (error) {
+    cli.stderr.write(`warning: could not save the coordinators' addresses in ${path}: ${messageOf(error)}\n`)
+  }
+}
+
 /** @returns false if the profile did not exist */
 export function removeLogin(cli: CliContext, profile: string): boolean {
   const files = profileFiles(cli, profile)
@@ -87,6 +123,7 @@ export function removeLogin(cli: CliContext, profile: string): boolean {
   }
   rmSync(files.curl, { force: true })
   rmSync(files.ca, { force: true })
+  rmSync(files.coordinators, { force: true })
   return isKnown
 }
 
@@ -102,8 +139,7 @@ function readAll(path: string): LoginFile {
 }
 
 /** Writes a file atomically, without ever making it readable by other users. */
-function writePrivate(path: string, text: string): void {
-  const draft = `${path}.new`
+function writePrivate(path: string, text: string, draft = `${path}.new`): void {
   rmSync(draft, { force: true })
   writeFileSync(draft, text, { mode: 0o600, flag: 'wx' })
   renameSync(draft, path)

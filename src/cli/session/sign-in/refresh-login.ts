@@ -3,7 +3,7 @@ import { dirname } from 'node:path'
 import type { AccessToken } from '../../../api/types.ts'
 import { CliError, codeOf } from '../../../base/errors.ts'
 import type { CliContext } from '../../context.ts'
-import { callRoute } from '../api-client.ts'
+import { LeaderFinder } from '../leader-finder.ts'
 import { withinLimit } from '../within-limit.ts'
 import { type Login, profileFiles, readLogin, writeLogin } from './login-file.ts'
 
@@ -49,9 +49,9 @@ export async function refreshLogin(cli: CliContext, profile: string, stale: Logi
     if (stored.access_token !== stale.access_token) return stored
     const { url, ca_certificate: caCertificate, refresh_token } = stored
     if (refresh_token === undefined) throw sessionExpired(stored)
-    const target = { url, caCertificate, accessToken: undefined }
+    const finder = new LeaderFinder(cli, { url, profile })
     const body = { refresh_token, ttl_s: USER_TOKEN_TTL_S }
-    const ask = () => callRoute(target, 'POST /auth/refresh', { body })
+    const ask = () => finder.call({ caCertificate, accessToken: undefined }, 'POST /auth/refresh', { body })
     const answer = await withinLimit(cli, ask).catch((error: unknown) => {
       throw codeOf(error)?.startsWith('P2P_AUTH_TOKEN_') ? sessionExpired(stored) : error
     })

@@ -8,7 +8,8 @@ import { decodeText } from '../../../base/text-encoding.ts'
 import type { LoginFlags } from '../../commands/login.ts'
 import type { CliContext } from '../../context.ts'
 import { askSecret } from '../../prompt.ts'
-import { callRoute, connectionError } from '../api-client.ts'
+import { connectionError } from '../api-client.ts'
+import { LeaderFinder } from '../leader-finder.ts'
 import { chooseCredentialFile, readCredential } from './credential-file.ts'
 import { type Login, readLogin } from './login-file.ts'
 import { userPassword } from './new-password.ts'
@@ -36,15 +37,16 @@ export async function signInByName(
     descriptor: flags.passwordFd,
     isNew: false,
   })
+  const finder = new LeaderFinder(cli, { url: place.url, profile: flags.profile })
   const ask = async (code?: string) =>
-    await callRoute(target, 'POST /auth/token', {
+    await finder.call(target, 'POST /auth/token', {
       body: { name: flags.name, password, ttl_s: USER_TOKEN_TTL_S, ...(code !== undefined && { code }) },
     })
   const answer = await ask().catch(async (error: unknown) => {
     if (codeOf(error) !== 'P2P_AUTH_CODE_REQUIRED' || !cli.input.isTTY) throw error
     return ask(await askSecret(cli, 'Authenticator code'))
   })
-  const status = await callRoute({ ...target, accessToken: answer.access_token }, 'GET /api/status')
+  const status = await finder.call({ ...target, accessToken: answer.access_token }, 'GET /api/status')
   return {
     url: target.url,
     cluster: status.cluster,
@@ -130,7 +132,8 @@ export function rootFingerprint(pem: string): string {
   return createHash('sha256').update(key).digest('hex')
 }
 
-function fetchUnverified(url: URL): Promise<string> {
+/** @param mayRedirect whether to follow a standby's refusal to the leader */
+function fetchUnverified(url: URL, mayRedirect = true): Promise<string> {
   return new Promise((resolve, reject) => {
     const refuse = (error: Error): void => reject(connectionError(error, url.origin))
     const outgoing = request(url, { rejectUnauthorized: false, agent: false, timeout: TIMEOUT_MS }, (incoming) => {
@@ -141,7 +144,9 @@ function fetchUnverified(url: URL): Promise<string> {
         if (text.length > RESPONSE_BYTES_MAX) outgoing.destroy(new Error('response is too large'))
       })
       incoming.on('end', () => {
+        const leader = mayRedirect ? leaderNamedIn(text) : undefined
         if (incoming.statusCode === 200) resolve(text)
+        else if (leader) resolve(fetchUnverified(new URL(url.pathname, leader), false))
         else refuse(new Error(`not a coordinator (status ${incoming.statusCode})`))
       })
       incoming.on('error', refuse)
@@ -150,4 +155,13 @@ function fetchUnverified(url: URL): Promise<string> {
     outgoing.on('error', refuse)
     outgoing.end()
   })
+}
+
+function leaderNamedIn(problemText: string): URL | undefined {
+  try {
+    const { leader } = (JSON.parse(problemText) as { details: { leader?: string } }).details
+    return leader === undefined ? undefined : new URL(`https://${leader}`)
+  } catch {
+    return undefined
+  }
 }

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { CliError, messageOf } from '../../../base/errors.ts'
 import type { CliContext } from '../../context.ts'
-import { callRoute } from '../api-client.ts'
+import { LeaderFinder } from '../leader-finder.ts'
 import type { Login } from './login-file.ts'
 import { coordinatorOf, type NameFlags } from './sign-in-by-name.ts'
 
@@ -21,8 +21,9 @@ export async function signInByToken(
   const accessToken = readToken(cli, flags.tokenFile)
   const place = await coordinatorOf(cli, url, flags)
   const target = { ...place, accessToken }
-  const { name, role } = await callRoute(target, 'GET /auth/session')
-  const { cluster } = await callRoute(target, 'GET /api/status')
+  const finder = new LeaderFinder(cli, { url: place.url, profile: flags.profile })
+  const { name, role } = await finder.call(target, 'GET /auth/session')
+  const { cluster } = await finder.call(target, 'GET /api/status')
   return {
     url: place.url,
     cluster,

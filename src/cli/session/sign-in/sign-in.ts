@@ -1,5 +1,5 @@
 import type { CliContext } from '../../context.ts'
-import { callRoute } from '../api-client.ts'
+import { LeaderFinder } from '../leader-finder.ts'
 import { withinLimit } from '../within-limit.ts'
 import { readCredential } from './credential-file.ts'
 import type { Login } from './login-file.ts'
@@ -8,11 +8,16 @@ import type { Login } from './login-file.ts'
 const TOKEN_TTL_S = 12 * 3600
 
 /** Exchanges the credential in the file for an access token. The request goes to `url`, which defaults to the URL in the file. */
-export async function signIn(cli: CliContext, credentialFile: string, url?: string): Promise<Login> {
+export async function signIn(
+  cli: CliContext,
+  credentialFile: string,
+  { url, profile }: { url?: string | undefined; profile?: string } = {},
+): Promise<Login> {
   const operator = readCredential(credentialFile)
   const target = { url: url ?? operator.url, caCertificate: operator.ca_certificate, accessToken: undefined }
   const body = { credential: operator.credential, ttl_s: TOKEN_TTL_S }
-  const ask = () => callRoute(target, 'POST /auth/token', { body })
+  const finder = new LeaderFinder(cli, { url: target.url, profile })
+  const ask = () => finder.call(target, 'POST /auth/token', { body })
   const answer = await withinLimit(cli, ask)
   return {
     url: target.url,

@@ -1,0 +1,46 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { MemberTable } from '../../../support/member-table.ts'
+import { jsonBody, startStubNode } from '../support/stub-node.ts'
+
+function threeCoordinators(): MemberTable {
+  return new MemberTable('a')
+    .coordinator('a', { term: 0 })
+    .coordinator('b', { term: 1 }, 'dead')
+    .coordinator('c', { term: 2 })
+}
+
+test('a standby names the leader and redirects the dashboard to it', async () => {
+  await using node = await startStubNode({ membership: threeCoordinators() })
+  const refusal = await node.ask('/api/secrets', { token: await node.tokenFor('admin') })
+  assert.equal(refusal.json().code, 'P2P_HTTP_COORDINATOR_ONLY')
+  assert.match(refusal.json().detail, /^a is a standby .* the leader, c, at c\.test:8001$/)
+  assert.equal(refusal.json().details.leader, 'c.test:8001')
+  const page = await node.ask('/dashboard/nodes?tab=1', { redirect: 'manual' })
+  assert.equal(page.status, 302)
+  assert.equal(page.headers.get('location'), 'https://c.test:8001/dashboard/nodes?tab=1')
+})
+
+test('without a leader, the error names the missing coordinators and the cause', async () => {
+  const membership = threeCoordinators().coordinator('c', { term: 0 })
+  await using node = await startStubNode({ membership, leaderObstacle: () => 'etcd has no quorum' })
+  const refusal = await node.ask('/api/secrets', { token: await node.tokenFor('admin') })
+  assert.equal(refusal.status, 503)
+  assert.equal(refusal.json().code, 'P2P_CLUSTER_NO_LEADER')
+  assert.match(refusal.json().detail, /Unreachable coordinators: b\..*etcd has no quorum/)
+})
+
+test('only signed-in callers get the list of coordinators, which follows the leader', async () => {
+  const membership = threeCoordinators()
+  await using node = await startStubNode({ membership })
+  const token = await node.tokenFor('viewer')
+  const listed = async (...request: Parameters<typeof node.ask>) =>
+    (await node.ask(...request)).headers.get('p2p-coordinators')
+  const all = 'c.test:8001, a.test:8001, b.test:8001'
+  assert.equal(await listed('/api/status', { token }), all)
+  assert.equal(await listed('/rpc', { ...jsonBody({ jsonrpc: '2.0', id: 1, method: 'a/b' }), token }), all)
+  assert.equal(await listed('/auth/token', jsonBody({ credential: node.credential })), all)
+  assert.equal(await listed('/api/status'), null)
+  membership.coordinator('a', { term: 3 })
+  assert.equal(await listed('/api/status', { token }), 'a.test:8001, c.test:8001, b.test:8001')
+})

@@ -1,7 +1,7 @@
 import type { NodeId, NodeIdentity } from './identity.ts'
 
 /** Kinds of frames on a peer channel; one byte on the wire. */
-export const FRAME_KINDS = { rpc: 1, gossip: 2 } as const
+export const FRAME_KINDS = { rpc: 1, gossip: 2, stream: 9 } as const
 export type FrameKind = keyof typeof FRAME_KINDS
 
 /** A node to dial. If `nodeId` is set, the peer's certificate must match it. Seed addresses are dialled without a `nodeId`. */
@@ -19,8 +19,10 @@ export interface PeerChannel {
   readonly peer: NodeIdentity
   /** Serial of the peer's certificate, lower-case hex. */
   readonly peerSerial: string
-  /** `host:port` of the other end of the socket. */
+  /** `host:port` of the other end of the socket. For a relayed channel, this is the relay. */
   readonly remoteAddress: string
+  /** The node that forwards this channel's encrypted bytes. Undefined for a direct channel. */
+  readonly relay?: NodeId | undefined
   /** True on the side that opened the channel. */
   readonly dialled: boolean
   /** Aborted, with a TransportError as reason, when the channel is closed by either side. */

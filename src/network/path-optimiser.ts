@@ -75,7 +75,7 @@ class PathOptimiser implements Component {
     const own = interfaces()
     const ownAddresses = own.map(({ address }) => address).join()
     const channels = peers.list()
-    for (const channel of channels.filter(({ dialled }) => dialled)) {
+    for (const channel of channels.filter(({ dialled, relay }) => dialled && relay === undefined)) {
       const { nodeId } = channel.peer
       const better = betterAddresses(own, addressesOf(nodeId), channel.remoteAddress)
       const circumstances = `${ownAddresses} ${better.join()}`

@@ -3,6 +3,7 @@ import type { TLSSocket } from 'node:tls'
 import { EXPORTER_LABEL, type RevocationList } from '../base/credentials.ts'
 import { messageOf, TransportError } from '../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../base/identity.ts'
+import type { PeerChannel } from '../base/peer.ts'
 import type { Clock } from '../base/time.ts'
 import { gatewayOf, nodeIdentityOf, serialsOf } from './peer-certificate.ts'
 import type { TrustedIssuers } from './trusted-issuers.ts'
@@ -12,6 +13,8 @@ export interface ConnectionFacts {
   /** The remote IP address, without the port. IPv4-mapped IPv6 addresses are returned as IPv4. */
   readonly remoteAddress: string
   readonly remotePort: number
+  /** The channel that carries the connection, if it is not a TCP connection. The remote address is then empty. */
+  readonly via?: PeerChannel | undefined
   /** `TLSv1.3` or `TLSv1.2`. */
   readonly tlsVersion: string
   /**
@@ -45,13 +48,19 @@ export interface ConnectionTrust {
 }
 
 /** Reads the facts of a TLS connection after its handshake. */
-export function connectionFacts(socket: TLSSocket, cluster: () => string, trust: ConnectionTrust): ConnectionFacts {
-  return new TlsConnection(socket, cluster, trust)
+export function connectionFacts(
+  socket: TLSSocket,
+  cluster: () => string,
+  trust: ConnectionTrust,
+  via?: PeerChannel,
+): ConnectionFacts {
+  return new TlsConnection(socket, cluster, trust, via)
 }
 
 class TlsConnection implements ConnectionFacts {
   readonly remoteAddress: string
   readonly remotePort: number
+  readonly via: PeerChannel | undefined
   readonly tlsVersion: string
   readonly serial: string | undefined
   readonly #certificate: X509Certificate | undefined
@@ -68,7 +77,8 @@ class TlsConnection implements ConnectionFacts {
   readonly #verifiedUnder: string
   #exported: Uint8Array | undefined
 
-  constructor(socket: TLSSocket, cluster: () => string, trust: ConnectionTrust) {
+  constructor(socket: TLSSocket, cluster: () => string, trust: ConnectionTrust, via: PeerChannel | undefined) {
+    this.via = via
     this.remoteAddress = plainAddress(socket.remoteAddress)
     this.remotePort = socket.remotePort ?? 0
     this.tlsVersion = socket.getProtocol() ?? ''

@@ -1,5 +1,5 @@
 export { connectToGateway } from './dial/connect-to-gateway.ts'
-export { connectToPeer } from './dial/connect-to-peer.ts'
+export { connectToPeer, type PeerConnection } from './dial/connect-to-peer.ts'
 export { type ConnectionFacts, plainAddress } from './connection-facts.ts'
 export { isOtherRun } from './peers/dial-id.ts'
 export { dialUnverified, type UnverifiedConnection, type UnverifiedDialOptions } from './dial/dial-unverified.ts'
@@ -29,5 +29,6 @@ export {
   type TransportOptions,
   type UpgradeHandler,
 } from './transport.ts'
+export { splice } from './streams/splice.ts'
 export { SessionProbe } from './session-probe.ts'
 export type { TransportLimits } from './transport-limits.ts'

@@ -17,11 +17,13 @@ import type { Component } from '../base/component.ts'
 import type { Credentials, RevocationList } from '../base/credentials.ts'
 import { messageOf, TransportError } from '../base/errors.ts'
 import type { Logger } from '../base/log.ts'
+import type { PeerChannel } from '../base/peer.ts'
 import type { Clock, Timer } from '../base/time.ts'
 import { type ConnectionFacts, type ConnectionTrust, connectionFacts, plainAddress } from './connection-facts.ts'
 import type { HostPort } from './host-port.ts'
+import { acceptStream } from './listen/accept-stream.ts'
 import { Http2Connection } from './listen/http2-connection.ts'
-import { createHttpsServer, http1Limits, serverContext } from './listen/https-server.ts'
+import { createHttpsServer, handshakeOptions, http1Limits, serverContext } from './listen/https-server.ts'
 import { listen } from './listen/listen.ts'
 import { type PlainHandler, PlainHttp } from './listen/plain-http.ts'
 import {
@@ -107,6 +109,8 @@ export interface Transport {
   onUpgrade(handler: UpgradeHandler, protocol?: string): void
   /** Serves HTTP/1.1 on a connection tunnelled from a gateway. Requests carry the client's address in {@link CLIENT_HEADER}. */
   serve(connection: Duplex): void
+  /** Serves a TLS connection that arrives inside a channel, as if it had arrived at the port. The client needs a certificate of this cluster. */
+  accept(stream: Duplex, via: PeerChannel): void
   /** Returns the connection details for a request received through `fallback` or `onUpgrade`. */
   facts(request: IncomingMessage | Http2ServerRequest): ConnectionFacts
 }
@@ -153,6 +157,7 @@ class TlsServer implements Transport, Component {
   readonly #sessions = new Map<ServerHttp2Session, Http2Connection>()
   readonly #surplusSessions = new WeakSet<ServerHttp2Session>()
   readonly #http1Connections = new Map<Duplex, Connection>()
+  readonly #factsOfCarried = new WeakMap<TLSSocket, ConnectionFacts>()
   readonly #factsOfStream = new WeakMap<ServerHttp2Stream, ConnectionFacts>()
 
   constructor(needs: TransportNeeds, options: TransportOptions) {
@@ -243,6 +248,15 @@ class TlsServer implements Transport, Component {
     this.#tunnelled.emit('connection', connection)
   }
 
+  accept(stream: Duplex, via: PeerChannel): void {
+    const options = handshakeOptions(this.#credentials.current(), this.#limits, () => this.#protocolHandlers.keys())
+    acceptStream(stream, options, (socket) => {
+      this.#factsOfCarried.set(socket, connectionFacts(socket, this.#cluster, this.#trust, via))
+      if (socket.authorized && !this.#stopping) this.#server?.emit('secureConnection', socket)
+      else socket.destroy()
+    })
+  }
+
   #register<Handler>(table: Map<string, Handler>, method: string, path: string, handler: Handler): void {
     const key = `${method} ${path}`
     assert(!this.#routes.has(key) && !this.#streamHandlers.has(key), `${key} is registered once`)
@@ -291,7 +305,7 @@ class TlsServer implements Transport, Component {
   /** @returns false if the connection should be served as HTTP */
   #takeConnection(socket: TLSSocket): boolean {
     if (socket.alpnProtocol === 'h2') return false
-    const facts = connectionFacts(socket, this.#cluster, this.#trust)
+    const facts = this.#factsOfCarried.get(socket) ?? connectionFacts(socket, this.#cluster, this.#trust)
     const handler = this.#protocolHandlers.get(socket.alpnProtocol || '')
     if (handler) {
       socket.on('error', () => socket.destroy())

@@ -80,6 +80,7 @@ type Wrap = NonNullable<TestNodeOptions['wrap']>
 /** Intercepts each channel request that reaches a node. */
 function intercept(onRequest: (pass: () => void) => void): Wrap {
   return (transport) => ({
+    accept: (stream, via) => transport.accept(stream, via),
     protocol: (name, handler) => transport.protocol(name, (connection) => onRequest(() => handler(connection))),
     stream: (method, path, handler) => transport.stream(method, path, (request) => onRequest(() => handler(request))),
   })

@@ -55,7 +55,11 @@ describe('frames on TLS', () => {
   test('two nodes of this release connect without HTTP, and frames sent right after the response arrive', async () => {
     const a = await startNode('a')
     const b = await startNode('b', {
-      wrap: (transport) => ({ protocol: (name, handler) => transport.protocol(name, handler), stream: () => {} }),
+      wrap: (transport) => ({
+        protocol: (name, handler) => transport.protocol(name, handler),
+        stream: () => {},
+        accept: () => {},
+      }),
     })
     b.peers.onOpen((channel) => channel.send('rpc', Buffer.from('at '), Buffer.from('once')))
     const heard = new Promise((resolve) => a.peers.handle('rpc', (_channel, payload) => resolve(payload)))

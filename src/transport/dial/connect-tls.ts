@@ -1,3 +1,4 @@
+import type { Duplex } from 'node:stream'
 import { connect, type ConnectionOptions, type TLSSocket } from 'node:tls'
 import { messageOf, TransportError } from '../../base/errors.ts'
 import { parseHostPort } from '../host-port.ts'
@@ -8,6 +9,8 @@ export type TlsOptions = Pick<ConnectionOptions, 'ca' | 'cert' | 'key' | 'minVer
   protocols?: readonly string[]
   /** Server name for SNI. Default: the hostname in the address. */
   servername?: string
+  /** A byte stream to use instead of a new TCP connection. The address then only describes the peer in errors. */
+  stream?: Duplex | undefined
 }
 
 /**
@@ -19,10 +22,10 @@ export type TlsOptions = Pick<ConnectionOptions, 'ca' | 'cert' | 'key' | 'minVer
  */
 export function connectTls(
   address: string,
-  { protocols = ['h2'], ...options }: TlsOptions,
+  { protocols = ['h2'], stream, ...options }: TlsOptions,
   signal: AbortSignal,
 ): Promise<TLSSocket> {
-  const target = parseHostPort(address)
+  const target = stream ? { socket: stream } : parseHostPort(address)
   if (!target) return Promise.reject(unreachable(address, 'expected an address of the form host:port'))
   if (signal.aborted) return Promise.reject(signal.reason)
   return new Promise((resolve, reject) => {
@@ -42,6 +45,10 @@ export function connectTls(
     socket.on('error', (cause) => {
       signal.removeEventListener('abort', onAbort)
       reject(dialFailure(address, socket, cause))
+    })
+    socket.once('close', () => {
+      signal.removeEventListener('abort', onAbort)
+      reject(unreachable(address, 'the connection closed during the handshake'))
     })
     socket.once('secureConnect', () => {
       signal.removeEventListener('abort', onAbort)

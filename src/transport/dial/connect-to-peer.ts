@@ -1,8 +1,10 @@
 import type { X509Certificate } from 'node:crypto'
+import type { Duplex } from 'node:stream'
 import type { TLSSocket } from 'node:tls'
 import type { Credentials, RevocationList } from '../../base/credentials.ts'
 import { TransportError } from '../../base/errors.ts'
 import { formatSpiffeId, type NodeId, type NodeIdentity } from '../../base/identity.ts'
+import type { PeerChannel } from '../../base/peer.ts'
 import { connectTls } from './connect-tls.ts'
 import { plainAddress } from '../connection-facts.ts'
 import { nodeIdentityOf, serialOf, serialsOf } from '../peer-certificate.ts'
@@ -23,6 +25,8 @@ export interface PeerConnection {
   /** Address of the other end of the socket. */
   remoteAddress: string
   remotePort: number
+  /** The channel that carries the connection. Undefined for a direct TCP connection. */
+  via?: PeerChannel
 }
 
 /** The identity that the peer must have. */
@@ -37,6 +41,7 @@ export interface ExpectedPeer {
 /**
  * Connects over mutual TLS 1.3 and verifies the peer. Its certificate must chain to a trusted root, must not be revoked, and must name the
  * expected cluster and node ID.
+ * @param stream a byte stream to the peer's port, used instead of dialling `address`
  * @throws {TransportError} P2P_TRANSPORT_UNREACHABLE, P2P_TRANSPORT_IDENTITY_MISMATCH
  * @throws the signal's reason when it is aborted
  */
@@ -46,6 +51,7 @@ export async function connectToPeer(
   trust: { credentials: Pick<Credentials, 'current'>; revocations: Pick<RevocationList, 'isRevoked'> },
   signal: AbortSignal,
   protocols: readonly string[],
+  stream?: Duplex,
 ): Promise<PeerConnection> {
   const { certificateChainPem, keyPem, trustPem } = trust.credentials.current()
   const socket = await connectTls(
@@ -57,6 +63,7 @@ export async function connectToPeer(
       minVersion: 'TLSv1.3',
       rejectUnauthorized: true,
       protocols,
+      stream,
     },
     signal,
   )

@@ -7,11 +7,11 @@ import type { Clock, Timer } from '../../base/time.ts'
  * @param discard receives connections that complete after the winner
  * @throws {AggregateError} with every failure, in address order
  */
-export function raceAddresses<T>(
+export function raceAddresses<T, Address = string>(
   clock: Clock,
-  addresses: readonly string[],
+  addresses: readonly Address[],
   headStartMs: number,
-  connect: (address: string, signal: AbortSignal) => Promise<T>,
+  connect: (address: Address, signal: AbortSignal) => Promise<T>,
   discard: (late: T) => void,
   signal: AbortSignal,
 ): Promise<T> {
@@ -38,7 +38,7 @@ export function raceAddresses<T>(
       if (next === addresses.length) return
       const index = next++
       headStart = clock.after(headStartMs, tryNext)
-      connect(addresses[index] as string, losers.signal).then(
+      connect(addresses[index] as Address, losers.signal).then(
         (connected) => {
           if (isDone) return discard(connected)
           finish()

@@ -7,7 +7,7 @@ import {
   type IncomingHttpHeaders,
   type ServerHttp2Stream,
 } from 'node:http2'
-import type { SecureContextOptions, TLSSocket } from 'node:tls'
+import type { SecureContextOptions, TlsOptions, TLSSocket } from 'node:tls'
 import { assert } from '../../base/assert.ts'
 import type { TlsMaterial } from '../../base/credentials.ts'
 import { CIPHERS, SERVER_SECURE_OPTIONS } from '../tls-profile.ts'
@@ -39,14 +39,8 @@ export function createHttpsServer(
   const server = createSecureServer({
     // Node.js reads the HTTP/1.1 limits from the same options, although its types omit them.
     ...http1Limits(limits),
-    ...serverContext(credentials),
+    ...handshakeOptions(credentials, limits, handlers.otherProtocols),
     allowHTTP1: true,
-    ALPNCallback: ({ protocols }) =>
-      [...handlers.otherProtocols(), 'h2', 'http/1.1'].find((name) => protocols.includes(name)),
-    // Anyone may connect. Each request is authorised separately, based on the client certificate (`ConnectionFacts`).
-    requestCert: true,
-    rejectUnauthorized: false,
-    handshakeTimeout: limits.handshakeTimeoutMs,
     settings: { maxConcurrentStreams: limits.streamsMax, maxHeaderListSize: limits.headerBytesMax },
     maxSessionInvalidFrames: INVALID_FRAMES_MAX,
     streamResetBurst: limits.resetsMax,
@@ -56,6 +50,22 @@ export function createHttpsServer(
   splitConnections(server, handlers)
   splitRequests(server, handlers)
   return server
+}
+
+/** Returns the options for the server side of a TLS handshake. */
+export function handshakeOptions(
+  credentials: TlsMaterial,
+  limits: TransportLimits,
+  otherProtocols: HttpsHandlers['otherProtocols'],
+): TlsOptions {
+  return {
+    ...serverContext(credentials),
+    ALPNCallback: ({ protocols }) => [...otherProtocols(), 'h2', 'http/1.1'].find((name) => protocols.includes(name)),
+    // Anyone may connect. Each request is authorised separately, based on the client certificate (`ConnectionFacts`).
+    requestCert: true,
+    rejectUnauthorized: false,
+    handshakeTimeout: limits.handshakeTimeoutMs,
+  }
 }
 
 /** Returns the server's certificate, trusted roots and TLS settings. */

@@ -1,6 +1,6 @@
 import { formatBytes } from '../../base/bytes.ts'
 import { messageOf, TransportError } from '../../base/errors.ts'
-import type { NodeIdentity } from '../../base/identity.ts'
+import type { NodeId, NodeIdentity } from '../../base/identity.ts'
 import { FRAME_KINDS, type FrameKind, type Lanes, type PeerChannel } from '../../base/peer.ts'
 import type { Clock } from '../../base/time.ts'
 import { FrameWriter } from '../../base/frame-writer.ts'
@@ -31,6 +31,7 @@ export interface ChannelParts {
   peer: NodeIdentity
   peerSerial: string
   remoteAddress: string
+  relay?: NodeId
   dialled: boolean
   clock: Clock
   limits: ChannelLimits
@@ -58,6 +59,7 @@ export class Channel implements PeerChannel {
   readonly peer: NodeIdentity
   readonly peerSerial: string
   readonly remoteAddress: string
+  readonly relay: NodeId | undefined
   readonly dialled: boolean
   /** Resolves once the underlying connection has closed or the close grace period has elapsed. */
   readonly finished: Promise<void>
@@ -88,6 +90,7 @@ export class Channel implements PeerChannel {
     this.peer = parts.peer
     this.peerSerial = parts.peerSerial
     this.remoteAddress = parts.remoteAddress
+    this.relay = parts.relay
     this.dialled = parts.dialled
     this.share = parts.share
     this.#carrier = parts.carrier
@@ -276,7 +279,8 @@ export class Channel implements PeerChannel {
       this.#bulk?.drain()
       this.#writer.drain()
     }
-    const message = `The channel to ${this.peer.nodeId} at ${this.remoteAddress} is closed: ${reason.replace(/\.$/, '')}.`
+    const path = this.relay === undefined ? `at ${this.remoteAddress}` : `via ${this.relay}`
+    const message = `The channel to ${this.peer.nodeId} ${path} is closed: ${reason.replace(/\.$/, '')}.`
     const details = { peer: this.peer.nodeId, address: this.remoteAddress }
     this.#closed.abort(new TransportError('P2P_TRANSPORT_CHANNEL_CLOSED', message, details))
     return true

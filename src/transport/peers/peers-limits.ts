@@ -1,3 +1,4 @@
+import { DEFAULT_STREAM_LIMITS, type StreamLimits } from '../streams/stream-limits.ts'
 import type { ChannelLimits } from './channel.ts'
 
 /**
@@ -6,11 +7,15 @@ import type { ChannelLimits } from './channel.ts'
  */
 export const TURN_BYTES = 64 * 1024
 
-export interface PeersLimits extends ChannelLimits {
+export interface PeersLimits extends ChannelLimits, StreamLimits {
   /** Timeout for connecting and completing the handshake, per address. Applies again while waiting for the peer to accept the channel. */
   dialTimeoutMs: number
   /** Head start of one address over the next (RFC 8305 section 5). */
   dialHeadStartMs: number
+  /** Head start of a node's addresses over the first relay, and of one relay over the next. */
+  relayDelayMs: number
+  /** Head start of a node's addresses if they failed the last time. */
+  relayAgainDelayMs: number
   /**
    * When a second process requests a channel under a connected peer's identity, the existing channel is probed. This is how long to wait for
    * the probe's response.
@@ -23,12 +28,15 @@ export interface PeersLimits extends ChannelLimits {
 }
 
 export const DEFAULT_PEERS_LIMITS: PeersLimits = {
+  ...DEFAULT_STREAM_LIMITS,
   // Large enough to hold a full gossip state exchange (TRUST.md: 8 MiB) in one frame.
   frameBytesMax: 8 * 1024 * 1024,
   // Room for two maximum-size frames.
   sendQueueBytesMax: 16 * 1024 * 1024,
   dialTimeoutMs: 5_000,
   dialHeadStartMs: 250,
+  relayDelayMs: 1_000,
+  relayAgainDelayMs: 50,
   // A process that stalls for less than this time is not displaced by another process with the same identity.
   copyProbeMs: 2_500,
   checkMs: 1_000,

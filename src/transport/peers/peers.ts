@@ -3,7 +3,7 @@ import { assert } from '../../base/assert.ts'
 import { toHex } from '../../base/bytes.ts'
 import type { Component } from '../../base/component.ts'
 import type { Credentials, RevocationList } from '../../base/credentials.ts'
-import { codeOf, type ErrorCode, messageOf, TransportError } from '../../base/errors.ts'
+import { type ErrorCode, messageOf, TransportError } from '../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
 import {
@@ -22,19 +22,20 @@ import { CHANNEL_PATH, incomingOverHttp2, requestOverHttp2 } from './carriers/ht
 import { CHANNEL_PROTOCOL, incomingOverTls, requestOverTls } from './carriers/tls-carrier.ts'
 import { Channel, RELEASE_KIND } from './channel.ts'
 import { unreachable } from '../dial/connect-tls.ts'
-import { connectToPeer, type PeerConnection } from '../dial/connect-to-peer.ts'
+import type { PeerConnection } from '../dial/connect-to-peer.ts'
+import { PathFinder } from '../dial/path-finder.ts'
 import { type DialId, isLaterDial, isOtherRun } from './dial-id.ts'
 import { EarlyFrames } from './early-frames.ts'
 import { formatHostPort, parseHostPort } from '../host-port.ts'
 import { DEFAULT_PEERS_LIMITS, type PeersLimits, TURN_BYTES } from './peers-limits.ts'
 import { serialOf } from '../peer-certificate.ts'
-import { raceAddresses } from '../dial/race-addresses.ts'
+import { Relay } from '../streams/relay.ts'
 import type { ProtocolConnection, Transport } from '../transport.ts'
 import { TrustedIssuers } from '../trusted-issuers.ts'
 import { TurnShare } from '../turn-share.ts'
 
 export interface PeersNeeds {
-  transport: Pick<Transport, 'protocol' | 'stream'>
+  transport: Pick<Transport, 'protocol' | 'stream' | 'accept'>
   clock: Clock
   random: Random
   log: Logger
@@ -66,7 +67,7 @@ export interface PeersOptions {
 export interface MovablePeers extends ReleasablePeers {
   /**
    * Replaces a working channel with a new channel to one of the given addresses. Calls in flight complete on the old channel, which closes
-   * after `moveGraceMs`.
+   * after `moveGraceMs`. The new channel is direct, unless the old one is relayed and no longer trusted.
    * @returns the channel now in use, which may be one that the peer opened first
    * @throws the same errors as {@link ReleasablePeers.open}, in which case the old channel stays in use
    */
@@ -76,10 +77,19 @@ export interface MovablePeers extends ReleasablePeers {
    * CA was revoked or no longer chains to a trusted root.
    */
   untrusted(): PeerChannel[]
+  /**
+   * Opens a mutual TLS connection to a node by the best path: directly, inside the channel to that node, or through a relay.
+   * @param protocols the ALPN names to offer
+   * @throws {TransportError} P2P_TRANSPORT_UNREACHABLE, P2P_TRANSPORT_IDENTITY_MISMATCH
+   */
+  connect(target: PeerTarget, protocols: readonly string[], signal: AbortSignal): Promise<PeerConnection>
+  /** The individual paths that `connect` chooses from. */
+  readonly paths: Pick<PathFinder, 'direct' | 'stream' | 'hasFailed'>
+  /** Whether the peer replies to a ping on this channel within `limitMs`. */
+  ping(channel: PeerChannel, limitMs: number): Promise<boolean>
 }
 
-/** Maximum number of addresses tried for one target; a node has a handful. */
-const ADDRESSES_MAX = 16
+const PROTOCOLS = [CHANNEL_PROTOCOL, 'h2']
 
 /**
  * Creates the channel registry, which dials, accepts and mutually verifies peers and keeps at most one active channel per peer
@@ -97,6 +107,8 @@ interface Registered {
   channel: Channel
   peerDial: DialId
   verified: Verified
+  /** The channel to the relay, if this channel is relayed. */
+  via: PeerChannel | undefined
 }
 
 /** How the other end of a channel was verified. */
@@ -116,6 +128,8 @@ class ChannelRegistry implements MovablePeers, Component {
   readonly #nodeId: NodeId
   readonly #cluster: () => string
   readonly #limits: PeersLimits
+  readonly #relay: Relay
+  readonly paths: PathFinder
 
   readonly #handlers: (FrameHandler | undefined)[] = []
   readonly #early = new EarlyFrames()
@@ -147,6 +161,13 @@ class ChannelRegistry implements MovablePeers, Component {
     this.#limits = { ...DEFAULT_PEERS_LIMITS, ...options.limits }
     const { cluster } = options
     this.#cluster = typeof cluster === 'string' ? () => cluster : cluster
+    const accept = needs.transport.accept.bind(needs.transport)
+    this.#relay = new Relay({ ...needs, peers: this, accept }, this.#nodeId, this.#limits)
+    this.#handlers[FRAME_KINDS.stream] = (channel, payload) => this.#relay.receive(channel, payload)
+    this.paths = new PathFinder(
+      { ...needs, relay: this.#relay },
+      { nodeId: this.#nodeId, cluster: this.#cluster, limits: this.#limits },
+    )
   }
 
   async start(signal: AbortSignal): Promise<void> {
@@ -184,14 +205,21 @@ class ChannelRegistry implements MovablePeers, Component {
     const open = target.nodeId === undefined ? undefined : this.get(target.nodeId)
     if (open) return Promise.resolve(open)
     const key = target.nodeId ?? target.addresses.join(' ')
-    return this.#dialOnce(key, (ended) => this.#dial(target, undefined, ended)).join(signal)
+    return this.#dialOnce(key, (ended) => this.#dial(this.#connect(target, ended), undefined, ended)).join(signal)
   }
 
   move(channel: PeerChannel, addresses: readonly string[], signal?: AbortSignal): Promise<PeerChannel> {
     if (!this.#isRunning) return Promise.reject(this.#stopped())
-    const { nodeId } = channel.peer
-    const key = `move ${nodeId}`
-    return this.#dialOnce(key, (ended) => this.#dial({ nodeId, addresses }, channel, ended)).join(signal)
+    const target = { nodeId: channel.peer.nodeId, addresses }
+    return this.#move(channel, target, channel.relay !== undefined && this.untrusted().includes(channel)).join(signal)
+  }
+
+  connect(target: PeerTarget, protocols: readonly string[], signal: AbortSignal): Promise<PeerConnection> {
+    return this.#isRunning ? this.paths.best(target, protocols, signal) : Promise.reject(this.#stopped())
+  }
+
+  async ping(channel: PeerChannel, limitMs: number): Promise<boolean> {
+    return channel instanceof Channel && channel.answers(limitMs)
   }
 
   release(channel: PeerChannel): boolean {
@@ -230,9 +258,31 @@ class ChannelRegistry implements MovablePeers, Component {
     return dial
   }
 
+  #move(channel: PeerChannel, target: PeerTarget, mayRelay: boolean): SharedTask<PeerChannel> {
+    return this.#dialOnce(`${mayRelay ? 'reroute' : 'move'} ${target.nodeId}`, (ended) =>
+      this.#dial(mayRelay ? this.#connect(target, ended) : this.paths.direct(target, PROTOCOLS, ended), channel, ended),
+    )
+  }
+
+  /** A channel never runs inside another channel to the same peer, because it would replace its own carrier. */
+  #connect(target: PeerTarget, signal: AbortSignal): Promise<PeerConnection> {
+    return this.paths.best(target, PROTOCOLS, signal, ({ peer }) => peer.nodeId !== target.nodeId)
+  }
+
+  /** Moves the channels that run inside a retired channel, before it closes. */
+  #reroute(retired: PeerChannel): void {
+    for (const [nodeId, { channel, via }] of this.#channels) {
+      if (via === retired) this.#move(channel, { nodeId, addresses: [] }, true)
+    }
+  }
+
   /** @param moved the channel to replace; if any other channel is open, the dial is unnecessary */
-  async #dial(target: PeerTarget, moved: PeerChannel | undefined, signal: AbortSignal): Promise<PeerChannel> {
-    const connection = await this.#connect(target, signal)
+  async #dial(
+    connecting: Promise<PeerConnection>,
+    moved: PeerChannel | undefined,
+    signal: AbortSignal,
+  ): Promise<PeerChannel> {
+    const connection = await connecting
     const peerId = connection.peer.nodeId
     const open = this.get(peerId)
     const isMove = open !== undefined && open === moved
@@ -245,31 +295,6 @@ class ChannelRegistry implements MovablePeers, Component {
     this.#requests.set(peerId, request)
     this.#deleteWhenSettled(this.#requests, peerId, request)
     return request.join(signal)
-  }
-
-  async #connect(target: PeerTarget, signal: AbortSignal): Promise<PeerConnection> {
-    const addresses = target.addresses.slice(0, ADDRESSES_MAX)
-    const whom = target.nodeId ?? 'the peer'
-    if (addresses.length === 0) throw unreachable(whom, 'no known address')
-    const expected = { cluster: this.#cluster(), nodeId: target.nodeId, self: this.#nodeId }
-    try {
-      return await raceAddresses(
-        this.#clock,
-        addresses,
-        this.#limits.dialHeadStartMs,
-        (address, ended) =>
-          abortAfter(
-            this.#clock,
-            this.#limits.dialTimeoutMs,
-            { signal: ended, late: () => unreachable(address, 'the connection timed out') },
-            (inTime) => connectToPeer(address, expected, this.#needs, inTime, [CHANNEL_PROTOCOL, 'h2']),
-          ),
-        (late) => late.socket.destroy(),
-        signal,
-      )
-    } catch (error) {
-      throw error instanceof AggregateError ? noAddress(whom, error.errors) : error
-    }
   }
 
   async #request(connection: PeerConnection, isMove: boolean, signal: AbortSignal): Promise<PeerChannel> {
@@ -292,7 +317,7 @@ class ChannelRegistry implements MovablePeers, Component {
     }
     const remoteAddress = formatHostPort(connection.remoteAddress, connection.remotePort)
     const facts = { peer, peerSerial: connection.serial, remoteAddress, dialled: true }
-    return this.#register(this.#channelOn(carrier, facts), peerDial, connection, isMove)
+    return this.#register(this.#channelOn(carrier, facts, connection.via), peerDial, connection, isMove)
   }
 
   #onRefusal(peer: NodeIdentity, address: string, refusal: Refusal): PeerChannel {
@@ -326,6 +351,7 @@ class ChannelRegistry implements MovablePeers, Component {
     else if (connection.tlsVersion !== 'TLSv1.3') refuse(request, 403, 'channels require TLS 1.3')
     else if (!asked) refuse(request, 400, `expected version ${version} of the channel protocol`)
     else if (peer.nodeId === this.#nodeId) refuse(request, 403, `${peer.nodeId} cannot open a channel to itself`)
+    else if (peer.nodeId === connection.via?.peer.nodeId) refuse(request, 400, 'a node cannot relay its own channel')
     else if (this.#isOtherProcess(peer.nodeId, asked.dial)) void this.#acceptUnlessCopied(request, peer)
     else this.#acceptInTurn(request, peer, asked)
   }
@@ -346,8 +372,9 @@ class ChannelRegistry implements MovablePeers, Component {
       this.#onRequest(request)
       return
     }
-    const here = parseHostPort(first?.remoteAddress ?? '')?.host
-    const refused = request.connection.remoteAddress
+    const here = first?.relay ? `the far side of relay ${first.relay}` : parseHostPort(first?.remoteAddress ?? '')?.host
+    const { remoteAddress, via } = request.connection
+    const refused = via ? `the far side of relay ${via.peer.nodeId}` : remoteAddress
     const detail = `Two machines claim to be ${nodeId}. The machine at ${here} connected first, so the one at ${refused} was refused. If it is a clone, give it a different node_id. To replace the first machine, run: p2p nodes approve ${nodeId}`
     this.#log.warning(detail, { node: nodeId, first: here, refused })
     refuse(request, 403, detail, 'P2P_TRANSPORT_NODE_COPIED')
@@ -386,9 +413,9 @@ class ChannelRegistry implements MovablePeers, Component {
     if (!carrier) return
     const remoteAddress = formatHostPort(connection.remoteAddress, connection.remotePort)
     const facts = { peer, peerSerial: connection.serial as string, remoteAddress, dialled: false }
-    const channel = this.#channelOn(carrier, facts)
-    const { issuer, notAfterMs = 0 } = connection
-    const verified = { issuer, notAfterMs, verifiedUnder: this.#issuers.trustPem }
+    const channel = this.#channelOn(carrier, facts, connection.via)
+    const { issuer, notAfterMs = 0, via } = connection
+    const verified = { issuer, notAfterMs, verifiedUnder: this.#issuers.trustPem, via }
     this.#register(channel, dial, verified, isMove)
     // Resolve any pending dial to this peer with the channel that the peer has just opened.
     this.#dials.get(peer.nodeId)?.fulfil(channel)
@@ -403,21 +430,28 @@ class ChannelRegistry implements MovablePeers, Component {
 
   // ---- Open channels ----
 
-  #channelOn(carrier: Carrier, facts: Pick<PeerChannel, 'peer' | 'peerSerial' | 'remoteAddress' | 'dialled'>): Channel {
+  #channelOn(
+    carrier: Carrier,
+    facts: Pick<PeerChannel, 'peer' | 'peerSerial' | 'remoteAddress' | 'dialled'>,
+    via: PeerChannel | undefined,
+  ): Channel {
     const share = this.#channelsOf(facts.peer.nodeId)[0]?.share ?? new TurnShare(TURN_BYTES)
     const shared = { clock: this.#clock, limits: this.#limits, share, onFrame: this.#onFrame }
-    return new Channel({ carrier, ...facts, ...shared })
+    const relayed = via && { relay: via.peer.nodeId, remoteAddress: via.remoteAddress }
+    const channel = new Channel({ carrier, ...facts, ...relayed, ...shared })
+    if (!via && carrier.acceptsStreams) this.#relay.attach(channel)
+    return channel
   }
 
   #register(
     channel: Channel,
     peerDial: DialId,
-    { issuer, notAfterMs, verifiedUnder }: Verified,
+    { issuer, notAfterMs, verifiedUnder, via }: Verified & { via?: PeerChannel | undefined },
     isMove: boolean,
   ): PeerChannel {
     const peerId = channel.peer.nodeId
     const replaced = this.#channels.get(peerId)?.channel
-    this.#channels.set(peerId, { channel, peerDial, verified: { issuer, notAfterMs, verifiedUnder } })
+    this.#channels.set(peerId, { channel, peerDial, verified: { issuer, notAfterMs, verifiedUnder }, via })
     if (isMove) replaced?.retire(this.#limits.moveGraceMs)
     else replaced?.cut('the peer opened a newer channel')
     this.#cutSurplus(peerId)
@@ -426,6 +460,7 @@ class ChannelRegistry implements MovablePeers, Component {
     channel.closed.addEventListener('abort', () => this.#onClosed(channel), { once: true })
     this.#log.debug('Channel opened', { peer: peerId, address: channel.remoteAddress, dialled: channel.dialled })
     this.#notify(this.#openListeners, channel)
+    if (isMove && replaced) this.#reroute(replaced)
     return channel
   }
 
@@ -519,14 +554,4 @@ class ChannelRegistry implements MovablePeers, Component {
 
 function refuse(request: IncomingRequest, status: number, detail: string, code?: ErrorCode): void {
   request.refuse({ status, detail, code })
-}
-
-/** Combines the failures of all addresses into one error. If all failures have the same error code, the combined error keeps that code. */
-function noAddress(whom: string, failures: readonly unknown[]): TransportError {
-  const codes = new Set(failures.map(codeOf))
-  const code: ErrorCode = (codes.size === 1 ? [...codes][0] : undefined) ?? 'P2P_TRANSPORT_UNREACHABLE'
-  const reasons = failures.map(messageOf)
-  const message =
-    reasons.length === 1 ? (reasons[0] as string) : `Cannot reach ${whom} at any address: ${reasons.join('; ')}`
-  return new TransportError(code, message, { reasons }, { cause: failures[0] })
 }

@@ -28,7 +28,7 @@ export function dialId(count: number): string {
 
 /** Restricts a transport to protocol version 1, as in an earlier release. */
 export function withVersion1Only(transport: PeersNeeds['transport']): PeersNeeds['transport'] {
-  return { protocol: () => {}, stream: (...registration) => transport.stream(...registration) }
+  return { protocol: () => {}, stream: (...registration) => transport.stream(...registration), accept: () => {} }
 }
 
 export async function requestVersion1(

@@ -11,6 +11,8 @@ export interface Carrier {
   readonly pings?: Pingable
   /** Whether the peer can reassemble fragments. Earlier releases cannot. */
   readonly acceptsFragments?: boolean
+  /** Whether the peer accepts and relays streams. Earlier releases do not. */
+  readonly acceptsStreams?: boolean
   /** Resolves when the connection is closed. */
   readonly closed: Promise<void>
   /** Closes the connection after flushing pending writes. */

@@ -20,6 +20,9 @@ const VERSION = '2'
 /** The ALPN protocol name (RFC 7301). */
 export const CHANNEL_PROTOCOL = `p2p/${VERSION}`
 
+/** The optional features that this node announces in its opening line. */
+const FEATURES = { fragments: true, streams: true }
+
 const LINE_FEED = 0x0a
 
 /**
@@ -35,7 +38,7 @@ export async function requestOverTls(
   const cut = (): void => void socket.destroy()
   signal.addEventListener('abort', cut, { once: true })
   if (signal.aborted) cut()
-  else socket.write(lineOf({ dial: formatDialId(dial), move: isMove, fragments: true }))
+  else socket.write(lineOf({ dial: formatDialId(dial), move: isMove, ...FEATURES }))
   const answer = await readOpening(socket)
   signal.removeEventListener('abort', cut)
   signal.throwIfAborted()
@@ -70,7 +73,7 @@ export async function incomingOverTls(
     asked: dial && { dial, isMove: request['move'] === true },
     accept(ownDial) {
       if (!socket.writable || !socket.readable) return undefined
-      socket.write(lineOf({ status: 200, dial: formatDialId(ownDial), fragments: true }))
+      socket.write(lineOf({ status: 200, dial: formatDialId(ownDial), ...FEATURES }))
       return carrierOn(socket, request)
     },
     refuse(refusal) {
@@ -86,6 +89,7 @@ function carrierOn(socket: TLSSocket, opening: Record<string, unknown>): Carrier
   return {
     stream: socket,
     acceptsFragments: opening['fragments'] === true,
+    acceptsStreams: opening['streams'] === true,
     closed: new Promise((resolve) => (socket.closed ? resolve() : socket.once('close', () => resolve()))),
     end: () => void socket.end(),
     destroy: () => void socket.destroy(),

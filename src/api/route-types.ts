@@ -140,6 +140,8 @@ export interface RouteSchemas {
   'PUT /api/deployments/{service}': { body: typeof DEPLOY_REQUEST; response: typeof ROLLOUT }
   'POST /api/deployments/{service}/scale': { body: typeof deployIn.SCALE_DEPLOYMENT_BODY; response: typeof ROLLOUT }
   'POST /api/deployments/{service}/move': { body: typeof MOVE_REQUEST; response: typeof DEPLOYMENT_STATUS }
+  'POST /api/deployments/{service}/data/export': { body: typeof servicesIn.TRANSFER_DATA_BODY }
+  'POST /api/deployments/{service}/data/import': { body: typeof servicesIn.TRANSFER_DATA_BODY }
   'POST /api/deployments/{service}/rollback': {
     body: typeof deployIn.ROLLBACK_DEPLOYMENT_BODY
     response: typeof ROLLOUT

@@ -234,6 +234,12 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
       load: () => import('./commands/move.ts'),
     },
     {
+      name: 'data',
+      usage: '',
+      summary: "Export or import a service's data as a tar file",
+      load: () => import('./commands/data.ts'),
+    },
+    {
       name: 'drain',
       usage: '[options] <node>',
       summary: 'Move all deployed services off a node',

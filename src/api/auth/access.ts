@@ -144,6 +144,8 @@ export const ACCESS = {
   'PUT /api/deployments/{service}': OPERATORS,
   'POST /api/deployments/{service}/scale': OPERATORS,
   'POST /api/deployments/{service}/move': OPERATORS,
+  'POST /api/deployments/{service}/data/export': ADMINS,
+  'POST /api/deployments/{service}/data/import': ADMINS,
   'POST /api/deployments/{service}/rollback': OPERATORS,
   'POST /api/deployments/{service}/start': OPERATORS,
   'POST /api/deployments/{service}/stop': OPERATORS,

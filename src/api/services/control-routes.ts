@@ -9,6 +9,7 @@ import { coordinatorPart } from '../server/coordinator-only.ts'
 import { SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
+import { registerDataRoutes } from './data-routes.ts'
 import { registerExecRoute } from './exec-route.ts'
 import { responses } from '../server/response-schemas.ts'
 import { CONTROL_SERVICE_BODY } from './requests.ts'
@@ -20,6 +21,7 @@ const CONTROL_MS_MAX = 60_000
 export function registerControlRoutes(app: App, needs: RouteNeeds): void {
   registerServiceControl(app, needs)
   registerExecRoute(app, needs)
+  registerDataRoutes(app, needs)
   registerDraining(app, needs)
 }
 

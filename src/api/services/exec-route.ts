@@ -130,7 +130,8 @@ async function* withRefusal(
   }
 }
 
-async function* linesOf(
+/** Encodes a command's events as newline-delimited JSON. */
+export async function* linesOf(
   news: AsyncIterable<CommandEvent>,
   node: NodeId,
   release: Place['release'],

@@ -20,6 +20,12 @@ export const RUN_COMMAND_BODY = SERVICE_COMMAND.extend({
   }),
 })
 
+export const TRANSFER_DATA_BODY = z.strictObject({
+  node: z.string().refine(isNodeId, 'is not a valid node ID').optional().register(SCHEMA_DOCS, {
+    description: 'Required only if the service has data on several nodes',
+  }),
+})
+
 export const GIVE_COMMAND_INPUT_QUERY = z.strictObject({
   node: z.string().refine(isNodeId, 'is not a valid node ID').register(SCHEMA_DOCS, {
     description:

@@ -16,6 +16,7 @@ import {
   type CommandInput,
   type CommandInputAck,
   type CommandEvent,
+  type DataDirection,
   SERVICE_COMMAND,
   type ServiceCommand,
 } from '../contract/service-command.ts'
@@ -39,6 +40,8 @@ export interface AgentServiceNeeds {
   /** Streams a service's data to the node that the service is moving to. */
   send(service: string, request: DataRequest, signal: AbortSignal): AsyncIterable<DataItem>
   run(service: string, command: ServiceCommand, signal: AbortSignal): AsyncIterable<CommandEvent>
+  /** Exports or imports a service's data, as a command whose output or input is the archive. */
+  transfer(service: string, direction: DataDirection, signal: AbortSignal): AsyncIterable<CommandEvent>
   /** Sends input or a signal to a running command. */
   giveInput(input: CommandInput): Promise<CommandInputAck>
   report(): PlanReport
@@ -64,6 +67,22 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
       handler({ service_name: service, entries, offset }, { caller, signal }) {
         requireService(caller, `deploy_agent/${name}`, 'deploy_agent')
         return needs.send(service, { to: caller.nodeId, entries, offset, isLegacy: name === 'read_data' }, signal)
+      },
+    })
+  const transferMethod = (direction: DataDirection) =>
+    method({
+      description: `Stops a service, ${direction}s its data as a tar archive and starts it again`,
+      public: true,
+      requiredRole: 'admin',
+      stream: true,
+      timeoutMs: COMMAND_IDLE_MS_MAX,
+      concurrency: COMMANDS_MAX,
+      queue: 0,
+      params: NAMED,
+      item: COMMAND_EVENT,
+      handler({ service_name: service }, call) {
+        requireUser(call, `deploy_agent/${direction}_data`, (nodeId) => needs.isCoordinator(nodeId))
+        return needs.transfer(service, direction, call.signal)
       },
     })
   return defineService({
@@ -98,6 +117,8 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
       }),
       read_files: readMethod('read_files'),
       read_data: readMethod('read_data'),
+      export_data: transferMethod('export'),
+      import_data: transferMethod('import'),
       get_plan: method({
         description: "Returns this node's current signed plan; called by a coordinator that has lost its state",
         public: true,

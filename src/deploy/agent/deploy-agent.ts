@@ -14,6 +14,7 @@ import type { Caller, RunnerCommand, ServiceDefinition, ServiceRunner } from '..
 import { Delivery } from '../delivery.ts'
 import type { Assignment, NodePlan, PlanReport } from '../model.ts'
 import type { ArtifactDigest, Deployment } from '../contract/deployment.ts'
+import type { DataDirection } from '../contract/service-command.ts'
 import { lostData } from '../plan/data-problem.ts'
 import { ownValue } from '../../base/own-value.ts'
 import type { DataPosition } from '../data/data-stream.ts'
@@ -25,6 +26,7 @@ import type { AgentArtifacts } from './agent-artifacts.ts'
 import { createAgentService } from './agent-service.ts'
 import { AgentState, type SecretVersion } from './agent-state.ts'
 import { DataMoves } from './data-moves.ts'
+import { DataTransfers, transferCommand } from './data-transfers.ts'
 import { missingDependency } from './dependencies.ts'
 import { RecentCallers } from './recent-callers.ts'
 import { ServiceController } from './service-controller.ts'
@@ -96,6 +98,7 @@ class VaultDeployAgent implements DeployAgent {
   readonly #state: AgentState
   readonly #controllers = new Map<string, ServiceController>()
   readonly #moves: DataMoves
+  readonly #transfers: DataTransfers
   /** Number of running `p2p exec` commands by service. */
   readonly #commands = new Map<string, number>()
   readonly #reports: Delivery
@@ -133,6 +136,7 @@ class VaultDeployAgent implements DeployAgent {
       onChange: () => this.#reports.request(),
       onAsked: (service) => this.#controllers.get(service)?.retryNow(),
     })
+    this.#transfers = new DataTransfers({ ...needs, log: this.#log, requireIdle: (name) => this.#requireIdle(name) })
     const running = new RunningCommands(needs.clock)
     const host = { runCommand: (service: string, command: RunnerCommand) => this.#runCommand(service, command) }
     this.service = createAgentService(
@@ -145,6 +149,10 @@ class VaultDeployAgent implements DeployAgent {
         measure: (service) => needs.data.measure(service),
         send: (service, ...request) => this.#moves.send(this.#assignment(service), ...request),
         run: (service, command, signal) => commandOutput({ ...needs, host, running }, service, command, signal),
+        transfer: (service, direction, signal) => {
+          const runCommand = (_service: string, command: RunnerCommand) => this.#transfer(service, direction, command)
+          return commandOutput({ ...needs, host: { runCommand }, running }, service, transferCommand(direction), signal)
+        },
         giveInput: (input) => running.give(input),
         report: () => this.report(),
         rejected: () => this.rejected(),
@@ -170,6 +178,7 @@ class VaultDeployAgent implements DeployAgent {
     this.#isRunning = false
     for (const unlisten of this.#unsubscribe.splice(0)) unlisten()
     this.#callerTimer?.cancel()
+    await this.#transfers.stop()
     await Promise.all([...this.#controllers.values()].map((keeper) => keeper.stop()))
     await this.#reports.stop()
     await this.#turns.settled
@@ -202,6 +211,11 @@ class VaultDeployAgent implements DeployAgent {
     const plan = this.#state.plan && planOf(this.#state.plan)
     const { cluster, nodeId } = this.#identity
     if (plan?.cluster === cluster && plan.nodeId === nodeId) this.#plan = plan
+    for (const { service } of this.#plan?.assignments ?? []) {
+      await this.#needs.data.recoverImport(service).catch((error: unknown) => {
+        this.#log.error('Failed to complete an interrupted data import', { service, reason: messageOf(error) })
+      })
+    }
     try {
       this.#installation = await this.#needs.installation()
     } catch (error) {
@@ -384,6 +398,32 @@ class VaultDeployAgent implements DeployAgent {
       const now = this.#assignment(service)
       if (!now || now.move) this.#controllers.get(service)?.retryNow()
     }
+  }
+
+  /** Exports or imports data. A transfer counts as a command, so a move waits for it. */
+  async #transfer(service: string, direction: DataDirection, command: RunnerCommand): ReturnType<DataTransfers['run']> {
+    this.#countCommands(service, 1)
+    try {
+      return await this.#transfers.run(service, direction, command)
+    } finally {
+      this.#countCommands(service, -1)
+      // The service may have been waiting for its data, or for a move.
+      this.#controllers.get(service)?.retryNow()
+    }
+  }
+
+  /** @throws {DeployError} P2P_DEPLOY_BUSY unless only the service's instances and one transfer are using its data directory */
+  #requireIdle(service: string): void {
+    const assignment = this.#assignment(service)
+    const refuse = (message: string): never => {
+      throw new DeployError('P2P_DEPLOY_BUSY', message, { service })
+    }
+    if (!assignment) refuse(`${service} is not deployed on ${this.#identity.nodeId}`)
+    if (assignment && (assignment.move?.state === 'copying' || this.#moves.isInTransit(assignment)))
+      refuse('It is being moved. Try again when the move has finished')
+    if (this.#state.run(service)?.state === 'running') refuse('The job is running. Try again when it has finished')
+    if ((this.#commands.get(service) ?? 0) > 1)
+      refuse('A command is using its data. Try again when the command has exited')
   }
 
   #countCommands(service: string, change: number): void {

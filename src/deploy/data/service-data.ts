@@ -16,8 +16,11 @@ import {
   type WalkOptions,
 } from './data-entries.ts'
 import type { DataItem, DataPosition } from './data-stream.ts'
+import { readArchive } from './read-archive.ts'
 import { DataReceiver, type OnProgress, setDirectoryAttributes } from './receive-data.ts'
 import { type SendOptions, sentData } from './send-data.ts'
+import { invalidArchive } from './tar-format.ts'
+import { writeArchive } from './write-archive.ts'
 
 /** Name prefix for the directory that holds a service's data while it is being sent to another node. The move ID is appended. */
 const ASIDE = 'data-moving-'
@@ -25,6 +28,11 @@ const ASIDE = 'data-moving-'
 const ARRIVING = 'data-arriving'
 /** Name of the directory that keeps the previous contents of the data directory after incoming data has replaced them. */
 const REPLACED = 'data-replaced'
+/** Names of the directory that an archive is unpacked into, and of the same directory while its entries are moved into place. */
+const UNPACKED = `${ARRIVING}-import`
+const UNPACKED_COMPLETE = `${ARRIVING}-complete-import`
+/** Name of the marker file that commits an import. It is next to the data directory, where the service cannot create it. */
+const IMPORTING = 'data-importing'
 /**
  * Prefix added to `ARRIVING` and `REPLACED` when the data directory is on a separate disk. Both directories must then be created inside the
  * data directory.
@@ -43,7 +51,21 @@ export interface DataSize {
 /** Opens a stream of a service's data at the given position. */
 export type OpenData = (position: DataPosition) => Promise<AsyncIterable<unknown>>
 
-/** Operations on this node's service data directories, used for moves. A directory is never modified while its service is running. */
+/** The steps of replacing a service's data with an archive. The service must be stopped for `commit` and `undo`. */
+export interface DataImport {
+  /** Whether the service must also be stopped for `unpack`, because the archive is unpacked inside its data directory. */
+  readonly needsStop: boolean
+  /** @throws {DeployError} P2P_DEPLOY_INVALID, P2P_ARTIFACT_NO_ROOM; the service's data is untouched */
+  unpack(archive: AsyncIterable<Uint8Array>, nowMs: number): Promise<void>
+  /** Replaces the data. @returns the directory that keeps the previous data, if there was any */
+  commit(): Promise<string | undefined>
+  /** Restores the previous data after `commit`. */
+  undo(): Promise<void>
+  /** Deletes whatever was unpacked but not committed. */
+  discard(): Promise<void>
+}
+
+/** Operations on this node's service data directories, used for moves, exports and imports. A directory is never modified while its service is running. */
 export interface ServiceData {
   measure(service: string): Promise<DataSize>
   /** Whether the service's data directory contains any data. */
@@ -62,6 +84,12 @@ export interface ServiceData {
   receive(service: string, move: DataMove, open: OpenData, onProgress: OnProgress): Promise<void>
   /** Deletes the data received for a cancelled move. */
   discard(service: string): Promise<void>
+  /** Streams the data as a tar archive. */
+  archive(service: string, onNote: (note: string) => void): AsyncIterable<Uint8Array>
+  /** @throws {DeployError} P2P_DEPLOY_INVALID if a disk is mounted inside the data directory */
+  beginImport(service: string): Promise<DataImport>
+  /** Completes an import that was committed when the node crashed, or deletes an uncommitted import. Call it before the service starts. */
+  recoverImport(service: string): Promise<void>
 }
 
 /** @param directoryOf returns a service's data directory */
@@ -142,6 +170,73 @@ export function createServiceData(
     await replace(arriving, directory)
   }
 
+  /** Moves an unpacked archive into place if the import is committed, and deletes it otherwise. Safe to repeat after a crash at any step. */
+  const recoverImport = async (service: string): Promise<void> => {
+    const [directory, marker] = [directoryOf(service), beside(service, IMPORTING)]
+    const [outer, inner] = [beside(service, UNPACKED), inside(service, UNPACKED)]
+    if (!(await exists(marker))) {
+      for (const path of [outer, inner]) await removeData(path)
+      return
+    }
+    const complete = inside(service, UNPACKED_COMPLETE)
+    if (await exists(outer)) {
+      if (await has(service)) await replace(directory, beside(service, REPLACED))
+      await replace(outer, directory)
+    } else if ((await exists(inner)) || (await exists(complete))) await install(service, inner, complete)
+    await removeData(marker)
+    await files.syncDirectory(dirname(marker))
+  }
+
+  const beginImport = async (service: string): Promise<DataImport> => {
+    const [directory, marker] = [directoryOf(service), beside(service, IMPORTING)]
+    await files.makeDirectory(directory)
+    const { isAttached, mounts } = await disksOf(directory)
+    if (mounts[0] !== undefined) {
+      const message = `A disk is mounted at ${quoted(mounts[0])} inside the data directory. Unmount it, or mount it at ${directory} itself`
+      throw new DeployError('P2P_DEPLOY_INVALID', message)
+    }
+    const at = isAttached ? inside : beside
+    const [unpacked, replaced] = [at(service, UNPACKED), at(service, REPLACED)]
+    const swap = async (): Promise<void> => {
+      await removeData(inside(service, UNPACKED_COMPLETE))
+      await writeFile(marker, '', { flush: true })
+      await files.syncDirectory(dirname(marker))
+      await recoverImport(service)
+    }
+    return {
+      needsStop: isAttached,
+      async unpack(archive, nowMs) {
+        await removeData(unpacked)
+        const receiver = new DataReceiver(unpacked, () => {})
+        await receiver.position()
+        const freeBytes = await freeBytesOf(directory)
+        let neededBytes = 0
+        const onFile = (sizeBytes: number): void => {
+          neededBytes += sizeBytes
+          if (neededBytes > freeBytes) throw notEnoughSpace(service, neededBytes, freeBytes)
+        }
+        await receiver.write(readArchive(archive, nowMs, onFile))
+        const reserved = (await namesIn(unpacked)).find((name) => name.startsWith(INSIDE) && isOfDisk(name))
+        if (reserved !== undefined) throw invalidArchive(`the name ${quoted(reserved)} is reserved. Remove that entry`)
+      },
+      async commit() {
+        await removeData(replaced)
+        await swap()
+        return (await exists(replaced)) ? replaced : undefined
+      },
+      async undo() {
+        await files.makeDirectory(replaced)
+        // The service has run since the commit, and may have put a link there.
+        if (!(await lstat(replaced)).isDirectory())
+          throw new Error(`Cannot restore the previous data: ${replaced} is not a directory`)
+        await replace(replaced, unpacked)
+        await swap()
+        await removeData(replaced)
+      },
+      discard: async () => ((await exists(marker)) ? undefined : removeData(unpacked)),
+    }
+  }
+
   return {
     async measure(service) {
       const directory = directoryOf(service)
@@ -187,6 +282,14 @@ export function createServiceData(
         throw fileError('write', '', error)
       }),
     discard,
+    async *archive(service, onNote) {
+      const root = directoryOf(service)
+      const skips = await skipsIn(root)
+      const isLeftOver = (path: BytePath): boolean => path.startsWith(INSIDE) && isOfDisk(path)
+      yield* writeArchive(root, { onNote, skips: (path) => (isLeftOver(path) ? 'system directory' : skips(path)) })
+    },
+    beginImport,
+    recoverImport,
   }
 }
 

@@ -159,6 +159,14 @@ export interface ServiceRunner {
     spec?: ServiceSpec,
   ): Promise<{ code: number | null; signal: NodeJS.Signals | null }>
   /**
+   * Stops the service's instances, runs `work`, and starts them again even if `work` fails. Deployments, starts and commands wait meanwhile.
+   * Nothing is stored, so the service also runs again if the node restarts.
+   * @param undo reverts `work` if a service that was running before fails to start afterwards
+   * @returns why the service did not start again; undefined if it did, or if it is not meant to run
+   * @throws the error of `work`; {RpcError} P2P_SERVICE_START_FAILED after `undo`
+   */
+  whileStopped(name: string, work: () => Promise<void>, undo?: () => Promise<void>): Promise<string | undefined>
+  /**
    * Replaces the instances one at a time, in the same order as {@link deploy}.
    * @throws the same errors as `start`
    */

@@ -84,6 +84,8 @@ export class NodeServiceRunner implements ServiceRunner {
   readonly #pools = new Map<string, ServicePool>()
   /** Services that are being removed, by name. */
   readonly #leaving = new Map<string, Promise<void>>()
+  /** Services that are stopped for {@link whileStopped}, by name. */
+  readonly #held = new Map<string, Promise<unknown>>()
   readonly #listeners = new Listeners()
   /** Last instance number by service. */
   readonly #numbers = new Map<string, number>()
@@ -165,6 +167,7 @@ export class NodeServiceRunner implements ServiceRunner {
     checkSpec(spec)
     const { name } = spec
     if (this.#needs.isBuiltin(name)) throw nameTaken(name, 'a built-in service')
+    await this.#held.get(name)
     await this.#leaving.get(name)
     const known = this.#pools.get(name)
     if (known) {
@@ -227,10 +230,22 @@ export class NodeServiceRunner implements ServiceRunner {
   }
 
   async runCommand(name: string, command: RunnerCommand, idle?: ServiceSpec): ReturnType<ServiceRunner['runCommand']> {
+    await this.#held.get(name)
     const { spec, ports } = idle ? { spec: idle, ports: idle.manifest.ports ?? {} } : this.#requirePool(name)
     const order = this.#orderOf(spec, `${name}#0`)
     const { exit } = await this.#drivers.runBeside(order, { ...command, ports })
     return exit
+  }
+
+  whileStopped(name: string, work: () => Promise<void>, undo?: () => Promise<void>): Promise<string | undefined> {
+    const done = Promise.all([this.#held.get(name), this.#leaving.get(name)]).then(
+      () => this.#pools.get(name)?.whileStopped(work, undo) ?? work().then(() => undefined),
+    )
+    const held: Promise<unknown> = done
+      .catch(() => {})
+      .then(() => this.#held.get(name) === held && this.#held.delete(name))
+    this.#held.set(name, held)
+    return done
   }
 
   /** Stops all services concurrently. */

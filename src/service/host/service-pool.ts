@@ -206,6 +206,43 @@ export class ServicePool implements InstanceOwner {
     })
   }
 
+  /** See `ServiceRunner.whileStopped`. */
+  whileStopped(work: () => Promise<void>, undo?: () => Promise<void>): Promise<string | undefined> {
+    return this.#operations.run(async () => {
+      const wasRunning = this.#ready.length > 0
+      // A job that has exited must not run again.
+      const isOnce = this.#spec.manifest.restart?.policy === 'never'
+      const paused = this.#instances.filter((instance) => {
+        const { state } = instance.facts()
+        return state !== 'stopped' && !(isOnce && state === 'failed')
+      })
+      const stoppedFor = async (step: () => Promise<void>): Promise<void> => {
+        this.#gap.close()
+        await this.#retire(paused)
+        try {
+          await step()
+        } finally {
+          // The directory may have been replaced, which ends the watch on it.
+          this.#data?.close()
+          await this.#data?.check()
+          if (!this.#isStopped) for (const instance of paused) instance.start()
+          this.changed()
+        }
+      }
+      const failure = async (): Promise<string | undefined> => {
+        const reason = await this.#allReady(paused, {}).then(() => undefined, messageOf)
+        return this.#isStopped ? undefined : reason
+      }
+      await stoppedFor(work)
+      const reason = await failure()
+      if (reason === undefined || !wasRunning || !undo) return reason
+      await stoppedFor(undo)
+      const again = await failure()
+      const message = `${reason}. Its previous data was restored${again === undefined ? '' : `. ${again}`}`
+      throw new RpcError('P2P_SERVICE_START_FAILED', message, { service: this.#name })
+    })
+  }
+
   /** Stops all instances immediately, even while another operation is in progress. */
   async end(): Promise<void> {
     this.#isStopped = true

@@ -12,6 +12,8 @@ const SENTENCES: Readonly<Record<string, string>> = {
   'POST /api/nodes/{id}/drain': 'drained {}',
   'POST /api/nodes/{id}/undrain': 'undrained {}',
   'POST /api/deployments/{service}/move': 'moved {} to another node',
+  'POST /api/deployments/{service}/data/export': 'started an export of the data of {}',
+  'POST /api/deployments/{service}/data/import': 'started an import of the data of {}',
   'DELETE /api/nodes/{id}': 'removed {} from the cluster',
   'DELETE /api/nodes/{id}/certificates': 'revoked the certificates of {}',
   'POST /api/tokens': 'created a join token',

@@ -201,6 +201,16 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
     init: jsonBody({ count: 'every' }),
     status: 202,
   }),
+  'POST /api/deployments/{service}/data/export': () => ({
+    path: '/api/deployments/unknown/data/export',
+    init: jsonBody({}),
+    status: 404,
+  }),
+  'POST /api/deployments/{service}/data/import': () => ({
+    path: '/api/deployments/unknown/data/import',
+    init: jsonBody({}),
+    status: 404,
+  }),
   'POST /api/deployments/{service}/move': () => ({
     path: '/api/deployments/shop/move',
     init: jsonBody({ to: 'worker-2' }),

@@ -44,6 +44,11 @@ export class StubRunner implements ServiceRunner {
     return { code: 0, signal: null }
   }
 
+  async whileStopped(name: string, work: () => Promise<void>): Promise<undefined> {
+    this.calls.push(`pause ${name}`)
+    await work().finally(() => this.calls.push(`resume ${name}`))
+  }
+
   async openWeb(): Promise<never> {
     throw new RpcError('P2P_RPC_NO_INSTANCE', 'Nobody answers browsers here')
   }

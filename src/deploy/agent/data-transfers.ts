@@ -1,0 +1,169 @@
+import { once } from 'node:events'
+import { PassThrough } from 'node:stream'
+import { finished } from 'node:stream/promises'
+import { cutReason } from '../../base/cut-text.ts'
+import { DeployError, messageOf } from '../../base/errors.ts'
+import type { Logger } from '../../base/log.ts'
+import type { Clock } from '../../base/time.ts'
+import type { RunnerCommand, ServiceRunner } from '../../service/index.ts'
+import { type DataDirection, type ServiceCommand, TRANSFER_EXIT } from '../contract/service-command.ts'
+import type { ServiceData } from '../data/service-data.ts'
+
+/** A transfer is cancelled if the client neither sends nor reads anything for this long. */
+const SILENCE_MS_MAX = 60_000
+/** Maximum number of skipped files that an export lists by name. */
+const NOTES_MAX = 20
+const OUTPUT_BYTES = 256 * 1024
+
+/** A transfer has no time limit, so its command gets the longest timeout that a timer supports. */
+const TIMEOUT_SECONDS = 2_000_000
+
+/** Returns the command that stands for a transfer. */
+export function transferCommand(direction: DataDirection): ServiceCommand {
+  return {
+    command: [direction],
+    timeout_seconds: TIMEOUT_SECONDS,
+    ...(direction === 'import' && { attach: { input: true } }),
+  }
+}
+
+export interface DataTransfersNeeds {
+  clock: Clock
+  log: Logger
+  data: ServiceData
+  host: Pick<ServiceRunner, 'whileStopped'>
+  /** @throws {DeployError} if something other than the service's instances is using its data directory */
+  requireIdle(service: string): void
+}
+
+interface Transfer {
+  service: string
+  signal: AbortSignal
+  say: (line: string) => void
+}
+
+/**
+ * Exports and imports service data. A transfer behaves like a command: the archive is its standard output or input, and messages are its
+ * standard error. The service is stopped only in this process's memory, so it runs again whichever side of the transfer fails.
+ */
+export class DataTransfers {
+  readonly #needs: DataTransfersNeeds
+  readonly #active = new Map<string, { cancel: AbortController; done: Promise<unknown> }>()
+
+  constructor(needs: DataTransfersNeeds) {
+    this.#needs = needs
+  }
+
+  /** @throws {DeployError} P2P_DEPLOY_BUSY. Later failures are reported through the output and the exit code. */
+  async run(
+    service: string,
+    direction: DataDirection,
+    command: RunnerCommand,
+  ): ReturnType<ServiceRunner['runCommand']> {
+    if (this.#active.has(service)) {
+      const message = `The data of ${service} is already being exported or imported. Try again when that has finished`
+      throw new DeployError('P2P_DEPLOY_BUSY', message, { service })
+    }
+    this.#needs.requireIdle(service)
+    const [stdin, stdout, stderr] = [
+      new PassThrough(),
+      new PassThrough({ highWaterMark: OUTPUT_BYTES }),
+      new PassThrough(),
+    ]
+    command.takeOutput(stdout, stderr)
+    command.takeInput?.(stdin)
+    const cancel = new AbortController()
+    const signal = AbortSignal.any([command.signal, cancel.signal])
+    const transfer = { service, signal, say: (line: string) => void stderr.write(`${line}\n`) }
+    const done = (direction === 'export' ? this.#export(transfer, stdout) : this.#import(transfer, stdin)).catch(
+      (error: unknown) => {
+        const reason = messageOf(signal.aborted ? signal.reason : error)
+        this.#needs.log.warning(`Data ${direction} failed`, { service, reason })
+        transfer.say(reason)
+        return TRANSFER_EXIT.failed
+      },
+    )
+    this.#active.set(service, { cancel, done })
+    const code = await done
+    this.#active.delete(service)
+    stdin.destroy()
+    await this.#fromClient(Promise.all([finished(stdout.end()), finished(stderr.end())]), command.signal)
+    return { code, signal: null }
+  }
+
+  /** Cancels all transfers. */
+  async stop(): Promise<void> {
+    for (const { cancel } of this.#active.values()) cancel.abort(new Error('The node is stopping'))
+    await Promise.all([...this.#active.values()].map(({ done }) => done))
+  }
+
+  async #export({ service, signal, say }: Transfer, output: PassThrough): Promise<number> {
+    const { data, host, log } = this.#needs
+    if (!(await data.has(service))) throw new Error(`${service} has no data to export: its data directory is empty`)
+    let notes = 0
+    const onNote = (note: string): void => {
+      if (++notes <= NOTES_MAX) say(cutReason(note))
+    }
+    this.#needs.requireIdle(service)
+    const failure = await host.whileStopped(service, async () => {
+      log.info('Exporting data', { service })
+      for await (const chunk of data.archive(service, onNote)) {
+        signal.throwIfAborted()
+        if (!output.write(chunk)) await this.#fromClient(once(output, 'drain'), signal)
+      }
+    })
+    if (notes > NOTES_MAX) say(`Not exported: ${notes - NOTES_MAX} more entries`)
+    if (failure === undefined) return TRANSFER_EXIT.done
+    say(`The export is complete, but the service has not started again. ${failure}`)
+    return TRANSFER_EXIT.notRunning
+  }
+
+  async #import({ service, signal, say }: Transfer, input: PassThrough): Promise<number> {
+    const { clock, data, host, log } = this.#needs
+    const incoming = await data.beginImport(service)
+    const unpack = (): Promise<void> => incoming.unpack(this.#chunks(input, signal), clock.wallMs())
+    try {
+      if (!incoming.needsStop) await unpack()
+      signal.throwIfAborted()
+      this.#needs.requireIdle(service)
+      let previous: string | undefined
+      const replace = async (): Promise<void> => {
+        if (incoming.needsStop) await unpack()
+        previous = await incoming.commit()
+      }
+      const failure = await host.whileStopped(service, replace, () => incoming.undo())
+      log.info('Data imported', { service })
+      if (previous !== undefined) say(`The previous data is kept on the node in ${previous} until the next import`)
+      if (failure === undefined) return TRANSFER_EXIT.done
+      say(`The data was imported, but the service is still not running. ${failure}`)
+      return TRANSFER_EXIT.notRunning
+    } finally {
+      await incoming.discard()
+    }
+  }
+
+  async *#chunks(input: PassThrough, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+    const chunks = input[Symbol.asyncIterator]()
+    for (;;) {
+      const next = await this.#fromClient(chunks.next(), signal)
+      if (next.done) return
+      yield next.value as Uint8Array
+    }
+  }
+
+  /** Waits for the client, unless it has disconnected or stays silent. */
+  async #fromClient<T>(step: Promise<T>, signal: AbortSignal): Promise<T> {
+    const { promise, resolve, reject } = Promise.withResolvers<T>()
+    step.then(resolve, reject)
+    const onAbort = (): void => reject(signal.reason)
+    const timer = this.#needs.clock.after(SILENCE_MS_MAX, () =>
+      reject(new Error(`The client transferred no data for ${SILENCE_MS_MAX / 1_000} s`)),
+    )
+    signal.addEventListener('abort', onAbort)
+    if (signal.aborted) onAbort()
+    return promise.finally(() => {
+      timer.cancel()
+      signal.removeEventListener('abort', onAbort)
+    })
+  }
+}

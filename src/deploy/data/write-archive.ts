@@ -1,0 +1,58 @@
+import { constants, open, realpath, stat } from 'node:fs/promises'
+import { posix } from 'node:path'
+import { DeployError } from '../../base/errors.ts'
+import { CHUNK_BYTES_MAX } from '../artifacts/artifact-source.ts'
+import { TAR_BLOCK_BYTES } from '../bundle/tar-header.ts'
+import { attributesOf, type BytePath, bytePathOf, dataEntries, fileError, pathIn, quoted } from './data-entries.ts'
+import { isLinkInside } from './read-archive.ts'
+import type { SendOptions } from './send-data.ts'
+import { encodeHeaders, paddingOf, TAR_TYPES, type TarEntry } from './tar-format.ts'
+
+/**
+ * Streams a directory as a tar archive. Entries that an import would refuse are left out with a note, so every archive can be restored. The
+ * directory must not be modified meanwhile.
+ * @throws {DeployError} P2P_DEPLOY_INVALID if a file cannot be read, in which case the archive has no end marker
+ */
+export async function* writeArchive(
+  root: string,
+  { onNote, ...walk }: Pick<SendOptions, 'onNote' | 'skips'>,
+): AsyncGenerator<Uint8Array, void, undefined> {
+  const header = (entry: Partial<TarEntry> & Pick<TarEntry, 'type' | 'path'>): Buffer =>
+    encodeHeaders({ target: '', mode: 0o777, sizeBytes: 0, modifiedMs: 0, ...entry })
+  const real = bytePathOf(await realpath(root))
+  yield header({ type: TAR_TYPES.directory, path: './', ...attributesOf(await stat(root, { bigint: true })) })
+  for await (const entry of dataEntries(root, walk)) {
+    if (entry.kind === 'skipped') onNote?.(`Not exported: ${entry.what} ${quoted(entry.path)}`)
+    else if (entry.kind === 'directory') yield header({ ...entry, type: TAR_TYPES.directory, path: `${entry.path}/` })
+    else if (entry.kind === 'hardlink') yield header({ ...entry, type: TAR_TYPES.hardlink })
+    else if (entry.kind === 'link') {
+      // The data directory has a different path on other nodes.
+      const isOwn = `${entry.target}/`.startsWith(`${real}/`)
+      const target = isOwn ? posix.relative(posix.dirname(`${real}/${entry.path}`), entry.target) || '.' : entry.target
+      if (isLinkInside(entry.path, target)) yield header({ ...entry, type: TAR_TYPES.link, target })
+      else onNote?.(`Not exported: link ${quoted(entry.path)} to ${quoted(target)}, outside the data directory`)
+    } else {
+      yield header({ ...entry, type: TAR_TYPES.file })
+      yield* content(root, entry.path, entry.sizeBytes)
+      yield Buffer.alloc(paddingOf(entry.sizeBytes))
+    }
+  }
+  yield Buffer.alloc(2 * TAR_BLOCK_BYTES)
+}
+
+async function* content(root: string, path: BytePath, sizeBytes: number): AsyncGenerator<Uint8Array> {
+  let readBytes = 0
+  try {
+    const file = await open(pathIn(root, path), constants.O_RDONLY | constants.O_NOFOLLOW)
+    for await (const chunk of file.createReadStream({ highWaterMark: CHUNK_BYTES_MAX }) as AsyncIterable<Buffer>) {
+      readBytes += chunk.length
+      if (readBytes > sizeBytes) break
+      yield chunk
+    }
+  } catch (error) {
+    throw fileError('read', path, error)
+  }
+  if (readBytes === sizeBytes) return
+  const message = `${quoted(path)} changed during the export. Stop the process that writes to the data directory`
+  throw new DeployError('P2P_DEPLOY_INVALID', message)
+}

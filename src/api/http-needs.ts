@@ -16,6 +16,7 @@ import type { GossipStats } from '../network/index.ts'
 import type { Transport } from '../transport/index.ts'
 import type { Authenticator } from './auth/authenticator.ts'
 import type { BACKUP_STATUS } from './cluster/schemas.ts'
+import type { CoordinatorAdmin } from './coordinators/coordinator-admin.ts'
 import type { Oidc } from './users/oidc/oidc.ts'
 import type { UserServices } from './users/user-services.ts'
 import type { TokenIssuer } from './auth/token-issuer.ts'
@@ -86,6 +87,7 @@ export interface HttpApiNeeds {
   serviceHost?: Pick<ServiceRunner, 'states'>
   /** Components that only a coordinator has. On a worker, the routes that need them return 403 and list the coordinators. */
   logs?: LogReader
+  coordinators?: CoordinatorAdmin
   timeline?: Timeline
   why?: WhySource
   alerts?: AlertsApi

@@ -25,6 +25,7 @@ import type { EVENT_PAGE, TIMELINE_EVENT } from '../telemetry/contract/timeline-
 import type { WHY_ANSWER } from '../telemetry/contract/why-schemas.ts'
 import type * as certificates from './certificates/schemas.ts'
 import type * as cluster from './cluster/schemas.ts'
+import type * as coordinators from './coordinators/schemas.ts'
 import type * as dashboard from './dashboard/schemas.ts'
 import type * as deployments from './deployments/schemas.ts'
 import type * as hosts from './hosts/schemas.ts'
@@ -42,6 +43,9 @@ export type ClusterNodes = z.infer<typeof cluster.CLUSTER_NODES>
 /** Payload of a `member` event from `GET /cluster/events`. */
 export type MemberEvent = z.infer<typeof cluster.MEMBER_EVENT>
 export type NodeStatus = z.infer<typeof cluster.NODE_STATUS>
+export type Coordinators = z.infer<typeof coordinators.COORDINATORS>
+export type Coordinator = Coordinators['coordinators'][number]
+export type ChangedCoordinators = z.infer<typeof coordinators.CHANGED_COORDINATORS>
 
 /** The JSON Schema (2020-12) keywords that are used to build forms and help text and to convert values. */
 export interface JsonSchema {

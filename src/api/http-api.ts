@@ -16,21 +16,32 @@ import { traceIdOf } from './server/trace.ts'
 import { createWatcherSlots } from './server/watcher-slots.ts'
 import type { DashboardHub } from './dashboard/dashboard-hub.ts'
 
+/** A node's HTTP API. */
+export interface HttpApi extends Component {
+  /**
+   * Serves later requests with other components, because the node has gained or lost a coordinator's parts. Streams and long polls are
+   * completed; other requests in flight continue with the former components.
+   */
+  replace(needs: HttpApiNeeds): void
+}
+
 /**
  * Creates a node's HTTP API, which serves every path except the one for channels between nodes. The API has no socket of its own. After
  * `start`, the transport passes requests to it. The transport handles `POST /rpc` and `GET /health` directly, without Fastify (the fast path).
  * The other routes and their libraries (about 7 MB) are loaded on first use.
  */
-export function createHttpApi(needs: HttpApiNeeds, options: HttpApiOptions, loadApp: LoadApp = loadHttpApp): Component {
+export function createHttpApi(needs: HttpApiNeeds, options: HttpApiOptions, loadApp: LoadApp = loadHttpApp): HttpApi {
   return new LazyHttpApi(needs, options, loadApp)
 }
 
 /** Loads the application that handles everything except the fast path. */
 type LoadApp = (needs: RouteNeeds) => Promise<HttpApp>
 
-class LazyHttpApi implements Component {
+class LazyHttpApi implements HttpApi {
   readonly name = 'http'
-  readonly #needs: RouteNeeds
+  #needs: RouteNeeds
+  /** Settles once the applications of replaced components have been closed. */
+  #closed: Promise<unknown> = Promise.resolve()
   readonly #log: Logger
   readonly #loadApp: LoadApp
   #app: HttpApp | undefined
@@ -55,9 +66,8 @@ class LazyHttpApi implements Component {
   }
 
   async start(_signal: AbortSignal): Promise<void> {
-    const { transport, membership, feed, clock, deployments } = this.#needs
-    feed.start()
-    if (deployments) this.#needs.deploymentFeed = createChangeFeed({ clock, stopped: feed.stopped }, deployments)
+    const { transport, membership } = this.#needs
+    this.#startFeeds()
     const nodeId = (): string => membership.self().record.nodeId
     transport.route('POST', '/rpc', createRpcRoute(this.#needs))
     const health = createHealthRoute({ ...this.#needs, nodeId })
@@ -70,10 +80,30 @@ class LazyHttpApi implements Component {
   /** Rejects new requests with 503 and completes long polls. The transport waits for in-flight responses. */
   async stop(): Promise<void> {
     this.#isStopped = true
+    await Promise.all([this.#closeApp(), this.#closed])
+  }
+
+  replace(needs: HttpApiNeeds): void {
+    if (this.#isStopped) return
+    const closing = this.#closeApp().catch((error: unknown) => this.#log.warning('Failed to close routes', { error }))
+    this.#closed = this.#closed.then(() => closing)
+    this.#app = this.#loading = this.#sockets = undefined
+    const { assetsDirectory, log, gate, counts, dashboards, watchers } = this.#needs
+    const kept = { assetsDirectory, log, gate, counts, dashboards, watchers }
+    this.#needs = { ...needs, ...kept, feed: createMemberFeed(needs), deploymentFeed: undefined }
+    this.#startFeeds()
+  }
+
+  #startFeeds(): void {
+    const { feed, clock, deployments } = this.#needs
+    feed.start()
+    if (deployments) this.#needs.deploymentFeed = createChangeFeed({ clock, stopped: feed.stopped }, deployments)
+  }
+
+  async #closeApp(): Promise<void> {
     this.#needs.feed.stop()
-    const sockets = await this.#sockets
+    const [sockets, app] = await Promise.all([this.#sockets, this.#loading?.catch(() => undefined)])
     sockets?.stop()
-    const app = await this.#loading?.catch(() => undefined)
     await app?.close()
   }
 
@@ -88,7 +118,8 @@ class LazyHttpApi implements Component {
   /** Never rejects. */
   async #upgrade(...[request, socket, head]: Parameters<UpgradeHandler>): Promise<void> {
     try {
-      this.#sockets ??= import('./dashboard/dashboard-hub.ts').then(({ DashboardHub }) => new DashboardHub(this.#needs))
+      const needs = this.#needs
+      this.#sockets ??= import('./dashboard/dashboard-hub.ts').then(({ DashboardHub }) => new DashboardHub(needs))
       await (await this.#sockets).upgrade(request, socket, head)
     } catch (error) {
       this.#log.error('Failed to open WebSocket', { error })
@@ -100,7 +131,8 @@ class LazyHttpApi implements Component {
     this.#loading ??= this.#loadApp(this.#needs)
     const loading = this.#loading
     try {
-      this.#app = await loading
+      const app = await loading
+      if (this.#loading === loading) this.#app = app
     } catch (error) {
       // Loading may have failed because an upgrade is replacing the files, so try again on the next request. Every request that was waiting
       // for the load reaches this point, but only the first one resets the state.
@@ -113,7 +145,7 @@ class LazyHttpApi implements Component {
       this.#refuse(new RpcError('P2P_HTTP_STARTING', message, { retry_after_s: 1 }), request, response)
       return
     }
-    this.#app.handle(request, response)
+    this.#onRequest(request, response)
   }
 
   #refuse(error: unknown, ...[request, response]: Parameters<FallbackHandler>): void {

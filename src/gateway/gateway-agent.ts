@@ -33,8 +33,6 @@ export interface GatewayAgentNeeds {
   process: GatewayProcess
   tunnels: TunnelServer
   transport: Pick<Transport, 'address'>
-  /** Additional methods of the service. Coordinator only. */
-  methods?: ServiceDefinition['methods']
 }
 
 /** The gateway component that runs on every node. It is idle until a coordinator makes the node a gateway. */
@@ -70,7 +68,6 @@ class StoredGatewayAgent implements GatewayAgent {
       version: options.softwareVersion,
       description: 'Accepts external requests if this node is a gateway',
       methods: {
-        ...needs.methods,
         take_plan: method({
           description: 'Applies a gateway plan, or stops the gateway if the plan is null. Used by coordinators',
           public: true,

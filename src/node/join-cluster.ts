@@ -13,10 +13,11 @@ import {
   type RecordVerifier,
 } from '../network/index.ts'
 import { createMachineFacts, systemClock as clock, systemRandom as random } from '../platform/index.ts'
-import { createPeers, createTransport, type MovablePeers, type Transport } from '../transport/index.ts'
+import { createPeers, createTransport, formatHostPort, type MovablePeers, type Transport } from '../transport/index.ts'
 import { advertisedAddresses, interfacesOf } from './membership/advertised-addresses.ts'
 import { awaitAdmission } from './trust/await-admission.ts'
 import { certificateRecord } from './trust/certificate-publisher.ts'
+import { Control } from './control/control.ts'
 import type { ComponentStack } from './lifecycle.ts'
 import type { NodeStorage } from './open-storage.ts'
 import type { NodeOptions } from './options.ts'
@@ -26,7 +27,9 @@ import { establishTrust, type Trust } from './trust/trust.ts'
 
 /** The node's identity and its connections to other nodes. */
 export interface ClusterAccess extends NodeStorage {
+  /** Its `role` changes when the node is promoted or demoted. */
   identity: NodeIdentity
+  control: Control
   trust: Trust
   transport: Transport
   peers: MovablePeers
@@ -38,6 +41,8 @@ export interface ClusterAccess extends NodeStorage {
   host: MachineFacts
   /** Returns the current `HOST:PORT` addresses of this node, best first. */
   addresses: () => string[]
+  /** Returns the URL of this node's HTTP API. */
+  url: () => string
   /** Sets which methods take priority when they do not all fit in the node's gossip record. By default, all methods have equal priority. */
   rankMethods: (worth: MethodPriority) => void
 }
@@ -49,17 +54,30 @@ export async function joinCluster(
   options: NodeOptions,
 ): Promise<ClusterAccess> {
   const { config, log } = options
-  const trust = await establishTrust(stack, storage, options)
+  const control = new Control(storage, options)
+  await stack.start({ name: 'control', start: async () => {}, stop: () => control.stop() })
+  if (storage.role === 'coordinator') await control.leadAlone()
+  const trust = await establishTrust(stack, storage, control, options)
   const { credentials, revocations } = trust
-  const identity = credentials.identity()
-  const { nodeId, cluster } = identity
+  const { nodeId, cluster } = credentials.identity()
+  const identity: NodeIdentity = {
+    nodeId,
+    cluster,
+    get role() {
+      return credentials.identity().role
+    },
+  }
   const channelNeeds = { clock, random, log, credentials, revocations }
 
   const transport = await stack.start(
     createTransport(channelNeeds, { bindAddress: config.bindAddress, port: config.port, cluster }),
   )
   transport.fallback(createStartingHandler(random, () => credentials.refusal()?.reason))
-  if (trust.ca) transport.plainRoute('/internal/crl', plainRevocationList(trust.ca))
+  if (control.authority)
+    transport.plainRoute(
+      '/internal/crl',
+      plainRevocationList({ crl: async (issuer) => control.authority?.ca.crl(issuer) }),
+    )
   const verifier = createRecordVerifier({ credentials, revocations, clock })
   const peers = await stack.start(
     createPeers(
@@ -68,13 +86,13 @@ export async function joinCluster(
         transport,
         certifiedUntil: (peerId) => verifier.certifiedUntil(peerId),
         onNotAccepted(peer, refusal) {
-          if (trust.coordinators && peer.role === 'coordinator') credentials.notAccepted(refusal)
+          if (!control.authority && peer.role === 'coordinator') credentials.notAccepted(refusal)
         },
       },
       { nodeId, cluster, limits: { dialTimeoutMs: config.connectTimeoutMs } },
     ),
   )
-  if (trust.coordinators) await awaitAdmission({ clock, peers, credentials }, trust.coordinators(), options.signal)
+  if (!control.authority) await awaitAdmission({ clock, peers, credentials }, trust.coordinators(), options.signal)
   const cache = await stack.start(
     createCache({ clock, log }, { ...(config.redisUrl && { redisUrl: config.redisUrl }) }),
   )
@@ -103,7 +121,6 @@ export async function joinCluster(
         labels: config.labels,
         ...certificateRecord(trust),
         capacity: { cpus: host.cpuCount, memoryBytes: host.memory().totalBytes },
-        ...(trust.tokenIssuer && { tokenKeys: trust.tokenIssuer.publicKeys() }),
       },
       seeds: config.coordinatorAddresses,
       intervalMsMin: config.gossipIntervalMsMin,
@@ -115,6 +132,7 @@ export async function joinCluster(
   return {
     ...storage,
     identity,
+    control,
     trust,
     transport,
     peers,
@@ -124,6 +142,7 @@ export async function joinCluster(
     verifier,
     host,
     addresses,
+    url: () => `https://${addresses()[0] ?? formatHostPort('127.0.0.1', transport.address().port)}`,
     rankMethods: (worth) => {
       methodWorth = worth
     },

@@ -1,4 +1,3 @@
-import { X509Certificate } from 'node:crypto'
 import {
   createAuthenticator,
   createHttpApi,
@@ -9,32 +8,28 @@ import {
   type RateLimits,
   signInFacts,
 } from '../api/index.ts'
-import type { ServiceAccountRecord } from '../base/member.ts'
+import { trackLeaderRecord } from '../base/leader.ts'
 import type { NodeConfig } from '../config/index.ts'
 import { contextOfNode, createNodeControl } from '../deploy/index.ts'
 import type { Gossip } from '../network/index.ts'
+import { rootFingerprint } from '../pki/index.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random, whileLoading } from '../platform/index.ts'
-import { createRateLimiter, formatHostPort } from '../transport/index.ts'
+import { createRateLimiter } from '../transport/index.ts'
 import type { BuiltNode } from './build-services.ts'
-import { observedSecrets } from './development.ts'
-import { backupStatus } from './backup/backup-status.ts'
-import { createCertificateReissuer } from './trust/certificate-reissuer.ts'
+import type { Control } from './control/control.ts'
 import type { ComponentStack } from './lifecycle.ts'
 import type { NodeEvent } from './node-event.ts'
 import type { NodeOptions } from './options.ts'
 import { assetsDirectory } from './release-files.ts'
-import { createStateFileWriter } from './trust/state-file-writer.ts'
+import { operatorFilePath } from './trust/state-files.ts'
 
-/** The timeout is short because the worker responds as soon as it has scheduled the renewal. */
-const RENEW_TIMEOUT_MS = 10_000
 const REVOKED_TIMEOUT_MS = 10_000
 
 /** Phase 5: starts serving DNS and HTTP, and reports that the node is ready. */
 export async function openApi(stack: ComponentStack, node: BuiltNode, options: NodeOptions): Promise<void> {
-  const { identity, trust, gossip, services, deployments } = node
+  const { identity, trust, gossip, services, deployments, control } = node
   const { config, log, onEvent } = options
-  const { nodeId, role, cluster } = identity
-  const oidc = await trust.oidc?.(deployments.secretValue)
+  const { nodeId, cluster } = identity
   const dns =
     config.dns &&
     (await stack.start(
@@ -55,51 +50,58 @@ export async function openApi(stack: ComponentStack, node: BuiltNode, options: N
       },
     }),
   )
-  const issuer = trust.tokenIssuer
+  const issuer = {
+    revokedIds: () => control.authority?.tokenIssuer.revokedIds() ?? [],
+    onKeysChange: (listener: () => void) => followTokenIssuer(control, listener),
+  }
   await stack.start(node.gatewayParts.signInRelay(signInFacts({ membership: gossip, followed: revokedTokens, issuer })))
-  await stack.start(
-    createHttpApi(
-      { ...apiNeeds(node, options, revokedTokens), ...(dns && { dnsStats: () => dns.stats() }), ...(oidc && { oidc }) },
-      { assetsDirectory: assetsDirectory() },
-      (needs) => whileLoading(() => loadHttpApp(needs)),
-    ),
+  const always = { ...apiNeeds(node, options, revokedTokens), ...(dns && { dnsStats: () => dns.stats() }) }
+  const current = (): HttpApiNeeds => ({
+    ...always,
+    ...(control.coordinator && { logs: control.coordinator.logs, timeline: control.coordinator.timeline }),
+    ...control.serving?.api,
+  })
+  const api = createHttpApi(current(), { assetsDirectory: assetsDirectory() }, (needs) =>
+    whileLoading(() => loadHttpApp(needs)),
   )
+  control.onChange(() => api.replace(current()))
+  await stack.start(api)
 
   await services.settled()
-  if (trust.ca) {
-    const renew = async (worker: string, signal: AbortSignal): Promise<void> => {
-      const context = contextOfNode({ clock, random }, identity, 'trust', RENEW_TIMEOUT_MS, signal)
-      await services.call('system/renew_certificate', {}, context, worker)
-    }
-    await stack.start(
-      createCertificateReissuer({ membership: gossip, ca: trust.ca, recovery: node.recovery, log, renew }),
-    )
-  }
-  const url = (): string =>
-    `https://${node.addresses()[0] ?? formatHostPort('127.0.0.1', node.transport.address().port)}`
-  const operatorFile = await trust.writeStateFiles?.(url())
-  await stack.start(createStateFileWriter({ trust, membership: gossip, log }, { url }))
   onEvent({
     type: 'ready',
     nodeId,
-    role,
+    role: identity.role,
     cluster,
-    url: url(),
-    caFingerprint: trust.caFingerprint,
-    ...(operatorFile !== undefined && { operatorFile }),
+    url: node.url(),
+    caFingerprint: rootFingerprint(trust.credentials.current().trustPem),
+    ...(identity.role === 'coordinator' && { operatorFile: operatorFilePath(config.stateDirectory) }),
   })
   reportJoined(gossip, onEvent)
   deployments.ready()
 }
 
+/** Calls the listener when the token keys or revocations of this node's current token issuer change. */
+function followTokenIssuer(control: Control, listener: () => void): () => void {
+  let unlisten = control.authority?.tokenIssuer.onKeysChange(listener)
+  const unfollow = control.onChange(() => {
+    unlisten?.()
+    unlisten = control.authority?.tokenIssuer.onKeysChange(listener)
+  })
+  return () => {
+    unfollow()
+    unlisten?.()
+  }
+}
+
+/** Returns the dependencies of the HTTP API that do not depend on the node's role. */
 function apiNeeds(
   node: BuiltNode,
-  { config, log, logSpool, development }: NodeOptions,
+  { config, log, logSpool }: NodeOptions,
   revokedTokens: FollowedRevocations,
 ): HttpApiNeeds {
-  const { trust, gossip, services, metrics, logStore, audit } = node
-  const { admin } = node.deployments
-  const caSinceMs = trust.ca ? new X509Certificate(trust.ca.trust.ca_certificate).validFromDate.getTime() : 0
+  const { trust, gossip, services, metrics, audit, control } = node
+  const leaderRecord = trackLeaderRecord(gossip)
   return {
     clock,
     random,
@@ -109,10 +111,12 @@ function apiNeeds(
     authenticator: createAuthenticator(
       {
         clock,
-        tokenKeys: () => tokenKeysOf(gossip),
-        programs: () => serviceAccountsOf(gossip),
-        ...(trust.tokenIssuer && { recovery: node.recovery }),
-        isRevoked: (id) => revokedTokens.isRevoked(id) || trust.tokenIssuer?.isRevoked(id) === true,
+        tokenKeys: () => [leaderRecord()?.tokenKeys].filter((keys) => keys !== undefined),
+        programs: () => leaderRecord()?.programs ?? [],
+        get recovery() {
+          return control.authority?.recovery
+        },
+        isRevoked: (id) => revokedTokens.isRevoked(id) || control.authority?.tokenIssuer.isRevoked(id) === true,
       },
       {
         cluster: () => node.identity.cluster,
@@ -122,18 +126,10 @@ function apiNeeds(
     ),
     membership: gossip,
     services,
-    ...(logStore && { logs: logStore }),
-    ...node.timeline?.admin,
     nodeControl: createNodeControl({ calls: services }),
     serviceHost: services.host,
     machines: metrics.machines,
-    ...(metrics.dashboard && { dashboard: metrics.dashboard }),
     traffic: node.gatewayParts.traffic,
-    ...(node.gatewayParts.admin && { gatewayAdmin: node.gatewayParts.admin }),
-    ...(node.gatewayParts.recovery && { hostRecovery: node.gatewayParts.recovery }),
-    ...(node.gatewayParts.signIns && { hostSignIns: node.gatewayParts.signIns }),
-    ...admin,
-    ...(development && admin && { secrets: observedSecrets(admin.secrets, development) }),
     audit,
     auditReader: audit,
     nodeFacts() {
@@ -145,39 +141,19 @@ function apiNeeds(
         memoryRssBytes: node.host.processMemoryBytes(),
         storageBytes: node.vault.status().bytes,
         ...(sharedCache && { sharedCache }),
-        ...(trust.ca && {
-          backup: backupStatus(node.backups?.status() ?? [], {
-            vaultPath: config.storagePath,
-            sinceMs: Math.max(caSinceMs, node.recovery.restoredAtMs ?? 0),
-            nowMs: clock.wallMs(),
-            onlyHere: node.deployments.servicesOnlyHere(),
-          }),
-          recoverySinceMs: node.recovery.pendingSinceMs,
+        ...(control.serving && {
+          backup: control.serving.backupStatus(),
+          recoverySinceMs: control.authority?.recovery.pendingSinceMs,
         }),
       }
     },
     ...(config.rateLimits && { limits: createRateLimits(config.rateLimits) }),
     gossipStats: () => gossip.stats(),
-    logStats: () => ({ spool: logSpool.stats(), ...(logStore && { store: logStore.stats() }) }),
-    ...trust.admin,
+    logStats: () => ({
+      spool: logSpool.stats(),
+      ...(control.coordinator && { store: control.coordinator.logs.stats() }),
+    }),
   }
-}
-
-function tokenKeysOf(gossip: Gossip): string[] {
-  return gossip
-    .members()
-    .flatMap(({ record }) => (record.role === 'coordinator' && record.tokenKeys ? [record.tokenKeys] : []))
-}
-
-/**
- * Returns the service accounts that the live coordinators publish. If no coordinator is alive, uses the list of the most recently seen
- * coordinator. The lists of a former coordinator and its successor must not be merged, or a removed account would keep its access forever.
- */
-function serviceAccountsOf(gossip: Gossip): ServiceAccountRecord[] {
-  const coordinators = gossip.members().filter(({ record }) => record.role === 'coordinator')
-  const living = coordinators.filter(({ status }) => status === 'alive' || status === 'suspect')
-  const last = coordinators.toSorted((a, b) => b.sinceMs - a.sinceMs).slice(0, 1)
-  return (living.length > 0 ? living : last).flatMap(({ record }) => record.programs ?? [])
 }
 
 function createRateLimits(limits: NonNullable<NodeConfig['rateLimits']>): RateLimits {

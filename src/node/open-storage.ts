@@ -1,6 +1,7 @@
 import { join } from 'node:path'
 import type { AuditFeed, AuditReader, AuditTrail } from '../base/audit.ts'
-import type { Recovery } from '../base/recovery.ts'
+import type { NodeRole } from '../base/identity.ts'
+import { silentLogger } from '../base/log.ts'
 import { createAuditTrail } from '../audit/index.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../platform/index.ts'
 import {
@@ -11,8 +12,10 @@ import {
   type UnlockKey,
   type Vault,
 } from '../storage/index.ts'
+import { loadStoredRole, type StoredRole } from './control/stored-role.ts'
 import type { ComponentStack } from './lifecycle.ts'
 import type { NodeOptions } from './options.ts'
+import { entry } from './trust/identity-options.ts'
 import { hideStateFromGit } from './trust/state-files.ts'
 
 /** The node's local storage, opened before it joins a cluster. */
@@ -22,7 +25,11 @@ export interface NodeStorage {
   joinKey: Uint8Array | undefined
   /** Unlocks the vault and its backups. */
   unlock: UnlockKey
-  recovery: Recovery
+  /** The role in which the node starts. */
+  role: NodeRole
+  storedRole: StoredRole | undefined
+  /** Vault entry of the root CA's key, while this node is the only coordinator. */
+  rootKeyEntry: string
   audit: AuditTrail & AuditReader & AuditFeed
 }
 
@@ -32,16 +39,19 @@ export async function openStorage(stack: ComponentStack, options: NodeOptions): 
   const { vault, joinKey, unlock } = await openVault(stack, options)
   // Start the log spool only after the vault is open, because the vault's lock guarantees that no other node writes to this directory.
   await logSpool.start()
-  const recovery = createRecovery({ store: vault.store, clock, log })
+  const storedRole = await loadStoredRole(vault.store)
+  const role = storedRole?.role ?? config.role
+  const recovery = createRecovery({ store: vault.store, clock, log: silentLogger })
   // Only coordinators need recovery: a worker's vault holds no state about other nodes.
-  if (config.role === 'coordinator') await stack.start(recovery)
+  if (role === 'coordinator') await stack.start(recovery)
   const audit = await stack.start(
     createAuditTrail(
       { files, store: vault.store, clock, random, log },
       { directory: join(config.stateDirectory, 'audit'), isRestored: recovery.pendingSinceMs !== undefined },
     ),
   )
-  return { vault, joinKey, unlock, recovery, audit }
+  const rootKeyEntry = entry(config.certificateEntries.caKey ?? 'ca_key.key')
+  return { vault, joinKey, unlock, role, storedRole, rootKeyEntry, audit }
 }
 
 /** Unlocks the vault with a secret or the plot (key file). Both the vault and the plot are created on first start. */

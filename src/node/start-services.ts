@@ -5,7 +5,6 @@ import { createLogShipper } from '../telemetry/index.ts'
 import { interfacesOf } from './membership/advertised-addresses.ts'
 import type { BuiltNode } from './build-services.ts'
 import { createCertificatePublisher } from './trust/certificate-publisher.ts'
-import { createSavedMembers } from './membership/saved-members.ts'
 import { createKnownPeers } from './membership/known-peers.ts'
 import type { ComponentStack } from './lifecycle.ts'
 import type { NodeOptions } from './options.ts'
@@ -26,7 +25,6 @@ export async function startServices(
   gossip.update({ services: services.records() })
   await stack.start(gossip)
   const { store } = node.vault
-  if (trust.ca) await stack.start(createSavedMembers({ store, gossip, clock, log }))
   await stack.start(createKnownPeers({ store, membership: gossip, peers, log }))
   await stack.start(
     createLogShipper({ clock, random, log, spool: logSpool, calls: services, membership: gossip }, node.identity),
@@ -59,11 +57,11 @@ export async function startServices(
   )
   await stack.start(createCertificatePublisher({ gossip, peers, clock, log, trust }))
   await stack.start(node.tasks)
+  await stack.start({ name: 'control plane', start: () => node.control.joined(), stop: () => node.control.retire() })
   for (const component of [
     ...node.deployments.components,
     ...node.gatewayParts.components,
     ...node.metrics.components,
-    ...(node.timeline?.components ?? []),
   ]) {
     await stack.start(component)
   }

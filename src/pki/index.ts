@@ -4,6 +4,7 @@ export { type ChallengeTarget, fetchChallenge, type FetchChallenge } from './cha
 export { RECALLED_MAX, SEALED_LENGTH_MAX } from './contract/enrolment.ts'
 export type { EnrolmentDial, EnrolmentSession } from './credentials/coordinator-session.ts'
 export { formatMachineJoinSecret, type MachineJoinSecret, parseMachineJoinSecret } from './machine-join-secret.ts'
+export type { CertificateSource } from './credentials/certificate-source.ts'
 export type { JoinStatus } from './credentials/join-status.ts'
 export { formatJoinToken, type JoinToken, parseJoinToken } from './join-token.ts'
 export type { CredentialRenewerOptions } from './credentials/credential-renewer.ts'

@@ -97,6 +97,13 @@ export interface ServiceManager extends ServiceDirectory, Caller, RpcEndpoint, S
    * @throws {RpcError} P2P_SERVICE_LOAD_FAILED if a name is invalid
    */
   register(definition: ServiceDefinition): void
+  /**
+   * Adds built-in services at any time, in place of any with the same names. Calls in flight finish on the replaced services.
+   * @throws the error of a service that fails to start
+   */
+  replace(definitions: readonly ServiceDefinition[]): Promise<void>
+  /** Stops and removes a built-in service, if it exists. */
+  unregister(name: string): Promise<void>
   /** Returns the services for this node's gossip record, ordered by name. */
   records(): ServiceRecord[]
   /**
@@ -143,7 +150,11 @@ class NodeServiceManager implements ServiceManager, Component {
   readonly #events: EventHub
   readonly #runner: NodeServiceRunner
   readonly #expected: ExpectedServices
-  readonly #sources: ServiceSource[] = []
+  readonly #sources = new Map<string, ServiceSource>()
+  /** Built-in services that have been replaced or removed and are finishing their calls. */
+  readonly #retiring = new Set<Promise<void>>()
+  /** While this is above zero, changes are not announced, so that other nodes never see a replaced service as unavailable. */
+  #replacements = 0
   readonly #builtins = new Map<string, ServiceInstance>()
   readonly #listeners = new Listeners()
   readonly #callsByNode = new Map<NodeId, number>()
@@ -206,14 +217,41 @@ class NodeServiceManager implements ServiceManager, Component {
 
   register(definition: ServiceDefinition): void {
     assert(!this.#hasStarted, 'built-in services must be registered before start')
-    this.#sources.push(sourceOfDefinition(definition))
+    this.#sources.set(definition.name, sourceOfDefinition(definition))
+  }
+
+  async replace(definitions: readonly ServiceDefinition[]): Promise<void> {
+    if (!this.#hasStarted) return definitions.forEach((definition) => this.register(definition))
+    if (this.#stopping) return
+    this.#replacements++
+    const started = await Promise.all(
+      definitions.map(async (definition) => {
+        void this.unregister(definition.name)
+        const instance = this.#addBuiltin(definition.name)
+        await instance.start(sourceOfDefinition(definition))
+        return instance
+      }),
+    ).finally(() => this.#replacements--)
+    this.#changed()
+    const failed = started.find(({ status }) => status === 'error')
+    if (failed) throw failed.failure
+  }
+
+  async unregister(name: string): Promise<void> {
+    this.#sources.delete(name)
+    const instance = this.#builtins.get(name)
+    if (!instance) return
+    this.#builtins.delete(name)
+    const stopping = instance.stop()
+    this.#retiring.add(stopping)
+    await stopping.finally(() => this.#retiring.delete(stopping))
   }
 
   async start(): Promise<void> {
     this.#hasStarted = true
     this.#unfollow = this.#router.follow()
     this.#remote.start()
-    await Promise.all(this.#sources.map((source) => this.#addBuiltin(source.name).start(source)))
+    await Promise.all([...this.#sources.values()].map((source) => this.#addBuiltin(source.name).start(source)))
     this.#settled = await this.#runner.begin()
   }
 
@@ -294,7 +332,11 @@ class NodeServiceManager implements ServiceManager, Component {
   }
 
   async #stop(): Promise<void> {
-    await Promise.all([this.#runner.end(), ...[...this.#builtins.values()].map((service) => service.stop())])
+    await Promise.all([
+      this.#runner.end(),
+      ...this.#retiring,
+      ...[...this.#builtins.values()].map((service) => service.stop()),
+    ])
     this.#events.stop()
     this.#dispatch.stop()
     this.#remote.stop()
@@ -357,7 +399,7 @@ class NodeServiceManager implements ServiceManager, Component {
   }
 
   #changed(): void {
-    this.#listeners.emit()
+    if (this.#replacements === 0) this.#listeners.emit()
   }
 }
 

@@ -9,36 +9,27 @@ import { ComponentStack } from '../../src/node/lifecycle.ts'
 import { freePort } from './support/node-process.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 
-/** Names of the components, in the order in which they started and stopped. */
+/** Names of the components of one stack, in the order in which they started and stopped. */
 interface Recorded {
   started: string[]
   stopped: string[]
 }
 
-const COORDINATOR = namesIn(`
-  vault, recovery, audit,
-  certificate authority, identity, bans, enrolment, acme server, token-issuer, people, machine installer,
+const NODE = `
+  control, kept revocations, identity,
   transport, peers, cache,
-  artifact store, bundle folders, bundle folders, artifact repository,
-  log-store, timeline, metric-store,
-  tunnels, service, gossip, kept members, kept neighbours, log-shipper, path keeper,
-  revocations, CA rotation, record, certificate record, tasks,
-  orchestrator, upgrades, deploy-agent, program-agent,
-  gateway admin, gateway,
-  machine-sampler, metrics-reporter, timeline-sources, alerts,
-  dns, revoked access tokens, sign-ins, http, unrecorded certificates, state files
-`)
-
-const WORKER = namesIn(`
-  vault, audit,
-  kept revocations, identity,
-  transport, peers, cache,
-  artifact store, bundle folders, bundle folders,
+  artifact store, bundle folders, bundle folders, coordinator,
   tunnels, service, gossip, kept neighbours, log-shipper, path keeper,
   revocations, known coordinators, CA of the cluster, record, certificate record, tasks,
-  deploy-agent, program-agent, gateway, machine-sampler, metrics-reporter,
-  revoked access tokens, sign-ins, http, state files
-`)
+  control plane, deploy-agent, program-agent, gateway, machine-sampler, metrics-reporter`
+const API = 'revoked access tokens, sign-ins, http'
+
+const CONTROL_PLANE = `
+  recovery, certificate authority, bans, enrolment, acme server, token-issuer, people,
+  machine installer, artifact repository, built-in services, authority record,
+  kept members, CA rotation, orchestrator, upgrades, gateway admin, timeline-sources, alerts,
+  unrecorded certificates, state files`
+const COORDINATOR_STORES = 'log-store, timeline, metric-store, built-in services'
 
 function namesIn(text: string): string[] {
   return text.trim().split(/,\s+/)
@@ -50,12 +41,14 @@ async function run(
   flags: Record<string, unknown>,
   until: NodeEvent['type'],
   during: () => Promise<void> = async () => {},
-): Promise<Recorded> {
-  const recorded: Recorded = { started: [], stopped: [] }
+): Promise<Recorded[]> {
+  const stacks = new Map<ComponentStack, Recorded>()
   // oxlint-disable-next-line typescript/unbound-method -- called with its `this` below
   const start = ComponentStack.prototype.start
   const spy = t.mock.method(ComponentStack.prototype, 'start', function (this: ComponentStack, component: Component) {
     const stop = component.stop.bind(component)
+    const recorded = stacks.get(this) ?? { started: [], stopped: [] }
+    stacks.set(this, recorded)
     recorded.started.push(component.name)
     component.stop = () => {
       recorded.stopped.push(component.name)
@@ -81,14 +74,14 @@ async function run(
   await during()
   end.abort(new Error('the test is over'))
   assert.equal(await running, 0)
-  return recorded
+  return [...stacks.values()]
 }
 
 test('components start in this order on a coordinator and on a worker, and stop in reverse', async (t) => {
   const directory = temporaryDirectory(t, 'p2p-order-')
   const port = await freePort()
   const dnsPort = await freePort()
-  let worker: Recorded | undefined
+  let worker: Recorded[] = []
   const coordinator = await run(
     t,
     { node_id: 'c1', coordinator_mode: true, port, state_directory: join(directory, 'c1'), dns_port: dnsPort },
@@ -99,9 +92,15 @@ test('components start in this order on a coordinator and on a worker, and stop 
       worker = await run(t, { ...flags, port: await freePort() }, 'joined')
     },
   )
-  assert.deepEqual(coordinator.started, COORDINATOR)
-  assert.deepEqual(worker?.started, WORKER)
-  for (const { started, stopped } of [coordinator, worker as Recorded]) {
+  assert.deepEqual(
+    coordinator.map(({ started }) => started),
+    [`vault, recovery, audit, ${NODE}, dns, ${API}`, CONTROL_PLANE, COORDINATOR_STORES].map(namesIn),
+  )
+  assert.deepEqual(
+    worker.map(({ started }) => started),
+    [namesIn(`vault, audit, ${NODE}, ${API}`)],
+  )
+  for (const { started, stopped } of [...coordinator, ...worker]) {
     assert.deepEqual(stopped, started.toReversed())
   }
 })

@@ -32,7 +32,7 @@ export interface AuthenticatorNeeds extends TokenVerifierNeeds {
    * Tracks whether a restore from backup still needs to be confirmed. Until it is confirmed, a coordinator accepts only tokens that were
    * issued for the operator credential.
    */
-  recovery?: Pick<Recovery, 'pendingSinceMs'>
+  readonly recovery?: Pick<Recovery, 'pendingSinceMs'> | undefined
 }
 
 export interface AuthenticatorOptions {

@@ -27,10 +27,10 @@ export interface ArtifactExchangeNeeds {
   membership: Membership
   calls: Caller
   store: Pick<ArtifactStore, 'get' | 'read'>
-  /** Creates a fresh signature for the artifact. Available only on coordinators. */
-  sign?(digest: ArtifactDigest): SignedBundle | undefined
-  /** Returns the nodes that reported having the artifact; coordinators only. */
-  holdersOf?(digest: ArtifactDigest): readonly NodeId[]
+  /** Creates a fresh signature for the artifact. Available only on the leader. */
+  readonly sign?: ((digest: ArtifactDigest) => SignedBundle | undefined) | undefined
+  /** Returns the nodes that reported having the artifact; leader only. */
+  readonly holdersOf?: ((digest: ArtifactDigest) => readonly NodeId[]) | undefined
 }
 
 export interface ArtifactExchangeOptions {

@@ -6,8 +6,8 @@ import type { Files } from '../../base/files.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Recovery } from '../../base/recovery.ts'
 import { type Clock, isoTime, type Timer } from '../../base/time.ts'
-import type { Vault } from '../../storage/index.ts'
 import type { AttentionItem } from '../../telemetry/contract/dashboard-schemas.ts'
+import type { Term } from '../control/term.ts'
 import type { BackupJob } from './backup-job.ts'
 import type { RunBackup } from './backup-process.ts'
 import { type S3CredentialSources, withCredentials } from './s3-credentials.ts'
@@ -16,7 +16,8 @@ export interface ScheduledBackupsNeeds {
   clock: Clock
   files: Files
   log: Logger
-  vault: Vault
+  /** The cluster's state. */
+  state: Pick<Term, 'store' | 'backup'>
   recovery: Pick<Recovery, 'pendingSinceMs'>
   run: RunBackup
   /** Returns the value of a cluster secret. */
@@ -93,12 +94,12 @@ class VaultBackups implements ScheduledBackups {
   }
 
   async start(): Promise<void> {
-    const { vault, clock, recovery } = this.#needs
+    const { state, clock, recovery } = this.#needs
     const { everyMs } = this.#options
     // The backup status stored inside a backup covers only earlier backups, so discard it after a restore.
     const isRestored = recovery.pendingSinceMs !== undefined
-    if (isRestored) await put(vault.store, STATE, jsonValue({}))
-    const states = (await getJson<Record<string, DestinationState>>(vault.store, STATE)) ?? {}
+    if (isRestored) await put(state.store, STATE, jsonValue({}))
+    const states = (await getJson<Record<string, DestinationState>>(state.store, STATE)) ?? {}
     this.#states = Object.fromEntries(this.#names().map((to) => [to, states[to] ?? {}]))
     this.#startedMs = clock.wallMs()
     // A wrong clock delays the backup by at most one interval.
@@ -164,10 +165,9 @@ class VaultBackups implements ScheduledBackups {
       this.#scheduleAfter(Math.min(everyMs, RETRY_MS_MAX))
       return
     }
-    const failures = await this.#runJob()
+    const { failures, entries } = await this.#runJob()
     if (this.#stopped.signal.aborted) return
-    const { vault, clock } = this.#needs
-    const entries = vault.status().entries
+    const { state, clock } = this.#needs
     const nowMs = clock.wallMs()
     for (const [to, reason] of failures) {
       const { failure, ...before } = this.#states[to] ?? {}
@@ -178,7 +178,7 @@ class VaultBackups implements ScheduledBackups {
       if (reason === undefined) this.#log.info('Backup completed and verified', { to, entries })
       else this.#log.warning('Backup failed', { to, reason })
     }
-    await put(vault.store, STATE, jsonValue(this.#states)).catch((error: unknown) => {
+    await put(state.store, STATE, jsonValue(this.#states)).catch((error: unknown) => {
       this.#log.warning('Failed to save backup state', { reason: messageOf(error) })
     })
     for (const listener of this.#listeners) listener(this.status())
@@ -186,22 +186,25 @@ class VaultBackups implements ScheduledBackups {
     this.#scheduleAfter(hasFailed ? Math.min(everyMs, RETRY_MS_MAX) : everyMs)
   }
 
-  /** @returns the failure reason for each destination; undefined if its backup succeeded */
-  async #runJob(): Promise<Map<string, string | undefined>> {
-    const { vault, files, run } = this.#needs
+  /** @returns the number of entries, and the failure reason for each destination (undefined if its backup succeeded) */
+  async #runJob(): Promise<{ entries: number; failures: Map<string, string | undefined> }> {
+    const { state, files, run } = this.#needs
     const { stateDirectory, everyMs: _period, credentials, ...job } = this.#options
     const file = join(stateDirectory, 'backup.vault')
     try {
       await files.removeTree(file)
-      await vault.backup(file)
+      const entries = await state.backup(file)
       const places = await withCredentials(job.places, credentials, this.#needs)
       const reported = await run({ ...job, places, file }, this.#stopped.signal)
       for (const { to, warnings = [] } of reported) for (const warning of warnings) this.#log.warning(warning, { to })
       const results = new Map(reported.map((one) => [one.to, one]))
       const late = "Backup timed out. Check whether the destination's disk or network is hanging"
-      return new Map(this.#names().map((to) => [to, results.has(to) ? results.get(to)?.failure : late]))
+      return {
+        entries,
+        failures: new Map(this.#names().map((to) => [to, results.has(to) ? results.get(to)?.failure : late])),
+      }
     } catch (error) {
-      return new Map(this.#names().map((to) => [to, messageOf(error)]))
+      return { entries: 0, failures: new Map(this.#names().map((to) => [to, messageOf(error)])) }
     } finally {
       await files.removeTree(file).catch(() => {})
     }

@@ -3,37 +3,26 @@ import type { Component } from '../../base/component.ts'
 import type { NodeIdentity } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Membership } from '../../base/member.ts'
-import type { Recovery } from '../../base/recovery.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { VERSION } from '../../base/version.ts'
 import {
   type ArtifactInstaller,
-  type ArtifactRepository,
+  type ArtifactStore,
   type BundleFolders,
   createArtifactExchange,
   createArtifactFetcher,
   createArtifactInstaller,
-  createArtifactRepository,
   createArtifactStore,
   createBundleFolders,
   createDeployAgent,
   createUpgradeAgent,
   createServiceData,
   installationId,
-  type NodeSigner,
   type NodeVerifier,
   type ReleaseControl,
 } from '../../deploy/index.ts'
-import type { ArtifactDigest, DeploymentStatus } from '../../deploy/contract/deployment.ts'
-import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
-import type { ClusterRecovery } from '../../deploy/contract/recovery.ts'
-import type { Secrets } from '../../deploy/contract/secrets.ts'
-import {
-  systemClock as clock,
-  systemFiles as files,
-  systemRandom as random,
-  whileLoading,
-} from '../../platform/index.ts'
+import type { ArtifactDigest } from '../../deploy/contract/deployment.ts'
+import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
 import type { OrchestratorArtifacts } from '../../deploy/coordinator/index.ts'
 import {
   type Caller,
@@ -46,12 +35,13 @@ import {
 import type { Vault } from '../../storage/index.ts'
 import type { ComponentStack } from '../lifecycle.ts'
 import { releasesDirectory } from '../upgrade/release-control.ts'
+import type { Orchestration } from './orchestration.ts'
 
 export interface DeploymentsNeeds {
   log: Logger
   vault: Vault
-  recovery: Recovery
-  signer: NodeSigner
+  /** Returns the leader's deployment components while this node leads. */
+  orchestration: () => Orchestration | undefined
   verifier: NodeVerifier
   membership: Membership
   program: ReleaseControl
@@ -62,11 +52,9 @@ export interface DeploymentsNeeds {
 export interface DeploymentsOptions {
   identity: NodeIdentity
   stateDirectory: string
-  /** Number of versions per service for which a coordinator retains bundles. */
-  versionsKept: number
 }
 
-/** The deployment components of a node. Every node applies its plan; a coordinator also creates the plans. */
+/** The deployment components that every node has. They apply the node's plan. */
 export interface Deployments {
   /** Built-in services, to be registered before the services start. */
   definitions: ServiceDefinition[]
@@ -74,23 +62,18 @@ export interface Deployments {
   components: Component[]
   /** Call this when the node is ready. */
   ready: () => void
-  /** Returns a secret's value on a coordinator, and undefined on a worker. */
-  secretValue: (name: string) => string | undefined
-  /** Returns the services whose bundle exists only on this coordinator. */
-  servicesOnlyHere: () => string[]
-  /** Components used by the HTTP API. Coordinator only. */
-  admin:
-    | { deployments: Orchestrator; secrets: Secrets; artifacts: ArtifactRepository; recovery: ClusterRecovery }
-    | undefined
+  /** The bundles on this node's disk. */
+  store: ArtifactStore
+  describe: OrchestratorArtifacts['describe']
 }
 
 /** Creates the deployment components. File stores are started here, because they must scan their directories before the first request. */
 export async function createDeployments(
   stack: ComponentStack,
-  { log, vault, recovery, signer, verifier, membership, services, program }: DeploymentsNeeds,
-  { identity, stateDirectory, versionsKept }: DeploymentsOptions,
+  { log, vault, orchestration, verifier, membership, services, program }: DeploymentsNeeds,
+  { identity, stateDirectory }: DeploymentsOptions,
 ): Promise<Deployments> {
-  const { cluster, role } = identity
+  const { cluster } = identity
   const common = { clock, random, log, membership, calls: services }
   const options = { identity, softwareVersion: VERSION }
 
@@ -103,44 +86,16 @@ export async function createDeployments(
   const releaseFolders = await stack.start(
     createBundleFolders({ files, verifier, log }, { directory: releasesDirectory(stateDirectory), cluster }),
   )
-  const repository =
-    role === 'coordinator'
-      ? await stack.start(createArtifactRepository({ store, signer, clock, log }, { cluster }))
-      : undefined
-
-  const parts = repository && (await whileLoading(() => import('../../deploy/coordinator/index.ts')))
-  const deployed = (): DeploymentStatus[] => coordinator?.orchestrator.list() ?? []
-  const upgrades = parts?.createUpgradeCoordinator(
-    { ...common, store: vault.store, artifacts: store, deployments: deployed },
-    options,
-  )
-  const coordinator =
-    repository &&
-    parts?.createDeployCoordinator(
-      {
-        ...common,
-        store: vault.store,
-        signer,
-        verifier,
-        recovery,
-        artifacts: {
-          get: (digest) => store.get(digest),
-          describe: (facts, config) => describe(facts, config),
-          keepOnly: (keep, needed) => {
-            const program = upgrades?.artifactInUse()
-            return repository.keepOnly(withUsed(keep, program), withUsed(needed, program))
-          },
-        },
-        isReserved: (name) => services.get(name)?.isBuiltin ?? false,
-      },
-      { ...options, versionsKept },
-    )
   const exchange = createArtifactExchange(
     {
       ...common,
       store,
-      ...(repository && { sign: (digest) => repository.sign(digest) }),
-      ...(coordinator && { holdersOf: (digest) => coordinator.holdersOf(digest) }),
+      get sign() {
+        return orchestration()?.sign
+      },
+      get holdersOf() {
+        return orchestration()?.holdersOf
+      },
     },
     options,
   )
@@ -151,7 +106,14 @@ export async function createDeployments(
     signatureOf: (digest: ArtifactDigest, signal: AbortSignal) => exchange.signatureOf(digest, signal),
     log,
   }
-  const artifacts = createArtifactInstaller({ ...installerNeeds, folders }, { ownsStore: repository === undefined })
+  const artifacts = createArtifactInstaller(
+    { ...installerNeeds, folders },
+    {
+      get ownsStore() {
+        return identity.role === 'worker'
+      },
+    },
+  )
   const programs = createArtifactInstaller({ ...installerNeeds, folders: releaseFolders }, { ownsStore: false })
   const data = createServiceData({ files }, { directoryOf: (service) => dataDirectoryOf(stateDirectory, service) })
   const agent = createDeployAgent(
@@ -171,24 +133,11 @@ export async function createDeployments(
   const describe = contractReader({ artifacts, folders, host: services.host, isPlanned })
   const upgradeAgent = createUpgradeAgent({ ...common, control: program, programs }, options)
   return {
-    definitions: [
-      agent.service,
-      upgradeAgent.service,
-      exchange.service,
-      ...(upgrades ? [upgrades.service] : []),
-      ...(coordinator?.services ?? []),
-    ],
-    components: [...(coordinator ? [coordinator] : []), ...(upgrades ? [upgrades] : []), agent, upgradeAgent],
+    definitions: [agent.service, upgradeAgent.service, exchange.service],
+    components: [agent, upgradeAgent],
     ready: () => upgradeAgent.ready(),
-    secretValue: (name) => coordinator?.secretValue(name),
-    servicesOnlyHere: () => coordinator?.servicesOnlyHere() ?? [],
-    admin: coordinator &&
-      repository && {
-        deployments: coordinator.orchestrator,
-        secrets: coordinator.secrets,
-        artifacts: repository,
-        recovery: coordinator.recovery,
-      },
+    store,
+    describe,
   }
 }
 
@@ -228,7 +177,3 @@ function contractReader({
 
 /** Time limit for unpacking a bundle that is already on this disk. */
 const UNPACK_MS_MAX = 30_000
-
-function withUsed(digests: ReadonlySet<ArtifactDigest>, used: ArtifactDigest | undefined): ReadonlySet<ArtifactDigest> {
-  return used === undefined ? digests : new Set([...digests, used])
-}

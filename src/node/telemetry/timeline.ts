@@ -1,17 +1,14 @@
-import { join } from 'node:path'
 import type { AuditFeed } from '../../base/audit.ts'
 import type { Component } from '../../base/component.ts'
 import type { ControlStore } from '../../base/control-store.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
-import type { LogReader } from '../../telemetry/contract/log-line.ts'
 import type { Membership } from '../../base/member.ts'
-import type { NewTimelineEvent, Timeline } from '../../telemetry/contract/timeline.ts'
-import type { NodeConfig } from '../../config/index.ts'
+import type { NewTimelineEvent } from '../../telemetry/contract/timeline.ts'
 import { watchUpgrades } from '../../deploy/coordinator/index.ts'
 import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import { watchTrustEvents } from '../../pki/coordinator/index.ts'
-import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
+import { systemClock as clock, systemRandom as random } from '../../platform/index.ts'
 import type { AlertsApi } from '../../telemetry/contract/alert-schemas.ts'
 import type { WhySource } from '../../telemetry/contract/why-schemas.ts'
 import {
@@ -20,77 +17,47 @@ import {
   createAlerts,
   createHeartbeat,
   createClusterWhy,
-  createEventStore,
-  createLogStore,
-  createMetricStore,
   createTimelineSources,
-  type OpenThread,
-  storeThreads,
 } from '../../telemetry/coordinator/index.ts'
-import type { ClusterMetrics, LogStore } from '../../telemetry/index.ts'
+import type { AttentionItem } from '../../telemetry/contract/dashboard-schemas.ts'
 import type { BackupStatus, ScheduledBackups } from '../backup/scheduled-backups.ts'
 import type { HostFinding } from '../../gateway/contract/gateway-admin.ts'
-import type { ComponentStack } from '../lifecycle.ts'
-import { logStoreThreadUrl } from '../release-files.ts'
+import type { CoordinatorParts } from '../control/coordinator-parts.ts'
 
-export interface ClusterTimelineNeeds {
+export interface ClusterTimelineNeeds extends CoordinatorParts {
   log: Logger
-  openThread: OpenThread
   membership: Membership
   store: ControlStore
-  logs: LogReader
   audit: AuditFeed
   deployments: Orchestrator
-  metrics: ClusterMetrics
-  backups?: ScheduledBackups
+  /** Returns the problems that raise alerts. */
+  attention: () => AttentionItem[]
+  backups: ScheduledBackups | undefined
   isRevoked: (nodeId: NodeId) => boolean
   /** Checks each step of a client's route to a host. Resolves to undefined for an unknown host. */
   checkHost: ((host: string) => Promise<HostFinding[] | undefined>) | undefined
 }
 
-/** The cluster's timeline and alerts. Coordinator only. */
+/** The cluster's timeline and alerts. Leader only. */
 export interface ClusterTimeline {
   /** Start these after gossip and deployments. */
   components: Component[]
   /** Components used by the coordinator's HTTP API. */
-  admin: { timeline: Timeline; why: WhySource; alerts: AlertsApi }
+  admin: { why: WhySource; alerts: AlertsApi }
 }
 
-/** Opens the coordinator's log, event and metric databases, which share a thread. */
-export function createDatabases(): OpenThread {
-  return storeThreads(logStoreThreadUrl())
-}
-
-/** Creates the store that holds every node's logs on the coordinator's disk. */
-export function createClusterLogs(
-  { log, openThread }: { log: Logger; openThread: OpenThread },
-  config: NodeConfig,
-): LogStore & Component {
-  return createLogStore(
-    { clock, files, log, openThread },
-    {
-      directory: join(config.stateDirectory, 'logs'),
-      retentionMs: config.logRetentionMs,
-      bytesMax: config.logStoreBytesMax,
-    },
-  )
-}
-
-/**
- * Creates the timeline and alerts. The event store is started here, because the state saved in it is needed to decide which events are new.
- * The metric store is started at the same time.
- */
-export async function createTimeline(
-  stack: ComponentStack,
+/** Creates the alerts, and the components that turn the cluster's changes into timeline events. */
+export function createTimeline(
   {
     log,
-    openThread,
     membership,
     store,
     logs,
+    timeline,
     audit,
     deployments,
     metrics,
+    attention,
     isRevoked,
     checkHost,
     backups,
@@ -98,27 +65,13 @@ export async function createTimeline(
   {
     cluster,
     dashboardUrl,
-    stateDirectory,
     alerts: targets,
   }: {
     cluster: string
     dashboardUrl: () => string
-    stateDirectory: string
     alerts: AlertTargets & { heartbeat: string | undefined }
   },
-): Promise<ClusterTimeline> {
-  const timeline = await stack.start(
-    createEventStore({ clock, files, log, openThread }, { directory: join(stateDirectory, 'events') }),
-  )
-  const histories = {
-    nodes: metrics.nodeHistories,
-    services: metrics.serviceHistories,
-    usage: metrics.usageHistories,
-    hosts: metrics.hostHistories,
-  }
-  await stack.start(
-    createMetricStore({ clock, log, openThread, histories }, { directory: join(stateDirectory, 'metrics') }),
-  )
+): ClusterTimeline {
   const alerts = createAlerts(
     {
       clock,
@@ -128,7 +81,7 @@ export async function createTimeline(
       membership,
       deployments,
       isRevoked,
-      attention: () => [...metrics.attention(), ...(backups?.attention() ?? [])],
+      attention,
       logs,
       recorder: timeline,
       senders: alertSenders(clock, targets),
@@ -154,7 +107,6 @@ export async function createTimeline(
       ...(targets.heartbeat === undefined ? [] : [createHeartbeat({ clock, log }, { url: targets.heartbeat })]),
     ],
     admin: {
-      timeline,
       why: createClusterWhy({ clock, membership, metrics, deployments, timeline, logs, checkHost }),
       alerts,
     },

@@ -6,11 +6,10 @@ import type { MovablePeers } from '../../transport/index.ts'
 import type { Trust } from './trust.ts'
 
 /** Returns the certificate and trust fields of the node's gossip record. Coordinators use these fields to track the progress of a CA rotation. */
-export function certificateRecord({ credentials, ca }: Pick<Trust, 'credentials' | 'ca'>): RecordPatch {
+export function certificateRecord({ credentials }: Pick<Trust, 'credentials'>): RecordPatch {
   return {
     certificateSerial: credentials.certificate().serial,
     trustedRoots: credentials.trust().roots,
-    ...(ca && { issuerId: ca.issuingId }),
   }
 }
 
@@ -22,7 +21,7 @@ export interface CertificatePublisherNeeds {
   peers: Pick<MovablePeers, 'untrusted' | 'move'>
   clock: Clock
   log: Logger
-  trust: Pick<Trust, 'credentials' | 'revocations' | 'ca'>
+  trust: Pick<Trust, 'credentials' | 'revocations'>
 }
 
 /**
@@ -30,7 +29,7 @@ export interface CertificatePublisherNeeds {
  * trusted.
  */
 export function createCertificatePublisher({ gossip, peers, clock, log, trust }: CertificatePublisherNeeds): Component {
-  const { credentials, revocations, ca } = trust
+  const { credentials, revocations } = trust
   const ended = new AbortController()
   const unlisten: (() => void)[] = []
   const addressesOf = (nodeId: string): readonly string[] => gossip.targetOf(nodeId)?.addresses ?? []
@@ -51,7 +50,6 @@ export function createCertificatePublisher({ gossip, peers, clock, log, trust }:
     name: 'certificate record',
     async start() {
       unlisten.push(credentials.onChange(publish), credentials.onChange(renew), revocations.onChange(renew))
-      if (ca) unlisten.push(ca.onTrustChange(publish))
       const watch = clock.every(EXPIRY_CHECK_MS, renewExpired)
       unlisten.push(() => watch.cancel())
       publish()

@@ -1,16 +1,16 @@
 import type { Component } from '../../base/component.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Membership } from '../../base/member.ts'
-import type { Trust } from './trust.ts'
+import type { Authority } from './authority.ts'
 
-/** Rewrites a coordinator's state files when the root CA or the node's address changes, because the files contain both. */
+/** Writes the leader's state files, and rewrites them when the root CA or the node's address changes, because the files contain both. */
 export function createStateFileWriter(
-  { trust, membership, log }: { trust: Pick<Trust, 'ca' | 'writeStateFiles'>; membership: Membership; log: Logger },
+  { authority, membership, log }: { authority: Authority; membership: Membership; log: Logger },
   { url }: { url: () => string },
 ): Component {
-  const { ca } = trust
-  const contents = (): string => `${ca?.trust.ca_fingerprint} ${url()}`
-  let written = contents()
+  const { ca } = authority
+  const contents = (): string => `${ca.trust.ca_fingerprint} ${url()}`
+  let written = ''
   const unlisten: (() => void)[] = []
   let last: Promise<unknown> = Promise.resolve()
 
@@ -18,14 +18,15 @@ export function createStateFileWriter(
     if (contents() === written) return
     written = contents()
     last = last
-      .then(() => trust.writeStateFiles?.(url()))
+      .then(() => authority.writeStateFiles(url()))
       .catch((error: unknown) => log.error('Failed to write operator credential file', { error }))
   }
 
   return {
     name: 'state files',
     async start() {
-      if (!ca) return
+      written = contents()
+      await authority.writeStateFiles(url())
       const own = membership.self().record.nodeId
       unlisten.push(
         ca.onTrustChange(write),

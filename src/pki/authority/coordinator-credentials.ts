@@ -1,4 +1,5 @@
 import type { Component } from '../../base/component.ts'
+import type { NodeId } from '../../base/identity.ts'
 import type { CertificateAuthority } from './certificate-authority.ts'
 import type { CertificateSource } from '../credentials/certificate-source.ts'
 import {
@@ -29,32 +30,38 @@ export function createCoordinatorCredentials(
 
 class CoordinatorCredentials extends CredentialRenewer {
   readonly #ca: CertificateAuthority
-  readonly #unsubscribe: (() => void)[] = []
+  #unfollow: (() => void) | undefined
 
   constructor(needs: CoordinatorCredentialsNeeds, options: CredentialRenewerOptions) {
-    super(needs, authoritySource(needs.ca, options), options)
+    super(needs, authoritySource(needs.ca, options.nodeId), options)
     this.#ca = needs.ca
   }
 
   override async start(signal: AbortSignal): Promise<void> {
     await super.start(signal)
-    this.#unsubscribe.push(
-      this.#ca.revocations.onChange(() => {
-        if (this.#ca.revocations.isRevoked(this.certificate().serial)) this.renewNow()
-      }),
-      this.#ca.onTrustChange(() => this.trustMayHaveChanged()),
-    )
-    // A rotation may have advanced just before the previous process exited.
-    this.trustMayHaveChanged()
+    this.#unfollow = followAuthority(this.#ca, this)
   }
 
   override async stop(): Promise<void> {
-    for (const unlisten of this.#unsubscribe.splice(0)) unlisten()
+    this.#unfollow?.()
     await super.stop()
   }
 }
 
-function authoritySource(ca: CertificateAuthority, { nodeId, role }: CredentialRenewerOptions): CertificateSource {
+/** Renews a coordinator's certificate when its own CA revokes it or is rotated. @returns a function that stops this */
+export function followAuthority(ca: CertificateAuthority, credentials: RenewableCredentials): () => void {
+  const renewIfRevoked = (): void => {
+    if (ca.revocations.isRevoked(credentials.certificate().serial)) credentials.renewNow()
+  }
+  const unlisten = [ca.revocations.onChange(renewIfRevoked), ca.onTrustChange(() => credentials.trustMayHaveChanged())]
+  // Either may have happened just before the previous process exited.
+  renewIfRevoked()
+  credentials.trustMayHaveChanged()
+  return () => unlisten.forEach((stop) => stop())
+}
+
+/** Returns the source from which a coordinator that runs the CA gets its own certificate. */
+export function authoritySource(ca: CertificateAuthority, nodeId: NodeId): CertificateSource {
   return {
     token: undefined,
     addresses: [],
@@ -65,7 +72,7 @@ function authoritySource(ca: CertificateAuthority, { nodeId, role }: CredentialR
       const names = [...wanted.dnsNames, ...LOCAL_NAMES.dnsNames].map((name) => name.toLowerCase()).filter(isHostName)
       const issued = await ca.issue({
         csr: await ca.readCsr(wanted.csrPem),
-        identity: { nodeId, role },
+        identity: { nodeId, role: 'coordinator' },
         dnsNames: [...new Set(names)],
         ipAddresses: [...new Set(addresses)],
       })

@@ -11,7 +11,12 @@ export {
 } from '../authority/certificate-authority.ts'
 export type { Admission, IssuedChain, IssueRequest } from '../authority/certificate-issuer.ts'
 export { mayBeCalledBack } from '../address.ts'
-export { createCoordinatorCredentials, type CoordinatorCredentialsNeeds } from '../authority/coordinator-credentials.ts'
+export {
+  authoritySource,
+  createCoordinatorCredentials,
+  followAuthority,
+  type CoordinatorCredentialsNeeds,
+} from '../authority/coordinator-credentials.ts'
 export { createEnrolment, type EnrolmentNeeds, type EnrolmentOptions } from '../enrolment/enrolment.ts'
 export { createPeerAuthority, issuePeerCertificate } from '../authority/peer-authority.ts'
 export { RevocationLog } from '../authority/revocation-log.ts'

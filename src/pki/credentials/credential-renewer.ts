@@ -60,6 +60,8 @@ export interface CredentialRenewerNeeds {
 export interface CredentialRenewerOptions {
   nodeId: NodeId
   role: NodeRole
+  /** Whether a stored certificate is used whatever its role, because the node has been promoted or demoted before. */
+  hasVariableRole?: boolean
   /** Returns the names for the certificate. Called for each request. */
   dnsNames: () => readonly string[]
   ipAddresses: () => readonly string[]
@@ -191,7 +193,7 @@ export class CredentialRenewer implements RenewableCredentials, Component {
     if (!stored) return
     const { identity } = readCertificate(stored.certificateChainPem)
     const { nodeId, role } = this.#options
-    const isSameNode = identity?.nodeId === nodeId && identity.role === role
+    const isSameNode = identity?.nodeId === nodeId && (identity.role === role || this.#options.hasVariableRole === true)
     const isSameCluster =
       !this.#hasNewToken(stored) || rootFingerprints(stored.trustPem).includes(this.#source.token?.caFingerprint ?? '')
     if (isSameNode && isSameCluster) return this.#use(stored)

@@ -90,7 +90,6 @@ export class EnrolmentClient implements CertificateSource {
   #lastWarning = ''
 
   constructor(needs: EnrolmentClientNeeds, options: EnrolmentClientOptions) {
-    assert(options.coordinatorAddresses.length > 0, 'a joining node must have a coordinator address')
     this.#needs = needs
     this.#options = options
     this.addresses = options.coordinatorAddresses
@@ -127,7 +126,8 @@ export class EnrolmentClient implements CertificateSource {
       }
     }
     // A node that has reached its coordinators before keeps retrying. A new node fails immediately if it was given a wrong address.
-    throw known.length > 0 ? (obstacle ?? untrusted) : (untrusted ?? obstacle)
+    const failure = known.length > 0 ? (obstacle ?? untrusted) : (untrusted ?? obstacle)
+    throw failure ?? new PkiError('P2P_CLUSTER_NO_LEADER', 'This node knows no address of another coordinator')
   }
 
   async #trustFrom(address: string, current: TlsMaterial, signal: AbortSignal): Promise<CurrentTrust> {
@@ -313,7 +313,8 @@ export class EnrolmentClient implements CertificateSource {
     const isOurs =
       leaf.keyFingerprint === keyFingerprint(createPublicKey(wanted.key)) &&
       leaf.identity.nodeId === nodeId &&
-      leaf.identity.role === role &&
+      // The leader promotes or demotes a node by renewing its certificate with the other role.
+      (leaf.identity.role === role || wanted.current !== undefined) &&
       leaf.identity.cluster === trust.cluster
     if (!isOurs) throw untrusted(session.address, 'it returned a certificate for a different key or name')
     this.#checkTime(leaf, nonce.time_ms, 'the new certificate')

@@ -1,5 +1,6 @@
 import type { Component } from '../../base/component.ts'
 import { CHALLENGE_PORT } from '../challenge.ts'
+import type { CertificateSource } from './certificate-source.ts'
 import { type ListenChallenge, listenChallenge } from './challenge-server.ts'
 import type { EnrolmentDial } from './coordinator-session.ts'
 import { EnrolmentClient } from './enrolment-client.ts'
@@ -12,6 +13,8 @@ export interface WorkerCredentialsNeeds extends CredentialRenewerNeeds {
   dial: EnrolmentDial
   /** Listens for the coordinator's challenge. Default: a plain HTTP server. */
   listenChallenge?: ListenChallenge
+  /** Returns this node's own CA while the node leads the cluster. That CA is then used instead of the network. */
+  ownAuthority?: () => CertificateSource | undefined
 }
 
 export interface WorkerCredentialsOptions extends CredentialRenewerOptions {
@@ -46,7 +49,7 @@ export function createWorkerCredentials(
   options: WorkerCredentialsOptions,
 ): RenewableCredentials & Component {
   const token = options.join?.token
-  const source = new EnrolmentClient(
+  const client = new EnrolmentClient(
     { ...needs, listenChallenge: needs.listenChallenge ?? listenChallenge },
     {
       nodeId: options.nodeId,
@@ -61,5 +64,13 @@ export function createWorkerCredentials(
       onWaiting: options.onWaiting,
     },
   )
+  const current = (): CertificateSource => needs.ownAuthority?.() ?? client
+  const source: CertificateSource = {
+    token: client.token,
+    addresses: client.addresses,
+    obtain: (wanted, signal) => current().obtain(wanted, signal),
+    trust: (material, signal) => current().trust(material, signal),
+    release: () => client.release(),
+  }
   return new CredentialRenewer(needs, source, options)
 }

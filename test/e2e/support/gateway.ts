@@ -11,7 +11,7 @@ import type { GatewayPlan, Host } from '../../../src/gateway/contract/gateway-ad
 import { createGatewayAdmin, type GatewayAdminNeeds } from '../../../src/gateway/coordinator/index.ts'
 import { createGatewayAgent, createTunnelServer, GatewayProcess, OpenTunnels } from '../../../src/gateway/index.ts'
 import { createRecordSigner, createRecordVerifier } from '../../../src/network/index.ts'
-import { gatewayAuthority } from '../../../src/node/gateway/gateway-parts.ts'
+import { gatewayAuthority } from '../../../src/node/gateway/gateway-control.ts'
 import { createHostProbes } from '../../../src/node/gateway/host-probes.ts'
 import { gatewayLaunchCommand } from '../../../src/node/release-files.ts'
 import { createCertificateAuthority } from '../../../src/pki/coordinator/index.ts'

@@ -34,7 +34,10 @@ async function backups(t: TestContext) {
           clock,
           files: made.disk,
           log: silentLogger,
-          vault,
+          state: {
+            store: vault.store,
+            backup: (file) => vault.backup(file).then(() => vault.status().entries),
+          },
           recovery,
           secretValue: (name) => scene.secrets[name],
           run: async (job) => {

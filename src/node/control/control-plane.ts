@@ -1,0 +1,151 @@
+import { X509Certificate } from 'node:crypto'
+import { join } from 'node:path'
+import type { HttpApiNeeds } from '../../api/index.ts'
+import { contextOfNode } from '../../deploy/index.ts'
+import { dashboardOrigin } from '../../gateway/index.ts'
+import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
+import { backupStatus } from '../backup/backup-status.ts'
+import type { ScheduledBackups } from '../backup/scheduled-backups.ts'
+import type { BuiltNode } from '../build-services.ts'
+import { observedSecrets } from '../development.ts'
+import { createGatewayControl, type GatewayControl } from '../gateway/gateway-control.ts'
+import type { ComponentStack } from '../lifecycle.ts'
+import { createSavedMembers } from '../membership/saved-members.ts'
+import type { NodeOptions } from '../options.ts'
+import { type Orchestration, startOrchestration } from '../services/orchestration.ts'
+import { createTimeline } from '../telemetry/timeline.ts'
+import type { Authority } from '../trust/authority.ts'
+import { createCertificateReissuer } from '../trust/certificate-reissuer.ts'
+import { createOidcLogin } from '../trust/oidc-login.ts'
+import { createStateFileWriter } from '../trust/state-file-writer.ts'
+import { createMachineInstaller } from '../upgrade/machine-installer.ts'
+import { builtInServices } from './built-ins.ts'
+import type { CoordinatorParts } from './coordinator-parts.ts'
+import type { Term } from './term.ts'
+
+/** The timeout is short because the worker responds as soon as it has scheduled the renewal. */
+const RENEW_TIMEOUT_MS = 10_000
+
+/** What the components of the control plane are built from. */
+export interface ControlPlaneNeeds {
+  node: BuiltNode
+  coordinator: CoordinatorParts
+  authority: Authority
+  term: Term
+}
+
+/** The components that change the cluster's state. They run only on the leader, and are created again for each term. */
+export interface ControlPlane {
+  deployments: Orchestration
+  gateways: GatewayControl
+  /** Components used by the HTTP API. */
+  api: Partial<HttpApiNeeds>
+  backupStatus(): ReturnType<typeof backupStatus>
+  /** Announces the term and starts the components. Requires running services and gossip. */
+  start(): Promise<void>
+}
+
+/** Creates the control plane and registers its built-in services, which load the cluster's state. */
+export async function buildControlPlane(
+  stack: ComponentStack,
+  needs: ControlPlaneNeeds,
+  options: NodeOptions,
+): Promise<ControlPlane> {
+  const { node, coordinator, authority, term } = needs
+  const { config, log, development } = options
+  const { gossip, identity, services, trust } = node
+  const { ca, enrolment, recovery } = authority
+
+  const machineInstaller = createMachineInstaller(
+    { enrolment, identity: trust.credentials, clock, log },
+    { directory: join(config.stateDirectory, 'install') },
+  )
+  if (machineInstaller) await stack.start(machineInstaller)
+  const deployments = await startOrchestration(stack, needs, options)
+  const gateways = await createGatewayControl(needs, deployments.admin.deployments, options)
+  const backups = await createBackups(needs, options, deployments.secretValue)
+  const oidc = config.oidc && (await createOidcLogin(config.oidc, log, deployments.secretValue))
+  const timeline = createTimeline(
+    {
+      ...coordinator,
+      log,
+      membership: gossip,
+      store: term.store,
+      audit: node.audit,
+      deployments: deployments.admin.deployments,
+      checkHost: gateways.checkHost,
+      attention: () => [...coordinator.metrics.attention(), ...(backups?.attention() ?? [])],
+      backups,
+      isRevoked: (peerId) => ca.holder(peerId)?.revoked_at_ms !== undefined,
+    },
+    {
+      cluster: identity.cluster,
+      dashboardUrl: () => `${dashboardOrigin(gateways.admin) ?? node.url()}/dashboard`,
+      alerts: config.alerts,
+    },
+  )
+  const renew = async (worker: string, signal: AbortSignal): Promise<void> => {
+    const context = contextOfNode({ clock, random }, identity, 'trust', RENEW_TIMEOUT_MS, signal)
+    await services.call('system/renew_certificate', {}, context, worker)
+  }
+  await stack.start(builtInServices(services, deployments.definitions))
+  await stack.start(authority.publish(gossip))
+  const caSinceMs = new X509Certificate(ca.trust.ca_certificate).validFromDate.getTime()
+
+  return {
+    deployments,
+    gateways,
+    api: {
+      ...authority.api,
+      ...timeline.admin,
+      ...deployments.admin,
+      ...(development && { secrets: observedSecrets(deployments.admin.secrets, development) }),
+      ...(machineInstaller && { machineInstaller }),
+      ...(oidc && { oidc }),
+      dashboard: coordinator.metrics,
+      gatewayAdmin: gateways.admin,
+      hostRecovery: gateways.admin.recovery,
+      hostSignIns: gateways.signIns,
+    },
+    backupStatus: () =>
+      backupStatus(backups?.status() ?? [], {
+        vaultPath: config.storagePath,
+        sinceMs: Math.max(caSinceMs, recovery.restoredAtMs ?? 0),
+        nowMs: clock.wallMs(),
+        onlyHere: deployments.servicesOnlyHere(),
+      }),
+    async start() {
+      await stack.start(createSavedMembers({ store: term.store, gossip, clock, log }))
+      // Nodes accept plans only from the leader, so announce the term before the first plan is sent.
+      gossip.update({ term: term.number, services: services.records() })
+      for (const component of [
+        authority.caRotation.follow(gossip),
+        ...deployments.components,
+        gateways.admin,
+        ...timeline.components,
+        createCertificateReissuer({ membership: gossip, ca, recovery, log, renew }),
+        createStateFileWriter({ authority, membership: gossip, log }, { url: node.url }),
+      ]) {
+        await stack.start(component)
+      }
+    },
+  }
+}
+
+/** Imports the backup code only if backups are configured. */
+async function createBackups(
+  { node: { unlock, identity, rootKeyEntry }, authority: { ca, recovery }, term }: ControlPlaneNeeds,
+  { config: { backup, stateDirectory }, log }: NodeOptions,
+  secretValue: (name: string) => string | undefined,
+): Promise<ScheduledBackups | undefined> {
+  if (!backup) return undefined
+  const [{ createScheduledBackups }, { backupRunner }] = await Promise.all([
+    import('../backup/scheduled-backups.ts'),
+    import('../backup/backup-process.ts'),
+  ])
+  const fingerprint = ca.trust.ca_fingerprint
+  return createScheduledBackups(
+    { clock, files, log, state: term, recovery, secretValue, run: backupRunner(clock) },
+    { ...backup, unlock, rootKeyEntry, cluster: identity.cluster, fingerprint, stateDirectory },
+  )
+}

@@ -1,0 +1,80 @@
+import { join } from 'node:path'
+import { VERSION } from '../../base/version.ts'
+import { systemClock as clock, systemFiles as files } from '../../platform/index.ts'
+import {
+  createClusterMetrics,
+  createEventStore,
+  createLogStore,
+  createMetricsDashboardService,
+  createMetricStore,
+  storeThreads,
+} from '../../telemetry/coordinator/index.ts'
+import type { ClusterMetrics, LogStore } from '../../telemetry/index.ts'
+import type { BuiltNode } from '../build-services.ts'
+import type { ComponentStack } from '../lifecycle.ts'
+import type { NodeOptions } from '../options.ts'
+import { logStoreThreadUrl } from '../release-files.ts'
+import { builtInServices } from './built-ins.ts'
+
+/** The stores that every coordinator keeps on its own disk, whether or not it leads. */
+export interface CoordinatorParts {
+  logs: LogStore
+  timeline: ReturnType<typeof createEventStore>
+  metrics: ClusterMetrics
+}
+
+/** Opens the log, event and metric databases, which share a thread. */
+export async function startCoordinatorParts(
+  stack: ComponentStack,
+  node: BuiltNode,
+  { config, log }: NodeOptions,
+): Promise<CoordinatorParts> {
+  const { services, identity } = node
+  const needs = { clock, files, log, openThread: storeThreads(logStoreThreadUrl()) }
+  const directory = (name: string): string => join(config.stateDirectory, name)
+  const logs = await stack.start(
+    createLogStore(needs, {
+      directory: directory('logs'),
+      retentionMs: config.logRetentionMs,
+      bytesMax: config.logStoreBytesMax,
+    }),
+  )
+  const timeline = await stack.start(createEventStore(needs, { directory: directory('events') }))
+  const metrics = clusterMetrics(node)
+  const histories = {
+    nodes: metrics.nodeHistories,
+    services: metrics.serviceHistories,
+    usage: metrics.usageHistories,
+    hosts: metrics.hostHistories,
+  }
+  await stack.start(createMetricStore({ ...needs, histories }, { directory: directory('metrics') }))
+  const dashboard = createMetricsDashboardService(
+    { clock, calls: services, metrics, nodeId: identity.nodeId },
+    { softwareVersion: VERSION },
+  )
+  await stack.start(builtInServices(services, [dashboard]))
+  return { logs, timeline, metrics }
+}
+
+/** On a standby, the desired state that the metrics are compared with is empty. */
+function clusterMetrics({ gossip, control }: BuiltNode): ClusterMetrics {
+  const deployments = () => control.plane?.deployments.admin.deployments
+  return createClusterMetrics({
+    clock,
+    membership: gossip,
+    gatewayAdmin: {
+      gateways: () => control.plane?.gateways.view.gateways() ?? [],
+      hosts: () => control.plane?.gateways.view.hosts() ?? [],
+    },
+    drained: () => new Set(deployments()?.drains().keys()),
+    // A job that is idle between runs must not be reported as missing instances.
+    wanted: () =>
+      new Map(
+        deployments()
+          ?.list()
+          .map(({ deployment, wanted }) => [deployment.service, deployment.job ? 0 : wanted]),
+      ),
+    waiting: () => control.authority?.enrolment.pending() ?? [],
+    serverCertificates: () => control.authority?.ca.serverCertificates() ?? [],
+  })
+}

@@ -1,0 +1,17 @@
+import { type ControlStore, getJson } from '../../base/control-store.ts'
+import type { NodeRole } from '../../base/identity.ts'
+import type { IdentityEntries } from '../../pki/index.ts'
+
+const KEY = 'node/role'
+
+/** The role of a node that has been part of a group of coordinators. It overrides `coordinator_mode`. */
+export interface StoredRole {
+  role: NodeRole
+  /** The vault entries of the node's certificate. Their default names depend on `coordinator_mode`, which may be edited later. */
+  entries: IdentityEntries
+}
+
+/** @returns undefined if the node still has the role that it started with */
+export function loadStoredRole(store: ControlStore): Promise<StoredRole | undefined> {
+  return getJson<StoredRole>(store, KEY)
+}

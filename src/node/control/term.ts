@@ -1,0 +1,60 @@
+import type { ControlStore } from '../../base/control-store.ts'
+import { StorageError } from '../../base/errors.ts'
+
+/** One period during which this node runs the control plane. */
+export interface Term {
+  /** Published in the gossip record. Undefined for a single coordinator, which is never elected. */
+  number: number | undefined
+  /** The cluster's entries. */
+  store: ControlStore
+  /** Whether other coordinators can take over, because the store is etcd. */
+  isShared: boolean
+  /** Vault entry of the root CA's key, if it is not the default. */
+  rootKeyEntry?: string | undefined
+  /** Writes the cluster's entries to a new vault file. @returns the number of entries */
+  backup(file: string): Promise<number>
+  /** Called once the control plane has stopped. After it resolves, nothing more is written to `store`. */
+  close(): Promise<void>
+  /** Called if the control plane fails to start. Without it, the failure is thrown. */
+  onFailure?: (error: unknown) => void
+}
+
+/**
+ * Wraps the vault's store for one term. A request that outlives the control plane must not write to the vault, because the entries may have
+ * been copied to etcd in the meantime.
+ */
+export function closableStore(store: ControlStore): Pick<Term, 'store' | 'close'> {
+  const writes = new Set<Promise<unknown>>()
+  let isClosed = false
+  const requireOpen = (): void => {
+    if (isClosed) throw new StorageError('P2P_CLUSTER_NO_LEADER', 'The control plane has stopped. Try again')
+  }
+  const read = async <T>(load: () => Promise<T>): Promise<T> => {
+    requireOpen()
+    return load()
+  }
+  const write = async <T>(commit: () => Promise<T>): Promise<T> => {
+    requireOpen()
+    const writing = commit()
+    writes.add(writing)
+    return writing.finally(() => writes.delete(writing))
+  }
+  return {
+    store: {
+      get revision() {
+        return store.revision
+      },
+      get: (key) => read(() => store.get(key)),
+      range: (prefix, limit) => read(() => store.range(prefix, limit)),
+      watch: (prefix, options) => store.watch(prefix, options),
+      transact: (transaction) => write(() => store.transact(transaction)),
+      grantLease: (ttlMs) => write(() => store.grantLease(ttlMs)),
+      keepAlive: (leaseId) => write(() => store.keepAlive(leaseId)),
+      revokeLease: (leaseId) => write(() => store.revokeLease(leaseId)),
+    },
+    async close() {
+      isClosed = true
+      await Promise.allSettled(writes)
+    },
+  }
+}

@@ -1,0 +1,77 @@
+import type { Component } from '../../base/component.ts'
+import type { NodeId } from '../../base/identity.ts'
+import { VERSION } from '../../base/version.ts'
+import type { ArtifactDigest, DeploymentStatus } from '../../deploy/contract/deployment.ts'
+import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
+import type { ClusterRecovery } from '../../deploy/contract/recovery.ts'
+import type { Secrets } from '../../deploy/contract/secrets.ts'
+import { createDeployCoordinator, createUpgradeCoordinator } from '../../deploy/coordinator/index.ts'
+import { type ArtifactRepository, createArtifactRepository } from '../../deploy/index.ts'
+import { systemClock as clock, systemRandom as random } from '../../platform/index.ts'
+import type { ServiceDefinition } from '../../service/index.ts'
+import type { ControlPlaneNeeds } from '../control/control-plane.ts'
+import type { ComponentStack } from '../lifecycle.ts'
+import type { NodeOptions } from '../options.ts'
+
+/** The leader's deployment components, which create the plans and run upgrades. */
+export interface Orchestration {
+  /** Built-in services. They load the stored state when they start. */
+  definitions: ServiceDefinition[]
+  /** Start these after services and gossip. */
+  components: Component[]
+  secretValue: (name: string) => string | undefined
+  /** Returns the services whose bundle exists only on this coordinator. */
+  servicesOnlyHere: () => string[]
+  sign: ArtifactRepository['sign']
+  holdersOf: (digest: ArtifactDigest) => NodeId[]
+  /** Components used by the HTTP API. */
+  admin: { deployments: Orchestrator; secrets: Secrets; artifacts: ArtifactRepository; recovery: ClusterRecovery }
+}
+
+/** Creates the leader's deployment components and starts accepting uploads. */
+export async function startOrchestration(
+  stack: ComponentStack,
+  { node, authority: { recovery }, term }: ControlPlaneNeeds,
+  { config, log }: NodeOptions,
+): Promise<Orchestration> {
+  const { identity, signer, verifier, services } = node
+  const { store, describe } = node.deployments
+  const common = { clock, random, log, membership: node.gossip, calls: services, store: term.store }
+  const options = { identity, softwareVersion: VERSION }
+  const repository = await stack.start(createArtifactRepository({ store, signer, clock, log }, identity))
+  const deployed = (): DeploymentStatus[] => coordinator.orchestrator.list()
+  const upgrades = createUpgradeCoordinator({ ...common, artifacts: store, deployments: deployed }, options)
+  const withRelease = (digests: ReadonlySet<ArtifactDigest>): ReadonlySet<ArtifactDigest> => {
+    const release = upgrades.artifactInUse()
+    return release === undefined ? digests : new Set([...digests, release])
+  }
+  const coordinator = createDeployCoordinator(
+    {
+      ...common,
+      signer,
+      verifier,
+      recovery,
+      artifacts: {
+        get: (digest) => store.get(digest),
+        describe,
+        keepOnly: (keep, needed) => repository.keepOnly(withRelease(keep), withRelease(needed)),
+      },
+      isReserved: (name) => services.get(name)?.isBuiltin ?? false,
+    },
+    { ...options, versionsKept: config.serviceVersionsKept },
+  )
+  return {
+    definitions: [upgrades.service, ...coordinator.services],
+    components: [coordinator, upgrades],
+    secretValue: (name) => coordinator.secretValue(name),
+    servicesOnlyHere: () => coordinator.servicesOnlyHere(),
+    sign: (digest) => repository.sign(digest),
+    holdersOf: (digest) => coordinator.holdersOf(digest),
+    admin: {
+      deployments: coordinator.orchestrator,
+      secrets: coordinator.secrets,
+      artifacts: repository,
+      recovery: coordinator.recovery,
+    },
+  }
+}

@@ -107,6 +107,8 @@ export class AlertMachine {
     const isWorse = alert.state === 'firing' && alert.severity !== 'error' && condition.severity === 'error'
     Object.assign(alert, condition)
     alert.seenMs = nowMs
+    if (alert.isCleared) step.isChanged = true
+    delete alert.isCleared
     if (isWorse) {
       step.isChanged = true
       // The alert has become more severe, so the earlier acknowledgement no longer applies.
@@ -140,7 +142,10 @@ export class AlertMachine {
     }
     const steadyQuietMs = isDisproved ? DISPROVED_QUIET_MS : QUIET_MS
     const quietMs = isFlapping(alert, nowMs) ? FLAPPING_QUIET_MS : steadyQuietMs
+    if (!alert.isCleared) step.isChanged = true
+    alert.isCleared = true
     if (nowMs - alert.seenMs < quietMs) return
+    delete alert.isCleared
     alert.state = 'resolved'
     alert.resolvedMs = nowMs
     step.isChanged = true

@@ -41,6 +41,7 @@ export function alertWire(alert: Alert, silences: readonly ActiveSilence[], nowM
     fired_at: isoTime(firedMs.at(-1) ?? sinceMs),
     ...(resolvedMs !== undefined && { resolved_at: isoTime(resolvedMs) }),
     is_flapping: isFlapping(alert, nowMs),
+    ...(alert.isCleared && { is_cleared: true }),
     ...(acknowledged && {
       acknowledged: {
         by: acknowledged.by,

@@ -27,6 +27,8 @@ export interface Alert extends Condition {
   sinceMs: number
   /** When the problem was last observed. */
   seenMs: number
+  /** Set while the alert is still firing although its problem is absent, which is the case during the quiet period. */
+  isCleared?: true
   /** The times at which the alert most recently started firing, oldest first. */
   firedMs: number[]
   resolvedMs?: number | undefined

@@ -73,12 +73,11 @@ export class CurrentProblems {
     const drained = new Set(deployments.drains().keys())
     const isChanged = this.#absent.update(membership.members(), { drained, isRevoked }, nowMs)
     const deployed = deployments.list()
+    const items = attention()
     const conditions = [
-      ...attention()
-        .flatMap(conditionOf)
-        .map((condition) => withReason(condition, deployed)),
+      ...items.flatMap(conditionOf).map((condition) => withReason(condition, deployed)),
       ...this.#errors.conditions(nowMs),
-      ...this.#crashLoops.conditions(nowMs),
+      ...this.#crashLoops.conditions(nowMs, (service) => items.some(({ id }) => id === `service/${service}`)),
       ...this.#absent.conditions(nowMs),
       ...neverStarted(deployed),
       ...skippedRuns(deployed, nowMs),

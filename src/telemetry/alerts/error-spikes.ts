@@ -9,18 +9,33 @@ const BEFORE_MINUTES = 60
 const ERRORS_MIN = 20
 /** The error rate must be at least this multiple of the baseline. */
 const SPIKE_FACTOR = 4
+/** A spike is over once there has been no error for this long, and for {@link QUIET_GAPS} times the mean gap between its errors. */
+const QUIET_MS = 15_000
+const QUIET_GAPS = 4
 const NODES_MAX = 4_096
+
+interface Errors {
+  /** Number of errors, by minute. */
+  minutes: Map<number, number>
+  /** Times of the latest {@link ERRORS_MIN} errors. */
+  latest: number[]
+  /** Whether a spike was reported after the last error. Errors that arrive late are reported once, although they are already over. */
+  isReported: boolean
+}
 
 /** Counts logged errors per node and minute, and detects spikes. */
 export class ErrorSpikes {
-  readonly #nodes = new Map<NodeId, Map<number, number>>()
+  readonly #nodes = new Map<NodeId, Errors>()
 
   add(nodeId: NodeId, nowMs: number): void {
-    let minutes = this.#nodes.get(nodeId)
-    if (!minutes) {
+    let known = this.#nodes.get(nodeId)
+    if (!known) {
       if (this.#nodes.size >= NODES_MAX) return
-      this.#nodes.set(nodeId, (minutes = new Map()))
+      this.#nodes.set(nodeId, (known = { minutes: new Map(), latest: [], isReported: false }))
     }
+    const { minutes, latest } = known
+    known.isReported = false
+    if (latest.push(nowMs) > ERRORS_MIN) latest.shift()
     const minute = Math.floor(nowMs / MINUTE_MS)
     minutes.set(minute, (minutes.get(minute) ?? 0) + 1)
   }
@@ -28,7 +43,8 @@ export class ErrorSpikes {
   conditions(nowMs: number): Condition[] {
     const minute = Math.floor(nowMs / MINUTE_MS)
     const found: Condition[] = []
-    for (const [nodeId, minutes] of this.#nodes) {
+    for (const [nodeId, known] of this.#nodes) {
+      const { minutes, latest } = known
       let now = 0
       let before = 0
       for (const [at, errors] of minutes) {
@@ -40,6 +56,10 @@ export class ErrorSpikes {
       if (minutes.size === 0) this.#nodes.delete(nodeId)
       const usual = (before * NOW_MINUTES) / BEFORE_MINUTES
       if (now < ERRORS_MIN || now < SPIKE_FACTOR * usual) continue
+      const lastMs = Math.max(...latest)
+      const gapMs = (lastMs - Math.min(...latest)) / latest.length
+      if (known.isReported && nowMs - lastMs >= Math.max(QUIET_MS, QUIET_GAPS * gapMs)) continue
+      known.isReported = true
       found.push({
         id: `logs/${nodeId}`,
         severity: 'warning',

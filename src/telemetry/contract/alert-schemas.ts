@@ -29,6 +29,10 @@ const ALERT = z
     since: describe(z.iso.datetime(), 'When the problem began'),
     fired_at: z.iso.datetime(),
     resolved_at: z.iso.datetime().optional(),
+    is_cleared: describe(
+      z.literal(true).optional(),
+      'Set while the alert is firing but its problem is absent. The alert resolves unless the problem returns',
+    ),
     is_flapping: describe(
       z.boolean(),
       'Whether the alert has fired so often that it resolves only after the problem has been absent for 15 minutes',

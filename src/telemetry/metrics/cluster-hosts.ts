@@ -68,6 +68,12 @@ export class ClusterHosts {
     })
   }
 
+  /** Adds each host's current requests to the calls of the service that it routes to. */
+  addRequests(services: ReadonlyMap<string, { calls: CallSums }>): void {
+    const callsOf = new Map(this.#routing.hosts().map(({ host, service = '' }) => [host, services.get(service)?.calls]))
+    this.#addReports(callsOf)
+  }
+
   /** Adds a point to the history of each host. */
   sample(): void {
     for (const [host, sums] of this.#sums()) this.histories.add(host, this.#clock.wallMs(), callValuesOf(sums))
@@ -129,6 +135,12 @@ export class ClusterHosts {
 
   #sums(): Map<string, CallSums> {
     const sums = new Map(this.#routing.hosts().map(({ host }) => [host, emptySums()]))
+    this.#addReports(sums)
+    return sums
+  }
+
+  /** @param sums where to add each host's requests */
+  #addReports(sums: ReadonlyMap<string, CallSums | undefined>): void {
     for (const { hosts, seconds, receivedMs } of this.#gateways.values()) {
       if (this.#clock.nowMs() - receivedMs >= FRESH_MS) continue
       for (const [host, calls] of hosts) {
@@ -136,6 +148,5 @@ export class ClusterHosts {
         if (sum) addCalls(sum, calls, seconds)
       }
     }
-    return sums
   }
 }

@@ -100,6 +100,7 @@ class ReportedMetrics implements ClusterMetrics {
     this.nodeHistories.add(nodeId, nowMs, valuesOf(report.metrics))
     this.#nodes.set(nodeId, report)
     this.#hosts.report(nodeId, report.gateway, report.seconds)
+    this.#attention.countCalls(report.services)
     if (++this.#reports % SWEEP_EVERY_REPORTS === 0) this.#sweep()
     if (nodeId === this.#self) {
       this.#hosts.sample()
@@ -264,7 +265,9 @@ class ReportedMetrics implements ClusterMetrics {
   }
 
   #serviceSums(): Map<string, ServiceSums> {
-    return sumServices(this.#nodes.alive(), (known) => this.#nodes.isFresh(known))
+    const services = sumServices(this.#nodes.alive(), (known) => this.#nodes.isFresh(known))
+    this.#hosts.addRequests(services)
+    return services
   }
 
   #servicesOf(known: KnownNode): Record<string, NodeService> {

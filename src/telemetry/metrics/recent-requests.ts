@@ -2,49 +2,77 @@ import { MINUTE_MS } from '../../base/time.ts'
 
 /** Window length in minutes, including the current minute. */
 export const RECENT_MINUTES = 5
+/** Failures are forgotten early only if there has been none for this long. */
+const RECOVERY_MS = 10_000
+/** They are also kept until the successes since would be this unlikely at the earlier failure rate. Without traffic, nothing proves a recovery. */
+const RECOVERY_CHANCE = 0.05
 
-interface Minute {
-  minute: number
+export interface RequestCounts {
   requests: number
   failures: number
 }
 
-/** Counts each host's requests and failures over the last few minutes. */
-export class RecentRequests {
-  readonly #hosts = new Map<string, Minute[]>()
-  readonly #hostsMax: number
+interface Minute extends RequestCounts {
+  minute: number
+}
 
-  constructor(hostsMax: number) {
-    this.#hostsMax = hostsMax
+interface History {
+  minutes: Minute[]
+  /** The latest failure, the failure rate at that time, and the number of successes since. */
+  lastFailure?: { atMs: number; share: number; successes: number } | undefined
+}
+
+/** Counts the requests and failures of each host or service over the last few minutes, or since it recovered. */
+export class RecentRequests {
+  readonly #histories = new Map<string, History>()
+  readonly #namesMax: number
+
+  constructor(namesMax: number) {
+    this.#namesMax = namesMax
   }
 
-  add(host: string, nowMs: number, { calls, errors }: { calls: number; errors: number }): void {
+  add(name: string, nowMs: number, { calls, errors }: { calls: number; errors: number }): void {
     const minute = Math.floor(nowMs / MINUTE_MS)
-    const known = this.#hosts.get(host)
-    if (!known && this.#hosts.size >= this.#hostsMax) this.#evictIdle(minute)
-    if (!known && this.#hosts.size >= this.#hostsMax) return
-    const minutes = known?.filter((one) => isRecent(one, minute)) ?? []
-    const present = minutes.find((one) => one.minute === minute)
+    const known = this.#histories.get(name)
+    if (!known && this.#histories.size >= this.#namesMax) this.#evictIdle(minute)
+    if (!known && this.#histories.size >= this.#namesMax) return
+    const history = known ?? { minutes: [] }
+    this.#histories.set(name, history)
+    history.minutes = history.minutes.filter((one) => isRecent(one, minute))
+    const present = history.minutes.find((one) => one.minute === minute)
     if (present) {
       present.requests += calls
       present.failures += errors
-    } else minutes.push({ minute, requests: calls, failures: errors })
-    this.#hosts.set(host, minutes)
+    } else history.minutes.push({ minute, requests: calls, failures: errors })
+    if (errors > 0) {
+      const { requests, failures } = totalOf(history.minutes)
+      history.lastFailure = { atMs: nowMs, share: failures / requests, successes: 0 }
+    } else if (history.lastFailure) history.lastFailure.successes += calls
   }
 
-  of(host: string, nowMs: number): { requests: number; failures: number } {
+  of(name: string, nowMs: number): RequestCounts {
+    const history = this.#histories.get(name)
+    if (history && hasRecovered(history, nowMs)) this.#histories.delete(name)
     const minute = Math.floor(nowMs / MINUTE_MS)
-    const recent = (this.#hosts.get(host) ?? []).filter((one) => isRecent(one, minute))
-    return {
-      requests: recent.reduce((sum, { requests }) => sum + requests, 0),
-      failures: recent.reduce((sum, { failures }) => sum + failures, 0),
-    }
+    return totalOf(this.#histories.get(name)?.minutes.filter((one) => isRecent(one, minute)) ?? [])
   }
 
   #evictIdle(minute: number): void {
-    for (const [host, minutes] of this.#hosts) {
-      if (!minutes.some((one) => isRecent(one, minute))) this.#hosts.delete(host)
+    for (const [name, { minutes }] of this.#histories) {
+      if (!minutes.some((one) => isRecent(one, minute))) this.#histories.delete(name)
     }
+  }
+}
+
+function hasRecovered({ lastFailure }: History, nowMs: number): boolean {
+  if (!lastFailure || nowMs - lastFailure.atMs < RECOVERY_MS) return false
+  return (1 - lastFailure.share) ** lastFailure.successes < RECOVERY_CHANCE
+}
+
+function totalOf(minutes: readonly Minute[]): RequestCounts {
+  return {
+    requests: minutes.reduce((sum, { requests }) => sum + requests, 0),
+    failures: minutes.reduce((sum, { failures }) => sum + failures, 0),
   }
 }
 

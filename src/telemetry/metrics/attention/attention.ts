@@ -2,6 +2,7 @@ import type { NodeId } from '../../../base/identity.ts'
 import type { MemberStatus } from '../../../base/member.ts'
 import { DAY_MS, HOUR_MS } from '../../../base/time.ts'
 import type { AttentionItem } from '../../contract/dashboard-schemas.ts'
+import { RECENT_MINUTES, type RequestCounts } from '../recent-requests.ts'
 import { spanText } from '../../timeline/why/cause.ts'
 
 /** Inputs for detecting problems. Times are Unix milliseconds on the coordinator's clock. */
@@ -45,6 +46,8 @@ export interface ServiceFacts {
   starting: number
   /** The nodes on which the service is failing, with reasons. */
   failing: readonly { nodeId: NodeId; reason: string | undefined }[]
+  /** RPC calls and failures in the last few minutes. */
+  recent?: RequestCounts
 }
 
 export interface MachineFacts {
@@ -86,12 +89,17 @@ const DISK_FULL_WARNING_HOURS = 24
 const CLOCK_WARNING_MS = 5_000
 const CLOCK_ERROR_MS = 60_000
 
+/** Calls are reported as failing only if most of them fail, because a service also returns errors for its callers' mistakes. */
+const CALL_FAILURES_MIN = 10
+const CALL_FAILURES_SHARE = 0.5
+
 /** Lists the current problems without duplicates, sorted by severity and then by ID. */
 export function attentionOf(facts: AttentionFacts): Attention[] {
   const items = [
     ...facts.members.flatMap(memberAttention),
     ...(facts.claimants ?? []).map(claimantAttention),
     ...facts.services.flatMap(serviceAttention),
+    ...facts.services.flatMap(callAttention),
     ...facts.machines.flatMap((machine) => [
       ...certificateAttention(machine, facts.nowMs),
       ...diskAttention(machine),
@@ -169,6 +177,22 @@ function serviceAttention({ name, wanted, running, healthy, starting, failing }:
       remedy: "Open the service's page to see why the other instances have not started.",
       service: name,
       isPassing: true,
+    },
+  ]
+}
+
+function callAttention({ name, wanted, recent }: ServiceFacts): Attention[] {
+  const { requests = 0, failures = 0 } = recent ?? {}
+  if (wanted === 0 || failures < CALL_FAILURES_MIN || failures < requests * CALL_FAILURES_SHARE) return []
+  return [
+    {
+      id: `service/${name}/calls`,
+      severity: 'error',
+      title: `Calls to ${name} are failing`,
+      brief: 'is returning errors',
+      detail: `${failures} of ${requests} calls (${Math.round((failures / requests) * 100)} %) failed in the last ${RECENT_MINUTES} minutes.`,
+      remedy: `View the errors: p2p logs ${name} --level WARNING`,
+      service: name,
     },
   ]
 }

@@ -17,7 +17,9 @@ import { diskPercentPerHour } from './disk-forecast.ts'
 import { TaskAttention } from './task-attention.ts'
 import type { HistoryTable } from '../history-table.ts'
 import type { KnownNode } from '../node-reports.ts'
+import { RecentRequests } from '../recent-requests.ts'
 import type { ServiceSums } from '../service-sums.ts'
+import { hasProcess } from '../usage-values.ts'
 
 export interface ClusterAttentionNeeds {
   clock: Clock
@@ -39,6 +41,8 @@ export interface ClusterAttentionNeeds {
 const GROWTH_EVERY_MS = 60_000
 /** After this coordinator starts, nodes have this long to report their services. */
 const FIRST_REPORTS_MS = 30_000
+/** Maximum number of services whose recent calls are counted. */
+const CALLED_MAX = 2_048
 
 /** Gathers the problems that need attention from all of the coordinator's data. */
 export class ClusterAttention {
@@ -46,6 +50,7 @@ export class ClusterAttention {
   readonly #histories: Pick<HistoryTable<HistoryPoint>, 'get'>
   readonly #log = new AttentionLog()
   readonly #tasks = new TaskAttention()
+  readonly #calls = new RecentRequests(CALLED_MAX)
   readonly #startedMs: number
   #diskGrowth = new Map<NodeId, number>()
   #diskGrowthMs = Number.NEGATIVE_INFINITY
@@ -59,6 +64,13 @@ export class ClusterAttention {
 
   get items(): AttentionItem[] {
     return this.#log.items
+  }
+
+  /** Counts the RPC calls in one node's report. */
+  countCalls(services: Readonly<Record<string, { calls: number; errors: number }>>): void {
+    for (const [name, counts] of Object.entries(services)) {
+      if (counts.calls > 0) this.#calls.add(name, this.#needs.clock.wallMs(), counts)
+    }
   }
 
   /** The list of nodes includes dead nodes, because the disk, clock and certificate problems that they last reported still apply. */
@@ -96,7 +108,13 @@ export class ClusterAttention {
       membership.members().every(({ record, status }) => status !== 'alive' || heard.has(record.nodeId))
     const absent = isComplete ? [...wanted].filter(([name]) => !reported.has(name)) : []
     return [
-      ...[...reported].map(([name, sums]) => ({ name, ...sums, wanted: wanted.get(name) ?? sums.wanted })),
+      ...[...reported].map(([name, sums]) => ({
+        name,
+        ...sums,
+        wanted: wanted.get(name) ?? sums.wanted,
+        // Built-in services are excluded, because nodes routinely ask them for things that may not exist.
+        ...((wanted.has(name) || hasProcess(sums.usage)) && { recent: this.#calls.of(name, clock.wallMs()) }),
+      })),
       ...absent.map(([name, count]) => ({ name, wanted: count, running: 0, healthy: 0, starting: 0, failing: [] })),
     ]
   }

@@ -91,6 +91,16 @@ export function whyService(facts: ServiceWhyFacts): WhyAnswer {
     )
   }
   const logged = recentErrors(facts)
+  const failing = facts.attention.find(
+    ({ id, service }) => service === name && (id === `service/${name}/calls` || id.startsWith('host/')),
+  )
+  if (failing) {
+    const { title, detail, remedy, since } = failing
+    const text = `${title}: ${detail}`
+    if (logged) sentences.push(text.replace(/\.$/, ''))
+    const found = logged ?? { what: 'errors', text, sinceMs: Date.parse(since) }
+    return answerOf(subject, { state: 'degraded', sentences }, found, facts, { remedy })
+  }
   if (logged) {
     sentences.push('However, it is logging errors')
     return answerOf(subject, { state: 'degraded', sentences }, logged, facts)

@@ -216,18 +216,45 @@ describe('errors in the log', () => {
     )
     assert.deepEqual(rise.conditions(start + 70 * MINUTE), [])
   })
+
+  test('stop counting as a spike 15 s after the last one', () => {
+    const rise = new ErrorSpikes()
+    for (let i = 0; i < 60; i++) rise.add('busy', HOUR + i * S)
+    assert.equal(rise.conditions(HOUR + 73 * S).length, 1)
+    assert.deepEqual(rise.conditions(HOUR + 74 * S), [])
+  })
 })
 
 describe('a service in a crash loop', () => {
   test('raises an alert even if it is healthy in between, but not for old exits', () => {
     const ends = new CrashLoops()
     for (let i = 0; i < 4; i++) ends.add('hello', i * 30 * S, 'it ended with exit code 3')
-    assert.deepEqual(ends.conditions(2 * MINUTE), [])
+    assert.deepEqual(
+      ends.conditions(2 * MINUTE, () => false),
+      [],
+    )
     ends.add('hello', 2 * MINUTE, 'it ran out of memory')
-    const [condition] = ends.conditions(3 * MINUTE)
+    const [condition] = ends.conditions(3 * MINUTE, () => false)
     assert.deepEqual([condition?.id, condition?.severity], ['service/hello/ends', 'error'])
     assert.match(condition?.detail ?? '', /Last reason: it ran out of memory/)
-    assert.deepEqual(ends.conditions(13 * MINUTE), [])
+    assert.deepEqual(
+      ends.conditions(13 * MINUTE, () => false),
+      [],
+    )
+  })
+
+  test('has recovered after being healthy for 15 s, or for twice its longest uptime between exits', () => {
+    const ends = new CrashLoops()
+    for (let i = 0; i < 5; i++) {
+      ends.add('fast', i * S, undefined)
+      ends.add('slow', (i - 4) * MINUTE, undefined)
+    }
+    const looping = (nowMs: number, failing = '') =>
+      ends.conditions(nowMs, (service) => service === failing).map(({ service }) => service)
+    assert.deepEqual(looping(30 * S, 'fast'), ['fast', 'slow'])
+    assert.deepEqual(looping(44 * S), ['fast', 'slow'])
+    assert.deepEqual(looping(45 * S), ['slow'])
+    assert.deepEqual(looping(2 * MINUTE), [])
   })
 })
 

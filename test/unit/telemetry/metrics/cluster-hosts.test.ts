@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { type GatewayTraffic, noTraffic } from '../../../../src/gateway/contract/host-traffic.ts'
 import { type GatewayReport, NODE_REPORT } from '../../../../src/telemetry/contract/dashboard-schemas.ts'
 import { ClusterHosts, type RoutingView } from '../../../../src/telemetry/metrics/cluster-hosts.ts'
+import { emptySums } from '../../../../src/telemetry/metrics/call-stats.ts'
 import { HostMeter } from '../../../../src/telemetry/metrics/measuring/host-meter.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 import { machineMetrics } from '../../api/support/stub-dashboard.ts'
@@ -69,6 +70,38 @@ test('reports a host with failing requests, including the counts', () => {
   assert.equal(hosts.attention()[0]?.severity, 'error')
   clock.advance(5 * 60_000)
   assert.deepEqual(hosts.attention(), [])
+})
+
+test('clears failing requests 10 s after the last failure, but only if requests have succeeded since', () => {
+  const { clock, hosts } = start()
+  hosts.report('edge-1', told(40, 40), 4)
+  clock.advance(60_000)
+  assert.equal(hosts.attention().length, 1, 'no traffic proves nothing')
+  hosts.report('edge-1', told(40, 20), 4)
+  hosts.report('edge-1', told(5), 4)
+  clock.advance(9_000)
+  assert.equal(hosts.attention().length, 1)
+  clock.advance(1_000)
+  assert.deepEqual(hosts.attention(), [])
+})
+
+test('does not mistake a gap between occasional failures for a recovery', () => {
+  const { clock, hosts } = start()
+  hosts.report('edge-1', told(100, 10), 4)
+  clock.advance(12_000)
+  hosts.report('edge-1', told(10), 4)
+  assert.equal(hosts.attention().length, 1)
+  hosts.report('edge-1', told(20), 4)
+  assert.deepEqual(hosts.attention(), [])
+})
+
+test("counts a host's requests and failures for its service", () => {
+  const { hosts } = start()
+  hosts.report('edge-1', told(8, 8), 4)
+  hosts.report('edge-2', told(4, 1), 4)
+  const [shop, other] = [{ calls: emptySums() }, { calls: emptySums() }]
+  hosts.addRequests(new Map(Object.entries({ shop, other })))
+  assert.deepEqual([shop.calls.callsPerS, shop.calls.errors, other.calls.calls], [3, 9, 0])
 })
 
 test('reports a gateway that is not accepting requests, as an error if it is the only one', () => {

@@ -26,12 +26,13 @@ export function createBenchNode(
   role: NodeRole,
   material: TlsMaterial,
   connectionsPerAddressMax?: number,
+  bindAddress = '127.0.0.1',
 ) {
   freeBuffersEarly()
   const identity: NodeIdentity = { cluster: CLUSTER, role, nodeId }
   const tls = { ...needs, credentials: new TestCredentials(material), revocations: new TestRevocations() }
   const transport = createTransport(tls, {
-    bindAddress: '127.0.0.1',
+    bindAddress,
     port: 0,
     cluster: CLUSTER,
     ...(connectionsPerAddressMax !== undefined && {

@@ -196,7 +196,7 @@ class SwimGossip implements Gossip, Acquaintable, Component {
     const signed = this.#own.start(this.#cluster)
     this.#swim = new Swim(
       clock.nowMs(),
-      { random, open: (envelope) => this.#open(envelope) },
+      { random, open: (envelope) => this.#open(envelope), silentMs: (nodeId) => peers.get(nodeId)?.silentMs },
       {
         signed,
         // Using wall time makes the incarnation higher than any that this node used before it restarted. If the clock was set back, other

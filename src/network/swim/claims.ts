@@ -24,6 +24,8 @@ export interface ClaimsNeeds {
   awareness: Awareness
   profile: SwimProfile
   isConnected: (nodeId: NodeId) => boolean
+  /** Returns when anything last arrived from the member. */
+  heardMs: (member: MemberState) => number
   emit: (output: ClaimOutput) => void
 }
 
@@ -49,6 +51,7 @@ export class Claims {
   readonly #awareness: Awareness
   readonly #profile: SwimProfile
   readonly #isConnected: (nodeId: NodeId) => boolean
+  readonly #heardMs: (member: MemberState) => number
   readonly #emit: (output: ClaimOutput) => void
   readonly #selfId: NodeId
   readonly #suspicions = new Map<NodeId, Suspicion>()
@@ -61,6 +64,7 @@ export class Claims {
     this.#awareness = needs.awareness
     this.#profile = needs.profile
     this.#isConnected = needs.isConnected
+    this.#heardMs = needs.heardMs
     this.#emit = needs.emit
     this.#selfId = selfId
   }
@@ -180,8 +184,8 @@ export class Claims {
       if (!member || nowMs < this.#dueOf(suspicion)) continue
       if (suspicion.lastProbeMs === undefined) {
         suspicion.lastProbeMs = nowMs
-        this.#emit({ type: 'last-probe', nodeId, isPathSilent: member.heardMs < suspicion.startedMs })
-      } else if (member.heardMs >= suspicion.lastProbeMs) suspicion.extend(nowMs)
+        this.#emit({ type: 'last-probe', nodeId, isPathSilent: this.#heardMs(member) < suspicion.startedMs })
+      } else if (this.#heardMs(member) >= suspicion.lastProbeMs) suspicion.extend(nowMs)
       else this.#settle(member, suspicion.incarnation, 'dead')
     }
   }
@@ -226,9 +230,9 @@ export class Claims {
     this.#emit({ type: 'changed', nodeId: this.#selfId, previous: self.status })
   }
 
-  #isInTouch(nowMs: number, { nodeId, status, heardMs }: MemberState): boolean {
+  #isInTouch(nowMs: number, member: MemberState): boolean {
     const quietMsMax = IN_TOUCH_PERIODS * this.#profile.protocolPeriodMs
-    return !isGone(status) && this.#isConnected(nodeId) && nowMs - heardMs <= quietMsMax
+    return !isGone(member.status) && this.#isConnected(member.nodeId) && nowMs - this.#heardMs(member) <= quietMsMax
   }
 
   /**

@@ -56,6 +56,11 @@ export interface SwimNeeds {
    * describes
    */
   open: (envelope: RecordEnvelope) => SignedRecord | undefined
+  /**
+   * Returns how long the channel to a member has been silent, if that is known. Any received byte is a sign of life, because on a slow link an
+   * ack can wait behind other data.
+   */
+  silentMs?: (nodeId: NodeId) => number | undefined
 }
 
 export interface SwimOptions {
@@ -83,6 +88,7 @@ export interface Acquaintance {
  */
 export class Swim {
   readonly #random: Random
+  readonly #silentMs: SwimNeeds['silentMs']
   readonly #profile: SwimProfile
   readonly #selfId: NodeId
   readonly #members: Members
@@ -110,6 +116,7 @@ export class Swim {
   constructor(nowMs: number, needs: SwimNeeds, options: SwimOptions) {
     const profile = options.profile ?? LAN_PROFILE
     this.#random = needs.random
+    this.#silentMs = needs.silentMs
     this.#profile = profile
     this.#members = new Members(needs.random, options.membersMax ?? LIMITS.membersMax)
     this.#awareness = new Awareness(profile.awarenessMax)
@@ -118,7 +125,11 @@ export class Swim {
     this.#choice = new PeerChoice(needs.random, this.#members, this.#selfId)
     const isConnected = (nodeId: NodeId): boolean => this.#choice.isConnected(nodeId)
     const shared = { ...needs, members: this.#members, queue: this.#queue, awareness: this.#awareness, profile }
-    this.#claims = new Claims({ ...shared, isConnected, emit: (output) => this.#onClaim(output) }, this.#selfId)
+    const heardMs = (member: MemberState): number => this.#heardMs(member)
+    this.#claims = new Claims(
+      { ...shared, isConnected, heardMs, emit: (output) => this.#onClaim(output) },
+      this.#selfId,
+    )
     this.#exchange = new Exchange(
       { ...shared, claims: this.#claims, emit: (output) => this.#onExchange(output) },
       this.#selfId,
@@ -403,8 +414,18 @@ export class Swim {
     }
   }
 
+  /** When the member last sent a gossip frame or any other data. */
+  #heardMs({ nodeId, heardMs }: MemberState): number {
+    return Math.max(heardMs, this.#nowMs - (this.#silentMs?.(nodeId) ?? Number.POSITIVE_INFINITY))
+  }
+
   #onUnanswered({ target, kind, isRefused }: Extract<ProbeOutput, { type: 'unanswered' }>): void {
     if (kind === 'last') return
+    // Data is still arriving, so the ack is only late. Probe again, in case the member failed just after sending that data.
+    if ((this.#silentMs?.(target) ?? Number.POSITIVE_INFINITY) < this.#profile.protocolPeriodMs) {
+      this.#probeAgain(target)
+      return
+    }
     this.#probesFailed++
     this.#claims.accuse(this.#nowMs, target, isRefused)
   }
@@ -415,7 +436,7 @@ export class Swim {
    */
   #onSilentPath({ target, kind, startedMs }: Extract<ProbeOutput, { type: 'answered' }>): void {
     const member = this.#members.get(target)
-    if (!member || !this.#choice.isConnected(target) || member.heardMs >= startedMs) return
+    if (!member || !this.#choice.isConnected(target) || this.#heardMs(member) >= startedMs) return
     if (kind === 'periodic') this.#probeAgain(target)
     else this.#outputs.push({ type: 'disconnect', nodeId: target }, { type: 'connect', nodeId: target })
   }

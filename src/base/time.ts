@@ -94,16 +94,31 @@ export function withDeadline<T>(
 
 /**
  * Runs a task, aborts its signal after `limitMs`, and waits for it to settle. Use this for tasks with side effects, which must not continue
- * unobserved. The task must stop promptly once its signal is aborted.
+ * unobserved. The task must stop promptly once its signal is aborted. A transfer calls `onProgress` to restart the time limit.
  */
 export function abortAfter<T>(
   clock: Clock,
   limitMs: number,
   { signal, late }: DeadlineOptions,
-  task: (signal: AbortSignal) => Promise<T>,
+  task: (signal: AbortSignal, onProgress: () => void) => Promise<T>,
 ): Promise<T> {
   const deadline = new AbortController()
-  const timer = clock.after(limitMs, () => deadline.abort(late()))
+  const timer = idleTimer(clock, limitMs, () => deadline.abort(late()))
   const either = signal ? AbortSignal.any([signal, deadline.signal]) : deadline.signal
-  return Promise.try(task, either).finally(() => timer.cancel())
+  return Promise.try(task, either, timer.restart).finally(() => timer.cancel())
+}
+
+/** Calls `onIdle` once `limitMs` have passed without a call to `restart`. Restarting has no effect after `cancel`. */
+export function idleTimer(clock: Clock, limitMs: number, onIdle: () => void): Timer & { restart: () => void } {
+  let timer: Timer | undefined = clock.after(limitMs, onIdle)
+  return {
+    restart: () => {
+      timer?.cancel()
+      timer &&= clock.after(limitMs, onIdle)
+    },
+    cancel: () => {
+      timer?.cancel()
+      timer = undefined
+    },
+  }
 }

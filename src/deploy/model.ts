@@ -50,6 +50,8 @@ export interface AssignmentReport {
   generation: number
   /** Whether the artifact is unpacked and verified on disk. */
   hasArtifact: boolean
+  /** How much of the artifact has arrived. Set only during a long download, and updated about twice a minute. */
+  fetchedBytes?: number
   instances: readonly {
     id: string
     /** The running deployment's `processGeneration`. */

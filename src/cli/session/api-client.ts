@@ -1,6 +1,7 @@
 import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { request, type RequestOptions } from 'node:https'
 import type { ApiResult, ApiRoute, CallArguments } from '../../api/types.ts'
+import { endInSlices } from '../../base/end-in-slices.ts'
 import { CliError, codeOf, type ErrorCode, isErrorCode, type P2PError, PkiError, RpcError } from '../../base/errors.ts'
 import { resolveRoute, type RouteValues } from '../../base/resolve-route.ts'
 
@@ -155,7 +156,7 @@ function exchange(target: ApiTarget, call: ApiRequest): Promise<RawResponse> {
       if (!isConnected()) unsent.add(failure)
       reject(call.signal?.aborted ? call.signal.reason : failure)
     })
-    outgoing.end(payload)
+    endInSlices(outgoing, payload)
   })
 }
 

@@ -17,7 +17,11 @@ export interface AgentArtifacts {
    * Fetches a missing artifact, preferring neighbours, then verifies and unpacks it.
    * @throws {P2PError} if the artifact is unavailable; the message includes the fix
    */
-  ensure(digest: ArtifactDigest, signal: AbortSignal): Promise<UnpackedArtifact>
+  ensure(
+    digest: ArtifactDigest,
+    signal: AbortSignal,
+    onProgress?: (progress: { bytes: number }) => void,
+  ): Promise<UnpackedArtifact>
   /**
    * Removes every artifact that `wanted` does not return.
    * @param wanted called before each removal, so that artifacts needed by a newer plan are retained

@@ -22,6 +22,7 @@ import type { DataMoves } from './data-moves.ts'
 const RETRY = { minMs: 1_000, maxMs: 60_000 }
 /** Maximum run time of a TypeScript job, unless its manifest sets `startTimeoutMs`. */
 const RUN_MS_MAX = 86_400_000
+const PROGRESS_INTERVAL_MS = 30_000
 
 export interface ServiceControllerNeeds {
   clock: Clock
@@ -64,6 +65,9 @@ export class ServiceController {
   #lacksData = false
   /** Whether the artifact and secrets for the current assignment have been fetched. */
   #isFetched = false
+  /** Progress of the current download, as last reported. */
+  #fetchedBytes: number | undefined
+  #progressDueMs: number | undefined
   /** Notifies the service runner that the start attempt has finished. The runner then releases the calls that were waiting for the service. */
   #settle: (() => void) | undefined
 
@@ -104,6 +108,7 @@ export class ServiceController {
       this.#failure = undefined
       this.#waitsFor = undefined
       this.#isFetched = false
+      this.#fetchedBytes = undefined
       this.#attempt?.abort(new Error('superseded by a newer plan'))
     }
     this.#target = target
@@ -155,6 +160,7 @@ export class ServiceController {
       service: this.service,
       generation: this.#target?.generation ?? state?.generation ?? 0,
       hasArtifact: this.#isFetched,
+      ...(!this.#isFetched && this.#fetchedBytes !== undefined && { fetchedBytes: this.#fetchedBytes }),
       instances: (state?.instances ?? [])
         .slice(0, DEPLOYED_SERVICE.perNodeMax)
         .map(({ id, generation, state: is, health, restarts, reason, ports }) => ({
@@ -329,9 +335,23 @@ export class ServiceController {
     return { state: 'succeeded', ...code }
   }
 
+  /** Reports that a long download is making progress, so that the coordinator keeps waiting for it. */
+  readonly #onFetchProgress = ({ bytes }: { bytes: number }): void => {
+    const nowMs = this.#needs.clock.nowMs()
+    this.#progressDueMs ??= nowMs + PROGRESS_INTERVAL_MS
+    if (nowMs < this.#progressDueMs) return
+    this.#progressDueMs = nowMs + PROGRESS_INTERVAL_MS
+    this.#fetchedBytes = bytes
+    this.#needs.onChange()
+  }
+
   async #specOf({ deployment, instances }: Assignment, signal: AbortSignal): Promise<ServiceSpec> {
     const secrets = await this.#needs.secretsOf(deployment, signal)
-    const { folder, manifest, kind } = await this.#needs.artifacts.ensure(deployment.artifact, signal)
+    const { folder, manifest, kind } = await this.#needs.artifacts.ensure(
+      deployment.artifact,
+      signal,
+      this.#onFetchProgress,
+    )
     signal.throwIfAborted()
     // Clear any earlier download error. If a report contained that error although the artifact is present, the coordinator would conclude that
     // the version itself is broken.

@@ -33,7 +33,11 @@ export interface ArtifactInstaller {
    * Like {@link ensure}, but also accepts bundles that are not services.
    * @throws {DeployError} errors from {@link ArtifactFetcher} and {@link BundleFolders}
    */
-  unpacked(digest: ArtifactDigest, signal: AbortSignal): Promise<UnpackedBundle>
+  unpacked(
+    digest: ArtifactDigest,
+    signal: AbortSignal,
+    onProgress?: (progress: FetchProgress) => void,
+  ): Promise<UnpackedBundle>
   /**
    * Removes every artifact that `wanted` does not return.
    * @param wanted called before each removal, so that artifacts that became needed in the meantime are retained
@@ -97,7 +101,7 @@ export function createArtifactInstaller(
   return {
     has: (digest) => folders.has(digest),
     ensure: async (digest, signal, onProgress) => installed(await ensureUnpacked(digest, signal, onProgress)),
-    unpacked: (digest, signal) => ensureUnpacked(digest, signal),
+    unpacked: ensureUnpacked,
     async keepOnly(wanted) {
       for (const digest of folders.list()) if (!wanted().has(digest)) await folders.remove(digest)
       if (options.ownsStore) await store.collect(wanted())

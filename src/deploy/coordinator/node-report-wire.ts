@@ -53,6 +53,7 @@ const ASSIGNMENT = z.object({
   service: z.string().max(63),
   generation: COUNT,
   hasArtifact: z.boolean(),
+  fetchedBytes: optional(COUNT),
   instances: z.array(INSTANCE),
   run: optional(RUN),
   failure: optional(TEXT),

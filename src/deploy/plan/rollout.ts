@@ -18,8 +18,10 @@ export interface RolloutNode {
   restartsBefore: number
   /** How long the node has been waiting to become healthy since it received the generation and the artifact. */
   pendingMs: number
-  /** Time spent waiting for the plan and the artifact to arrive, and for the previous instances to exit. */
+  /** Time spent waiting for the plan and the artifact to arrive, and for the previous instances to exit. A download's progress resets it. */
   fetchingMs: number
+  /** The furthest that the node's download has got. */
+  fetchedBytes?: number
   /** Set while the previous instances are stopping. */
   isStopping?: true
   /** How long the node has been continuously healthy. */

@@ -64,7 +64,9 @@ function stepCopying(plan: ServicePlan, move: DataMove, facts: MoveFacts, elapse
   // The target node may be running the service even though it is unreachable. Rolling back could then lose the data written there.
   if (plan.hasRunAfterMove && phase !== 'starting') return rest
   const { copiedBytes = 0, position: steps = copiedBytes } = progressOf(move, target) ?? {}
-  const position = { preparing: -1, copying: steps, starting: Number.MAX_SAFE_INTEGER }[phase]
+  // While the target downloads the artifact, the position rises from -1 towards 0, where copying begins.
+  const preparing = -1 / (1 + (target?.fetchedBytes ?? 0))
+  const position = { preparing, copying: steps, starting: Number.MAX_SAFE_INTEGER }[phase]
   const waitsForCommand = phase !== 'starting' && [source, target].some((report) => report?.commands)
   const watch =
     !moveWatch || position > moveWatch.position || waitsForCommand

@@ -4,7 +4,7 @@ import type { RolloutState } from '../contract/deployment.ts'
 import { type Health, healthOf, healthyCount, restartCount } from './instance-health.ts'
 import { type Rollout, type RolloutNode, waitingNode } from './rollout.ts'
 
-/** Maximum time for a node to fetch an artifact. This is enough for 1 GiB at 1.2 MB/s. */
+/** Maximum time for a node to accept its plan and fetch the artifact without any progress. */
 const FETCH_MS_MAX = 15 * 60_000
 /** Maximum time that a rollout waits for the service's dependencies. */
 const HELD_MS_MAX = 10 * 60_000
@@ -202,6 +202,11 @@ class Step {
     node.healthyForMs = health.kind === 'good' && isWatched ? node.healthyForMs + elapsedMs : 0
     if (health.kind === 'fetching' || node.state === 'fetching' || node.isStopping) node.fetchingMs += elapsedMs
     else if (health.kind !== 'good' && !isWatched) node.pendingMs += elapsedMs
+    const { fetchedBytes = 0 } = this.#input.report(node.nodeId) ?? {}
+    if (fetchedBytes > (node.fetchedBytes ?? 0)) {
+      node.fetchedBytes = fetchedBytes
+      node.fetchingMs = 0
+    }
     if (health.kind === 'stopping') node.isStopping = true
     else delete node.isStopping
     if (health.kind === 'good' || health.reason === undefined) delete node.reason
@@ -276,6 +281,7 @@ class Step {
     node.wasHealthy = false
     node.pendingMs = 0
     node.fetchingMs = 0
+    delete node.fetchedBytes
     node.healthyForMs = 0
     node.restartsBefore = restartCount(this.#input.report(node.nodeId), this.#rollout.toProcess)
   }

@@ -21,8 +21,10 @@ import { UPGRADES_SERVICE } from './upgrades-service.ts'
 
 /** A new release is confirmed after it has been ready for this long without failing. */
 const HEALTHY_MS = 5_000
-/** Timeout for fetching and unpacking, chosen to fit within the coordinator's deadline. */
+/** Maximum time without progress while fetching and unpacking, chosen to fit within the coordinator's deadline. */
 const FETCH_MS_MAX = 8 * 60 * 1_000
+/** Interval between reports during a download. Each report restarts the coordinator's deadline. */
+const PROGRESS_INTERVAL_MS = 60_000
 const REPORT_TIMEOUT_MS = 10_000
 /** Maximum length of a failure reason, which is sent and stored. */
 const REASON_CHARACTERS_MAX = 500
@@ -36,7 +38,7 @@ export interface UpgradeAgentNeeds {
   control: ReleaseControl
   /** Unpacked releases on this node's disk. */
   programs: {
-    unpacked(digest: ArtifactDigest, signal: AbortSignal): Promise<UnpackedBundle>
+    unpacked(digest: ArtifactDigest, signal: AbortSignal, onProgress: () => void): Promise<UnpackedBundle>
     keepOnly(wanted: () => ReadonlySet<ArtifactDigest>): Promise<void>
   }
 }
@@ -174,10 +176,15 @@ class SwitchingUpgradeAgent implements UpgradeAgent {
     this.#log.info('Switching release', { version: order.version, digest: order.digest })
     this.#reports.request()
     const late = (): Error =>
-      new DeployError('P2P_ARTIFACT_UNAVAILABLE', `download timed out after ${FETCH_MS_MAX / 60_000} min`)
+      new DeployError(
+        'P2P_ARTIFACT_UNAVAILABLE',
+        `download timed out after ${FETCH_MS_MAX / 60_000} min without progress`,
+      )
     try {
       const limits = { signal: this.#stopped.signal, late }
-      await abortAfter(this.#needs.clock, FETCH_MS_MAX, limits, (signal) => this.#switch(order, signal))
+      await abortAfter(this.#needs.clock, FETCH_MS_MAX, limits, (signal, onProgress) =>
+        this.#switch(order, signal, onProgress),
+      )
     } catch (error) {
       if (this.#stopped.signal.aborted) return
       this.#order = { ...order, failure: messageOf(error).slice(0, REASON_CHARACTERS_MAX) }
@@ -186,9 +193,15 @@ class SwitchingUpgradeAgent implements UpgradeAgent {
     this.#reports.request()
   }
 
-  async #switch(order: Order, signal: AbortSignal): Promise<void> {
-    const { control, membership, programs } = this.#needs
-    const { folder, manifest } = await programs.unpacked(order.digest, signal)
+  async #switch(order: Order, signal: AbortSignal, onProgress: () => void): Promise<void> {
+    const { clock, control, membership, programs } = this.#needs
+    let reportedMs = clock.nowMs()
+    const { folder, manifest } = await programs.unpacked(order.digest, signal, () => {
+      onProgress()
+      if (clock.nowMs() - reportedMs < PROGRESS_INTERVAL_MS) return
+      reportedMs = clock.nowMs()
+      this.#reports.request()
+    })
     if (manifest.kind !== 'program' || manifest.version !== order.version) {
       const what = `${manifest.service} ${manifest.version} of kind ${manifest.kind}`
       throw new DeployError('P2P_BUNDLE_INVALID', `The bundle contains ${what}, not P2P Core ${order.version}`)

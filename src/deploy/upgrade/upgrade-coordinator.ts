@@ -14,11 +14,11 @@ import type { ArtifactDigest, DeploymentStatus, RolloutStatus } from '../contrac
 import { contextOfNode } from '../node-call.ts'
 import { UPGRADE_AGENT_SERVICE, prepareUpgrade, type UpgradePlan, type UpgradeRequest } from './prepare-upgrade.ts'
 import { stepUpgrade, withReport, withState } from './step-upgrade.ts'
-import { type Upgrade, upgradeStatus } from './upgrade.ts'
+import { type ReleaseReport, type Upgrade, upgradeStatus } from './upgrade.ts'
 import { type BeginRequest, createUpgradesService, UPGRADES_SERVICE } from './upgrades-service.ts'
 import { UPGRADE_KEY } from './watch-upgrades.ts'
 
-/** Maximum time for a node to report success once its turn starts. A node normally gives up on its own much earlier. */
+/** Maximum time for a node to report success once its turn starts or its download last made progress. A node normally gives up on its own much earlier. */
 const NODE_MS_MAX = 10 * 60 * 1_000
 const REQUEST_TIMEOUT_MS = 15_000
 /** Delay before retrying after a node was unreachable or the disk was full. */
@@ -92,7 +92,7 @@ class StoredUpgradeCoordinator implements UpgradeCoordinator {
         begin: (request, by) => this.#begin(request, by),
         status: () => this.#upgrade && upgradeStatus(this.#upgrade),
         follow: (signal) => this.#follow(signal),
-        take: (report) => this.#change((upgrade) => withReport(upgrade, report)),
+        take: (report) => this.#takeReport(report),
       },
       { softwareVersion },
     )
@@ -158,6 +158,17 @@ class StoredUpgradeCoordinator implements UpgradeCoordinator {
       this.#log.info('Upgrade started', { version, nodes: nodes.length, by })
       await this.#advance()
       return upgradeStatus(upgrade)
+    })
+  }
+
+  #takeReport(report: ReleaseReport): Promise<void> {
+    return this.#change((upgrade) => {
+      // A node repeats this report while its download makes progress. `#watchDeadlines` then starts a new deadline.
+      if (report.upgrade?.key === upgrade.key && report.upgrade.state === 'fetching') {
+        this.#deadlines.get(report.nodeId)?.cancel()
+        this.#deadlines.delete(report.nodeId)
+      }
+      return withReport(upgrade, report)
     })
   }
 

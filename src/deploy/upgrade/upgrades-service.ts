@@ -26,7 +26,7 @@ export interface UpgradesServiceNeeds {
   take(report: ReleaseReport): Promise<void>
 }
 
-/** Idle timeout of the `follow` stream. The upgrade's own deadlines expire sooner. */
+/** Idle timeout of the `follow` stream. Only a slow download keeps the status unchanged for this long, and the CLI then reconnects. */
 const FOLLOW_IDLE_MS_MAX = 15 * 60 * 1_000
 
 const NODES_MAX = 10_000

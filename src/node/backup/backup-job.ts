@@ -29,7 +29,11 @@ export interface DestinationResult {
 }
 
 /** Writes the copy to all destinations in parallel, so that a hung destination does not block the others. */
-export async function runBackupJob(job: BackupJob, onResult: (result: DestinationResult) => void): Promise<void> {
+export async function runBackupJob(
+  job: BackupJob,
+  onResult: (result: DestinationResult) => void,
+  onProgress?: () => void,
+): Promise<void> {
   const bytes = await readFile(job.file)
   await Promise.all(
     job.places.map(async (target) => {
@@ -37,7 +41,7 @@ export async function runBackupJob(job: BackupJob, onResult: (result: Destinatio
       const onWarning = (warning: string): void => void warnings.add(warning)
       const result: DestinationResult = { to: target.name }
       try {
-        await storeBackup(openPlace(target, onWarning), bytes, {
+        await storeBackup(openPlace(target, onWarning, onProgress), bytes, {
           cluster: job.cluster,
           keep: job.keep,
           nowMs: systemClock.wallMs(),

@@ -1,5 +1,5 @@
 import { fork } from 'node:child_process'
-import type { Clock } from '../../base/time.ts'
+import { type Clock, idleTimer } from '../../base/time.ts'
 import { backupProcessEntry } from '../release-files.ts'
 import type { BackupJob, DestinationResult } from './backup-job.ts'
 
@@ -9,7 +9,7 @@ import type { BackupJob, DestinationResult } from './backup-job.ts'
  */
 export type RunBackup = (job: BackupJob, signal: AbortSignal) => Promise<DestinationResult[]>
 
-/** Time limit for writing and test-restoring all copies. */
+/** Time limit for writing and test-restoring all copies. It restarts whenever a transfer to or from a bucket makes progress. */
 const PROCESS_MS_MAX = 15 * 60_000
 
 /**
@@ -37,9 +37,12 @@ export function backupRunner(clock: Clock): RunBackup {
       })
       const results: DestinationResult[] = []
       const end = (): void => void child.kill('SIGKILL')
-      const limit = clock.after(PROCESS_MS_MAX, end)
+      const limit = idleTimer(clock, PROCESS_MS_MAX, end)
       signal.addEventListener('abort', end, { once: true })
-      child.on('message', (result) => results.push(result as DestinationResult))
+      child.on('message', (message) => {
+        if (message === 'progress') limit.restart()
+        else results.push(message as DestinationResult)
+      })
       child.once('error', reject)
       child.once('exit', () => {
         limit.cancel()

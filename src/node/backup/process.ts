@@ -5,9 +5,17 @@ import { type BackupJob, type DestinationResult, runBackupJob } from './backup-j
  * indefinitely, so the coordinator does not do this itself.
  */
 
+const PROGRESS_INTERVAL_MS = 10_000
+
 process.once('message', (job: BackupJob) => {
   const report = (result: DestinationResult): void => void process.send?.(result)
-  runBackupJob(job, report).then(
+  let reportedMs = performance.now()
+  const onProgress = (): void => {
+    if (performance.now() - reportedMs < PROGRESS_INTERVAL_MS) return
+    reportedMs = performance.now()
+    process.send?.('progress')
+  }
+  runBackupJob(job, report, onProgress).then(
     () => process.disconnect?.(),
     (error: unknown) => {
       throw error

@@ -18,8 +18,8 @@ import { releaseDirectory } from '../release-files.ts'
 
 /** Maximum number of concurrent downloads. Any additional machines must retry later. Each download uses a file descriptor and some buffers. */
 const DOWNLOADS_MAX = 64
-/** Time limit for a download. Finishing in time requires a connection of at least about 60 KB/s. */
-const DOWNLOAD_MS_MAX = 15 * 60_000
+/** A download is aborted if it makes no progress during an interval of this length. */
+const STALL_MS_MAX = 5 * 60_000
 
 /** Maps `process.arch` to the output of `uname -m`. */
 const MACHINES: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: 'aarch64' }
@@ -116,7 +116,11 @@ class ArchiveInstaller implements MachineInstaller, Component {
 
   #read(): Readable {
     const content = createReadStream(this.#file(), { highWaterMark: 256 * 1_024 })
-    const limit = this.#needs.clock.after(DOWNLOAD_MS_MAX, () => content.destroy())
+    let checkedBytes = 0
+    const limit = this.#needs.clock.every(STALL_MS_MAX, () => {
+      if (content.bytesRead === checkedBytes) content.destroy()
+      checkedBytes = content.bytesRead
+    })
     this.#downloads++
     content.once('close', () => {
       limit.cancel()

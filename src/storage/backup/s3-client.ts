@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { AwsV4Signer } from 'aws4fetch'
 import { backoffMs } from '../../base/backoff.ts'
 import { cutText } from '../../base/cut-text.ts'
+import { endInSlices } from '../../base/end-in-slices.ts'
 import { messageOf, StorageError } from '../../base/errors.ts'
 import { retryAfterMsOf } from '../../base/retry-after.ts'
 import { systemCode } from '../../base/system-errors.ts'
@@ -24,6 +25,8 @@ export interface S3ClientOptions {
   sessionToken?: string | undefined
   /** Receives problems that did not stop a request. */
   onWarning?: ((warning: string) => void) | undefined
+  /** Called whenever part of a request or response has been transferred. */
+  onProgress?: (() => void) | undefined
   /** Waits before a retry. The default implementation keeps the process alive while waiting, unlike a `Clock` timer. */
   wait?: (delayMs: number) => Promise<void>
   idleTimeoutMs?: number
@@ -162,7 +165,7 @@ export class S3Client {
     })
     const headers = Object.fromEntries((await signer.sign()).headers)
     const bytesMax = method === 'GET' && key !== undefined ? OBJECT_BYTES_MAX : DOCUMENT_BYTES_MAX
-    return exchange(url, { method, headers, timeout: idleTimeoutMs }, body, bytesMax)
+    return exchange(url, { method, headers, timeout: idleTimeoutMs }, body, bytesMax, this.#options.onProgress)
   }
 
   /**
@@ -265,6 +268,7 @@ function exchange(
   options: { method: string; headers: Record<string, string>; timeout: number },
   body: Uint8Array | undefined,
   bytesMax: number,
+  onProgress: (() => void) | undefined,
 ): Promise<S3Response> {
   return new Promise((resolve, reject) => {
     const outgoing = (url.protocol === 'https:' ? https : http).request(url, { ...options, agent: false })
@@ -280,6 +284,7 @@ function exchange(
       const chunks: Buffer[] = []
       let bytes = 0
       incoming.on('data', (chunk: Buffer) => {
+        onProgress?.()
         bytes += chunk.length
         if (bytes > bytesMax) fail(new Error(`the response is larger than ${bytesMax} bytes`))
         else chunks.push(chunk)
@@ -291,6 +296,7 @@ function exchange(
         resolve({ status: incoming.statusCode ?? 0, headers: incoming.headers, body: Buffer.concat(chunks) })
       })
     })
-    outgoing.end(body)
+    if (body) outgoing.setHeader('content-length', body.length)
+    endInSlices(outgoing, body, onProgress)
   })
 }

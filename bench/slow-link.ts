@@ -60,11 +60,12 @@ async function serve(material: TlsMaterial): Promise<number> {
   for (const component of [transport, peers, manager]) await component.start(new AbortController().signal)
   createServer({ cert: material.certificateChainPem, key: material.keyPem }, (socket) => {
     socket.once('data', (line: Buffer) => {
-      let [up = 0, down = 0] = line.toString().split(' ').map(Number)
+      const [up = 0, down = 0] = line.toString().split(' ').map(Number)
+      let left = up
       socket.write('.')
       socket.on('data', (chunk: Buffer) => {
-        up -= chunk.length
-        if (up === 0) socket.end(Buffer.alloc(down))
+        left -= chunk.length
+        if (left === 0) socket.end(Buffer.alloc(down))
       })
     })
   }).listen(BARE_PORT)
@@ -116,7 +117,11 @@ async function measure(link: Link, seconds: number, congestion: string): Promise
   const channel = await peers.open({ nodeId: 'far', addresses: [`${FAR}:${port}`] })
   const caller: Principal = { kind: 'node', nodeId: 'near', role: 'worker', service: 'bench' }
   const call = (name: string, params: object): Promise<unknown> =>
-    manager.call(`source/${name}`, params, { caller, traceId: '1'.repeat(32), deadlineMs: systemClock.nowMs() + 600_000 })
+    manager.call(`source/${name}`, params, {
+      caller,
+      traceId: '1'.repeat(32),
+      deadlineMs: systemClock.nowMs() + 600_000,
+    })
   const timed = async (work: () => Promise<unknown>): Promise<number> => {
     const beganMs = performance.now()
     await work()
@@ -128,7 +133,10 @@ async function measure(link: Link, seconds: number, congestion: string): Promise
     const timer = setInterval(() => small.push(timed(() => call('text', { bytes: 20 }))), CALL_EVERY_MS)
     const tookMs = await timed(work).finally(() => clearInterval(timer))
     const all = await Promise.all(small)
-    return { tookMs, calls: `small calls p50 ${percentile(all, 0.5)} ms, p99 ${percentile(all, 0.99)} ms, n=${all.length}` }
+    return {
+      tookMs,
+      calls: `small calls p50 ${percentile(all, 0.5)} ms, p99 ${percentile(all, 0.99)} ms, n=${all.length}`,
+    }
   }
   const [down, up] = [link.downKbit, link.upKbit].map((kbit) => Math.min(8e6, kbit * 125 * seconds)) as [number, number]
   const readStream = async (): Promise<void> => {
@@ -136,7 +144,9 @@ async function measure(link: Link, seconds: number, congestion: string): Promise
   }
   console.log(`  idle: ${(await beside(() => sleep(seconds * 1_000))).calls}`)
   const [bareDownMs, bareUpMs] = [await timeBare(material, 1, down), await timeBare(material, up, 1)]
-  console.log(`  bare TLS socket: ${Math.round((down * 8) / bareDownMs)} kbit/s down, ${Math.round((up * 8) / bareUpMs)} up`)
+  console.log(
+    `  bare TLS socket: ${Math.round((down * 8) / bareDownMs)} kbit/s down, ${Math.round((up * 8) / bareUpMs)} up`,
+  )
   for (const [name, bareMs, work] of [
     ['stream', bareDownMs, readStream],
     ['one response', bareDownMs, () => call('text', { bytes: down })],

@@ -21,7 +21,7 @@ export interface TransportLimits {
    * it is measured from the request's first byte.
    */
   headersTimeoutMs: number
-  /** Timeout for receiving the entire request. */
+  /** Timeout for receiving a request's body. It restarts as long as the body keeps arriving. */
   requestTimeoutMs: number
   /** A connection without a request is closed after this long. */
   idleTimeoutMs: number

@@ -5,9 +5,15 @@ import type { ConnectionFacts } from '../connection-facts.ts'
 import { type ProbeThresholds, SessionProbe } from '../session-probe.ts'
 import type { TransportLimits } from '../transport-limits.ts'
 import { TurnShare } from '../turn-share.ts'
+import { PROGRESS_BYTES_MIN } from './receipt-deadline.ts'
 
 /** Liveness timeouts, expressed as a number of checks. A check runs every `keepAliveMs`. */
 const PROBE_THRESHOLDS: ProbeThresholds = { idleChecks: 1, answerChecks: 1 }
+/**
+ * A PING waits behind the responses in the kernel's buffer, and a client that is downloading may send nothing for minutes. The client is
+ * therefore given time to read up to `bytesMax` at `bytesPerCheck`, which is about 50 kbit/s.
+ */
+const UNREAD = { bytesMax: 1024 * 1024, bytesPerCheck: 64 * 1024 }
 
 /**
  * Maximum number of route requests that one connection may start per event loop turn. node:http2 flushes responses at the end of a turn, so a
@@ -17,8 +23,10 @@ export const TURN_REQUESTS = 16
 
 interface OpenStream extends Indexed {
   readonly stream: ServerHttp2Stream
-  /** When the stream opened, or Infinity if its body has no timeout. */
-  readonly sinceMs: number
+  /** When the stream opened or last made progress, or Infinity if its body has no timeout. */
+  sinceMs: number
+  /** The stream's share of the bytes that the session has received since then. */
+  receivedBytes: number
 }
 
 /**
@@ -35,6 +43,10 @@ export class Http2Connection {
   #handedOver = 0
   #hasHadStreams = false
   #idleSinceMs: number
+  #bytesRead = 0
+  #bytesWritten = 0
+  /** Upper estimate of the bytes that the client has not read yet. */
+  #unreadBytes = 0
 
   constructor(session: ServerHttp2Session, facts: ConnectionFacts, clock: Clock) {
     this.facts = facts
@@ -44,10 +56,10 @@ export class Http2Connection {
     this.#idleSinceMs = clock.nowMs()
   }
 
-  /** @param isReceiptBounded whether the entire request must arrive within the request timeout */
+  /** @param isReceiptBounded whether the request timeout applies to the stream's body */
   addStream(stream: ServerHttp2Stream, isReceiptBounded: boolean): void {
     this.#hasHadStreams = true
-    const open = { stream, sinceMs: isReceiptBounded ? this.#clock.nowMs() : Infinity, place: -1 }
+    const open = { stream, sinceMs: isReceiptBounded ? this.#clock.nowMs() : Infinity, receivedBytes: 0, place: -1 }
     this.#streams.add(open)
     stream.on('close', () => {
       this.#streams.delete(open)
@@ -66,16 +78,27 @@ export class Http2Connection {
    * whose body is overdue.
    */
   check(limits: Pick<TransportLimits, 'headersTimeoutMs' | 'idleTimeoutMs' | 'requestTimeoutMs'>): void {
-    if (this.#handedOver === 0 && !this.#probe.check()) {
+    if (this.#session.destroyed) return
+    const { bytesRead, bytesWritten } = this.#session.socket
+    const unread = Math.min(UNREAD.bytesMax, this.#unreadBytes + bytesWritten - this.#bytesWritten)
+    this.#unreadBytes = Math.max(0, unread - UNREAD.bytesPerCheck)
+    const received = bytesRead - this.#bytesRead
+    this.#bytesWritten = bytesWritten
+    this.#bytesRead = bytesRead
+    if (this.#handedOver === 0 && !this.#probe.check(false, this.#unreadBytes > 0 ? Infinity : 0)) {
       this.cut()
       return
     }
     const nowMs = this.#clock.nowMs()
     const idleMsMax = this.#hasHadStreams ? limits.idleTimeoutMs : limits.headersTimeoutMs
     if (this.#streams.size === 0 && nowMs - this.#idleSinceMs >= idleMsMax) this.#session.close()
-    for (const { stream, sinceMs } of this.#streams.list()) {
-      const isOverdue = nowMs - sinceMs >= limits.requestTimeoutMs && !stream.readableEnded
-      if (isOverdue) stream.close(constants.NGHTTP2_CANCEL)
+    const receiving = this.#streams.list().filter(({ stream, sinceMs }) => sinceMs < Infinity && !stream.readableEnded)
+    for (const open of receiving) {
+      open.receivedBytes += received / receiving.length
+      if (open.receivedBytes >= PROGRESS_BYTES_MIN) {
+        open.sinceMs = nowMs
+        open.receivedBytes = 0
+      } else if (nowMs - open.sinceMs >= limits.requestTimeoutMs) open.stream.close(constants.NGHTTP2_CANCEL)
     }
   }
 

@@ -41,7 +41,8 @@ export class CrashLoops {
       known.times = known.times.filter((timeMs) => nowMs - timeMs < WINDOW_MS)
       if (known.times.length === 0) this.#services.delete(service)
       if (isFailing(service)) known.downMs = nowMs
-      const hasRecovered = nowMs - known.downMs >= Math.max(RECOVERY_MS, 2 * known.uptimeMsMax)
+      const uptimeMs = nowMs - known.downMs
+      const hasRecovered = uptimeMs >= RECOVERY_MS && uptimeMs > 2 * known.uptimeMsMax
       if (known.times.length < EXITS_MIN || hasRecovered) continue
       found.push({
         id: `service/${service}/ends`,

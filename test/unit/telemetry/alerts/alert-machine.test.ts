@@ -254,7 +254,7 @@ describe('a service in a crash loop', () => {
     assert.deepEqual(looping(30 * S, 'fast'), ['fast', 'slow'])
     assert.deepEqual(looping(44 * S), ['fast', 'slow'])
     assert.deepEqual(looping(45 * S), ['slow'])
-    assert.deepEqual(looping(2 * MINUTE), [])
+    assert.deepEqual(looping(2 * MINUTE + S), [])
   })
 })
 

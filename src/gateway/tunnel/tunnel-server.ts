@@ -1,4 +1,4 @@
-import { type IncomingHttpHeaders, performServerHandshake, type ServerHttp2Stream } from 'node:http2'
+import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { Component } from '../../base/component.ts'
@@ -15,7 +15,6 @@ import { isPermitted } from '../permit.ts'
 import type { OpenTunnels } from './open-tunnels.ts'
 import {
   CLIENT_TAG_HEADER,
-  CONNECTION_WINDOW_BYTES,
   DRAINING_PATH,
   GATEWAY_SERVER_NAME,
   INSTANCE_HEADER,
@@ -24,23 +23,14 @@ import {
   PORT_HEADER,
   SERVICE_HEADER,
   TOKEN_HEADER,
-  TUNNEL_WINDOW_BYTES,
-  TUNNELS_MAX,
   TUNNELS_PROTOCOL,
 } from './tunnel-protocol.ts'
 import { parseTarget, stickyOrder } from './tunnel-target.ts'
-import { acceptTunnels, upgradeToTunnels } from './upgrade-to-tunnels.ts'
+import { acceptTunnels, serveTunnels, upgradeToTunnels } from './upgrade-to-tunnels.ts'
 
 const DIAL_MS_MAX = 5_000
 /** Delay before the gateway's next address is tried in parallel. */
 const HEAD_START_MS = 250
-/** Memory limit in megabytes for all tunnels of a connection. */
-const SESSION_MEMORY_MB = 256
-/**
- * Limit on HTTP/2 stream resets. Every cancelled download resets its tunnel, so a low limit would cause the connection to be closed in normal
- * use.
- */
-const RESETS_MAX = 100_000
 /** Maximum number of verified permits to cache. */
 const PERMITS_MAX = 2_000
 
@@ -135,13 +125,7 @@ class GuardedTunnelServer implements TunnelServer {
   #serve(socket: Duplex, isTrusted: () => boolean): void {
     this.#connections.add(socket)
     socket.once('close', () => this.#connections.delete(socket))
-    const session = performServerHandshake(socket, {
-      maxSessionMemory: SESSION_MEMORY_MB,
-      settings: { maxConcurrentStreams: TUNNELS_MAX, initialWindowSize: TUNNEL_WINDOW_BYTES },
-      streamResetBurst: RESETS_MAX,
-      streamResetRate: RESETS_MAX,
-    })
-    session.setLocalWindowSize(CONNECTION_WINDOW_BYTES)
+    const session = serveTunnels(socket)
     const { log } = this.#needs
     session.on('error', (error) => log.debug('Gateway connection failed', { reason: messageOf(error) }))
     session.on('stream', (stream, headers) => {

@@ -1,19 +1,35 @@
 import { request } from 'node:http'
+import { performServerHandshake, type ServerHttp2Session } from 'node:http2'
 import type { Duplex } from 'node:stream'
 import type { TLSSocket } from 'node:tls'
-import { TUNNELS_PATH, TUNNELS_PROTOCOL } from './tunnel-protocol.ts'
+import {
+  CONNECTION_WINDOW_BYTES,
+  TUNNEL_WINDOW_BYTES,
+  TUNNELS_MAX,
+  TUNNELS_PATH,
+  TUNNELS_PROTOCOL,
+} from './tunnel-protocol.ts'
+
+/** Memory limit in megabytes for all tunnels of a connection. */
+export const SESSION_MEMORY_MB = 256
+/**
+ * Limit on HTTP/2 stream resets. Every cancelled download resets its tunnel, so a low limit would cause the connection to be closed in normal
+ * use.
+ */
+const RESETS_MAX = 100_000
 
 /** Upgrades the connection to the HTTP/2 tunnel protocol. @throws {Error} if the peer refuses */
 export function upgradeToTunnels(
   socket: TLSSocket,
   headers: Readonly<Record<string, string>>,
   signal: AbortSignal,
+  protocol = TUNNELS_PROTOCOL,
 ): Promise<Duplex> {
   return new Promise((resolve, reject) => {
     const asked = request({
       createConnection: () => socket,
       path: TUNNELS_PATH,
-      headers: { ...headers, connection: 'Upgrade', upgrade: TUNNELS_PROTOCOL },
+      headers: { ...headers, connection: 'Upgrade', upgrade: protocol },
       signal,
     })
     asked.once('error', reject)
@@ -30,11 +46,20 @@ export function upgradeToTunnels(
 }
 
 /** Accepts the upgrade. The socket is passed to `take` only after the response is written, because HTTP/2 must not take it over earlier. */
-export function acceptTunnels(socket: Duplex, take: () => void): void {
-  socket.write(
-    `HTTP/1.1 101 Switching Protocols\r\nupgrade: ${TUNNELS_PROTOCOL}\r\nconnection: Upgrade\r\n\r\n`,
-    () => {
-      if (!socket.destroyed) take()
-    },
-  )
+export function acceptTunnels(socket: Duplex, take: () => void, protocol = TUNNELS_PROTOCOL): void {
+  socket.write(`HTTP/1.1 101 Switching Protocols\r\nupgrade: ${protocol}\r\nconnection: Upgrade\r\n\r\n`, () => {
+    if (!socket.destroyed) take()
+  })
+}
+
+/** Starts the HTTP/2 session of the side that accepts tunnels. */
+export function serveTunnels(socket: Duplex): ServerHttp2Session {
+  const session = performServerHandshake(socket, {
+    maxSessionMemory: SESSION_MEMORY_MB,
+    settings: { maxConcurrentStreams: TUNNELS_MAX, initialWindowSize: TUNNEL_WINDOW_BYTES },
+    streamResetBurst: RESETS_MAX,
+    streamResetRate: RESETS_MAX,
+  })
+  session.setLocalWindowSize(CONNECTION_WINDOW_BYTES)
+  return session
 }

@@ -21,6 +21,7 @@ if [ ! -f "$node" ] || [ ! -f "$lib/p2p-core/bin/p2p.cjs" ]; then
   refuse "the installation is incomplete: the lib directory for $self is missing or damaged. Reinstall P2P Core."
 fi
 
+# Node.js is started with "--", because it would otherwise treat --env-file as its own option.
 # The dynamic loader can list a binary's libraries in a few milliseconds, without running it.
 machine=$(uname -m)
 case $machine in
@@ -29,7 +30,7 @@ case $machine in
   *) loader= ;;
 esac
 if [ -x "$loader" ] && found=$(LD_TRACE_LOADED_OBJECTS=1 "$loader" "$node" 2>&1); then
-  case $found in *'not found'*) ;; *) exec "$node" "$lib/p2p-core/bin/p2p.cjs" "$@" ;; esac
+  case $found in *'not found'*) ;; *) exec "$node" -- "$lib/p2p-core/bin/p2p.cjs" "$@" ;; esac
 fi
 
 # Byte 18 of an ELF binary identifies its CPU architecture.
@@ -40,7 +41,7 @@ case $machine:$(od -An -tx1 -j18 -N1 "$node") in
 esac
 if [ ! -x "$loader" ]; then
   # A musl build of Node.js, as served by a coordinator on Alpine, reports missing libraries itself.
-  found=$("$node" --version 2>&1) && exec "$node" "$lib/p2p-core/bin/p2p.cjs" "$@"
+  found=$("$node" --version 2>&1) && exec "$node" -- "$lib/p2p-core/bin/p2p.cjs" "$@"
   case $found in
     *'loading shared library'*) refuse "a required library is missing. Install it with \"apk add libstdc++\". $found" ;;
   esac

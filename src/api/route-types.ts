@@ -134,6 +134,7 @@ export interface RouteSchemas {
   'GET /api/deployments': { query: typeof WATCH_QUERY; response: typeof deploy.DEPLOYMENTS }
   'GET /api/deployments/{service}': { query: typeof WATCH_QUERY; response: typeof DEPLOYMENT_STATUS }
   'GET /api/deployments/{service}/history': { response: typeof deploy.DEPLOYMENT_HISTORY }
+  'GET /api/deployments/{service}/env': { response: typeof deploy.DEPLOYMENT_VARIABLES }
   'GET /api/deployments/{service}/rollout': { query: typeof WATCH_QUERY; response: typeof deploy.LATEST_ROLLOUT }
   'GET /api/deployments/{service}/rollout/events': object
   'POST /api/deployments/{service}/plan': { body: typeof DEPLOY_REQUEST; response: typeof DEPLOY_PLAN }

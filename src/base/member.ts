@@ -31,6 +31,14 @@ export const REVOKED_SERIALS_MAX = 300
 /** Maximum number of service accounts in a coordinator's gossip record. This many accounts take up 7 KiB of the record's 32 KiB. */
 export const SERVICE_ACCOUNTS_MAX = 50
 
+/** Deployment features that this release supports and that some earlier release does not, with their descriptions for messages. */
+export const NODE_FEATURES = {
+  env: 'environment variables',
+  name: '--name',
+  release: 'release commands',
+} as const
+export type NodeFeature = keyof typeof NODE_FEATURES
+
 /** A service account, as distributed to every node. */
 export interface ServiceAccountRecord {
   name: string
@@ -60,6 +68,8 @@ export interface NodeRecord {
   recordVersion: number
   /** The node's P2P Core version. */
   softwareVersion: string
+  /** The keys of the node's {@link NODE_FEATURES}. Absent in records of earlier releases. */
+  features?: string[]
   /** Every `host:port` (IPv6 in brackets) at which the node can be dialled, best first. */
   addresses: string[]
   /** The `addresses` that are not on the machine's interfaces, such as a cloud's public address. They are listed last in `addresses`. */

@@ -216,6 +216,12 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
       load: () => import('./commands/remove.ts'),
     },
     {
+      name: 'env',
+      usage: '',
+      summary: 'Show or change the environment variables of a service',
+      load: () => import('./commands/env.ts'),
+    },
+    {
       name: 'history',
       usage: '[options] <service>',
       summary: 'Show the deployment history of a service',

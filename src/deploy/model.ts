@@ -1,4 +1,4 @@
-import type { DataMove, Deployment, JobExit } from './contract/deployment.ts'
+import type { DataMove, Deployment, JobExit, ReleaseProgress } from './contract/deployment.ts'
 import type { NodeId } from '../base/identity.ts'
 import type { InstanceState, MethodCallers } from '../service/index.ts'
 
@@ -18,7 +18,17 @@ export interface Assignment {
   dataOf?: string
   /** The job run that the node should start. Each ID is started at most once. Absent if no run is due. */
   run?: { id: string }
+  /** A release command to run, which belongs to a newer deployment than the one that is running. Each ID is started at most once. */
+  release?: { id: string; deployment: Deployment } | undefined
 }
+
+/** Returns the deployments whose bundle and secrets a node needs for an assignment. */
+export function deploymentsIn({ deployment, release }: Assignment): Deployment[] {
+  return release ? [deployment, release.deployment] : [deployment]
+}
+
+/** Limits on the output of a release command that a node reports. The service's log has the rest. */
+export const RELEASE_OUTPUT = { linesMax: 100, charactersMax: 300 } as const
 
 /** All assignments of one node, signed by the coordinator. The node stores the plan and applies it autonomously. */
 export interface NodePlan {
@@ -65,6 +75,7 @@ export interface AssignmentReport {
   }[]
   /** Last run of a job on this node, reported until the next one starts. */
   run?: { id: string; state: 'running' | 'succeeded' | 'failed' } & JobExit
+  release?: ReleaseProgress & { id: string }
   /** Why the plan cannot be applied, including the fix. */
   failure?: string
   /** The dependency that this service is waiting for. */

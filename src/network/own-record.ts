@@ -22,6 +22,7 @@ export type RecordPatch = Partial<
     | 'services'
     | 'labels'
     | 'capacity'
+    | 'features'
     | 'certificateSerial'
     | 'trustedRoots'
     | 'issuerId'

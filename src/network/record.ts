@@ -25,6 +25,7 @@ const nodeRecord = z.object({
   cluster: z.string().min(1).max(63),
   recordVersion: count,
   softwareVersion: z.string().max(64),
+  features: z.array(z.string().max(32)).max(64).optional(),
   addresses: z.array(z.string().max(300)).max(ADDRESSES_MAX),
   publicAddresses: z.array(z.string().max(300)).max(ADDRESSES_MAX).optional(),
   seeds: z

@@ -1,3 +1,4 @@
+import { NODE_FEATURES } from '../base/member.ts'
 import type { Component } from '../base/component.ts'
 import type { NodeIdentity } from '../base/identity.ts'
 import { VERSION } from '../base/version.ts'
@@ -119,6 +120,7 @@ export async function joinCluster(
       record: {
         addresses: addresses(),
         labels: config.labels,
+        features: Object.keys(NODE_FEATURES),
         ...certificateRecord(trust),
         capacity: { cpus: host.cpuCount, memoryBytes: host.memory().totalBytes },
       },

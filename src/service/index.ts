@@ -20,7 +20,13 @@ export type {
 } from './definition/descriptor.ts'
 export type { RunClass } from './definition/loaded-service.ts'
 export { undescribedValues } from './definition/method-descriptor.ts'
-export { requestedPermissions, type Manifest, manifestNotes, parseManifest } from './definition/manifest.ts'
+export {
+  requestedPermissions,
+  type Manifest,
+  manifestNotes,
+  parseManifest,
+  parseStoredManifest,
+} from './definition/manifest.ts'
 export {
   importedFile,
   importsOf,

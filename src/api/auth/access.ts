@@ -138,6 +138,7 @@ export const ACCESS = {
   'GET /api/deployments': VIEWERS,
   'GET /api/deployments/{service}': VIEWERS,
   'GET /api/deployments/{service}/history': VIEWERS,
+  'GET /api/deployments/{service}/env': OPERATORS, // values may be confidential
   'GET /api/deployments/{service}/rollout': VIEWERS,
   'GET /api/deployments/{service}/rollout/events': VIEWERS,
   'POST /api/deployments/{service}/plan': OPERATORS,

@@ -1,12 +1,12 @@
 import { didYouMean } from '../../base/did-you-mean.ts'
-import { DEPLOYMENT_HISTORY, DEPLOYMENTS, LATEST_ROLLOUT } from './schemas.ts'
+import { DEPLOYMENT_HISTORY, DEPLOYMENT_VARIABLES, DEPLOYMENTS, LATEST_ROLLOUT } from './schemas.ts'
 import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import { z } from 'zod'
 import { RpcError } from '../../base/errors.ts'
 import { type Principal, principalLabel } from '../../base/identity.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
-import type { DeployRequest, RolloutStatus } from '../../deploy/contract/deployment.ts'
+import { type DeployRequest, type RolloutStatus, visibleDeployment } from '../../deploy/contract/deployment.ts'
 import {
   DEPLOY_PLAN,
   DEPLOY_REQUEST,
@@ -15,9 +15,11 @@ import {
   ROLLOUT,
   SERVICE_NAME,
 } from '../../deploy/contract/deployment-schemas.ts'
+import { isAllowed } from '../auth/access.ts'
 import type { App } from '../server/fastify-app.ts'
 import { toCamelCase, toSnakeCase } from '../../base/field-names.ts'
 import type { RouteNeeds } from '../http-needs.ts'
+import { limitsOf, requireOwnService } from '../users/service-limits.ts'
 import { rolloutEvents } from './rollout-stream.ts'
 import { jittered, waitForChange } from '../server/long-poll.ts'
 import { INDEX_HEADER, WATCH_QUERY } from '../server/watch-query.ts'
@@ -41,8 +43,8 @@ export function registerDeploymentRoutes(app: App, needs: RouteNeeds): void {
     return deployments
   }
   registerReadRoutes(app, needs, { api, apiFor })
-  registerDeployRoutes(app, api)
-  registerChangeRoutes(app, apiFor)
+  registerDeployRoutes(app, needs, api)
+  registerChangeRoutes(app, needs, apiFor)
 }
 
 interface Access {
@@ -127,7 +129,29 @@ function registerReadRoutes(app: App, needs: RouteNeeds, { api, apiFor }: Access
       params: SERVICE,
       response: responses({ 200: DEPLOYMENT_HISTORY }),
     },
-    handler: async ({ params: { service } }) => ({ history: toSnakeCase(await apiFor(service).history(service)) }),
+    handler: async ({ params: { service }, caller }) => {
+      const showsValues = isAllowed('GET /api/deployments/{service}/env', caller)
+      const history = (await apiFor(service).history(service)).map(({ deployment, ...entry }) => ({
+        ...entry,
+        deployment: { ...visibleDeployment(deployment), ...(showsValues && deployment.env && { env: deployment.env }) },
+      }))
+      return { history: toSnakeCase(history) }
+    },
+  })
+
+  app.route({
+    method: 'GET',
+    url: '/api/deployments/:service/env',
+    schema: {
+      operationId: 'getDeploymentVariables',
+      summary: 'Get the environment variables that a deployment sets',
+      description:
+        'Variables from the manifest are not included. To change variables without a new bundle, send `env` to `PUT /api/deployments/{service}`.',
+      tags,
+      params: SERVICE,
+      response: responses({ 200: DEPLOYMENT_VARIABLES }),
+    },
+    handler: async ({ params: { service } }) => ({ env: apiFor(service).variables(service) }),
   })
 
   app.route({
@@ -174,7 +198,14 @@ function registerReadRoutes(app: App, needs: RouteNeeds, { api, apiFor }: Access
   })
 }
 
-function registerDeployRoutes(app: App, api: () => Orchestrator): void {
+function registerDeployRoutes(app: App, needs: RouteNeeds, api: () => Orchestrator): void {
+  const requestOf = (service: string, body: z.output<typeof DEPLOY_REQUEST>, caller: Principal): DeployRequest => {
+    requireArtifactOrDeployed(api(), service, body)
+    const account = limitsOf(caller, needs.people?.admin)
+    requireOwnService(account, service)
+    return { ...toCamelCase(body), service, ...(account && { limitedTo: account.services }) }
+  }
+
   app.route({
     method: 'POST',
     url: '/api/deployments/:service/plan',
@@ -187,10 +218,8 @@ function registerDeployRoutes(app: App, api: () => Orchestrator): void {
       body: DEPLOY_REQUEST,
       response: responses({ 200: DEPLOY_PLAN }),
     },
-    handler: async ({ params: { service }, body }) => {
-      requireArtifactOrDeployed(api(), service, body)
-      return toSnakeCase(await api().plan({ ...toCamelCase(body), service }))
-    },
+    handler: async ({ params: { service }, body, caller }) =>
+      toSnakeCase(await api().plan(requestOf(service, body, caller))),
   })
 
   app.route({
@@ -207,8 +236,7 @@ function registerDeployRoutes(app: App, api: () => Orchestrator): void {
       response: responses({ 202: ROLLOUT }),
     },
     handler: async ({ params: { service }, body, caller }, reply) => {
-      requireArtifactOrDeployed(api(), service, body)
-      const request: DeployRequest = { ...toCamelCase(body), service }
+      const request = requestOf(service, body, caller)
       return reply.code(202).send(toSnakeCase(await api().deploy(request, principalLabel(caller))))
     },
   })
@@ -219,7 +247,7 @@ function requireArtifactOrDeployed(deployments: Orchestrator, service: string, b
   if (body.artifact === undefined) requireDeployed(deployments, service)
 }
 
-function registerChangeRoutes(app: App, apiFor: (service: string) => Orchestrator): void {
+function registerChangeRoutes(app: App, needs: RouteNeeds, apiFor: (service: string) => Orchestrator): void {
   type Begin = (deployments: Orchestrator, service: string, by: string) => Promise<RolloutStatus>
 
   /** Registers a route that takes no body and starts a rollout. */
@@ -264,7 +292,9 @@ function registerChangeRoutes(app: App, apiFor: (service: string) => Orchestrato
       response: responses({ 202: ROLLOUT }),
     },
     handler: async ({ params: { service }, body, caller }, reply) => {
-      const rollout = await apiFor(service).rollback(service, principalLabel(caller), body?.generation)
+      const deployments = apiFor(service)
+      requireOwnService(limitsOf(caller, needs.people?.admin), service)
+      const rollout = await deployments.rollback(service, principalLabel(caller), body?.generation)
       return reply.code(202).send(toSnakeCase(rollout))
     },
   })

@@ -18,6 +18,8 @@ const ARTIFACT = z
   })
   .register(SCHEMA_DOCS, { id: 'Artifact' })
 
+export const DEPLOYMENT_VARIABLES = z.object({ env: z.record(z.string(), z.string()) })
+
 export const UPLOAD = z
   .object({
     digest: z.string(),

@@ -17,6 +17,7 @@ import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
+import { limitsOf, requireOwnHost } from '../users/service-limits.ts'
 import { DASHBOARD_NAME, loosensLogin, requireMayRoute } from './host-rights.ts'
 import { inheritedRules, requireKnownPort, settingsOf } from './host-settings.ts'
 import { GATEWAY, GATEWAYS, CUSTOM_CERTIFICATE, CUSTOM_CERTIFICATES, HOST, HOST_FINDINGS, HOSTS } from './schemas.ts'
@@ -67,6 +68,7 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
       const { login, ...others } = settings
       if (Object.keys(others).length > 0 || loosensLogin(door, place, login)) requireUser(caller, host)
       requireMayRoute(caller, door, place, { service })
+      requireOwnHost(limitsOf(caller, needs.people?.admin), door.hosts(), { ...place, service })
       if (redirect === undefined && (service !== undefined || settings.port !== undefined)) {
         const current = door.hosts().find((each) => formatHost(each) === formatHost(place))
         const port = settings.port === undefined ? current?.port : settings.port

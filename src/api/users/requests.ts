@@ -1,4 +1,5 @@
 import { z } from 'zod'
+import { SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import { USER_ROLES, SERVICE_ACCOUNT_RIGHTS } from '../../base/identity.ts'
 import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import { TOKEN_TTL_S_DEFAULT, TOKEN_TTL_S_MAX } from '../auth/access-token.ts'
@@ -92,6 +93,7 @@ const NEW_PASSWORD = z.string().min(1).max(1_024)
 export const ADD_USER_BODY = z.union([
   z.strictObject({ name: NEW_NAME, role: z.enum(USER_ROLES), password: NEW_PASSWORD.optional() }),
   z.strictObject({ name: NEW_NAME, program: z.enum(SERVICE_ACCOUNT_RIGHTS) }),
+  z.strictObject({ name: NEW_NAME, program: z.literal('deploy'), services: z.array(SERVICE_NAME).min(1).max(64) }),
 ])
 
 export const SET_USER_ROLE_BODY = z.strictObject({ role: z.enum(USER_ROLES) })

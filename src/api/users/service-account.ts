@@ -27,7 +27,8 @@ export function roleOfServiceAccount(rights: ServiceAccountRights): PersonRole {
 export function withRole(user: StoredUser, role: PersonRole): StoredUser {
   const { name, program } = user
   if (!program) return { ...user, role }
-  if (role !== 'admin') return { ...user, role, program: { ...program, rights: role } }
+  const { services: _limit, ...unlimited } = user
+  if (role !== 'admin') return { ...unlimited, role, program: { ...program, rights: role } }
   throw new RpcError('P2P_RPC_INVALID_PARAMS', `${name} is a service account, and service accounts cannot be admins`, {
     name,
   })

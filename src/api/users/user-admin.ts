@@ -49,6 +49,11 @@ export class UserAdmin {
     return users.sort((a, b) => (a.name < b.name ? -1 : 1))
   }
 
+  /** Returns the services that an account is limited to, or undefined if it is not limited. @throws {RpcError} P2P_AUTH_USER_UNKNOWN */
+  servicesOf(name: string): readonly string[] | undefined {
+    return this.#needs.users.require(name).services
+  }
+
   /** Returns the users who are signed in through an identity provider and have no local account, sorted by name. */
   signedInByProvider(): SignedInUser[] {
     const people = this.#needs.sessions.users().filter(({ name }) => !isUserName(name))
@@ -76,7 +81,10 @@ export class UserAdmin {
   }
 
   /** Adds a service account. Its token is valid until it is removed or reset. @throws {RpcError} the same codes as `add` */
-  addServiceAccount({ name, rights }: { name: string; rights: ServiceAccountRights }, by: string): Promise<AddedUser> {
+  addServiceAccount(
+    { name, rights, services }: { name: string; rights: ServiceAccountRights; services?: string[] | undefined },
+    by: string,
+  ): Promise<AddedUser> {
     const { users, clock, random, log } = this.#needs
     return users.exclusive(async () => {
       this.#requireFree(name)
@@ -84,10 +92,10 @@ export class UserAdmin {
         const message = `The cluster already has the maximum of ${SERVICE_ACCOUNTS_MAX} service accounts. Remove one with: p2p users remove NAME`
         throw new RpcError('P2P_RPC_TOO_MANY_ITEMS', message)
       }
-      const created = { name, created_at_ms: clock.wallMs(), created_by: by }
+      const created = { name, created_at_ms: clock.wallMs(), created_by: by, ...(services && { services }) }
       const { user, token } = withNewToken({ ...created, role: roleOfServiceAccount(rights) }, rights, random)
       await users.save(user)
-      log.info('Service account added', { name, rights, by })
+      log.info('Service account added', { name, rights, services, by })
       return { user: this.#view(user), token }
     })
   }
@@ -203,6 +211,7 @@ export class UserAdmin {
       sessions: this.#needs.sessions.of(user.name).length,
       ...(user.invitation && { invitationEndsMs: user.invitation.ends_at_ms }),
       ...(user.program && { program: user.program.rights }),
+      ...(user.services && { services: user.services }),
     }
   }
 }

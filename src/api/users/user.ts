@@ -15,6 +15,8 @@ export interface StoredUser {
   passkeys?: StoredPasskey[]
   /** Set for a service account, which has a token instead of the credentials above. `hash` is the token's hash. */
   program?: { rights: ServiceAccountRights; hash: string }
+  /** The only services that an account with `deploy` rights may change. Absent if it may change all. */
+  services?: string[]
 }
 
 /** A TOTP second factor. */
@@ -74,6 +76,7 @@ export interface User {
   invitationEndsMs?: number
   /** Set for a service account, which signs in with a token. */
   program?: ServiceAccountRights
+  services?: string[]
 }
 
 /**

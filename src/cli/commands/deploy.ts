@@ -3,10 +3,11 @@ import type { Command } from '@commander-js/extra-typings'
 import type { DeployPlan, Host } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
 import { askGrants } from '../deploy/ask-grants.ts'
+import { confirmReplacement } from '../deploy/confirm-replacement.ts'
 import { confirmScaling } from '../deploy/confirm-scaling.ts'
-import { deployBody, OMITTED_OPTIONS_HELP, withDeployment, withLocations } from '../deploy/deploy-flags.ts'
+import { deployBody, grantedOf, OMITTED_OPTIONS_HELP, withDeployment, withLocations } from '../deploy/deploy-flags.ts'
 import { loginBody, loginOption } from '../deploy/host-login.ts'
-import { packAndUpload } from '../deploy/pack-and-upload.ts'
+import { packAndUpload, withBundle } from '../deploy/pack-and-upload.ts'
 import { requireFolder } from '../deploy/service-folder.ts'
 import type { CliContext } from '../context.ts'
 import { type Act, collect, type FlagsOf, withChange } from '../options.ts'
@@ -44,10 +45,11 @@ Examples:
   p2p deploy ./shop --count 3 --label disk=ssd --grant net
   p2p deploy ./shop --strategy canary --watch 5m --reason "new prices"
   p2p deploy ./shop --secret db_password=shop/db --config shop.yaml
+  p2p deploy ./shop --name shop-staging --env-file staging.env --host staging.example
   p2p deploy ./agent --every --detach
   p2p deploy ./site --host shop.example
   p2p deploy ./backup --cron "0 3 * * *" --time-zone Europe/Berlin
-  p2p deploy ./migrate --once --retries 0 && p2p deploy ./shop
+  p2p deploy ./shop --release 'node migrate.js'
 `,
     )
 
@@ -56,23 +58,24 @@ async function deploy(cli: CliContext, folder: string, flags: Flags): Promise<nu
   if (flags.login !== undefined && !flags.host) {
     throw new CliError('P2P_CLI_USAGE', '--login requires --host')
   }
-  let body = await deployBody(cli, flags)
+  const requested = await deployBody(cli, flags)
   requireFolder(cli, folder)
   const session = await connect(cli, flags)
   const bundle = await packAndUpload(cli, session, resolve(cli.workingDirectory, folder), flags)
   if (!bundle) return INTERRUPTED
-  const { digest: artifact, service, login } = bundle
-  const hosts = { ...flags, manifestLogin: login }
+  const { service, manifest } = bundle
+  const body = withBundle(cli, requested, bundle, flags)
+  const hosts = { ...flags, manifestLogin: manifest.web?.login }
   const planned = (): Promise<DeployPlan> =>
     session.call('POST /api/deployments/{service}/plan', {
       params: { service },
       timeoutMs: PREPARATION_MS_MAX,
-      body: { ...body, artifact },
+      body,
     })
   let found = await planned()
   const grant = await askGrants(cli, service, found)
   if (grant) {
-    body = await deployBody(cli, { ...flags, grant })
+    body.granted = grantedOf(grant)
     found = await planned()
   }
   const plan = withLocations(cli, flags, found)
@@ -84,13 +87,14 @@ async function deploy(cli: CliContext, folder: string, flags: Flags): Promise<nu
     cli.stderr.write(`Nothing was changed${canForce ? '. Use --force to deploy anyway' : ''}\n`)
     return 1
   }
+  await confirmReplacement(cli, session, { service, secrets: body.secrets }, flags)
   if (body.count !== undefined && !flags.force) {
     await confirmScaling(cli, session, { service, count: body.count, flag: '--force' })
   }
   const rollout = await session.call('PUT /api/deployments/{service}', {
     params: { service },
     timeoutMs: PREPARATION_MS_MAX,
-    body: { ...body, artifact },
+    body,
   })
   const exitCode = await reportRollout(cli, session, rollout, flags)
   if (exitCode !== 0) return exitCode

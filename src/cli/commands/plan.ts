@@ -1,7 +1,8 @@
 import { resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
+import { CliError } from '../../base/errors.ts'
 import { deployBody, OMITTED_OPTIONS_HELP, withDeployment, withLocations } from '../deploy/deploy-flags.ts'
-import { packAndUpload } from '../deploy/pack-and-upload.ts'
+import { packAndUpload, withBundle } from '../deploy/pack-and-upload.ts'
 import { isFolder, requireFolder } from '../deploy/service-folder.ts'
 import type { CliContext } from '../context.ts'
 import { type Act, type FlagsOf, withConnection, withOutput } from '../options.ts'
@@ -41,13 +42,14 @@ async function plan(cli: CliContext, target: string, flags: FlagsOf<typeof planC
   const isPath = isFolder(cli, target)
   // Service names cannot contain these characters, so the user meant a folder.
   if (!isPath && /[./\\]/.test(target)) requireFolder(cli, target)
+  if (!isPath && flags.name !== undefined) throw new CliError('P2P_CLI_USAGE', '--name requires a folder')
   const session = await connect(cli, flags)
   const bundle = isPath ? await packAndUpload(cli, session, resolve(cli.workingDirectory, target), flags) : undefined
   if (isPath && !bundle) return INTERRUPTED
   const answer = await session.call('POST /api/deployments/{service}/plan', {
     params: { service: bundle?.service ?? target },
     timeoutMs: PREPARATION_MS_MAX,
-    body: { ...body, ...(bundle && { artifact: bundle.digest }) },
+    body: bundle ? withBundle(cli, body, bundle, flags) : body,
   })
   const found = withLocations(cli, flags, answer)
   await show(cli, flags.output, found, () => planText(found, styler(cli.output, cli.environment)))

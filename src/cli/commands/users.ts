@@ -1,9 +1,10 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import type { InvitedUser, User, Users } from '../../api/types.ts'
 import { USER_ROLES, type PersonRole, SERVICE_ACCOUNT_RIGHTS } from '../../base/identity.ts'
+import { CliError } from '../../base/errors.ts'
 import { confirm } from '../confirm.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, optionSet, wholeNumber, withConnection, withOutput } from '../options.ts'
+import { type Act, collect, type FlagsOf, optionSet, wholeNumber, withConnection, withOutput } from '../options.ts'
 import { relativeTime } from '../output/relative-time.ts'
 import { type OutputFormat, show, showRows } from '../output/show.ts'
 import { plain } from '../output/style.ts'
@@ -39,6 +40,7 @@ Examples:
   p2p users add ada --role admin                  print an invitation link for Ada
   p2p users add prometheus --program metrics > prometheus.token
   p2p users add build-server --program deploy > build-server.token
+  p2p users add shop-ci --program deploy --service shop --service shop-staging
   p2p users set-role ada operator
   p2p users reset ada                             after a lost password or phone
 `,
@@ -58,7 +60,7 @@ async function listUsers(cli: CliContext, flags: FlagsOf<typeof listUsersCommand
     [...users, ...signedIn],
     [
       { title: 'USER', value: (user) => user.name },
-      { title: 'ROLE', value: (user) => (isUser(user) && user.program) || user.role },
+      { title: 'ROLE', value: (user) => (isUser(user) ? rightsOf(user) : user.role) },
       {
         title: 'SIGN-IN METHOD',
         value: (user) => (isUser(user) ? signInMethodsOf(user, cli.wallMs()) : 'OpenID Connect'),
@@ -73,6 +75,10 @@ async function listUsers(cli: CliContext, flags: FlagsOf<typeof listUsersCommand
 
 function isUser(one: User | ProviderUser): one is User {
   return 'created_at_ms' in one
+}
+
+function rightsOf({ role, program, services }: User): string {
+  return `${program ?? role}${services ? ` (${services.join(', ')})` : ''}`
 }
 
 function signInMethodsOf(user: User, nowMs: number): string {
@@ -102,14 +108,25 @@ const addUserCommand = (command: Command) =>
         .choices(SERVICE_ACCOUNT_RIGHTS)
         .conflicts(['role', 'password', 'passwordFd']),
     )
+    .option('--service <name>', 'limit a deploy token to this service, its hosts and its secrets (repeatable)', collect)
 
 /** `p2p users add NAME` */
 async function addUser(cli: CliContext, name: string, flags: FlagsOf<typeof addUserCommand>): Promise<void> {
-  const { role, program } = flags
+  const { role, program, service: services } = flags
+  if (services && program !== 'deploy') throw new CliError('P2P_CLI_USAGE', '--service requires --program deploy')
   const session = await connect(cli, flags)
-  const body = program === undefined ? { name, role, ...(await passwordOf(cli, name, flags)) } : { name, program }
+  const body =
+    program === undefined
+      ? { name, role, ...(await passwordOf(cli, name, flags)) }
+      : { name, program, ...(services && { services }) }
   const made = await session.call('POST /api/users', { body })
-  await showInvited(cli, session, made, flags.output, `Added: ${plain(name)}, ${program ?? made.user.role}`)
+  await showInvited(
+    cli,
+    session,
+    made,
+    flags.output,
+    `Added: ${plain(name)}, ${program === undefined ? made.user.role : plain(rightsOf({ ...made.user, program }))}`,
+  )
 }
 
 const resetUserCommand = (command: Command) =>

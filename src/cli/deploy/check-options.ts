@@ -18,7 +18,8 @@ export async function secretNames(session: Session, service: string, flags: Depl
       `--secret ${invalid}: an app without "exec" in its manifest receives its secrets as environment variables. Use only letters, digits and "_" in the name`,
     )
   }
-  return [...given, ...Object.keys((await currentDeployment(session, service))?.secrets ?? {})]
+  const kept = Object.keys((await currentDeployment(session, service))?.secrets ?? {})
+  return [...given, ...kept.filter((name) => !flags.unsetSecret?.includes(name))]
 }
 
 /** @throws {CliError} P2P_CLI_USAGE if a flag would have no effect on the packed service */
@@ -28,6 +29,8 @@ export async function checkOptions(session: Session, packed: PackedBundle, flags
   if (packed.runs === 'files') {
     const given = [
       ...flagSecrets(flags).map((secret) => `--secret ${secret}`),
+      ...(flags.env ? ['--env'] : []),
+      ...(flags.envFile ? ['--env-file'] : []),
       ...(flags.config === undefined ? [] : ['--config']),
       ...(flags.once ? ['--once'] : []),
       ...(flags.cron === undefined ? [] : ['--cron']),
@@ -40,7 +43,7 @@ export async function checkOptions(session: Session, packed: PackedBundle, flags
   }
   if (packed.runs === 'detected' && flags.config !== undefined) {
     throw usage(
-      `--config has no effect on ${name}, which has no "exec" in manifest.json. Set environment variables with --secret NAME=secret, or add "exec" with "env": { "NAME": "{config:NAME}" }`,
+      `--config has no effect on ${name}, which has no "exec" in manifest.json. Set environment variables with --env NAME=value or --secret NAME=secret, or add "exec" with "env": { "NAME": "{config:NAME}" }`,
     )
   }
   if (!flags.host) return
@@ -61,7 +64,7 @@ function flagSecrets({ secret = [] }: DeployFlags): string[] {
   return secret.map((pair) => pair.replace(/=.*/s, ''))
 }
 
-async function currentDeployment(session: Session, service: string) {
+export async function currentDeployment(session: Session, service: string) {
   const { deployments } = await session.call('GET /api/deployments')
   return deployments.find(({ deployment }) => deployment.service === service)?.deployment
 }

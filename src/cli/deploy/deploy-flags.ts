@@ -4,10 +4,12 @@ import { Option } from '@commander-js/extra-typings'
 import type { DeployPlan, DeployRequest } from '../../api/types.ts'
 import { DEPLOYED_SERVICE } from '../../base/bounds.ts'
 import { CliError, messageOf } from '../../base/errors.ts'
+import { isServiceName } from '../../base/service-name.ts'
 import { decodeText } from '../../base/text-encoding.ts'
 import { parseDuration, placeInDataFile, readDataFile } from '../../config/index.ts'
 import type { CliContext } from '../context.ts'
 import { collect, coreCount, countOption, type FlagsOf, instanceCount, optionSet } from '../options.ts'
+import { variablesOf } from './variable-flags.ts'
 
 /** Adds the options of `deploy` and `plan` that describe a deployment. */
 export const withDeployment = optionSet((command) =>
@@ -21,8 +23,13 @@ export const withDeployment = optionSet((command) =>
     .addOption(countOption('--memory <MB>', 'memory to reserve for each instance', 0, DEPLOYED_SERVICE.memoryMbMax))
     .addOption(new Option('--cpus <number>', 'CPU cores to reserve for each instance').argParser(coreCount))
     .optionsGroup('Configuration and permissions:')
+    .option('--name <service>', 'deploy the folder as a separate service with this name, such as shop-staging')
+    .option('--env <name=value>', 'set an environment variable (repeatable)', collect)
+    .option('--env-file <file>', 'set the environment variables in this file (repeatable)', collect)
+    .option('--unset-env <name>', 'remove an environment variable (repeatable)', collect)
     .option('--config <file>', 'service config file (YAML or JSON)')
     .option('--secret <name=secret>', 'expose a cluster secret to the service under this name (repeatable)', collect)
+    .option('--unset-secret <name>', 'stop exposing a secret to the service (repeatable)', collect)
     .option(
       '--grant <permissions>',
       'permissions to grant: net,childProcess,subject,read=PATH,write=PATH or none',
@@ -42,6 +49,9 @@ export const withDeployment = optionSet((command) =>
       'wait until this service is running, or healthy with SERVICE=healthy (repeatable)',
       collect,
     )
+    .option('--release <command>', 'shell command to run once before new instances start, such as a migration')
+    .option('--no-release', 'remove the release command, or skip the one in manifest.json')
+    .option('--release-timeout <duration>', 'kill the release command after this time (default: 10m)')
     .optionsGroup('Jobs:')
     .option('--once', 'run as a one-off job and wait for it to finish')
     .option('--cron <schedule>', 'run as a job on this cron schedule, such as "0 3 * * *"')
@@ -60,17 +70,24 @@ export type DeployFlags = FlagsOf<typeof withDeployment>
 
 export const OMITTED_OPTIONS_HELP = `
 Omitted options keep their current values, or use the defaults for a new service.
---label, --grant and --after replace the existing values; --secret adds to them.`
+--label, --grant and --after replace the existing values; --env, --env-file and --secret add to them.`
 
 /** Builds the deploy request from the flags. @throws {CliError} P2P_CLI_USAGE naming the invalid flag */
 export async function deployBody(cli: CliContext, flags: DeployFlags): Promise<DeployRequest> {
   if (flags.every && flags.count !== undefined) throw usage('--count and --every cannot be used together')
+  if (flags.name !== undefined && !isServiceName(flags.name)) {
+    throw usage(`Invalid --name "${flags.name}": expected 1 to 63 letters, digits, "_" or "-", starting with a letter`)
+  }
+  const env = await variablesOf(cli, flags)
   const count = flags.every ? 'every' : flags.count
   const update = updateOf(flags)
   const placement = placementOf(flags)
   const job = jobOf(flags)
   const healthyMs = durationOf('--healthy-for', flags.healthyFor)
   const deadlineMs = durationOf('--deadline', flags.deadline)
+  const releaseTimeoutMs = durationOf('--release-timeout', flags.releaseTimeout)
+  const release = flags.release === false ? null : flags.release
+  if (release?.trim() === '') throw usage('--release requires a command. To remove the command, use --no-release')
   return {
     ...(count !== undefined && { count }),
     ...(placement && { placement }),
@@ -78,16 +95,26 @@ export async function deployBody(cli: CliContext, flags: DeployFlags): Promise<D
     ...(job !== undefined && { job }),
     ...(healthyMs !== undefined && { healthy_ms: healthyMs }),
     ...(deadlineMs !== undefined && { deadline_ms: deadlineMs }),
+    ...(release !== undefined && { release }),
+    ...(releaseTimeoutMs !== undefined && { release_timeout_ms: releaseTimeoutMs }),
     ...(flags.after && { depends_on: flags.after.map(dependencyOf) }),
     ...((flags.memory ?? flags.cpus) !== undefined && {
       reserve: { memory_mb: flags.memory ?? 0, cpus: flags.cpus ?? 0 },
     }),
     ...(flags.config !== undefined && { config: readConfig(cli, flags.config) }),
-    ...(flags.secret && { secrets: pairs('--secret', flags.secret) }),
+    ...(env && { env }),
+    ...((flags.secret ?? flags.unsetSecret) && { secrets: secretsOf(flags) }),
     ...(flags.grant && { granted: grantedOf(flags.grant) }),
     ...(flags.force && { force: true }),
     ...(flags.reason !== undefined && { reason: flags.reason }),
   }
+}
+
+function secretsOf({ secret = [], unsetSecret = [] }: DeployFlags): DeployRequest['secrets'] {
+  const given = pairs('--secret', secret)
+  const both = unsetSecret.find((name) => Object.hasOwn(given, name))
+  if (both !== undefined) throw usage(`--secret ${both} and --unset-secret ${both} cannot be used together`)
+  return { ...given, ...Object.fromEntries(unsetSecret.map((name) => [name, null])) }
 }
 
 function placementOf({ label, spreadBy, perNode }: DeployFlags): DeployRequest['placement'] {
@@ -164,7 +191,7 @@ function pairs(flag: string, texts: readonly string[]): Record<string, string> {
 }
 
 /** Parses permissions such as `net,childProcess,read=/srv/data`, from one or more flags. */
-function grantedOf(texts: readonly string[]): NonNullable<DeployRequest['granted']> {
+export function grantedOf(texts: readonly string[]): NonNullable<DeployRequest['granted']> {
   const granted: NonNullable<DeployRequest['granted']> = { net: false, child_process: false, read: [], write: [] }
   for (const word of texts.flatMap((text) => text.split(',')).map((text) => text.trim())) {
     const [, kind, path] = /^(read|write)=(\/.*|[A-Za-z]:[\\/].*)$/.exec(word) ?? []

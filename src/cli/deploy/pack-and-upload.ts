@@ -3,8 +3,9 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { formatBytes } from '../../base/bytes.ts'
-import type { PersonRole } from '../../base/identity.ts'
+import type { DeployRequest } from '../../api/types.ts'
 import type { PackedBundle } from '../../deploy/index.ts'
+import type { Manifest } from '../../service/index.ts'
 import type { CliContext } from '../context.ts'
 import { createLiveText } from '../output/live-text.ts'
 import { progressBar } from '../output/progress-bar.ts'
@@ -12,14 +13,28 @@ import { plain } from '../output/style.ts'
 import type { Session } from '../session/connect.ts'
 import { uploadBundle } from '../session/upload-bundle.ts'
 import { checkOptions, type PackFlags, secretNames } from './check-options.ts'
+import { withoutListenAddress } from './variable-flags.ts'
 
 /** A bundle that has been uploaded to the coordinator. */
 export interface UploadedBundle {
   digest: string
   service: string
   version: string
-  /** If a new host is created for the service, users need at least this role to access it. The value comes from the manifest. */
-  login?: PersonRole | undefined
+  manifest: Manifest
+}
+
+/** Completes a deploy request with the bundle that it deploys. */
+export function withBundle(
+  cli: CliContext,
+  body: DeployRequest,
+  { digest: artifact, manifest }: UploadedBundle,
+  flags: PackFlags,
+): DeployRequest {
+  const { exec, web, env, release, renamedFrom } = manifest
+  const given = body.env && exec && web ? withoutListenAddress(cli, body.env, flags) : body.env
+  // A coordinator of an earlier release would ignore these parts of the manifest, but it rejects a request that has `env`.
+  const needsSupport = (env ?? release ?? renamedFrom) !== undefined
+  return { ...body, artifact, ...((given ?? needsSupport) && { env: given ?? {} }) }
 }
 
 /**
@@ -37,6 +52,7 @@ export async function packAndUpload(
   return packThenUpload(cli, session, async (file, signal) => {
     const packed = await packBundle(folder, file, {
       signal,
+      name: flags.name,
       secretsOf: (service) => secretNames(session, service, flags),
     })
     await checkOptions(session, packed, flags)
@@ -90,7 +106,7 @@ async function packThenUpload(
       onLost: view.lost,
     })
     if (!wasSent) cli.stderr.write('The coordinator already has this bundle\n')
-    return { digest, service, version, login: manifest.manifest.web?.login }
+    return { digest, service, version, manifest: manifest.manifest }
   } catch (error) {
     if (!signal.aborted) throw error
     cli.stderr.write('Interrupted; nothing was deployed. Run the same command to resume the upload\n')

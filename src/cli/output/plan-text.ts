@@ -64,8 +64,9 @@ function instances(count: number): string {
   return `${count} ${count === 1 ? 'instance' : 'instances'}`
 }
 
-function remarkLines({ incompatible, warnings, refusals }: DeployPlan, style: Style): string[] {
+function remarkLines({ notes = [], incompatible, warnings, refusals }: DeployPlan, style: Style): string[] {
   return [
+    ...notes.map((text) => plain(text)),
     // If nothing calls a method, a breaking change to that method is listed under the warnings instead of here.
     ...incompatible
       .filter(({ callers }) => callers.length > 0)

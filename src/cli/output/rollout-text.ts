@@ -63,6 +63,9 @@ export function outcomeText(rollout: Rollout, style: Style): string {
       if (rollout.wanted === 0) return `${style('green', 'Done:')} ${name}${took}`
       return `${style('green', 'Done:')} ${name} is running, ${countText(rollout)}${took}`
     case 'rolled-back':
+      if (rollout.release?.state === 'failed') {
+        return `${style('red', 'Not deployed:')} ${name}; the previous version keeps running${why}`
+      }
       return `${style('yellow', 'Rolled back:')} ${name} failed, ${from === undefined || from === UNVERSIONED ? 'the previous version' : plain(from)} is running again${took}${why}`
     case 'failed':
       return `${style('red', 'Failed:')} ${name}, ${countText(rollout)}${took}${why}`

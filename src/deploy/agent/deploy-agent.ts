@@ -10,9 +10,9 @@ import type { Membership } from '../../base/member.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
-import type { Caller, RunnerCommand, ServiceDefinition, ServiceRunner } from '../../service/index.ts'
+import type { Caller, RunnerCommand, ServiceDefinition, ServiceRunner, ServiceSpec } from '../../service/index.ts'
 import { Delivery } from '../delivery.ts'
-import type { Assignment, NodePlan, PlanReport } from '../model.ts'
+import { type Assignment, deploymentsIn, type NodePlan, type PlanReport } from '../model.ts'
 import type { ArtifactDigest, Deployment } from '../contract/deployment.ts'
 import type { DataDirection } from '../contract/service-command.ts'
 import { lostData } from '../plan/data-problem.ts'
@@ -28,7 +28,9 @@ import { AgentState, type SecretVersion } from './agent-state.ts'
 import { DataMoves } from './data-moves.ts'
 import { DataTransfers, transferCommand } from './data-transfers.ts'
 import { missingDependency } from './dependencies.ts'
+import { specOf } from './deployment-spec.ts'
 import { RecentCallers } from './recent-callers.ts'
+import { ReleaseRunner } from './release-runner.ts'
 import { ServiceController } from './service-controller.ts'
 
 const AGENT_SERVICE = 'deploy_agent'
@@ -97,6 +99,7 @@ class VaultDeployAgent implements DeployAgent {
   readonly #log: Logger
   readonly #state: AgentState
   readonly #controllers = new Map<string, ServiceController>()
+  readonly #releases = new Map<string, ReleaseRunner>()
   readonly #moves: DataMoves
   readonly #transfers: DataTransfers
   /** Number of running `p2p exec` commands by service. */
@@ -181,6 +184,7 @@ class VaultDeployAgent implements DeployAgent {
     await this.#transfers.stop()
     await Promise.all([...this.#controllers.values()].map((keeper) => keeper.stop()))
     await this.#reports.stop()
+    await Promise.all([...this.#releases.values()].map((runner) => runner.stop()))
     await this.#turns.settled
     await this.#collecting
   }
@@ -194,7 +198,10 @@ class VaultDeployAgent implements DeployAgent {
       nodeId: this.#identity.nodeId,
       ...(this.#installation !== undefined && { installation: this.#installation }),
       revision: this.#plan?.revision ?? 0,
-      assignments: [...this.#controllers.values()].map((keeper) => keeper.report()),
+      assignments: [...this.#controllers.values()].map((keeper) => {
+        const release = this.#releases.get(keeper.service)?.report()
+        return { ...keeper.report(), ...(release && { release }) }
+      }),
     }
   }
 
@@ -232,7 +239,7 @@ class VaultDeployAgent implements DeployAgent {
   async #acceptPlan(signed: SignedPlan): Promise<{ revision: number }> {
     const plan = this.#checked(signed)
     if (signed.plan !== this.#state.plan?.plan) {
-      const secrets = plan.assignments.flatMap(({ deployment }) => secretsOf(deployment))
+      const secrets = plan.assignments.flatMap(deploymentsIn).flatMap(secretsOf)
       await this.#state.savePlan(signed, secrets)
       this.#plan = plan
       this.#applyPlan()
@@ -272,7 +279,11 @@ class VaultDeployAgent implements DeployAgent {
     if (!this.#isRunning) return
     const wanted = new Map(this.#plan?.assignments.map((assignment) => [assignment.service, assignment]))
     for (const service of new Set([...wanted.keys(), ...this.#controllers.keys()])) {
-      this.#controller(service).setTarget(wanted.get(service))
+      const assignment = wanted.get(service)
+      // The controller does not see the release command, so starting one does not disturb the running version.
+      this.#controller(service).setTarget(assignment && { ...assignment, release: undefined })
+      const runner = assignment?.release ? this.#releaseRunner(service) : this.#releases.get(service)
+      runner?.setTarget(assignment?.release)
     }
     this.#reports.request()
   }
@@ -301,6 +312,24 @@ class VaultDeployAgent implements DeployAgent {
     return keeper
   }
 
+  #releaseRunner(service: string): ReleaseRunner {
+    const { clock, artifacts } = this.#needs
+    const needs = { artifacts, secretsOf: this.#secretsOf.bind(this) }
+    const runner =
+      this.#releases.get(service) ??
+      new ReleaseRunner({
+        clock,
+        log: this.#log,
+        specOf: (deployment, signal) => specOf(needs, { deployment, instances: 0 }, signal),
+        run: (command, spec) => this.#runCommand(service, command, spec),
+        lastRun: () => this.#state.run(releaseKey(service)),
+        keepRun: (run) => this.#state.keepRun(releaseKey(service), run),
+        onChange: () => this.#reports.request(),
+      })
+    this.#releases.set(service, runner)
+    return runner
+  }
+
   #runnerChanged(): void {
     for (const keeper of this.#controllers.values()) keeper.runnerChanged()
     this.#reports.request()
@@ -321,7 +350,10 @@ class VaultDeployAgent implements DeployAgent {
 
   /** Deletes the state of a removed service, unless a newer plan has added it back. */
   async #forget({ service }: ServiceController): Promise<void> {
-    if (!this.#controllers.has(service)) await this.#state.forget(service)
+    if (this.#controllers.has(service)) return
+    this.#releases.delete(service)
+    await this.#state.forget(service)
+    if (this.#state.run(releaseKey(service))) await this.#state.forget(releaseKey(service))
   }
 
   async #inUse(service: string, digest: ArtifactDigest): Promise<void> {
@@ -337,7 +369,7 @@ class VaultDeployAgent implements DeployAgent {
   }
 
   #artifactsWanted(): Set<ArtifactDigest> {
-    const planned = this.#plan?.assignments.map(({ deployment }) => deployment.artifact) ?? []
+    const planned = this.#plan?.assignments.flatMap(deploymentsIn).map(({ artifact }) => artifact) ?? []
     return new Set([...planned, ...[...this.#state.artifacts().values()].flat()])
   }
 
@@ -382,8 +414,12 @@ class VaultDeployAgent implements DeployAgent {
     throw new RpcError('P2P_SERVICE_START_FAILED', message, { service, node: nodeId })
   }
 
-  /** Runs a `p2p exec` command, even if the service has no instance here. A move of the service waits for the command to exit. */
-  async #runCommand(service: string, command: RunnerCommand): ReturnType<ServiceRunner['runCommand']> {
+  /** Runs a `p2p exec` or release command, even if the service has no instance here. A move of the service waits for the command to exit. */
+  async #runCommand(
+    service: string,
+    command: RunnerCommand,
+    own?: ServiceSpec,
+  ): ReturnType<ServiceRunner['runCommand']> {
     const assignment = this.#assignment(service)
     if (assignment && this.#moves.isInTransit(assignment)) {
       const message = `Service ${service} is being moved with its data. Run the command when the move has finished`
@@ -391,7 +427,7 @@ class VaultDeployAgent implements DeployAgent {
     }
     this.#countCommands(service, 1)
     try {
-      const spec = await this.#controllers.get(service)?.idleSpec(command.signal)
+      const spec = own ?? (await this.#controllers.get(service)?.idleSpec(command.signal))
       return await this.#needs.host.runCommand(service, command, spec)
     } finally {
       this.#countCommands(service, -1)
@@ -484,6 +520,11 @@ class VaultDeployAgent implements DeployAgent {
     for (const keeper of this.#controllers.values()) if (keeper.failure !== undefined) keeper.retryNow()
     this.#reports.request()
   }
+}
+
+/** Returns the name under which a service's last release command is stored among the job runs. No service name contains a slash. */
+function releaseKey(service: string): string {
+  return `${service}/release`
 }
 
 function secretsOf({ secrets, secretVersions = {} }: Deployment): SecretVersion[] {

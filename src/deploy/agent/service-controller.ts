@@ -4,19 +4,12 @@ import { cutReason } from '../../base/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock, Timer } from '../../base/time.ts'
-import {
-  requestedPermissions,
-  type MethodCallers,
-  type ServiceRunner,
-  type ServiceSpec,
-  type ServiceState,
-} from '../../service/index.ts'
+import type { MethodCallers, ServiceRunner, ServiceSpec, ServiceState } from '../../service/index.ts'
 import type { Assignment, AssignmentReport } from '../model.ts'
 import type { ArtifactDigest, Deployment } from '../contract/deployment.ts'
-import { effectivePermissions } from '../permissions.ts'
-import type { AgentArtifacts } from './agent-artifacts.ts'
 import type { JobRun } from './agent-state.ts'
 import type { DataMoves } from './data-moves.ts'
+import { specOf, type SpecNeeds } from './deployment-spec.ts'
 
 /** Backoff after failed attempts. */
 const RETRY = { minMs: 1_000, maxMs: 60_000 }
@@ -24,13 +17,10 @@ const RETRY = { minMs: 1_000, maxMs: 60_000 }
 const RUN_MS_MAX = 86_400_000
 const PROGRESS_INTERVAL_MS = 30_000
 
-export interface ServiceControllerNeeds {
+export interface ServiceControllerNeeds extends SpecNeeds {
   clock: Clock
   random: Random
   host: ServiceRunner
-  artifacts: AgentArtifacts
-  /** Returns the deployment's secret values, keyed by the names the service uses. @throws {P2PError} if a secret is unavailable */
-  secretsOf(deployment: Deployment, signal: AbortSignal): Promise<Record<string, string>>
   /** Returns the first dependency that is not running yet. */
   missingDependency(deployment: Deployment): string | undefined
   /** Records that the artifact now runs here. */
@@ -345,36 +335,14 @@ export class ServiceController {
     this.#needs.onChange()
   }
 
-  async #specOf({ deployment, instances }: Assignment, signal: AbortSignal): Promise<ServiceSpec> {
-    const secrets = await this.#needs.secretsOf(deployment, signal)
-    const { folder, manifest, kind } = await this.#needs.artifacts.ensure(
-      deployment.artifact,
-      signal,
-      this.#onFetchProgress,
-    )
-    signal.throwIfAborted()
+  async #specOf(target: Assignment, signal: AbortSignal): Promise<ServiceSpec> {
+    const spec = await specOf(this.#needs, target, signal, this.#onFetchProgress)
     // Clear any earlier download error. If a report contained that error although the artifact is present, the coordinator would conclude that
     // the version itself is broken.
     if (!this.#isFetched) this.#failure = undefined
     this.#isFetched = true
     this.#needs.onChange()
-    const { granted } = deployment
-    return {
-      name: this.service,
-      version: deployment.version,
-      folder,
-      kind,
-      instances,
-      manifest,
-      // A service can always read its own directory.
-      permissions: effectivePermissions(requestedPermissions(manifest, folder), {
-        ...granted,
-        read: [folder, ...granted.read],
-      }),
-      config: { ...manifest.config, ...deployment.config },
-      secrets,
-      generation: deployment.processGeneration,
-    }
+    return spec
   }
 
   #runnerState(): ServiceState | undefined {

@@ -4,7 +4,7 @@ import { z } from 'zod'
 import { SERVICE_KINDS, type ServiceKind } from '../../base/service-name.ts'
 import { utf8 } from '../../base/bytes.ts'
 import { messageOf } from '../../base/errors.ts'
-import { type JsonSchema, type Manifest, parseManifest } from '../../service/index.ts'
+import { type JsonSchema, type Manifest, parseStoredManifest } from '../../service/index.ts'
 import { bundleError } from './bundle-error.ts'
 import { BUNDLE_LIMITS } from './bundle-limits.ts'
 import { checkNames, FILES_PER_TURN } from './entry-name.ts'
@@ -150,7 +150,7 @@ async function parseJson(bytes: Uint8Array): Promise<unknown> {
 
 function serviceManifest(value: Record<string, unknown>): Manifest {
   try {
-    return parseManifest(value)
+    return parseStoredManifest(value)
   } catch (error) {
     throw invalid('service-manifest', `contains an invalid service manifest: ${messageOf(error)}.`, error)
   }

@@ -45,6 +45,8 @@ import { TAR_BLOCK_BYTES, tarHeader } from './tar-header.ts'
 import { versionInSource } from './version-in-source.ts'
 
 export interface PackOptions {
+  /** Service name to use instead of the folder's own. */
+  name?: string | undefined
   /** The service's methods, if known. Otherwise the first node that runs this version reports them. */
   methods?: readonly BundleMethod[]
   /**
@@ -83,7 +85,7 @@ const GZIP_SYSTEM_UNKNOWN = 255
  */
 export async function packBundle(folder: string, output: string, options: PackOptions = {}): Promise<PackedBundle> {
   const real = await realpath(folder)
-  const { manifest, detection, hasOwnManifest } = await readService(resolve(folder))
+  const { manifest, detection, hasOwnManifest } = await readService(resolve(folder), options.name)
   const program = detection.kind === 'program' ? detection.program : undefined
   const notes = detectionNotes(folder, manifest.name as string, detection)
   if (program) notes.push(...(await addSecretVariables(manifest, options)))
@@ -145,6 +147,7 @@ export async function packFiles(
 /** Reads the service's manifest and fills in the name, version and kind, plus the start command if it has to be detected. */
 async function readService(
   folder: string,
+  newName: string | undefined,
 ): Promise<{ manifest: Manifest; detection: Detection; hasOwnManifest: boolean }> {
   const found = await readJsonFile(folder, 'manifest.json')
   const raw = isWebAppManifest(found) ? {} : found
@@ -163,7 +166,8 @@ async function readService(
   }
   const name = raw['name'] ?? (isDetected ? nameOfFolder(folder) : basename(folder))
   const kind = raw['kind'] ?? (raw['exec'] === undefined ? 'process' : 'exec')
-  const manifest = { ...raw, name, version, kind } as Manifest
+  const renamed = newName !== undefined && newName !== name && { name: newName, renamedFrom: name }
+  const manifest = { ...raw, name, version, kind, ...renamed } as Manifest
   try {
     parseManifest(manifest)
   } catch (error) {
@@ -189,6 +193,7 @@ async function addSecretVariables(manifest: Manifest, { secretsOf }: PackOptions
   if (!manifest.exec || names.length === 0) return []
   const variables = Object.fromEntries(names.map((name) => [name, `{secret:${name}}`]))
   manifest.exec = { ...manifest.exec, env: { ...manifest.exec.env, ...variables } }
+  for (const name of names) delete manifest.env?.[name]
   return [`Environment variables from secrets: ${names.join(', ')}`]
 }
 

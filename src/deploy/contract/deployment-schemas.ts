@@ -3,7 +3,8 @@ import { isServiceName } from '../../base/service-name.ts'
 import { z } from 'zod'
 import { DEPLOYED_SERVICE } from '../../base/bounds.ts'
 import { DAY_MS, HOUR_MS } from '../../base/time.ts'
-import { MOVE_PHASES, ROLLOUT_NODE_STATES, ROLLOUT_STATES } from './deployment.ts'
+import { VARIABLE_CHARACTERS_MAX, VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/variables.ts'
+import { MOVE_PHASES, RELEASE_STATES, ROLLOUT_NODE_STATES, ROLLOUT_STATES } from './deployment.ts'
 
 /* Schemas for the desired state. The contents of `config` and the labels are user-defined; everything else is bounded. */
 
@@ -71,8 +72,17 @@ const RESERVE = z.strictObject({
   cpus: z.number().min(0).max(DEPLOYED_SERVICE.cpusMax),
 })
 const SECRETS = z
-  .record(z.string().min(1).max(128), z.string().min(1).max(128))
+  .record(z.string().min(1).max(128), z.string().min(1).max(128).nullable())
   .refine((names) => Object.keys(names).length <= 64, 'must have at most 64 secrets')
+
+const ENV = z.record(
+  z.string().regex(VARIABLE_NAME, VARIABLE_NAME_RULE),
+  z
+    .string()
+    .max(VARIABLE_CHARACTERS_MAX)
+    .refine((value) => !value.includes('\0'), 'must not contain a null character')
+    .nullable(),
+)
 
 /** A single-line reason for the history. */
 const REASON = z
@@ -98,13 +108,22 @@ export const DEPLOY_REQUEST = z.strictObject({
     z.record(z.string(), z.unknown()).optional(),
     'Configuration exposed as `service.config`. Must not contain secrets',
   ),
+  env: describe(ENV.optional(), 'Environment variables to set, or to remove if null. Other variables are kept'),
   secrets: describe(
     SECRETS.optional(),
-    'Maps the name that the service uses for each secret to the name of that secret in the cluster',
+    'Maps the name that the service uses for each secret to the name of that secret in the cluster, or to null to remove it. Other secrets are kept',
   ),
   granted: GRANTED.optional(),
   depends_on: DEPENDENCIES.optional(),
   reserve: RESERVE.optional(),
+  release: describe(
+    z.string().trim().min(1).max(4_096).nullable().optional(),
+    'Shell command that runs once per deploy, before any new instance starts. Set to null to remove it',
+  ),
+  release_timeout_ms: describe(
+    z.int().min(1_000).max(DAY_MS).optional(),
+    'The release command is killed after this time, 10 minutes by default',
+  ),
   job: describe(JOB.nullable().optional(), 'Set to null to turn a job back into a long-running service'),
   force: describe(z.boolean().optional(), 'Deploy even if the version is older or the change would break a caller'),
   reason: REASON.optional(),
@@ -138,10 +157,17 @@ const DEPLOYMENT = z
     healthy_ms: z.number(),
     deadline_ms: z.number(),
     config: z.record(z.string(), z.unknown()),
+    env_names: describe(z.array(z.string()).optional(), 'Names of the environment variables that the deployment sets'),
+    env: describe(
+      z.record(z.string(), z.string()).optional(),
+      'Values of those variables. Present only in the history, and only for operators and admins',
+    ),
     secrets: z.record(z.string(), z.string()),
     granted: GRANTED,
     depends_on: z.array(z.object({ service: z.string(), healthy: z.boolean() })),
     reserve: z.object({ memory_mb: z.number(), cpus: z.number() }),
+    release: z.object({ command: z.string(), is_from_manifest: z.literal(true).optional() }).optional(),
+    release_timeout_ms: z.number().optional(),
     job: JOB.optional(),
     is_stopped: z.boolean(),
     by: describe(z.string(), 'User who created this generation'),
@@ -158,6 +184,20 @@ export const ROLLOUT = z
     to_version: z.string(),
     state: z.enum(ROLLOUT_STATES),
     reason: z.string().optional(),
+    release: describe(
+      z
+        .object({
+          state: z.enum(RELEASE_STATES),
+          node_id: z.string().optional(),
+          reason: z.string().optional(),
+          output: describe(
+            z.object({ lines: z.array(z.string()), total: z.int() }).optional(),
+            'The last lines, and the number of lines printed in total. Omitted from the list of deployments',
+          ),
+        })
+        .optional(),
+      'Progress of the release command, if the rollout has one',
+    ),
     done: describe(z.int(), 'Number of healthy instances of the new generation'),
     wanted: z.int(),
     nodes: z.array(
@@ -279,6 +319,10 @@ export const DEPLOY_PLAN = z
       'Reasons why the deployment would be rejected; empty if it would be accepted',
     ),
     warnings: z.array(z.string()),
+    notes: describe(
+      z.array(z.string()).optional(),
+      'Settings that stay in effect although the request does not mention them',
+    ),
   })
   .register(SCHEMA_DOCS, { id: 'DeployPlan' })
 

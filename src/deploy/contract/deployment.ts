@@ -1,4 +1,5 @@
 import type { NodeId } from '../../base/identity.ts'
+import type { NodeFeature } from '../../base/member.ts'
 
 /** SHA-256 of a bundle's bytes, lower-case hex. It identifies the artifact everywhere. */
 export type ArtifactDigest = string
@@ -40,6 +41,28 @@ export type JobRule =
   /** Runs on a cron schedule (five or six fields, parsed by croner) in an IANA time zone. Runs never overlap. */
   | { kind: 'cron'; schedule: string; timeZone: string; retries: number }
 
+/** A shell command that runs once per deploy, before any new instance starts. */
+export interface ReleaseCommand {
+  command: string
+  /** Set if the command comes from the manifest, so that the next bundle replaces it. */
+  isFromManifest?: true
+}
+
+/** Time limit of a release command, unless the deployment sets `releaseTimeoutMs`. */
+export const RELEASE_TIMEOUT_MS = 10 * 60_000
+
+/** In state `waiting`, no node has been chosen yet or the node is still fetching the bundle. */
+export const RELEASE_STATES = ['waiting', 'running', 'succeeded', 'failed'] as const
+
+/** Progress of one run of a release command. */
+export interface ReleaseProgress {
+  state: (typeof RELEASE_STATES)[number]
+  /** Why the run failed or has not started. */
+  reason?: string
+  /** The last lines of the output, and the number of lines printed in total. */
+  output?: { lines: readonly string[]; total: number }
+}
+
 /** Additional permissions. By default, a service may only compute, read its own directory and write to its data directory. */
 export interface Permissions {
   /** Whether the service may open network connections and listen on ports. */
@@ -60,8 +83,8 @@ export interface Deployment {
   /** Sequence number of the change, starting at 1 for each service. */
   generation: number
   /**
-   * The last generation that required new processes, because it changed the artifact, configuration, secrets or permissions, or requested a
-   * restart. Changing only the count or placement restarts nothing. This value is passed to the service runner as `ServiceSpec.generation`.
+   * The last generation that required new processes, because it changed the artifact, configuration, variables, secrets or permissions, or
+   * requested a restart. Changing only the count or placement restarts nothing. The service runner receives it as `ServiceSpec.generation`.
    */
   processGeneration: number
   artifact: ArtifactDigest
@@ -75,6 +98,8 @@ export interface Deployment {
   /** The rollout fails if a new version is not healthy within this time. Defaults to 30 seconds. */
   deadlineMs: number
   config: Readonly<Record<string, unknown>>
+  /** Environment variables that override those in the manifest. Only operators may read the values. */
+  env?: Readonly<Record<string, string>>
   /** Maps the name that the service uses for each secret to the name of that secret in the cluster. */
   secrets: Readonly<Record<string, string>>
   /** The version of each secret, keyed by the secret's name in the cluster. Recorded so that a rollback can also restore the values. */
@@ -86,12 +111,23 @@ export interface Deployment {
   reserve: { memoryMb: number; cpus: number }
   /** Fixed ports from the manifest. Only one instance per node can listen on each port. */
   ports?: readonly number[]
+  release?: ReleaseCommand
+  releaseTimeoutMs?: number
+  /** Features that a node's release must support to run this deployment. */
+  requires?: readonly NodeFeature[]
   job?: JobRule
   isStopped: boolean
   /** The user, time (Unix ms) and command that created this generation. */
   by: string
   atMs: number
   reason: string
+}
+
+/** A deployment as viewers may see it: with the names of its environment variables instead of their values. */
+export type VisibleDeployment = Omit<Deployment, 'env'> & { envNames?: readonly string[] }
+
+export function visibleDeployment({ env, ...rest }: Deployment): VisibleDeployment {
+  return env ? { ...rest, envNames: Object.keys(env).sort() } : rest
 }
 
 /** A human-readable exit reason for a job run, and the program's exit code unless it was killed by a signal. */
@@ -110,14 +146,21 @@ export interface DeployRequest {
   healthyMs?: number
   deadlineMs?: number
   config?: Record<string, unknown>
-  secrets?: Record<string, string>
+  /** Variables to set, or to remove if null. Other variables are kept, and the same applies to `secrets`. */
+  env?: Record<string, string | null>
+  secrets?: Record<string, string | null>
   granted?: Permissions
   dependsOn?: { service: string; healthy: boolean }[]
   reserve?: { memoryMb: number; cpus: number }
+  /** The release command, which overrides the one in the manifest. null removes it. */
+  release?: string | null
+  releaseTimeoutMs?: number
   /** null turns a job into a long-running service. */
   job?: JobRule | null
   /** Deploys even if the version is older, or if it removes or incompatibly changes a method that is still being called. */
   force?: boolean
+  /** Set if the caller may deploy only these services. Such a caller cannot give a service access to anything else. */
+  limitedTo?: readonly string[]
   reason?: string
 }
 
@@ -136,6 +179,8 @@ export interface DeployPlan {
   refusals: { code: string; message: string; key?: string; grant?: string[] }[]
   /** Warnings for the user. */
   warnings: string[]
+  /** Settings that stay in effect although the request does not mention them. */
+  notes?: string[]
 }
 
 export const ROLLOUT_STATES = ['running', 'succeeded', 'rolled-back', 'failed', 'superseded'] as const
@@ -161,6 +206,8 @@ export interface RolloutStatus {
   state: RolloutState
   /** Human-readable explanation: what failed, on which node, and how to fix it. */
   reason: string | undefined
+  /** Set if the rollout begins with a release command. */
+  release?: ReleaseProgress & { nodeId?: NodeId }
   /** Number of healthy instances of the new generation. */
   done: number
   wanted: number
@@ -235,7 +282,7 @@ export interface DataProblem {
 }
 
 export interface DeploymentStatus {
-  deployment: Deployment
+  deployment: VisibleDeployment
   /** Number of healthy, running and desired instances across all nodes. */
   healthy: number
   running: number

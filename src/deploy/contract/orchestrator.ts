@@ -19,6 +19,8 @@ export interface Orchestrator {
   list(): DeploymentStatus[]
   /** Returns a service's status. This method and the methods below throw P2P_DEPLOY_UNKNOWN_SERVICE if the service is not deployed. */
   get(service: string): DeploymentStatus
+  /** Returns the environment variables that a deployment sets. Show the values only to operators. */
+  variables(service: string): Readonly<Record<string, string>>
   /** Previews a deployment without changing anything. */
   plan(request: DeployRequest): Promise<DeployPlan>
   /**
@@ -59,6 +61,7 @@ export interface Orchestrator {
   undrain(nodeId: NodeId, by: string): Promise<void>
   /** Returns the nodes that are draining or drained. */
   drains(): ReadonlyMap<NodeId, DrainState>
+  /** The entries contain the values of environment variables; see `visibleDeployment`. */
   history(service: string): Promise<HistoryEntry[]>
   /** Yields the status after each change until the rollout finishes. */
   follow(service: string, signal: AbortSignal): AsyncIterable<RolloutStatus>

@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
+import { cutText } from '../../base/cut-text.ts'
 import { DEPLOYMENT_DEFAULTS } from '../deployment-defaults.ts'
 import type { ArtifactDigest, Deployment, DeployRequest } from '../contract/deployment.ts'
 
@@ -12,6 +13,7 @@ export interface NextDeployment {
   ports: readonly number[]
   /** Version of each secret, by its name in the cluster. */
   secretVersions: Readonly<Record<string, number>>
+  isStopped?: boolean
   by: string
   atMs: number
 }
@@ -21,6 +23,7 @@ export function nextDeployment(next: NextDeployment): Deployment {
   const { request, base, generation, artifact, version, ports, secretVersions, by, atMs } = next
   const job = request.job === undefined ? base?.job : request.job
   const present = base ?? DEPLOYMENT_DEFAULTS
+  const env = patched(base?.env, request.env)
   return withProcessGeneration(base, {
     service: request.service,
     generation,
@@ -33,18 +36,35 @@ export function nextDeployment(next: NextDeployment): Deployment {
     healthyMs: request.healthyMs ?? present.healthyMs,
     deadlineMs: request.deadlineMs ?? present.deadlineMs,
     config: request.config ?? present.config,
-    secrets: request.secrets ?? present.secrets,
+    ...(Object.keys(env).length > 0 && { env }),
+    secrets: request.secrets ? patched({}, request.secrets) : present.secrets,
     secretVersions,
     granted: request.granted ?? present.granted,
     dependsOn: request.dependsOn ?? present.dependsOn,
     reserve: request.reserve ?? present.reserve,
     ...(ports.length > 0 && { ports }),
     ...(job && { job }),
-    isStopped: false,
+    isStopped: next.isStopped ?? false,
     by,
     atMs,
-    reason: request.reason ?? (base ? 'deployed' : 'deployed for the first time'),
+    reason: request.reason ?? (base ? reasonFor(base, artifact, env) : 'deployed for the first time'),
   })
+}
+
+/** Sets the entries of `patch` and removes those that are null. */
+export function patched<Value>(
+  base: Readonly<Record<string, Value>> = {},
+  patch: Readonly<Record<string, Value | null>> = {},
+): Record<string, Value> {
+  const entries = Object.entries({ ...base, ...patch })
+  return Object.fromEntries(entries.filter((entry): entry is [string, Value] => entry[1] !== null))
+}
+
+/** Returns the default reason for the history, which names the variables that changed. */
+function reasonFor(base: Deployment, artifact: ArtifactDigest, env: Readonly<Record<string, string>>): string {
+  const changed = Object.keys({ ...base.env, ...env }).filter((name) => base.env?.[name] !== env[name])
+  if (changed.length === 0) return 'deployed'
+  return cutText(`${artifact === base.artifact ? '' : 'deployed, '}changed ${changed.sort().join(', ')}`, 200)
 }
 
 /** Increments the process generation only if the change affects the processes. */
@@ -57,4 +77,4 @@ export function isSameProcess(a: Deployment, b: Deployment): boolean {
   return PROCESS_FIELDS.every((field) => isDeepStrictEqual(a[field] ?? undefined, b[field] ?? undefined))
 }
 
-const PROCESS_FIELDS = ['artifact', 'config', 'secrets', 'secretVersions', 'granted', 'job'] as const
+const PROCESS_FIELDS = ['artifact', 'config', 'env', 'secrets', 'secretVersions', 'granted', 'job'] as const

@@ -1,7 +1,8 @@
 import { z } from 'zod'
 import { DEPLOYED_SERVICE } from '../../base/bounds.ts'
 import { cutReason } from '../../base/cut-text.ts'
-import type { PlanReport } from '../model.ts'
+import { RELEASE_STATES } from '../contract/deployment.ts'
+import { type PlanReport, RELEASE_OUTPUT } from '../model.ts'
 
 /** Maximum number of assignments per node. */
 const ASSIGNMENTS_MAX = 512
@@ -40,6 +41,18 @@ const RUN = z.object({
   exitCode: optional(COUNT),
 })
 
+const RELEASE = z.object({
+  id: z.string().max(128),
+  state: z.enum(RELEASE_STATES),
+  reason: optional(TEXT),
+  output: optional(
+    z.object({
+      lines: z.array(z.string().max(RELEASE_OUTPUT.charactersMax)).max(RELEASE_OUTPUT.linesMax),
+      total: COUNT,
+    }),
+  ),
+})
+
 const MOVE = z.object({
   id: z.string().max(64),
   state: z.enum(['copying', 'aside', 'here', 'dropped']),
@@ -56,6 +69,7 @@ const ASSIGNMENT = z.object({
   fetchedBytes: optional(COUNT),
   instances: z.array(INSTANCE),
   run: optional(RUN),
+  release: optional(RELEASE),
   failure: optional(TEXT),
   waitsFor: optional(z.string().max(63)),
   hasData: optional(z.boolean()),

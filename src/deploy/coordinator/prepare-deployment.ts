@@ -6,7 +6,11 @@ import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployme
 import type { ContractOfBundle } from './known-contracts.ts'
 import { missingGrants, NO_PERMISSIONS } from '../permissions.ts'
 import { deploymentOf, planDeployment, type PlanNode, type ServicePlan } from '../plan/index.ts'
-import { nextDeployment } from './next-deployment.ts'
+import { changesWithManifest, isFromSecret, keptNotes, variableRefusals, variableWarnings } from './check-variables.ts'
+import { limitRefusals } from './limited-deploy.ts'
+import { nextDeployment, patched } from './next-deployment.ts'
+import { releaseRefusals, releaseRemarks, releaseSettings } from './release-command.ts'
+import { outdatedRefusals, requiredFeatures } from './required-features.ts'
 import { sharedDataWarning } from './shared-data.ts'
 import { hasPlaceholder, unusedOptions } from './unused-options.ts'
 
@@ -53,7 +57,10 @@ const DEPLOYMENTS_MAX = 256
 export function prepareDeployment(input: PreparationInput): Prepared {
   const { request, plans, nodes, services, contracts } = input
   const plan = plans.find(({ service }) => service === request.service)
-  const deployment = deploymentFor(input, plan && deploymentOf(plan))
+  const base = plan && deploymentOf(plan)
+  const deployment = deploymentFor(input, base)
+  const next = { deployment, manifest: input.artifact?.manifest ?? {} }
+  const before = base && { deployment: base, manifest: input.artifactBefore?.manifest ?? {} }
   const force = request.force ?? false
   const preview = planDeployment({
     next: deployment,
@@ -65,40 +72,65 @@ export function prepareDeployment(input: PreparationInput): Prepared {
     force,
   })
   const refusals = [
+    ...limitRefusals(request, before, next),
     ...ownRefusals(input, plan, deployment),
     ...configRefusals(input, deployment),
+    ...[...variableRefusals(request, next), ...releaseRefusals(next)].map((message) => ({
+      code: 'P2P_DEPLOY_INVALID',
+      message,
+    })),
+    ...outdatedRefusals(deployment, plan, nodes),
     ...(force ? [] : busyRefusal(plan)),
     ...preview.refusals,
   ]
+  const release = releaseRemarks(request, plan, next)
   const warnings = [
     ...sharedDataWarning(input.artifact, preview),
     ...preview.warnings,
     ...unusedOptions(request, deployment, input.artifact?.manifest),
+    ...variableWarnings(request, base, next),
+    ...release.warnings,
     ...unknownMethods(input, deployment),
     ...undescribedValues(contracts.after?.methods ?? []),
   ]
-  return { deployment, preview: { ...preview, refusals, warnings } }
+  const changes = changesWithManifest(before, next)
+  const notes = [...keptNotes(request, base, next), ...release.notes]
+  return { deployment, preview: { ...preview, changes, refusals, warnings, ...(notes.length > 0 && { notes }) } }
 }
 
 function deploymentFor(input: PreparationInput, base: Deployment | undefined): Deployment {
   const { request, artifact, generation, secretVersion, by, atMs } = input
   const asked = artifact?.manifest
-  // By default, each secret in the manifest maps to the cluster secret of the same name. The request can override this mapping.
-  const sameNames = Object.fromEntries((asked?.secrets ?? []).map((name) => [name, name]))
-  const secrets = { ...sameNames, ...secretsKept(input, base), ...request.secrets }
+  // By default, each secret in the manifest maps to the cluster secret of the same name. The request can override this mapping. A copy
+  // made with `--name` gets a prefix, so that a staging copy never receives the secrets of production by accident.
+  const prefix = asked?.renamedFrom === undefined ? '' : `${request.service}/`
+  const sameNames = Object.fromEntries((asked?.secrets ?? []).map((name) => [name, prefix + name]))
+  const secrets = patched({ ...sameNames, ...secretsKept(input, base) }, request.secrets)
+  // A secret that is given for a variable replaces the variable's plain value.
+  const replaced = Object.keys(patched({}, request.secrets)).filter((name) => asked && isFromSecret(asked, name))
+  const env = { ...request.env, ...Object.fromEntries(replaced.map((name) => [name, null])) }
   const dependsOn = request.dependsOn ?? (request.artifact === undefined ? undefined : asked?.dependsOn)
   const names = [...new Set(Object.values(secrets))]
-  return nextDeployment({
-    request: { ...request, secrets, ...(dependsOn && { dependsOn }) },
+  const changed = nextDeployment({
+    request: { ...request, env, secrets, ...(dependsOn && { dependsOn }) },
     base,
     generation,
     artifact: request.artifact ?? base?.artifact ?? '',
     version: artifact?.version ?? base?.version ?? '',
     ports: fixedPorts(artifact),
+    isStopped: base?.isStopped === true && changesOnlyVariables(request),
     secretVersions: Object.fromEntries(names.map((name) => [name, secretVersion(name) ?? 0])),
     by,
     atMs,
   })
+  const next = { ...changed, ...releaseSettings(request, base, asked) }
+  const requires = requiredFeatures(next, asked)
+  return requires.length > 0 ? { ...next, requires } : next
+}
+
+/** Whether a request only edits variables. Such a request leaves a stopped service stopped. */
+function changesOnlyVariables({ service: _service, reason: _reason, force: _force, ...rest }: DeployRequest): boolean {
+  return Object.keys(rest).join() === 'env'
 }
 
 /** Returns the current deployment's secrets, omitting any secret that the old manifest required and the new manifest does not. */

@@ -318,10 +318,10 @@ export class Reconciler {
     const { clock, membership, state } = this.#needs
     const drained = state.drained()
     const nodes = membership.members().map(({ record, status }): PlanNode => {
-      const { nodeId, role, labels, capacity, addresses } = record
+      const { nodeId, role, labels, capacity, features, addresses } = record
       const awayForMs = this.#awayForMs(nodeId, status)
       const planFailure = this.#sender.failure(nodeId)
-      const node = { nodeId, role, labels, capacity, status, awayForMs, isDraining: drained.has(nodeId) }
+      const node = { nodeId, role, labels, capacity, features, status, awayForMs, isDraining: drained.has(nodeId) }
       return { ...node, ...listeningAt(addresses), ...(planFailure !== undefined && { planFailure }) }
     })
     const known = new Set(nodes.map(({ nodeId }) => nodeId))

@@ -1,5 +1,6 @@
 import { DeployError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/identity.ts'
+import { deploymentsIn } from '../model.ts'
 import type { SecretStore } from '../secrets/secret-store.ts'
 import type { Reconciler } from './reconciler.ts'
 
@@ -20,7 +21,8 @@ export function secretsForNode(
   const allowed = new Set(
     reconciler
       .assignmentsOf(nodeId)
-      .flatMap(({ deployment }) =>
+      .flatMap(deploymentsIn)
+      .flatMap((deployment) =>
         Object.entries(deployment.secretVersions ?? {}).map(([name, version]) => `${name}@${version}`),
       ),
   )

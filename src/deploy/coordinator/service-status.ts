@@ -1,6 +1,6 @@
 import type { NodeId } from '../../base/identity.ts'
 import type { AssignmentReport, PlanReport } from '../model.ts'
-import type { RolloutStatus, DeploymentStatus } from '../contract/deployment.ts'
+import { type RolloutStatus, type DeploymentStatus, visibleDeployment } from '../contract/deployment.ts'
 import { deploymentOf, isKeptStopped, movePhase, type ServicePlan } from '../plan/index.ts'
 import type { Placement } from './reconciler.ts'
 
@@ -41,7 +41,7 @@ export function serviceStatus({ plan, reports, drained, placement }: StatusInput
   const isStuck = !plan.job && (problems.length > 0 || instances.some(keepsCrashing))
   const stays = isStuck ? plan.nodes.map(({ nodeId }) => nodeId).filter((nodeId) => drained.has(nodeId)) : []
   return {
-    deployment: deploymentOf(plan),
+    deployment: visibleDeployment(deploymentOf(plan)),
     healthy: running.filter(({ health }) => health === 'healthy').length,
     running: running.length,
     wanted,
@@ -89,6 +89,7 @@ export function rolloutStatus({ service, rollout }: ServicePlan): RolloutStatus 
     toVersion,
     state,
     reason,
+    ...(rollout.release && { release: releaseStatus(rollout.release) }),
     done,
     wanted,
     nodes: nodes.map(({ nodeId, state: progress, reason: why }) => ({
@@ -99,6 +100,11 @@ export function rolloutStatus({ service, rollout }: ServicePlan): RolloutStatus 
     startedAtMs,
     endedAtMs,
   }
+}
+
+function releaseStatus(run: NonNullable<ServicePlan['rollout']['release']>): NonNullable<RolloutStatus['release']> {
+  const { id: _id, timeoutMs: _timeoutMs, pendingMs: _pendingMs, ...status } = run
+  return status
 }
 
 /** Explains that the first version failed and there is nothing to roll back to. */

@@ -24,6 +24,7 @@ import { fixedPorts } from '../artifacts/artifact-facts.ts'
 import { retainedVersions } from './retained-versions.ts'
 import { DeploymentPreview, type DeploymentPreviewNeeds } from './deployment-preview.ts'
 import { PlanSizeLimit } from './plan-size-limit.ts'
+import { startsRelease } from './release-command.ts'
 import { rolledBackTo, earlierDeployment, secretVersionsOf } from './rollback.ts'
 import type { ServiceMover } from './service-mover.ts'
 import { rolloutStatus, serviceStatus } from './service-status.ts'
@@ -38,6 +39,8 @@ export interface StoredOrchestratorNeeds extends DeploymentPreviewNeeds {
 interface ChangeOptions {
   /** Runs a job immediately instead of waiting for its next scheduled time. */
   runsJob?: boolean
+  /** See `changeTo`. */
+  release?: 'run' | 'skip' | undefined
 }
 
 /** Maximum time to wait for nodes to apply a plan. On removal, a service gets 5 s to finish its calls and 5 s to clean up. */
@@ -58,11 +61,15 @@ export class StoredOrchestrator implements Orchestrator {
   }
 
   list(): DeploymentStatus[] {
-    return this.#needs.state.plans().map((plan) => this.#statusOf(plan))
+    return this.#needs.state.plans().map((plan) => this.#statusOf(withoutReleaseOutput(plan)))
   }
 
   get(service: string): DeploymentStatus {
     return this.#statusOf(this.#known(service))
+  }
+
+  variables(service: string): Readonly<Record<string, string>> {
+    return deploymentOf(this.#known(service)).env ?? {}
   }
 
   async plan(request: DeployRequest): Promise<DeployPlan> {
@@ -76,7 +83,8 @@ export class StoredOrchestrator implements Orchestrator {
     return this.#inTurn(async () => {
       const { preview, deployment } = this.#preview.prepare(request, by, contracts)
       refuse(preview)
-      const status = await this.#change(deployment)
+      const isNew = startsRelease(this.#needs.state.plan(request.service), deployment)
+      const status = await this.#change(deployment, { release: isNew ? 'run' : undefined })
       await this.#collect()
       return status
     })
@@ -120,14 +128,17 @@ export class StoredOrchestrator implements Orchestrator {
       const earlier = earlierDeployment(plan, await state.history(service), generation)
       this.#refuseWithoutBundle(earlier)
       const next = this.#nextGeneration(service)
-      return this.#change({
-        ...rolledBackTo(earlier, deploymentOf(plan), secrets),
-        ports: fixedPorts(artifacts.get(earlier.artifact)),
-        generation: next,
-        processGeneration: next,
-        by,
-        atMs: clock.wallMs(),
-      })
+      return this.#change(
+        {
+          ...rolledBackTo(earlier, deploymentOf(plan), secrets),
+          ports: fixedPorts(artifacts.get(earlier.artifact)),
+          generation: next,
+          processGeneration: next,
+          by,
+          atMs: clock.wallMs(),
+        },
+        { release: 'skip' },
+      )
     })
   }
 
@@ -290,10 +301,10 @@ export class StoredOrchestrator implements Orchestrator {
     throw new DeployError('P2P_DEPLOY_BUSY', message, { service })
   }
 
-  async #change(deployment: Deployment, { runsJob = false }: ChangeOptions = {}): Promise<RolloutStatus> {
+  async #change(deployment: Deployment, { runsJob = false, release }: ChangeOptions = {}): Promise<RolloutStatus> {
     const { clock, state, log } = this.#needs
     const { service, generation, version, by, reason } = deployment
-    const changed = changeTo(state.plan(service), deployment, clock.wallMs())
+    const changed = changeTo(state.plan(service), deployment, clock.wallMs(), release)
     const plan = runsJob && changed.job ? { ...changed, job: dueNow(changed.job, clock.wallMs()) } : changed
     this.#sizeLimit.checkChange(plan, `Service ${service} was not changed`)
     log.info('A deployment was changed', { service, generation, version, by, reason })
@@ -401,6 +412,13 @@ export class StoredOrchestrator implements Orchestrator {
   #inTurn<T>(work: () => Promise<T>): Promise<T> {
     return this.#needs.reconciler.inTurn(work)
   }
+}
+
+/** Keeps the list of deployments small, because dashboards receive it after every change. */
+function withoutReleaseOutput(plan: ServicePlan): ServicePlan {
+  if (!plan.rollout.release?.output) return plan
+  const { output: _output, ...release } = plan.rollout.release
+  return { ...plan, rollout: { ...plan.rollout, release } }
 }
 
 /** Throws if the plan has refusals. If there is only one refusal, the error uses that refusal's code. @throws {DeployError} */

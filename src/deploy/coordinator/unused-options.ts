@@ -1,10 +1,11 @@
 import { isWholeSite, type Manifest } from '../../service/index.ts'
 import type { Deployment, DeployRequest } from '../contract/deployment.ts'
 import { missingGrants, NO_PERMISSIONS } from '../permissions.ts'
+import { patched } from './next-deployment.ts'
 
-/** Whether a program's manifest contains the placeholder for a secret or configuration value. */
-export function hasPlaceholder({ exec }: Manifest, kind: 'secret' | 'config', name: string): boolean {
-  return JSON.stringify(exec ?? {}).includes(`{${kind}:${name}}`)
+/** Whether a manifest contains the placeholder for a secret or configuration value. */
+export function hasPlaceholder({ exec, env }: Manifest, kind: 'secret' | 'config', name: string): boolean {
+  return JSON.stringify([exec, env]).includes(`{${kind}:${name}}`)
 }
 
 /** Warns about each requested option that has no effect on this kind of service. */
@@ -34,7 +35,7 @@ export function unusedOptions(
   ]
   return [
     ...unused.filter(([isUnused]) => isUnused).map(([, option, reason]) => `${option} has no effect: ${reason}`),
-    ...unusedSettings(manifest, 'secret', Object.keys(request.secrets ?? {})),
+    ...unusedSettings(manifest, 'secret', Object.keys(patched({}, request.secrets))),
     ...unusedSettings(manifest, 'config', Object.keys(request.config ?? {})),
   ]
 }

@@ -2,7 +2,7 @@ import { z } from 'zod'
 import { toSnakeCase } from '../../base/field-names.ts'
 import { defineService, method, type MethodCall, type ServiceDefinition } from '../../service/index.ts'
 import { requireUser } from '../internal-caller.ts'
-import type { DeployRequest } from '../contract/deployment.ts'
+import { type DeployRequest, visibleDeployment } from '../contract/deployment.ts'
 import type { Orchestrator } from '../contract/orchestrator.ts'
 
 const SERVICE_NAME = z.string().min(1).max(63)
@@ -73,7 +73,10 @@ export function createUpdateManagerService(
         requiredRole: 'viewer',
         params: NAMED,
         async handler({ service_name: service }) {
-          return { history: (await orchestrator.history(service)).map(toSnakeCase) }
+          const history = await orchestrator.history(service)
+          return {
+            history: history.map((entry) => toSnakeCase({ ...entry, deployment: visibleDeployment(entry.deployment) })),
+          }
         },
       }),
     },

@@ -1,5 +1,5 @@
 import type { NodeId } from '../../base/identity.ts'
-import { type PlanNode, suits } from './plan-node.ts'
+import { outdatedText, type PlanNode, suits } from './plan-node.ts'
 import { deploymentOf, type ServicePlan } from './service-plan.ts'
 
 /**
@@ -15,7 +15,7 @@ export function commandNode(
   const isAlive = (id: NodeId): boolean => alive.some(({ nodeId }) => nodeId === id)
   const withData = (plan.data ?? []).map(({ nodeId }) => nodeId)
   const used = [...(plan.job?.ended ?? []), ...plan.nodes].map(({ nodeId }) => nodeId)
-  const suitable = alive.filter((node) => suits(node, deploymentOf(plan).placement)).map(({ nodeId }) => nodeId)
+  const suitable = alive.filter((node) => suits(node, deploymentOf(plan))).map(({ nodeId }) => nodeId)
   const choices = withData.length > 0 ? withData : [...used.filter(isAlive), ...suitable]
   if (requested === undefined && withData.length > 1) {
     return { refusal: `it has data on ${withData.join(', ')}. Choose one with --node` }
@@ -27,4 +27,26 @@ export function commandNode(
     return { refusal: `${why} on ${nodeId}. Omit --node` }
   }
   return isAlive(nodeId) ? { nodeId } : { refusal: `${nodeId}, which has its data, is not responding. Start that node` }
+}
+
+/**
+ * Chooses the node for a release command: one with the service's data, or else one that will run the new version.
+ * @param targets the nodes on which the new version is placed
+ */
+export function releaseNode(
+  plan: ServicePlan,
+  targets: readonly NodeId[],
+  nodes: readonly PlanNode[],
+): { nodeId: NodeId } | { reason: string } {
+  if (plan.move?.state === 'copying') return { reason: 'the service is being moved' }
+  const deployment = deploymentOf(plan)
+  const able = nodes.filter((node) => node.status === 'alive' && outdatedText(node, deployment) === undefined)
+  const { data = [] } = plan
+  const withData = data.filter(({ isLost }) => !isLost).map(({ nodeId }) => nodeId)
+  const suitable = able.filter((node) => suits(node, deployment)).map(({ nodeId }) => nodeId)
+  const choices = data.length > 0 ? withData : targets.length > 0 ? targets : suitable
+  const nodeId = choices.find((id) => able.some((node) => node.nodeId === id))
+  if (nodeId !== undefined) return { nodeId }
+  const places = data.map((place) => place.nodeId).join(', ')
+  return { reason: data.length > 0 ? `the data on ${places} is unavailable` : 'no node is available' }
 }

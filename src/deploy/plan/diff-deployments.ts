@@ -1,6 +1,7 @@
 import { DEPLOYMENT_DEFAULTS } from '../deployment-defaults.ts'
 import type { Deployment, DeployPlan, JobRule, UpdateStrategy } from '../contract/deployment.ts'
 import { ownValue } from '../../base/own-value.ts'
+import { looksLikeSecret } from '../../base/variables.ts'
 
 export type Change = DeployPlan['changes'][number]
 
@@ -26,11 +27,18 @@ export function diffDeployments(before: Deployment | undefined, after: Deploymen
   const paths = new Set([...to.keys(), ...from.keys()])
   return [...paths]
     .filter((path) => from.get(path) !== to.get(path))
-    .map((path) => ({ path, from: short(from.get(path)), to: short(to.get(path)) }))
+    .map((path) => ({ path, from: shown(path, from.get(path)), to: shown(path, to.get(path)) }))
+}
+
+/** Abbreviates a value. Hides a variable that looks like a secret, because plans end up in build logs. */
+function shown(path: string, value: string | undefined): string | undefined {
+  const isHidden = value !== undefined && path.startsWith('env.') && looksLikeSecret(path.slice('env.'.length), value)
+  return isHidden ? '(hidden)' : short(value)
 }
 
 function fieldsOf(deployment: Deployment): Map<string, string> {
-  const { version, artifact, count, placement, reserve, job, granted, isStopped } = deployment
+  const { version, artifact, count, placement, reserve, job, granted, isStopped, release, releaseTimeoutMs } =
+    deployment
   const fields = new Map<string, string>([
     ['version', version],
     ['artifact', artifact.slice(0, 12)],
@@ -49,8 +57,11 @@ function fieldsOf(deployment: Deployment): Map<string, string> {
   add('reserve.memoryMb', reserve.memoryMb)
   add('reserve.cpus', reserve.cpus)
   if (deployment.ports && deployment.ports.length > 0) add('ports', deployment.ports.join(', '))
+  if (release) add('release', `${release.command}${release.isFromManifest ? ' (manifest.json)' : ''}`)
+  if (releaseTimeoutMs !== undefined) add('releaseTimeout', seconds(releaseTimeoutMs))
   if (job) add('job', jobText(job))
   for (const { service, healthy } of deployment.dependsOn) add(`dependsOn.${service}`, healthy ? 'healthy' : 'running')
+  for (const [name, value] of sorted(deployment.env ?? {})) add(`env.${name}`, value)
   for (const [name, secret] of sorted(deployment.secrets))
     add(`secrets.${name}`, secretText(deployment, String(secret)))
   for (const [name, value] of sorted(granted)) add(`granted.${name}`, value)

@@ -1,4 +1,4 @@
-export { AWAY_GRACE_MS, type PlanNode } from './plan-node.ts'
+export { AWAY_GRACE_MS, outdatedText, type PlanNode, suits } from './plan-node.ts'
 export { place, type Placement, type PlacementInput, type ServicePlacement } from './place.ts'
 export { type Layout, overfullPlan } from './plan-bytes.ts'
 export { reconcile, type Reconciled, type ReconcileInput } from './reconcile.ts'
@@ -8,6 +8,7 @@ export {
   changeTo,
   deploymentOf,
   idleAssignment,
+  needsRelease,
   type PlannedNode,
   type ServicePlan,
 } from './service-plan.ts'

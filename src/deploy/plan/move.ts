@@ -2,7 +2,7 @@ import type { NodeId } from '../../base/identity.ts'
 import type { DataMove } from '../contract/deployment.ts'
 import { lostData } from './data-problem.ts'
 import { NodeCapacity } from './node-capacity.ts'
-import type { PlanNode } from './plan-node.ts'
+import { outdatedText, type PlanNode } from './plan-node.ts'
 import { deploymentOf, type ServicePlan } from './service-plan.ts'
 
 /** Returns a copy of the plan without the move and its progress fields. */
@@ -81,6 +81,8 @@ export function moveRefusal({ plan, from, to, plans, nodes, withoutData }: MoveC
   if (!node) return `unknown node ${to}. Known nodes: ${nodes.map(({ nodeId }) => nodeId).join(', ')}`
   if (node.status !== 'alive') return `${to} is not responding`
   if (node.isDraining) return `${to} is being drained. Run p2p undrain ${to}`
+  const tooOld = outdatedText(node, deployment)
+  if (tooOld !== undefined) return `${tooOld}. Run p2p upgrade`
   const room = new NodeCapacity(node)
   const missing = room.missingLabels(placement.labels).join(', ')
   if (missing !== '') return `${to} lacks the required label ${missing}`

@@ -3,7 +3,7 @@ import type { NodeId } from '../../base/identity.ts'
 import type { DataProblem, Deployment } from '../contract/deployment.ts'
 import { isPinnedToData, dataProblemOf } from './data-problem.ts'
 import { NodeCapacity, type PortTable } from './node-capacity.ts'
-import { AWAY_GRACE_MS, isGone, isPresent, type PlanNode } from './plan-node.ts'
+import { AWAY_GRACE_MS, isGone, isPresent, outdatedText, type PlanNode } from './plan-node.ts'
 import { compareBest, compareRank, type Ranked, RankedQueue } from './ranked-queue.ts'
 import { placementProblems } from './placement-problems.ts'
 import { tieBreak } from './tie-break.ts'
@@ -117,7 +117,7 @@ class Draft {
     if (isStopped) return
     const candidates = [...this.#capacities.values()]
       .filter(({ node }) => node.status === 'alive' && !node.isDraining)
-      .filter((room) => room.hasLabels(placement.labels))
+      .filter((room) => room.hasLabels(placement.labels) && outdatedText(room.node, this.deployment) === undefined)
     if (count === 'every') return this.#fillEvery(candidates)
     // Prefer nodes that are accepting their plans. A node that cannot accept its plan, for example because its disk is full, would not start
     // the instance.
@@ -201,6 +201,7 @@ class Draft {
     // An offline node's state is unknown, so it keeps its instances.
     if (!isPresent(room.node) || this.#dataNodes.has(room)) return true
     if (room.node.isDraining || !room.hasLabels(this.deployment.placement.labels)) return false
+    if (outdatedText(room.node, this.deployment) !== undefined) return false
     if (this.deployment.job && room.node.planFailure !== undefined) return false
     return room.fits(this.deployment)
   }

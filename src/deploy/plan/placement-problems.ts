@@ -2,7 +2,7 @@ import { DEPLOYED_SERVICE } from '../../base/bounds.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import type { NodeCapacity } from './node-capacity.ts'
-import { isPresent } from './plan-node.ts'
+import { isPresent, outdatedText } from './plan-node.ts'
 
 /** Maximum number of nodes named in one sentence. */
 const NAMES_MAX = 3
@@ -34,11 +34,14 @@ export function placementProblems({
   const full: NodeCapacity[] = []
   const small: NodeCapacity[] = []
   const taken: string[] = []
+  const outdated: string[] = []
   const unlabelled = new Map<string, NodeCapacity[]>()
   for (const room of rooms) {
     const lacking = room.missingLabels(placement.labels).join(', ')
+    const tooOld = outdatedText(room.node, deployment)
     if (lacking !== '') unlabelled.set(lacking, [...(unlabelled.get(lacking) ?? []), room])
     else if (!isPresent(room.node)) away.push(room)
+    else if (tooOld !== undefined) outdated.push(tooOld)
     else if (room.node.isDraining) draining.push(room)
     else if (room.node.status === 'suspect') suspected.push(room)
     else if ((counts.get(room.node.nodeId) ?? 0) >= perNodeMax) full.push(room)
@@ -50,6 +53,7 @@ export function placementProblems({
       ? `${service} should run on every eligible node, but no node is eligible.`
       : `Cannot place ${missing} of ${wanted} ${wanted === 1 ? 'instance' : 'instances'} of ${service}.`,
   ]
+  if (outdated.length > 0) causes.push(`${outdated.slice(0, NAMES_MAX).join('; ')}. Run p2p upgrade.`)
   causes.push(...taken.slice(0, NAMES_MAX))
   if (taken.length > NAMES_MAX) causes.push(`The same applies to ${taken.length - NAMES_MAX} more nodes.`)
   if (taken.length > 0) {

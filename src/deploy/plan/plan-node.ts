@@ -1,6 +1,6 @@
 import type { NodeId, NodeRole } from '../../base/identity.ts'
-import type { MemberStatus } from '../../base/member.ts'
-import type { PlacementRule } from '../contract/deployment.ts'
+import { type MemberStatus, NODE_FEATURES } from '../../base/member.ts'
+import type { Deployment } from '../contract/deployment.ts'
 
 /**
  * The planner's view of a node. If a node has instances but has not been seen since the coordinator started, it must still be listed, as
@@ -12,6 +12,8 @@ export interface PlanNode {
   /** The node's own labels; the planner adds `role` and `node`. */
   labels: Readonly<Record<string, string>>
   capacity: { cpus: number; memoryBytes: number }
+  /** The features that the node's release supports. */
+  features?: readonly string[] | undefined
   status: MemberStatus
   /** How long the node has been offline; 0 while it is online. */
   awayForMs: number
@@ -33,9 +35,18 @@ export function labelsOf(node: PlanNode): Readonly<Record<string, string>> {
 }
 
 /** Whether instances of the service may run on the node at all. */
-export function suits(node: PlanNode, { labels }: PlacementRule): boolean {
+export function suits(node: PlanNode, deployment: Pick<Deployment, 'placement' | 'requires'>): boolean {
   const own = labelsOf(node)
-  return !node.isDraining && Object.entries(labels).every(([name, value]) => own[name] === value)
+  const hasLabels = Object.entries(deployment.placement.labels).every(([name, value]) => own[name] === value)
+  return !node.isDraining && hasLabels && outdatedText(node, deployment) === undefined
+}
+
+/** Explains why the node's release cannot run the deployment. Returns undefined if it can. */
+export function outdatedText(node: PlanNode, { requires }: Pick<Deployment, 'requires'>): string | undefined {
+  const missing = requires?.filter((feature) => !node.features?.includes(feature))
+  if (!missing?.length) return undefined
+  const names = missing.map((feature) => NODE_FEATURES[feature]).join(' or ')
+  return `${node.nodeId} runs an earlier release that does not support ${names}`
 }
 
 /** Whether the node is neither `dead` nor `left`. */

@@ -1,6 +1,7 @@
 import type { NodeId } from '../../base/identity.ts'
 import type { AssignmentReport, PlanReport } from '../model.ts'
 import type { Deployment } from '../contract/deployment.ts'
+import { releaseNode } from './command-node.ts'
 import { type Presence, unmetDependency } from './dependencies.ts'
 import { handOver } from './hand-over.ts'
 import { healthyCount } from './instance-health.ts'
@@ -133,6 +134,7 @@ function rolloutPass(before: ServicePlan, at: Place, facts: NodeFacts, elapsedMs
     report: (nodeId) => facts.report(nodeId, service),
     planFailure: (nodeId) => facts.present(nodeId)?.planFailure,
     heldBy: at.heldBy,
+    releaseNode: () => releaseNode(before, [...at.nodes.keys()], facts.input.nodes),
   })
   const plan = step.rollout === before.rollout ? before : withRollout(before, step.rollout)
   const nodes = plannedNodes(plan, at, facts)
@@ -156,10 +158,10 @@ function plannedNodes(plan: ServicePlan, at: Place, facts: NodeFacts): PlannedNo
   const isForward = isOnWay && !rollout.isReturning
   // An update that cannot be placed anywhere must not stop the running version.
   const isStuck = isForward && at.nodes.size === 0
-  const { placement } = deploymentOf(plan)
+  const deployment = deploymentOf(plan)
   const leaving = plan.nodes.filter(({ nodeId, generation: of }) => {
     const node = facts.present(nodeId)
-    return node && (isStuck || !suits(node, placement)) && (isForward || of === generation)
+    return node && (isStuck || !suits(node, deployment)) && (isForward || of === generation)
   })
   const kept = handOver({
     target: at.nodes,
@@ -257,7 +259,7 @@ function byNodeId(a: PlannedNode, b: PlannedNode): number {
 }
 
 /** Fields that are recomputed in every pass. */
-const MEASURED = new Set(['pendingMs', 'fetchingMs', 'healthyForMs', 'heldMs', 'waitMs', 'done', 'wanted'])
+const MEASURED = new Set(['pendingMs', 'fetchingMs', 'healthyForMs', 'heldMs', 'waitMs', 'done', 'wanted', 'output'])
 
 function isChanged(before: ServicePlan, after: ServicePlan): boolean {
   return before !== after && lasting(before) !== lasting(after)

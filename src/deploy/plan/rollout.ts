@@ -1,5 +1,6 @@
 import type { NodeId } from '../../base/identity.ts'
 import type { Deployment, RolloutNodeState, RolloutState, UpdateStrategy } from '../contract/deployment.ts'
+import type { ReleaseRun } from './release.ts'
 
 /** One node's progress in a rollout. */
 export interface RolloutNode {
@@ -58,6 +59,8 @@ export interface Rollout {
   reason?: string
   /** How long the rollout has been blocked from starting; absent once it has started. */
   heldMs?: number
+  /** The release command, which must succeed before any node gets the new generation. */
+  release?: ReleaseRun
   /** Number of healthy instances of the new generation. */
   done: number
   wanted: number

@@ -5,6 +5,7 @@ import type { DataMove, Deployment, MoveResult } from '../contract/deployment.ts
 import { isPinnedToData } from './data-problem.ts'
 import { beginJob, type JobPlan } from './job.ts'
 import type { PlacementInput } from './place.ts'
+import { beginRelease, isReleasing, type ReleaseRun } from './release.ts'
 import { beginRollout, immediateRollout, isKeptStopped, type Rollout } from './rollout.ts'
 import { cancelRollout } from './step-rollout.ts'
 
@@ -65,8 +66,15 @@ export interface PlannedNode extends PlacedInstances {
 /**
  * Makes `deployment` the desired state in response to a user command. Any rollout in progress is superseded, and the last known good
  * generation becomes the rollback target. Stops and jobs take effect immediately, without a rollout.
+ * @param release whether to run the release command. By default it runs only if the current version still needs it
  */
-export function changeTo(plan: ServicePlan | undefined, deployment: Deployment, wallMs: number): ServicePlan {
+export function changeTo(
+  plan: ServicePlan | undefined,
+  deployment: Deployment,
+  wallMs: number,
+  release?: 'run' | 'skip',
+): ServicePlan {
+  const run = releaseFor(plan, deployment, wallMs, release)
   const from = plan && lastGood(plan)
   const beginning = { to: deployment, from, nodes: plan?.nodes ?? [], wallMs }
   const isImmediate = deployment.isStopped || deployment.job !== undefined
@@ -74,7 +82,7 @@ export function changeTo(plan: ServicePlan | undefined, deployment: Deployment, 
     service: deployment.service,
     generation: deployment.generation,
     deployments: [...(plan?.deployments ?? []), deployment],
-    rollout: isImmediate ? immediateRollout(beginning) : beginRollout(beginning),
+    rollout: { ...(isImmediate ? immediateRollout(beginning) : beginRollout(beginning)), ...(run && { release: run }) },
     nodes: plan?.nodes ?? [],
     ...(plan?.data && { data: plan.data }),
     ...(plan?.move && { move: plan.move }),
@@ -83,6 +91,26 @@ export function changeTo(plan: ServicePlan | undefined, deployment: Deployment, 
     ...(deployment.job && !deployment.isStopped && { job: beginJob(deployment, wallMs, plan?.job) }),
   }
   return { ...changed, deployments: deploymentsInUse(changed) }
+}
+
+/** Whether the desired version has a release command that has not succeeded yet. */
+export function needsRelease({ rollout, generation }: ServicePlan): boolean {
+  return rollout.release !== undefined && rollout.release.state !== 'succeeded' && generation === rollout.to
+}
+
+/** Carries an unfinished release command over to the next generation, so that scaling or restarting cannot start the new version without it. */
+function releaseFor(
+  plan: ServicePlan | undefined,
+  deployment: Deployment,
+  wallMs: number,
+  release: 'run' | 'skip' | undefined,
+): ReleaseRun | undefined {
+  if (!deployment.release || release === 'skip') return undefined
+  if (release === 'run') return beginRelease(deployment, wallMs)
+  if (!plan || !needsRelease(plan)) return undefined
+  const { release: run } = plan.rollout
+  // Stopping the service kills the command, which then runs again when the service is started.
+  return isReleasing(run) && !deployment.isStopped ? run : beginRelease(deployment, wallMs)
 }
 
 /**
@@ -122,7 +150,9 @@ export function assignmentsOf(plans: readonly ServicePlan[], nodeId: NodeId): As
     const { service, move } = plan
     const isMoving = move !== undefined && (move.from === nodeId || move.to === nodeId)
     const planned = plan.nodes.find((node) => node.nodeId === nodeId)
-    if (!planned && !isMoving) return []
+    const { release: run } = plan.rollout
+    const releases = isReleasing(run) && run.nodeId === nodeId
+    if (!planned && !isMoving && !releases) return []
     const { generation, instances, runId } = planned ?? { generation: plan.generation, instances: 0 }
     const dataOf = dataOfNode(plan, nodeId)
     return {
@@ -133,6 +163,7 @@ export function assignmentsOf(plans: readonly ServicePlan[], nodeId: NodeId): As
       ...(isMoving && { move }),
       ...(dataOf !== undefined && { dataOf }),
       ...(runId !== undefined && { run: { id: runId } }),
+      ...(releases && { release: { id: run.id, deployment: deploymentOf(plan) } }),
     }
   })
 }

@@ -2,6 +2,7 @@ import type { NodeId } from '../../base/identity.ts'
 import type { AssignmentReport } from '../model.ts'
 import type { RolloutState } from '../contract/deployment.ts'
 import { type Health, healthOf, healthyCount, restartCount } from './instance-health.ts'
+import { isReleasing, releaseDueMs, type ReleaseInput, releaseText, stepRelease } from './release.ts'
 import { type Rollout, type RolloutNode, waitingNode } from './rollout.ts'
 
 /** Maximum time for a node to accept its plan and fetch the artifact without any progress. */
@@ -9,7 +10,7 @@ const FETCH_MS_MAX = 15 * 60_000
 /** Maximum time that a rollout waits for the service's dependencies. */
 const HELD_MS_MAX = 10 * 60_000
 
-export interface RolloutInput {
+export interface RolloutInput extends ReleaseInput {
   /** Time since the previous step. */
   elapsedMs: number
   wallMs: number
@@ -54,8 +55,11 @@ export function cancelRollout(rollout: Rollout, reason: string, wallMs: number):
 
 function rollBack(rollout: Rollout, reason: string, isBad: boolean, wallMs: number): void {
   rollout.reason = reason
-  rollout.isBad = isBad
+  // Without an earlier generation, a version whose release command has not succeeded must stay stopped.
+  const isUnreleased = rollout.release !== undefined && rollout.release.state !== 'succeeded'
+  rollout.isBad = isBad || isUnreleased
   delete rollout.heldMs
+  if (isReleasing(rollout.release)) rollout.release = { ...rollout.release, state: 'failed', reason: 'was cancelled' }
   if (rollout.from === undefined) end(rollout, 'failed', wallMs)
   else rollout.isReturning = true
 }
@@ -88,7 +92,7 @@ class Step {
 
   #advance(): void {
     const rollout = this.#rollout
-    if (this.#isHeld()) return
+    if (this.#isHeld() || this.#awaitsRelease()) return
     const failure = this.#watch()
     if (failure !== undefined) {
       // If no process was restarted, the failure cannot be blamed on the new version.
@@ -125,6 +129,19 @@ class Step {
     rollout.heldMs = rollout.heldMs === undefined ? 0 : rollout.heldMs + elapsedMs
     rollout.reason = hasPlace ? heldBy : problems.join(' ')
     if (rollout.heldMs >= this.#heldMsMax()) rollBack(rollout, rollout.reason ?? 'no node can run it', false, wallMs)
+    return true
+  }
+
+  /** Advances the release command. @returns whether it has not succeeded */
+  #awaitsRelease(): boolean {
+    const rollout = this.#rollout
+    if (!isReleasing(rollout.release)) return false
+    const release = stepRelease(rollout.release, this.#input)
+    rollout.release = release
+    if (release.state === 'succeeded') return false
+    rollout.reason = releaseText(release)
+    if (release.state === 'failed') rollBack(rollout, rollout.reason, true, this.#input.wallMs)
+    else this.#coverLost()
     return true
   }
 
@@ -347,9 +364,10 @@ class Step {
   }
 
   #nextMs(): number | undefined {
-    const { state, heldMs, nodes, deadlineMs } = this.#rollout
+    const { state, heldMs, nodes, deadlineMs, release } = this.#rollout
     if (state !== 'running') return undefined
     const dueMs = heldMs === undefined ? [] : [this.#heldMsMax() - heldMs]
+    if (heldMs === undefined && isReleasing(release)) dueMs.push(releaseDueMs(release))
     for (const node of nodes) {
       if (node.isAway || (!node.isTouched && node.pendingMs === 0)) continue
       if (node.state === 'watching') dueMs.push(this.#healthyMs() - node.healthyForMs)

@@ -15,6 +15,7 @@ import {
   createArtifactStore,
   createBundleFolders,
   createDeployAgent,
+  deploymentsIn,
   createUpgradeAgent,
   createServiceData,
   installationId,
@@ -129,7 +130,10 @@ export async function createDeployments(
     options,
   )
   const isPlanned = (digest: ArtifactDigest): boolean =>
-    agent.plan()?.assignments.some(({ deployment }) => deployment.artifact === digest) ?? false
+    agent
+      .plan()
+      ?.assignments.flatMap(deploymentsIn)
+      .some(({ artifact }) => artifact === digest) ?? false
   const describe = contractReader({ artifacts, folders, host: services.host, isPlanned })
   const upgradeAgent = createUpgradeAgent({ ...common, control: program, programs }, options)
   return {

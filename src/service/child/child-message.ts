@@ -24,7 +24,7 @@ export interface LoadOrder {
   folder: string
   /** Absolute path of `main.ts` or `main.js`; undefined for a site, which has no code. */
   main: string | undefined
-  manifest: Pick<Manifest, 'name' | 'version' | 'description' | 'web'>
+  manifest: Pick<Manifest, 'name' | 'renamedFrom' | 'version' | 'description' | 'web'>
   /** Static files to serve. */
   site: SiteOptions | undefined
   /** Module that `p2p-core/service` resolves to. */
@@ -35,6 +35,8 @@ export interface LoadOrder {
   shared: readonly string[]
   config: Readonly<Record<string, unknown>>
   secrets: Readonly<Record<string, string>>
+  /** Added to `process.env` before the code loads. Node.js has started by then, so these variables cannot weaken its permission model. */
+  env?: Readonly<Record<string, string>>
   dataDirectory: string
   /** Default timeout for calls through the proxy. */
   callTimeoutMs: number

@@ -126,6 +126,7 @@ export class ChildRunner {
     this.#order = order
     this.#dispatch = new MethodDispatcher({ clock, random: this.#needs.random, log: this.#log }, order.nodeId)
     const { translated } = order
+    Object.assign(process.env, order.env)
     // Source maps are also needed for a bundled main.js, which contains its own source map.
     showSourceLines()
     const loader = createModuleLoader({

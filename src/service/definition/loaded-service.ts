@@ -57,7 +57,8 @@ export function sourceOfModule(
   folderName: string,
 ): ServiceSource {
   const { Run: named, default: fallback } = exports
-  const found = isDefinition(fallback) ? fallback : (named ?? fallback)
+  const exported = isDefinition(fallback) ? fallback : (named ?? fallback)
+  const found = isDefinition(exported) ? { ...exported, name: deployedName(exported.name, manifest) } : exported
   const source = isFetcher(found)
     ? sourceOfDefinition(definitionOf(found, manifest, folderName))
     : sourceOf(found, manifest, folderName)
@@ -70,6 +71,11 @@ export function sourceOfModule(
   return version === undefined
     ? source
     : { ...source, create: (...tools) => versioned(source.create(...tools), version) }
+}
+
+/** Returns the name that `p2p deploy --name` gave to the service that the code calls `name`. */
+function deployedName<Name>(name: Name, { name: deployed, renamedFrom }: Manifest): Name | string {
+  return renamedFrom !== undefined && deployed !== undefined ? deployed : name
 }
 
 /** Overrides the version in the code with the version in the manifest, which the deployment also uses. */
@@ -119,7 +125,7 @@ function sourceOfClass(value: unknown, manifest: Manifest, folderName: string): 
   const Run = value as RunClass
   if (!(SERVICE_CLASS in (Run.prototype ?? {}))) throw failed('class Run must extend BaseService from p2p-core/service')
   // A deployed service's directory is named after the bundle's digest, but the manifest always contains the service's name.
-  const name = Run.SERVICE_NAME ?? manifest.name ?? folderName
+  const name = deployedName(Run.SERVICE_NAME ?? manifest.name ?? folderName, manifest)
   if (typeof name !== 'string') throw failed('static SERVICE_NAME of class Run must be a string')
   checkServiceName(name)
   return {

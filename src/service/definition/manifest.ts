@@ -8,6 +8,7 @@ import type { Files } from '../../base/files.ts'
 import { parseJsonText } from '../../base/json-text.ts'
 import { decodeText } from '../../base/text-encoding.ts'
 import { DAY_MS } from '../../base/time.ts'
+import { VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/variables.ts'
 import type { Permissions } from '../../deploy/contract/deployment.ts'
 import { isDescriptiveKey, nestedReplacements, replacementFor } from './unknown-keys.ts'
 import { isWebAppManifest } from './web-app-manifest.ts'
@@ -144,6 +145,8 @@ const DEPENDENCY = z.union([
 const MANIFEST = z
   .looseObject({
     name: SERVICE_NAME.optional(),
+    /** The folder's own service name. Set by `p2p deploy --name`, which replaces `name`. */
+    renamedFrom: z.string().max(255).optional(),
     version: z.string().min(1).max(64).optional(),
     description: z.string().max(1_000).optional(),
     kind: z.enum(SERVICE_KINDS).optional(),
@@ -192,6 +195,10 @@ const MANIFEST = z
     update: z.strictObject({ order: z.enum(['start-first', 'stop-first']) }).optional(),
     /** Default configuration, returned by `service.config`; a deployment can override it. */
     config: z.record(z.string(), z.json()).optional(),
+    /** Environment variables, which may contain placeholders. They override `exec.env`, and a deployment can override them. */
+    env: z.record(z.string().regex(VARIABLE_NAME, VARIABLE_NAME_RULE), TEXT).optional(),
+    /** Shell command that runs once per deploy before any new instance starts, such as a database migration. */
+    release: z.string().trim().min(1).max(4_096).optional(),
     /** Names of the secrets that the service needs. */
     secrets: z.array(WORD).max(64).optional(),
     /**
@@ -230,7 +237,9 @@ export type Manifest = z.infer<typeof MANIFEST>
  * Known manifest fields. `files` selects what goes into the bundle. An unknown field is accepted unless it looks like a misspelling of a known
  * field.
  */
-const FIELDS: readonly string[] = [...Object.keys(MANIFEST.shape), 'files']
+const FIELDS: readonly string[] = [...Object.keys(MANIFEST.shape), 'files'].filter((key) => key !== 'renamedFrom')
+/** Fields that earlier releases ignored. A bundle that they stored may hold any value under these names, or under a similar name. */
+const LATER_FIELDS: readonly string[] = ['env', 'release']
 /** Minimum length of a field name that is checked for typos. Shorter names produce too many false matches. */
 const MISSPELT_LENGTH_MIN = 4
 
@@ -276,6 +285,16 @@ export function parseManifest(value: unknown, path = 'manifest.json'): Manifest 
   throw failed(path, checked.error.issues.map((issue) => issueText(issue, value)).join('; '))
 }
 
+/**
+ * Validates the manifest of a bundle. Invalid values of {@link LATER_FIELDS} are dropped, so that bundles of earlier releases keep running.
+ * @throws the same errors as {@link parseManifest}
+ */
+export function parseStoredManifest(value: Readonly<Record<string, unknown>>): Manifest {
+  const invalid = MANIFEST.safeParse(value).error?.issues.map(({ path }) => path[0]) ?? []
+  const kept = Object.entries(value).filter(([key]) => !(LATER_FIELDS.includes(key) && invalid.includes(key)))
+  return parseManifest(Object.fromEntries(kept))
+}
+
 /** Returns the permissions that a manifest requests, with relative paths resolved against the service's folder. */
 export function requestedPermissions(manifest: Manifest, folder: string): Permissions {
   const { net, childProcess, subject, read, write } = manifest.permissions ?? PERMISSIONS_NONE
@@ -290,7 +309,7 @@ function checkTogether(manifest: z.infer<typeof MANIFEST>, context: z.Refinement
   }
   for (const key of Object.keys(manifest)) {
     const near = FIELDS.includes(key) || key.length < MISSPELT_LENGTH_MIN ? undefined : didYouMean(key, FIELDS)
-    if (near !== undefined) issue(key, `unknown field; did you mean ${near}?`)
+    if (near !== undefined && !LATER_FIELDS.includes(near)) issue(key, `unknown field; did you mean ${near}?`)
   }
   if (kind === 'exec' && !exec) issue('exec', 'is missing: kind "exec" needs { "command": … }')
   if (exec && kind !== undefined && kind !== 'exec') issue('kind', `must be "exec" when exec is set, not "${kind}"`)
@@ -355,7 +374,9 @@ export function manifestNotes(manifest: Manifest): string[] {
   const { read = [], write = [] } = manifest.permissions ?? {}
   const noEffect = (key: string, advice: string): string => `"${key}" in manifest.json has no effect; ${advice}`
   const others: string[] = []
-  const unknown = Object.keys(manifest).filter((key) => !FIELDS.includes(key) && !isDescriptiveKey(key))
+  const unknown = Object.keys(manifest).filter(
+    (key) => !FIELDS.includes(key) && key !== 'renamedFrom' && !isDescriptiveKey(key),
+  )
   const advised = unknown.flatMap((key) => {
     const part = parts.find(([, members]) => members.includes(key))?.[0]
     if (part) return noEffect(key, `did you mean "${part}": { "${key}": … }?`)
@@ -386,6 +407,7 @@ function issueText(issue: z.core.$ZodIssue, manifest: unknown): string {
     const given = issue.path.reduce<unknown>((part, key) => (part as Record<PropertyKey, unknown>)[key], manifest)
     return `${at}${wrongTypeText(issue.expected, given)}`
   }
+  if (issue.code === 'invalid_key') return `${at}${issue.issues[0]?.message ?? issue.message}`
   if (issue.code !== 'unrecognized_keys') return `${at}${issue.message}`
   const known = KNOWN_FIELDS[issue.path.map(String)[0] ?? ''] ?? []
   return issue.keys

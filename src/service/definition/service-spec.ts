@@ -21,6 +21,8 @@ export interface ServiceSpec {
   config: Readonly<Record<string, unknown>>
   /** Secret values by their names in the manifest, returned by `service.secrets`. Held only in memory. */
   secrets: Readonly<Record<string, string>>
+  /** Environment variables of the deployment, which override those in the manifest. */
+  env?: Readonly<Record<string, string>>
   /** Port on 127.0.0.1 where a debugger can attach to the process. */
   inspectPort?: number
   /** Generation of the deployment; undefined for a local service folder. */
@@ -92,6 +94,8 @@ export interface RunnerCommand {
   args: readonly string[]
   /** Environment variables in addition to the service's. */
   env?: Readonly<Record<string, string>>
+  /** Whether this is a release command, whose output is also written to the service's log. */
+  isRelease?: boolean
   /** Kills the command and all its descendants when aborted. */
   signal: AbortSignal
   takeOutput: (stdout: Readable, stderr: Readable) => void

@@ -7,6 +7,7 @@ import { isWholeSite, siteOf } from '../definition/site.ts'
 import { findMain } from './main-file.ts'
 import { type RunOrder, usesNeighbours } from './run.ts'
 import { dataDirectoryOf } from '../processes/service-directories.ts'
+import { serviceVariables } from './service-variables.ts'
 import type { TranspileCache } from './transpile-cache.ts'
 
 /** @returns undefined if the directory has since been removed */
@@ -33,22 +34,29 @@ export async function prepareLoad(
   }
   const dataDirectory = dataDirectoryOf(stateDirectory, spec.name)
   await files.makeDirectory(dataDirectory)
-  const { name, version, description, web } = spec.manifest
+  const { name, renamedFrom, version, description, web, ports = {} } = spec.manifest
+  const { config, secrets } = spec
+  const data = realpathSync(dataDirectory)
+  const instance = order.id.slice(order.id.indexOf('#') + 1)
   return {
     type: 'load',
     nodeId: identity.nodeId,
     role: identity.role,
     folder,
     main: main && realpathSync(main),
-    manifest: { name, version, description, web },
+    manifest: { name, renamedFrom, version, description, web },
     site,
     sdkUrl,
     ...(main === undefined
       ? { translated: {}, shared: [] }
       : await translations.of(spec.folder, main, usesNeighbours(order))),
-    config: spec.config,
-    secrets: spec.secrets,
-    dataDirectory: realpathSync(dataDirectory),
+    config,
+    secrets,
+    // Code that is loaded only to list its methods has no secrets, so the placeholders could not be expanded.
+    env: order.isOnlyDescribed
+      ? { ...spec.manifest.env, ...spec.env }
+      : serviceVariables(spec, { ports, folder, data, instance, config, secrets, files: {} }),
+    dataDirectory: data,
     callTimeoutMs,
     startTimeoutMs,
     stopTimeoutMs,

@@ -16,6 +16,7 @@ import type { SpawnOrder } from '../processes/spawn-process.ts'
 import { findCommand, linksOf } from '../processes/system-tools.ts'
 import { expandPlaceholders, type Placeholders, portOf } from './placeholders.ts'
 import type { RunOrder } from './run.ts'
+import { serviceVariables } from './service-variables.ts'
 
 /** The part of a {@link SpawnOrder} that the service determines. */
 type ServicePart = Pick<SpawnOrder, 'instance' | 'command' | 'cwd' | 'env' | 'confinement' | 'limits'>
@@ -139,14 +140,10 @@ export class ProgramEnvironment {
   }
 
   #variables(): Record<string, string> {
-    const { env = {} } = this.#order.spec.manifest.exec ?? {}
     const { name, home } = this.#user ?? {}
-    const ofUser = name === undefined || home === undefined ? {} : { USER: name, LOGNAME: name, HOME: home }
-    const own = Object.entries(env).map(([key, text]) => [
-      key,
-      expandPlaceholders(text, this.#values, `exec.env.${key}`),
-    ])
-    return { ...ofUser, ...this.#webVariables(), ...Object.fromEntries(own) }
+    const ofUser: Record<string, string> =
+      name === undefined || home === undefined ? {} : { USER: name, LOGNAME: name, HOME: home }
+    return { ...ofUser, ...this.#webVariables(), ...serviceVariables(this.#order.spec, this.#values) }
   }
 
   /** Returns the variables that most web frameworks read to choose their listen address. */

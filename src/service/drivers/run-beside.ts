@@ -3,6 +3,7 @@ import { silentLogger } from '../../base/log.ts'
 import type { DriverNeeds, DriverOptions } from './driver-needs.ts'
 import type { ProcessExit } from '../processes/exit-text.ts'
 import type { ProcessTable } from '../processes/process-table.ts'
+import { readLines } from '../processes/output/output-lines.ts'
 import { type LastLine, ServiceLog } from '../processes/output/service-log.ts'
 import { spawnProcess } from '../processes/spawn-process.ts'
 import { ProgramEnvironment } from './program-environment.ts'
@@ -13,6 +14,8 @@ export interface BesideOrder {
   args: readonly string[]
   /** Environment variables in addition to the service's. */
   env?: Readonly<Record<string, string>> | undefined
+  /** Whether this is a release command, whose output is also written to the service's log. */
+  isRelease?: boolean | undefined
   /** Ports of the service's instance. */
   ports: Readonly<Record<string, number>>
   /** Kills the command and all its descendants when aborted. */
@@ -36,20 +39,36 @@ export interface BesideExit {
  * @throws {RpcError} P2P_SERVICE_START_FAILED if the command cannot be run; the abort reason
  */
 export async function runBeside(
-  { clock, files, processes }: DriverNeeds & { processes: ProcessTable },
+  { clock, files, processes, log: nodeLog, logBudget }: DriverNeeds & { processes: ProcessTable },
   { stateDirectory }: DriverOptions,
   { order, id }: { order: RunOrder; id: string },
-  { command, args, env, ports, signal, takeOutput, takeInput, takeSignals }: BesideOrder,
+  { command, args, env, isRelease, ports, signal, takeOutput, takeInput, takeSignals }: BesideOrder,
 ): Promise<BesideExit> {
   const needs = await processes.needs()
   const setting = await ProgramEnvironment.prepare(files, stateDirectory, order, ports)
   try {
     signal.throwIfAborted()
-    const log = new ServiceLog(clock, silentLogger, { take: () => true })
+    const { name } = order.spec
+    const log = isRelease
+      ? new ServiceLog(clock, nodeLog.child(`Service.${name}`), logBudget.of(name))
+      : new ServiceLog(clock, silentLogger, { take: () => true })
+    const takeAndLog = (stdout: Readable, stderr: Readable): void => {
+      takeOutput?.(stdout, stderr)
+      const onLine: Parameters<typeof readLines>[1]['onLine'] = ({ level, message, fields }) =>
+        log.write(level, message, { ...fields, phase: 'release' })
+      readLines(stdout, { clock, level: 'INFO', onLine })
+      readLines(stderr, { clock, level: 'WARNING', onLine })
+    }
     const program = setting.beside(command, args)
     const own = { ...program, env: { ...program.env, ...env } }
-    const child = await spawnProcess(needs, { ...own, instance: id, log, takeOutput, takeInput })
-    takeSignals?.((name) => child.terminate(name))
+    const child = await spawnProcess(needs, {
+      ...own,
+      instance: id,
+      log,
+      takeOutput: isRelease ? takeAndLog : takeOutput,
+      takeInput,
+    })
+    takeSignals?.((sent) => child.terminate(sent))
     const onAbort = (): void => child.kill()
     signal.addEventListener('abort', onAbort, { once: true })
     if (signal.aborted) child.kill()

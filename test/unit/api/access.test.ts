@@ -193,6 +193,7 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
   'GET /api/deployments': () => ({ path: '/api/deployments' }),
   'GET /api/deployments/{service}': () => ({ path: '/api/deployments/shop' }),
   'GET /api/deployments/{service}/history': () => ({ path: '/api/deployments/shop/history' }),
+  'GET /api/deployments/{service}/env': () => ({ path: '/api/deployments/shop/env' }),
   'GET /api/deployments/{service}/rollout': () => ({ path: '/api/deployments/shop/rollout' }),
   'POST /api/deployments/{service}/plan': () => ({ path: '/api/deployments/shop/plan', init: jsonBody({}) }),
   'PUT /api/deployments/{service}': () => ({ path: '/api/deployments/shop', init: jsonBody({}, 'PUT'), status: 202 }),

@@ -1,8 +1,17 @@
 import type { NodeId, NodeRole } from '../../../src/base/identity.ts'
-import type { Member, MemberEvent, Membership, MemberStatus, ServiceRecord } from '../../../src/base/member.ts'
+import {
+  type Member,
+  type MemberEvent,
+  type Membership,
+  type MemberStatus,
+  NODE_FEATURES,
+  type ServiceRecord,
+} from '../../../src/base/member.ts'
 
 /** A test-controlled view of cluster membership. */
 export class StubMembers implements Membership {
+  /** Nodes that run an earlier release, which publishes no features. */
+  readonly outdated = new Set<NodeId>()
   readonly #members = new Map<NodeId, Member>()
   readonly #listeners = new Set<(event: MemberEvent) => void>()
   readonly #self: NodeId
@@ -49,6 +58,7 @@ export class StubMembers implements Membership {
       cluster: 'test',
       recordVersion: 1,
       softwareVersion: '3.0.0',
+      ...(!this.outdated.has(nodeId) && { features: Object.keys(NODE_FEATURES) }),
       addresses: ['127.0.0.1:1'],
       services,
       labels,

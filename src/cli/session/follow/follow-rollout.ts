@@ -60,7 +60,37 @@ export function followHint(service: string): string {
 
 /** Shows rollout progress as bars on a terminal, and as lines otherwise. */
 export function rolloutView(cli: CliContext): RolloutProgress {
-  return cli.stderr.isTTY && cli.environment.TERM !== 'dumb' ? barView(cli) : lineView(cli)
+  const view = cli.stderr.isTTY && cli.environment.TERM !== 'dumb' ? barView(cli) : lineView(cli)
+  const showRelease = releaseView(cli)
+  return {
+    show(rollout) {
+      if (!showRelease(rollout)) view.show(rollout)
+    },
+    lost: view.lost,
+  }
+}
+
+/** Prints the progress and output of a release command. The returned function tells whether the instances are still waiting for it. */
+function releaseView(cli: CliContext): (rollout: Rollout) => boolean {
+  const say = (text: string): void => void cli.stderr.write(`${plain(text)}\n`)
+  let printed = 0
+  let status: string | undefined
+  return ({ service, release, reason, state }) => {
+    if (!release) return false
+    const announce = (text: string | undefined): void => {
+      if (text !== undefined && text !== status) say(text)
+      status = text
+    }
+    const isUnfinished = release.state === 'waiting' || release.state === 'running'
+    if (isUnfinished && state === 'running') announce(reason && `Waiting: ${reason}`)
+    const { lines = [], total = 0 } = release.output ?? {}
+    const missed = total - printed - lines.length
+    if (missed > 0) say(`  (${missed} lines omitted; see p2p logs ${service})`)
+    if (total > printed) for (const line of lines.slice(printed - total)) say(`  | ${line}`)
+    printed = Math.max(printed, total)
+    if (release.state === 'succeeded') announce('The release command succeeded')
+    return release.state !== 'succeeded'
+  }
 }
 
 export interface RolloutProgress {

@@ -108,6 +108,10 @@ export class StubDeployments implements Orchestrator {
     throw new DeployError('P2P_DEPLOY_UNKNOWN_SERVICE', `No service ${service} was deployed`)
   }
 
+  variables(): Record<string, string> {
+    return { LOG_LEVEL: 'debug', camelCase: 'kept' }
+  }
+
   async plan(request: object): Promise<DeployPlan> {
     this.done.push(['plan', request])
     return PLAN

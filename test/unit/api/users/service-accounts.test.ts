@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { requireOwnHost } from '../../../../src/api/users/service-limits.ts'
 import { SERVICE_ACCOUNTS_MAX } from '../../../../src/base/member.ts'
 import { DIGEST, StubDeployments, StubSecrets, StubUploads } from '../support/stub-deployments.ts'
 import { startUserServices } from '../support/start-user-services.ts'
@@ -36,7 +37,7 @@ test('a metrics service account can read metrics at any time, and nothing else',
     await node.ask('/rpc', { ...call, token }),
   ]) {
     assert.equal(answer.status, 403, answer.text)
-    assert.match(answer.json().detail, /prometheus cannot sign in: this service account can only read metrics/)
+    assert.match(answer.json().detail, /^prometheus .*service account .*can only read metrics/)
   }
   assert.equal(node.calls.length, 0)
 })
@@ -60,6 +61,52 @@ test('a deploy service account can deploy and roll back, but has no other operat
   await ask('/rpc', { jsonrpc: '2.0', method: 'inventory/list', id: 1 })
   const [call] = node.calls
   assert.equal(call?.request.caller.kind === 'person' && call.request.caller.role, 'viewer')
+})
+
+test('a limited deploy token changes only its own services, even after a reset', async () => {
+  const deployments = new StubDeployments()
+  await using node = await startStubNode({ deployments, artifacts: new StubUploads(), secrets: new StubSecrets() })
+  const admin = await node.tokenFor('admin')
+  const add = (program: string) =>
+    node.ask('/api/users', { ...jsonBody({ name: 'ci', program, services: ['blog'] }), token: admin })
+  assert.equal(await status(add('operator')), 400)
+  assert.deepEqual((await add('deploy')).json().user.services, ['blog'])
+  const token = (await node.ask('/api/users/ci/reset', { ...jsonBody({}), token: admin })).json().token as string
+  const ask = (path: string, body: object, method = 'POST') => node.ask(path, { ...jsonBody(body, method), token })
+  for (const refused of [
+    await ask('/api/deployments/shop', { artifact: DIGEST }, 'PUT'),
+    await ask('/api/deployments/shop/plan', {}),
+    await ask('/api/deployments/shop/rollback', {}),
+  ]) {
+    assert.equal(refused.status, 403)
+    assert.match(refused.json().detail, /ci is limited to blog, so it cannot change shop/)
+  }
+  assert.equal(await status(ask('/api/deployments/blog', { artifact: DIGEST }, 'PUT')), 202)
+  assert.deepEqual(deployments.done, [
+    ['deploy', { artifact: DIGEST, service: 'blog', limitedTo: ['blog'] }, 'person:ci'],
+  ])
+})
+
+test('a limited deploy token cannot take requests from the host of another service', () => {
+  const hosts = [
+    { name: 'shop.example', path: '/', service: 'shop' },
+    { name: 'shop.example', path: '/blog', service: 'blog' },
+    { name: '*.apps.example', path: '/', service: 'shop' },
+  ]
+  const route = (name: string, path: string, service: string | undefined) => () =>
+    requireOwnHost({ name: 'ci', services: ['blog'] }, hosts, { name, path, service })
+  route('shop.example', '/blog', 'blog')()
+  route('blog.example', '/', 'blog')()
+  for (const refused of [
+    route('shop.example', '/', 'blog'),
+    route('shop.example', '/login', 'blog'),
+    route('a.apps.example', '/', 'blog'),
+    route('*.example', '/', 'blog'),
+    route('blog.example', '/', 'shop'),
+    route('blog.example', '/', undefined),
+  ]) {
+    assert.throws(refused, { code: 'P2P_RPC_ACCESS_DENIED' })
+  }
 })
 
 test('a service account has the rights of its role, is listed and audited by name, and cannot be an admin', async () => {

@@ -1,0 +1,55 @@
+import { RpcError } from '../../base/errors.ts'
+import type { Principal } from '../../base/identity.ts'
+import type { Host } from '../../gateway/contract/gateway-admin.ts'
+import type { UserAdmin } from './user-admin.ts'
+
+/** A service account that may deploy only some services. */
+export interface LimitedAccount {
+  name: string
+  services: readonly string[]
+}
+
+/** Returns the caller's limits, or undefined if it has none. Only a coordinator has the accounts, and only a coordinator deploys. */
+export function limitsOf(
+  caller: Principal,
+  admin: Pick<UserAdmin, 'servicesOf'> | undefined,
+): LimitedAccount | undefined {
+  if (caller.kind !== 'person' || caller.rights !== 'deploy') return undefined
+  // An account that cannot be looked up may deploy nothing.
+  const services = admin ? admin.servicesOf(caller.name) : []
+  return services && { name: caller.name, services }
+}
+
+/** @throws {RpcError} P2P_RPC_ACCESS_DENIED if the account is limited to other services */
+export function requireOwnService(account: LimitedAccount | undefined, service: string): void {
+  if (account && !account.services.includes(service)) throw denied(account, `it cannot change ${service}`)
+}
+
+/**
+ * Checks that a limited account routes a host to one of its services and takes no requests from any other service. A new path or subdomain
+ * could do that, so every host that overlaps the name must already belong to the account's services.
+ * @param service undefined for a redirect, or if the target is unchanged
+ * @throws {RpcError} P2P_RPC_ACCESS_DENIED
+ */
+export function requireOwnHost(
+  account: LimitedAccount | undefined,
+  hosts: readonly Pick<Host, 'name' | 'path' | 'service'>[],
+  { name, path, service }: Pick<Host, 'name' | 'path'> & { service: string | undefined },
+): void {
+  if (!account) return
+  if (service === undefined) throw denied(account, 'it can only route a host to one of those services')
+  requireOwnService(account, service)
+  const current = hosts.find((host) => host.name === name && host.path === path)
+  const affected = current ? [current] : hosts.filter((host) => covers(host.name, name) || covers(name, host.name))
+  const foreign = affected.find((host) => !account.services.includes(host.service ?? ''))
+  if (foreign) throw denied(account, `it cannot take requests from ${foreign.name}. Ask an operator to add the host`)
+}
+
+function covers(pattern: string, name: string): boolean {
+  return pattern === name || (pattern.startsWith('*.') && name.endsWith(pattern.slice(1)))
+}
+
+function denied({ name, services }: LimitedAccount, consequence: string): RpcError {
+  const message = `Service account ${name} is limited to ${services.join(', ') || 'no services'}, so ${consequence}`
+  return new RpcError('P2P_RPC_ACCESS_DENIED', message, { name })
+}

@@ -1,0 +1,20 @@
+/* Rules for the environment variables of a service. The dashboard imports this module, so it must not depend on Node.js. */
+
+/** A name that shells and every operating system accept. */
+export const VARIABLE_NAME = /^(?!__proto__$)[A-Za-z_]\w{0,127}$/
+export const VARIABLE_NAME_RULE = 'must be up to 128 letters, digits or "_", not starting with a digit'
+/** Maximum length of one value. */
+export const VARIABLE_CHARACTERS_MAX = 32_768
+
+/** Words that mark a variable as a credential when they end its name. */
+const SECRET_NAME =
+  /(^|_)(SECRET|TOKEN|PASS|PASSWD|PASSPHRASE|CREDENTIALS?|(SECRET|PRIVATE|API|ACCESS|MASTER|APP|ENCRYPTION|SIGNING)_?KEY(_BASE)?)$|PASSWORD$/i
+/** A URL with a password, a private key, or a token with a well-known prefix. */
+const SECRET_VALUE =
+  /:\/\/[^\s/:@]{0,256}:[^\s/@]{1,256}@|PRIVATE KEY-----|\b(password|pwd)=[^\s;&]|^(sk_live_|sk-|gh[pousr]_|github_pat_|glpat-|xox[abp]-)[\w-]{8}/i
+
+/** Whether a variable probably holds a credential. */
+export function looksLikeSecret(name: string, value: string): boolean {
+  if (value === '' || value.includes('{secret:')) return false
+  return SECRET_NAME.test(name) || SECRET_VALUE.test(value)
+}

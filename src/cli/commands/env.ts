@@ -1,0 +1,96 @@
+import type { Command } from '@commander-js/extra-typings'
+import { CliError } from '../../base/errors.ts'
+import type { CliContext } from '../context.ts'
+import { type VariableFlags, variablesOf } from '../deploy/variable-flags.ts'
+import { type Act, collect, type FlagsOf, withChange, withConnection, withOutput } from '../options.ts'
+import { changesAnything, planText } from '../output/plan-text.ts'
+import { showRows } from '../output/show.ts'
+import { styler } from '../output/style.ts'
+import { connect } from '../session/connect.ts'
+import { PREPARATION_MS_MAX } from '../session/deployment-path.ts'
+import { reportRollout } from '../session/follow/report-rollout.ts'
+
+export function register(command: Command, act: Act): void {
+  listCommand(command).action(act(list))
+  setCommand(command).action(act(set))
+  unsetCommand(command).action(act(unset))
+  command.addHelpText(
+    'after',
+    `
+A change starts a rollout of the current bundle. Variables from manifest.json and secrets are not listed.
+
+Examples:
+  p2p env list shop
+  p2p env set shop LOG_LEVEL=debug WORKERS=4
+  p2p env set shop --env-file production.env
+  p2p env unset shop LOG_LEVEL
+`,
+  )
+}
+
+const listCommand = (command: Command) =>
+  withOutput(withConnection(command.command('list <service>').description('List the variables of a service')))
+
+/** `p2p env list SERVICE` */
+async function list(cli: CliContext, service: string, flags: FlagsOf<typeof listCommand>): Promise<void> {
+  const session = await connect(cli, flags)
+  const { env } = await session.call('GET /api/deployments/{service}/env', { params: { service } })
+  await showRows(
+    cli,
+    flags.output,
+    Object.entries(env)
+      .map(([name, value]) => ({ name, value }))
+      .sort((a, b) => (a.name < b.name ? -1 : 1)),
+    [
+      { title: 'NAME', value: ({ name }) => name },
+      { title: 'VALUE', value: ({ value }) => value },
+    ],
+    `${service} has no variables. Set one with "p2p env set ${service} NAME=value"`,
+  )
+}
+
+const setCommand = (command: Command) =>
+  withChange(command.command('set <service> [name=value...]').description('Set variables and keep the others')).option(
+    '--env-file <file>',
+    'set the environment variables in this file (repeatable)',
+    collect,
+  )
+
+/** `p2p env set SERVICE NAME=value…` */
+function set(cli: CliContext, service: string, env: string[], flags: FlagsOf<typeof setCommand>): Promise<number> {
+  return change(cli, service, { env, envFile: flags.envFile }, flags)
+}
+
+const unsetCommand = (command: Command) =>
+  withChange(command.command('unset <service> <name...>').description('Remove variables'))
+
+/** `p2p env unset SERVICE NAME…` */
+function unset(
+  cli: CliContext,
+  service: string,
+  names: string[],
+  flags: FlagsOf<typeof unsetCommand>,
+): Promise<number> {
+  return change(cli, service, { unsetEnv: names }, flags)
+}
+
+/** Shows the plan, then applies it. @returns the exit code */
+async function change(
+  cli: CliContext,
+  service: string,
+  variables: VariableFlags,
+  flags: FlagsOf<typeof withChange>,
+): Promise<number> {
+  const env = await variablesOf(cli, variables)
+  if (!env) throw new CliError('P2P_CLI_USAGE', 'No variables given. Specify NAME=value or --env-file')
+  const session = await connect(cli, flags)
+  const request = { params: { service }, timeoutMs: PREPARATION_MS_MAX, body: { env } }
+  const plan = await session.call('POST /api/deployments/{service}/plan', request)
+  cli.stderr.write(planText(plan, styler(cli.stderr, cli.environment)))
+  if (plan.refusals.length > 0) {
+    cli.stderr.write('Nothing was changed\n')
+    return 1
+  }
+  if (!changesAnything(plan)) return 0
+  return reportRollout(cli, session, await session.call('PUT /api/deployments/{service}', request), flags)
+}

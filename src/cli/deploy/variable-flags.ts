@@ -1,0 +1,93 @@
+import { createReadStream } from 'node:fs'
+import { resolve } from 'node:path'
+import { buffer } from 'node:stream/consumers'
+import { CliError, messageOf } from '../../base/errors.ts'
+import { VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/variables.ts'
+import type { CliContext } from '../context.ts'
+import { plain } from '../output/style.ts'
+import { parseEnvFile } from './env-file.ts'
+
+const FILE_BYTES_MAX = 1_024 * 1_024
+
+export interface VariableFlags {
+  env?: string[] | undefined
+  envFile?: string[] | undefined
+  unsetEnv?: string[] | undefined
+}
+
+/**
+ * Returns the `env` of a deploy request, or undefined if no flag mentions a variable. Later files override earlier files, and `--env` and
+ * `--unset-env` override all files.
+ * @throws {CliError} P2P_CLI_USAGE; the message never contains a value
+ */
+export async function variablesOf(
+  cli: CliContext,
+  { env = [], envFile = [], unsetEnv = [] }: VariableFlags,
+): Promise<Record<string, string | null> | undefined> {
+  if (env.length + envFile.length + unsetEnv.length === 0) return undefined
+  const found = new Map<string, { value: string | null; place: string }>()
+  const set = (name: string, value: string | null, place: string): void => {
+    const earlier = found.get(name)
+    if (earlier && earlier.value !== value)
+      cli.stderr.write(`${plain(`${name}: ${place} overrides ${earlier.place}`)}\n`)
+    found.set(name, { value, place })
+  }
+  for (const file of envFile) {
+    const variables = parseEnvFile(await readEnvFile(cli, file), file)
+    // Node.js also reads the file named by --env-file, unless it is started with "--". That leaves nothing in a pipe.
+    if (variables.length === 0)
+      throw usage(`${file} contains no variables. If it is a pipe, use a regular file instead`)
+    for (const { name, value, line } of variables) set(name, value, `${file}:${line}`)
+  }
+  const given = [...env.map(assignmentOf), ...unsetEnv.map(removalOf)]
+  for (const [i, [name, value]] of given.entries()) {
+    if (given.findIndex(([other]) => other === name) < i) throw usage(`The variable ${name} is specified twice`)
+    set(name, value, value === null ? '--unset-env' : '--env')
+  }
+  return Object.fromEntries([...found].map(([name, { value }]) => [name, value]))
+}
+
+/**
+ * Removes `PORT` and `HOST` if they come from a file, and says so. Most env files contain them for local development, but the node chooses the
+ * address of a web app.
+ */
+export function withoutListenAddress(
+  cli: CliContext,
+  variables: Readonly<Record<string, string | null>>,
+  { env = [] }: VariableFlags,
+): Record<string, string | null> {
+  const skipped = ['PORT', 'HOST'].filter(
+    (name) => typeof variables[name] === 'string' && !env.some((text) => text.startsWith(`${name}=`)),
+  )
+  if (skipped.length > 0) {
+    cli.stderr.write(`Skipped ${skipped.join(' and ')} in the env file: the node chooses where the app listens\n`)
+  }
+  return Object.fromEntries(Object.entries(variables).filter(([name]) => !skipped.includes(name)))
+}
+
+function assignmentOf(text: string): [name: string, value: string] {
+  const at = text.indexOf('=')
+  if (at < 0) throw usage('Invalid variable: expected NAME=value, or NAME= for an empty value')
+  const name = text.slice(0, at)
+  if (!VARIABLE_NAME.test(name)) throw usage(`Invalid variable "${name}": the name ${VARIABLE_NAME_RULE}`)
+  return [name, text.slice(at + 1)]
+}
+
+function removalOf(name: string): [name: string, value: null] {
+  if (VARIABLE_NAME.test(name)) return [name, null]
+  throw usage(`Cannot unset "${name.replace(/=.*/s, '=…')}": expected only the name of a variable`)
+}
+
+async function readEnvFile(cli: CliContext, file: string): Promise<Uint8Array> {
+  const bytes = await buffer(createReadStream(resolve(cli.workingDirectory, file), { end: FILE_BYTES_MAX })).catch(
+    (error: unknown) => {
+      throw new CliError('P2P_CLI_USAGE', `Cannot read --env-file ${file}: ${messageOf(error)}`, {}, { cause: error })
+    },
+  )
+  if (bytes.length > FILE_BYTES_MAX) throw usage(`${file} is larger than 1 MiB, so it is probably not an env file`)
+  return bytes
+}
+
+function usage(message: string): CliError {
+  return new CliError('P2P_CLI_USAGE', message)
+}

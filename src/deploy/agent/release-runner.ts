@@ -1,0 +1,197 @@
+import type { Readable } from 'node:stream'
+import { StringDecoder } from 'node:string_decoder'
+import { cutReason } from '../../base/cut-text.ts'
+import { messageOf } from '../../base/errors.ts'
+import type { Logger } from '../../base/log.ts'
+import { type Clock, delay, type Timer } from '../../base/time.ts'
+import type { RunnerCommand, ServiceRunner, ServiceSpec } from '../../service/index.ts'
+import { type Deployment, RELEASE_TIMEOUT_MS, type ReleaseProgress } from '../contract/deployment.ts'
+import { type Assignment, type AssignmentReport, RELEASE_OUTPUT } from '../model.ts'
+import type { JobRun } from './agent-state.ts'
+
+/** Delay before the bundle and secrets are requested again. */
+const RETRY_MS = 2_000
+/** Minimum interval between reports of new output. */
+const OUTPUT_MS = 250
+
+export interface ReleaseRunnerNeeds {
+  clock: Clock
+  log: Logger
+  specOf(deployment: Deployment, signal: AbortSignal): Promise<ServiceSpec>
+  run(command: RunnerCommand, spec: ServiceSpec): ReturnType<ServiceRunner['runCommand']>
+  /** Returns the last run on this node. It is stored, so it survives node restarts. */
+  lastRun(): JobRun | undefined
+  keepRun(run: JobRun): Promise<void>
+  /** Called when {@link ReleaseRunner.report} has changed. */
+  onChange: () => void
+}
+
+type Release = NonNullable<Assignment['release']>
+
+/** Runs the release commands of one service on this node, one at a time and each at most once. */
+export class ReleaseRunner {
+  readonly #needs: ReleaseRunnerNeeds
+  #current: { id: string; progress: ReleaseProgress; output: OutputTail; abort: AbortController } | undefined
+  #running: Promise<void> = Promise.resolve()
+
+  constructor(needs: ReleaseRunnerNeeds) {
+    this.#needs = needs
+  }
+
+  /** Starts the release command that the plan asks for, and kills any other. */
+  setTarget(release: Release | undefined): void {
+    if (release?.id === this.#current?.id) return
+    this.#current?.abort.abort(new Error('it was cancelled'))
+    this.#current = undefined
+    if (!release) return
+    const { clock, onChange } = this.#needs
+    const output = new OutputTail(clock, onChange)
+    const current = {
+      id: release.id,
+      progress: { state: 'waiting' } as ReleaseProgress,
+      output,
+      abort: new AbortController(),
+    }
+    this.#current = current
+    const report = (progress: ReleaseProgress): void => {
+      current.progress = progress
+      onChange()
+    }
+    this.#running = this.#running
+      .then(() => this.#runOnce(release, { output, report }, current.abort.signal))
+      .catch(
+        (error: unknown): ReleaseProgress => ({ state: 'failed', reason: cutReason(`failed: ${messageOf(error)}`) }),
+      )
+      .then(report)
+      .finally(() => output.stop())
+  }
+
+  report(): AssignmentReport['release'] {
+    if (!this.#current) return undefined
+    const { id, progress, output } = this.#current
+    return { id, ...progress, ...(output.total > 0 && { output: { lines: [...output.lines], total: output.total } }) }
+  }
+
+  /** Kills the current command and waits for it to exit. */
+  async stop(): Promise<void> {
+    this.setTarget(undefined)
+    await this.#running
+  }
+
+  async #runOnce(
+    { id, deployment }: Release,
+    { output, report }: { output: OutputTail; report: (progress: ReleaseProgress) => void },
+    signal: AbortSignal,
+  ): Promise<ReleaseProgress> {
+    const { log } = this.#needs
+    const last = this.#needs.lastRun()
+    if (last?.id === id) return resultOf(last)
+    const spec = await this.#fetch(deployment, report, signal)
+    await this.#needs.keepRun({ id, state: 'running' })
+    report({ state: 'running' })
+    const fields = { service: deployment.service, generation: deployment.generation }
+    log.info('Release command started', fields)
+    const failure = await this.#execute(deployment, spec, output, signal)
+    if (failure === undefined) log.info('Release command succeeded', fields)
+    else log.warning('Release command failed', { ...fields, reason: failure })
+    const run: JobRun = failure === undefined ? { id, state: 'succeeded' } : { id, state: 'failed', exit: failure }
+    await this.#needs.keepRun(run)
+    return resultOf(run)
+  }
+
+  /** Retries until the bundle and secrets arrive. The coordinator withdraws the command if that takes too long. */
+  async #fetch(
+    deployment: Deployment,
+    report: (progress: ReleaseProgress) => void,
+    signal: AbortSignal,
+  ): Promise<ServiceSpec> {
+    for (;;) {
+      try {
+        return await this.#needs.specOf(deployment, signal)
+      } catch (error) {
+        signal.throwIfAborted()
+        report({ state: 'waiting', reason: cutReason(messageOf(error)) })
+        await delay(this.#needs.clock, RETRY_MS, signal)
+      }
+    }
+  }
+
+  /** @returns why the command failed, or undefined if it succeeded */
+  async #execute(
+    { release, releaseTimeoutMs = RELEASE_TIMEOUT_MS }: Deployment,
+    spec: ServiceSpec,
+    output: OutputTail,
+    cancelled: AbortSignal,
+  ): Promise<string | undefined> {
+    const late = new AbortController()
+    const limit = this.#needs.clock.after(releaseTimeoutMs, () => late.abort())
+    const takeOutput = (...streams: Readable[]): void => streams.forEach((stream) => output.follow(stream))
+    const signal = AbortSignal.any([cancelled, late.signal])
+    try {
+      const exit = await this.#needs.run(
+        { ...inShell(release?.command ?? ''), isRelease: true, signal, takeOutput },
+        spec,
+      )
+      if (exit.code === 0) return undefined
+      return exit.code === null ? `was killed by ${exit.signal}` : `exited with code ${exit.code}`
+    } catch (error) {
+      if (cancelled.aborted) return 'was interrupted and may have run in part'
+      if (!late.signal.aborted) return cutReason(`could not start: ${messageOf(error)}`)
+      return `timed out after ${releaseTimeoutMs / 1_000} s and was killed. To allow more time, use --release-timeout`
+    } finally {
+      limit.cancel()
+    }
+  }
+}
+
+function resultOf({ state, exit }: JobRun): ReleaseProgress {
+  if (state === 'running')
+    return { state: 'failed', reason: 'was interrupted by a node restart and may have run in part' }
+  return { state, ...(exit !== undefined && { reason: exit }) }
+}
+
+/** As in npm scripts, the commands of the service's packages are on the PATH. */
+function inShell(command: string): Pick<RunnerCommand, 'command' | 'args'> {
+  if (process.platform === 'win32') return { command: 'cmd.exe', args: ['/d', '/c', command] }
+  return { command: 'sh', args: ['-c', `PATH="$PWD/node_modules/.bin:$PATH"; ${command}`] }
+}
+
+/** The last lines of a command's output. */
+class OutputTail {
+  readonly lines: string[] = []
+  total = 0
+  readonly #clock: Clock
+  readonly #onChange: () => void
+  #timer: Timer | undefined
+
+  constructor(clock: Clock, onChange: () => void) {
+    this.#clock = clock
+    this.#onChange = onChange
+  }
+
+  follow(stream: Readable): void {
+    const decoder = new StringDecoder()
+    let partial = ''
+    stream.on('data', (chunk: Buffer) => {
+      const lines = (partial + decoder.write(chunk)).split(/\r?\n/)
+      partial = (lines.pop() ?? '').slice(0, RELEASE_OUTPUT.charactersMax)
+      this.#add(lines)
+    })
+    stream.once('end', () => this.#add(partial === '' ? [] : [partial]))
+  }
+
+  stop(): void {
+    this.#timer?.cancel()
+  }
+
+  #add(lines: readonly string[]): void {
+    const { linesMax, charactersMax } = RELEASE_OUTPUT
+    this.total += lines.length
+    this.lines.push(...lines.slice(-linesMax).map((line) => line.slice(0, charactersMax)))
+    this.lines.splice(0, this.lines.length - linesMax)
+    this.#timer ??= this.#clock.after(OUTPUT_MS, () => {
+      this.#timer = undefined
+      this.#onChange()
+    })
+  }
+}

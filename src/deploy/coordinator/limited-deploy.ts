@@ -1,0 +1,34 @@
+import type { DeployPlan, DeployRequest } from '../contract/deployment.ts'
+import { missingGrants, NO_PERMISSIONS } from '../permissions.ts'
+import type { Described } from './check-variables.ts'
+
+/**
+ * Refuses every change by which a limited deploy token could reach another service's secrets or data. Whatever an operator has already given
+ * to the service stays allowed.
+ */
+export function limitRefusals(
+  { service, limitedTo }: DeployRequest,
+  before: Described | undefined,
+  { deployment, manifest }: Described,
+): DeployPlan['refusals'] {
+  if (!limitedTo) return []
+  const known = Object.values(before?.deployment.secrets ?? {})
+  const secrets = Object.values(deployment.secrets).filter(
+    (name) => !known.includes(name) && !name.startsWith(`${service}/`),
+  )
+  const grants = missingGrants(deployment.granted, {
+    ...(before?.deployment.granted ?? NO_PERMISSIONS),
+    net: true,
+    childProcess: true,
+  })
+  const { kind } = manifest
+  const entersNode = (kind === 'inline' || kind === 'thread') && kind !== before?.manifest.kind
+  return [
+    ...secrets.map((name) => `use the secret ${name}, whose name does not start with ${service}/`),
+    ...grants.map((grant) => `grant ${grant}`),
+    ...(entersNode ? [`deploy a service of kind ${kind}, which runs inside the node`] : []),
+  ].map((action) => ({
+    code: 'P2P_RPC_ACCESS_DENIED',
+    message: `a token that is limited to ${limitedTo.join(', ')} cannot ${action}: ask an operator to deploy this change once`,
+  }))
+}

@@ -1,0 +1,32 @@
+import type { NodeFeature } from '../../base/member.ts'
+import type { Manifest } from '../../service/index.ts'
+import type { Deployment, DeployPlan } from '../contract/deployment.ts'
+import { outdatedText, type PlanNode, type ServicePlan, suits } from '../plan/index.ts'
+
+/** Lists the features that a node needs to run a deployment. A node of an earlier release would silently ignore them. */
+export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}): NodeFeature[] {
+  const isUsed: Record<NodeFeature, boolean> = {
+    env: Object.keys({ ...manifest.env, ...deployment.env }).length > 0,
+    // A program does not know its own service name.
+    name: manifest.renamedFrom !== undefined && !manifest.exec,
+    release: deployment.release !== undefined,
+  }
+  return (Object.keys(isUsed) as NodeFeature[]).filter((feature) => isUsed[feature])
+}
+
+/** Refuses a deployment that would have to leave or skip a node because that node's release is too old. */
+export function outdatedRefusals(
+  deployment: Deployment,
+  plan: ServicePlan | undefined,
+  nodes: readonly PlanNode[],
+): DeployPlan['refusals'] {
+  const { placement, count } = deployment
+  const dataNodes = new Set(plan?.data?.map(({ nodeId }) => nodeId))
+  const current = new Set(plan?.nodes.map(({ nodeId }) => nodeId))
+  const isNeeded = (node: PlanNode): boolean =>
+    dataNodes.has(node.nodeId) || (suits(node, { placement }) && (count === 'every' || current.has(node.nodeId)))
+  const texts = nodes
+    .filter((node) => (node.status === 'alive' || dataNodes.has(node.nodeId)) && isNeeded(node))
+    .flatMap((node) => outdatedText(node, deployment) ?? [])
+  return texts.length === 0 ? [] : [{ code: 'P2P_DEPLOY_REFUSED', message: `${texts.join('; ')}: run p2p upgrade` }]
+}

@@ -1,0 +1,74 @@
+import type { NodeId } from '../../base/identity.ts'
+import { type Deployment, RELEASE_TIMEOUT_MS, type ReleaseProgress } from '../contract/deployment.ts'
+import type { AssignmentReport } from '../model.ts'
+
+/** Time that a release command may take, on top of its timeout, to get a node and for that node to fetch the bundle. */
+const START_MS_MAX = 15 * 60_000
+
+/** One run of a release command, as part of a rollout. It is stored before a node is told to start it, and is never retried. */
+export interface ReleaseRun extends ReleaseProgress {
+  id: string
+  /** The node that runs the command. It does not change once it is chosen. */
+  nodeId?: NodeId
+  timeoutMs: number
+  /** Time spent on the run so far, excluding coordinator downtime. */
+  pendingMs: number
+}
+
+export interface ReleaseInput {
+  elapsedMs: number
+  /** Returns the node on which the command can start now, or the reason why there is none. */
+  releaseNode(): { nodeId: NodeId } | { reason: string }
+  isGone(nodeId: NodeId): boolean
+  report(nodeId: NodeId): AssignmentReport | undefined
+  planFailure(nodeId: NodeId): string | undefined
+}
+
+export function beginRelease({ generation, releaseTimeoutMs }: Deployment, wallMs: number): ReleaseRun {
+  // Generations can repeat after a backup is restored, so the ID includes the time.
+  return {
+    id: `${generation}-${wallMs}`,
+    state: 'waiting',
+    timeoutMs: releaseTimeoutMs ?? RELEASE_TIMEOUT_MS,
+    pendingMs: 0,
+  }
+}
+
+export function isReleasing(run: ReleaseRun | undefined): run is ReleaseRun & { state: 'waiting' | 'running' } {
+  return run?.state === 'waiting' || run?.state === 'running'
+}
+
+/** Advances an unfinished run. The node enforces the timeout; the limit here covers a node that never reports. */
+export function stepRelease(before: ReleaseRun, input: ReleaseInput): ReleaseRun {
+  const { reason: _earlier, ...rest } = before
+  // The time before the first step belongs to whatever the coordinator was doing before the deploy.
+  const isFirst = before.nodeId === undefined && before.reason === undefined
+  const run = progressed({ ...rest, pendingMs: before.pendingMs + (isFirst ? 0 : input.elapsedMs) }, input)
+  if (!isReleasing(run) || releaseDueMs(run) > 0) return run
+  const what = run.state === 'waiting' ? 'did not start in time' : 'did not report a result in time'
+  return { ...run, state: 'failed', reason: run.reason === undefined ? what : `${what}: ${run.reason}` }
+}
+
+/** Returns the time until an unfinished run fails. */
+export function releaseDueMs({ state, timeoutMs, pendingMs }: ReleaseRun): number {
+  return START_MS_MAX + (state === 'running' ? timeoutMs : 0) - pendingMs
+}
+
+/** Describes an unfinished or failed run, as the reason of its rollout. */
+export function releaseText({ state, nodeId, reason }: ReleaseRun): string {
+  const command = nodeId === undefined ? 'the release command' : `the release command on ${nodeId}`
+  if (state === 'failed') return `${command} ${reason ?? 'failed'}`
+  return `${command} is ${state === 'running' ? 'running' : 'starting'}${reason === undefined ? '' : `: ${reason}`}`
+}
+
+function progressed(run: ReleaseRun, input: ReleaseInput): ReleaseRun {
+  const { nodeId } = run
+  if (nodeId === undefined) return { ...run, ...input.releaseNode() }
+  if (input.isGone(nodeId)) {
+    return { ...run, state: 'failed', reason: 'has an unknown result, because the node went offline' }
+  }
+  const reported = input.report(nodeId)?.release
+  if (reported?.id === run.id) return { ...run, ...reported }
+  const reason = input.planFailure(nodeId)
+  return reason === undefined ? run : { ...run, reason }
+}

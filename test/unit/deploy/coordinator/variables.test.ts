@@ -1,0 +1,117 @@
+import assert from 'node:assert/strict'
+import { test, type TestContext } from 'node:test'
+import type { DeployRequest } from '../../../../src/deploy/contract/deployment.ts'
+import { type Manifest, parseManifest, parseStoredManifest } from '../../../../src/service/index.ts'
+import { Cluster } from './cluster.ts'
+
+const service = 'shop'
+const placement = { labels: { role: 'worker' } }
+const WEB_APP = { exec: { command: 'node' }, ports: { http: 0 }, permissions: { net: true }, web: {} }
+
+async function started(t: TestContext, outdated: string[] = []) {
+  const cluster = new Cluster()
+  t.after(() => cluster.stop())
+  for (const nodeId of outdated) cluster.members.outdated.add(nodeId)
+  await cluster.startCoordinator()
+  await cluster.startWorker('w1')
+  const deploy = async (request: Omit<DeployRequest, 'service'>): Promise<void> => {
+    await cluster.orchestrator.deploy({ service, ...request }, 'ada')
+    assert.equal(await cluster.ended(service), 'succeeded')
+  }
+  const plan = (request: Omit<DeployRequest, 'service'>) => cluster.orchestrator.plan({ service, ...request })
+  return { cluster, deploy, plan, running: () => cluster.host('w1').specs.get(service)?.env }
+}
+
+test('keeps variables across deploys, changes them without a bundle and restores them on rollback', async (t) => {
+  const { cluster, deploy, plan, running } = await started(t)
+  await deploy({ artifact: cluster.upload(service, '1.0.0'), placement, env: { A: '1', B: '2' } })
+  const artifact = cluster.upload(service, '1.1.0', { manifest: { env: { A: 'default', C: '3' } } })
+  const { notes, changes } = await plan({ artifact })
+  assert.match(notes?.join() ?? '', /Keeping variables: A \(overrides manifest\.json\), B/)
+  assert.equal(changes.find(({ path }) => path === 'env.C')?.to, '3 (manifest.json)')
+  await deploy({ artifact })
+  assert.deepEqual(running(), { A: '1', B: '2' })
+  await deploy({ env: { A: '', B: null } })
+  assert.deepEqual(running(), { A: '' })
+  assert.equal((await cluster.orchestrator.history(service))[0]?.deployment.reason, 'changed A, B')
+  await cluster.orchestrator.rollback(service, 'ada')
+  await cluster.ended(service)
+  assert.deepEqual(running(), { A: '1', B: '2' })
+})
+
+test('leaves a stopped service stopped when only its variables change', async (t) => {
+  const { cluster, deploy } = await started(t)
+  await deploy({ artifact: cluster.upload(service, '1.0.0'), placement })
+  await cluster.orchestrator.stop(service, 'ada')
+  await deploy({ env: { A: '1' } })
+  assert.deepEqual([cluster.running(service), cluster.orchestrator.variables(service)], [{}, { A: '1' }])
+})
+
+test('warns about a value that looks like a secret, and shows it to no viewer', async (t) => {
+  const { cluster, deploy, plan } = await started(t)
+  const request = { artifact: cluster.upload(service, '1.0.0'), placement, env: { DB: 'postgres://a:hunter2@db/x' } }
+  const preview = await plan(request)
+  assert.match(preview.warnings.join(), /DB looks like a secret/)
+  await deploy(request)
+  const viewer = { kind: 'person', name: 'vi', role: 'viewer' } as const
+  const history = await cluster.call('update_manager/get_update_history', { service_name: service }, viewer)
+  assert.doesNotMatch(JSON.stringify([preview, cluster.orchestrator.list(), history]), /hunter2/)
+  assert.deepEqual(cluster.orchestrator.get(service).deployment.envNames, ['DB'])
+})
+
+test('refuses variables that cannot work', async (t) => {
+  const { cluster, plan } = await started(t)
+  const fromSecret = { exec: { command: 'node', env: { DB: '{secret:DB}' } } }
+  const refused: [Manifest, name: string, RegExp][] = [
+    [{}, 'P2P_DATA', /P2P_DATA is reserved/],
+    [{}, 'LD_PRELOAD', /LD_PRELOAD is reserved/],
+    [{}, 'NODE_OPTIONS', /NODE_OPTIONS is reserved/],
+    [parseManifest(WEB_APP), 'PORT', /PORT is reserved/],
+    [{ kind: 'inline' }, 'A', /inline service/],
+    [{ web: { files: '.' } }, 'A', /static site/],
+    [parseManifest(fromSecret), 'DB', /DB is set from a secret/],
+  ]
+  for (const [manifest, name, reason] of refused) {
+    const { refusals } = await plan({ artifact: cluster.upload(service, '1.0.0', { manifest }), env: { [name]: 'x' } })
+    assert.match(refusals.map(({ message }) => message).join(), reason)
+  }
+})
+
+test('gives a renamed copy its own secrets by default', async (t) => {
+  const { cluster, plan } = await started(t)
+  const manifest = { renamedFrom: 'store', secrets: ['db'] }
+  const { refusals } = await plan({ artifact: cluster.upload(service, '1.0.0', { manifest }) })
+  assert.match(refusals[0]?.message ?? '', /secret shop\/db is not set/)
+})
+
+test('lets a limited token use only the secrets and paths that belong to its service', async (t) => {
+  const { cluster, deploy, plan } = await started(t)
+  for (const name of ['shop/db', 'blog/db', 'mail']) await cluster.coordinator?.secrets.set(name, 'x', 'ada')
+  await deploy({ artifact: cluster.upload(service, '1.0.0'), placement, secrets: { MAIL: 'mail' } })
+  const refusals = async (request: Omit<DeployRequest, 'service'>): Promise<string> =>
+    (await plan({ ...request, limitedTo: [service] })).refusals.map(({ message }) => message).join()
+  const granted = { net: true, childProcess: false, read: [], write: [] }
+  assert.equal(await refusals({ secrets: { DB: 'shop/db' }, granted }), '')
+  assert.match(await refusals({ secrets: { DB: 'blog/db' }, force: true }), /cannot use the secret blog\/db/)
+  const asking = cluster.upload(service, '2.0.0', { manifest: { secrets: ['blog/db'], kind: 'thread' } })
+  assert.match(await refusals({ artifact: asking }), /secret blog\/db.*kind thread/)
+  assert.match(await refusals({ granted: { ...granted, read: ['/var'] } }), /cannot grant read=\/var/)
+})
+
+test('keeps variables away from nodes of an earlier release', async (t) => {
+  const { cluster, deploy, plan } = await started(t, ['w1'])
+  const artifact = cluster.upload(service, '1.0.0')
+  const tooOld = /w1 runs an earlier release that does not support environment variables/
+  assert.match((await plan({ artifact, placement, env: { A: '1' } })).refusals[0]?.message ?? '', tooOld)
+  await deploy({ artifact, placement })
+  await cluster.startWorker('w2')
+  await assert.rejects(deploy({ env: { A: '1' }, force: true }), tooOld)
+  await cluster.orchestrator.remove(service, 'ada')
+  await deploy({ artifact, placement, count: 2, env: { A: '1' } })
+  assert.deepEqual(cluster.running(service), { w2: '2 × 1.0.0' })
+})
+
+test('opens a stored bundle whose manifest used "env" for something else', () => {
+  assert.throws(() => parseManifest({ env: 'production' }), /env: must be an object/)
+  assert.deepEqual(parseStoredManifest({ name: 'shop', env: 'production' }), { name: 'shop' })
+})

@@ -45,7 +45,7 @@ async function work({ material, port, directory }: Extract<Order, { part: 'worke
   for (const component of [peers, manager]) await component.start(signal)
   membership.set({ cluster: CLUSTER, role: 'coordinator', nodeId: 'c1' }, [])
   await peers.open({ nodeId: 'c1', addresses: [`127.0.0.1:${port}`] })
-  const shipper = createLogShipper({ ...needs, spool, calls: manager, membership }, { nodeId: 'w1', role: 'worker' })
+  const shipper = createLogShipper({ ...needs, spool, calls: manager, membership }, { nodeId: 'w1' })
   await shipper.start(signal)
   let rate = 0
   let sinceMs = 0

@@ -45,7 +45,7 @@ async function work({ nodeId, material, port, directory }: WorkerOrder): Promise
   for (const component of [peers, manager]) await component.start(signal)
   membership.set({ cluster: CLUSTER, role: 'coordinator', nodeId: 'c1' }, [])
   await peers.open({ nodeId: 'c1', addresses: [`127.0.0.1:${port}`] })
-  await createLogShipper({ ...needs, spool, calls: manager, membership }, { nodeId, role: 'worker' }).start(signal)
+  await createLogShipper({ ...needs, spool, calls: manager, membership }, { nodeId }).start(signal)
   let rate = 0
   let since = performance.now()
   let ofRate = 0

@@ -4,10 +4,14 @@ import type { Files } from '../base/files.ts'
 const NAME = /^audit-(\d{6})\.log$/
 const CHUNK_BYTES = 64 * 1_024
 
-/** The location of an audit log and the HMAC key used to chain its lines. */
-export interface AuditLocation {
+/** A directory of audit log files. */
+export interface AuditDirectory {
   files: Files
   directory: string
+}
+
+/** The location of an audit log and the HMAC key used to chain its lines. */
+export interface AuditLocation extends AuditDirectory {
   key: Uint8Array
 }
 
@@ -22,7 +26,7 @@ export function auditFile(directory: string, number: number): AuditFile {
 }
 
 /** Lists the audit log files, oldest first. */
-export async function listAuditFiles({ files, directory }: AuditLocation): Promise<AuditFile[]> {
+export async function listAuditFiles({ files, directory }: AuditDirectory): Promise<AuditFile[]> {
   return (await files.list(directory))
     .map((name) => NAME.exec(name)?.[1])
     .filter((digits) => digits !== undefined)

@@ -1,16 +1,18 @@
 import type { AuditQuery, AuditRecord } from '../base/audit.ts'
-import { type AuditLocation, listAuditFiles, readLines } from './audit-files.ts'
-import { decodeLine } from './audit-line.ts'
+import { type AuditDirectory, listAuditFiles, readLines } from './audit-files.ts'
+
+/** Parses a line. Returns undefined if the line is malformed. */
+type Decode = (text: string) => AuditRecord | undefined
 
 /** Finds records, newest first. Does not verify their integrity. */
-export async function findRecords(place: AuditLocation, query: AuditQuery): Promise<AuditRecord[]> {
+export async function findRecords(place: AuditDirectory, query: AuditQuery, decode: Decode): Promise<AuditRecord[]> {
   const matches = matcher(query)
   const found: AuditRecord[] = []
   const all = await listAuditFiles(place)
   for (const { path } of all.reverse()) {
-    if (query.before !== undefined && (await firstSeq(place, path)) >= query.before) continue
+    if (query.before !== undefined && (await firstSeq(place, path, decode)) >= query.before) continue
     const here: AuditRecord[] = []
-    for await (const record of recordsOf(place, path)) {
+    for await (const record of recordsOf(place, path, decode)) {
       if (!matches(record)) continue
       here.push(record)
       if (here.length > query.limit) here.shift()
@@ -22,14 +24,14 @@ export async function findRecords(place: AuditLocation, query: AuditQuery): Prom
 }
 
 /** Returns the sequence number of a file's first readable record, or 0 if there is none. */
-async function firstSeq(place: AuditLocation, path: string): Promise<number> {
-  for await (const { seq } of recordsOf(place, path)) return seq
+async function firstSeq(place: AuditDirectory, path: string, decode: Decode): Promise<number> {
+  for await (const { seq } of recordsOf(place, path, decode)) return seq
   return 0
 }
 
-async function* recordsOf({ files, key }: AuditLocation, path: string): AsyncGenerator<AuditRecord> {
+async function* recordsOf({ files }: AuditDirectory, path: string, decode: Decode): AsyncGenerator<AuditRecord> {
   for await (const { text } of readLines(files, path)) {
-    const record = decodeLine(text, '', key)?.record
+    const record = decode(text)
     if (record) yield record
   }
 }

@@ -1,5 +1,6 @@
 import type {
   AuditAction,
+  AuditCopies,
   AuditFeed,
   AuditOutcome,
   AuditQuery,
@@ -13,6 +14,8 @@ import { messageOf, StorageError } from '../base/errors.ts'
 import { Listeners } from '../base/listeners.ts'
 import type { Logger } from '../base/log.ts'
 import { type Clock, MINUTE_MS, type Timer } from '../base/time.ts'
+import { StoredAuditCopies } from './audit-copies.ts'
+import { decodeLine } from './audit-line.ts'
 import { findRecords } from './audit-query.ts'
 import { verifyRecords } from './audit-verification.ts'
 import { AuditWriter, type AuditWriterNeeds, type NewRecord } from './audit-writer.ts'
@@ -56,6 +59,7 @@ export function createAuditTrail(
 
 class ChainedAuditTrail implements AuditTrail, AuditReader, AuditFeed, Component {
   readonly name = 'audit'
+  readonly copies: AuditCopies
   readonly #clock: Clock
   readonly #log: Logger
   readonly #writer: AuditWriter
@@ -73,6 +77,7 @@ class ChainedAuditTrail implements AuditTrail, AuditReader, AuditFeed, Component
     const onRemoved = (path: string): void => this.#notice(`The oldest records were removed: ${path}`)
     const bounds = { fileBytesMax: FILE_BYTES_MAX, filesMax: FILES_MAX }
     this.#writer = new AuditWriter({ ...needs, log: this.#log }, { ...bounds, ...options, onRemoved })
+    this.copies = new StoredAuditCopies(this.#writer.place, { ...bounds, ...options })
   }
 
   async start(): Promise<void> {
@@ -116,7 +121,8 @@ class ChainedAuditTrail implements AuditTrail, AuditReader, AuditFeed, Component
   }
 
   query(query: AuditQuery): Promise<AuditRecord[]> {
-    return findRecords(this.#writer.place, query)
+    const { place } = this.#writer
+    return findRecords(place, query, (text) => decodeLine(text, '', place.key)?.record)
   }
 
   async verify(signal?: AbortSignal): Promise<AuditVerdict> {

@@ -117,7 +117,7 @@ if (process.argv[2] === '--coordinate') {
       { directory: join(home, 'spool'), bytesMax: 2 ** 28 },
     )
     await spool.start()
-    const shipper = createLogShipper({ ...needs, spool, calls: manager, membership }, { nodeId: 'w1', role: 'worker' })
+    const shipper = createLogShipper({ ...needs, spool, calls: manager, membership }, { nodeId: 'w1' })
     for (const component of [peers, manager, shipper]) await component.start(signal)
     t.after(async () => {
       for (const component of [shipper, manager, peers]) await component.stop()

@@ -166,18 +166,31 @@ function queryOf({ kind, node, service }: Chosen, cursor: string | null): ApiQue
   }
 }
 
+/** Returns the newest records of this node and of its copies of other coordinators' audit logs. */
+async function auditRecords(signal: AbortSignal) {
+  const own = await call('GET /api/audit', { query: { limit: LIMIT }, signal })
+  const copies = await Promise.all(
+    (own.copies ?? []).map((copy) => call('GET /api/audit', { query: { limit: LIMIT, copy }, signal })),
+  )
+  if (copies.length === 0) return own.records
+  return [own, ...copies]
+    .flatMap(({ records }) => records)
+    .sort((a, b) => b.time.localeCompare(a.time))
+    .slice(0, LIMIT)
+}
+
 function Audit() {
   const audit = useQuery({
     queryKey: ['audit'],
-    queryFn: ({ signal }) => call('GET /api/audit', { query: { limit: LIMIT }, signal }),
+    queryFn: ({ signal }) => auditRecords(signal),
     refetchInterval: pollEvery(EVERY_MS),
   })
   if (audit.isPending) return <PanelLoading />
   return (
     <DataTable
       label="Audit log"
-      rows={audit.data?.records ?? []}
-      keyOf={({ seq }) => String(seq)}
+      rows={audit.data ?? []}
+      keyOf={({ node_id: node, seq, time }) => `${node} ${seq} ${time}`}
       empty={
         <Empty title="No audit records yet">
           {audit.error ? messageOf(audit.error) : 'Actions by operators and admins are recorded here before they run.'}
@@ -186,6 +199,7 @@ function Audit() {
       columns={[
         { title: '#', kind: 'num', cell: ({ seq }) => <span className="muted">{seq}</span> },
         { title: 'Time', cell: ({ time }) => <span className="mono">{dateTime(time)}</span> },
+        { title: 'Node', cell: ({ node_id: node }) => node },
         { title: 'Actor', cell: ({ who }) => visible(who) },
         { title: 'Action', cell: ({ act }) => <span className="mono">{visible(act)}</span> },
         { title: 'Target', kind: 'wide', cell: ({ target }) => visible(target ?? '') },

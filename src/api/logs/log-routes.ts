@@ -3,6 +3,7 @@ import { LOGS } from './schemas.ts'
 import type { FastifyRequest } from 'fastify'
 import type { z } from 'zod'
 import { NetworkError, RpcError } from '../../base/errors.ts'
+import { leaderOf } from '../../base/leader.ts'
 import type { LogReader } from '../../telemetry/contract/log-line.ts'
 import { coordinatorOnly } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
@@ -37,10 +38,16 @@ export function registerLogRoutes(app: App, needs: RouteNeeds): void {
   async function callCollector<S extends z.ZodType>(
     method: string,
     params: { node_id?: string | undefined },
-    { request, answer, waitMs = RESPONSE_MS_MAX }: { request: FastifyRequest; answer: S; waitMs?: number },
+    {
+      request,
+      answer,
+      waitMs = RESPONSE_MS_MAX,
+      node,
+    }: { request: FastifyRequest; answer: S; waitMs?: number; node?: string },
   ): Promise<z.infer<S>> {
     const isHere = logs !== undefined || params.node_id === undefined || params.node_id === self()
-    const target = isHere ? 'local' : 'coordinator'
+    const leader = leaderOf(membership)?.record
+    const target = node ?? (isHere ? 'local' : (leader?.term ? leader.nodeId : 'coordinator'))
     const context = { caller: request.caller, traceId: request.id, deadlineMs: clock.nowMs() + waitMs }
     const told = await services.call(`log_collector/${method}`, params, context, target)
     const { data: result, error } = answer.safeParse(told)
@@ -128,8 +135,23 @@ export function registerLogRoutes(app: App, needs: RouteNeeds): void {
       querystring: LOG_OWNER,
       response: responses({ 200: LOGS_CLEARED }),
     },
-    handler: (request) =>
-      callCollector('clear_logs', request.query, { request, answer: LOGS_CLEARED, waitMs: CLEAR_MS_MAX }),
+    handler: async (request) => {
+      const options = { request, answer: LOGS_CLEARED, waitMs: CLEAR_MS_MAX }
+      // Each of several coordinators has its own copy of the lines, which would reappear after a failover.
+      const others = membership
+        .members()
+        .flatMap(({ record }) => (logs && record.term !== undefined && record.nodeId !== self() ? record.nodeId : []))
+      const cleared = await callCollector('clear_logs', request.query, options)
+      const results = await Promise.allSettled(
+        others.map((node) => callCollector('clear_logs', request.query, { ...options, node })),
+      )
+      const failed = others.filter((_, index) => results[index]?.status === 'rejected')
+      if (failed.length === 0) return cleared
+      throw new RpcError(
+        'P2P_RPC_NO_INSTANCE',
+        `The lines were deleted on ${self()}, but not on ${failed.join(', ')}. Repeat the request when every coordinator is reachable`,
+      )
+    },
   })
 }
 

@@ -9,7 +9,7 @@ import { LIST_AUDIT_RECORDS_QUERY } from './requests.ts'
 const TAGS = ['audit']
 
 /** Routes for this node's audit log. */
-export function registerAuditRoutes(app: App, { auditReader }: RouteNeeds): void {
+export function registerAuditRoutes(app: App, { auditReader, membership }: RouteNeeds): void {
   const reader = (): AuditReader => {
     if (auditReader) return auditReader
     throw new RpcError('P2P_HTTP_NOT_FOUND', 'This node has no audit log')
@@ -25,9 +25,15 @@ export function registerAuditRoutes(app: App, { auditReader }: RouteNeeds): void
       querystring: LIST_AUDIT_RECORDS_QUERY,
       response: responses({ 200: AUDIT_RECORDS }),
     },
-    handler: async ({ query: { since, until, ...rest } }) => {
-      const records = await reader().query({ sinceMs: timeOf(since), untilMs: timeOf(until), ...rest })
-      return { records: records.map(({ traceId, ...record }) => ({ ...record, trace_id: traceId })) }
+    handler: async ({ query: { since, until, copy, ...rest } }) => {
+      const query = { sinceMs: timeOf(since), untilMs: timeOf(until), ...rest }
+      const records = await (copy === undefined ? reader().query(query) : reader().copies.query(copy, query))
+      const nodeId = copy?.replace(/~.*/, '') ?? membership.self().record.nodeId
+      const copies = await reader().copies.names()
+      return {
+        records: records.map(({ traceId, ...record }) => ({ ...record, node_id: nodeId, trace_id: traceId })),
+        ...(copies.length > 0 && { copies }),
+      }
     },
   })
 

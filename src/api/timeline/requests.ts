@@ -12,6 +12,9 @@ export const TEST_ALERTS_BODY = z.strictObject({ target: z.string().max(300).opt
 export const LIST_AUDIT_RECORDS_QUERY = z.strictObject({
   since: z.iso.datetime({ offset: true }).optional(),
   until: z.iso.datetime({ offset: true }).optional(),
+  copy: z.string().max(80).optional().register(SCHEMA_DOCS, {
+    description: "Read this copy of another coordinator's audit log instead of the node's own log",
+  }),
   who: z.string().max(200).optional(),
   act: z.string().max(200).optional(),
   before: z.coerce

@@ -2,6 +2,7 @@ import { z } from 'zod'
 import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
 
 const AUDIT_RECORD = z.object({
+  node_id: z.string().optional().register(SCHEMA_DOCS, { description: 'The node that wrote the record' }),
   seq: z.int(),
   time: z.iso.datetime(),
   phase: z.enum(['intent', 'outcome', 'notice']),
@@ -21,7 +22,13 @@ const AUDIT_RECORD = z.object({
 
 export const DONE = z.object({ success: z.literal(true) })
 
-export const AUDIT_RECORDS = z.object({ records: z.array(AUDIT_RECORD) })
+export const AUDIT_RECORDS = z.object({
+  records: z.array(AUDIT_RECORD),
+  copies: z.array(z.string()).optional().register(SCHEMA_DOCS, {
+    description:
+      "Names of this node's copies of other coordinators' audit logs, for the `copy` parameter. Absent if there are none",
+  }),
+})
 
 export const AUDIT_VERDICT = z.object({
   records: z.int(),

@@ -1,6 +1,7 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import type { AuditRecord } from '../../api/types.ts'
 import { ROWS_MAX } from '../../base/bounds.ts'
+import { CliError } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
 import { type Act, countOption, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { show, showRows } from '../output/show.ts'
@@ -42,7 +43,8 @@ const auditCommand = (command: Command) =>
       'after',
       `
 Each node keeps its own audit log of the actions requested through its API. Use --url
-to select the node.
+to select the node. Several coordinators also keep copies of each other's records,
+which are merged by time. --verify checks only the node's own log.
 
 Examples:
   p2p audit --since 24h --who ada
@@ -62,12 +64,15 @@ async function audit(cli: CliContext, given: Flags): Promise<number> {
   const flags = given.since === undefined ? given : { ...given, since: parseTime('--since', given.since, cli.wallMs()) }
   const session = await connect(cli, flags)
   if (flags.export === true) return exportAll(cli, session, flags)
-  const records = await recordsOf(session, flags, { limit: flags.limit })
+  const records: AuditRecord[] = []
+  for await (const record of mergedRecords(session, flags, flags.limit)) if (records.push(record) === flags.limit) break
+  const hasSeveralNodes = new Set(records.map((one) => one.node_id)).size > 1
   await showRows(
     cli,
     flags.output,
     records,
     [
+      ...(hasSeveralNodes ? [{ title: 'NODE', value: (one: AuditRecord) => plain(one.node_id ?? '') }] : []),
       { title: 'SEQ', value: (one) => one.seq, align: 'right' },
       { title: 'TIME', value: (one) => one.time.slice(0, 19).replace('T', ' ') },
       { title: 'ACTOR', value: (one) => plain(one.who) },
@@ -91,24 +96,42 @@ const PAGE = 1_000
 /** Writes all matching records as JSON lines, newest first. Fetches one page at a time to bound memory use. */
 async function exportAll(cli: CliContext, session: Session, flags: Flags): Promise<number> {
   let count = 0
-  let before: number | undefined
-  for (;;) {
-    const records = await recordsOf(session, flags, { limit: PAGE, before })
-    cli.output.write(records.map((record) => `${JSON.stringify(record)}\n`).join(''))
-    count += records.length
-    before = records.at(-1)?.seq
-    if (records.length < PAGE || before === undefined || before <= 1) break
+  for await (const record of mergedRecords(session, flags, PAGE)) {
+    cli.output.write(`${JSON.stringify(record)}\n`)
+    count++
   }
   cli.stderr.write(`${count} records\n`)
   return 0
 }
 
-async function recordsOf(
+/** Yields the node's own records and its copies of other coordinators' records, newest first. Fetches `limit` records per request. */
+async function* mergedRecords(
   session: Session,
   { who, act, since }: Flags,
-  page: { limit: number; before?: number },
-): Promise<AuditRecord[]> {
-  return (await session.call('GET /api/audit', { query: { ...page, who, act, since } })).records
+  limit: number,
+): AsyncGenerator<AuditRecord> {
+  const own = await session.call('GET /api/audit', { query: { limit, who, act, since } })
+  const { url } = session
+  const pageOf = async (copy: string | undefined, before?: number) => {
+    const { records } = await session.call('GET /api/audit', { query: { limit, before, copy, who, act, since } })
+    if (session.url !== url)
+      throw new CliError(
+        'P2P_CLI_UNREACHABLE',
+        `${url} stopped responding, so the output is incomplete. Run the command again`,
+      )
+    return { copy, records, isFull: records.length === limit }
+  }
+  const logs = [
+    { copy: undefined, records: own.records, isFull: own.records.length === limit },
+    ...(await Promise.all((own.copies ?? []).map((copy) => pageOf(copy)))),
+  ]
+  for (;;) {
+    const log = logs.reduce((a, b) => ((b.records[0]?.time ?? '') > (a.records[0]?.time ?? '') ? b : a))
+    const record = log.records.shift()
+    if (!record) return
+    yield record
+    if (log.records.length === 0 && log.isFull && record.seq > 1) Object.assign(log, await pageOf(log.copy, record.seq))
+  }
 }
 
 async function verify(cli: CliContext, flags: Flags): Promise<number> {

@@ -7,5 +7,6 @@ export { createMetricsDashboardService, type MetricsDashboardNeeds } from '../me
 export { createMetricStore, type MetricStoreNeeds } from '../metrics/metric-store.ts'
 export { type OpenThread, storeThreads } from '../logs/store-thread.ts'
 export { createEventStore, type EventRecorder, type EventStore, type EventStoreNeeds } from '../timeline/event-store.ts'
+export { createHistoryCopier } from '../timeline/history-copier.ts'
 export { createTimelineSources, type TimelineSourcesNeeds } from '../timeline/timeline-sources.ts'
 export { type ClusterWhyNeeds, createClusterWhy } from '../timeline/why/cluster-why.ts'

@@ -1,60 +1,29 @@
-import { backoffMs } from '../../base/backoff.ts'
-import { toHex } from '../../base/bytes.ts'
 import type { Component } from '../../base/component.ts'
-import { codeOf, messageOf } from '../../base/errors.ts'
-import type { NodeId, NodeRole } from '../../base/identity.ts'
-import type { Logger } from '../../base/log.ts'
-import type { Membership } from '../../base/member.ts'
-import type { Random } from '../../base/random.ts'
-import { type Clock, delay } from '../../base/time.ts'
-import { RawJson } from '../../rpc/index.ts'
-import { type Caller } from '../../service/index.ts'
-import { BATCH_CHARACTERS_MAX, BATCH_LINES_MAX } from './limits.ts'
-import type { LogSpool, SpoolBatch } from './log-spool.ts'
+import type { NodeId } from '../../base/identity.ts'
+import { leaderOf } from '../../base/leader.ts'
+import type { Timer } from '../../base/time.ts'
+import { LogSender, type LogSenderNeeds } from './log-sender.ts'
+import type { LogSpool } from './log-spool.ts'
 
-export interface LogShipperNeeds {
-  clock: Clock
-  random: Random
-  log: Logger
-  spool: Pick<LogSpool, 'read' | 'acknowledge' | 'onLine' | 'stats'>
-  calls: Caller
-  membership: Membership
+export interface LogShipperNeeds extends LogSenderNeeds {
+  spool: LogSenderNeeds['spool'] & Pick<LogSpool, 'cursors' | 'keepCursors'>
 }
 
 export interface LogShipperOptions {
   nodeId: NodeId
-  role: NodeRole
 }
 
 /**
- * How long to wait for more lines before sending a batch. The delay greatly reduces the number of calls, yet is too short for a user to
- * notice.
+ * How long gossip may take to list all coordinators. Until then, a node keeps the cursors of coordinators that it has not seen, and keeps its
+ * first lines for coordinators that have no cursor yet.
  */
-const LINGER_MS = 3
-/**
- * Minimum interval between batches, unless a full batch is ready. Each batch has a fixed cost on the coordinator (transport, disk writes and
- * dashboard updates), which is about the same as the cost of storing 50 lines.
- */
-const SPACING_MS = 8
-/**
- * Timeout for sending a batch. The timeout is generous because a coordinator responds only after it has written the lines, and its disk may be
- * busy.
- */
-const RESPONSE_MS_MAX = 15_000
-const RETRY = { minMs: 250, maxMs: 5_000 }
-/** Grace period for sending the remaining lines at shutdown. */
-const SHUTDOWN_MS_MAX = 1_000
-/** An outage shorter than this, such as a coordinator restart, is not logged. */
-const QUIET_MS = 10_000
-const TRACE_ID_BYTES = 16
-const METHOD = 'log_collector/add_logs'
+const DISCOVERY_MS = 30_000
+/** A cursor that only holds lines back. It is not a valid node ID. */
+const HOLD = '*'
 
 /**
- * Sends the log lines in the spool to a coordinator, in order and one batch at a time. A batch that is not acknowledged is sent again. The
- * coordinator detects duplicate lines by their epoch (the ID of the node process) and sequence number.
- *
- * A coordinator stores its own log. A worker keeps using the same coordinator for as long as that coordinator is alive. The worker then fails
- * over to the live coordinator with the lowest node ID.
+ * Sends the log lines in the spool to every coordinator. Each of several coordinators has its own sender and its own cursor in the spool, so a
+ * coordinator that is down delays no other and catches up when it returns.
  */
 export function createLogShipper(needs: LogShipperNeeds, options: LogShipperOptions): Component {
   return new LogShipper(needs, options)
@@ -63,192 +32,67 @@ export function createLogShipper(needs: LogShipperNeeds, options: LogShipperOpti
 class LogShipper implements Component {
   readonly name = 'log-shipper'
   readonly #needs: LogShipperNeeds
-  readonly #options: LogShipperOptions
-  readonly #log: Logger
-  readonly #stop = new AbortController()
-  #running: Promise<void> | undefined
-  #wake: () => void = () => {}
-  #isWoken = false
-  /** The coordinator that received the last batch. */
-  #coordinator: NodeId | undefined
-  #failingSinceMs: number | undefined
-  #isFailureLogged = false
-  #failures = 0
-  #linesMax = BATCH_LINES_MAX
-  /** Sequence number of the rejected line that is being replaced with a placeholder. */
-  #replaced: number | undefined
-  #isStopping = false
+  readonly #nodeId: NodeId
+  /** By coordinator. The key is undefined for the sender to a single coordinator. */
+  readonly #senders = new Map<NodeId | undefined, LogSender>()
+  readonly #cancelled = new Set<Promise<void>>()
+  #unlisten: (() => void) | undefined
+  #discovery: Timer | undefined
+  #isDiscovered = false
 
-  constructor(needs: LogShipperNeeds, options: LogShipperOptions) {
+  constructor(needs: LogShipperNeeds, { nodeId }: LogShipperOptions) {
     this.#needs = needs
-    this.#options = options
-    this.#log = needs.log.child('Logs')
+    this.#nodeId = nodeId
   }
 
   async start(_signal: AbortSignal): Promise<void> {
-    this.#running = this.#run(this.#stop.signal)
+    this.#unlisten = this.#needs.membership.onChange(({ member: { record } }) => {
+      if (record.role === 'coordinator' || this.#senders.has(record.nodeId)) this.#update()
+    })
+    this.#update()
   }
 
   /** Sends the queued lines within a short grace period. */
   async stop(): Promise<void> {
-    this.#isStopping = true
-    this.#wakeUp()
-    const limit = this.#needs.clock.after(SHUTDOWN_MS_MAX, () => {
-      this.#stop.abort()
-      this.#wake()
-    })
-    await this.#running
-    limit.cancel()
+    this.#unlisten?.()
+    this.#discovery?.cancel()
+    await Promise.all([...this.#cancelled, ...[...this.#senders.values()].map((sender) => sender.stop())])
   }
 
-  async #run(signal: AbortSignal): Promise<void> {
+  #update(): void {
     const { spool, membership, clock } = this.#needs
-    const unlisten = [
-      spool.onLine(() => this.#wakeUp()),
-      membership.onChange(({ member }) => {
-        if (member.record.role === 'coordinator') this.#wakeUp()
-      }),
-    ]
-    while (!signal.aborted) {
-      this.#isWoken = false
-      const batch = await spool.read({ linesMax: this.#linesMax, charactersMax: BATCH_CHARACTERS_MAX })
-      if (!batch && this.#isStopping) break
-      if (!batch) {
-        await this.#untilWoken()
-        await delay(clock, LINGER_MS, signal).catch(() => {})
-        continue
-      }
-      const target = this.#target()
-      if (target === undefined) {
-        this.#onFailure('no coordinator is alive')
-        await this.#backOff(signal)
-        continue
-      }
-      const nextMs = clock.nowMs() + SPACING_MS
-      await this.#ship(batch, target, signal)
-      const isBehind = spool.stats().waiting >= this.#linesMax
-      const waitMs = isBehind ? 0 : nextMs - clock.nowMs()
-      if (waitMs > 0) await delay(clock, waitMs, signal).catch(() => {})
+    const coordinators = this.#coordinators()
+    if (coordinators.length > 0 && leaderOf(membership)) {
+      this.#discovery ??= clock.after(DISCOVERY_MS, () => {
+        this.#isDiscovered = true
+        this.#update()
+      })
     }
-    for (const release of unlisten) release()
-  }
-
-  #wakeUp(): void {
-    this.#isWoken = true
-    this.#wake()
-  }
-
-  async #untilWoken(): Promise<void> {
-    if (this.#isWoken || this.#stop.signal.aborted) return
-    await new Promise<void>((resolve) => {
-      this.#wake = resolve
-    })
-    this.#wake = () => {}
-  }
-
-  /** Waits for the backoff to elapse or a coordinator to become alive. New lines do not trigger a retry. */
-  async #backOff(signal: AbortSignal): Promise<void> {
-    if (this.#isStopping) this.#stop.abort()
-    const { clock, random, membership } = this.#needs
-    const over = new AbortController()
-    const unlisten = membership.onChange(({ member }) => {
-      if (member.record.role === 'coordinator' && member.status === 'alive') over.abort()
-    })
-    await delay(
-      clock,
-      backoffMs(RETRY, ++this.#failures, random.float()),
-      AbortSignal.any([signal, over.signal]),
-    ).catch(() => {})
-    unlisten()
-  }
-
-  #target(): NodeId | undefined {
-    if (this.#options.role === 'coordinator') return this.#options.nodeId
-    const alive = this.#needs.membership
-      .members()
-      .filter(({ record, status }) => record.role === 'coordinator' && (status === 'alive' || status === 'suspect'))
-    const known = alive.find(({ record }) => record.nodeId === this.#coordinator)
-    return (known ?? alive.find(({ status }) => status === 'alive') ?? alive[0])?.record.nodeId
-  }
-
-  async #ship(batch: SpoolBatch, target: NodeId, signal: AbortSignal): Promise<void> {
-    const { clock, random, calls, spool } = this.#needs
-    const { nodeId, role } = this.#options
-    try {
-      const isReplaced = this.#replaced === batch.first
-      const lines = isReplaced ? [placeholderLine(clock.wallMs())] : batch.lines
-      const head = {
-        node_id: nodeId,
-        epoch: batch.epoch,
-        first: batch.first,
-        lost: batch.lost,
-        sent_at: clock.wallMs(),
-      }
-      const params = new RawJson(`${JSON.stringify(head).slice(0, -1)},"logs":[${lines.join()}]}`)
-      const context = {
-        caller: { kind: 'node', nodeId, role } as const,
-        traceId: toHex(random.bytes(TRACE_ID_BYTES)),
-        deadlineMs: clock.nowMs() + RESPONSE_MS_MAX,
-        signal,
-      }
-      await calls.call(METHOD, params, context, target)
-      this.#coordinator = target
-      spool.acknowledge(batch.first + lines.length - 1)
-      this.#onSuccess(target)
-    } catch (error) {
-      if (signal.aborted) return
-      if (isBatchRejection(error)) await this.#onRefusal(batch, error, signal)
-      else {
-        this.#onFailure(messageOf(error), target)
-        await this.#backOff(signal)
-      }
+    // After a return to one coordinator, continue at that coordinator's cursor.
+    const remaining = leaderOf(membership)?.record.nodeId ?? ''
+    if (coordinators.length === 0 && spool.cursors().includes(remaining)) spool.keepCursors([remaining])
+    const isHeld = coordinators.length > 0 && !this.#isDiscovered
+    spool.keepCursors(isHeld ? [...coordinators, HOLD] : coordinators)
+    const wanted = new Set(coordinators.length > 0 ? coordinators : [undefined])
+    for (const [coordinator, sender] of this.#senders) {
+      if (wanted.has(coordinator)) continue
+      this.#senders.delete(coordinator)
+      const cancelled = sender.cancel().finally(() => this.#cancelled.delete(cancelled))
+      this.#cancelled.add(cancelled)
+    }
+    for (const coordinator of wanted) {
+      if (!this.#senders.has(coordinator))
+        this.#senders.set(coordinator, new LogSender(this.#needs, { nodeId: this.#nodeId, coordinator }))
     }
   }
 
-  #onSuccess(target: NodeId): void {
-    this.#failures = 0
-    this.#linesMax = BATCH_LINES_MAX
-    if (this.#isFailureLogged) this.#log.info('Log shipping resumed', { coordinator: target })
-    this.#isFailureLogged = false
-    this.#failingSinceMs = undefined
+  /** Returns the coordinators that need a cursor each, including those that are down. Empty if there is a single coordinator. */
+  #coordinators(): NodeId[] {
+    const { spool, membership } = this.#needs
+    const leader = leaderOf(membership)?.record
+    if (leader && leader.term === undefined) return []
+    const listed = membership.members().flatMap(({ record }) => (record.term === undefined ? [] : record.nodeId))
+    const unseen = spool.cursors().filter((name) => name !== HOLD && !this.#isDiscovered && !membership.get(name))
+    return [...listed, ...unseen]
   }
-
-  /** Logs a warning only once per outage, because the warning itself must also be sent to the coordinator. */
-  #onFailure(why: string, coordinator?: NodeId): void {
-    const nowMs = this.#needs.clock.nowMs()
-    this.#failingSinceMs ??= nowMs
-    if (this.#isFailureLogged || nowMs - this.#failingSinceMs < QUIET_MS) return
-    this.#isFailureLogged = true
-    this.#log.warning('Failed to ship logs to a coordinator; lines remain in the spool', { coordinator, why })
-  }
-
-  /**
-   * Prevents a line that the coordinator always rejects from blocking the lines after it. Finds that line by sending lines one at a time, then
-   * replaces it with a placeholder. If the placeholder is also rejected, the line was not the problem, so the sender waits before it retries.
-   */
-  async #onRefusal(batch: SpoolBatch, error: unknown, signal: AbortSignal): Promise<void> {
-    if (batch.lines.length > 1) this.#linesMax = 1
-    else if (this.#replaced !== batch.first) this.#replaced = batch.first
-    else {
-      this.#replaced = undefined
-      this.#onFailure(messageOf(error))
-      await this.#backOff(signal)
-    }
-  }
-}
-
-function placeholderLine(timestamp: number): string {
-  const message = 'Log line dropped: the coordinator rejected it'
-  return JSON.stringify({ timestamp, level: 'WARNING', logger_name: 'Logs', message })
-}
-
-const BATCH_REJECTION_CODES: readonly unknown[] = [
-  'P2P_RPC_INVALID_PARAMS',
-  'P2P_RPC_INVALID_REQUEST',
-  'P2P_RPC_PARSE_ERROR',
-  'P2P_TRANSPORT_TOO_LARGE',
-]
-
-function isBatchRejection(error: unknown): boolean {
-  return BATCH_REJECTION_CODES.includes(codeOf(error))
 }

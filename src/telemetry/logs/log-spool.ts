@@ -6,6 +6,7 @@ import type { LogEntry, Logger } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import { textOfEntry } from './line-text.ts'
+import { SpoolCursors } from './spool-cursors.ts'
 import { SpoolMark } from './spool-mark.ts'
 import { type BatchLimits, SpoolSegments, type StoredLines } from './spool-segments.ts'
 import { UnsentLines } from './unsent-lines.ts'
@@ -57,13 +58,20 @@ export interface LogSpool {
   start(): Promise<void>
   /** Resolves when all lines are written and synced. Idempotent. */
   stop(): Promise<void>
-  /** Returns the oldest unacknowledged lines, or undefined if there are none. Must not be called concurrently. */
-  read(limits: BatchLimits): Promise<SpoolBatch | undefined>
-  /** Marks the lines up to this sequence number as stored by a coordinator, so that they can be deleted. */
-  acknowledge(seq: number): void
+  /** Returns the oldest unacknowledged lines, or undefined if there are none. Must not be called concurrently for one cursor. */
+  read(limits: BatchLimits, cursor?: string): Promise<SpoolBatch | undefined>
+  /** Marks the lines up to this sequence number as stored by a coordinator. Lines are deleted once every cursor has passed them. */
+  acknowledge(seq: number, cursor?: string): void
+  /** Adds a line that carries `copy` to the other coordinators and is not stored as a log line. Log entries cannot imitate such a line. */
+  addMarked(copy: object): void
+  /** Returns the names of the cursors, which survive a restart. There is one for each of several coordinators. */
+  cursors(): string[]
+  /** Replaces the set of cursors. A new cursor starts at the oldest unacknowledged line. */
+  keepCursors(names: readonly string[]): void
   /** @returns a function that unregisters the listener */
   onLine(listener: () => void): () => void
-  stats(): SpoolStats
+  /** @param cursor counts `waiting` for this cursor only */
+  stats(cursor?: string): SpoolStats
 }
 
 /** Size limit of a single write. */
@@ -96,6 +104,7 @@ class NumberedSpool implements LogSpool {
   readonly #segmentBytesMax: number
   readonly #listeners = new Listeners()
   readonly #memory = new UnsentLines()
+  readonly #cursors: SpoolCursors
   #segments: SpoolSegments | undefined
   #mark: SpoolMark | undefined
   #acknowledged = 0
@@ -116,12 +125,21 @@ class NumberedSpool implements LogSpool {
   constructor(needs: LogSpoolNeeds, options: LogSpoolOptions) {
     this.#needs = needs
     this.#options = options
+    this.#cursors = new SpoolCursors(needs.files, options.directory)
     this.#epoch = toHex(needs.random.bytes(EPOCH_BYTES))
     this.#segmentBytesMax = Math.min(SEGMENT_BYTES_MAX, Math.ceil(options.bytesMax / SEGMENTS_MIN))
   }
 
   readonly sink = (entry: LogEntry): void => {
-    this.#memory.add(textOfEntry(entry, this.#needs.traceId?.()))
+    this.#add(textOfEntry(entry, this.#needs.traceId?.()))
+  }
+
+  addMarked(copy: object): void {
+    this.#add(JSON.stringify({ timestamp: Math.floor(this.#needs.clock.wallMs()), copy }))
+  }
+
+  #add(line: string): void {
+    this.#memory.add(line)
     this.#trimMemory()
     this.#schedule()
     this.#listeners.emit()
@@ -135,8 +153,11 @@ class NumberedSpool implements LogSpool {
     try {
       const lastOnDisk = await segments.open()
       this.#acknowledged = await mark.read()
+      // Lines that were acknowledged may never have been written, so a cursor can be ahead of the files.
+      await this.#cursors.load(this.#acknowledged)
+      const last = Math.max(lastOnDisk, this.#acknowledged, ...this.#cursors.positions.values())
       // Lines logged before `start` was called are renumbered here to follow the lines on disk.
-      this.#memory.renumberAfter(Math.max(lastOnDisk, this.#acknowledged))
+      this.#memory.renumberAfter(last)
       this.#unwritten = this.#memory.first
       this.#segments = segments
       this.#mark = mark
@@ -160,10 +181,11 @@ class NumberedSpool implements LogSpool {
     this.#syncTimer?.cancel()
     await this.#segments?.closeCurrent().catch(() => {})
     await this.#mark?.write(this.#acknowledged)
+    await this.#cursors.save()
   }
 
-  async read(limits: BatchLimits): Promise<SpoolBatch | undefined> {
-    const wanted = this.#acknowledged + 1
+  async read(limits: BatchLimits, cursor?: string): Promise<SpoolBatch | undefined> {
+    const wanted = this.#positionOf(cursor) + 1
     if (wanted < this.#memory.first && this.#segments) {
       const found = await this.#readDisk(this.#segments, wanted, limits)
       if (found) return { ...found, lost: found.first - wanted }
@@ -173,7 +195,37 @@ class NumberedSpool implements LogSpool {
     return lines.length > 0 ? { epoch: this.#epoch, first, lost: first - wanted, lines } : undefined
   }
 
-  acknowledge(seq: number): void {
+  acknowledge(seq: number, cursor?: string): void {
+    const { positions } = this.#cursors
+    if (cursor === undefined) {
+      if (positions.size === 0) this.#release(seq)
+    } else if (positions.has(cursor)) {
+      positions.set(cursor, Math.max(seq, this.#positionOf(cursor)))
+      this.#release(Math.min(...positions.values()))
+      this.#armSync()
+    }
+  }
+
+  cursors(): string[] {
+    return [...this.#cursors.positions.keys()]
+  }
+
+  keepCursors(names: readonly string[]): void {
+    const { positions } = this.#cursors
+    if (names.length === positions.size && names.every((name) => positions.has(name))) return
+    const kept = names.map((name) => [name, this.#positionOf(name)] as const)
+    positions.clear()
+    for (const [name, seq] of kept) positions.set(name, seq)
+    if (positions.size > 0) this.#release(Math.min(...positions.values()))
+    void this.#cursors.save()
+  }
+
+  #positionOf(cursor: string | undefined): number {
+    return (cursor === undefined ? undefined : this.#cursors.positions.get(cursor)) ?? this.#acknowledged
+  }
+
+  /** Allows the lines up to this sequence number to be deleted. */
+  #release(seq: number): void {
     if (seq <= this.#acknowledged) return
     this.#acknowledged = seq
     this.#trimMemory()
@@ -184,9 +236,9 @@ class NumberedSpool implements LogSpool {
     return this.#listeners.add(listener)
   }
 
-  stats(): SpoolStats {
+  stats(cursor?: string): SpoolStats {
     return {
-      waiting: this.#memory.next - 1 - this.#acknowledged,
+      waiting: this.#memory.next - 1 - this.#positionOf(cursor),
       unwritten: this.#memory.next - Math.max(this.#unwritten, this.#acknowledged + 1),
       bytesOnDisk: this.#segments?.bytes ?? 0,
       lost: this.#lost,
@@ -296,9 +348,11 @@ class NumberedSpool implements LogSpool {
   }
 
   #armSync(): void {
+    if (this.#isStopped) return
     this.#syncTimer ??= this.#needs.clock.after(SYNC_AFTER_MS, () => {
       this.#syncTimer = undefined
       void this.#mark?.write(this.#acknowledged)
+      void this.#cursors.save()
       // No sync is needed for lines that the coordinator has stored.
       if (this.#acknowledged >= this.#unwritten - 1) return
       this.#isSyncDue = true

@@ -7,7 +7,7 @@ import type { Logger } from '../../base/log.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import { LogDatabase } from './log-database.ts'
 import { LogTail } from './log-tail.ts'
-import { newLines, type ReceivedBatch } from './received-lines.ts'
+import { type MarkedLines, markedLines, newLines, type ReceivedBatch } from './received-lines.ts'
 import { SteadyClock } from './steady-clock.ts'
 import type { OpenThread } from './store-thread.ts'
 import { type CommitJob, type LineCounts, type LineRow, lineOfRow, rowOf, type StoreState } from './thread/messages.ts'
@@ -18,6 +18,8 @@ export interface LogStoreNeeds {
   files: Files
   log: Logger
   openThread: OpenThread
+  /** Stores the events and audit records in a batch. If it rejects, the node sends the batch again. */
+  fileMarked?: (nodeId: NodeId, marked: MarkedLines) => Promise<void>
 }
 
 export interface LogStoreOptions {
@@ -203,6 +205,8 @@ class SqliteLogStore implements LogStore {
 
   async #addNow(nodeId: NodeId, batch: ReceivedBatch): Promise<{ added: number; total: number }> {
     await this.#database.writer()
+    const marked = markedLines(batch)
+    if (marked) await this.#needs.fileMarked?.(nodeId, marked)
     const { lines, duplicates, lost } = newLines(batch, {
       nodeId,
       receivedMs: Math.floor(this.#needs.clock.wallMs()),

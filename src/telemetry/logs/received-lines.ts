@@ -14,6 +14,12 @@ export interface ReceivedBatch {
   lines: readonly unknown[]
 }
 
+/** The lines of a batch that carry a coordinator's events and audit records. They are not log lines. */
+export interface MarkedLines {
+  epoch: string
+  lines: { seq: number; copy: unknown }[]
+}
+
 interface Reception {
   nodeId: NodeId
   receivedMs: number
@@ -42,14 +48,35 @@ export function newLines(batch: ReceivedBatch, reception: Reception): NewLines {
   const clockOffsetMs = Math.abs(offsetMs) < CLOCK_OFFSET_MS_MIN ? 0 : offsetMs
   const lines = batch.lines
     .slice(duplicates)
-    .map((value, index) => placed(lineOf(value), { seq: batch.first + duplicates + index, clockOffsetMs }, reception))
+    .map((value, index) =>
+      isMarked(value)
+        ? undefined
+        : placed(lineOf(value), { seq: batch.first + duplicates + index, clockOffsetMs }, reception),
+    )
+    .filter((line) => line !== undefined)
   // The node may report a line as lost even though the coordinator has stored it. Do not count such lines.
   const reached = [...runs.values()].at(-1) ?? 0
   const lost = duplicates > 0 ? 0 : Math.min(batch.lost, batch.first - 1 - reached)
-  const [next] = lines
-  if (lost <= 0 || !next) return { lines, duplicates, lost: 0 }
-  const gap = placed(gapLine(lost, next.timeMs), { seq: batch.first - 1, clockOffsetMs: 0 }, reception)
+  if (lost <= 0 || batch.lines.length === 0) return { lines, duplicates, lost: 0 }
+  const gap = placed(
+    gapLine(lost, lines[0]?.timeMs ?? receivedMs),
+    { seq: batch.first - 1, clockOffsetMs: 0 },
+    reception,
+  )
   return { lines: [gap, ...lines], duplicates, lost }
+}
+
+/** @returns undefined if the batch has no marked lines */
+export function markedLines({ epoch, first, lines }: ReceivedBatch): MarkedLines | undefined {
+  if (!lines.some(isMarked)) return undefined
+  return {
+    epoch,
+    lines: lines.flatMap((line, index) => (isMarked(line) ? { seq: first + index, copy: line.copy } : [])),
+  }
+}
+
+function isMarked(line: unknown): line is { copy: unknown } {
+  return typeof line === 'object' && line !== null && 'copy' in line
 }
 
 /** Gives the line a plausible timestamp, which is neither in the future nor older than the retention period. */

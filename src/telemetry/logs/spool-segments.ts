@@ -142,8 +142,8 @@ export class SpoolSegments {
    * @returns undefined if there are none
    */
   async read(from: number, { linesMax, charactersMax }: BatchLimits): Promise<StoredLines | undefined> {
-    for (let index = this.#indexOf(from); index >= 0 && index < this.#segments.length; index++) {
-      const segment = this.#segments[index] as Segment
+    // Iterate over a copy, because another reader's progress may remove segments in the meantime.
+    for (const segment of this.#segments.slice(Math.max(0, this.#indexOf(from)))) {
       const found = await this.#readSegment(segment, from, { linesMax, charactersMax })
       if (found) return found
     }

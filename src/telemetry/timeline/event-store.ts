@@ -2,6 +2,7 @@ import { join } from 'node:path'
 import type { Component } from '../../base/component.ts'
 import { codeOf, messageOf, StorageError } from '../../base/errors.ts'
 import type { Files } from '../../base/files.ts'
+import { Listeners } from '../../base/listeners.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import type {
@@ -38,7 +39,27 @@ export interface EventRecorder {
 export interface EventStore extends Timeline, EventRecorder, Component {
   /** Number of events that were dropped before they could be written. Counted since the node started. */
   readonly lost: number
+  /** Reports the events and states that are recorded on this node, but not copies. @returns a function that removes the listener */
+  onChange(listener: (change: Change) => void): () => void
+  /** Returns the last known state of everything that is observed. */
+  states(): State[]
+  /**
+   * Stores another coordinator's events and states, and waits for the write. A failed write is retried in the background.
+   * @param source identifies the sequence; a change is ignored unless its `seq` is higher than all earlier ones from that source
+   */
+  addCopies(source: string, changes: readonly CopiedChange[]): Promise<void>
 }
+
+type State = [key: string, state: string]
+
+interface CopiedChange {
+  seq: number
+  event: NewTimelineEvent | undefined
+  states: readonly State[]
+}
+
+/** Prefix of the states that hold the position reached in each source of copies. */
+const COPIED = 'copied/'
 
 const TITLE_CHARACTERS_MAX = 300
 const DETAIL_CHARACTERS_MAX = 2_000
@@ -60,7 +81,7 @@ export function createEventStore(needs: EventStoreNeeds, options: { directory: s
 
 interface Change {
   event: NewTimelineEvent | undefined
-  state: [key: string, state: string] | undefined
+  state: State | undefined
 }
 
 class SqliteEventStore implements EventStore {
@@ -72,6 +93,7 @@ class SqliteEventStore implements EventStore {
   readonly #stopped = new AbortController()
   readonly #states = new Map<string, string>()
   readonly #listeners = new Set<() => void>()
+  readonly #recorded = new Listeners<[change: Change]>()
   #deferred: (() => void)[] | undefined = []
   #waiting: Change[] = []
   #writing: Promise<void> | undefined
@@ -105,20 +127,54 @@ class SqliteEventStore implements EventStore {
   }
 
   record(event: NewTimelineEvent): void {
-    this.#defer(() => this.#add({ event: bounded(event), state: undefined }))
+    this.#defer(() => this.#addOwn({ event: bounded(event), state: undefined }))
   }
 
   observe(key: string, state: string, eventOf: (previous: string | undefined) => NewTimelineEvent | undefined): void {
     this.#defer(() => {
       const previous = this.#states.get(key)
       if (previous === state) return
-      this.#states.delete(key)
-      this.#states.set(key, state)
-      const oldest = this.#states.keys().next()
-      if (this.#states.size > STATES_MAX && !oldest.done) this.#states.delete(oldest.value)
+      this.#setState(key, state)
       const event = eventOf(previous)
-      this.#add({ event: event && bounded(event), state: [key, state] })
+      this.#addOwn({ event: event && bounded(event), state: [key, state] })
     })
+  }
+
+  onChange(listener: (change: Change) => void): () => void {
+    return this.#recorded.add(listener)
+  }
+
+  states(): State[] {
+    return [...this.#states].filter(([key]) => !key.startsWith(COPIED))
+  }
+
+  async addCopies(source: string, changes: readonly CopiedChange[]): Promise<void> {
+    const position = COPIED + source
+    for (const { seq, event, states } of changes) {
+      this.#defer(() => {
+        if (seq <= Number(this.#states.get(position) ?? 0)) return
+        for (const [key, state] of states) {
+          if (this.#states.get(key) === state) continue
+          this.#setState(key, state)
+          this.#add({ event: undefined, state: [key, state] })
+        }
+        this.#setState(position, String(seq))
+        this.#add({ event: event && bounded(event), state: [position, String(seq)] })
+      })
+    }
+    await this.#writing
+  }
+
+  #setState(key: string, state: string): void {
+    this.#states.delete(key)
+    this.#states.set(key, state)
+    const oldest = this.#states.keys().next()
+    if (this.#states.size > STATES_MAX && !oldest.done) this.#states.delete(oldest.value)
+  }
+
+  #addOwn(change: Change): void {
+    this.#add(change)
+    this.#recorded.emit(change)
   }
 
   async query(

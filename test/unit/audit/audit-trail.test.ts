@@ -327,3 +327,24 @@ test('blocks privileged actions before start and after stop', async () => {
   await trail.stop()
   await assert.rejects(trail.begin(ACT), { code: 'P2P_STORAGE_CLOSED' })
 })
+
+test("stores each of another coordinator's records once, and starts a new copy if its log starts again", async () => {
+  const here = world()
+  const record = (seq: number, day: number): AuditRecord => ({
+    seq,
+    time: `2026-01-0${day}T00:00:00.000Z`,
+    phase: 'intent',
+    act: 'a',
+    who: 'w',
+  })
+  const first = await open(here)
+  await first.copies.add('c2', [record(1, 1), record(2, 1)])
+  await first.stop()
+  const trail = await open(here)
+  await trail.copies.add('c2', [record(2, 1), record(3, 1), record(1, 2)])
+  assert.deepEqual(await trail.copies.names(), ['c2', 'c2~2'])
+  assert.deepEqual(await trail.copies.query('c2', everything), [record(3, 1), record(2, 1), record(1, 1)])
+  assert.deepEqual(await trail.copies.query('c2~2', everything), [record(1, 2)])
+  await assert.rejects(trail.copies.query('..', everything), { code: 'P2P_HTTP_NOT_FOUND' })
+  assert.deepEqual((await trail.verify()).problems, [])
+})

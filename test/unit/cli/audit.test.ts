@@ -31,6 +31,27 @@ suite('p2p audit', () => {
     assert.match(node.requests.at(-1)?.path ?? '', /limit=5&who=ada$/)
   })
 
+  test("merges the copies of other coordinators' records by time, across pages", async (t) => {
+    const { user, node } = await trail(t, 0)
+    node.answers['GET /api/audit'] = ({ path }) => {
+      const query = new URL(path, node.url).searchParams
+      const [copy, before] = [query.get('copy'), Number(query.get('before') ?? 1_201)]
+      const records = Array.from({ length: Math.min(Number(query.get('limit')), before - 1) }, (_, index) => {
+        const seq = before - 1 - index
+        const time = new Date(2 * seq + (copy ? 1 : 0)).toISOString()
+        return { node_id: copy ?? 'own', seq, time, phase: 'intent', act: 'a', who: 'w' }
+      })
+      return { body: { records, copies: ['other'] } }
+    }
+    assert.match((await user.run('audit', '--limit', '2')).output, /^NODE .*\nother +1200 .*\nown +1200 .*\n$/)
+    const lines = (await user.run('audit', '--export')).output.trim().split('\n')
+    const times = lines.map((line) => Date.parse((JSON.parse(line) as { time: string }).time))
+    assert.deepEqual(
+      times,
+      Array.from({ length: 2_400 }, (_, index) => 2_401 - index),
+    )
+  })
+
   test('--since reads a time without a zone as UTC, and refuses a day that does not exist', async (t) => {
     const { user, node } = await trail(t, 1)
     const { TZ: zone } = process.env

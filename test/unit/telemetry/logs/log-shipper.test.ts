@@ -59,9 +59,10 @@ function setUp(options: { role?: 'worker' | 'coordinator'; seed?: number } = {})
       return () => listeners.delete(listener)
     },
   }
-  const setStatus = (nodeId: string, status: MemberStatus): void => {
+  const setStatus = (nodeId: string, status: MemberStatus, term?: number): void => {
     const index = members.findIndex(({ record }) => record.nodeId === nodeId)
     const changed = { ...(members[index] ?? member(nodeId, 'coordinator')), status }
+    if (term !== undefined) changed.record = { ...changed.record, term }
     if (index < 0) members.push(changed)
     else members[index] = changed
     for (const listener of listeners) listener({ member: changed, previous: undefined })
@@ -73,6 +74,14 @@ function setUp(options: { role?: 'worker' | 'coordinator'; seed?: number } = {})
     random,
     batches,
     setStatus,
+    setSingle(nodeId: string): void {
+      delete members.find(({ record }) => record.nodeId === nodeId)?.record.term
+      setStatus(nodeId, 'alive')
+    },
+    sentTo: (target: string) =>
+      batches
+        .filter((each) => each.target === target)
+        .flatMap(({ batch }) => messagesOf(batch.logs.map((line) => JSON.stringify(line)))),
     set answer(value: Answer) {
       answer = value
     },
@@ -85,7 +94,7 @@ function setUp(options: { role?: 'worker' | 'coordinator'; seed?: number } = {})
       await spool.start()
       const shipper = createLogShipper(
         { clock, random, log, spool, calls: ownCalls, membership },
-        { nodeId: role === 'worker' ? 'me' : 'c1', role },
+        { nodeId: role === 'worker' ? 'me' : 'c1' },
       )
       await shipper.start(new AbortController().signal)
       return {
@@ -307,5 +316,53 @@ describe('the shipper', () => {
       const expected = Array.from({ length: logged }, (_, i) => String(i + 1))
       assert.deepEqual(stored, expected, `seed ${seed}`)
     }
+  })
+})
+
+describe('the shipper with several coordinators', () => {
+  const numbers = (count: number): string[] => Array.from({ length: count }, (_, index) => String(index))
+
+  test('delays no coordinator for one that is down, which catches up even after this node restarts', async () => {
+    const node = setUp()
+    node.setStatus('c1', 'alive', 1)
+    node.setStatus('c2', 'dead', 0)
+    const first = await node.start()
+    for (const message of numbers(5_000)) first.spool.sink(entry(message))
+    await node.clock.run(60_000)
+    assert.deepEqual([node.sentTo('c1'), node.sentTo('c2')], [numbers(5_000), []])
+    first.kill()
+    const { spool, shipper } = await node.start()
+    node.setStatus('c2', 'alive', 0)
+    await node.clock.run(60_000)
+    assert.deepEqual([node.sentTo('c1'), node.sentTo('c2')], [numbers(5_000), numbers(5_000)])
+    assert.equal(spool.stats().waiting, 0)
+    await finished(node.clock, shipper.stop())
+  })
+
+  test('keeps the first lines for a coordinator that gossip lists a moment later', async () => {
+    const node = setUp()
+    node.setStatus('c1', 'alive', 1)
+    const { spool, shipper } = await node.start()
+    spool.sink(entry('first'))
+    await node.clock.run(2_000)
+    node.setStatus('c2', 'alive', 0)
+    await node.clock.run(100)
+    assert.deepEqual([node.sentTo('c1'), node.sentTo('c2')], [['first'], ['first']])
+    await finished(node.clock, shipper.stop())
+  })
+
+  test('releases the lines held for a former coordinator after a return to one', async () => {
+    const node = setUp()
+    node.setStatus('c1', 'dead', 1)
+    node.setStatus('c2', 'alive', 2)
+    const { spool, shipper } = await node.start()
+    spool.sink(entry('a'))
+    await node.clock.run(60_000)
+    assert.equal(spool.stats().waiting, 1)
+    node.setSingle('c2')
+    spool.sink(entry('b'))
+    await node.clock.run(100)
+    assert.deepEqual([node.sentTo('c2'), spool.stats().waiting, spool.cursors()], [['a', 'b'], 0, []])
+    await finished(node.clock, shipper.stop())
   })
 })

@@ -38,7 +38,8 @@ interface WorkerOrder {
 
 /** Runs a worker that writes lines at the requested rate and reports how many were written and acknowledged. */
 async function work({ nodeId, material, port, directory }: WorkerOrder): Promise<void> {
-  const { peers, membership, manager } = createBenchNode(nodeId, 'worker', material)
+  const { identity, peers, membership, manager } = createBenchNode(nodeId, 'worker', material)
+  membership.set(identity, [])
   const spool = createLogSpool({ ...needs, log: () => silentLogger }, { directory, bytesMax: 2 ** 30 })
   await spool.start()
   const { signal } = new AbortController()

@@ -47,7 +47,7 @@ export function registerLogRoutes(app: App, needs: RouteNeeds): void {
   ): Promise<z.infer<S>> {
     const isHere = logs !== undefined || params.node_id === undefined || params.node_id === self()
     const leader = leaderOf(membership)?.record
-    const target = node ?? (isHere ? 'local' : (leader?.term ? leader.nodeId : 'coordinator'))
+    const target = node ?? (isHere ? 'local' : leader?.term ? leader.nodeId : 'coordinator')
     const context = { caller: request.caller, traceId: request.id, deadlineMs: clock.nowMs() + waitMs }
     const told = await services.call(`log_collector/${method}`, params, context, target)
     const { data: result, error } = answer.safeParse(told)

@@ -4,6 +4,7 @@ import { systemClock as clock, systemFiles as files } from '../../platform/index
 import {
   createClusterMetrics,
   createEventStore,
+  createHistoryCopier,
   createLogStore,
   createMetricsDashboardService,
   createMetricStore,
@@ -27,19 +28,25 @@ export interface CoordinatorParts {
 export async function startCoordinatorParts(
   stack: ComponentStack,
   node: BuiltNode,
-  { config, log }: NodeOptions,
+  { config, log, logSpool }: NodeOptions,
 ): Promise<CoordinatorParts> {
   const { services, identity } = node
   const needs = { clock, files, log, openThread: storeThreads(logStoreThreadUrl()) }
   const directory = (name: string): string => join(config.stateDirectory, name)
-  const logs = await stack.start(
-    createLogStore(needs, {
-      directory: directory('logs'),
-      retentionMs: config.logRetentionMs,
-      bytesMax: config.logStoreBytesMax,
-    }),
-  )
   const timeline = await stack.start(createEventStore(needs, { directory: directory('events') }))
+  const copier = await stack.start(
+    createHistoryCopier({ log, membership: node.gossip, spool: logSpool, audit: node.audit, timeline }),
+  )
+  const logs = await stack.start(
+    createLogStore(
+      { ...needs, fileMarked: copier.file },
+      {
+        directory: directory('logs'),
+        retentionMs: config.logRetentionMs,
+        bytesMax: config.logStoreBytesMax,
+      },
+    ),
+  )
   const metrics = clusterMetrics(node)
   const histories = {
     nodes: metrics.nodeHistories,

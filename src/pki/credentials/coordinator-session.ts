@@ -26,7 +26,11 @@ export interface EnrolmentSession {
 /** Connects to `host:port` without verifying the server's certificate, and presents `clientCertificate` if there is one. */
 export type EnrolmentDial = (
   address: string,
-  options: { clientCertificate?: { certificateChainPem: string; keyPem: string }; signal: AbortSignal },
+  options: {
+    clientCertificate?: { certificateChainPem: string; keyPem: string }
+    signal: AbortSignal
+    timeoutMs?: number
+  },
 ) => Promise<EnrolmentSession>
 
 const PEM = z.string().max(16_384)
@@ -60,7 +64,14 @@ const certificateSchema: z.ZodType<CertificateResponse> = z.discriminatedUnion('
 ])
 
 /** Problem details (RFC 9457) with our error code. */
-const problemSchema = z.object({ code: z.string(), detail: z.string().max(2_000).optional() })
+const problemSchema = z.object({
+  code: z.string(),
+  detail: z.string().max(2_000).optional(),
+  details: z
+    .object({ leader: z.string().max(300).optional() })
+    .optional()
+    .catch(undefined),
+})
 
 /** Sends a joining node's requests, validates the responses and converts rejections to errors. */
 export class CoordinatorSession {
@@ -125,7 +136,11 @@ export class CoordinatorSession {
     if (!isErrorCode(code))
       return this.#retryableError(`returned status ${status} for ${path}. Check that this is a coordinator's address`)
     const detail = problem.data?.detail ?? code
-    return new PkiError(code, `Coordinator ${this.address}: ${detail}`, { coordinator: this.address })
+    const leader = problem.data?.details?.leader
+    return new PkiError(code, `Coordinator ${this.address}: ${detail}`, {
+      coordinator: this.address,
+      ...(leader !== undefined && { leader }),
+    })
   }
 
   /** Creates a retryable error. */

@@ -29,6 +29,13 @@ const CHAIN_LENGTH_MAX = 3
  */
 const SKEW_WARNING_MS = 60_000
 
+/** Time limit for connecting if there are other addresses to try. */
+const DIAL_MS_MAX = 2_000
+const WRONG_ADDRESS: ReadonlySet<string> = new Set(['P2P_PKI_UNTRUSTED_COORDINATOR', 'P2P_HTTP_COORDINATOR_ONLY'])
+
+type DialLimit = { timeoutMs?: number }
+type Attempt = DialLimit & { signal: AbortSignal }
+
 export interface EnrolmentClientNeeds {
   clock: Clock
   random: Random
@@ -88,6 +95,7 @@ export class EnrolmentClient implements CertificateSource {
   #challengeServer: ChallengeServer | undefined
   /** The last warning logged, used to suppress repeats. */
   #lastWarning = ''
+  #hasRoundFailed = false
 
   constructor(needs: EnrolmentClientNeeds, options: EnrolmentClientOptions) {
     this.#needs = needs
@@ -98,40 +106,55 @@ export class EnrolmentClient implements CertificateSource {
   }
 
   obtain(wanted: RequestedCertificate, signal: AbortSignal): Promise<CertificateOutcome> {
-    return this.#tryEach((address) => this.#obtainFrom(address, wanted, signal), signal)
+    return this.#tryEach((address, limit) => this.#obtainFrom(address, wanted, { signal, ...limit }), signal)
   }
 
   /** Does not present a client certificate. The response is public and is trusted only on the basis of its signatures. */
   trust(current: TlsMaterial, signal: AbortSignal): Promise<CurrentTrust> {
-    return this.#tryEach((address) => this.#trustFrom(address, current, signal), signal)
+    return this.#tryEach((address, limit) => this.#trustFrom(address, current, { signal, ...limit }), signal)
   }
 
   /**
-   * Tries each address once. Stops as soon as one of the cluster's coordinators rejects the request, since the other coordinators would reject
-   * it too.
+   * Tries each address once, and the leader's address if a standby names it. Stops as soon as the leader rejects the request, since any other
+   * leader would reject it too.
    */
-  async #tryEach<T>(ask: (address: string) => Promise<T>, signal: AbortSignal): Promise<T> {
+  async #tryEach<T>(ask: (address: string, limit: DialLimit) => Promise<T>, signal: AbortSignal): Promise<T> {
     const known = this.#options.knownCoordinators()
-    let untrusted: unknown
+    const addresses = new Set([...this.#options.coordinatorAddresses, ...known])
+    const addressesMax = 2 * addresses.size
+    // After a round in which no address worked, the cause may be a slow link.
+    const limit = addresses.size > 1 && !this.#hasRoundFailed ? { timeoutMs: DIAL_MS_MAX } : {}
+    let wrongAddress: unknown
     let obstacle: unknown
-    for (const address of new Set([...this.#options.coordinatorAddresses, ...known])) {
+    let hasMetCoordinator = known.length > 0
+    for (const address of addresses) {
       try {
-        return await ask(address)
+        const result = await ask(address, limit)
+        this.#hasRoundFailed = false
+        return result
       } catch (error) {
         signal.throwIfAborted()
-        // A coordinator's old address may now belong to another machine.
-        if (error instanceof PkiError && error.code === 'P2P_PKI_UNTRUSTED_COORDINATOR') untrusted ??= error
-        else if (error instanceof PkiError && !error.facts.retryable) throw error
-        else obstacle ??= error
+        if (!(error instanceof PkiError)) obstacle ??= error
+        else if (typeof error.details.leader === 'string' || error.code === 'P2P_CLUSTER_NO_LEADER') {
+          hasMetCoordinator = true
+          obstacle ??= new PkiError('P2P_CLUSTER_NO_LEADER', error.message, error.details)
+          if (typeof error.details.leader === 'string' && addresses.size < addressesMax)
+            addresses.add(error.details.leader)
+        }
+        // A coordinator's old address may now belong to another machine, or the coordinator may have become a worker.
+        else if (WRONG_ADDRESS.has(error.code)) wrongAddress ??= error
+        else if (error.facts.retryable) obstacle ??= error
+        else throw error
       }
     }
+    this.#hasRoundFailed = true
     // A node that has reached its coordinators before keeps retrying. A new node fails immediately if it was given a wrong address.
-    const failure = known.length > 0 ? (obstacle ?? untrusted) : (untrusted ?? obstacle)
+    const failure = hasMetCoordinator ? (obstacle ?? wrongAddress) : (wrongAddress ?? obstacle)
     throw failure ?? new PkiError('P2P_CLUSTER_NO_LEADER', 'This node knows no address of another coordinator')
   }
 
-  async #trustFrom(address: string, current: TlsMaterial, signal: AbortSignal): Promise<CurrentTrust> {
-    const connection = await this.#needs.dial(address, { signal })
+  async #trustFrom(address: string, current: TlsMaterial, { signal, ...limit }: Attempt): Promise<CurrentTrust> {
+    const connection = await this.#needs.dial(address, { signal, ...limit })
     try {
       const session = new CoordinatorSession(address, connection, this.#needs.clock)
       const trust = await session.trust(signal)
@@ -160,9 +183,14 @@ export class EnrolmentClient implements CertificateSource {
     await server?.close()
   }
 
-  async #obtainFrom(address: string, wanted: RequestedCertificate, signal: AbortSignal): Promise<CertificateOutcome> {
+  async #obtainFrom(
+    address: string,
+    wanted: RequestedCertificate,
+    { signal, ...limit }: Attempt,
+  ): Promise<CertificateOutcome> {
     const connection = await this.#needs.dial(address, {
       signal,
+      ...limit,
       ...(wanted.current && { clientCertificate: wanted.current }),
     })
     try {

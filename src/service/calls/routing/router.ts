@@ -196,7 +196,9 @@ export class Router implements Caller, UnreadCaller, OwnCaller {
 
   #mayRunHere(target: CallTarget): boolean {
     if (target === undefined || target === 'local') return true
-    return target === this.#self.nodeId || target === this.#needs.membership.self().record.role
+    if (target !== 'coordinator' && target !== 'worker') return target === this.#self.nodeId
+    // A node's role can change while it runs.
+    return target === this.#needs.membership.self().record.role
   }
 
   #follow(invocation: Invocation, request: CallRequest): void {

@@ -840,3 +840,44 @@ test("replaces the coordinator's own certificate when revoked and keeps it acros
   const again = await setUp(t, { store: coordinator.store })
   assert.equal(again.identity.certificate().serial, serial)
 })
+
+/** A dial function with which the given addresses refuse every request with these problem details. */
+function refusing(coordinator: Coordinator, problems: Record<string, object>): EnrolmentDial {
+  return async (address, options) => {
+    const session = await coordinator.dial(address, options)
+    const body = problems[address]
+    return body ? { ...session, request: async () => ({ status: 403, body }) } : session
+  }
+}
+
+test('joins through the leader that a standby names, past a former coordinator', async (t) => {
+  const coordinator = await setUp(t)
+  const code = 'P2P_HTTP_COORDINATOR_ONLY'
+  const worker = createWorker(t, coordinator, {
+    coordinatorAddresses: ['demoted:8001', 'standby:8001'],
+    dial: refusing(coordinator, {
+      'demoted:8001': { code },
+      'standby:8001': { code, details: { leader: 'leader:8001' } },
+    }),
+    join: { token: await token(coordinator) },
+  })
+  await worker.start()
+  assert.equal(worker.identity.identity().nodeId, 'worker-1')
+})
+
+test('keeps trying to join while the leader that a standby names refuses too', async (t) => {
+  const coordinator = await setUp(t)
+  const problems: Record<string, object> = {
+    'coordinator:8001': { code: 'P2P_HTTP_COORDINATOR_ONLY', details: { leader: 'coordinator:8001' } },
+  }
+  const worker = createWorker(t, coordinator, {
+    dial: refusing(coordinator, problems),
+    join: { token: await token(coordinator) },
+  })
+  const started = worker.start()
+  await until(() => worker.clock.waiting.some((ms) => ms < 1_000))
+  delete problems['coordinator:8001']
+  worker.clock.advance(1_000)
+  await started
+  assert.equal(worker.identity.identity().nodeId, 'worker-1')
+})

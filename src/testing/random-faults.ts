@@ -10,11 +10,12 @@ const REFUSAL_RATIO_MAX = 0.2
 const RESET_RATIO_MAX = 0.5
 const CLOCK_JUMP_MS_MAX = 3_600_000
 const DELAY_MS_MAX = 150
+const BITS_PER_SECOND = [512_000, 2_000_000, 10_000_000]
 
 /**
  * Injects random faults for `durationMs`: crashes, hangs, CPU starvation, graceful exits, power loss, one-way and two-way link failures,
- * packet delay and loss, connection resets and clock jumps. Afterwards it clears all faults and restarts the coordinator and about half of the
- * other stopped nodes. The cluster's invariants are checked throughout.
+ * NAT, slow links, packet delay and loss, connection resets and clock jumps. Afterwards it clears all faults except NAT, and restarts the
+ * coordinator and about half of the other stopped nodes. The cluster's invariants are checked throughout.
  * @returns the injected faults, for use in a failure message
  */
 export async function injectRandomFaults(cluster: SimulatedCluster, durationMs: number): Promise<string[]> {
@@ -46,6 +47,8 @@ class RandomFaults {
       () => this.#starve(),
       () => this.#partition(),
       () => this.#blockOneWay(),
+      () => this.#hide(),
+      () => this.#limit(),
       () => this.#degradeNetwork(),
       () => this.#reset(),
       () => this.#setClock(),
@@ -58,6 +61,7 @@ class RandomFaults {
     const cluster = this.#cluster
     this.#note('clear all faults')
     for (const nodeId of cluster.nodeIds) cluster.resume(nodeId)
+    for (const nodeId of cluster.nodeIds) cluster.limit(nodeId, Number.POSITIVE_INFINITY)
     cluster.heal()
     Object.assign(cluster.network.conditions, LAN_CONDITIONS)
     // Always restart the coordinator, because a restarted node needs it to find the others.
@@ -119,6 +123,20 @@ class RandomFaults {
     this.#note(`block ${from} to ${to}`)
     this.#cluster.block(from, to)
     this.#healLater()
+  }
+
+  #hide(): void {
+    const cluster = this.#cluster
+    const nodeId = this.#oneOf(
+      cluster.nodeIds.filter((each) => cluster.network.nodeOf(each).identity.role === 'worker'),
+    )
+    if (nodeId && this.#note(`put ${nodeId} behind NAT`)) cluster.hide(nodeId)
+  }
+
+  #limit(): void {
+    const nodeId = this.#oneOf(this.#cluster.nodeIds)
+    const bitsPerSecond = BITS_PER_SECOND[randomInt(this.#cluster.random, BITS_PER_SECOND.length)] as number
+    if (nodeId && this.#note(`limit ${nodeId} to ${bitsPerSecond} bit/s`)) this.#cluster.limit(nodeId, bitsPerSecond)
   }
 
   #healLater(): void {

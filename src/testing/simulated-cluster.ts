@@ -269,9 +269,14 @@ export class SimulatedCluster {
     this.network.block(from, to)
   }
 
-  /** Blocks incoming connections to the node. Outgoing connections still work. */
+  /** Puts the node behind NAT: it can dial but cannot be dialled. Two such nodes communicate through a relay. */
   hide(nodeId: NodeId): void {
     this.network.hide(nodeId)
+  }
+
+  /** Limits the bandwidth of the node's link in each direction. `Infinity` removes the limit. */
+  limit(nodeId: NodeId, bitsPerSecond: number): void {
+    this.network.limit(nodeId, bitsPerSecond)
   }
 
   heal(): void {
@@ -374,6 +379,8 @@ export class SimulatedCluster {
     const calmMs = this.clock.nowMs() - this.#node(target).disturbedMs
     const isRunning = this.network.nodeOf(target).host.state === 'running'
     if (!isRunning || calmMs < RECOVERY_MS || this.network.isCutOff(target)) return
+    // Without a node that others can dial, nodes behind NAT cannot reach each other.
+    if (this.running.every((nodeId) => this.network.isHidden(nodeId))) return
     const observers = this.running.filter((observer) => observer !== target)
     const accusers = observers.filter((observer) => this.statusOf(observer, target) === 'dead')
     if (accusers.length * 2 > observers.length) {

@@ -1,7 +1,8 @@
 import { TransportError } from '../base/errors.ts'
-import type { NodeIdentity } from '../base/identity.ts'
+import type { NodeId, NodeIdentity } from '../base/identity.ts'
 import type { FrameKind } from '../base/peer.ts'
 import { isOtherRun } from '../transport/index.ts'
+import { SimulatedLanes } from './simulated-lanes.ts'
 import {
   type NetworkNode,
   RELEASE_MS,
@@ -44,6 +45,12 @@ export class SimulatedConnection {
       new SimulatedChannel(link, this, dialler, acceptor, true),
       new SimulatedChannel(link, this, acceptor, dialler, false),
     ]
+  }
+
+  /** Whether packets currently arrive in both directions. */
+  get isLinked(): boolean {
+    const [a, b] = this.nodes
+    return this.#link.carries(a.name, b.name) && this.#link.carries(b.name, a.name)
   }
 
   hasEnd(machine: string): boolean {
@@ -91,6 +98,8 @@ class SimulatedChannel implements ReleasableChannel {
   readonly peerSerial = '01'
   readonly remoteAddress: string
   readonly dialled: boolean
+  readonly relay: NodeId | undefined
+  readonly lanes: SimulatedLanes
   readonly #link: SimulatedLink
   readonly #connection: SimulatedConnection
   readonly #owner: NetworkNode
@@ -100,6 +109,7 @@ class SimulatedChannel implements ReleasableChannel {
   readonly #segments: Segment[] = []
   #hasCarriedCalls = false
   #isOutOfUse = false
+  #receivedMs: number
 
   constructor(
     link: SimulatedLink,
@@ -115,8 +125,33 @@ class SimulatedChannel implements ReleasableChannel {
     this.peer = peer.identity
     this.peerNode = peer
     this.peerDial = runOf(peer)
-    this.remoteAddress = peer.addresses[0] ?? ''
+    this.remoteAddress = (link.relay ?? peer).addresses[0] ?? ''
     this.dialled = dialled
+    this.relay = link.relay?.identity.nodeId
+    this.#receivedMs = link.clock.nowMs()
+    this.lanes = new SimulatedLanes({
+      clock: link.clock,
+      closed: this.closed,
+      reserveMs: (bytes) => link.reserveMs(owner.name, peer.name, bytes),
+      onPiece: () => this.#pieceSent(),
+      isPeerSending: (kind, lane) => connection.otherEnd(this).lanes.isSending(kind, lane),
+    })
+  }
+
+  get silentMs(): number {
+    return this.#link.clock.nowMs() - this.#receivedMs
+  }
+
+  carry(): void {
+    this.#hasCarriedCalls = true
+    this.#connection.otherEnd(this).#hasCarriedCalls = true
+  }
+
+  /** Part of a frame is a sign of life for the peer, and so is the peer's acknowledgement of it for this end. */
+  #pieceSent(): void {
+    const nowMs = this.#link.clock.nowMs()
+    if (this.#link.carries(this.#owner.name, this.peerNode.name)) this.#connection.otherEnd(this).#receivedMs = nowMs
+    if (this.answers()) this.#receivedMs = nowMs
   }
 
   get closed(): AbortSignal {
@@ -133,10 +168,10 @@ class SimulatedChannel implements ReleasableChannel {
     return this.#hasCarriedCalls
   }
 
-  send(kind: FrameKind, payload: Uint8Array, rest: Uint8Array = NO_PAYLOAD): void {
+  send(kind: FrameKind, payload: Uint8Array, rest: Uint8Array = NO_PAYLOAD, lane?: number): void {
     if (this.closed.aborted) throw this.closed.reason
     this.#hasCarriedCalls ||= kind !== 'gossip'
-    this.#enqueue(kind, Buffer.concat([payload, rest]))
+    this.#enqueue(kind, Buffer.concat([payload, rest]), lane)
   }
 
   get isOutOfUse(): boolean {
@@ -153,10 +188,12 @@ class SimulatedChannel implements ReleasableChannel {
     this.#enqueue('release', NO_PAYLOAD)
   }
 
-  #enqueue(kind: SegmentKind, payload: Uint8Array): void {
-    const segment: Segment = { kind, payload, sentMs: this.#link.clock.nowMs(), hasArrived: false }
-    this.#segments.push(segment)
-    this.#transmit(segment, RETRANSMIT_MS)
+  #enqueue(kind: SegmentKind, payload: Uint8Array, lane?: number): void {
+    this.lanes.send(kind, lane, payload.length, () => {
+      const segment: Segment = { kind, payload, sentMs: this.#link.clock.nowMs(), hasArrived: false }
+      this.#segments.push(segment)
+      this.#transmit(segment, RETRANSMIT_MS)
+    })
   }
 
   close(reason = 'this node closed it'): void {
@@ -216,6 +253,7 @@ class SimulatedChannel implements ReleasableChannel {
   receive(kind: SegmentKind, payload: Uint8Array): void {
     this.#owner.host.run(this.#generation, () => {
       if (this.closed.aborted) return
+      this.#receivedMs = this.#link.clock.nowMs()
       if (kind === 'release') this.#owner.peers.onReleased(this)
       else {
         this.#hasCarriedCalls ||= kind !== 'gossip'

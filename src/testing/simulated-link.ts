@@ -29,6 +29,23 @@ export interface SimulatedLink {
   /** Randomly determines whether a packet is lost. */
   isLost(): boolean
   delayMs(): number
+  /** Occupies the link with this many bytes. @returns the time until they have been sent, which is 0 on an unlimited link */
+  reserveMs(from: string, to: string, bytes: number): number
+  /** The machine that forwards the traffic, if the link is not direct. */
+  readonly relay?: NetworkNode
+}
+
+/** Returns the path through a relay, which takes two hops and works only while the relay's process runs. */
+export function relayedLink(direct: SimulatedLink, relay: NetworkNode): SimulatedLink {
+  const { name } = relay
+  return {
+    clock: direct.clock,
+    relay,
+    carries: (from, to) => relay.host.state === 'running' && direct.carries(from, name) && direct.carries(name, to),
+    isLost: () => direct.isLost() || direct.isLost(),
+    delayMs: () => direct.delayMs() + direct.delayMs(),
+    reserveMs: (from, to, bytes) => Math.max(direct.reserveMs(from, name, bytes), direct.reserveMs(name, to, bytes)),
+  }
 }
 
 /** A channel that can be retired. */
@@ -39,6 +56,8 @@ export interface ReleasableChannel extends PeerChannel {
   /** The remote machine, and the process on it that opened or accepted the channel. */
   readonly peerNode: NetworkNode
   readonly peerDial: { instance: string }
+  /** Marks the channel as the carrier of a relayed channel, so that it is not retired. */
+  carry(): void
   /** Whether the peer's process still responds on this channel. */
   answers(): boolean
   /** Notifies the peer that this side has retired the channel. */

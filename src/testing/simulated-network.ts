@@ -1,13 +1,14 @@
 import { TransportError } from '../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../base/identity.ts'
 import type { PeerChannel, ReleasablePeers } from '../base/peer.ts'
-import { type Random, randomInt } from '../base/random.ts'
+import { type Random, randomInt, shuffle } from '../base/random.ts'
 import type { Clock } from '../base/time.ts'
 import { isOtherRun } from '../transport/index.ts'
 import { SimulatedConnection } from './simulated-connection.ts'
 import { SimulatedHost } from './simulated-host.ts'
 import {
   type NetworkNode,
+  relayedLink,
   RETRANSMIT_MS,
   runOf,
   SILENCE_MS_MAX,
@@ -32,6 +33,10 @@ export const LAN_CONDITIONS: NetworkConditions = { delayMsMin: 0.2, delayMsMax: 
 /** The first retransmission of a SYN (RFC 6298 section 2.1). */
 const SYN_RETRANSMIT_MS = 1_000
 const DIAL_TIMEOUT_MS = 5_000
+/** Head start of a direct dial over a relay. */
+const RELAY_DELAY_MS = 1_000
+/** Interval between attempts to replace a relayed channel with a direct one. */
+const DIRECT_RETRY_MS = 30_000
 /** Number of round trips until a channel is usable: one each for TCP, TLS 1.3 and the request that opens the channel. */
 const HANDSHAKE_ROUND_TRIPS = 3
 
@@ -50,6 +55,8 @@ export class SimulatedNetwork implements SimulatedLink {
   readonly #blocked = new Set<string>()
   /** Machines that can make outgoing connections but cannot accept incoming connections. */
   readonly #hidden = new Set<string>()
+  /** Bandwidth of the machines on slow links, and the times until which their two directions are occupied. */
+  readonly #limits = new Map<string, { bitsPerSecond: number; up: number; down: number }>()
   readonly #connections = new Set<SimulatedConnection>()
   #connectionsMade = 0
 
@@ -118,6 +125,32 @@ export class SimulatedNetwork implements SimulatedLink {
     this.#hidden.add(nodeId)
   }
 
+  isHidden(nodeId: NodeId): boolean {
+    return this.#hidden.has(nodeId)
+  }
+
+  /** Limits the machine's bandwidth in each direction. All its connections share the limit. `Infinity` removes it. */
+  limit(nodeId: NodeId, bitsPerSecond: number): void {
+    if (!(bitsPerSecond > 0))
+      throw new RangeError(`Invalid bandwidth ${bitsPerSecond}: expected bits per second above 0.`)
+    const { name } = this.#node(nodeId)
+    if (Number.isFinite(bitsPerSecond))
+      this.#limits.set(name, { up: 0, down: 0, ...this.#limits.get(name), bitsPerSecond })
+    else this.#limits.delete(name)
+  }
+
+  reserveMs(from: NodeId, to: NodeId, bytes: number): number {
+    if (this.#limits.size === 0) return 0
+    const nowMs = this.clock.nowMs()
+    const reserve = (nodeId: NodeId, direction: 'up' | 'down'): number => {
+      const limit = this.#limits.get(nodeId)
+      if (!limit) return 0
+      limit[direction] = Math.max(nowMs, limit[direction]) + (bytes * 8_000) / limit.bitsPerSecond
+      return limit[direction] - nowMs
+    }
+    return Math.max(reserve(from, 'up'), reserve(to, 'down'))
+  }
+
   /** The total number of connections made so far, and the number that are currently open. */
   get connections(): { made: number; open: number } {
     return { made: this.#connectionsMade, open: this.#connections.size }
@@ -169,7 +202,66 @@ export class SimulatedNetwork implements SimulatedLink {
   }
 
   #peersOf(nodeId: NodeId): SimulatedPeers {
-    return new SimulatedPeers((target) => this.#dial(this.#node(nodeId), target.nodeId, target.addresses))
+    return new SimulatedPeers((target) => this.#dialOrRelay(this.#node(nodeId), target.nodeId, target.addresses))
+  }
+
+  /** Dials directly, and tries a relay if that has failed or is slow. Rejects with the direct dial's error. */
+  #dialOrRelay(from: NetworkNode, nodeId: NodeId | undefined, addresses: readonly string[]): Promise<PeerChannel> {
+    const direct = this.#dial(from, nodeId, addresses)
+    if (nodeId === undefined) return direct
+    const { life } = from.host
+    return new Promise((resolve, reject) => {
+      const tryRelay = (): void => {
+        const channel = this.#relay(from, nodeId)
+        if (channel) resolve(channel)
+      }
+      const timer = this.clock.after(RELAY_DELAY_MS, () => from.host.run(life, tryRelay))
+      void direct
+        .finally(() => timer.cancel())
+        .then(resolve, (error: unknown) => {
+          tryRelay()
+          reject(error)
+        })
+    })
+  }
+
+  /** Connects through a node that has a working direct channel to both ends. The channel closes with either of those channels. */
+  #relay(from: NetworkNode, nodeId: NodeId): PeerChannel | undefined {
+    const open = from.peers.get(nodeId)
+    if (open) return open
+    const paths = from.peers.list().flatMap(({ peer }) => {
+      const first = from.peers.get(peer.nodeId)
+      const second = first?.peerNode.peers.get(nodeId)
+      if (!first || !second || [first, second].some((leg) => leg.relay !== undefined || !leg.answers())) return []
+      return this.admits(second.peerNode.name, from.name) && !isCopy(from, second.peerNode) ? [{ first, second }] : []
+    })
+    const [path] = shuffle(this.random, paths)
+    if (!path) return undefined
+    const to = path.second.peerNode
+    const connection = this.#newConnection(relayedLink(this, path.first.peerNode), from, to)
+    const channel = connection.endOf(from.name)
+    const cut = (): void => void this.clock.after(this.delayMs(), () => connection.cut('the relay was lost'))
+    const retry = this.clock.every(DIRECT_RETRY_MS, () => this.#leaveRelay(connection))
+    for (const leg of [path.first, path.second]) {
+      leg.carry()
+      leg.closed.addEventListener('abort', cut, { once: true })
+    }
+    channel.closed.addEventListener('abort', () => {
+      retry.cancel()
+      for (const leg of [path.first, path.second]) leg.closed.removeEventListener('abort', cut)
+    })
+    return channel
+  }
+
+  /** Replaces a relayed channel if one of its ends can dial the other. */
+  #leaveRelay(connection: SimulatedConnection): void {
+    const [a, b] = connection.nodes
+    const [from, to] = this.#hidden.has(b.name) ? [b, a] : [a, b]
+    const isInUse = [a, b].every(({ name, host }) => host.state === 'running' && !connection.endOf(name).isOutOfUse)
+    if (!isInUse || this.#hidden.has(to.name) || !this.#isLinked(a.name, b.name) || !this.admits(to.name, from.name))
+      return
+    for (const { name, peers } of [a, b]) peers.onReleased(connection.endOf(name))
+    this.#newConnection(this, from, to)
   }
 
   /** @throws {TransportError} P2P_TRANSPORT_UNREACHABLE */
@@ -232,12 +324,16 @@ export class SimulatedNetwork implements SimulatedLink {
   #connect(from: NetworkNode, to: NetworkNode): PeerChannel {
     const open = from.peers.get(to.identity.nodeId)
     if (open?.peerNode === to && to.peers.get(from.identity.nodeId)) return open
-    const connection = new SimulatedConnection(this, from, to, (over) => this.#connections.delete(over))
+    return this.#newConnection(this, from, to).endOf(from.name)
+  }
+
+  #newConnection(link: SimulatedLink, from: NetworkNode, to: NetworkNode): SimulatedConnection {
+    const connection = new SimulatedConnection(link, from, to, (over) => this.#connections.delete(over))
     this.#connections.add(connection)
     this.#connectionsMade++
     to.peers.register(connection.endOf(to.name))
     from.peers.register(connection.endOf(from.name))
-    return connection.endOf(from.name)
+    return connection
   }
 
   #handshakeMs(): number {
@@ -263,7 +359,7 @@ export class SimulatedNetwork implements SimulatedLink {
     const waitMs = SILENCE_MS_MIN + randomInt(this.random, SILENCE_MS_MAX - SILENCE_MS_MIN)
     this.clock.after(waitMs, () => {
       const [a, b] = connection.nodes
-      const isWorking = this.#isLinked(a.name, b.name) && a.host.state !== 'stopped' && b.host.state !== 'stopped'
+      const isWorking = connection.isLinked && a.host.state !== 'stopped' && b.host.state !== 'stopped'
       if (!isWorking) connection.cut('the connection timed out')
     })
   }

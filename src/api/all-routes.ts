@@ -8,6 +8,7 @@ import { registerAuditRoutes } from './timeline/audit-routes.ts'
 import { registerSignInRoutes } from './users/sign-in-routes.ts'
 import { registerClusterRoutes } from './cluster/cluster-routes.ts'
 import { registerControlRoutes } from './services/control-routes.ts'
+import { registerCoordinatorRoutes } from './coordinators/coordinator-routes.ts'
 import { registerDashboardPageRoutes } from './dashboard/dashboard-page-routes.ts'
 import { registerDashboardRoutes } from './dashboard/dashboard-routes.ts'
 import { registerDeploymentRoutes } from './deployments/deployment-routes.ts'
@@ -34,6 +35,7 @@ import { registerUserRoutes } from './users/user-routes.ts'
  */
 export function registerRoutes(app: App, needs: RouteNeeds, openApi: OpenApiSource): void {
   registerClusterRoutes(app, needs)
+  registerCoordinatorRoutes(app, needs)
   registerEventRoutes(app, needs)
   registerServiceRoutes(app, needs)
   registerMetricsRoute(app, needs)

@@ -20,6 +20,8 @@ import type { RouteKey } from './auth/access.ts'
 import type * as pkiIn from './certificates/requests.ts'
 import type * as pki from './certificates/schemas.ts'
 import type * as cluster from './cluster/schemas.ts'
+import type * as coordinatorsIn from './coordinators/requests.ts'
+import type * as coordinators from './coordinators/schemas.ts'
 import type { GRAPH } from './dashboard/requests.ts'
 import type * as dashboard from './dashboard/schemas.ts'
 import type * as deployIn from './deployments/requests.ts'
@@ -45,6 +47,16 @@ export interface RouteSchemas {
   'GET /api/status': { response: typeof cluster.NODE_STATUS }
   'GET /metrics': { query: typeof metricsIn.GET_METRICS_QUERY; response: z.ZodUnknown }
   'POST /rpc': { query: typeof servicesIn.RPC_QUERY; body: z.ZodUnknown; response: z.ZodUnknown }
+
+  'GET /api/coordinators': { response: typeof coordinators.COORDINATORS }
+  'POST /api/coordinators/add': {
+    body: typeof coordinatorsIn.ADD_COORDINATORS_BODY
+    response: typeof coordinators.CHANGED_COORDINATORS
+  }
+  'POST /api/coordinators/remove': {
+    body: typeof coordinatorsIn.REMOVE_COORDINATORS_BODY
+    response: typeof coordinators.CHANGED_COORDINATORS
+  }
 
   'GET /services': { response: typeof services.SERVICES }
   'GET /services/{name}': { response: typeof services.SERVICE_DETAILS }

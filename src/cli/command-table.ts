@@ -46,6 +46,12 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
       load: () => import('./commands/nodes.ts'),
     },
     {
+      name: 'coordinators',
+      usage: '[options]',
+      summary: 'List, add and remove coordinators for high availability',
+      load: () => import('./commands/coordinators.ts'),
+    },
+    {
       name: 'services',
       usage: '[options] [name]',
       summary: 'List services, or show a service and its methods',

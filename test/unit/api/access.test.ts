@@ -18,6 +18,8 @@ const issuedAtOnce = stubEnrolment({
   request: async () => ({ status: 'issued', cluster: 'blue', certificate_chain: 'PEM', ca_certificate: 'ROOT' }),
 })
 
+const ALONE = { store: 'vault' as const, leader: 'c1', term: 1, failures_tolerated: 0, coordinators: [], notes: [] }
+
 function startCoordinator(): Promise<StubNode> {
   return startStubNode({
     enrolment: issuedAtOnce,
@@ -35,6 +37,7 @@ function startCoordinator(): Promise<StubNode> {
     artifacts: new StubUploads(),
     secrets: new StubSecrets(),
     recovery: new StubRecovery(),
+    coordinators: { view: async () => ALONE, add: async () => ALONE, remove: async () => ALONE },
     gatewayAdmin: new StubGatewayAdmin(),
     hostSignIns: { begin: ({ name }, { host }) => `https://${host}/?${name}` },
   })
@@ -255,6 +258,9 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
   'GET /api/artifacts/{digest}': () => ({ path: `/api/artifacts/${DIGEST}` }),
   'POST /api/artifacts': () => ({ path: '/api/artifacts', init: jsonBody({ digest: DIGEST, size_bytes: 10 }) }),
   'PUT /api/artifacts/{digest}': () => ({ path: `/api/artifacts/${DIGEST}?offset=10`, init: { method: 'PUT' } }),
+  'GET /api/coordinators': () => ({ path: '/api/coordinators' }),
+  'POST /api/coordinators/add': () => ({ path: '/api/coordinators/add', init: jsonBody({ nodes: ['w1', 'w2'] }) }),
+  'POST /api/coordinators/remove': () => ({ path: '/api/coordinators/remove', init: jsonBody({ nodes: ['w1'] }) }),
   'GET /api/recovery': () => ({ path: '/api/recovery' }),
   'POST /api/recovery/confirm': () => ({ path: '/api/recovery/confirm', init: jsonBody({ services: 'backup' }) }),
   'GET /api/secrets': () => ({ path: '/api/secrets' }),

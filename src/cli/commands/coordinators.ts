@@ -1,0 +1,147 @@
+import type { Command } from '@commander-js/extra-typings'
+import type { ChangedCoordinators, Coordinators } from '../../api/types.ts'
+import { CliError, codeOf, type ErrorCode } from '../../base/errors.ts'
+import { confirm } from '../confirm.ts'
+import type { CliContext } from '../context.ts'
+import { type Act, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import { facts, type OutputFormat, show, table } from '../output/show.ts'
+import { plain } from '../output/style.ts'
+import { connect } from '../session/connect.ts'
+
+/** Each new member has to start etcd and copy the state, and etcd accepts one change every 5 s. */
+const CHANGE_MS = 5 * 60_000
+const ATTEMPTS_MAX = 3
+/** A change can be repeated safely, so the command continues with the next leader after these errors. */
+const INTERRUPTIONS: ReadonlySet<ErrorCode | undefined> = new Set([
+  'P2P_CLUSTER_NO_LEADER',
+  'P2P_STORAGE_OUTCOME_UNKNOWN',
+  'P2P_CLI_UNREACHABLE',
+] as const)
+
+const STORES: Readonly<Record<Coordinators['store'], string>> = {
+  vault: "the coordinator's vault",
+  etcd: 'etcd, run by the coordinators',
+  'external-etcd': 'an external etcd cluster',
+}
+
+export function register(command: Command, act: Act): void {
+  listCommand(command).action(act(listCoordinators))
+  addCommand(command).action(act(addCoordinators))
+  removeCommand(command).action(act(removeCoordinators))
+  command.addHelpText(
+    'after',
+    `
+With three coordinators, any one machine may fail. Each of them needs etcd
+(apt install etcd-server), unless etcd_endpoints names an existing etcd cluster.
+
+Examples:
+  p2p coordinators add worker-1 worker-2          go from one coordinator to three
+  p2p coordinators add worker-1 --voter pi        use a small third machine for the quorum
+  p2p coordinators remove worker-1 worker-2       go back to one
+`,
+  )
+}
+
+const listCommand = (command: Command) => withOutput(withConnection(command))
+
+/** `p2p coordinators` */
+async function listCoordinators(cli: CliContext, flags: FlagsOf<typeof listCommand>): Promise<void> {
+  const session = await connect(cli, flags)
+  const view = await session.call('GET /api/coordinators')
+  await show(cli, flags.output, view, () => textOf(cli, view))
+}
+
+const addCommand = (command: Command) =>
+  withOutput(
+    withConnection(
+      command.command('add [nodes...]').description('Promote workers to coordinators while the cluster runs'),
+    ),
+  ).option(
+    '--voter <node>',
+    'a worker that runs etcd for the quorum, but never leads and cannot read the state (repeatable)',
+    (node: string, earlier: string[] | undefined) => [...(earlier ?? []), node],
+  )
+
+/** `p2p coordinators add NODE…` */
+async function addCoordinators(cli: CliContext, nodes: string[], flags: FlagsOf<typeof addCommand>): Promise<void> {
+  const voters = flags.voter ?? []
+  if (nodes.length + voters.length === 0) {
+    throw new CliError(
+      'P2P_CLI_USAGE',
+      'No node was given. Name the workers to promote: p2p coordinators add worker-1 worker-2',
+    )
+  }
+  const session = await connect(cli, flags)
+  cli.stderr.write(`Adding ${[...nodes, ...voters].join(', ')}. This can take a minute; services keep running\n`)
+  await change(cli, flags.output, () =>
+    session.call('POST /api/coordinators/add', { body: { nodes, voters }, timeoutMs: CHANGE_MS }),
+  )
+}
+
+const removeCommand = (command: Command) =>
+  withOutput(
+    withConnection(
+      command
+        .command('remove <nodes...>')
+        .description('Demote coordinators to workers, including the leader or a failed one'),
+    ),
+  ).option('-y, --yes', 'skip the confirmation prompt')
+
+/** `p2p coordinators remove NODE…` */
+async function removeCoordinators(
+  cli: CliContext,
+  nodes: string[],
+  flags: FlagsOf<typeof removeCommand>,
+): Promise<void> {
+  const session = await connect(cli, flags)
+  if (!flags.yes) {
+    const { coordinators } = await session.call('GET /api/coordinators')
+    const remaining = coordinators.map(({ node_id: nodeId }) => nodeId).filter((nodeId) => !nodes.includes(nodeId))
+    const question = `Remove ${nodes.join(', ')} from the coordinators? Remaining: ${plain(remaining.join(', ')) || 'none'}.`
+    await confirm(cli, question, '--yes')
+  }
+  await change(cli, flags.output, () =>
+    session.call('POST /api/coordinators/remove', { body: { nodes }, timeoutMs: CHANGE_MS }),
+  )
+}
+
+async function change(
+  cli: CliContext,
+  format: OutputFormat,
+  request: () => Promise<ChangedCoordinators>,
+): Promise<void> {
+  const changed = await repeated(cli, request)
+  await show(cli, format, changed, () => textOf(cli, changed))
+  for (const note of changed.notes) cli.stderr.write(`${plain(note)}\n`)
+}
+
+async function repeated<T>(cli: CliContext, request: () => Promise<T>): Promise<T> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await request()
+    } catch (error) {
+      if (attempt === ATTEMPTS_MAX || !INTERRUPTIONS.has(codeOf(error))) throw error
+      cli.stderr.write('The leader did not complete the change. Retrying\n')
+    }
+  }
+}
+
+function textOf(cli: CliContext, view: Coordinators): string {
+  const { leader, term, store, coordinators } = view
+  const summary = facts(cli, [
+    ['Leader', leader === null ? 'none: services keep running, but nothing can be changed' : plain(leader)],
+    ['Term', store === 'vault' ? undefined : term],
+    ['State stored in', STORES[store]],
+    ['Failures tolerated', view.failures_tolerated],
+  ])
+  const rows = table(cli, coordinators, [
+    { title: 'NODE', value: (row) => row.node_id },
+    { title: 'STATE', value: (row) => row.state },
+    { title: 'ADDRESS', value: (row) => row.address },
+    { title: 'ETCD', value: (row) => row.etcd_version ?? '–' },
+  ])
+  const problems = coordinators.flatMap(({ node_id: nodeId, problems: own }) =>
+    own.map((problem) => `${plain(problem.startsWith(nodeId) ? problem : `${nodeId}: ${problem}`)}\n`),
+  )
+  return [summary, rows, ...(problems.length > 0 ? [problems.join('')] : [])].join('\n')
+}

@@ -1,0 +1,65 @@
+import assert from 'node:assert/strict'
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { test, type TestContext } from 'node:test'
+import type { Coordinators } from '../../../src/api/types.ts'
+import { fakeUser } from './fake-context.ts'
+import { problem, stubNode, testAuthority } from './stub-node.ts'
+
+const authority = await testAuthority()
+
+const VIEW: Coordinators = {
+  store: 'etcd',
+  leader: 'w1',
+  term: 7,
+  failures_tolerated: 0,
+  coordinators: [
+    { node_id: 'w1', state: 'leader', address: '10.0.0.2:8001', etcd_version: '3.5.16', problems: [] },
+    { node_id: 'w2', state: 'unreachable', address: '10.0.0.3:8001', etcd_version: null, problems: ['Start it'] },
+  ],
+}
+
+async function cluster(t: TestContext) {
+  const user = fakeUser(t)
+  const node = await stubNode(t, authority)
+  node.answers['POST /auth/token'] = {
+    body: { access_token: 't', token_type: 'bearer', expires_in: 3_600, role: 'admin' },
+  }
+  node.answers['GET /api/coordinators'] = { body: VIEW }
+  mkdirSync(join(user.folder, 'data/coordinator'), { recursive: true })
+  const file = { cluster: 'c1', credential: `P2PO1-${'x'.repeat(43)}`, url: node.url, ca_certificate: authority.ca }
+  writeFileSync(join(user.folder, 'data/coordinator/operator.json'), JSON.stringify(file))
+  const changes = () =>
+    node.requests.filter(({ path }) => path.startsWith('/api/coordinators/')).map(({ body }) => body)
+  return { user, node, changes }
+}
+
+test('lists the leader, the tolerated failures and each problem with its node', async (t) => {
+  const { user } = await cluster(t)
+  const { output } = await user.run('coordinators')
+  assert.match(output, /Leader +w1\nTerm +7\n.*\nFailures tolerated +0/)
+  assert.match(output, /w1 +leader +10\.0\.0\.2:8001 +3\.5\.16\nw2 +unreachable[^]*w2: Start it/)
+  assert.deepEqual(JSON.parse((await user.run('coordinators', '-o', 'json')).output), VIEW)
+})
+
+test('adds nodes and voters, and continues after an interruption', async (t) => {
+  const { user, node, changes } = await cluster(t)
+  assert.equal((await user.run('coordinators', 'add')).code, 2)
+  const responses = [problem('P2P_STORAGE_OUTCOME_UNKNOWN', 503)]
+  node.answers['POST /api/coordinators/add'] = () => responses.pop() ?? { body: { ...VIEW, notes: ['Some advice'] } }
+  const { code, stderr } = await user.run('coordinators', 'add', 'w1', '--voter', 'pi')
+  assert.equal(code, 0, stderr)
+  assert.match(stderr, /Retrying\nSome advice/)
+  const body = { nodes: ['w1'], voters: ['pi'] }
+  assert.deepEqual(changes(), [body, body])
+})
+
+test('removes only after confirmation, and does not repeat a refused change', async (t) => {
+  const { user, node, changes } = await cluster(t)
+  node.answers['POST /api/coordinators/remove'] = problem('P2P_CLUSTER_REFUSED', 409)
+  const unconfirmed = await user.run('coordinators', 'remove', 'w2')
+  assert.equal(unconfirmed.code, 2)
+  assert.match(unconfirmed.stderr, /Remaining: w1\./)
+  assert.equal((await user.run('coordinators', 'remove', 'w2', '--yes')).code, 1)
+  assert.deepEqual(changes(), [{ nodes: ['w2'] }])
+})

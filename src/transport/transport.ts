@@ -36,6 +36,7 @@ import {
   serveHttp1Route,
   serveHttp2Route,
 } from './route.ts'
+import { limitReceipt } from './listen/receipt-deadline.ts'
 import { SocketTable } from './listen/socket-table.ts'
 import { DEFAULT_TRANSPORT_LIMITS, type TransportLimits } from './transport-limits.ts'
 import { TrustedIssuers } from './trusted-issuers.ts'
@@ -370,6 +371,7 @@ class TlsServer implements Transport, Component {
   }
 
   #onHttp1Request(request: IncomingMessage, response: ServerResponse): void {
+    limitReceipt(request, response, this.#limits.requestTimeoutMs)
     const connection = this.#http1Connections.get(request.socket)
     if (!connection) {
       request.destroy()

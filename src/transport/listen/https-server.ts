@@ -83,7 +83,8 @@ export function serverContext({ certificateChainPem, keyPem, trustPem }: TlsMate
 export function http1Limits(limits: TransportLimits): ServerOptions {
   return {
     headersTimeout: limits.headersTimeoutMs,
-    requestTimeout: limits.requestTimeoutMs,
+    // See `limitReceipt`.
+    requestTimeout: 0,
     keepAliveTimeout: limits.idleTimeoutMs,
     connectionsCheckingInterval: Math.min(HTTP1_CHECK_MS, limits.headersTimeoutMs),
     maxHeaderSize: limits.headerBytesMax,

@@ -7,6 +7,7 @@ import type { Clock } from '../../base/time.ts'
 import { type Caller, defineService, method, type ServiceDefinition } from '../../service/index.ts'
 import type { ArtifactSource } from '../artifacts/artifact-source.ts'
 import type { ArtifactStore } from '../artifacts/artifact-store.ts'
+import { inPieces } from '../artifacts/in-pieces.ts'
 import type { SignedBundle } from '../bundle/signed-bundle.ts'
 import { requireService } from '../internal-caller.ts'
 import type { ArtifactDigest } from '../contract/deployment.ts'
@@ -109,7 +110,7 @@ export function createArtifactExchange(
           params: z.strictObject({ digest: DIGEST, offset: z.int().min(0) }),
           handler({ digest, offset }, { caller, signal }) {
             requireService(caller, 'artifacts/read', SERVICE)
-            return store.read(digest, offset, signal)
+            return inPieces(store.read(digest, offset, signal), clock)
           },
         }),
         describe: method({

@@ -5,8 +5,8 @@ import type { ArtifactDigest } from '../contract/deployment.ts'
 import { type ArtifactSource, CHUNK_BYTES_MAX } from './artifact-source.ts'
 import { eachUntilAborted } from './until-aborted.ts'
 
-/** A source is abandoned if it sends fewer bytes than this within {@link SourceReaderOptions.stallMs}. That is about 4 KiB/s. */
-const STALL_BYTES = 64 * 1_024
+/** A source is abandoned if it sends fewer bytes than this within {@link SourceReaderOptions.stallMs}. That is about 1 KiB/s. */
+const STALL_BYTES = 16 * 1_024
 
 /** The reason a source was abandoned. */
 export class SourceFailure extends Error {

@@ -55,12 +55,15 @@ export class SwimHarness {
   readonly swim: Swim
   nowMs = 1_000
   outputs: SwimOutput[] = []
+  /** Members from which data is arriving continuously. */
+  readonly sending = new Set<string>()
 
   constructor(members: readonly string[] = [], seed = 1, nodeId = 'self') {
     this.swim = new Swim(
       this.nowMs,
       {
         random: new SimulatedRandom(seed),
+        silentMs: (member) => (this.sending.has(member) ? 0 : undefined),
         open: (sealed) =>
           Buffer.from(sealed.signature).toString() === 'ok'
             ? { record: JSON.parse(Buffer.from(sealed.bytes).toString()), envelope: sealed }

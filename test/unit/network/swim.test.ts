@@ -36,6 +36,21 @@ test('declares an unrefuted suspect dead after the suspicion timeout, not before
   assert.ok(node.outputs.some((output) => output.type === 'disconnect' && output.nodeId === 'a'))
 })
 
+test('neither suspects nor disconnects a member whose acks are late while its data keeps arriving', () => {
+  const node = new SwimHarness(['a', 'b'])
+  for (const nodeId of ['a', 'b']) node.step({ type: 'channel-open', nodeId, isDialled: true })
+  node.sending.add('a')
+  node.pass(30_000, (target) => target !== 'a')
+  assert.equal(node.status('a'), 'alive')
+  node.receive('b', dead('a'))
+  node.pass(60_000, (target) => target !== 'a')
+  assert.equal(node.status('a'), 'suspect')
+  assert.ok(!node.outputs.some(({ type }) => type === 'disconnect'))
+  node.sending.clear()
+  node.pass(10_000, (target) => target !== 'a')
+  assert.equal(node.status('a'), 'dead')
+})
+
 test('keeps the channel to a leaving member open, so that it can finish its calls', () => {
   const node = new SwimHarness(['a', 'b'])
   for (const nodeId of ['a', 'b']) node.step({ type: 'channel-open', nodeId, isDialled: true })

@@ -9,6 +9,8 @@ export class StubArtifacts implements AgentArtifacts {
   kind: UnpackedArtifact['kind'] = 'process'
   failure: Error | undefined
   gate: Promise<void> | undefined
+  /** Reports progress for the latest download. */
+  onProgress: ((progress: { bytes: number }) => void) | undefined
   /** Blocks the removal of unused artifacts until it resolves. */
   removalGate: Promise<void> | undefined
 
@@ -16,7 +18,12 @@ export class StubArtifacts implements AgentArtifacts {
     return this.present.has(digest)
   }
 
-  async ensure(digest: string, signal: AbortSignal): Promise<UnpackedArtifact> {
+  async ensure(
+    digest: string,
+    signal: AbortSignal,
+    onProgress?: StubArtifacts['onProgress'],
+  ): Promise<UnpackedArtifact> {
+    this.onProgress = onProgress
     await this.gate
     signal.throwIfAborted()
     if (!this.present.has(digest)) {

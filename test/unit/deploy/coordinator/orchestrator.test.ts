@@ -687,6 +687,25 @@ describe('nodes', () => {
     assert.deepEqual(Object.keys(cluster.running('web')), [other])
   })
 
+  test('may take any time to fetch an artifact, but fail the rollout if the download stalls', async () => {
+    const { promise, resolve } = Promise.withResolvers<void>()
+    const { artifacts } = cluster.workers.get('w1') ?? assert.fail()
+    artifacts.gate = promise
+    const placement = { labels: { node: 'w1' } }
+    await cluster.orchestrator.deploy({ service: 'web', artifact: cluster.upload('web', '1.0.0'), placement }, ADA)
+    const states: (string | undefined)[] = []
+    for (const bytes of [1, 2, 3, 4, 4, 4]) {
+      await cluster.pass(10 * 60_000)
+      states.push(cluster.orchestrator.get('web').rollout?.state)
+      artifacts.onProgress?.({ bytes })
+      if (bytes > 1) continue
+      await cluster.pass(60_000)
+      artifacts.onProgress?.({ bytes })
+    }
+    resolve()
+    assert.deepEqual(states, ['running', 'running', 'running', 'running', 'running', 'failed'])
+  })
+
   test('are replaced if they stay dead, but keep their instances if they return in time', async () => {
     await deployed('web', '1.0.0', { count: 2 })
     const before = cluster.running('web')

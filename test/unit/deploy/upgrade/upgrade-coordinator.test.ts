@@ -186,6 +186,19 @@ suite('an upgrade of the cluster', () => {
     assert.match((await away.status()).reason ?? '', /w1: it did not report healthy within 10 min/)
   })
 
+  test('waits for a node as long as it reports that its download is making progress', async (t) => {
+    const c = await new Coordinator().start(t)
+    await c.begin()
+    await c.clock.runUntil(() => c.orders.length > 0, HOUR_MS)
+    for (let i = 0; i < 12; i++) {
+      await c.report('w1', 'fetching')
+      await c.clock.run(HOUR_MS / 12)
+    }
+    assert.equal((await c.status()).state, 'running')
+    await c.clock.run(HOUR_MS)
+    assert.equal((await c.status()).state, 'failed')
+  })
+
   test("fails at a node's deadline even if storing that fails at first", async (t) => {
     const c = await new Coordinator().start(t)
     await c.begin()

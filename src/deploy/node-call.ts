@@ -18,6 +18,7 @@ export function contextOfNode(
     caller: { kind: 'node', nodeId, role, service },
     traceId: toHex(random.bytes(TRACE_ID_BYTES)),
     deadlineMs: clock.nowMs() + timeoutMs,
+    waitsForTransfer: true,
     signal,
   }
 }

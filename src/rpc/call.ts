@@ -37,6 +37,11 @@ export interface CallRequest extends Call {
   cancellation?: Cancellation | undefined
   /** Maximum number of retries after a failure, even if the call may already have run. Defaults to the method's setting. */
   retries?: number | undefined
+  /**
+   * Extends the deadline while a large request or response is crossing a slow link, so that the call times out on silence rather than on size.
+   * For the calls that a node makes on its own behalf. A user's deadline is never extended.
+   */
+  waitsForTransfer?: boolean | undefined
 }
 
 /** A call received over a connection, from another node or (in a service process) from the local node. */

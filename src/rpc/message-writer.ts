@@ -38,6 +38,11 @@ const HEADING_CHARACTERS_MAX = 1_024
 /** The lane of all ordered requests. Any other request uses its negated ID as its lane, and a response uses the ID itself. */
 const ORDERED_LANE = 0
 
+/** Returns the lane in which a request waits if it is large. */
+export function requestLane(id: number, isOrdered: boolean | undefined): number {
+  return isOrdered ? ORDERED_LANE : -id
+}
+
 export interface Request {
   id: number
   method: string
@@ -84,7 +89,7 @@ export class MessageWriter {
 
   /** @throws the same errors as {@link RpcChannel.send}; failures of batched messages are reported through `unsent` */
   request({ id, method, params, timeoutMs, context, isOrdered }: Request): void {
-    const lane = isOrdered ? ORDERED_LANE : -id
+    const lane = requestLane(id, isOrdered)
     const headings = this.#headings
     const mustQueue = isOrdered && this.#channel.lanes?.isSending('rpc', lane)
     const heading = mustQueue ? undefined : this.#headingOf(method, context)

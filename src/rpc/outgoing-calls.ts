@@ -18,7 +18,7 @@ import {
   STREAMS_PER_CONNECTION_MAX,
 } from './connection-limits.ts'
 import { cancelMessage, confirmMessage, creditMessage } from './rpc-message.ts'
-import type { MessageWriter } from './message-writer.ts'
+import { type MessageWriter, requestLane } from './message-writer.ts'
 import { sendOrClose } from './send-or-close.ts'
 
 /** A call that is awaiting its response, or whose stream is being read. */
@@ -33,6 +33,10 @@ interface Pending {
   /** The response deadline or, for a stream, the idle deadline. */
   deadlineMs: number
   readonly idleMs: number
+  readonly lane: number
+  readonly waitsForTransfer: boolean
+  /** Whether the request was still waiting for the link when that was last checked. Tracked only if `waitsForTransfer` is set. */
+  wasSending: boolean
   reading: Reading | undefined
 }
 
@@ -90,6 +94,8 @@ export class OutgoingCalls {
     const id = this.#nextId++
     // This throws if the channel is closed or full, so register the call only after the request has been written.
     this.#writer.request({ id, method, params: paramsOf(call), timeoutMs, context, isOrdered: call.isOrdered })
+    const lane = requestLane(id, call.isOrdered)
+    const waitsForTransfer = call.waitsForTransfer === true
     const pending: Pending = {
       id,
       method,
@@ -99,6 +105,9 @@ export class OutgoingCalls {
       onAbort: undefined,
       deadlineMs,
       idleMs: timeoutMs,
+      lane,
+      waitsForTransfer,
+      wasSending: waitsForTransfer && channel.lanes?.isSending('rpc', lane) === true,
       reading: undefined,
     }
     if (signal || cancellation) {
@@ -195,10 +204,11 @@ export class OutgoingCalls {
 
   /** Fails a call locally and cancels it at the other end. */
   #giveUp(id: number, error: unknown): void {
-    if (!this.#pending.get(id)) return
+    const pending = this.#pending.get(id)
+    if (!pending) return
     this.#fail(id, error)
     // The request may still be waiting in its lane, and its cancellation must not arrive first.
-    sendOrClose(this.#needs.channel, () => this.#writer.sendInOrder(-id, cancelMessage(id)))
+    sendOrClose(this.#needs.channel, () => this.#writer.sendInOrder(pending.lane, cancelMessage(id)))
   }
 
   #noteTaken(id: number, cost: number): void {
@@ -227,12 +237,19 @@ export class OutgoingCalls {
     pending.deadlineMs = this.#needs.clock.nowMs() + pending.idleMs
   }
 
+  /** Grants another timeout period if the call's own data is in transit. A request that was sent during the last period also gets one. */
+  #extendIfTransferring(pending: Pending): void {
+    const { lanes } = this.#needs.channel
+    if (!lanes || !(pending.reading || pending.waitsForTransfer)) return
+    if (pending.wasSending || lanes.isReceiving('rpc', pending.id)) this.#touch(pending)
+    pending.wasSending &&= lanes.isSending('rpc', pending.lane)
+  }
+
   #endExpired(nowMs: number): number {
     let nextMs = Infinity
     for (const pending of this.#pending.list()) {
       const { id } = pending
-      // A stream is not idle while a large item is arriving.
-      if (pending.reading && this.#needs.channel.lanes?.isReceiving('rpc', id)) this.#touch(pending)
+      if (pending.deadlineMs <= nowMs) this.#extendIfTransferring(pending)
       if (pending.deadlineMs > nowMs) {
         if (pending.deadlineMs < nextMs) nextMs = pending.deadlineMs
       } else if (pending.reading) this.#giveUp(id, idle(pending.method, pending.idleMs))

@@ -13,7 +13,8 @@ import { MessageWriter } from './message-writer.ts'
 import { closeSlowReader, sendOrClose } from './send-or-close.ts'
 
 /** A request to the other end of a connection. */
-export interface OutgoingRequest extends Pick<CallRequest, 'deadlineMs' | 'signal' | 'cancellation'> {
+export interface OutgoingRequest
+  extends Pick<CallRequest, 'deadlineMs' | 'signal' | 'cancellation' | 'waitsForTransfer'> {
   method: string
   /** Any JSON value, or a {@link RawJson}, which is forwarded without parsing. */
   params: unknown

@@ -19,6 +19,12 @@ export interface ProbeThresholds {
   answerChecks: number
 }
 
+/**
+ * A side that receives this many bytes in a second sends an unsolicited ping to show that it is alive. On a slow link, the sender's own ping may
+ * be stuck behind its data.
+ */
+export const BUSY_BYTES = 2 * 1024
+
 /** Uses PING to distinguish a dead session from an idle one. Any received data counts as a sign of life. */
 export class SessionProbe {
   readonly #session: Pingable

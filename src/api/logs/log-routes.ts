@@ -48,7 +48,12 @@ export function registerLogRoutes(app: App, needs: RouteNeeds): void {
     const isHere = logs !== undefined || params.node_id === undefined || params.node_id === self()
     const leader = leaderOf(membership)?.record
     const target = node ?? (isHere ? 'local' : leader?.term ? leader.nodeId : 'coordinator')
-    const context = { caller: request.caller, traceId: request.id, deadlineMs: clock.nowMs() + waitMs }
+    const context = {
+      caller: request.caller,
+      traceId: request.id,
+      deadlineMs: clock.nowMs() + waitMs,
+      waitsForTransfer: true,
+    }
     const told = await services.call(`log_collector/${method}`, params, context, target)
     const { data: result, error } = answer.safeParse(told)
     if (!error) return result as z.infer<S>

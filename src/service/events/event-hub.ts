@@ -196,6 +196,7 @@ export class EventHub {
       deadlineMs,
       context: { traceId, subject, hops },
       isOrdered: true,
+      waitsForTransfer: true,
     })
   }
 }

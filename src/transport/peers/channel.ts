@@ -5,11 +5,11 @@ import { FRAME_KINDS, type FrameKind, type Lanes, type PeerChannel } from '../..
 import type { Clock } from '../../base/time.ts'
 import { FrameWriter } from '../../base/frame-writer.ts'
 import { FRAME_HEADER_BYTES, FrameParser } from '../../base/frames.ts'
-import { type Pingable, type ProbeThresholds, SessionProbe } from '../session-probe.ts'
+import { BUSY_BYTES, type ProbeThresholds, SessionProbe } from '../session-probe.ts'
 import type { Carrier } from './carriers/carrier.ts'
 import { BulkSender } from './bulk-sender.ts'
 import { FRAGMENT_KIND, laneKey, Reassembly } from './fragments.ts'
-import { RoundTrips } from '../round-trips.ts'
+import { TimedPings } from '../timed-pings.ts'
 import { FramePings } from './frame-pings.ts'
 import type { TurnShare } from '../turn-share.ts'
 
@@ -50,8 +50,8 @@ export const RELEASE_KIND = 0
 const COPIED_COST = 16
 /** Extra queue space reserved for pings and pongs. */
 const SIGNAL_BYTES_MAX = 64 * 1024
-/** Receiving this many bytes in one check period means that the sender may have a backlog. */
-const BUSY_BYTES = 2 * 1024
+/** A retired channel stays open for up to this many grace periods while bulk data is in transit. The limit exists because its certificate may have expired. */
+const RETIRED_PERIODS_MAX = 10
 const NO_PAYLOAD = new Uint8Array(0)
 
 /** A channel to a peer, running on a dedicated connection. */
@@ -69,13 +69,12 @@ export class Channel implements PeerChannel {
   readonly #clock: Clock
   readonly #limits: ChannelLimits
   readonly #writer: FrameWriter
-  readonly #pings: Pingable
-  /** Same object as `#pings` if pings are sent as frames; otherwise undefined. */
+  readonly #pings: TimedPings
+  /** Undefined if the carrier has its own pings. */
   readonly #framePings: FramePings | undefined
   /** Undefined on HTTP/2, whose pings overtake data and therefore cannot acknowledge it. */
   readonly #bulk: BulkSender | undefined
   readonly #reassembly: Reassembly
-  readonly #roundTrips = new RoundTrips()
   readonly #probe: SessionProbe
   readonly #closed = new AbortController()
   readonly #finish: () => void
@@ -85,6 +84,8 @@ export class Channel implements PeerChannel {
   #isAwaitingResponse = false
   #receivedMs: number
   #bytesSinceCheck = 0
+  /** When a check last found bulk data in transit. */
+  #busyMs = Number.NEGATIVE_INFINITY
 
   constructor(parts: ChannelParts) {
     this.peer = parts.peer
@@ -97,18 +98,9 @@ export class Channel implements PeerChannel {
     this.#clock = parts.clock
     this.#limits = parts.limits
     this.#writer = new FrameWriter(parts.carrier.stream)
-    this.#pings = parts.carrier.pings ?? (this.#framePings = new FramePings((kind) => this.#signal(kind)))
-    const pings = this.#pings
-    const timed = {
-      get destroyed() {
-        return pings.destroyed
-      },
-      get socket() {
-        return pings.socket
-      },
-      ping: () => this.#ping(),
-    }
-    this.#probe = new SessionProbe(timed, parts.limits.patience)
+    const pings = parts.carrier.pings ?? (this.#framePings = new FramePings((kind) => this.#signal(kind)))
+    this.#pings = new TimedPings(pings, parts.clock)
+    this.#probe = new SessionProbe(this.#pings, parts.limits.patience)
     this.#receivedMs = parts.clock.nowMs()
     this.#reassembly = new Reassembly(parts.limits)
     this.#bulk =
@@ -116,7 +108,7 @@ export class Channel implements PeerChannel {
       new BulkSender({
         clock: parts.clock,
         writer: this.#writer,
-        ping: (onAnswer) => this.#ping(onAnswer),
+        ping: (onAnswer) => this.#pings.ping(onAnswer),
         acceptsFragments: parts.carrier.acceptsFragments === true,
       })
     this.lanes = this.#bulk && lanesOf(this.#bulk, this.#reassembly)
@@ -137,7 +129,7 @@ export class Channel implements PeerChannel {
   }
 
   get silentMs(): number {
-    return Math.max(0, this.#clock.nowMs() - this.#receivedMs - this.#roundTrips.graceMs)
+    return Math.max(0, this.#clock.nowMs() - this.#receivedMs - this.#pings.graceMs)
   }
 
   send(kind: FrameKind, payload: Uint8Array, rest?: Uint8Array, lane?: number): void {
@@ -174,11 +166,13 @@ export class Channel implements PeerChannel {
   /** Call once per check period. Closes the channel if the peer is unresponsive. */
   checkAlive(): void {
     if (this.closed.aborted) return
-    // The peer's own ping may be stuck behind the data that it is sending, so show unprompted that this node is alive.
-    if (this.#bytesSinceCheck >= BUSY_BYTES) this.#ping()
+    const isReceiving = this.#bytesSinceCheck >= BUSY_BYTES
+    const isSending = this.lanes?.isEmpty() === false
     this.#bytesSinceCheck = 0
-    const isAwaiting = this.#isAwaitingResponse || (this.#bulk?.backlogBytes ?? 0) > 0
-    const extraChecks = Math.floor(this.#roundTrips.graceMs / this.#limits.checkMs)
+    if (isReceiving) this.#pings.ping()
+    if (isReceiving || isSending) this.#busyMs = this.#clock.nowMs()
+    const isAwaiting = this.#isAwaitingResponse || isSending
+    const extraChecks = Math.floor(this.#pings.graceMs / this.#limits.checkMs)
     if (!this.#probe.check(isAwaiting, extraChecks)) this.cut('the peer stopped responding')
     // From now on, liveness depends on the reply to the PING.
     this.#isAwaitingResponse = false
@@ -203,27 +197,20 @@ export class Channel implements PeerChannel {
     return this.#isOutOfUse
   }
 
-  /** Retires the channel. It stays open for outstanding responses and closes after `graceMs`. */
+  /** Retires the channel. It stays open for outstanding responses and closes after `graceMs`, or later if a transfer is still running. */
   retire(graceMs: number): void {
     this.#isOutOfUse = true
-    const closing = this.#clock.after(graceMs, () => this.close('it was retired'))
+    let periods = 0
+    const closing = this.#clock.every(graceMs, () => {
+      const isBusy = this.#clock.nowMs() - this.#busyMs < graceMs / 10
+      if (!isBusy || ++periods >= RETIRED_PERIODS_MAX) this.close('it was retired')
+    })
     this.closed.addEventListener('abort', () => closing.cancel(), { once: true })
   }
 
   /** Notifies the peer that this side has retired the channel. The peer does not reply. */
   announceRelease(): void {
     this.#signal(RELEASE_KIND)
-  }
-
-  /** Sends a ping and records its round-trip time. */
-  #ping(onAnswer?: () => void): void {
-    if (this.#pings.destroyed) return
-    const sentMs = this.#clock.nowMs()
-    this.#pings.ping((error) => {
-      if (error) return
-      this.#roundTrips.note(this.#clock.nowMs() - sentMs)
-      onAnswer?.()
-    })
   }
 
   /** Sends an empty frame, even if the queue is full. */

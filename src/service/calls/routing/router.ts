@@ -370,7 +370,7 @@ export class Router implements Caller, UnreadCaller, OwnCaller {
       throw new RpcError('P2P_RPC_ACCESS_DENIED', message, { method })
     }
     const context = headerForPeer(request, ownSpanId)
-    return { method, params, deadlineMs, context, signal, cancellation }
+    return { method, params, deadlineMs, context, signal, cancellation, waitsForTransfer: request.waitsForTransfer }
   }
 
   async #dial(nodeId: NodeId, { method, deadlineMs, signal, cancellation }: OutgoingRequest): Promise<PeerChannel> {

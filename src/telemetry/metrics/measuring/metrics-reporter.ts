@@ -184,6 +184,7 @@ class PeriodicReporter implements MetricsReporter, Component {
       caller: { kind: 'node', nodeId, role } as const,
       traceId: toHex(random.bytes(TRACE_ID_BYTES)),
       deadlineMs: clock.nowMs() + RESPONSE_MS_MAX,
+      waitsForTransfer: true,
       signal: this.#stop.signal,
       retries: 0,
     }

@@ -124,7 +124,7 @@ export async function joinCluster(
         ...certificateRecord(trust),
         capacity: { cpus: host.cpuCount, memoryBytes: host.memory().totalBytes },
       },
-      seeds: config.coordinatorAddresses,
+      seeds: trust.coordinators,
       intervalMsMin: config.gossipIntervalMsMin,
       intervalMsMax: config.gossipIntervalMsMax,
       compressionEnabled: config.gossipCompressionBytesMin !== undefined,

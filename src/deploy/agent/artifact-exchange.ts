@@ -69,7 +69,10 @@ export function createArtifactExchange(
       .filter(({ record }) => record.services.some(({ name }) => name === SERVICE))
 
   const coordinatorsAndNeighbours = (digest: ArtifactDigest): { coordinators: Member[]; neighbours: Member[] } => {
-    const coordinators = others().filter(({ record }) => record.role === 'coordinator')
+    // The leader comes first: it signs on request, whereas a standby may hold the signature of a coordinator that has since been removed.
+    const coordinators = others()
+      .filter(({ record }) => record.role === 'coordinator')
+      .sort((a, b) => (b.record.term ?? 0) - (a.record.term ?? 0))
     const workers = others().filter(({ record }) => record.role !== 'coordinator')
     // While no coordinator is available, the list of holders is not refreshed, so it may omit nodes that have fetched the artifact since.
     const hinted = coordinators.length > 0 ? hints.get(digest) : undefined
@@ -146,7 +149,8 @@ export function createArtifactExchange(
           return await ask(record.nodeId, digest, signal)
         } catch (error) {
           reasons.push(`${record.nodeId}: ${messageOf(error)}`)
-          coordinatorLacksIt ||= record.role === 'coordinator' && codeOf(error) === 'P2P_ARTIFACT_UNKNOWN'
+          coordinatorLacksIt ||=
+            record.role === 'coordinator' && record.term !== 0 && codeOf(error) === 'P2P_ARTIFACT_UNKNOWN'
         }
       }
       const stored = store.get(digest)?.signed

@@ -40,7 +40,12 @@ export async function loadKnownCoordinators(store: ControlStore, log: Logger): P
       .filter(({ record, status }) => record.nodeId !== self && (status === 'alive' || record.term !== undefined))
       .sort((a, b) => order(a) - order(b))
       .slice(0, COORDINATORS_SAVED_MAX)
-      .flatMap(({ record }) => gossip.targetOf(record.nodeId)?.addresses.slice(0, ADDRESSES_SAVED_MAX) ?? [])
+      .flatMap(({ record }) =>
+        // The target also includes seeds. These addresses are seeds themselves, so saving those would keep an old address forever.
+        (gossip.targetOf(record.nodeId)?.addresses ?? [])
+          .filter((address) => record.addresses.includes(address))
+          .slice(0, ADDRESSES_SAVED_MAX),
+      )
     if (addresses.length === 0 || String(addresses) === String(known)) return
     known = addresses
     saving = saving

@@ -162,3 +162,12 @@ test('queries at most eight neighbours', async () => {
     8,
   )
 })
+
+test('asks the leader for the signature before any standby', async () => {
+  add('c2', 'coordinator')
+  members.set('c1', 'coordinator', { services: [serviceRecord('artifacts')], term: 0 })
+  members.set('c2', 'coordinator', { services: [serviceRecord('artifacts')], term: 2 })
+  bytes.set('c1', new Uint8Array([1])).set('c2', new Uint8Array([1]))
+  await exchange('w1').signatureOf(DIGEST, ASKING)
+  assert.deepEqual(asked, ['artifacts/describe c2'])
+})

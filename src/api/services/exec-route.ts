@@ -99,7 +99,12 @@ export function registerExecRoute(app: App, { clock, membership, services, deplo
           is_last: isLast === 'true',
           ...(signal && { signal }),
         }
-        const context = { caller: request.caller, traceId: request.id, deadlineMs: clock.nowMs() + IDLE_MS_MAX }
+        const context = {
+          caller: request.caller,
+          traceId: request.id,
+          deadlineMs: clock.nowMs() + IDLE_MS_MAX,
+          waitsForTransfer: true,
+        }
         return (await services.call('deploy_agent/give_command_input', input, context, node)) as CommandInputAck
       },
     })

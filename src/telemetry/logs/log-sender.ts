@@ -189,6 +189,7 @@ export class LogSender {
         caller: { kind: 'node', nodeId, role } as const,
         traceId: toHex(random.bytes(TRACE_ID_BYTES)),
         deadlineMs: clock.nowMs() + RESPONSE_MS_MAX,
+        waitsForTransfer: true,
         signal,
       }
       await calls.call(METHOD, params, context, target)

@@ -4,6 +4,8 @@ const WINDOW_BYTES_INITIAL = 16 * 1024
 const WINDOW_BYTES_MIN = 4 * 1024
 /** Twice the window of RPC streams, so that it never limits a fast link. */
 const WINDOW_BYTES_MAX = 8 * 1024 * 1024
+/** A window of this size implies a link of at least 10 Mbit/s, or a long round trip beside which one frame hardly matters. */
+const FAST_WINDOW_BYTES = 128 * 1024
 /** Number of acknowledgements requested per window. */
 const SLICES = 8
 /** About one packet. Smaller slices would waste the link on headers. */
@@ -49,9 +51,9 @@ export class SendWindow {
     return Math.max(SLICE_BYTES_MIN, Math.ceil(this.#bytes / SLICES))
   }
 
-  /** Whether a frame of this size can be sent now, in one piece. */
-  admits(bytes: number): boolean {
-    return this.hasRoom && (bytes <= this.sliceBytes || this.#bytes === WINDOW_BYTES_MAX)
+  /** Whether a frame of this size is sent in one piece. Splitting costs a copy at each end, which only a small window justifies. */
+  fitsWhole(bytes: number): boolean {
+    return bytes <= this.sliceBytes || (this.#bytes >= FAST_WINDOW_BYTES && bytes <= this.#bytes)
   }
 
   /** Call when there is new data to send. Resets the window if the channel has been idle. */
@@ -91,7 +93,11 @@ export class SendWindow {
     const fitting = (inFlightBytes * targetMs) / roundTripMs
     // Change in proportion to the delivered bytes, so that neither a token bucket's burst nor one retransmission is mistaken for the rate.
     if (roundTripMs > targetMs) this.#resize(Math.min(this.#bytes, Math.max(fitting, this.#bytes - delivered / 2)))
-    else if (isLimited && fitting > this.#bytes) this.#resize(Math.min(fitting, this.#bytes + delivered))
+    else if (isLimited && fitting > this.#bytes) {
+      // Grow faster once more data has arrived quickly than the burst of a token bucket would explain.
+      const isFast = inFlightBytes >= FAST_WINDOW_BYTES && roundTripMs < targetMs / 4
+      this.#resize(Math.min(fitting, this.#bytes + delivered * (isFast ? SLICES : 1)))
+    }
     if (nowMs - this.#measuredMs < REMEASURE_MS) return
     // Other traffic may have lengthened the round trip. Without a new measurement, this channel would keep yielding to that traffic.
     this.#isDraining = this.#acknowledged < this.#sent

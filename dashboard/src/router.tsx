@@ -103,6 +103,11 @@ const events = createRoute({
   validateSearch: (search: Record<string, unknown>) => pickStrings(search, ['view', 'kind', 'node', 'service']),
   component: lazyRouteComponent(() => import('./pages/events.tsx'), 'EventsPage'),
 })
+const tasks = createRoute({
+  getParentRoute: () => root,
+  path: '/tasks',
+  component: lazyRouteComponent(() => import('./pages/tasks.tsx'), 'TasksPage'),
+})
 const people = createRoute({
   getParentRoute: () => root,
   path: '/people',
@@ -127,6 +132,7 @@ export const router = createRouter({
     updates,
     certificates,
     events,
+    tasks,
     people,
     settings,
   ]),

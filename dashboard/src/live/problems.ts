@@ -65,11 +65,9 @@ function signalsOf({ attention, nodes }: Facts, firing: readonly Alert[]): Signa
   return [...present, ...others]
 }
 
-/**
- * Whether the problem behind a firing alert has already cleared. An alert keeps firing for a while after its problem clears. If there is no
- * other information about the problem, it is assumed to last as long as the alert.
- */
-function isGone({ id, node_id: nodeId }: Alert, nodes: readonly LiveNode[]): boolean {
+/** Whether the problem behind a firing alert has already cleared. An alert keeps firing for a while after its problem clears. */
+function isGone({ id, node_id: nodeId, is_cleared: isCleared }: Alert, nodes: readonly LiveNode[]): boolean {
+  if (isCleared) return true
   if (id.startsWith('node/')) return nodes.find((node) => node.node_id === nodeId)?.status === 'alive'
   return /^(service|disk|certificate|clock|gateway)\/[^/]+$|^(host|certificate\/host|tasks|backlog)\//.test(id)
 }
@@ -146,7 +144,7 @@ function serviceWords(
   if (group.every((sign) => sign.isGone)) return undefined
   if (summary && summary.wanted > 0 && summary.healthy === 0) return { note: 'is down', state: 'down' }
   // A job has no desired instances between runs.
-  if (group.some(({ id }) => id.endsWith('/ends'))) {
+  if (group.some(({ id, isGone }) => id.endsWith('/ends') && !isGone)) {
     return summary?.wanted === 0 ? { note: 'keeps failing' } : { note: 'keeps restarting', state: 'restarting' }
   }
   if (summary && summary.running < summary.wanted)
@@ -194,7 +192,8 @@ function failingNodes(service: string, told: string | undefined, all: ClusterVie
 function worstFirst(a: Problem, b: Problem): number {
   const rank = (trouble: Problem): number =>
     (isQuiet(trouble) ? 4 : 0) + (trouble.tone === 'bad' ? 0 : 2) + (trouble.service === undefined ? 1 : 0)
-  return rank(a) - rank(b) || ((a.since ?? '') < (b.since ?? '') ? -1 : 1)
+  const isDown = ({ state }: Problem): number => Number(state === 'down')
+  return rank(a) - rank(b) || isDown(b) - isDown(a) || ((a.since ?? '') < (b.since ?? '') ? -1 : 1)
 }
 
 /** Returns the problem of a service, or of a node that it depends on. */
@@ -202,7 +201,12 @@ export function problemOfService(troubles: readonly Problem[], service: string):
   return troubles.find(({ service: own, hitServices }) => own === service || hitServices.includes(service))
 }
 
-/** Returns the problem of a node, or of a service that runs on it. */
+/** Returns the nodes that have a problem of their own that needs attention. */
+export function nodesWithProblems(troubles: readonly Problem[]): string[] {
+  return [...new Set(troubles.flatMap((trouble) => (isQuiet(trouble) ? [] : (trouble.node ?? []))))]
+}
+
+/** Returns the node's own problem. A service that fails on a node is not a problem of that node. */
 export function problemOfNode(troubles: readonly Problem[], node: string): Problem | undefined {
-  return troubles.find((trouble) => trouble.node === node) ?? troubles.find(({ places }) => places.includes(node))
+  return troubles.find((trouble) => trouble.node === node)
 }

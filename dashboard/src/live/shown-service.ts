@@ -49,7 +49,25 @@ function summaryOf({ deployment, wanted, running, healthy }: DeploymentStatus): 
 export function isUnhealthy({ tone, trouble, isBuiltIn }: ShownService): boolean {
   // Built-in services lose instances whenever a node is down. That is reported as a problem of the node, not of the service.
   if (isBuiltIn && trouble?.service === undefined) return false
-  return (tone === 'bad' || tone === 'warn') && !(trouble && isQuiet(trouble))
+  return (tone === 'bad' || tone === 'warn') && !(trouble && !trouble.isGone && isQuiet(trouble))
+}
+
+/** Returns a problem for each failed service that no alert or report covers, such as a job whose last run failed. */
+export function unreportedProblems(services: readonly ShownService[]): Problem[] {
+  return services
+    .filter((service) => isUnhealthy(service) && service.tone === 'bad' && !service.trouble)
+    .map(({ name, status, reason }) => {
+      const note = status?.job ? 'failed in its last run' : 'is down'
+      const facts = { id: `service/${name}`, service: name, name, headline: `${name} ${note}`, note, detail: reason }
+      return {
+        ...facts,
+        tone: 'bad',
+        state: status?.job ? undefined : 'down',
+        hitServices: [],
+        places: [],
+        isGone: false,
+      }
+    })
 }
 
 function stateOf(
@@ -73,6 +91,9 @@ function stateOf(
       return { tone, word: `${counts}, ${isRestarting ? 'restarting' : healthy === 0 ? 'down' : lack}` }
     }
   }
+  // All instances are running, but their requests or calls are failing.
+  if (trouble?.service !== undefined && !trouble.isGone && healthy >= wanted)
+    return { tone: trouble.tone, word: `${counts}, failing` }
   if (healthy >= wanted) return { tone: 'ok', word: counts }
   return { tone: healthy === 0 ? 'bad' : 'warn', word: counts }
 }

@@ -78,10 +78,7 @@ export function NodePage() {
       <div className="page">
         <Graphs node={node} trouble={trouble} />
         <div className="split">
-          <div className="stack">
-            <NodeServices node={node} />
-            <ShortLog of={{ node: nodeId }} />
-          </div>
+          <NodeServices node={node} />
           <div className="stack">
             <DiskUseSection nodeId={nodeId} />
             <Section title="Details">
@@ -89,6 +86,7 @@ export function NodePage() {
             </Section>
           </div>
         </div>
+        <ShortLog of={{ node: nodeId }} />
       </div>
     </>
   )

@@ -11,7 +11,8 @@ import { NodeState } from '../components/state.tsx'
 import { Ago } from '../components/time.tsx'
 import { visible } from '../components/visible-text.ts'
 import type { ClusterView } from '../live/cluster-view.ts'
-import { isQuiet, type Problem, problemOfNode } from '../live/problems.ts'
+import { usePending } from '../components/nodes/pending.tsx'
+import { isQuiet, nodesWithProblems, type Problem, problemOfNode } from '../live/problems.ts'
 import { useCluster, useLive } from '../live/use-live.ts'
 import { useProblems } from '../live/use-problems.ts'
 
@@ -23,20 +24,15 @@ export function NodesPage() {
   const isLoaded = useCluster((view) => view.isLoaded)
   const isAdmin = hasRole(session.me, 'admin')
   const troubles = useProblems()
+  const waiting = usePending().length
   if (!isLoaded) return <PageLoading />
   const members = nodes.filter(({ status }) => status !== 'left')
-  const silent = members.filter(({ status }) => status === 'dead')
+  const summary = summaryOf(members, troubles, waiting)
   return (
     <>
       <PageHeader
         title={counted(members.length, 'node')}
-        {...(silent.length > 0 && {
-          since: (
-            <span className="bad">
-              {silent.length === 1 ? `${silent[0]?.node_id} is` : `${silent.length} are`} not responding
-            </span>
-          ),
-        })}
+        {...(summary && { since: <span className={summary.tone}>{summary.text}</span> })}
       />
       <div className="page">
         <PendingNodes />
@@ -53,6 +49,22 @@ export function NodesPage() {
       </div>
     </>
   )
+}
+
+/** Counts the nodes that are down, have another problem or are awaiting approval. */
+function summaryOf(
+  members: readonly LiveNode[],
+  troubles: readonly Problem[],
+  waiting: number,
+): { tone: 'bad' | 'warn'; text: string } | undefined {
+  const dead = members.filter(({ status }) => status === 'dead').map(({ node_id: id }) => id)
+  const others = nodesWithProblems(troubles).filter((id) => !dead.includes(id)).length
+  const parts = [
+    ...(dead.length > 0 ? [`${dead.length === 1 ? `${dead[0]} is` : `${dead.length} are`} not responding`] : []),
+    ...(others > 0 ? [`${others} with ${others === 1 ? 'a problem' : 'problems'}`] : []),
+    ...(waiting > 0 ? [`${waiting} awaiting approval`] : []),
+  ]
+  return parts.length > 0 ? { tone: dead.length > 0 ? 'bad' : 'warn', text: parts.join(', ') } : undefined
 }
 
 /** Sort rank that puts nodes with problems first. Other nodes stay in name order. */
@@ -95,13 +107,10 @@ function columnsOf(metrics: ClusterView['metrics'], troubles: readonly Problem[]
       kind: 'wide grow',
       cell: ({ node_id }) => {
         const trouble = problemOfNode(troubles, node_id)
-        return (
-          trouble && (
-            <span className={trouble.tone}>
-              {visible(trouble.node === undefined ? trouble.headline : trouble.note.replace(/^is /, ''))}
-            </span>
-          )
-        )
+        if (trouble && !trouble.isGone)
+          return <span className={trouble.tone}>{visible(trouble.note.replace(/^is /, ''))}</span>
+        const failing = troubles.filter(({ places, isGone }) => !isGone && places.includes(node_id))
+        return <span className="muted">{failing.map(({ headline }) => visible(headline)).join(', ')}</span>
       },
     },
     { title: 'Role', kind: 'wide', cell: ({ role }) => role, sortBy: ({ role }) => role },

@@ -15,7 +15,7 @@ import { Mark, toneOf } from '../components/state.tsx'
 import { useNow } from '../components/time.tsx'
 import { ProblemHeader } from '../components/alerts/problem-header.tsx'
 import type { ClusterView } from '../live/cluster-view.ts'
-import { isUnhealthy, type ShownService } from '../live/shown-service.ts'
+import { isUnhealthy, type ShownService, unreportedProblems } from '../live/shown-service.ts'
 import { isQuiet, type Problem, problemOfNode } from '../live/problems.ts'
 import { useAlerts } from '../live/use-alerts.ts'
 import { useDeployments } from '../live/use-deployments.ts'
@@ -29,8 +29,9 @@ const ROWS_MAX = 12
 /** Overview page: the most important status as a headline, then a summary of the cluster. */
 export function OverviewPage() {
   const view = useCluster((view) => view)
-  const troubles = useProblems()
+  const reported = useProblems()
   const services = useServices()
+  const troubles = [...reported, ...unreportedProblems(services)]
   const pending = usePending()
   const deployments = useDeployments().data ?? []
   if (!view.isLoaded) return <PageLoading />
@@ -44,7 +45,7 @@ export function OverviewPage() {
       {first ? (
         <ProblemHeader
           trouble={first}
-          others={first.state === 'down' ? urgent.filter(({ state }) => state === 'down').length - 1 : 0}
+          others={urgent.slice(1)}
           status={statusOf(deployments, first.service)}
           hasWords
         />
@@ -62,7 +63,7 @@ export function OverviewPage() {
             title="Services"
             actions={
               <Link className="link" to="/services">
-                View all {services.length}
+                View all {services.filter(({ isBuiltIn }) => !isBuiltIn).length}
               </Link>
             }
           >
@@ -211,14 +212,13 @@ function nodeColumns(troubles: readonly Problem[], metrics: ClusterView['metrics
       cell: ({ node_id: nodeId, status }) => {
         const trouble = problemOfNode(troubles, nodeId)
         const tone = trouble && !isQuiet(trouble) ? trouble.tone : toneOf(status)
-        const isTold = status !== 'alive' || trouble?.service !== undefined
         return (
           <span className="state">
             <Mark tone={tone} />
             <Link to="/nodes/$nodeId" params={{ nodeId }} className="name">
               {nodeId}
             </Link>
-            {isTold && <span className="muted small">{status === 'alive' ? trouble?.service : status}</span>}
+            {status !== 'alive' && <span className="muted small">{status}</span>}
           </span>
         )
       },

@@ -11,6 +11,8 @@ import { type GraphGroup, GraphLanes, useMetricsHistory } from '../components/gr
 import { ServiceAddresses } from '../components/hosts/host-links.tsx'
 import { Instances } from '../components/services/instances.tsx'
 import { PageLoading } from '../components/loading.tsx'
+import { JobRuns } from '../components/services/job-runs.tsx'
+import { MoreMenu } from '../components/more-menu.tsx'
 import { Methods } from '../components/services/methods.tsx'
 import { RollBackButton, useHistory, VersionTable } from '../components/deploy/roll-back.tsx'
 import { RolloutProgress } from '../components/deploy/rollout.tsx'
@@ -132,17 +134,33 @@ function Head({
   const { trouble } = shown ?? {}
   const deployment = status?.deployment
   const isStopped = deployment?.is_stopped ?? false
-  const acts = status && (
+  const deployButton = status && <DeployButton service={name} status={status} />
+  const more = status && (
     <>
-      <DeployButton service={name} status={status} />
-      {!isStopped && <ScaleButton deployment={status.deployment} {...(status.data && { data: status.data })} />}
+      {!isStopped && !status.job && (
+        <ScaleButton deployment={status.deployment} {...(status.data && { data: status.data })} />
+      )}
       <MoveButton status={status} />
+      {!isStopped && <StopButton service={name} />}
     </>
   )
   const why = useWhy({ service: name })
-  const harms = status && !isStopped && <StopButton service={name} />
   if (trouble && !trouble.isGone && !isStopped) {
-    return <ProblemHeader trouble={trouble} status={status} crumb={SERVICES} acts={acts} harms={harms} />
+    return (
+      <ProblemHeader
+        trouble={trouble}
+        status={status}
+        crumb={SERVICES}
+        more={
+          more && (
+            <>
+              {deployButton}
+              {more}
+            </>
+          )
+        }
+      />
+    )
   }
   return (
     <PageHeader
@@ -164,12 +182,16 @@ function Head({
       acts={
         <>
           {status && (isStopped ? <StartButton service={name} look="main" /> : <RestartButton status={status} />)}
-          {acts}
-          {status && <RollBackButton service={name} />}
+          {deployButton}
           <WhyButton why={why} />
+          {status && (
+            <MoreMenu>
+              <RollBackButton service={name} />
+              {more}
+            </MoreMenu>
+          )}
         </>
       }
-      apart={harms}
     />
   )
 }
@@ -191,8 +213,10 @@ function Now({
   const history = useHistory(name, status !== undefined).data ?? []
   return (
     <>
+      {status && <JobRuns status={status} />}
+      <ShortLog of={{ service: name }} />
       <div className={status ? 'split' : ''}>
-        <ShortLog of={{ service: name }} />
+        <Instances service={name} status={status} />
         {status && (
           <Section title="Last change">
             {history.length === 0 ? (
@@ -203,7 +227,6 @@ function Now({
           </Section>
         )}
       </div>
-      <Instances service={name} status={status} />
       <Graphs
         name={name}
         shown={shown}

@@ -8,6 +8,7 @@ import { useLive } from '../../live/use-live.ts'
 import { useWhy } from '../../live/use-why.ts'
 import { versionsOf } from '../../live/version-history.ts'
 import { AlertButtons, alertNotes } from './alert-buttons.tsx'
+import { MoreMenu } from '../more-menu.tsx'
 import { PageHeader } from '../page-header.tsx'
 import { counted, duration, toUnixMs, shortTime, timeOfDay } from '../format.ts'
 import { reasonSentence } from './reason.ts'
@@ -20,28 +21,33 @@ import { remedyOf, WhyButton } from './why.tsx'
 /** If a problem starts within this time after a deployment, the deployment is the likely cause. */
 const AFTER_DEPLOY_MS = 3_600_000
 const RECENT_LINES = 2
+const OTHERS_MAX = 4
 const SUPERVISION = 'Services'
 
 /** Page header for a problem: what is wrong, for how long and why, the latest log lines, and actions to fix it. */
 export function ProblemHeader(props: {
   trouble: Problem
-  /** Number of other problems of the same severity. */
-  others?: number
+  /** Other problems to name in the header. */
+  others?: readonly Problem[]
   status: DeploymentStatus | undefined
   crumb?: { to: '/nodes' | '/services'; text: string }
   /** Additional buttons. Buttons for destructive actions (`harms`) are placed at the far end. */
   acts?: ReactNode
   harms?: ReactNode
+  /** Rarely used buttons, for a drop-down. If there is one, it also gets the alert's buttons and the rollback. */
+  more?: ReactNode
   hasWords?: boolean
 }) {
-  const { trouble, others = 0, status, crumb, acts, harms, hasWords = false } = props
+  const { trouble, others = [], status, crumb, acts, harms, more, hasWords = false } = props
   const { name, headline, service, node, since, tone, alert, hitServices } = trouble
   const { session } = useLive()
   const now = useNow()
   const why = useWhy({ service, node })
   const deploy = useDeployBefore(status, since)
   const notes = alert ? alertNotes(alert, now) : []
-  const title = others > 0 ? `${name} and ${others} more are down` : visible(headline)
+  const down = trouble.state === 'down' ? others.filter(({ state }) => state === 'down').length : 0
+  const title = down > 0 ? `${name} and ${down} more are down` : visible(headline)
+  const alertButtons = alert && <AlertButtons alert={alert} />
   const isOperator = hasRole(session.me, 'operator')
   // Skip the log lines in which the node reports the service's exit, because the header already shows that.
   const words = why?.logs.filter(({ logger_name: logger }) => logger !== SUPERVISION).slice(-RECENT_LINES) ?? []
@@ -89,15 +95,32 @@ export function ProblemHeader(props: {
           </Link>
           {service === undefined && acts}
           <WhyButton why={why} />
+          {more && (
+            <MoreMenu>
+              {alertButtons}
+              {service !== undefined && !deploy && <RollBackButton service={service} />}
+              {more}
+            </MoreMenu>
+          )}
         </>
       }
       apart={
         <>
-          {alert && <AlertButtons alert={alert} />}
+          {!more && alertButtons}
           {harms}
         </>
       }
     >
+      {others.length > 0 && (
+        <p className="lead">
+          Also:{' '}
+          {others
+            .slice(0, OTHERS_MAX)
+            .map((other) => visible(other.headline))
+            .join('; ')}
+          {others.length > OTHERS_MAX && `; and ${others.length - OTHERS_MAX} more`}.
+        </p>
+      )}
       {hasWords && words.length > 0 && (
         <div className="words words-short">
           {words.map((line) => (

@@ -8,7 +8,7 @@ import { RANGES, useRange } from '../../live/range.ts'
 import { Empty } from '../empty.tsx'
 import { toUnixMs } from '../format.ts'
 import { Graph } from './graph.tsx'
-import { Flag, Lanes, Shade } from './lanes.tsx'
+import { type Axis, Flag, Lanes, Shade } from './lanes.tsx'
 import { Segments } from '../segments.tsx'
 import { useNow } from '../time.tsx'
 
@@ -46,6 +46,8 @@ export interface Mark {
 /** How often the selected range is refetched. The newest points arrive over the live connection. */
 const HISTORY_EVERY_MS = 15_000
 const POINTS = 300
+/** Minimum distance between the labels of two markers, as a fraction of the axis. */
+const LABEL_GAP = 0.3
 
 interface HistoryByKind {
   node: NodeHistory
@@ -125,7 +127,7 @@ export function GraphLanes<A extends Point, B extends Point>(props: {
             end={end ?? (isCounter ? '' : `max ${graph.format(most)}`)}
           >
             {troubleMs !== undefined && troubleMs > axis.fromMs && <Shade fromMs={troubleMs} />}
-            {marks.map(({ atMs, text }) => (
+            {withSpacedLabels(marks, axis).map(({ atMs, text }) => (
               <Flag key={`${atMs}${text}`} atMs={atMs} text={index === 0 ? text : undefined} />
             ))}
           </Graph>
@@ -133,6 +135,20 @@ export function GraphLanes<A extends Point, B extends Point>(props: {
       })}
     </Lanes>
   )
+}
+
+/** Labels only the newest of several markers that are close together, and adds the number of the others to its label. */
+function withSpacedLabels(marks: readonly Mark[], { fromMs, toMs }: Axis): { atMs: number; text?: string }[] {
+  const groups: [Mark, ...Mark[]][] = []
+  for (const mark of marks.filter(({ atMs }) => atMs >= fromMs).sort((a, b) => b.atMs - a.atMs)) {
+    const group = groups.at(-1)
+    if (group && group[0].atMs - mark.atMs < (toMs - fromMs) * LABEL_GAP) group.push(mark)
+    else groups.push([mark])
+  }
+  return groups.flatMap(([{ atMs, text }, ...older]) => [
+    ...older.map((mark) => ({ atMs: mark.atMs })),
+    { atMs, text: older.length > 0 ? `${text} +${older.length}` : text },
+  ])
 }
 
 /** Returns a counter's increase since its first value. A decrease is treated as a counter reset. */

@@ -29,6 +29,15 @@ export const LogsIcon = () => (
     <path d="M2.5 4h11M2.5 8h7M2.5 12h9" strokeLinecap="round" />
   </Icon>
 )
+export const TasksIcon = () => (
+  <Icon>
+    <path
+      d="m2.5 4.5 1.3 1.3L6 3.3M8.5 4.5h5m-11 6.5 1.3 1.3L6 9.8M8.5 11h5"
+      strokeLinecap="round"
+      strokeLinejoin="round"
+    />
+  </Icon>
+)
 export const CertificatesIcon = () => (
   <Icon>
     <path d="M8 1.8 13 4v4c0 3-2.2 5.2-5 6.2C5.2 13.2 3 11 3 8V4z M5.8 8l1.6 1.6L10.4 6.5" strokeLinejoin="round" />

@@ -4,7 +4,9 @@ import { type CSSProperties, useEffect, useRef, useState } from 'react'
 import { hasRole } from '../../api/session.ts'
 import type { ClusterView } from '../../live/cluster-view.ts'
 import { usePageTitle } from '../../live/page-title.ts'
-import { isQuiet, type Problem, problemOfNode } from '../../live/problems.ts'
+import { isQuiet, nodesWithProblems, type Problem, problemOfNode } from '../../live/problems.ts'
+import { isUnhealthy, type ShownService } from '../../live/shown-service.ts'
+import { useServices } from '../../live/use-services.ts'
 import { useCluster, useLive } from '../../live/use-live.ts'
 import { useProblems } from '../../live/use-problems.ts'
 import { ClusterChart, type NodeBar } from './cluster-chart.tsx'
@@ -23,6 +25,7 @@ import {
   UsersIcon,
   ServicesIcon,
   SunIcon,
+  TasksIcon,
   UpdatesIcon,
 } from './icons.tsx'
 import { usePending } from '../nodes/pending.tsx'
@@ -30,19 +33,20 @@ import { toneOf } from '../state.tsx'
 
 /** Navigation links. Phones show the first four and put the rest under "More". */
 const LINKS = [
-  { to: '/', text: 'Overview', icon: <OverviewIcon /> },
-  { to: '/services', text: 'Services', icon: <ServicesIcon /> },
-  { to: '/nodes', text: 'Nodes', icon: <NodesIcon /> },
-  { to: '/logs', text: 'Logs', icon: <LogsIcon /> },
-  { to: '/events', text: 'Events', icon: <EventsIcon /> },
-  { to: '/hosts', text: 'Hosts', icon: <HostsIcon /> },
-  { to: '/updates', text: 'Updates', icon: <UpdatesIcon /> },
-  { to: '/certificates', text: 'Certificates', icon: <CertificatesIcon /> },
-  { to: '/people', text: 'Users', icon: <UsersIcon /> },
+  { to: '/', key: '1', text: 'Overview', icon: <OverviewIcon /> },
+  { to: '/services', key: '2', text: 'Services', icon: <ServicesIcon /> },
+  { to: '/nodes', key: '3', text: 'Nodes', icon: <NodesIcon /> },
+  { to: '/logs', key: '4', text: 'Logs', icon: <LogsIcon /> },
+  { to: '/events', key: '5', text: 'Events', icon: <EventsIcon /> },
+  { to: '/hosts', key: '6', text: 'Hosts', icon: <HostsIcon /> },
+  { to: '/tasks', key: 't', text: 'Tasks', icon: <TasksIcon /> },
+  { to: '/updates', key: '7', text: 'Updates', icon: <UpdatesIcon /> },
+  { to: '/certificates', key: '8', text: 'Certificates', icon: <CertificatesIcon /> },
+  { to: '/people', key: '9', text: 'Users', icon: <UsersIcon /> },
 ] as const
 const ON_PHONE = 4
 /** Number of navigation links that are used daily. They come first, and a gap separates them from the other links. */
-const DAILY = 6
+const DAILY = 7
 
 /** Layout of every page: navigation, cluster status and connection status. */
 export function Shell() {
@@ -56,7 +60,7 @@ export function Shell() {
   const [isOpen, setOpen] = useState(false)
   usePageTitle(name, bad, !isKnown ? 'off' : bad > 0 ? 'bad' : urgent.length > 0 ? 'warn' : 'ok')
   useKeys(() => setHelping(true))
-  const needs = badgesOf(urgent, usePending().length)
+  const needs = badgesOf(useServices(), urgent, usePending().length)
   const links = LINKS.filter(({ to }) => to !== '/people' || hasRole(session.me, 'admin'))
   return (
     <div className="shell">
@@ -70,15 +74,15 @@ export function Shell() {
       >
         <Brand name={name} troubles={urgent} />
         <nav className="nav-links" aria-label="Pages">
-          {links.map(({ to, text, icon }, index) => (
+          {links.map(({ to, key, text, icon }, index) => (
             <Link
               key={to}
               to={to}
               className={`nav-link ${index >= ON_PHONE ? 'nav-late' : ''} ${index === DAILY ? 'nav-gap' : ''}`}
               style={{ '--from-below': links.length - index } as CSSProperties}
               activeOptions={{ exact: to === '/' }}
-              title={`${text} (${index + 1})`}
-              aria-keyshortcuts={String(index + 1)}
+              title={`${text} (${key})`}
+              aria-keyshortcuts={key}
               {...(needs[to] && { 'aria-description': `${needs[to].count} need attention` })}
             >
               {icon}
@@ -99,8 +103,8 @@ export function Shell() {
       </main>
       <Dialog title="Keyboard shortcuts" isOpen={isHelping} onClose={() => setHelping(false)}>
         <dl className="facts">
-          {links.map(({ text }, index) => (
-            <KeyRow key={text} keys={String(index + 1)} what={text} />
+          {links.map(({ key, text }) => (
+            <KeyRow key={text} keys={key} what={text} />
           ))}
           <KeyRow keys="/" what="Search this page, or open the logs" />
           <KeyRow keys="?" what="Show this list" />
@@ -117,15 +121,20 @@ interface Badge {
   tone: 'bad' | 'warn'
 }
 
-/** Returns the badge for each navigation link. A badge counts problems and nodes that are awaiting approval. */
-function badgesOf(urgent: readonly Problem[], waiting: number): Record<string, Badge | undefined> {
-  const need = (count: number, troubles: readonly Problem[]): Badge | undefined =>
-    count === 0 ? undefined : { count, tone: troubles.some(({ tone }) => tone === 'bad') ? 'bad' : 'warn' }
-  const ofServices = urgent.filter(({ service }) => service !== undefined)
-  const ofNodes = urgent.filter(({ service }) => service === undefined)
-  // Match the count on the Services page, which includes services that lost instances to a dead node.
-  const broken = new Set(urgent.flatMap(({ service, hitServices }) => service ?? hitServices))
-  return { '/services': need(broken.size, ofServices), '/nodes': need(ofNodes.length + waiting, ofNodes) }
+/** Returns the badge for each navigation link. Each count is the one in that page's heading. */
+function badgesOf(
+  services: readonly ShownService[],
+  urgent: readonly Problem[],
+  waiting: number,
+): Record<string, Badge | undefined> {
+  const need = (count: number, items: readonly { tone: string }[]): Badge | undefined =>
+    count === 0 ? undefined : { count, tone: items.some(({ tone }) => tone === 'bad') ? 'bad' : 'warn' }
+  const unhealthy = services.filter(isUnhealthy)
+  const ofNodes = urgent.filter(({ node }) => node !== undefined)
+  return {
+    '/services': need(unhealthy.length, unhealthy),
+    '/nodes': need(nodesWithProblems(urgent).length + waiting, ofNodes),
+  }
 }
 
 function Count({ count, tone }: Partial<Badge>) {

@@ -255,6 +255,7 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     ['/updates', 'Updates', 'Cannot find module'],
     ['/certificates', 'Certificates', 'worker-porto-9'],
     ['/settings', 'Your account', '10.20.7.31'],
+    ['/tasks', '1 task', 'mail/send'],
     ['/people', 'Users', 'grace@example.org'],
     ['/events', 'Events', 'shop 2.5.0 is deployed'],
   ]
@@ -446,6 +447,7 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
 
   await t.test('warns before scaling a stateful service, and moves it with its data', async (t) => {
     const { page } = await enter(t, browser, stub, '/services/payments')
+    await page.getByText('More actions').click()
     await page.getByRole('button', { name: 'Scale…' }).click()
     const dialog = page.getByRole('dialog')
     await dialog.getByLabel('Instances').fill('3')
@@ -464,8 +466,48 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     ])
   })
 
+  await t.test('edits variables and sets a secret', async (t) => {
+    const { page } = await enter(t, browser, stub, '/services/shop?tab=settings')
+    const dialog = page.getByRole('dialog')
+    const submit = async (button: string, fields: Record<string, string>, confirm = 'Save and redeploy') => {
+      await page.getByRole('button', { name: button }).click()
+      for (const [label, text] of Object.entries(fields)) await dialog.getByLabel(label, { exact: true }).fill(text)
+      await dialog.getByRole('button', { name: confirm }).click()
+      await dialog.waitFor({ state: 'detached' })
+    }
+    await submit('Edit…', { Value: 'debug' })
+    await submit('Add variable…', { Name: 'GREETING', Value: 'a\nb' })
+    await submit('Remove…', {}, 'Remove')
+    await submit('Set…', { 'New value': 'hunter2' })
+    assert.deepEqual(stub.acts.splice(0), [
+      'PUT /api/deployments/shop {"env":{"LOG_LEVEL":"debug"}}',
+      'PUT /api/deployments/shop {"env":{"GREETING":"a\\nb"}}',
+      'PUT /api/deployments/shop {"env":{"LOG_LEVEL":null}}',
+      'PUT /api/secrets/shop-card-key {"value":"hunter2"}',
+    ])
+    await page.getByRole('button', { name: 'Set…' }).click()
+    await dialog.getByText('is redeployed: shop, payments').waitFor()
+    assert.equal(await dialog.getByLabel('New value').inputValue(), '')
+  })
+
+  await t.test('retries and drops tasks, and names the nodes whose tasks are unknown', async (t) => {
+    const { page } = await enter(t, browser, stub, '/tasks')
+    await page.getByText('The tasks on worker-lisbon-1 are unknown').waitFor()
+    const dialog = page.getByRole('dialog')
+    for (const name of ['Retry', 'Drop all dead-lettered…']) {
+      await page.getByRole('button', { name, exact: true }).click()
+      await dialog.getByRole('button', { name: name.replace('…', '') }).click()
+      await dialog.waitFor({ state: 'detached' })
+    }
+    assert.deepEqual(
+      stub.acts.splice(0).map((act) => act.replace(/.*"method":/, '')),
+      ['"system/retry_tasks","params":{"number":17}}', '"system/drop_tasks","params":{}}'],
+    )
+  })
+
   await t.test('scales a service after confirmation and calls a method', async (t) => {
     const { page } = await enter(t, browser, stub, '/services/shop')
+    await page.getByText('More actions').click()
     await page.getByRole('button', { name: 'Scale' }).click()
     const dialog = page.getByRole('dialog')
     await dialog.getByLabel('Instances').fill('6')

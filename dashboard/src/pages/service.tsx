@@ -215,9 +215,9 @@ function Now({
     <>
       {status && <JobRuns status={status} />}
       <ShortLog of={{ service: name }} />
-      <div className={status ? 'split' : ''}>
-        <Instances service={name} status={status} />
-        {status && (
+      <Instances service={name} status={status} />
+      {status && (
+        <div className="split">
           <Section title="Last change">
             {history.length === 0 ? (
               <Empty title="No changes yet" />
@@ -225,8 +225,8 @@ function Now({
               <VersionTable history={history} then={rollbackTarget(history)} />
             )}
           </Section>
-        )}
-      </div>
+        </div>
+      )}
       <Graphs
         name={name}
         shown={shown}

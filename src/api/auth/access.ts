@@ -172,7 +172,7 @@ export const ACCESS = {
   'POST /api/artifacts': OPERATORS,
   'PUT /api/artifacts/{digest}': OPERATORS,
   'GET /api/secrets': OPERATORS, // names, never values
-  'PUT /api/secrets/{name}': ADMINS,
+  'PUT /api/secrets/{name}': OPERATORS, // operators: only secrets that a service uses
   'DELETE /api/secrets/{name}': ADMINS,
 
   // Admins decide which machines accept external requests. Operators decide which service each host routes to.

@@ -1,6 +1,8 @@
 import { SECRET, SECRETS } from './schemas.ts'
 import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import { z } from 'zod'
+import { RpcError } from '../../base/errors.ts'
+import { accessRoleOf } from '../auth/access.ts'
 import { principalLabel } from '../../base/identity.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
@@ -38,14 +40,24 @@ export function registerSecretRoutes(app: App, needs: RouteNeeds): void {
     schema: {
       operationId: 'setSecret',
       summary: 'Set a secret; the services that use it are updated one at a time',
-      description: 'The value is sent only in the body, so it never appears in request logs.',
+      description:
+        'The value is sent only in the body, so it never appears in request logs. An operator may set only a secret that a service uses.',
       tags,
       params: PARAMS,
       body: SET_SECRET_BODY,
       response: responses({ 200: SECRET }),
     },
-    handler: async ({ params: { name }, body: { value }, caller }) =>
-      toSnakeCase(await secrets().set(name, value, principalLabel(caller))),
+    handler: async ({ params: { name }, body: { value }, caller }) => {
+      // An operator already controls everything that a service receives. The other secrets may be the cluster's own, such as backup credentials.
+      const isUsed = secrets()
+        .list()
+        .some((secret) => secret.name === name && secret.usedBy.length > 0)
+      if (!isUsed && accessRoleOf(caller) !== 'admin') {
+        const message = `No service uses the secret ${name}, so only an admin may set it`
+        throw new RpcError('P2P_RPC_ACCESS_DENIED', message, { secret: name })
+      }
+      return toSnakeCase(await secrets().set(name, value, principalLabel(caller)))
+    },
   })
 
   app.route({

@@ -25,6 +25,8 @@ const PAGES: Record<string, [path: string, cluster: Partial<StubOptions>]> = {
   host: ['/hosts?host=pay.harbour.example', BAD],
   logs: ['/logs', BAD],
   moment: [`/logs?at=${new Date(Date.now() - 12_000).toISOString()}`, BAD],
+  variables: ['/services/shop?tab=settings', BAD],
+  tasks: ['/tasks', BAD],
   updates: ['/updates', BAD],
   certificates: ['/certificates', CALM],
   events: ['/events', BAD],

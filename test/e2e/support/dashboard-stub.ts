@@ -538,6 +538,7 @@ const deployment = (generation: number, version: string, secondsAgo: number, rea
   at_ms: NOW_MS - secondsAgo * 1000,
   reason,
   config: { page_size: generation === 7 ? 50 : 20, currency: 'EUR' },
+  env_names: ['LOG_LEVEL'],
   secrets: { card_key: 'shop-card-key' },
   granted: { net: true, child_process: false, read: [], write: [] },
   placement: { labels: { disk: 'ssd' } },
@@ -1093,7 +1094,8 @@ export async function startDashboardStub(t: Cleanup, chosen: Partial<StubOptions
     if (!isKnown(request)) return json(401, { code: 'P2P_RPC_AUTHENTICATION_REQUIRED', detail: 'Run "p2p login"' })
     if (request.method !== 'GET') {
       if (!isQuestion(pathname, body)) acts.push(`${request.method} ${pathname} ${body}`.trim())
-      if (pathname === '/rpc') return json(200, { jsonrpc: '2.0', id: 1, result: rpcResult(body) })
+      if (pathname === '/rpc')
+        return json(200, { jsonrpc: '2.0', id: 1, result: rpcResult(body, searchParams.get('node')) })
       if (pathname.endsWith('/plan')) return json(200, PLAN)
       if (pathname === '/auth/totp') {
         return json(200, {
@@ -1113,6 +1115,9 @@ export async function startDashboardStub(t: Cleanup, chosen: Partial<StubOptions
       if (pathname === '/api/tokens') return json(201, { token: 'P2PJ1-join-token', facts: {} })
       return json(200, {})
     }
+    if (pathname.endsWith('/env')) return json(200, { env: { LOG_LEVEL: 'info' } })
+    if (pathname === '/api/secrets')
+      return json(200, { secrets: [{ name: 'shop-card-key', used_by: ['shop', 'payments'] }] })
     if (pathname === '/api/logs') return json(200, logPage(written, searchParams))
     if (pathname === '/api/events') {
       const kind = searchParams.get('kind')
@@ -1251,10 +1256,19 @@ function logPage(written: readonly StubLine[], query: URLSearchParams): object {
 
 /** Requests that use POST but change nothing. */
 function isQuestion(pathname: string, body: string): boolean {
-  return pathname.endsWith('/plan') || (pathname === '/rpc' && /get_upgrade|describe_service|get_disk_use/.test(body))
+  return (
+    pathname.endsWith('/plan') ||
+    (pathname === '/rpc' && /get_upgrade|describe_service|get_disk_use|list_tasks/.test(body))
+  )
 }
 
-function rpcResult(body: string): unknown {
+function rpcResult(body: string, node: string | null): unknown {
+  if (body.includes('list_tasks')) {
+    const task = { task: `${node}:17`, state: 'aside', method: 'mail/send', attempts: 20, reason: 'Mailbox full' }
+    const tasks = node === 'worker-berlin-1' ? [{ ...task, added_at_ms: NOW_MS - DAY_MS, next_at_ms: 0 }] : []
+    return { waiting: 0, aside: tasks.length, tasks }
+  }
+  if (/(retry|drop)_tasks/.test(body)) return { changed: 1 }
   if (body.includes('get_upgrade')) return null
   if (body.includes('describe_service')) return SHOP_DETAILS
   if (body.includes('get_disk_use')) return DISK_USE

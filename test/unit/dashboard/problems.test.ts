@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Alerts, LiveNode } from '../../../src/api/types.ts'
 import type { Attention, ServiceSummary } from '../../../dashboard/src/live/cluster-view.ts'
-import { problemsOf } from '../../../dashboard/src/live/problems.ts'
+import { problemOfNode, problemsOf } from '../../../dashboard/src/live/problems.ts'
 
 const service = (name: string, wanted: number, healthy: number, running = healthy): ServiceSummary => ({
   name,
@@ -119,5 +119,28 @@ test('builds the headline from `brief`, regardless of the title', () => {
       ['app-2 is not responding', 'is not responding'],
       ['app-1’s disk is 91 % full', 'disk is 91 % full'],
     ],
+  )
+})
+
+test("does not count a service's failure as a problem of its node", () => {
+  const attention: Attention[] = [
+    { id: 'service/shop', severity: 'error', title: '', service: 'shop', node_id: 'app-1' },
+  ]
+  const found = troubles({ attention, services: [service('shop', 1, 0)], nodes: [node('app-1', 'alive', ['shop'])] })
+  assert.deepEqual([found[0]?.places, problemOfNode(found, 'app-1')], [['app-1'], undefined])
+})
+
+test('treats a cleared alert as gone, and lists a service that is down first', () => {
+  const found = troubles({
+    services: [service('a', 1, 1), service('b', 1, 1), service('c', 1, 0)],
+    alerts: [alert('service/a/ends', 'Service a is in a crash loop', { service: 'a', is_cleared: true })],
+    attention: [
+      { id: 'service/b/calls', severity: 'error', title: '', service: 'b', since: '2026-11-12T03:00:00Z' },
+      { id: 'service/c', severity: 'error', title: '', service: 'c', since: '2026-11-12T04:00:00Z' },
+    ],
+  })
+  assert.deepEqual(
+    found.map(({ name, isGone }) => `${name} ${isGone}`),
+    ['c false', 'b false', 'a true'],
   )
 })

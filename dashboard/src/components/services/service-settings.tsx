@@ -1,19 +1,25 @@
 import type { DeploymentStatus } from '../../../../src/api/types.ts'
+import { hasRole } from '../../api/session.ts'
+import { useLive } from '../../live/use-live.ts'
+import { SetSecretButton } from './set-secret-button.tsx'
+import { Variables } from './variables.tsx'
 import { CopyButton } from '../copy-button.tsx'
 import { DataTable } from '../data-table.tsx'
 import { Empty } from '../empty.tsx'
 import { Facts, Section } from '../section.tsx'
 import { visible } from '../visible-text.ts'
 
-/** The configuration, secret names, permissions and placement of a deployed service. */
+/** The variables, configuration, secret names, permissions and placement of a deployed service. */
 export function ServiceSettings({ deployment }: Pick<DeploymentStatus, 'deployment'>) {
   const { config, secrets, granted, placement, reserve, count, job, artifact, service } = deployment
   const settings = Object.entries(config ?? {})
   const names = Object.entries(secrets ?? {})
   const labels = Object.entries(placement?.labels ?? {})
   const change = `p2p deploy ./${service} --config settings.yaml`
+  const isOperator = hasRole(useLive().session.me, 'operator')
   return (
     <>
+      <Variables deployment={deployment} />
       <Section title="Configuration" note={`${settings.length}`}>
         <DataTable
           label="Configuration"
@@ -44,11 +50,12 @@ export function ServiceSettings({ deployment }: Pick<DeploymentStatus, 'deployme
           columns={[
             { title: 'Name in service', cell: ([name]) => <span className="name">{visible(name)}</span> },
             { title: 'Cluster secret', kind: 'grow', cell: ([, secret]) => visible(secret) },
+            { title: '', kind: 'num', cell: ([, secret]) => isOperator && <SetSecretButton name={secret} /> },
           ]}
         />
         <p className="muted">
-          Secret values are never shown. <code>p2p secrets set NAME</code> updates a secret and restarts the services
-          that use it.
+          Secret values are never shown. To give the service another secret, redeploy it with{' '}
+          <code>--secret NAME=secret</code>.
         </p>
       </Section>
       <Section title="Permissions and placement">

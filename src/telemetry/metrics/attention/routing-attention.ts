@@ -129,7 +129,7 @@ function requestAttention(facts: HostFacts): Attention[] {
       detail: trouble.text,
       remedy: `Find the cause: p2p why ${host}. View the requests: p2p logs --host ${host} --level WARNING`,
       host,
-      ...(service !== undefined && { service }),
+      ...(service !== undefined && { service, brief: `is returning errors at ${host}` }),
     },
   ]
 }

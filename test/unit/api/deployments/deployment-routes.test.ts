@@ -514,3 +514,12 @@ test('services include their runtime state on this node', async () => {
   assert.deepEqual((await node.ask('/services', { token })).json().inventory.runtime, expected)
   assert.deepEqual((await node.ask('/services/inventory', { token })).json().runtime, expected)
 })
+
+test('an operator may set only a secret that a service uses', async () => {
+  const secrets = new StubSecrets()
+  await using node = await startStubNode({ secrets })
+  const init = { ...jsonBody({ value: 'new' }, 'PUT'), token: await node.tokenFor('operator') }
+  assert.equal((await node.ask('/api/secrets/shop%2Fdb', init)).status, 200)
+  assert.equal((await node.ask('/api/secrets/oidc%2Fclient', init)).status, 403)
+  assert.deepEqual([...secrets.values], [['shop/db', 'new']])
+})

@@ -180,3 +180,11 @@ test("preserves a problem's start time, and reports transient problems only once
     [new Date(NOW_MS + 12_000).toISOString()],
   )
 })
+
+test('reports a service if at least ten and at least half of its calls fail', () => {
+  const ids = (requests: number, failures: number) =>
+    attentionOf({ ...FINE, services: FINE.services.map((shop) => ({ ...shop, recent: { requests, failures } })) }).map(
+      ({ id }) => id,
+    )
+  assert.deepEqual([ids(9, 9), ids(21, 10), ids(20, 10)], [[], [], ['service/shop/calls']])
+})

@@ -1,0 +1,34 @@
+import { Textarea } from '@mantine/core'
+import { useQuery, useQueryClient } from '@tanstack/react-query'
+import { useRef } from 'react'
+import { call } from '../../api/http.ts'
+import { ConfirmButton } from '../confirm-button.tsx'
+import { visible } from '../visible-text.ts'
+
+/** Replaces a secret's value. The value exists only in the input field, so it is gone once the dialog closes. */
+export function SetSecretButton({ name }: { name: string }) {
+  const queries = useQueryClient()
+  const field = useRef<HTMLTextAreaElement>(null)
+  const { data } = useQuery({ queryKey: ['secrets'], queryFn: ({ signal }) => call('GET /api/secrets', { signal }) })
+  const users = data?.secrets.find((secret) => secret.name === name)?.used_by.join(', ')
+  const save = async (): Promise<void> => {
+    const value = field.current?.value ?? ''
+    if (value === '') throw new Error('Enter the new value.')
+    await call('PUT /api/secrets/{name}', { params: { name }, body: { value } })
+  }
+  return (
+    <ConfirmButton
+      text="Set…"
+      title={`Set secret ${visible(name)}`}
+      confirm="Save and redeploy"
+      look="link"
+      act={save}
+      onDone={() => void queries.invalidateQueries()}
+    >
+      <div className="form">
+        <Textarea label="New value" ref={field} spellCheck={false} autoComplete="off" data-autofocus />
+        <p>Every service that uses this secret is redeployed{users ? `: ${visible(users)}` : ''}.</p>
+      </div>
+    </ConfirmButton>
+  )
+}

@@ -1,0 +1,121 @@
+import { Textarea, TextInput } from '@mantine/core'
+import { useQuery } from '@tanstack/react-query'
+import { useState } from 'react'
+import type { DeploymentStatus } from '../../../../src/api/types.ts'
+import { call, messageOf } from '../../api/http.ts'
+import { hasRole } from '../../api/session.ts'
+import { useLive } from '../../live/use-live.ts'
+import { ConfirmButton } from '../confirm-button.tsx'
+import { type Column, DataTable } from '../data-table.tsx'
+import { Empty, ErrorMessage } from '../empty.tsx'
+import { Section } from '../section.tsx'
+import { visible } from '../visible-text.ts'
+import { useServiceAction } from './service-control.tsx'
+
+const REDEPLOYS = 'The service is redeployed with the change, and rolled back if it does not become healthy.'
+
+/** A deployment's environment variables. Operators see their values and can change them. */
+export function Variables({ deployment }: Pick<DeploymentStatus, 'deployment'>) {
+  const { service, generation, env_names: names = [] } = deployment
+  const isOperator = hasRole(useLive().session.me, 'operator')
+  const { onDone } = useServiceAction(service)
+  const { data, error } = useQuery({
+    queryKey: ['variables', service, generation],
+    queryFn: ({ signal }) => call('GET /api/deployments/{service}/env', { params: { service }, signal }),
+    enabled: isOperator && names.length > 0,
+  })
+  const values = new Map(Object.entries(data?.env ?? {}))
+  const columns: Column<string>[] = [
+    { title: 'Name', cell: (name) => <span className="name">{visible(name)}</span> },
+    {
+      title: 'Value',
+      kind: 'grow',
+      cell: (name) =>
+        isOperator ? (
+          <span className="mono">{visible(values.get(name) ?? '')}</span>
+        ) : (
+          <span className="muted">hidden</span>
+        ),
+    },
+    {
+      title: '',
+      kind: 'num',
+      cell: (name) =>
+        values.has(name) && (
+          <span className="buttons">
+            <SetVariableButton key={generation} service={service} name={name} value={values.get(name)} />
+            <ConfirmButton
+              text="Remove…"
+              title={`Remove ${visible(name)}`}
+              look="quiet"
+              isDangerous
+              act={() => setVariable(service, name, null)}
+              onDone={onDone}
+            >
+              {REDEPLOYS}
+            </ConfirmButton>
+          </span>
+        ),
+    },
+  ]
+  return (
+    <Section
+      title="Environment variables"
+      note={`${names.length}`}
+      actions={isOperator && <SetVariableButton key={generation} service={service} />}
+    >
+      {error && <ErrorMessage>{messageOf(error)}</ErrorMessage>}
+      <DataTable
+        label="Environment variables"
+        rows={names}
+        keyOf={(name) => name}
+        columns={columns}
+        empty={<Empty title="No variables" />}
+      />
+      <p className="muted">These variables override those in the manifest, which are not listed.</p>
+    </Section>
+  )
+}
+
+/** Edits a variable, or adds one if there is no `name`. */
+function SetVariableButton(props: { service: string; name?: string; value?: string | undefined }) {
+  const { service } = props
+  const { onDone } = useServiceAction(service)
+  const [name, setName] = useState(props.name ?? '')
+  const [value, setValue] = useState(props.value ?? '')
+  const isNew = props.name === undefined
+  return (
+    <ConfirmButton
+      text={isNew ? 'Add variable…' : 'Edit…'}
+      title={isNew ? 'Add a variable' : `Edit ${visible(name)}`}
+      confirm="Save and redeploy"
+      look="link"
+      act={() => setVariable(service, name.trim(), value)}
+      onDone={onDone}
+    >
+      <div className="form">
+        {isNew && (
+          <TextInput
+            label="Name"
+            value={name}
+            onChange={(event) => setName(event.currentTarget.value)}
+            data-autofocus
+          />
+        )}
+        <Textarea
+          label="Value"
+          description="Stored in the deployment's history. Use a secret for passwords and keys."
+          spellCheck={false}
+          value={value}
+          onChange={(event) => setValue(event.currentTarget.value)}
+          data-autofocus
+        />
+        <p>{REDEPLOYS}</p>
+      </div>
+    </ConfirmButton>
+  )
+}
+
+function setVariable(service: string, name: string, value: string | null): Promise<unknown> {
+  return call('PUT /api/deployments/{service}', { params: { service }, body: { env: { [name]: value } } })
+}

@@ -1,5 +1,5 @@
 import { Duplex } from 'node:stream'
-import type { Clock } from '../../base/time.ts'
+import type { Clock, Timer } from '../../base/time.ts'
 import { StreamWindow } from './stream-window.ts'
 import {
   CHANNEL_WINDOW_BYTES,
@@ -14,6 +14,12 @@ export const STREAM_FRAMES = { open: 1, accept: 2, data: 3, ack: 4, end: 5, rese
 
 /** Smaller amounts are acknowledged together with later data. */
 const ACK_BYTES_MIN = WINDOW_BYTES_MIN / 4
+/** Acknowledgements are at least this far apart, unless this many bytes were read. Each one costs the peer a system call. */
+const ACK_INTERVAL = { ms: 5, bytes: 128 * 1024 }
+/** While no more than this share of a window is in flight, the link is keeping up, and data is not treated as bulk. */
+const LIGHT_SHARE = 1 / 8
+/** How long a stream outlives its peer. Closing it discards the data that TLS has decrypted but not yet delivered. */
+const LINGER_MS = 1_000
 /** The most that a well-behaved sender has in flight on a stream with the minimum window. */
 const SMALL_BYTES_MAX = WINDOW_BYTES_MIN + FRAME_COST_BYTES
 
@@ -22,7 +28,7 @@ export interface StreamLink {
   readonly clock: Clock
   /** Unacknowledged bytes of all streams. */
   inFlight: number
-  send(type: number, id: number, body?: Uint8Array): void
+  send(type: number, id: number, body?: Uint8Array, isBulk?: boolean): void
   /** Counts bytes that wait for a reader. @returns the state of the channel's and the node's buffers */
   buffer(change: number): 'free' | 'congested' | 'full'
 }
@@ -37,6 +43,8 @@ export class ChannelStream extends Duplex {
   readonly #unread: Uint8Array[] = []
   #unreadBytes = 0
   #unacknowledged = 0
+  #acknowledgedMs = Number.NEGATIVE_INFINITY
+  #ackTimer: Timer | undefined
   #isReading = false
   #hasPeerEnded = false
   #isPeerGone = false
@@ -75,13 +83,17 @@ export class ChannelStream extends Duplex {
 
   /** Called when the other end is gone. If it finished writing first, its data can still be read. */
   lose(reason: Error): void {
+    if (this.#isPeerGone) return
     this.#isPeerGone = true
-    if (!this.#hasPeerEnded || this.readableEnded) this.destroy(this.#hasPeerEnded ? undefined : reason)
-    else {
-      this.#accepted.reject(reason)
-      this.once('end', () => this.destroy())
-      this.#flush()
+    if (!this.#hasPeerEnded) {
+      this.destroy(reason)
+      return
     }
+    const linger = (): void => void this.#link.clock.after(LINGER_MS, () => this.destroy())
+    if (this.readableEnded) linger()
+    else this.once('end', linger)
+    this.#accepted.reject(reason)
+    this.#flush()
   }
 
   override _write(bytes: Buffer, _encoding: string, done: () => void): void {
@@ -112,6 +124,7 @@ export class ChannelStream extends Duplex {
     const reason = error ?? new Error('the stream was closed')
     this.#accepted.reject(reason)
     this.#link.inFlight -= this.#window.inFlight
+    this.#ackTimer?.cancel()
     this.#unread.length = 0
     this.#count(-this.#unreadBytes)
     // As with a TCP socket, closing without an error lets the peer read what was already sent.
@@ -125,14 +138,20 @@ export class ChannelStream extends Duplex {
     if (!unsent) return
     const link = this.#link
     const nowMs = link.clock.nowMs()
+    const windowBytes = this.#window.bytes(nowMs)
     while (unsent.bytes.length > 0 && !this.#isPeerGone) {
       const shared = this.#window.inFlight + CHANNEL_WINDOW_BYTES - link.inFlight
-      const allowed = Math.max(WINDOW_BYTES_MIN, Math.min(this.#window.bytes(nowMs), shared))
+      const allowed = Math.max(WINDOW_BYTES_MIN, Math.min(windowBytes, shared))
       const length = Math.min(unsent.bytes.length, DATA_BYTES_MAX, allowed - this.#window.inFlight)
       if (length <= 0) return
       this.#window.sent(nowMs, length + FRAME_COST_BYTES)
       link.inFlight += length + FRAME_COST_BYTES
-      link.send(STREAM_FRAMES.data, this.#id, unsent.bytes.subarray(0, length))
+      link.send(
+        STREAM_FRAMES.data,
+        this.#id,
+        unsent.bytes.subarray(0, length),
+        link.inFlight > windowBytes * LIGHT_SHARE,
+      )
       unsent.bytes = unsent.bytes.subarray(length)
     }
     this.#unsent = undefined
@@ -163,16 +182,29 @@ export class ChannelStream extends Duplex {
 
   #deliver(bytes: Uint8Array): void {
     this.#unacknowledged += bytes.length + FRAME_COST_BYTES
-    if (this.#unacknowledged >= ACK_BYTES_MIN && !this.#isPeerGone) {
-      const ack = Buffer.allocUnsafe(5)
-      ack.writeUInt32BE(this.#unacknowledged)
-      ack[4] = Number(this.#link.buffer(0) !== 'free')
-      this.#unacknowledged = 0
-      this.#link.send(STREAM_FRAMES.ack, this.#id, ack)
-    }
+    this.#acknowledge()
     // `push` can call `_read` synchronously, and that request must not be overwritten.
     this.#isReading = false
     if (this.push(bytes)) this.#isReading = true
+  }
+
+  #acknowledge(): void {
+    if (this.destroyed || this.#isPeerGone || this.#unacknowledged < ACK_BYTES_MIN) return
+    const { clock } = this.#link
+    const waitMs = this.#acknowledgedMs + ACK_INTERVAL.ms - clock.nowMs()
+    if (waitMs > 0 && this.#unacknowledged < ACK_INTERVAL.bytes) {
+      this.#ackTimer ??= clock.after(waitMs, () => {
+        this.#ackTimer = undefined
+        this.#acknowledge()
+      })
+      return
+    }
+    const ack = Buffer.allocUnsafe(5)
+    ack.writeUInt32BE(this.#unacknowledged)
+    ack[4] = Number(this.#link.buffer(0) !== 'free')
+    this.#unacknowledged = 0
+    this.#acknowledgedMs = clock.nowMs()
+    this.#link.send(STREAM_FRAMES.ack, this.#id, ack)
   }
 
   #count(change: number): ReturnType<StreamLink['buffer']> {

@@ -6,7 +6,7 @@ import { CHANNEL_WINDOW_BYTES, FRAME_COST_BYTES, type StreamLimits, WINDOW_BYTES
 
 /** A frame starts with its type and the stream's ID. */
 const HEADER_BYTES = 5
-const IN_LANE: ReadonlySet<number> = new Set([STREAM_FRAMES.data, STREAM_FRAMES.end, STREAM_FRAMES.reset])
+const ORDERED: ReadonlySet<number> = new Set([STREAM_FRAMES.data, STREAM_FRAMES.end, STREAM_FRAMES.reset])
 /** Delay before sending again to a channel whose queue was full. */
 const RETRY_MS = 20
 /** Windows keep the number of delayed frames below this limit, unless the peer keeps opening streams without reading the replies. */
@@ -88,11 +88,11 @@ export class StreamTable implements StreamLink {
     else this.#needs.onStream(this.#add(id), body.toString('utf8', 0, 256))
   }
 
-  send(type: number, id: number, body?: Uint8Array): void {
+  send(type: number, id: number, body?: Uint8Array, isBulk = false): void {
     const header = Buffer.allocUnsafe(HEADER_BYTES)
     header[0] = type
     header.writeUInt32BE(id, 1)
-    if (this.#delayed.length === 0 && this.#trySend(header, body)) return
+    if (this.#delayed.length === 0 && this.#trySend(header, body, isBulk)) return
     const count = this.#delayed.push(Buffer.concat(body ? [header, body] : [header]))
     if (count === 1) this.clock.after(RETRY_MS, () => this.#sendDelayed())
     else if (count > DELAYED_MAX) this.#needs.channel.close('the peer does not read its streams')
@@ -132,11 +132,13 @@ export class StreamTable implements StreamLink {
   }
 
   /** @returns false if the channel's queue is full. Frames for a closed channel are dropped, because its streams are closed too */
-  #trySend(frame: Buffer, rest?: Uint8Array): boolean {
+  #trySend(frame: Buffer, rest?: Uint8Array, isBulk = true): boolean {
     try {
-      // Data is bulk traffic. The frames that close a stream share its lane, so that they do not overtake the data.
-      const lane = IN_LANE.has(frame[0] as number) ? frame.readUInt32BE(1) : undefined
-      this.#needs.channel.send('stream', frame, rest, lane)
+      const { channel } = this.#needs
+      const id = frame.readUInt32BE(1)
+      // A frame outside the lane would overtake the stream's earlier data.
+      const needsLane = ORDERED.has(frame[0] as number) && (isBulk || channel.lanes?.isSending('stream', id))
+      channel.send('stream', frame, rest, needsLane ? id : undefined)
       return true
     } catch (error) {
       return codeOf(error) !== 'P2P_TRANSPORT_OVERLOADED'

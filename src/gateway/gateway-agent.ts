@@ -12,11 +12,12 @@ import { SerialQueue } from '../base/serial-queue.ts'
 import { transactSteps } from '../base/transact-steps.ts'
 import { requireLeader, requireService } from '../deploy/index.ts'
 import { defineService, method, type ServiceDefinition } from '../service/index.ts'
-import type { Transport } from '../transport/index.ts'
+import { formatHostPort, type Transport } from '../transport/index.ts'
 import type { GatewayPlan, HostCertificate } from './contract/gateway-admin.ts'
 import type { GatewaySettings, ServiceNode } from './contract/gateway-settings.ts'
 import { DASHBOARD } from './dashboard-host.ts'
 import type { GatewayProcess } from './gateway-process.ts'
+import { forwardOwnGateway, type TunnelForwarderNeeds } from './tunnel/tunnel-forwarder.ts'
 import type { TunnelServer } from './tunnel/tunnel-server.ts'
 import { parseTarget } from './tunnel/tunnel-target.ts'
 
@@ -32,7 +33,8 @@ export interface GatewayAgentNeeds {
   recovery: Pick<Recovery, 'number'>
   process: GatewayProcess
   tunnels: TunnelServer
-  transport: Pick<Transport, 'address'>
+  transport: Pick<Transport, 'address' | 'onUpgrade' | 'facts'>
+  paths: TunnelForwarderNeeds['paths']
 }
 
 /** The gateway component that runs on every node. It is idle until a coordinator makes the node a gateway. */
@@ -118,6 +120,7 @@ class StoredGatewayAgent implements GatewayAgent {
 
   async start(): Promise<void> {
     const { store, membership, revocations } = this.#needs
+    forwardOwnGateway(this.#needs, membership.self().record.nodeId)
     const plan = await getJson<Omit<GatewayPlan, 'certificates'>>(store, PLAN)
     if (plan) {
       const entries = await store.range(CERTIFICATES)
@@ -184,11 +187,12 @@ class StoredGatewayAgent implements GatewayAgent {
 
   #settings(plan: GatewayPlan): GatewaySettings {
     const living = this.#needs.membership.members().filter(({ status }) => status === 'alive' || status === 'suspect')
+    const { host, port } = this.#needs.transport.address()
     const nodesOf = (service: string): ServiceNode[] =>
       living.flatMap(({ record: { nodeId, addresses: announced, services } }) => {
         // A machine without a network advertises no address but can still reach itself.
         const isAlone = announced.length === 0 && nodeId === plan.gateway.nodeId
-        const addresses = isAlone ? [`127.0.0.1:${this.#needs.transport.address().port}`] : announced
+        const addresses = isAlone ? [`127.0.0.1:${port}`] : announced
         if (service === DASHBOARD) return nodeId === plan.signIn?.coordinator ? { nodeId, addresses, version: '' } : []
         const record = services.find(({ name, health }) => name === service && TAKES_REQUESTS.has(health))
         return record ? { nodeId, addresses, version: record.version } : []
@@ -196,6 +200,7 @@ class StoredGatewayAgent implements GatewayAgent {
     return {
       cluster: this.#cluster,
       plan,
+      ownNodeAddress: formatHostPort(host === '::' || host === '0.0.0.0' ? '127.0.0.1' : host, port),
       addresses: this.#needs.membership
         .self()
         .record.addresses.map((address) => address.replace(/:\d+$/, `:${plan.gateway.httpsPort}`)),

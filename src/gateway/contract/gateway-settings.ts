@@ -11,6 +11,8 @@ export interface GatewaySettings {
   services: Readonly<Record<string, readonly ServiceNode[]>>
   /** `host:port` addresses at which other nodes can reach this gateway's HTTPS port. */
   addresses?: readonly string[]
+  /** `host:port` of the gateway's own node, which forwards connections to nodes that the gateway cannot dial. */
+  ownNodeAddress?: string
 }
 
 export interface ServiceNode {

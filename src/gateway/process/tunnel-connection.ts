@@ -1,16 +1,19 @@
 import { type ClientHttp2Session, type ClientHttp2Stream, connect } from 'node:http2'
 import { createInterface } from 'node:readline'
 import type { Duplex } from 'node:stream'
+import type { TLSSocket } from 'node:tls'
 import { messageOf, TransportError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/identity.ts'
-import { type Clock, delay } from '../../base/time.ts'
+import type { Clock } from '../../base/time.ts'
 import { connectToPeer, keepReading, raceAddresses, SessionProbe } from '../../transport/index.ts'
 import type { GatewaySettings, ServiceNode } from '../contract/gateway-settings.ts'
 import {
   CLIENT_TAG_HEADER,
   CONNECTION_WINDOW_BYTES,
   DRAINING_PATH,
+  FORWARD_PROTOCOL,
   INSTANCE_HEADER,
+  NODE_HEADER,
   PERMIT_HEADER,
   PINNED_HEADER,
   PORT_HEADER,
@@ -25,8 +28,11 @@ import { LivenessCheck } from './liveness-check.ts'
 import { TunnelWindows, WIDE_WINDOW_BYTES } from './tunnel-windows.ts'
 
 const DIAL_MS_MAX = 5_000
-/** If a node has not responded after this long, the gateway also asks the node to dial back. */
-const DIAL_BACK_DELAY_MS = 1_000
+/** Head start of dialling over dial-back, and of dial-back over forwarding. */
+const NEXT_WAY_DELAY_MS = 1_000
+/** How often a forwarded connection is checked for a direct alternative. */
+const DIRECT_RETRY_MS = 60_000
+const NEVER = new AbortController().signal
 /** Delay before the node's next address is tried in parallel. */
 const HEAD_START_MS = 250
 const CHECK_MS = 1_000
@@ -51,6 +57,12 @@ interface OpenTunnel {
    */
   isSticky: boolean
   pulse: LivenessCheck
+}
+
+interface Dialled {
+  session: ClientHttp2Session
+  /** Whether the connection runs through the gateway's own node. */
+  isForwarded: boolean
 }
 
 interface Connected {
@@ -123,8 +135,11 @@ export class TunnelConnection {
   }
 
   #connected(settings: GatewaySettings): Promise<Connected> {
-    if (this.#connection) return this.#connection
-    const connection = this.#dial(settings).then((session) => ({
+    return this.#connection ?? this.#use(this.#dial(settings, true), settings)
+  }
+
+  #use(dialling: Promise<Dialled>, settings: GatewaySettings): Promise<Connected> {
+    const connection = dialling.then(({ session }) => ({
       session,
       pulse: new LivenessCheck(session),
       windows: new TunnelWindows(session),
@@ -133,11 +148,23 @@ export class TunnelConnection {
     const forget = (): void => {
       if (this.#connection === connection) this.#connection = undefined
     }
-    connection.then(({ session }) => {
+    dialling.then(({ session, isForwarded }) => {
       session.once('close', forget)
       session.once('goaway', forget)
       this.#watch(session)
-      this.#watchDraining(session)
+      const draining = this.#watchDraining(session)
+      if (!isForwarded) return
+      const isCurrent = (): boolean => this.#connection === connection
+      const tryDirect = async (): Promise<void> => {
+        const direct = isCurrent() ? await this.#dial(settings, false).catch(() => undefined) : undefined
+        if (!direct || !isCurrent()) return direct?.session.close()
+        void this.#use(Promise.resolve(direct), settings)
+        // Open tunnels finish on the old connection.
+        draining.close()
+        session.close()
+      }
+      const retry = this.#clock.every(DIRECT_RETRY_MS, () => void tryDirect())
+      session.once('close', () => retry.cancel())
     }, forget)
     return connection
   }
@@ -151,69 +178,104 @@ export class TunnelConnection {
     session.once('close', () => timer.cancel())
   }
 
-  #watchDraining(session: ClientHttp2Session): void {
+  #watchDraining(session: ClientHttp2Session): ClientHttp2Stream {
     const stream = session.request({ ':method': 'GET', ':path': DRAINING_PATH })
     stream.on('error', () => {})
     const lines = createInterface({ input: stream })
     // readline re-emits the stream's errors, and an unhandled error would crash the process.
     lines.on('error', () => {})
     lines.on('line', this.#onDraining)
+    return stream
   }
 
   /**
-   * Dials the node. A node that does not respond may be behind NAT, so the gateway also asks it to dial back. Whichever connection is
-   * established first is used.
+   * Dials the node. A node that does not respond may be behind NAT, so the gateway also asks it to dial back, and finally goes through its own
+   * node. Whichever connection is established first is used.
    */
-  async #dial(settings: GatewaySettings): Promise<ClientHttp2Session> {
-    const ended = new AbortController()
-    const { signal } = ended
-    let isReached = false
-    const direct = this.#dialAddresses(settings, signal).then((session) => {
-      isReached = true
-      return session
-    })
-    const called = Promise.race([direct.catch(() => {}), delay(this.#clock, DIAL_BACK_DELAY_MS, signal)]).then(
-      async () => {
-        if (isReached) throw new Error('already connected')
-        return speakHttp2(await this.#dialBack(this.#node.nodeId, settings.addresses ?? [], signal))
-      },
-    )
+  async #dial(settings: GatewaySettings, mayForward: boolean): Promise<Dialled> {
+    const { nodeId } = this.#node
+    const { addresses = [], ownNodeAddress, plan } = settings
+    const ways = new Map<string, (signal: AbortSignal) => Promise<Duplex>>([
+      ['', (signal) => this.#dialAddresses(settings, signal)],
+      ['dial-back failed: ', (signal) => this.#dialBack(nodeId, addresses, signal)],
+    ])
+    const forward = (signal: AbortSignal): Promise<Duplex> => this.#dialThrough(ownNodeAddress ?? '', settings, signal)
+    if (mayForward && ownNodeAddress && nodeId !== plan.gateway.nodeId) ways.set('relaying failed: ', forward)
     try {
-      const first = await Promise.any([direct, called])
-      for (const other of [direct, called]) other.then((late) => late !== first && late.close()).catch(() => {})
-      return first
+      return await raceAddresses<Dialled, typeof forward>(
+        this.#clock,
+        [...ways.values()],
+        NEXT_WAY_DELAY_MS,
+        async (way, signal) => ({ session: speakHttp2(await way(signal)), isForwarded: way === forward }),
+        (late) => late.session.close(),
+        NEVER,
+      )
     } catch (error) {
-      throw noTunnel(this.#node, (error as AggregateError).errors.map(messageOf).join('; dial-back failed: '))
-    } finally {
-      ended.abort(new Error('another connection was faster'))
+      const { errors } = error as AggregateError
+      throw noTunnel(this.#node, [...ways.keys()].map((label, at) => label + messageOf(errors[at])).join('; '))
     }
   }
 
-  async #dialAddresses(
-    { cluster, plan: { identity } }: GatewaySettings,
-    ended: AbortSignal,
-  ): Promise<ClientHttp2Session> {
-    const { nodeId, addresses } = this.#node
-    // No revocation check is needed here: the gateway's node has already removed revoked nodes from the settings.
-    const trust = { credentials: { current: () => identity }, revocations: { isRevoked: () => false } }
+  async #dialAddresses(settings: GatewaySettings, ended: AbortSignal): Promise<Duplex> {
     try {
       return await raceAddresses(
         this.#clock,
-        addresses,
+        this.#node.addresses,
         HEAD_START_MS,
         async (address, signal) => {
           const inTime = AbortSignal.any([signal, AbortSignal.timeout(DIAL_MS_MAX)])
-          const expected = { cluster, nodeId, self: undefined }
-          const { socket } = await connectToPeer(address, expected, trust, inTime, ['http/1.1'])
-          return speakHttp2(await upgradeToTunnels(socket, { host: address }, inTime))
+          return upgradeToTunnels(
+            await connectTo(this.#node.nodeId, address, settings, inTime),
+            { host: address },
+            inTime,
+          )
         },
-        (late) => late.close(),
+        (late) => late.destroy(),
         ended,
       )
     } catch (error) {
       throw error instanceof AggregateError ? new Error(error.errors.map(messageOf).join('; ')) : error
     }
   }
+
+  async #dialThrough(address: string, settings: GatewaySettings, signal: AbortSignal): Promise<Duplex> {
+    const { nodeId } = this.#node
+    const inTime = AbortSignal.any([signal, AbortSignal.timeout(2 * DIAL_MS_MAX)])
+    const own = await connectTo(settings.plan.gateway.nodeId, address, settings, inTime)
+    const stream = await upgradeToTunnels(
+      own,
+      { host: address, [NODE_HEADER]: nodeId },
+      inTime,
+      FORWARD_PROTOCOL,
+    ).catch(() => {
+      throw new Error(
+        `no path to the node was found. To see why, run: p2p ping ${nodeId} --from ${settings.plan.gateway.nodeId}`,
+      )
+    })
+    try {
+      return await upgradeToTunnels(
+        await connectTo(nodeId, nodeId, settings, inTime, stream),
+        { host: address },
+        inTime,
+      )
+    } catch (error) {
+      stream.destroy()
+      throw error
+    }
+  }
+}
+
+async function connectTo(
+  nodeId: NodeId,
+  address: string,
+  { cluster, plan: { identity } }: GatewaySettings,
+  signal: AbortSignal,
+  stream?: Duplex,
+): Promise<TLSSocket> {
+  // No revocation check is needed here: the gateway's node has already removed revoked nodes from the settings.
+  const trust = { credentials: { current: () => identity }, revocations: { isRevoked: () => false } }
+  const expected = { cluster, nodeId, self: undefined }
+  return (await connectToPeer(address, expected, trust, signal, ['http/1.1'], stream)).socket
 }
 
 function speakHttp2(socket: Duplex): ClientHttp2Session {

@@ -13,6 +13,13 @@
 export const GATEWAY_SERVER_NAME = 'gateway.p2p.internal'
 export const TOKEN_HEADER = 'p2p-token'
 
+/*
+ * If neither side can dial the other, the gateway connects to its own node with this `Upgrade` protocol and names the target in the header
+ * below. The node copies the bytes to the target's port through its channels, and the gateway proceeds as if it had dialled that port.
+ */
+export const FORWARD_PROTOCOL = 'p2p-forward'
+export const NODE_HEADER = 'p2p-node'
+
 /** Path prefix of ACME HTTP-01 challenges (RFC 8555 section 8.3), followed by the token. */
 export const CHALLENGE_PATH = '/.well-known/acme-challenge/'
 

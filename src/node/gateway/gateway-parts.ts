@@ -53,6 +53,7 @@ export function createGatewayParts(
       process: gatewayProcess,
       tunnels: tunnelServer,
       transport,
+      paths: access.peers.paths,
       recovery: {
         get number() {
           return control.authority?.recovery.number ?? 0

@@ -120,8 +120,9 @@ export async function startTestGateway(
   const identity = { cluster, nodeId: 'edge-1', role: 'coordinator' } as const
   const process = new GatewayProcess({ clock, random, log }, gatewayLaunchCommand())
   const recovery = createRecovery({ store, clock, log })
+  const paths = { stream: () => Promise.reject(new Error('The node has no channels')) }
   const agent = createGatewayAgent(
-    { store: new MemoryStore(), recovery, log, membership, revocations, process, tunnels, transport },
+    { store: new MemoryStore(), recovery, log, membership, revocations, process, tunnels, transport, paths },
     { identity, softwareVersion: '0.0.0' },
   )
   process.onQuestion((_method, params, nodeId) => {

@@ -1,4 +1,5 @@
 import type { NodeId, NodeRole } from './identity.ts'
+import type { PeerPath } from './peer-paths.ts'
 
 /** A service as listed in a node record. */
 export interface ServiceRecord {
@@ -76,6 +77,8 @@ export interface NodeRecord {
   publicAddresses?: string[] | undefined
   /** Configured addresses at which this node has reached a coordinator, if they are not on that coordinator's interfaces. */
   seeds?: Seed[] | undefined
+  /** The live peers that the node cannot dial, and how it reaches them instead. */
+  paths?: PeerPath[]
   services: ServiceRecord[]
   /** Set if `services` was truncated because the record was full. */
   hasMoreServices?: true

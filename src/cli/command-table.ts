@@ -100,6 +100,12 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
       load: () => import('./commands/why.ts'),
     },
     {
+      name: 'ping',
+      usage: '[options] <node>',
+      summary: 'Show the network path and round-trip time between two nodes',
+      load: () => import('./commands/ping.ts'),
+    },
+    {
       name: 'alerts',
       usage: '',
       summary: 'List, acknowledge, silence and test alerts',

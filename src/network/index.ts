@@ -17,6 +17,7 @@ export {
 } from './gossip.ts'
 export { createMemberRevocations, type MemberRevocations, type RevocationSource } from './member-revocations.ts'
 export type { RecordPatch } from './own-record.ts'
+export { createPathMonitor } from './path-monitor.ts'
 export { createPathOptimiser, type PathOptimiserNeeds } from './path-optimiser.ts'
 export {
   createRecordSigner,

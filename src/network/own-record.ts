@@ -19,6 +19,7 @@ export type RecordPatch = Partial<
     | 'addresses'
     | 'publicAddresses'
     | 'seeds'
+    | 'paths'
     | 'services'
     | 'labels'
     | 'capacity'

@@ -10,6 +10,7 @@ import {
   SEEDS_MAX,
   SERVICES_MAX,
 } from '../base/member.ts'
+import { PATHS_MAX } from '../base/peer-paths.ts'
 import { canonicalJson } from '../base/canonical-json.ts'
 import type { RecordSigner, RecordVerifier } from './record-signature.ts'
 import { LIMITS } from './swim/limits.ts'
@@ -31,6 +32,16 @@ const nodeRecord = z.object({
   seeds: z
     .array(z.object({ address: z.string().max(300), nodeId: z.string().refine(isNodeId) }))
     .max(SEEDS_MAX)
+    .optional(),
+  paths: z
+    .array(
+      z.object({
+        nodeId: z.string().refine(isNodeId),
+        state: z.string().max(32),
+        relay: z.string().refine(isNodeId).optional(),
+      }),
+    )
+    .max(PATHS_MAX)
     .optional(),
   services: z
     .array(

@@ -1,5 +1,5 @@
 import { contextOfNode } from '../deploy/index.ts'
-import { createPathOptimiser } from '../network/index.ts'
+import { createPathMonitor, createPathOptimiser } from '../network/index.ts'
 import { systemClock as clock, systemRandom as random } from '../platform/index.ts'
 import { createLogShipper } from '../telemetry/index.ts'
 import { interfacesOf } from './membership/advertised-addresses.ts'
@@ -39,6 +39,7 @@ export async function startServices(
       addressesOf: (peerId) => gossip.get(peerId)?.record.addresses ?? [],
     }),
   )
+  await stack.start(createPathMonitor({ peers, gossip, clock, random, log }))
   const ask: AskCoordinator = (method, params, coordinator, signal) => {
     const context = contextOfNode({ clock, random }, node.identity, 'trust', TRUST_TIMEOUT_MS, signal)
     return services.call(`system/${method}`, params, context, coordinator)

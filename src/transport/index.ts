@@ -1,5 +1,6 @@
+export { answersSmallRequest } from './dial/answers-small-request.ts'
 export { connectToGateway } from './dial/connect-to-gateway.ts'
-export { connectToPeer, type PeerConnection } from './dial/connect-to-peer.ts'
+export { connectToPeer } from './dial/connect-to-peer.ts'
 export { type ConnectionFacts, plainAddress } from './connection-facts.ts'
 export { isOtherRun } from './peers/dial-id.ts'
 export { dialUnverified, type UnverifiedConnection, type UnverifiedDialOptions } from './dial/dial-unverified.ts'

@@ -69,7 +69,7 @@ function signalsOf({ attention, nodes }: Facts, firing: readonly Alert[]): Signa
 function isGone({ id, node_id: nodeId, is_cleared: isCleared }: Alert, nodes: readonly LiveNode[]): boolean {
   if (isCleared) return true
   if (id.startsWith('node/')) return nodes.find((node) => node.node_id === nodeId)?.status === 'alive'
-  return /^(service|disk|certificate|clock|gateway)\/[^/]+$|^(host|certificate\/host|tasks|backlog)\//.test(id)
+  return /^(service|disk|certificate|clock|gateway)\/[^/]+$|^(host|certificate\/host|tasks|backlog|path)\//.test(id)
 }
 
 /** Returns the key by which signals are grouped into one problem. */

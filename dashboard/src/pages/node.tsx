@@ -1,4 +1,5 @@
 import { versionText, withVersion } from '../../../src/deploy/contract/deployment.ts'
+import { describePaths } from '../../../src/base/peer-paths.ts'
 import { useQuery } from '@tanstack/react-query'
 import { getRouteApi, Link } from '@tanstack/react-router'
 import type { HistoryPoint, LiveNode, NodeService } from '../../../src/api/types.ts'
@@ -292,6 +293,9 @@ function NodeFacts({ node }: { node: LiveNode }) {
           'Address',
           <span className="mono">{node.addresses.map((address) => `${address}:${node.port}`).join(' ')}</span>,
         ],
+        ...(node.paths
+          ? [['Network', visible(describePaths(node.paths).join('; '))] as [string, React.ReactNode]]
+          : []),
         ['P2P Core', `${metadata.version}, ${metadata.cpus} CPUs`],
         ['Started', <Ago at={metadata.started_at} />],
         ...(status !== 'alive' && seen !== undefined

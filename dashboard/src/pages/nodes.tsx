@@ -1,5 +1,6 @@
 import { Link } from '@tanstack/react-router'
 import type { LiveNode } from '../../../src/api/types.ts'
+import { describePaths } from '../../../src/base/peer-paths.ts'
 import { hasRole } from '../api/session.ts'
 import { PageHeader } from '../components/page-header.tsx'
 import { type Column, DataTable } from '../components/data-table.tsx'
@@ -38,7 +39,11 @@ export function NodesPage() {
         <PendingNodes />
         <DataTable
           label="Nodes"
-          columns={columnsOf(metrics, troubles)}
+          columns={columnsOf(
+            metrics,
+            troubles,
+            nodes.some(({ paths }) => paths),
+          )}
           rows={nodes.toSorted((a, b) => rankOf(a, troubles) - rankOf(b, troubles))}
           keyOf={(node) => node.node_id}
           empty={
@@ -73,7 +78,17 @@ function rankOf({ node_id: nodeId, status }: LiveNode, troubles: readonly Proble
   return !trouble || isQuiet(trouble) ? 2 : trouble.tone === 'bad' ? 0 : 1
 }
 
-function columnsOf(metrics: ClusterView['metrics'], troubles: readonly Problem[]): Column<LiveNode>[] {
+const NETWORK: Column<LiveNode> = {
+  title: 'Network',
+  kind: 'wide',
+  cell: ({ paths }) => visible(describePaths(paths).join('; ')),
+}
+
+function columnsOf(
+  metrics: ClusterView['metrics'],
+  troubles: readonly Problem[],
+  hasPaths: boolean,
+): Column<LiveNode>[] {
   const figure = (
     title: string,
     kind: string,
@@ -113,6 +128,7 @@ function columnsOf(metrics: ClusterView['metrics'], troubles: readonly Problem[]
         return <span className="muted">{failing.map(({ headline }) => visible(headline)).join(', ')}</span>
       },
     },
+    ...(hasPaths ? [NETWORK] : []),
     { title: 'Role', kind: 'wide', cell: ({ role }) => role, sortBy: ({ role }) => role },
     {
       title: 'Address',

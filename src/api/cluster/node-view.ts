@@ -53,6 +53,7 @@ export function nodeRemarks({ deployments, dashboard }: RemarksNeeds): Map<NodeI
 /** Returns the API representation of a cluster node. */
 export function clusterNode({ record, status, sinceMs }: Member, wallMs: number, remarks: NodeRemarks = {}) {
   const places = record.addresses.map(parseHostPort).filter((place) => place !== undefined)
+  const paths = status === 'alive' ? (record.paths ?? []) : []
   return {
     node_id: record.nodeId,
     address: places[0]?.host ?? '',
@@ -60,6 +61,7 @@ export function clusterNode({ record, status, sinceMs }: Member, wallMs: number,
     role: record.role,
     status: STATUS_NAMES[status],
     ...remarks,
+    ...(paths.length > 0 && { paths: paths.map(({ nodeId, ...path }) => ({ node_id: nodeId, ...path })) }),
     services: Object.fromEntries(
       record.services.map(({ name, version, health, description, methods }) => [
         name,

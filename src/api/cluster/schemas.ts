@@ -28,6 +28,13 @@ export const CLUSTER_NODE = z
       description:
         'Problems with a node that is still reachable, described in one sentence each. Set only by a coordinator',
     }),
+    paths: z
+      .array(z.object({ node_id: z.string(), state: z.string(), relay: z.string().optional() }))
+      .optional()
+      .register(SCHEMA_DOCS, {
+        description:
+          'The live nodes that this node cannot dial, worst first and at most 32. `state` is `unreachable`, `relayed` (through `relay`) or `inbound` (only the other node can connect)',
+      }),
     services: z.record(
       z.string(),
       z.object({

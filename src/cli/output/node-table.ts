@@ -1,4 +1,5 @@
 import type { ClusterNode } from '../../api/types.ts'
+import { describePaths } from '../../base/peer-paths.ts'
 import { formatAddress } from '../../config/index.ts'
 import type { CliContext } from '../context.ts'
 import { isBuiltInService } from './built-in-services.ts'
@@ -12,6 +13,12 @@ const IPV4_WIDTH = 21
 const ATTENTION: Column<ClusterNode> = {
   title: 'ATTENTION',
   value: ({ attention = [] }) => attention.join('; '),
+  widthMin: TEXT_WIDTH_MIN,
+}
+
+const NETWORK: Column<ClusterNode> = {
+  title: 'NETWORK',
+  value: ({ paths }) => describePaths(paths).join('; '),
   widthMin: TEXT_WIDTH_MIN,
 }
 
@@ -31,7 +38,7 @@ export function nodeStyle({ status, drain, attention }: ClusterNode): Format {
   return status === 'alive' && (drain !== undefined || attention) ? 'yellow' : STATUS_STYLES[status]
 }
 
-/** Returns the columns of `p2p nodes`. The ATTENTION column appears only if a node has a problem. */
+/** Returns the columns of `p2p nodes`. The ATTENTION and NETWORK columns appear only if a node has something to show there. */
 export function nodeColumns(
   cli: CliContext,
   nodes: readonly ClusterNode[],
@@ -44,6 +51,7 @@ export function nodeColumns(
     { title: 'STATUS', value: nodeStatus, style: nodeStyle },
     { title: 'LAST SEEN', value: (node) => (node.status === 'alive' ? 'now' : since(node.last_seen)) },
     ...(nodes.some(({ attention }) => attention) ? [ATTENTION] : []),
+    ...(nodes.some(({ paths }) => paths) ? [NETWORK] : []),
     {
       title: 'ADDRESS',
       value: (node) => node.address && formatAddress(node.address, node.port),

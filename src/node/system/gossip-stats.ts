@@ -56,7 +56,9 @@ const GOSSIP_STATS = z.object({
   unsent: z.number().describe('Frames not sent because the peer was unreachable or not reading'),
   dropped: z.record(z.string(), z.number()).describe('Messages received and dropped, by reason'),
   sessions: z
-    .array(z.object({ node_id: z.string(), address: z.string(), opened_here: z.boolean() }))
+    .array(
+      z.object({ node_id: z.string(), address: z.string(), opened_here: z.boolean(), relay: z.string().optional() }),
+    )
     .describe('Open channels to other nodes'),
 })
 
@@ -99,10 +101,11 @@ export function gossipStatsMethod({ clock, gossip, peers }: GossipStatsNeeds) {
         bytes_saved: stats.bytesSaved,
         unsent: stats.unsent,
         dropped: { ...stats.dropped },
-        sessions: peers.list().map(({ peer, remoteAddress, dialled }) => ({
+        sessions: peers.list().map(({ peer, remoteAddress, dialled, relay }) => ({
           node_id: peer.nodeId,
           address: remoteAddress,
           opened_here: dialled,
+          ...(relay !== undefined && { relay }),
         })),
       }
     },

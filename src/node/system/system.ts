@@ -5,12 +5,15 @@ import { rounded } from '../../base/rounded.ts'
 import type { Clock } from '../../base/time.ts'
 import { defineService, method, type ServiceDefinition, type ServiceDirectory } from '../../service/index.ts'
 import { gossipStatsMethod, type GossipStatsNeeds } from './gossip-stats.ts'
+import { type PingNeeds, pingMethod } from './ping.ts'
 import { type TaskQueue, taskMethods } from '../../tasks/index.ts'
 import { RECALLED_MAX, SEALED_LENGTH_MAX } from '../../pki/index.ts'
 import type { MachineFacts } from './machine-facts.ts'
 
-export interface SystemServiceNeeds extends GossipStatsNeeds {
+export interface SystemServiceNeeds {
   clock: Clock
+  gossip: GossipStatsNeeds['gossip'] & PingNeeds['gossip']
+  peers: GossipStatsNeeds['peers'] & PingNeeds['peers']
   host: MachineFacts
   services: ServiceDirectory
   /** This node's task queue. */
@@ -237,6 +240,7 @@ export function createSystemService(needs: SystemServiceNeeds, options: SystemSe
         },
       }),
       get_gossip_stats: gossipStatsMethod(needs),
+      ping_node: pingMethod(needs),
       ...taskMethods(needs.tasks, options.nodeId),
       get_config: method({
         description: "Returns this node's effective configuration, without secrets",

@@ -19,6 +19,8 @@ export interface AttentionFacts {
   gatewayAdmin?: readonly Attention[]
   /** Problems with tasks: dead-lettered tasks and backlogs. */
   tasks?: readonly Attention[]
+  /** Nodes that are relayed or cannot be reached. */
+  paths?: readonly Attention[]
 }
 
 /** A certificate issued to an ACME client, which is responsible for renewing it. */
@@ -110,6 +112,7 @@ export function attentionOf(facts: AttentionFacts): Attention[] {
       .flatMap((server) => serverAttention(server, facts)),
     ...(facts.gatewayAdmin ?? []),
     ...(facts.tasks ?? []),
+    ...(facts.paths ?? []),
   ]
   items.sort((a, b) => RANKS[a.severity] - RANKS[b.severity] || (a.id < b.id ? -1 : 1))
   // Several servers may share a name. Report the certificate that expires first.

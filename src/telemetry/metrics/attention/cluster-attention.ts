@@ -14,6 +14,7 @@ import {
 } from './attention.ts'
 import { AttentionLog } from './attention-log.ts'
 import { diskPercentPerHour } from './disk-forecast.ts'
+import { pathAttention } from './path-attention.ts'
 import { TaskAttention } from './task-attention.ts'
 import type { HistoryTable } from '../history-table.ts'
 import type { KnownNode } from '../node-reports.ts'
@@ -90,6 +91,7 @@ export class ClusterAttention {
       machines: told.nodes.map((known) => this.#machineFacts(known)),
       servers: serverCertificates?.() ?? [],
       gatewayAdmin: told.gatewayAdmin,
+      paths: pathAttention(membership.members()),
       tasks: this.#tasks.find(
         new Map(told.nodes.map(({ nodeId, report }) => [nodeId, report.tasks])),
         this.#needs.drained?.() ?? new Set(),

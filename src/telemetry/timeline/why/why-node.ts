@@ -98,7 +98,13 @@ function aliveAnswer(facts: NodeWhyFacts): WhyAnswer {
   const { name, nowMs, failing, attention, startedAtMs, events } = facts
   const subject = { kind: 'node', name } as const
   const sentences = [`${name} is alive and has been running for ${spanText(nowMs - startedAtMs)}`]
-  const own = attention.filter(({ id, severity }) => severity !== 'info' && !id.startsWith('service/'))
+  // A missing path raises an alert on only one of its two nodes, but it is a problem for both.
+  const isProblem = ({ id, severity }: AttentionItem): boolean =>
+    severity !== 'info' || id === `path/${name}/unreachable`
+  const own = attention.filter((item) => isProblem(item) && !item.id.startsWith('service/'))
+  sentences.push(
+    ...attention.filter((item) => item.id.startsWith('path/') && !isProblem(item)).map(({ title }) => title),
+  )
   if (failing.length > 0) sentences.push(`Unhealthy services: ${failing.map(({ service }) => service).join(', ')}`)
   const [first] = own
   const [ill] = failing

@@ -46,6 +46,7 @@ const self: Member = { record, status: 'alive', incarnation: 0, sinceMs: 0 }
 const suspect: Member = { ...self, record: { ...record, nodeId: 'n2' }, status: 'suspect', sinceMs: 1_700_000_000_000 }
 const gossip: SystemServiceNeeds['gossip'] = {
   self: () => self,
+  targetOf: () => undefined,
   members: () => [self, suspect],
   stats: () => ({
     framesSent: 10,
@@ -71,7 +72,7 @@ const channel = {
   remoteAddress: '10.0.0.8:8002',
   dialled: true,
 }
-const peers = { list: () => [channel as PeerChannel] }
+const peers = { list: () => [channel as PeerChannel] } as SystemServiceNeeds['peers']
 
 /** Times at which the node was asked to renew its certificate. */
 const renewals: number[] = []
@@ -168,6 +169,7 @@ describe('the system service', () => {
           'describe_service',
           'renew_certificate',
           'get_gossip_stats',
+          'ping_node',
           'keep_call',
           'list_tasks',
           'retry_tasks',

@@ -1,0 +1,154 @@
+import { backoffMs } from '../base/backoff.ts'
+import type { Component } from '../base/component.ts'
+import { messageOf } from '../base/errors.ts'
+import type { NodeId } from '../base/identity.ts'
+import type { Logger } from '../base/log.ts'
+import type { PeerChannel, PeerTarget } from '../base/peer.ts'
+import { PATH_STATES, PATHS_MAX, type PathState, type PeerPath } from '../base/peer-paths.ts'
+import type { Random } from '../base/random.ts'
+import type { Clock, Timer } from '../base/time.ts'
+import type { MovablePeers } from '../transport/index.ts'
+import type { Gossip } from './gossip.ts'
+
+export interface PathMonitorNeeds {
+  peers: Pick<MovablePeers, 'get' | 'open' | 'move' | 'paths'>
+  gossip: Pick<Gossip, 'self' | 'members' | 'targetOf' | 'update'>
+  clock: Clock
+  random: Random
+  log: Logger
+}
+
+const CHECK_INTERVAL_MS = 2_000
+/** Backoff for dialling a peer again after a failure. */
+const RETRY = { minMs: 5_000, maxMs: 60_000 }
+/** How long a successful test of the reverse direction stays valid. */
+const CONFIRMED_MS = 600_000
+/** Maximum number of concurrent dials. */
+const DIALS_MAX = 4
+/** Every member receives each update of a gossip record, so the minimum time between updates grows with the cluster. */
+const PUBLISH_MS_PER_MEMBER = 200
+
+/**
+ * Keeps dialling the live peers that this node is not known to reach directly. A relayed channel moves as soon as either end can dial the
+ * other. The remaining failures are published in this node's gossip record.
+ */
+export function createPathMonitor(needs: PathMonitorNeeds): Component {
+  return new PathMonitor(needs)
+}
+
+interface Watched {
+  readonly state: PathState
+  /** The peer's channel, process and addresses. Results are discarded when these change. */
+  readonly circumstances: string
+  failures: number
+  dueMs: number
+}
+
+class PathMonitor implements Component {
+  readonly name = 'path monitor'
+  readonly #needs: PathMonitorNeeds
+  readonly #dials = new Set<Promise<void>>()
+  readonly #stopped = new AbortController()
+  #watched = new Map<NodeId, Watched>()
+  #timer: Timer | undefined
+  #published = '[]'
+  #publishedMs = Number.NEGATIVE_INFINITY
+
+  constructor(needs: PathMonitorNeeds) {
+    this.#needs = needs
+  }
+
+  async start(signal: AbortSignal): Promise<void> {
+    signal.throwIfAborted()
+    this.#timer = this.#needs.clock.every(CHECK_INTERVAL_MS, () => this.#check())
+  }
+
+  async stop(): Promise<void> {
+    this.#timer?.cancel()
+    this.#stopped.abort(new Error('The node is stopping.'))
+    await Promise.all(this.#dials)
+  }
+
+  #check(): void {
+    const { gossip, peers, clock } = this.#needs
+    const self = gossip.self().record.nodeId
+    const members = gossip.members()
+    const before = this.#watched
+    this.#watched = new Map()
+    const paths: PeerPath[] = []
+    for (const { record, status } of members) {
+      const { nodeId } = record
+      const channel = peers.get(nodeId)
+      const state = status === 'alive' && nodeId !== self ? this.#stateOf(nodeId, channel) : undefined
+      if (!state) continue
+      const circumstances = [state, channel?.remoteAddress, record.startedAtMs, record.addresses].join()
+      const known = before.get(nodeId)
+      const watched = known?.circumstances === circumstances ? known : { state, circumstances, failures: 0, dueMs: 0 }
+      this.#watched.set(nodeId, watched)
+      if (channel?.relay !== undefined) paths.push({ nodeId, state, relay: channel.relay })
+      else if (watched.failures > 0) paths.push({ nodeId, state })
+    }
+    this.#dialDue(clock.nowMs())
+    this.#publish(paths, members.length)
+  }
+
+  /** Returns the state that applies if the next dial fails, or undefined if there is nothing to find out. */
+  #stateOf(nodeId: NodeId, channel: PeerChannel | undefined): PathState | undefined {
+    if (!channel) return this.#needs.peers.paths.hasFailed(nodeId) ? 'unreachable' : undefined
+    if (channel.relay !== undefined) return 'relayed'
+    return channel.dialled ? undefined : 'inbound'
+  }
+
+  #dialDue(nowMs: number): void {
+    const due = [...this.#watched].filter(([, { dueMs }]) => dueMs <= nowMs).sort(([, a], [, b]) => a.dueMs - b.dueMs)
+    // Half of all channels in a healthy cluster are inbound, so these tests are spread out.
+    const firstInbound = due.find(([, { state }]) => state === 'inbound')
+    const chosen = due.filter((entry) => entry[1].state !== 'inbound' || entry === firstInbound)
+    for (const [nodeId, watched] of chosen.slice(0, DIALS_MAX - this.#dials.size)) {
+      const dial = this.#dial(nodeId, watched).finally(() => this.#dials.delete(dial))
+      this.#dials.add(dial)
+    }
+  }
+
+  /** Never rejects. */
+  async #dial(nodeId: NodeId, watched: Watched): Promise<void> {
+    const { gossip, clock, random, log } = this.#needs
+    watched.dueMs = Number.POSITIVE_INFINITY
+    try {
+      await this.#attempt(gossip.targetOf(nodeId) ?? { nodeId, addresses: [] }, nodeId, watched.state)
+      watched.failures = 0
+      watched.dueMs = clock.nowMs() + (watched.state === 'inbound' ? CONFIRMED_MS : RETRY.minMs)
+    } catch (error) {
+      watched.dueMs = clock.nowMs() + backoffMs(RETRY, ++watched.failures, random.float())
+      log.debug('Failed to dial peer', { peer: nodeId, path: watched.state, why: messageOf(error) })
+    }
+  }
+
+  async #attempt(target: PeerTarget, nodeId: NodeId, state: PathState): Promise<void> {
+    const { peers, log } = this.#needs
+    const { signal } = this.#stopped
+    const channel = peers.get(nodeId)
+    if (!channel) await peers.open(target, signal)
+    else if (state === 'inbound') (await peers.paths.direct(target, ['h2'], signal)).socket.destroy()
+    else {
+      const { relay, remoteAddress } = await peers.move(channel, target.addresses, signal)
+      if (relay === undefined)
+        log.info('Channel moved from a relay to a direct path', { peer: nodeId, to: remoteAddress })
+    }
+  }
+
+  #publish(found: PeerPath[], memberCount: number): void {
+    const { gossip, clock } = this.#needs
+    const rank = ({ state }: PeerPath): number => PATH_STATES.indexOf(state as PathState)
+    const paths = found.sort((a, b) => rank(a) - rank(b)).slice(0, PATHS_MAX)
+    const text = JSON.stringify(paths)
+    if (text === this.#published || clock.nowMs() - this.#publishedMs < memberCount * PUBLISH_MS_PER_MEMBER) return
+    this.#published = text
+    this.#publishedMs = clock.nowMs()
+    try {
+      gossip.update({ paths })
+    } catch (error) {
+      this.#needs.log.warning('Failed to publish the network paths of this node', { reason: messageOf(error) })
+    }
+  }
+}

@@ -1,0 +1,52 @@
+import type { Member } from '../../../base/member.ts'
+import { nodeList, type PeerPath } from '../../../base/peer-paths.ts'
+import type { Attention } from './attention.ts'
+
+/** Lists the live nodes that other live nodes cannot dial. Only a pair with no path at all is a problem; the other items are informational. */
+export function pathAttention(members: readonly Member[]): Attention[] {
+  const alive = members.filter(({ status }) => status === 'alive').map(({ record }) => record)
+  const isAlive = new Set(alive.map(({ nodeId }) => nodeId))
+  const reports = alive.flatMap(({ nodeId: from, paths = [] }) =>
+    paths.filter(({ nodeId }) => isAlive.has(nodeId)).map((path) => ({ from, ...path })),
+  )
+  // A missing or relayed channel affects both ends, and a node of an earlier release reports nothing.
+  const mirrored = reports
+    .filter(({ state }) => state !== 'inbound')
+    .map((report) => ({ ...report, from: report.nodeId, nodeId: report.from }))
+  const groups = Map.groupBy([...reports, ...mirrored], ({ nodeId, state }) => `${state} ${nodeId}`)
+  const peerCount = (nodeId: string): number =>
+    new Set(groups.get(`unreachable ${nodeId}`)?.map(({ from }) => from)).size
+  // A pair raises one alert, on the node that is cut off from more peers.
+  const isBlamed = ({ nodeId, from }: (typeof reports)[number]): boolean =>
+    peerCount(nodeId) > peerCount(from) || (peerCount(nodeId) === peerCount(from) && nodeId > from)
+  return [...groups.values()].flatMap((group) => itemOf(group, group.some(isBlamed)))
+}
+
+/** @param reports reports with the same state about the same node */
+function itemOf(reports: readonly (PeerPath & { from: string })[], isBlamed: boolean): Attention[] {
+  const { nodeId, state } = reports[0] as PeerPath
+  const peers = [...new Set(reports.map(({ from }) => from))].sort()
+  const names = nodeList(peers)
+  const remedy = `Test the path: p2p ping ${nodeId} --from ${peers[0]}`
+  const common = { id: `path/${nodeId}/${state}`, node_id: nodeId, remedy }
+  if (state === 'unreachable') {
+    return [
+      {
+        ...common,
+        severity: isBlamed ? 'warning' : 'info',
+        title: `Node ${nodeId} cannot be reached from ${names}`,
+        brief: `cannot be reached from ${names}`,
+        detail: 'The nodes are alive, but have no direct or relayed connection, so calls and events between them fail.',
+        remedy: `${remedy}. Open the port in one direction, or upgrade both nodes and a coordinator so that it can relay`,
+      },
+    ]
+  }
+  if (state === 'relayed') {
+    const relays = nodeList([...new Set(reports.flatMap(({ relay }) => relay ?? []))])
+    const title = `Traffic between ${nodeId} and ${names} is relayed via ${relays}`
+    return [{ ...common, severity: 'info', title, detail: 'Neither end can dial the other.' }]
+  }
+  if (state !== 'inbound') return []
+  const title = `${nodeId} is reachable in one direction only: ${names} cannot dial it`
+  return [{ ...common, severity: 'info', title, detail: `Calls use the connections that ${nodeId} opens.` }]
+}

@@ -2,6 +2,11 @@ import assert from 'node:assert/strict'
 import type { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
+import { silentLogger } from '../../src/base/log.ts'
+import { ReleaseRunner } from '../../src/deploy/agent/release-runner.ts'
+import { ManualClock } from '../support/manual-clock.ts'
+import { deployment } from '../unit/deploy/plan/fixture.ts'
+import { eventually } from './support/node-process.ts'
 import { startServices } from './support/service-node.ts'
 
 const ENV = { GIVEN: '{port} $HOME\n"ü"', BOTH: 'deployment' }
@@ -53,4 +58,37 @@ test('gives a program and its commands the same variables, and logs a release co
   await node.manager.host.runCommand('shop', release, { ...spec, env: { BOTH: 'next' } })
   await node.until(isLogged('migrated next'))
   assert.equal(isLogged('migrated deployment')(), false)
+})
+
+test('runs a release command in a shell with the data directory, and kills it when it hangs', async (t) => {
+  const manifest = JSON.stringify({ name: 'shop', ...MANIFEST })
+  const node = await startServices(t, { 'shop/main.js': CODE.definition, 'shop/manifest.json': manifest })
+  await node.manager.settled()
+  const clock = new ManualClock()
+  const runner = new ReleaseRunner({
+    clock,
+    log: silentLogger,
+    specOf: async () => node.spec('shop', { name: 'shop', generation: 2, env: ENV }),
+    run: (command, spec) => node.manager.host.runCommand('shop', command, spec),
+    lastRun: () => undefined,
+    keepRun: async () => {},
+    onChange: () => {},
+  })
+  t.after(() => runner.stop())
+  const start = (command: string): void =>
+    runner.setTarget({ id: command, deployment: deployment({ release: { command }, releaseTimeoutMs: 5_000 }) })
+  const report = async () => runner.report()
+  const ended = () => eventually(report, (now) => now?.state === 'succeeded' || now?.state === 'failed')
+
+  start(`node -p process.env.BOTH > "$DB" && cat "$P2P_DATA/db" && printf 'no newline'`)
+  const first = await ended()
+  assert.deepEqual([first?.state, first?.output?.lines], ['succeeded', ['deployment', 'no newline']])
+
+  start('no-such-program')
+  assert.equal((await ended())?.reason, 'exited with code 127')
+
+  start('trap "" TERM; sleep 600 & echo waiting; wait')
+  await eventually(report, (now) => now?.output?.total === 1)
+  clock.advance(5_000)
+  assert.match((await ended())?.reason ?? '', /^timed out after 5 s/)
 })

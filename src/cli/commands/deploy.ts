@@ -1,6 +1,6 @@
 import { resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
-import type { DeployPlan, Host } from '../../api/types.ts'
+import type { Host } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
 import { askGrants } from '../deploy/ask-grants.ts'
 import { confirmReplacement } from '../deploy/confirm-replacement.ts'
@@ -8,6 +8,7 @@ import { confirmScaling } from '../deploy/confirm-scaling.ts'
 import { deployBody, grantedOf, OMITTED_OPTIONS_HELP, withDeployment, withLocations } from '../deploy/deploy-flags.ts'
 import { loginBody, loginOption } from '../deploy/host-login.ts'
 import { packAndUpload, withBundle } from '../deploy/pack-and-upload.ts'
+import { requestPlan } from '../deploy/request-plan.ts'
 import { requireFolder } from '../deploy/service-folder.ts'
 import type { CliContext } from '../context.ts'
 import { type Act, collect, type FlagsOf, withChange } from '../options.ts'
@@ -66,17 +67,11 @@ async function deploy(cli: CliContext, folder: string, flags: Flags): Promise<nu
   const { service, manifest } = bundle
   const body = withBundle(cli, requested, bundle, flags)
   const hosts = { ...flags, manifestLogin: manifest.web?.login }
-  const planned = (): Promise<DeployPlan> =>
-    session.call('POST /api/deployments/{service}/plan', {
-      params: { service },
-      timeoutMs: PREPARATION_MS_MAX,
-      body,
-    })
-  let found = await planned()
+  let found = await requestPlan(session, service, body)
   const grant = await askGrants(cli, service, found)
   if (grant) {
     body.granted = grantedOf(grant)
-    found = await planned()
+    found = await requestPlan(session, service, body)
   }
   const plan = withLocations(cli, flags, found)
   cli.stderr.write(planText(plan, styler(cli.stderr, cli.environment)))

@@ -1,6 +1,7 @@
 import type { Command } from '@commander-js/extra-typings'
 import { CliError } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
+import { requestPlan } from '../deploy/request-plan.ts'
 import { type VariableFlags, variablesOf } from '../deploy/variable-flags.ts'
 import { type Act, collect, type FlagsOf, withChange, withConnection, withOutput } from '../options.ts'
 import { changesAnything, planText } from '../output/plan-text.ts'
@@ -85,7 +86,7 @@ async function change(
   if (!env) throw new CliError('P2P_CLI_USAGE', 'No variables given. Specify NAME=value or --env-file')
   const session = await connect(cli, flags)
   const request = { params: { service }, timeoutMs: PREPARATION_MS_MAX, body: { env } }
-  const plan = await session.call('POST /api/deployments/{service}/plan', request)
+  const plan = await requestPlan(session, service, { env })
   cli.stderr.write(planText(plan, styler(cli.stderr, cli.environment)))
   if (plan.refusals.length > 0) {
     cli.stderr.write('Nothing was changed\n')

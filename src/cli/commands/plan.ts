@@ -3,6 +3,7 @@ import type { Command } from '@commander-js/extra-typings'
 import { CliError } from '../../base/errors.ts'
 import { deployBody, OMITTED_OPTIONS_HELP, withDeployment, withLocations } from '../deploy/deploy-flags.ts'
 import { packAndUpload, withBundle } from '../deploy/pack-and-upload.ts'
+import { requestPlan } from '../deploy/request-plan.ts'
 import { isFolder, requireFolder } from '../deploy/service-folder.ts'
 import type { CliContext } from '../context.ts'
 import { type Act, type FlagsOf, withConnection, withOutput } from '../options.ts'
@@ -10,7 +11,6 @@ import { changesAnything, planText } from '../output/plan-text.ts'
 import { show } from '../output/show.ts'
 import { styler } from '../output/style.ts'
 import { connect } from '../session/connect.ts'
-import { PREPARATION_MS_MAX } from '../session/deployment-path.ts'
 import { INTERRUPTED } from '../session/follow/follow-rollout.ts'
 
 const REFUSED = 1
@@ -46,11 +46,11 @@ async function plan(cli: CliContext, target: string, flags: FlagsOf<typeof planC
   const session = await connect(cli, flags)
   const bundle = isPath ? await packAndUpload(cli, session, resolve(cli.workingDirectory, target), flags) : undefined
   if (isPath && !bundle) return INTERRUPTED
-  const answer = await session.call('POST /api/deployments/{service}/plan', {
-    params: { service: bundle?.service ?? target },
-    timeoutMs: PREPARATION_MS_MAX,
-    body: bundle ? withBundle(cli, body, bundle, flags) : body,
-  })
+  const answer = await requestPlan(
+    session,
+    bundle?.service ?? target,
+    bundle ? withBundle(cli, body, bundle, flags) : body,
+  )
   const found = withLocations(cli, flags, answer)
   await show(cli, flags.output, found, () => planText(found, styler(cli.output, cli.environment)))
   if (found.refusals.length > 0) return REFUSED

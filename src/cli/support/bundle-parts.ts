@@ -53,9 +53,11 @@ export async function bundleParts(
   const deployed = await add('deployments.json', () => session.call('GET /api/deployments'))
   for (const { deployment } of deployed?.deployments ?? []) {
     const { service } = deployment
-    await add(`deployments/${fileName(service)}.json`, () =>
-      session.call('GET /api/deployments/{service}/history', { params: { service } }),
-    )
+    await add(`deployments/${fileName(service)}.json`, async () => {
+      const { history } = await session.call('GET /api/deployments/{service}/history', { params: { service } })
+      // Any variable may hold a credential, whatever its name.
+      return { history: history.map((entry) => ({ ...entry, deployment: { ...entry.deployment, env: undefined } })) }
+    })
   }
   await add('metrics.json', () => session.call('GET /api/dashboard/full-data'))
   await add('node-metrics.json', () => session.call('GET /metrics', { query: { format: 'json' } }))

@@ -144,9 +144,9 @@ function secretsKept({ artifact, artifactBefore }: PreparationInput, base: Deplo
 
 /** Returns the refusals that `force` cannot override. */
 function ownRefusals(
-  { plans, artifact: facts, secretVersion, isReserved }: PreparationInput,
+  { request, plans, artifact: facts, secretVersion, isReserved }: PreparationInput,
   plan: ServicePlan | undefined,
-  { service, artifact, secrets, granted, config }: Deployment,
+  { service, artifact, secrets, granted, config, job }: Deployment,
 ): Refusal[] {
   const found: Refusal[] = []
   const refuse = (code: ErrorCode, message: string): void => void found.push({ code, message })
@@ -162,6 +162,9 @@ function ownRefusals(
   }
   if (facts?.kind === 'program') {
     refuse('P2P_DEPLOY_INVALID', 'the bundle contains a P2P Core release, not a service: use p2p upgrade')
+  }
+  if (job?.kind === 'once' && changesOnlyVariables(request)) {
+    refuse('P2P_DEPLOY_INVALID', 'a change would run this one-off job again: to do that, use p2p deploy with --env')
   }
   for (const name of new Set(Object.values(secrets))) {
     if (secretVersion(name) !== undefined) continue

@@ -46,6 +46,8 @@ export function outdatedText(node: PlanNode, { requires }: Pick<Deployment, 'req
   const missing = requires?.filter((feature) => !node.features?.includes(feature))
   if (!missing?.length) return undefined
   const names = missing.map((feature) => NODE_FEATURES[feature]).join(' or ')
+  // The features of a node that has not been seen since the coordinator started are unknown.
+  if (!isPresent(node)) return `${node.nodeId} is offline and is not known to support ${names}`
   return `${node.nodeId} runs an earlier release that does not support ${names}`
 }
 

@@ -133,9 +133,12 @@ export function withRollout(plan: ServicePlan, rollout: Rollout): ServicePlan {
  * hold its data.
  */
 export function placedInstances(plans: readonly ServicePlan[]): PlacementInput['placed'] {
-  return plans.flatMap(({ service, nodes, data = [] }) => {
+  return plans.flatMap(({ service, nodes, data = [], rollout }) => {
     const places = new Map(data.map((place) => [place.nodeId, place]))
-    const placed: readonly PlacedInstances[] = nodes.length > 0 ? nodes : data
+    // A first version starts where its release command runs, because the command may create data there.
+    const releaseNode = rollout.state === 'running' ? rollout.release?.nodeId : undefined
+    const first = releaseNode === undefined ? [] : [{ nodeId: releaseNode, instances: 1 }]
+    const placed: readonly PlacedInstances[] = nodes.length > 0 ? nodes : data.length > 0 ? data : first
     return placed.map(({ nodeId, instances }) => {
       const place = places.get(nodeId)
       return { service, nodeId, instances, ...(place && { data: place.isLost ? 'lost' : 'there' }) }

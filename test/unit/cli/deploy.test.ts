@@ -152,6 +152,79 @@ suite('p2p deploy', () => {
     }
   })
 
+  test('lets --env override env files, and skips the listen address in a file', async (t) => {
+    const { user, node } = await shop(t)
+    replaceShop(user, NODE_APP)
+    writeFileSync(join(user.folder, 'a.env'), 'A=file\nB=first\nPORT=3000\n')
+    writeFileSync(join(user.folder, 'b.env'), 'B=second\n')
+    const flags = '--env A=b=$C --env-file a.env --env-file b.env --unset-env OLD --no-release'
+    const { code, stderr } = await user.run('deploy', 'shop', ...flags.split(' '))
+    assert.equal(code, 0, stderr)
+    assert.match(stderr, /^B: b\.env:1 overrides a\.env:2\nA: --env overrides a\.env:1$[^]*^Skipped PORT/m)
+    const { env, release } = (asked(node, 'PUT /api/deployments/shop')[0]?.body ?? {}) as DeployRequest
+    assert.deepEqual([env, release], [{ A: 'b=$C', B: 'second', OLD: null }, null])
+  })
+
+  test('edits and lists variables without a bundle', async (t) => {
+    const { user, node } = await shop(t)
+    node.answers['GET /api/deployments/shop/env'] = { body: { env: { B: '2', A: '1' } } }
+    assert.equal((await user.run('env', 'set', 'shop', 'A=1', 'B=')).code, 0)
+    assert.equal((await user.run('env', 'unset', 'shop', 'A')).code, 0)
+    assert.deepEqual(
+      asked(node, 'PUT /api/deployments/shop').map(({ body }) => body),
+      [{ env: { A: '1', B: '' } }, { env: { A: null } }],
+    )
+    assert.match((await user.run('env', 'list', 'shop')).output, /^A +1\nB +2$/m)
+    const { code, stderr } = await user.run('env', 'set', 'shop', 'hunter2')
+    assert.deepEqual([code, stderr.includes('hunter2')], [2, false])
+  })
+
+  test('names a coordinator that would ignore the release command in a manifest', async (t) => {
+    const { user, node } = await shop(t)
+    replaceShop(user, { ...NODE_APP, 'manifest.json': '{"release":"migrate"}' })
+    node.answers['POST /api/deployments/shop/plan'] = ({ body }) =>
+      'env' in (body as object) ? problem('P2P_HTTP_BODY_INVALID', 400) : { body: PLAN }
+    node.answers['GET /api/deployments/shop/env'] = problem('P2P_HTTP_NOT_FOUND', 404)
+    node.answers['GET /cluster/nodes'] = {
+      body: { nodes: [{ node_id: 'c1', role: 'coordinator', status: 'alive' }] },
+    }
+    const { code, stderr } = await user.run('deploy', 'shop')
+    assert.equal(code, 1)
+    assert.match(stderr, /Coordinator c1 runs an earlier release/)
+  })
+
+  test('asks before a deploy changes both the host and the secrets of a service', async (t) => {
+    const { user, node } = await shop(t)
+    const deployment = { service: 'shop', secrets: { DB: 'shop/db' } }
+    node.answers['GET /api/deployments'] = { body: { deployments: [{ deployment }] } }
+    node.answers['GET /api/hosts'] = { body: { hosts: [{ host: 'shop.example', service: 'shop' }] } }
+    user.typed = ['n\n']
+    const { code, stderr } = await user.run('deploy', 'shop', '--host', 'staging.example', '--secret', 'DB=staging/db')
+    assert.match(stderr, /shop already serves shop\.example, which would also get the new DB.*--name shop-staging/)
+    assert.deepEqual([code, asked(node, 'PUT /api/deployments/shop')], [2, []])
+  })
+
+  test('prints each line of the release command once, and fails with it', async (t) => {
+    const { user, node } = await shop(t)
+    const at = (total: number, ...lines: string[]) => ({ state: 'running' as const, output: { lines, total } })
+    const reason = 'the release command on worker-1 exited with code 3'
+    node.answers['PUT /api/deployments/shop'] = { status: 202, body: { ...ROLLOUT, release: { state: 'waiting' } } }
+    node.answers['GET /api/deployments/shop/rollout/events'] = events(
+      { ...ROLLOUT, release: at(1, 'one') },
+      { ...ROLLOUT, release: at(2, 'one', 'two') },
+      { ...ROLLOUT, state: 'rolled-back', reason, release: { ...at(9, 'nine'), state: 'failed' } },
+    )
+    const { code, stderr } = await user.run('deploy', 'shop', '--release', 'node migrate.js')
+    assert.equal(code, 1)
+    assert.deepEqual(stderr.split('\n').slice(-7, -2), [
+      '  | one',
+      '  | two',
+      '  (6 lines omitted; see p2p logs shop)',
+      '  | nine',
+      `Not deployed: shop 1.3.0; the previous version keeps running: ${reason}`,
+    ])
+  })
+
   test('shows what a rollout is waiting for', async (t) => {
     const { user, node } = await shop(t)
     const waiting = { ...ROLLOUT, reason: 'waits for the end of migrate, which failed' }

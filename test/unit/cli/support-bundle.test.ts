@@ -64,7 +64,9 @@ async function cluster(t: TestContext): Promise<[FakeUser, StubNode]> {
         },
       ],
     }),
-    'GET /api/deployments/shop/history': ok({ history: [{ reason: 'token=P2P1-abc-joinsecretpart' }] }),
+    'GET /api/deployments/shop/history': ok({
+      history: [{ reason: 'token=P2P1-abc-joinsecretpart', deployment: { env: { DSN: 'hunter2-variable' } } }],
+    }),
     'GET /api/dashboard/full-data': ok({ metrics: { tokens_total: 4 } }),
     'GET /metrics?format=json': ok({}),
     'GET /api/ca': ok({ cluster: 'corp', issued: [{ serial: '01ab', key: 'P2PO1-operatorcredential' }] }),
@@ -144,6 +146,7 @@ suite('p2p support-bundle', () => {
     assert.ok(names.includes('nodes/c1/config.json'))
     const all = [...files.values()].join('\n')
     for (const secret of SECRETS) assert.ok(!all.includes(secret), `${secret} is in the bundle`)
+    assert.doesNotMatch(all, /hunter2-variable/)
     assert.match(all, /redis:\/\/user:\[redacted\]@10\.0\.0\.9:6379/)
     assert.match(all, /"port": 8001/)
     assert.match(all, /"tokens_total": 4/, 'a token count is not a secret')

@@ -72,7 +72,8 @@ export function rolloutView(cli: CliContext): RolloutProgress {
 
 /** Prints the progress and output of a release command. The returned function tells whether the instances are still waiting for it. */
 function releaseView(cli: CliContext): (rollout: Rollout) => boolean {
-  const say = (text: string): void => void cli.stderr.write(`${plain(text)}\n`)
+  // Spaces are preserved, because they align tables and stack traces.
+  const say = (text: string): void => void cli.stderr.write(`${text.split(' ').map(plain).join(' ')}\n`)
   let printed = 0
   let status: string | undefined
   return ({ service, release, reason, state }) => {

@@ -4,7 +4,7 @@ import { setImmediate } from 'node:timers/promises'
 import { test } from 'node:test'
 import type { NodeControl } from '../../../../src/deploy/index.ts'
 import { DeployError } from '../../../../src/base/errors.ts'
-import { DIGEST, ROLLOUT, StubDeployments, StubSecrets } from '../support/stub-deployments.ts'
+import { DEPLOYMENT, DIGEST, ROLLOUT, StubDeployments, StubSecrets } from '../support/stub-deployments.ts'
 import { jsonBody, member, membershipOf, type StubNode, startStubNode } from '../support/stub-node.ts'
 
 async function coordinator(): Promise<{ node: StubNode; deployments: StubDeployments; token: string }> {
@@ -12,6 +12,26 @@ async function coordinator(): Promise<{ node: StubNode; deployments: StubDeploym
   const node = await startStubNode({ deployments })
   return { node, deployments, token: await node.tokenFor('operator') }
 }
+
+test('shows the values of variables to operators only, and accepts edits without a bundle', async () => {
+  const { node, deployments, token } = await coordinator()
+  await using _node = node
+  const env = deployments.variables()
+  const [entry] = await deployments.history()
+  assert.ok(entry)
+  deployments.history = async () => [{ ...entry, deployment: { ...DEPLOYMENT, env } }]
+  const recorded = async (as: string) =>
+    (await node.ask('/api/deployments/shop/history', { token: as })).json().history[0].deployment
+  const viewer = await node.tokenFor('viewer')
+  assert.deepEqual((await node.ask('/api/deployments/shop/env', { token })).json(), { env })
+  assert.deepEqual((await recorded(token)).env, env)
+  const { env: hidden, env_names: names } = await recorded(viewer)
+  assert.deepEqual([hidden, names], [undefined, ['LOG_LEVEL', 'camelCase']])
+  const put = (body: object) => node.ask('/api/deployments/shop', { ...jsonBody(body, 'PUT'), token })
+  assert.equal((await put({ env: { 'a b': '1' } })).status, 400)
+  assert.equal((await put({ env: { log_level: '', OLD: null } })).status, 202)
+  assert.deepEqual((deployments.done[0] as unknown[])[1], { service: 'shop', env: { log_level: '', OLD: null } })
+})
 
 test('returns a deployment with snake_case fields and leaves user-defined keys unchanged', async () => {
   const { node, token } = await coordinator()

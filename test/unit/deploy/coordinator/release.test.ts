@@ -183,6 +183,18 @@ test('runs on the node that has the data', async (t) => {
   assert.equal(runs[0]?.nodeId, 'w2')
 })
 
+test('starts a first version where its command ran, even if another node has become a better choice', async (t) => {
+  const { cluster, runs, deploy, finish } = await started(t)
+  await deploy('1.0.0', { release: 'migrate', count: 1 })
+  const node = runs[0]?.nodeId ?? ''
+  const artifact = cluster.upload('big', '1.0.0')
+  const reserve = { memoryMb: 4_096, cpus: 2 }
+  await cluster.orchestrator.deploy({ service: 'big', artifact, reserve, placement: { labels: { node } } }, 'ada')
+  await cluster.ended('big')
+  await finish(0)
+  assert.deepEqual(cluster.running(service), { [node]: '1 × 1.0.0' })
+})
+
 test('refuses a release command for a job', async (t) => {
   const { deploy } = await started(t)
   await assert.rejects(deploy('1.0.0', { job: { kind: 'once', retries: 0 } }, 'migrate'), /a job cannot have a release/)

@@ -47,6 +47,12 @@ test('leaves a stopped service stopped when only its variables change', async (t
   assert.deepEqual([cluster.running(service), cluster.orchestrator.variables(service)], [{}, { A: '1' }])
 })
 
+test('does not run a one-off job again because a variable is edited', async (t) => {
+  const { cluster, deploy } = await started(t)
+  await deploy({ artifact: cluster.upload(service, '1.0.0'), placement, job: { kind: 'once', retries: 0 } })
+  await assert.rejects(deploy({ env: { A: '1' } }), /would run this one-off job again/)
+})
+
 test('warns about a value that looks like a secret, and shows it to no viewer', async (t) => {
   const { cluster, deploy, plan } = await started(t)
   const request = { artifact: cluster.upload(service, '1.0.0'), placement, env: { DB: 'postgres://a:hunter2@db/x' } }

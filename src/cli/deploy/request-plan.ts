@@ -1,0 +1,30 @@
+import type { DeployPlan, DeployRequest } from '../../api/types.ts'
+import { CliError, codeOf } from '../../base/errors.ts'
+import type { Session } from '../session/connect.ts'
+import { PREPARATION_MS_MAX } from '../session/deployment-path.ts'
+
+/**
+ * Asks the coordinator what a deploy would change.
+ * @throws {CliError} P2P_DEPLOY_REFUSED naming the coordinator if its release is too old for the request
+ */
+export async function requestPlan(session: Session, service: string, body: DeployRequest): Promise<DeployPlan> {
+  const request = { params: { service }, timeoutMs: PREPARATION_MS_MAX, body }
+  try {
+    return await session.call('POST /api/deployments/{service}/plan', request)
+  } catch (error) {
+    const mayBeUnknown =
+      codeOf(error) === 'P2P_HTTP_BODY_INVALID' && (body.env !== undefined || body.release !== undefined)
+    const old = mayBeUnknown ? await outdatedCoordinator(session, service) : undefined
+    if (old === undefined) throw error
+    const message = `Coordinator ${old} runs an earlier release, which does not support all the options and manifest keys of this deploy. Run p2p upgrade first`
+    throw new CliError('P2P_DEPLOY_REFUSED', message, {}, { cause: error })
+  }
+}
+
+/** Returns the coordinator's name if it runs a release without environment variables, which lacks the route that lists them. */
+async function outdatedCoordinator(session: Session, service: string): Promise<string | undefined> {
+  const answer = await session.call('GET /api/deployments/{service}/env', { params: { service } }).catch(codeOf)
+  if (answer !== 'P2P_HTTP_NOT_FOUND') return undefined
+  const { nodes } = await session.call('GET /cluster/nodes')
+  return nodes.find(({ role, status }) => role === 'coordinator' && status === 'alive')?.node_id
+}

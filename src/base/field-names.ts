@@ -1,7 +1,7 @@
 /* Fields are `snake_case` in the HTTP API and `camelCase` internally. */
 
 /** These fields hold user-defined objects, whose keys are not renamed. */
-const OPEN = ['labels', 'config', 'env', 'secrets', 'ports'] as const
+const OPEN = ['labels', 'config', 'env', 'secrets', 'ports', 'uses'] as const
 type Open = (typeof OPEN)[number]
 const isOpen = (key: string): boolean => (OPEN as readonly string[]).includes(key)
 

@@ -37,6 +37,7 @@ export const NODE_FEATURES = {
   env: 'environment variables',
   name: '--name',
   release: 'release commands',
+  uses: 'uses',
 } as const
 export type NodeFeature = keyof typeof NODE_FEATURES
 

@@ -1,5 +1,6 @@
 import type { DataMove, Deployment, JobExit, ReleaseProgress } from './contract/deployment.ts'
 import type { NodeId } from '../base/identity.ts'
+import type { UsePermit } from '../base/uses.ts'
 import type { InstanceState, MethodCallers } from '../service/index.ts'
 
 /** The part of one service's deployment that one node must run. */
@@ -37,6 +38,8 @@ export interface NodePlan {
   /** Increases with each plan for this node. The node rejects lower revisions. */
   revision: number
   assignments: readonly Assignment[]
+  /** The permits for `uses` that name this node at either end. */
+  permits?: readonly UsePermit[]
   isDraining: boolean
 }
 
@@ -84,6 +87,8 @@ export interface AssignmentReport {
   hasData?: boolean
   /** Set if the node was reinstalled and lost the service's data. The service does not start until a user intervenes. */
   lacksData?: boolean
+  /** Describes each use whose target this node cannot reach. */
+  unreachableUses?: readonly string[]
   move?: MoveProgress
   /** Number of `p2p exec` commands that are running. */
   commands?: number

@@ -9,3 +9,4 @@ export { hashPassword, matchesPassword, type PasswordHash } from './password-has
 export { createSignInRelay, type SignInRelayNeeds } from './sign-in-relay.ts'
 export { OpenTunnels } from './tunnel/open-tunnels.ts'
 export { createTunnelServer } from './tunnel/tunnel-server.ts'
+export { createUseTunnels } from './uses/use-tunnels.ts'

@@ -6,8 +6,13 @@ import {
   systemFiles as files,
   systemRandom as random,
 } from '../platform/index.ts'
-import { OpenTunnels } from '../gateway/index.ts'
-import { createServiceManager, type ServiceDefinition, type ServiceManager } from '../service/index.ts'
+import { createUseTunnels, OpenTunnels } from '../gateway/index.ts'
+import {
+  createServiceManager,
+  type ServiceDefinition,
+  type ServiceManager,
+  type UseListeners,
+} from '../service/index.ts'
 import { createLogCollectorService } from '../telemetry/index.ts'
 import { createDeployments, type Deployments } from './services/deployments.ts'
 import { createGatewayParts, type GatewayParts } from './gateway/gateway-parts.ts'
@@ -44,6 +49,22 @@ export async function buildServices(
   const { nodeId } = identity
   const { stateDirectory } = config
   const tunnels = new OpenTunnels()
+  let permits: Deployments['permits'] = () => []
+  const uses: UseListeners = await stack.start(
+    createUseTunnels({
+      clock,
+      random,
+      log,
+      membership: gossip,
+      transport: access.transport,
+      revocations: trust.revocations,
+      connect: (to, signal) =>
+        peers.connect(gossip.targetOf(to) ?? { nodeId: to, addresses: [] }, ['http/1.1'], signal),
+      // Another node may open a tunnel before the services exist. It is refused, because there are no permits yet.
+      services: () => services.host,
+      permits: () => permits(),
+    }),
+  )
   const services = createServiceManager(
     {
       clock,
@@ -56,6 +77,7 @@ export async function buildServices(
       audit,
       stopped: stoppedServices(vault.store),
       visitors: tunnels,
+      uses,
       settingsOf:
         development &&
         ((spec) => developmentSettings(spec, development, (name) => control.plane?.deployments.secretValue(name))),
@@ -84,6 +106,7 @@ export async function buildServices(
     },
     { identity, stateDirectory },
   )
+  permits = deployments.permits
   const gatewayParts = createGatewayParts(access, { services, tunnels, log })
   const tasks = createTasks({ log, store: vault.store, calls: services }, { identity, stateDirectory })
   const metrics = createMetrics(

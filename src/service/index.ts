@@ -1,3 +1,4 @@
+export type { ListenerOptions, UseListeners } from './drivers/use-addresses.ts'
 export type { Call, CallTarget } from '../rpc/index.ts'
 export type { CallSpan, SpanListener } from './calls/call-span.ts'
 export { currentTraceId } from './calls/invocation.ts'

@@ -1,3 +1,4 @@
+import type { UseListeners } from './drivers/use-addresses.ts'
 import { Listeners } from '../base/listeners.ts'
 import type { ServiceKind } from '../base/service-name.ts'
 import { assert } from '../base/assert.ts'
@@ -64,6 +65,8 @@ export interface ServiceManagerNeeds {
   stopped?: StoppedServices
   /** Absent if no HTTP requests are routed to services. */
   visitors?: WebClients
+  /** If absent, services with `uses` cannot start. */
+  uses?: UseListeners
   /** Provides extra settings for service folders. If undefined, a service folder gets its settings only from its manifest. */
   settingsOf?: FolderSettings | undefined
 }
@@ -194,6 +197,7 @@ class NodeServiceManager implements ServiceManager, Component {
         stopped,
         expected: this.#expected,
         visitors,
+        uses: needs.uses,
         settingsOf: needs.settingsOf,
         isBuiltin: (name) => this.#builtins.has(name),
         onChange: () => this.#changed(),

@@ -31,6 +31,7 @@ export async function checkOptions(session: Session, packed: PackedBundle, flags
       ...flagSecrets(flags).map((secret) => `--secret ${secret}`),
       ...(flags.env ? ['--env'] : []),
       ...(flags.envFile ? ['--env-file'] : []),
+      ...(flags.uses ? ['--uses'] : []),
       ...(flags.config === undefined ? [] : ['--config']),
       ...(flags.once ? ['--once'] : []),
       ...(flags.cron === undefined ? [] : ['--cron']),

@@ -6,6 +6,7 @@ import { DEPLOYED_SERVICE } from '../../base/bounds.ts'
 import { CliError, messageOf } from '../../base/errors.ts'
 import { isServiceName } from '../../base/service-name.ts'
 import { decodeText } from '../../base/text-encoding.ts'
+import { USE_NAME, USE_NAME_RULE, USE_TARGET, USE_TARGET_RULE } from '../../base/uses.ts'
 import { parseDuration, placeInDataFile, readDataFile } from '../../config/index.ts'
 import type { CliContext } from '../context.ts'
 import { collect, coreCount, countOption, type FlagsOf, instanceCount, optionSet } from '../options.ts'
@@ -27,6 +28,12 @@ export const withDeployment = optionSet((command) =>
     .option('--env <name=value>', 'set an environment variable (repeatable)', collect)
     .option('--env-file <file>', 'set the environment variables in this file (repeatable)', collect)
     .option('--unset-env <name>', 'remove an environment variable (repeatable)', collect)
+    .option(
+      '--uses <name=service:port>',
+      "make {uses:NAME} a local address for another service's named port (repeatable)",
+      collect,
+    )
+    .option('--unset-uses <name>', 'remove a use that was set with --uses (repeatable)', collect)
     .option('--config <file>', 'service config file (YAML or JSON)')
     .option('--secret <name=secret>', 'expose a cluster secret to the service under this name (repeatable)', collect)
     .option('--unset-secret <name>', 'stop exposing a secret to the service (repeatable)', collect)
@@ -70,7 +77,7 @@ export type DeployFlags = FlagsOf<typeof withDeployment>
 
 export const OMITTED_OPTIONS_HELP = `
 Omitted options keep their current values, or use the defaults for a new service.
---label, --grant and --after replace the existing values; --env, --env-file and --secret add to them.`
+--label, --grant and --after replace the existing values; --env, --env-file, --secret and --uses add to them.`
 
 /** Builds the deploy request from the flags. @throws {CliError} P2P_CLI_USAGE naming the invalid flag */
 export async function deployBody(cli: CliContext, flags: DeployFlags): Promise<DeployRequest> {
@@ -104,6 +111,7 @@ export async function deployBody(cli: CliContext, flags: DeployFlags): Promise<D
     ...(flags.config !== undefined && { config: readConfig(cli, flags.config) }),
     ...(env && { env }),
     ...((flags.secret ?? flags.unsetSecret) && { secrets: secretsOf(flags) }),
+    ...((flags.uses ?? flags.unsetUses) && { uses: usesOf(flags) }),
     ...(flags.grant && { granted: grantedOf(flags.grant) }),
     ...(flags.force && { force: true }),
     ...(flags.reason !== undefined && { reason: flags.reason }),
@@ -115,6 +123,23 @@ function secretsOf({ secret = [], unsetSecret = [] }: DeployFlags): DeployReques
   const both = unsetSecret.find((name) => Object.hasOwn(given, name))
   if (both !== undefined) throw usage(`--secret ${both} and --unset-secret ${both} cannot be used together`)
   return { ...given, ...Object.fromEntries(unsetSecret.map((name) => [name, null])) }
+}
+
+function usesOf({ uses = [], unsetUses = [] }: DeployFlags): DeployRequest['uses'] {
+  const given: (readonly [string, string | null | undefined])[] = [
+    ...uses.map((text) => text.split(/=(.*)/s, 2) as [string, string]),
+    ...unsetUses.map((name) => [name, null] as const),
+  ]
+  const found = new Map<string, string | null>()
+  for (const [i, [name, target]] of given.entries()) {
+    const place = i < uses.length ? `--uses "${uses[i]}"` : `--unset-uses "${name}"`
+    if (target === undefined) throw usage(`Invalid ${place}: expected NAME=SERVICE:PORT, such as db=postgres:sql`)
+    if (!USE_NAME.test(name)) throw usage(`Invalid ${place}: the name ${USE_NAME_RULE}`)
+    if (target !== null && !USE_TARGET.test(target)) throw usage(`Invalid ${place}: the target ${USE_TARGET_RULE}`)
+    if (found.has(name)) throw usage(`The use ${name} is specified twice`)
+    found.set(name, target)
+  }
+  return Object.fromEntries(found)
 }
 
 function placementOf({ label, spreadBy, perNode }: DeployFlags): DeployRequest['placement'] {

@@ -30,10 +30,10 @@ export function withBundle(
   { digest: artifact, manifest }: UploadedBundle,
   flags: PackFlags,
 ): DeployRequest {
-  const { exec, web, env, release, renamedFrom } = manifest
+  const { exec, web, env, release, renamedFrom, uses } = manifest
   const given = body.env && exec && web ? withoutListenAddress(cli, body.env, flags) : body.env
   // A coordinator of an earlier release would ignore these parts of the manifest, but it rejects a request that has `env`.
-  const needsSupport = (env ?? release ?? renamedFrom) !== undefined
+  const needsSupport = (env ?? release ?? renamedFrom ?? uses) !== undefined
   return { ...body, artifact, ...((given ?? needsSupport) && { env: given ?? {} }) }
 }
 

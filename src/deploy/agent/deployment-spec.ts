@@ -22,7 +22,7 @@ export async function specOf(
   const secrets = await needs.secretsOf(deployment, signal)
   const { folder, manifest, kind } = await needs.artifacts.ensure(deployment.artifact, signal, onProgress)
   signal.throwIfAborted()
-  const { granted, env } = deployment
+  const { granted, env, uses } = deployment
   return {
     name: deployment.service,
     version: deployment.version,
@@ -38,6 +38,7 @@ export async function specOf(
     config: { ...manifest.config, ...deployment.config },
     secrets,
     ...(env && { env }),
+    ...(uses && { uses }),
     generation: deployment.processGeneration,
   }
 }

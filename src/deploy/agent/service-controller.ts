@@ -167,6 +167,7 @@ export class ServiceController {
       ...(this.#waitsFor !== undefined && { waitsFor: this.#waitsFor }),
       ...(state?.hasData && { hasData: true }),
       ...(this.#lacksData && { lacksData: true }),
+      ...(state?.unreachableUses && { unreachableUses: state.unreachableUses.map(cutReason) }),
       ...(move && { move }),
       ...(commands !== undefined && { commands }),
       // Do not report "stopped by a user" for a service that the plan is removing, or for a job that succeeded.

@@ -3,6 +3,7 @@ import { isServiceName } from '../../base/service-name.ts'
 import { z } from 'zod'
 import { DEPLOYED_SERVICE } from '../../base/bounds.ts'
 import { DAY_MS, HOUR_MS } from '../../base/time.ts'
+import { USE_NAME, USE_NAME_RULE, USE_TARGET, USE_TARGET_RULE } from '../../base/uses.ts'
 import { VARIABLE_CHARACTERS_MAX, VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/variables.ts'
 import { MOVE_PHASES, RELEASE_STATES, ROLLOUT_NODE_STATES, ROLLOUT_STATES } from './deployment.ts'
 
@@ -113,6 +114,12 @@ export const DEPLOY_REQUEST = z.strictObject({
     SECRETS.optional(),
     'Maps the name that the service uses for each secret to the name of that secret in the cluster, or to null to remove it. Other secrets are kept',
   ),
+  uses: describe(
+    z
+      .record(z.string().regex(USE_NAME, USE_NAME_RULE), z.string().regex(USE_TARGET, USE_TARGET_RULE).nullable())
+      .optional(),
+    "Maps each name in a `{uses:NAME}` placeholder to another service's named port, as `SERVICE:PORT`, or to null to remove it. Other uses are kept",
+  ),
   granted: GRANTED.optional(),
   depends_on: DEPENDENCIES.optional(),
   reserve: RESERVE.optional(),
@@ -163,6 +170,7 @@ const DEPLOYMENT = z
       'Values of those variables. Present only in the history, and only for operators and admins',
     ),
     secrets: z.record(z.string(), z.string()),
+    uses: describe(z.record(z.string(), z.string()).optional(), 'Ports of other services that the service may reach'),
     granted: GRANTED,
     depends_on: z.array(z.object({ service: z.string(), healthy: z.boolean() })),
     reserve: z.object({ memory_mb: z.number(), cpus: z.number() }),

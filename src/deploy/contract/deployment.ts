@@ -1,5 +1,6 @@
 import type { NodeId } from '../../base/identity.ts'
 import type { NodeFeature } from '../../base/member.ts'
+import type { Uses } from '../../base/uses.ts'
 
 /** SHA-256 of a bundle's bytes, lower-case hex. It identifies the artifact everywhere. */
 export type ArtifactDigest = string
@@ -104,6 +105,10 @@ export interface Deployment {
   secrets: Readonly<Record<string, string>>
   /** The version of each secret, keyed by the secret's name in the cluster. Recorded so that a rollback can also restore the values. */
   secretVersions?: Readonly<Record<string, number>>
+  /** The ports of other services that this service may reach: those in the manifest, overridden by `usesOverrides`. */
+  uses?: Uses
+  /** The uses that were set by requests. They are kept when the bundle changes. */
+  usesOverrides?: Uses
   granted: Permissions
   /** Services that must be running on some node before this service starts. If `healthy` is set, the dependency must also be healthy. */
   dependsOn: readonly { service: string; healthy: boolean }[]
@@ -149,6 +154,8 @@ export interface DeployRequest {
   /** Variables to set, or to remove if null. Other variables are kept, and the same applies to `secrets`. */
   env?: Record<string, string | null>
   secrets?: Record<string, string | null>
+  /** Uses to set, or to remove if null. */
+  uses?: Record<string, string | null>
   granted?: Permissions
   dependsOn?: { service: string; healthy: boolean }[]
   reserve?: { memoryMb: number; cpus: number }
@@ -302,6 +309,8 @@ export interface DeploymentStatus {
   rollout: RolloutStatus | undefined
   /** Human-readable reasons why instances are missing or running on the wrong nodes. */
   problems: string[]
+  /** The service's uses that cannot be reached. They are also listed in `problems`. */
+  unreachableUses?: string[]
   /** Nodes that hold persistent data. The service is pinned to them. */
   data?: {
     nodeIds: NodeId[]

@@ -106,7 +106,11 @@ export function keptNotes(request: DeployRequest, base: Deployment | undefined, 
     name in (manifest.env ?? {}) ? `${name} (overrides manifest.json)` : name,
   )
   const secrets = kept('secrets').filter((name) => !manifest.secrets?.includes(name))
+  const uses = Object.entries(deployment.usesOverrides ?? {})
+    .filter(([name]) => !Object.hasOwn(request.uses ?? {}, name))
+    .map(([name, target]) => `${name}=${target}`)
   return [
+    ...(uses.length > 0 ? [`Keeping uses: ${uses.join(', ')}. To remove one, use --unset-uses`] : []),
     ...(variables.length > 0 ? [`Keeping variables: ${variables.join(', ')}. To remove one, use --unset-env`] : []),
     ...(secrets.length > 0 ? [`Keeping secrets: ${secrets.join(', ')}. To remove one, use --unset-secret`] : []),
   ]

@@ -68,6 +68,7 @@ export class DeploymentPreview {
       services: new Set(reconciler.servicesUp().keys()),
       artifact: wanted === undefined ? undefined : artifacts.get(wanted),
       artifactBefore: present === undefined ? undefined : artifacts.get(present),
+      manifestOf: ({ artifact }) => artifacts.get(artifact)?.manifest,
       contracts: {
         before: wanted === present ? undefined : contracts.get(present ?? ''),
         after: contracts.get(wanted ?? ''),

@@ -1,3 +1,4 @@
+import { parseUse } from '../../base/uses.ts'
 import type { DeployPlan, DeployRequest } from '../contract/deployment.ts'
 import { missingGrants, NO_PERMISSIONS } from '../permissions.ts'
 import type { Described } from './check-variables.ts'
@@ -21,10 +22,15 @@ export function limitRefusals(
     net: true,
     childProcess: true,
   })
+  const knownUses = Object.values(before?.deployment.uses ?? {})
+  const uses = Object.values(deployment.uses ?? {}).filter(
+    (target) => !knownUses.includes(target) && !limitedTo.includes(parseUse(target).service),
+  )
   const { kind } = manifest
   const entersNode = (kind === 'inline' || kind === 'thread') && kind !== before?.manifest.kind
   return [
     ...secrets.map((name) => `use the secret ${name}, whose name does not start with ${service}/`),
+    ...uses.map((target) => `use ${target}`),
     ...grants.map((grant) => `grant ${grant}`),
     ...(entersNode ? [`deploy a service of kind ${kind}, which runs inside the node`] : []),
   ].map((action) => ({

@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { cutText } from '../../base/cut-text.ts'
+import type { Uses } from '../../base/uses.ts'
 import { DEPLOYMENT_DEFAULTS } from '../deployment-defaults.ts'
 import type { ArtifactDigest, Deployment, DeployRequest } from '../contract/deployment.ts'
 
@@ -11,6 +12,8 @@ export interface NextDeployment {
   artifact: ArtifactDigest
   version: string
   ports: readonly number[]
+  /** The uses in the bundle's manifest. */
+  manifestUses?: Uses | undefined
   /** Version of each secret, by its name in the cluster. */
   secretVersions: Readonly<Record<string, number>>
   isStopped?: boolean
@@ -24,6 +27,8 @@ export function nextDeployment(next: NextDeployment): Deployment {
   const job = request.job === undefined ? base?.job : request.job
   const present = base ?? DEPLOYMENT_DEFAULTS
   const env = patched(base?.env, request.env)
+  const usesOverrides = patched(base?.usesOverrides, request.uses)
+  const uses = { ...next.manifestUses, ...usesOverrides }
   return withProcessGeneration(base, {
     service: request.service,
     generation,
@@ -39,6 +44,7 @@ export function nextDeployment(next: NextDeployment): Deployment {
     ...(Object.keys(env).length > 0 && { env }),
     secrets: request.secrets ? patched({}, request.secrets) : present.secrets,
     secretVersions,
+    ...(Object.keys(uses).length > 0 && { uses, usesOverrides }),
     granted: request.granted ?? present.granted,
     dependsOn: request.dependsOn ?? present.dependsOn,
     reserve: request.reserve ?? present.reserve,
@@ -77,4 +83,4 @@ export function isSameProcess(a: Deployment, b: Deployment): boolean {
   return PROCESS_FIELDS.every((field) => isDeepStrictEqual(a[field] ?? undefined, b[field] ?? undefined))
 }
 
-const PROCESS_FIELDS = ['artifact', 'config', 'env', 'secrets', 'secretVersions', 'granted', 'job'] as const
+const PROCESS_FIELDS = ['artifact', 'config', 'env', 'secrets', 'secretVersions', 'uses', 'granted', 'job'] as const

@@ -74,6 +74,7 @@ const ASSIGNMENT = z.object({
   waitsFor: optional(z.string().max(63)),
   hasData: optional(z.boolean()),
   lacksData: optional(z.boolean()),
+  unreachableUses: optional(z.array(TEXT).max(64)),
   move: optional(MOVE),
   commands: optional(COUNT),
   isStoppedHere: optional(z.boolean()),

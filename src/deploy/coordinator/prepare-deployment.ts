@@ -13,6 +13,7 @@ import { releaseRefusals, releaseRemarks, releaseSettings } from './release-comm
 import { outdatedRefusals, requiredFeatures } from './required-features.ts'
 import { sharedDataWarning } from './shared-data.ts'
 import { hasPlaceholder, unusedOptions } from './unused-options.ts'
+import { brokenUses, type UseContext, useRefusals, useWarnings } from './use-checks.ts'
 
 export interface PreparationInput {
   request: DeployRequest
@@ -26,6 +27,7 @@ export interface PreparationInput {
   artifact: ArtifactFacts | undefined
   /** Metadata of the currently running artifact. */
   artifactBefore: ArtifactFacts | undefined
+  manifestOf: UseContext['manifestOf']
   /**
    * The contracts to compare. `before` is set only if a different bundle is currently running. `after` is set only if the bundle or the
    * configuration changes.
@@ -71,15 +73,19 @@ export function prepareDeployment(input: PreparationInput): Prepared {
     callersOf: (method) => runningCallers(input, method),
     force,
   })
+  const broken = brokenUses(deployment, input)
   const refusals = [
     ...limitRefusals(request, before, next),
     ...ownRefusals(input, plan, deployment),
     ...configRefusals(input, deployment),
-    ...[...variableRefusals(request, next), ...releaseRefusals(next)].map((message) => ({
-      code: 'P2P_DEPLOY_INVALID',
-      message,
-    })),
+    ...[...variableRefusals(request, next), ...releaseRefusals(next), ...useRefusals(deployment, input)].map(
+      (message) => ({
+        code: 'P2P_DEPLOY_INVALID',
+        message,
+      }),
+    ),
     ...outdatedRefusals(deployment, plan, nodes),
+    ...(force ? [] : broken.map((message) => ({ code: 'INCOMPATIBLE', message: `${message}, or use --force` }))),
     ...(force ? [] : busyRefusal(plan)),
     ...preview.refusals,
   ]
@@ -90,6 +96,8 @@ export function prepareDeployment(input: PreparationInput): Prepared {
     ...unusedOptions(request, deployment, input.artifact?.manifest),
     ...variableWarnings(request, base, next),
     ...release.warnings,
+    ...(force ? broken : []),
+    ...useWarnings(deployment, request, input),
     ...unknownMethods(input, deployment),
     ...undescribedValues(contracts.after?.methods ?? []),
   ]
@@ -118,6 +126,7 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
     artifact: request.artifact ?? base?.artifact ?? '',
     version: artifact?.version ?? base?.version ?? '',
     ports: fixedPorts(artifact),
+    manifestUses: asked?.uses,
     isStopped: base?.isStopped === true && changesOnlyVariables(request),
     secretVersions: Object.fromEntries(names.map((name) => [name, secretVersion(name) ?? 0])),
     by,

@@ -6,12 +6,21 @@ import type { Member, MemberStatus, Membership } from '../../base/member.ts'
 import type { Random } from '../../base/random.ts'
 import { type Recovery, requireConfirmed } from '../../base/recovery.ts'
 import type { Clock, Timer } from '../../base/time.ts'
+import type { UsePermit } from '../../base/uses.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import type { Caller } from '../../service/index.ts'
 import type { Assignment, AssignmentReport, PlanReport } from '../model.ts'
 import type { ArtifactDigest, DataProblem } from '../contract/deployment.ts'
 import { contextOfNode } from '../node-call.ts'
-import { assignmentsOf, deploymentOf, idleAssignment, type PlanNode, reconcile } from '../plan/index.ts'
+import {
+  assignmentsOf,
+  deploymentOf,
+  idleAssignment,
+  type PlanNode,
+  reconcile,
+  type ServicePlan,
+  usePermits,
+} from '../plan/index.ts'
 import type { SignedPlan } from '../signed-plan.ts'
 import type { NodeSigner, NodeVerifier } from '../node-signature.ts'
 import type { DesiredState } from './desired-state.ts'
@@ -63,6 +72,8 @@ export class Reconciler {
    * when its connection to this coordinator closes.
    */
   readonly #lent = new Set<{ nodeId: NodeId; service: string }>()
+  /** The nodes of each service in the latest permits. */
+  #permitted: ReadonlyMap<string, readonly NodeId[]> = new Map()
   #placements: ReadonlyMap<string, Placement> = new Map()
   readonly #turns = new SerialQueue()
   #isPassDue = false
@@ -372,12 +383,34 @@ export class Reconciler {
     const { cluster } = this.#identity
     const plans = state.plans()
     const nodeIds = new Set([...membership.members().map(({ record }) => record.nodeId), ...state.sentNodes()])
+    const assigned = new Map([...nodeIds].map((nodeId) => [nodeId, this.assignmentsOf(nodeId, plans)]))
+    const all = this.#permits(plans, assigned)
     await allDone(
-      [...nodeIds].map((nodeId) => {
+      [...assigned].map(([nodeId, assignments]) => {
         const isDraining = state.drained().has(nodeId)
-        return this.#sender.set({ cluster, nodeId, assignments: this.assignmentsOf(nodeId, plans), isDraining })
+        const permits = all.filter(({ from, to }) => from.includes(nodeId) || to.includes(nodeId))
+        return this.#sender.set({ cluster, nodeId, assignments, ...(permits.length > 0 && { permits }), isDraining })
       }),
     )
+  }
+
+  /**
+   * Returns the permits for `uses`. A node that loses a service keeps its permit until it reports that the service has stopped, so that draining
+   * instances can finish their work. A report alone never earns a permit.
+   */
+  #permits(plans: readonly ServicePlan[], assigned: ReadonlyMap<NodeId, readonly Assignment[]>): UsePermit[] {
+    const deployments = plans.flatMap((plan) => plan.deployments.filter(({ uses }) => uses))
+    if (deployments.length === 0) return []
+    const places = new Map<string, NodeId[]>()
+    for (const [nodeId, assignments] of assigned) {
+      const draining = (this.#reports.get(nodeId)?.report.assignments ?? []).filter(({ service }) =>
+        this.#permitted.get(service)?.includes(nodeId),
+      )
+      for (const { service } of [...assignments, ...draining])
+        places.set(service, [...(places.get(service) ?? []), nodeId])
+    }
+    this.#permitted = places
+    return usePermits(deployments, (service) => places.get(service) ?? [])
   }
 
   async #send(nodeId: NodeId, { plan, signature, chain }: SignedPlan, signal: AbortSignal): Promise<void> {

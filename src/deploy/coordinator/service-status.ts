@@ -1,4 +1,5 @@
 import type { NodeId } from '../../base/identity.ts'
+import { parseUse, unreachableUse } from '../../base/uses.ts'
 import type { AssignmentReport, PlanReport } from '../model.ts'
 import { type RolloutStatus, type DeploymentStatus, visibleDeployment } from '../contract/deployment.ts'
 import { deploymentOf, isKeptStopped, movePhase, type ServicePlan } from '../plan/index.ts'
@@ -40,6 +41,7 @@ export function serviceStatus({ plan, reports, drained, placement }: StatusInput
   // because it exits on its own.
   const isStuck = !plan.job && (problems.length > 0 || instances.some(keepsCrashing))
   const stays = isStuck ? plan.nodes.map(({ nodeId }) => nodeId).filter((nodeId) => drained.has(nodeId)) : []
+  const unreachable = unreachableUses(plan, told, reports)
   return {
     deployment: visibleDeployment(deploymentOf(plan)),
     healthy: running.filter(({ health }) => health === 'healthy').length,
@@ -47,7 +49,13 @@ export function serviceStatus({ plan, reports, drained, placement }: StatusInput
     wanted,
     instances,
     rollout: rolloutStatus(plan),
-    problems: [...keptStopped(plan), ...problems, ...told.flatMap(({ nodeId, report }) => problemsOf(nodeId, report))],
+    problems: [
+      ...keptStopped(plan),
+      ...problems,
+      ...told.flatMap(({ nodeId, report }) => problemsOf(nodeId, report)),
+      ...unreachable,
+    ],
+    ...(unreachable.length > 0 && { unreachableUses: unreachable }),
     ...(plan.data && {
       data: {
         nodeIds: plan.data.map(({ nodeId }) => nodeId),
@@ -61,6 +69,27 @@ export function serviceStatus({ plan, reports, drained, placement }: StatusInput
     ...(commandsOn.length > 0 && { commandsOn }),
     ...(job && { job }),
   }
+}
+
+/** Lists the uses whose target is not running at all. If there are none, lists the uses that a node has failed to reach. */
+function unreachableUses(
+  plan: ServicePlan,
+  told: readonly { nodeId: NodeId; report: AssignmentReport }[],
+  reports: StatusInput['reports'],
+): string[] {
+  const { uses = {}, isStopped } = deploymentOf(plan)
+  if (isStopped) return []
+  const down = Object.entries(uses).flatMap(([name, target]) => {
+    const { service } = parseUse(target)
+    const isRunning = [...reports.values()].some(({ assignments }) =>
+      assignments.some(
+        (other) => other.service === service && other.instances.some(({ state }) => state === 'running'),
+      ),
+    )
+    return isRunning ? [] : unreachableUse(name, target, `${service} is not running. See p2p why ${service}`)
+  })
+  if (down.length > 0) return down
+  return told.flatMap(({ nodeId, report }) => (report.unreachableUses ?? []).map((text) => `${nodeId}: ${text}`))
 }
 
 function moveStatus({ service, move }: ServicePlan, reports: StatusInput['reports']): DeploymentStatus['move'] {

@@ -16,6 +16,7 @@ import {
   changeTo,
   commandNode,
   deploymentOf,
+  usedServices,
   dueNow,
   isJobRunning,
   type ServicePlan,
@@ -28,6 +29,7 @@ import { startsRelease } from './release-command.ts'
 import { rolledBackTo, earlierDeployment, secretVersionsOf } from './rollback.ts'
 import type { ServiceMover } from './service-mover.ts'
 import { rolloutStatus, serviceStatus } from './service-status.ts'
+import { brokenUses, useRefusals } from './use-checks.ts'
 
 export interface StoredOrchestratorNeeds extends DeploymentPreviewNeeds {
   log: Logger
@@ -127,6 +129,7 @@ export class StoredOrchestrator implements Orchestrator {
       const { state, secrets, artifacts, clock } = this.#needs
       const earlier = earlierDeployment(plan, await state.history(service), generation)
       this.#refuseWithoutBundle(earlier)
+      this.#refuseBrokenUses(earlier)
       const next = this.#nextGeneration(service)
       return this.#change(
         {
@@ -150,9 +153,13 @@ export class StoredOrchestrator implements Orchestrator {
         const message = `Service ${service} is being moved to ${move.to} and has data on both nodes. Wait for the move to finish`
         throw new DeployError('P2P_DEPLOY_BUSY', message, { service })
       }
-      const users = state
-        .plans()
-        .filter((plan) => deploymentOf(plan).dependsOn.some((needed) => needed.service === service))
+      const users = state.plans().filter((plan) => {
+        const deployment = deploymentOf(plan)
+        return (
+          deployment.dependsOn.some((needed) => needed.service === service) ||
+          usedServices(deployment).includes(service)
+        )
+      })
       if (users.length > 0) {
         const names = users.map((plan) => plan.service)
         const message = `Service ${service} is required by ${names.join(', ')}. Remove ${names.length > 1 ? 'those services' : 'that service'} first`
@@ -276,6 +283,19 @@ export class StoredOrchestrator implements Orchestrator {
         reason: `secret ${secret} updated`,
       })
     }
+  }
+
+  /** @throws {DeployError} P2P_DEPLOY_REFUSED if an earlier generation uses a port that is gone, or lacks a port that is now used */
+  #refuseBrokenUses(earlier: Deployment): void {
+    const { state, reconciler, artifacts } = this.#needs
+    const manifestOf = ({ artifact }: Deployment) => artifacts.get(artifact)?.manifest
+    const context = { plans: state.plans(), nodes: reconciler.planNodes(), manifestOf }
+    const [reason] = [...(earlier.uses ? useRefusals(earlier, context) : []), ...brokenUses(earlier, context)]
+    if (reason === undefined) return
+    const { service, generation } = earlier
+    throw new DeployError('P2P_DEPLOY_REFUSED', `Cannot roll back ${service} to generation ${generation}: ${reason}`, {
+      service,
+    })
   }
 
   /** Changes some fields of a deployment and keeps the rest. */

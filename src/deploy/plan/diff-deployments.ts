@@ -61,6 +61,7 @@ function fieldsOf(deployment: Deployment): Map<string, string> {
   if (releaseTimeoutMs !== undefined) add('releaseTimeout', seconds(releaseTimeoutMs))
   if (job) add('job', jobText(job))
   for (const { service, healthy } of deployment.dependsOn) add(`dependsOn.${service}`, healthy ? 'healthy' : 'running')
+  for (const [name, target] of sorted(deployment.uses ?? {})) add(`uses.${name}`, target)
   for (const [name, value] of sorted(deployment.env ?? {})) add(`env.${name}`, value)
   for (const [name, secret] of sorted(deployment.secrets))
     add(`secrets.${name}`, secretText(deployment, String(secret)))

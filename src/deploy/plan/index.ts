@@ -1,3 +1,4 @@
+export { usedServices, usePermits } from './uses.ts'
 export { AWAY_GRACE_MS, outdatedText, type PlanNode, suits } from './plan-node.ts'
 export { place, type Placement, type PlacementInput, type ServicePlacement } from './place.ts'
 export { type Layout, overfullPlan } from './plan-bytes.ts'

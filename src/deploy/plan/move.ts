@@ -4,6 +4,7 @@ import { lostData } from './data-problem.ts'
 import { NodeCapacity } from './node-capacity.ts'
 import { outdatedText, type PlanNode } from './plan-node.ts'
 import { deploymentOf, type ServicePlan } from './service-plan.ts'
+import { usedServices, withUseRequirement } from './uses.ts'
 
 /** Returns a copy of the plan without the move and its progress fields. */
 export function withoutMove(plan: ServicePlan): ServicePlan {
@@ -81,7 +82,8 @@ export function moveRefusal({ plan, from, to, plans, nodes, withoutData }: MoveC
   if (!node) return `unknown node ${to}. Known nodes: ${nodes.map(({ nodeId }) => nodeId).join(', ')}`
   if (node.status !== 'alive') return `${to} is not responding`
   if (node.isDraining) return `${to} is being drained. Run p2p undrain ${to}`
-  const tooOld = outdatedText(node, deployment)
+  const used = new Set(plans.flatMap((other) => usedServices(deploymentOf(other))))
+  const tooOld = outdatedText(node, withUseRequirement(deployment, used))
   if (tooOld !== undefined) return `${tooOld}. Run p2p upgrade`
   const room = new NodeCapacity(node)
   const missing = room.missingLabels(placement.labels).join(', ')

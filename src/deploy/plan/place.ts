@@ -7,6 +7,7 @@ import { AWAY_GRACE_MS, isGone, isPresent, outdatedText, type PlanNode } from '.
 import { compareBest, compareRank, type Ranked, RankedQueue } from './ranked-queue.ts'
 import { placementProblems } from './placement-problems.ts'
 import { tieBreak } from './tie-break.ts'
+import { usedServices, withUseRequirement } from './uses.ts'
 
 export interface PlacementInput {
   /** All deployments, one for each service. */
@@ -49,7 +50,8 @@ export function place({ deployments, nodes, placed }: PlacementInput): Placement
     nodes.map((node) => [node.nodeId, new NodeCapacity(node, node.isLocal ? localPorts : new Map())]),
   )
   const before = Map.groupBy(placed, ({ service }) => service)
-  const drafts = deployments.map((deployment) => new Draft(deployment, rooms))
+  const used = new Set(deployments.flatMap(usedServices))
+  const drafts = deployments.map((deployment) => new Draft(withUseRequirement(deployment, used), rooms))
   const inTurn = [...drafts].sort((a, b) => compareNeed(a.deployment, b.deployment))
   for (const draft of inTurn) draft.keep(before.get(draft.deployment.service) ?? [])
   for (const draft of inTurn) draft.fill()

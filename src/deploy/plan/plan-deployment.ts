@@ -7,6 +7,7 @@ import { diffDeployments } from './diff-deployments.ts'
 import { place } from './place.ts'
 import type { PlanNode } from './plan-node.ts'
 import { deploymentOf, placedInstances, type ServicePlan } from './service-plan.ts'
+import { usedServices } from './uses.ts'
 import { promisesCompatibility, versionGoesBackwards } from './version.ts'
 
 export interface PlanDeploymentInput {
@@ -156,7 +157,12 @@ function dependencyRefusals({ next, plans, services }: PlanDeploymentInput): Ref
     })
   }
   const others = plans.filter(({ service }) => service !== next.service).map((plan) => deploymentOf(plan))
-  const found = startOrder([...others, next])
+  const found = startOrder(
+    [...others, next].map((deployment) => ({
+      service: deployment.service,
+      dependsOn: [...deployment.dependsOn, ...usedServices(deployment).map((service) => ({ service, healthy: false }))],
+    })),
+  )
   if ('cycle' in found) {
     const message = `Dependency cycle: ${found.cycle.join(' → ')}. Remove one of the dependencies`
     refusals.push({ code: 'DEPENDENCY_CYCLE', message })

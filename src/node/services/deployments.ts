@@ -4,6 +4,7 @@ import type { NodeIdentity } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Membership } from '../../base/member.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
+import type { UsePermit } from '../../base/uses.ts'
 import { VERSION } from '../../base/version.ts'
 import {
   type ArtifactInstaller,
@@ -61,6 +62,8 @@ export interface Deployments {
   definitions: ServiceDefinition[]
   /** Start these after services and gossip. */
   components: Component[]
+  /** Returns the permits for `uses` in this node's plan. */
+  permits: () => readonly UsePermit[]
   /** Call this when the node is ready. */
   ready: () => void
   /** The bundles on this node's disk. */
@@ -139,6 +142,7 @@ export async function createDeployments(
   return {
     definitions: [agent.service, upgradeAgent.service, exchange.service],
     components: [agent, upgradeAgent],
+    permits: () => agent.plan()?.permits ?? [],
     ready: () => upgradeAgent.ready(),
     store,
     describe,

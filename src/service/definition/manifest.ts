@@ -8,6 +8,7 @@ import type { Files } from '../../base/files.ts'
 import { parseJsonText } from '../../base/json-text.ts'
 import { decodeText } from '../../base/text-encoding.ts'
 import { DAY_MS } from '../../base/time.ts'
+import { USE_NAME, USE_NAME_RULE, USE_TARGET, USE_TARGET_RULE } from '../../base/uses.ts'
 import { VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/variables.ts'
 import type { Permissions } from '../../deploy/contract/deployment.ts'
 import { isDescriptiveKey, nestedReplacements, replacementFor } from './unknown-keys.ts'
@@ -199,6 +200,8 @@ const MANIFEST = z
     env: z.record(z.string().regex(VARIABLE_NAME, VARIABLE_NAME_RULE), TEXT).optional(),
     /** Shell command that runs once per deploy before any new instance starts, such as a database migration. */
     release: z.string().trim().min(1).max(4_096).optional(),
+    /** Named ports of other services, as `SERVICE:PORT`. `{uses:NAME}` expands to a local address that reaches the port. */
+    uses: z.record(z.string().regex(USE_NAME, USE_NAME_RULE), z.string().regex(USE_TARGET, USE_TARGET_RULE)).optional(),
     /** Names of the secrets that the service needs. */
     secrets: z.array(WORD).max(64).optional(),
     /**
@@ -239,7 +242,7 @@ export type Manifest = z.infer<typeof MANIFEST>
  */
 const FIELDS: readonly string[] = [...Object.keys(MANIFEST.shape), 'files'].filter((key) => key !== 'renamedFrom')
 /** Fields that earlier releases ignored. A bundle that they stored may hold any value under these names, or under a similar name. */
-const LATER_FIELDS: readonly string[] = ['env', 'release']
+const LATER_FIELDS: readonly string[] = ['env', 'release', 'uses']
 /** Minimum length of a field name that is checked for typos. Shorter names produce too many false matches. */
 const MISSPELT_LENGTH_MIN = 4
 

@@ -1,5 +1,6 @@
 import type { Duplex, Readable, Writable } from 'node:stream'
 import type { ServiceKind } from '../../base/service-name.ts'
+import type { Uses } from '../../base/uses.ts'
 import type { Permissions } from '../../deploy/contract/deployment.ts'
 import type { ServiceContract } from './descriptor.ts'
 import type { Manifest } from './manifest.ts'
@@ -23,6 +24,8 @@ export interface ServiceSpec {
   secrets: Readonly<Record<string, string>>
   /** Environment variables of the deployment, which override those in the manifest. */
   env?: Readonly<Record<string, string>>
+  /** The ports of other services that this service may reach. Defaults to those in the manifest. */
+  uses?: Uses
   /** Port on 127.0.0.1 where a debugger can attach to the process. */
   inspectPort?: number
   /** Generation of the deployment; undefined for a local service folder. */
@@ -82,6 +85,8 @@ export interface ServiceState {
   wanted: number
   /** Set if the data directory contains files that must not be lost. */
   hasData?: true
+  /** Describes each use whose target is currently unreachable. */
+  unreachableUses?: string[]
   instances: InstanceFacts[]
 }
 

@@ -18,10 +18,12 @@ import { transpiledDirectoryOf } from '../processes/service-directories.ts'
 import { systemTools } from '../processes/system-tools.ts'
 import { ThreadDriver } from './thread-driver.ts'
 import { TranspileCache } from './transpile-cache.ts'
+import { RunUses, type UseListeners, withUses } from './use-addresses.ts'
 
 export interface DriversNeeds extends Omit<DriverNeeds, 'logBudget'> {
   random: Random
   dispatch: MethodDispatcher
+  uses?: UseListeners | undefined
 }
 
 export interface DriversOptions {
@@ -52,7 +54,7 @@ export class Drivers {
   of({ kind, name }: ServiceSpec): Driver {
     const known = this.#made.get(kind)
     if (known) return known
-    const driver = this.#make(kind, name)
+    const driver = withUses(this.#make(kind, name), this.#needs.uses)
     this.#made.set(kind, driver)
     if (kind !== 'inline') void this.#warnOfGap(kind)
     return driver
@@ -62,7 +64,10 @@ export class Drivers {
   async runBeside(order: RunOrder, beside: BesideOrder): Promise<BesideExit> {
     const { options, processes } = this.#outsideOf(order.spec.name)
     const id = `${order.id}.${++this.#commands}`
-    return runBeside({ ...this.#needs, processes }, options, { order, id }, beside)
+    const uses = new RunUses(this.#needs.uses, order.spec)
+    return runBeside({ ...this.#needs, processes }, options, { order: { ...order, uses }, id }, beside).finally(() =>
+      uses.release(),
+    )
   }
 
   async stop(): Promise<void> {

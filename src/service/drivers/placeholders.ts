@@ -1,5 +1,6 @@
 import { RpcError } from '../../base/errors.ts'
 import { ownValue } from '../../base/own-value.ts'
+import type { UseAddresses } from './use-addresses.ts'
 
 /** Values for the placeholders in a program's arguments, environment and files. */
 export interface Placeholders {
@@ -17,23 +18,40 @@ export interface Placeholders {
   secrets: Readonly<Record<string, string>>
   /** `{file:name}`: the path of a file from `exec.files`. */
   files: Readonly<Record<string, string>>
+  /** `{uses:name}`, `{uses:name.host}` and `{uses:name.port}` */
+  uses: UseAddresses
 }
 
 /** Other text in braces is left as it is. */
 const PLACEHOLDER = /\{(port|folder|data|instance|config|secret|file)(?::([\w.-]+))?\}/g
+const USE_PLACEHOLDER = /\{uses:([\w.-]+)\}/g
 
 /**
- * Expands the placeholders in a string.
+ * Expands the placeholders in a string. `{uses:…}` is also expanded inside secrets and configuration values, so that a secret can hold a whole
+ * database URL.
  * @param where manifest path for error messages, such as `exec.args.0`
  * @throws {RpcError} P2P_SERVICE_LOAD_FAILED if a placeholder has no value
  */
 export function expandPlaceholders(text: string, values: Placeholders, where: string): string {
-  return text.replace(PLACEHOLDER, (whole, kind: string, name: string | undefined) => {
+  const expanded = text.replace(PLACEHOLDER, (whole, kind: string, name: string | undefined) => {
     const value = valueOf(kind, name, values)
-    if (value === undefined)
-      throw new RpcError('P2P_SERVICE_LOAD_FAILED', `${where}: placeholder ${whole} has no value`)
-    return value
+    return value ?? noValue(whole, where)
   })
+  return expandUses(expanded, values.uses, where)
+}
+
+/** Expands only `{uses:…}`. @throws the same errors as {@link expandPlaceholders} */
+export function expandUses(text: string, uses: UseAddresses, where: string): string {
+  return text.replace(USE_PLACEHOLDER, (whole, written: string) => {
+    const name = written.replace(/\.(host|port)$/, '')
+    const { host, port } = ownValue(uses, name) ?? noValue(whole, where)
+    if (written === name) return `${host.includes(':') ? `[${host}]` : host}:${port}`
+    return written.endsWith('.host') ? host : String(port)
+  })
+}
+
+function noValue(placeholder: string, where: string): never {
+  throw new RpcError('P2P_SERVICE_LOAD_FAILED', `${where}: placeholder ${placeholder} has no value`)
 }
 
 function valueOf(kind: string, name: string | undefined, values: Placeholders): string | undefined {

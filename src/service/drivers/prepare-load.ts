@@ -37,6 +37,7 @@ export async function prepareLoad(
   const { name, renamedFrom, version, description, web, ports = {} } = spec.manifest
   const { config, secrets } = spec
   const data = realpathSync(dataDirectory)
+  const uses = (order.isOnlyDescribed ? undefined : await order.uses?.open()) ?? {}
   const instance = order.id.slice(order.id.indexOf('#') + 1)
   return {
     type: 'load',
@@ -55,7 +56,7 @@ export async function prepareLoad(
     // Code that is loaded only to list its methods has no secrets, so the placeholders could not be expanded.
     env: order.isOnlyDescribed
       ? { ...spec.manifest.env, ...spec.env }
-      : serviceVariables(spec, { ports, folder, data, instance, config, secrets, files: {} }),
+      : serviceVariables(spec, { ports, folder, data, instance, config, secrets, files: {}, uses }),
     dataDirectory: data,
     callTimeoutMs,
     startTimeoutMs,

@@ -14,7 +14,7 @@ import { dataDirectoryOf } from '../processes/service-directories.ts'
 import { ownNodeFiles, packageManagerAdvice, servicePath } from '../processes/service-path.ts'
 import type { SpawnOrder } from '../processes/spawn-process.ts'
 import { findCommand, linksOf } from '../processes/system-tools.ts'
-import { expandPlaceholders, type Placeholders, portOf } from './placeholders.ts'
+import { expandPlaceholders, expandUses, type Placeholders, portOf } from './placeholders.ts'
 import type { RunOrder } from './run.ts'
 import { serviceVariables } from './service-variables.ts'
 
@@ -70,6 +70,7 @@ export class ProgramEnvironment {
     await files.makeDirectory(data)
     const user = await programUser(spec.manifest.user)
     if (user) await Promise.all([chownTree(user, data), makeWorldReadable(folder)])
+    const uses = (await order.uses?.open()) ?? {}
     const names = Object.keys(spec.manifest.exec?.files ?? {})
     const made = names.length > 0 ? await ExecFiles.create(state, user) : undefined
     const values: Placeholders = {
@@ -79,6 +80,7 @@ export class ProgramEnvironment {
       instance: id.slice(id.indexOf('#') + 1),
       config: spec.config,
       secrets: spec.secrets,
+      uses,
       files: Object.fromEntries(names.map((name) => [name, made?.pathOf(name) ?? ''])),
     }
     const ownFile = spec.generation === undefined ? undefined : await ownFileIn(folder)
@@ -115,6 +117,11 @@ export class ProgramEnvironment {
     const { config, secrets, data } = this.#values
     const told = { P2P_CONFIG: JSON.stringify(config), P2P_SECRETS: JSON.stringify(secrets), P2P_DATA: data }
     return this.#part(this.#find(command, 'command'), args, { ...told, ...this.#variables() })
+  }
+
+  /** Expands `{uses:…}` in the arguments of a release command. @throws {RpcError} P2P_SERVICE_LOAD_FAILED */
+  releaseArguments(args: readonly string[]): string[] {
+    return args.map((arg) => expandUses(arg, this.#values.uses, 'release'))
   }
 
   /**

@@ -59,7 +59,7 @@ export async function runBeside(
       readLines(stdout, { clock, level: 'INFO', onLine })
       readLines(stderr, { clock, level: 'WARNING', onLine })
     }
-    const program = setting.beside(command, args)
+    const program = setting.beside(command, isRelease ? setting.releaseArguments(args) : args)
     const own = { ...program, env: { ...program.env, ...env } }
     const child = await spawnProcess(needs, {
       ...own,

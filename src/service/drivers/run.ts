@@ -6,6 +6,7 @@ import type { ExitCause } from '../supervision/restart-policy.ts'
 import type { Reply } from '../../rpc/index.ts'
 import type { MethodCall } from '../sdk/method.ts'
 import type { LocalMethod } from '../calls/dispatch/local-method.ts'
+import type { RunUses } from './use-addresses.ts'
 import type { Settings } from '../child/child-message.ts'
 
 /** What a service reports when it is ready. */
@@ -110,6 +111,8 @@ export interface RunOrder {
   /** Instance ID, such as `inventory#2`. */
   id: InstanceFacts['id']
   spec: ServiceSpec
+  /** Opens the local addresses of the service's `uses`. They are released when the run ends. */
+  uses?: Pick<RunUses, 'open'>
   /** Time limit for the process itself to start on a busy machine. */
   processStartMs: number
   startTimeoutMs: number

@@ -27,6 +27,7 @@ import { describeService } from './describe-service.ts'
 import type { RunnerEntry, WebClients } from '../drivers/driver-needs.ts'
 import { Drivers } from '../drivers/drivers.ts'
 import type { RunOrder } from '../drivers/run.ts'
+import type { UseListeners } from '../drivers/use-addresses.ts'
 import { healthProbe } from './health-probe.ts'
 import { findServiceFolders, specOfFolder } from './service-folders.ts'
 import { ServicePool } from './service-pool.ts'
@@ -54,6 +55,7 @@ export interface NodeServiceRunnerNeeds {
   /** Services that are about to run here, because their data or files are being transferred or the node has just started. */
   expected: ExpectedServices
   visitors?: WebClients | undefined
+  uses?: UseListeners | undefined
   /**
    * Provides a service folder with settings beyond those in its manifest. If undefined, the service gets no extra settings and no secrets.
    * @throws {RpcError} P2P_SERVICE_LOAD_FAILED if a setting is missing
@@ -99,6 +101,7 @@ export class NodeServiceRunner implements ServiceRunner {
     this.#options = options
     const { callTimeoutMs, sdkUrl, outside } = options
     this.#drivers = new Drivers(needs, { callTimeoutMs, sdkUrl, outside })
+    needs.uses?.onChange(() => this.#changed())
   }
 
   /** Sorted by name. */
@@ -133,7 +136,10 @@ export class NodeServiceRunner implements ServiceRunner {
   }
 
   states(): ServiceState[] {
-    return this.pools().map((pool) => pool.state())
+    return this.pools().map((pool) => {
+      const unreachableUses = this.#needs.uses?.problems(pool.spec.name) ?? []
+      return { ...pool.state(), ...(unreachableUses.length > 0 && { unreachableUses }) }
+    })
   }
 
   takeCallers(): ReadonlyMap<string, MethodCallers> {

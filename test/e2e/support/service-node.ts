@@ -11,6 +11,7 @@ import {
   type ServiceManagerOptions,
   type ServiceSpec,
   type SpanListener,
+  type UseListeners,
 } from '../../../src/service/index.ts'
 import { parseManifest } from '../../../src/service/definition/manifest.ts'
 import { MemoryNetwork } from '../../unit/service/support/memory-peers.ts'
@@ -42,9 +43,14 @@ export interface ServiceNode {
 export async function startServices(
   t: Cleanup,
   tree: Tree,
-  options: Partial<ServiceManagerOptions> & { state?: string; stopped?: string[]; spans?: SpanListener } = {},
+  options: Partial<ServiceManagerOptions> & {
+    state?: string
+    stopped?: string[]
+    spans?: SpanListener
+    uses?: UseListeners
+  } = {},
 ): Promise<ServiceNode> {
-  const { stopped, state: keptState, spans, ...rest } = options
+  const { stopped, state: keptState, spans, uses, ...rest } = options
   const root = realpathSync(mkdtempSync(join(tmpdir(), 'p2p-services-')))
   const directory = join(root, 'services')
   const state = keptState ?? join(root, 'state')
@@ -85,6 +91,7 @@ export async function startServices(
       membership,
       peers: new MemoryNetwork().join(identity),
       ...(spans && { spans }),
+      ...(uses && { uses }),
       ...(stopped && {
         stopped: { load: async () => stopped, save: async (names) => void stopped.splice(0, Infinity, ...names) },
       }),

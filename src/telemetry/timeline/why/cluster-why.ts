@@ -21,6 +21,7 @@ export interface WhyDeployments {
     wanted: number
     rollout: { state: string; reason?: string; nodes: readonly { nodeId: string; reason?: string }[] } | undefined
     problems: readonly string[]
+    unreachableUses?: readonly string[]
     move?: NonNullable<DeployedService['move']>
     data?: { problem?: { text: string; remedy: string } }
     instances: readonly { nodeId: string; state: string; reason?: string }[]
@@ -100,6 +101,7 @@ async function serviceAnswer(needs: ClusterWhyNeeds, name: string): Promise<WhyA
       deployment: {
         ...deployed.deployment,
         problems: deployed.problems,
+        unreachableUses: deployed.unreachableUses,
         dataProblem: deployed.data?.problem,
         move: moveInProgress(name, deployed),
         change: deployed.rollout?.state === 'running' ? { waitsBecause: waitReason(deployed.rollout) } : undefined,

@@ -34,6 +34,8 @@ export interface ServiceWhyFacts extends WhyContext {
     by: string
     /** Why fewer instances are running than desired. */
     problems: readonly string[]
+    /** Describes each of the service's `uses` that cannot be reached. */
+    unreachableUses?: readonly string[] | undefined
     /** Set if the service must run on an unsuitable node because its data is stored there. */
     dataProblem?: { text: string; remedy: string } | undefined
     /** Set if the service is stopped while its data is moved. */

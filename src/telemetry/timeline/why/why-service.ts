@@ -66,6 +66,13 @@ export function whyService(facts: ServiceWhyFacts): WhyAnswer {
   // Do not repeat the data problem if it is already the cause.
   if (dataProblem && cause?.what !== 'data') sentences.push(`${dataProblem.text}: ${dataProblem.remedy}`)
   if (ends >= EXITS_MIN) sentences.push(`It exited ${ends} times in the last ${spanText(SAME_INCIDENT_MS)}`)
+  const [unreachable, ...alsoUnreachable] = deployment?.unreachableUses ?? []
+  if (unreachable !== undefined && state === 'well') {
+    const remedy = 'Check the used service with p2p why, and the connection to its node with p2p nodes'
+    const about = { state: 'degraded' as const, sentences: [...sentences, ...alsoUnreachable.slice(0, 2)] }
+    return answerOf(subject, about, { what: 'errors', text: unreachable }, facts, { remedy })
+  }
+  if (unreachable !== undefined && unreachable !== cause?.text) sentences.push(unreachable)
   if (state !== 'well') {
     const before = cause && findTrigger(facts, cause)
     if (before) {

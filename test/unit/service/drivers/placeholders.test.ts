@@ -8,6 +8,7 @@ const VALUES: Placeholders = {
   data: '/state/web',
   instance: '2',
   config: { name: 'Ada', depth: 3, list: [1] },
+  uses: { db: { host: '127.0.0.1', port: 61_001 }, box: { host: 'fd00::1', port: 61_002 } },
   secrets: { key: 'hunter2' },
   files: { 'app.conf': '/memory/app.conf' },
 }
@@ -38,4 +39,16 @@ test('accepts {port} for the only port, and reports a missing value with its loc
     () => expandPlaceholders('{secret:key}', { ...VALUES, secrets: {} }, 'exec.args.0'),
     /placeholder \{secret:key\} has no value/,
   )
+})
+
+test('expands the address of a use, also inside a secret', () => {
+  const values = { ...VALUES, secrets: { url: 'pg://{uses:db}/{data}' } }
+  const expand = (text: string): string => expandPlaceholders(text, values, 'env.URL')
+  assert.equal(
+    expand('{uses:db.host} {uses:db.port} {uses:box} {uses:box.host}'),
+    '127.0.0.1 61001 [fd00::1]:61002 fd00::1',
+  )
+  assert.equal(expand('{secret:url}'), 'pg://127.0.0.1:61001/{data}')
+  for (const text of ['{uses:cache}', '{uses:db.url}', '{uses:constructor}'])
+    assert.throws(() => expand(text), /has no value/)
 })

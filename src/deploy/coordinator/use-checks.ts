@@ -1,0 +1,119 @@
+import { didYouMean } from '../../base/did-you-mean.ts'
+import { parseUse, USES_MAX } from '../../base/uses.ts'
+import type { Manifest } from '../../service/index.ts'
+import type { Deployment, DeployRequest } from '../contract/deployment.ts'
+import { deploymentOf, outdatedText, type PlanNode, type ServicePlan } from '../plan/index.ts'
+
+/** The cluster in which a deployment's `uses` are checked. */
+export interface UseContext {
+  plans: readonly ServicePlan[]
+  nodes: readonly PlanNode[]
+  manifestOf: (deployment: Deployment) => Manifest | undefined
+}
+
+/** Returns the reasons why a deployment's own uses cannot work. */
+export function useRefusals(deployment: Deployment, context: UseContext): string[] {
+  const uses = Object.entries(deployment.uses ?? {})
+  const manifest = context.manifestOf(deployment)
+  const refusals = uses.flatMap(([name, target]) => {
+    // A service that uses itself is reported as a cycle.
+    const problem = parseUse(target).service === deployment.service ? undefined : targetProblem(target, context)
+    return problem === undefined ? [] : `uses.${name}: ${problem}`
+  })
+  if (uses.length > USES_MAX) refusals.push(`it has ${uses.length} uses; the limit is ${USES_MAX}`)
+  if (uses.length > 0 && manifest && !manifest.permissions?.net) {
+    refusals.push(
+      'uses requires network access: add "permissions": { "net": true } to manifest.json and deploy with --grant net',
+    )
+  }
+  for (const [whole, written] of placeholdersIn(deployment, manifest)) {
+    const name = written.replace(/\.(host|port)$/, '')
+    if (Object.hasOwn(deployment.uses ?? {}, name)) continue
+    const fix = name.includes('.')
+      ? 'expected {uses:NAME}, {uses:NAME.host} or {uses:NAME.port}'
+      : `declare it with --uses ${name}=SERVICE:PORT, or under "uses" in manifest.json`
+    refusals.push(`placeholder ${whole} has no value: ${fix}`)
+  }
+  return refusals
+}
+
+/** Describes each use by another service that a deployment would break. */
+export function brokenUses(deployment: Deployment, { plans, manifestOf }: UseContext): string[] {
+  const manifest = manifestOf(deployment)
+  return plans.flatMap((plan) =>
+    [...new Set(Object.values(deploymentOf(plan).uses ?? {}))].flatMap((target) => {
+      const { service, port } = parseUse(target)
+      if (service !== deployment.service || plan.service === service || !manifest) return []
+      if (deployment.job)
+        return `${plan.service} uses ${target}, but a job cannot be used. Change ${plan.service} first`
+      if (Object.hasOwn(manifest.ports ?? {}, port)) return []
+      return `${plan.service} uses ${target}, but this version has no port named ${port}. Keep the port, or change ${plan.service} first`
+    }),
+  )
+}
+
+/** Warns about uses whose target is stopped or whose address the service never learns, and about a copy that shares its original's target. */
+export function useWarnings(
+  deployment: Deployment,
+  request: DeployRequest,
+  { plans, manifestOf }: UseContext,
+): string[] {
+  const manifest = manifestOf(deployment)
+  const mentioned = new Set([...placeholdersIn(deployment, manifest).values()].map((name) => name.split('.')[0]))
+  // A secret or a configuration value may contain the placeholder.
+  const isUnknown = Object.keys({ ...deployment.secrets, ...manifest?.config, ...deployment.config }).length > 0
+  const current = (name: string | undefined): Deployment | undefined =>
+    plans.filter(({ service }) => service === name).map((plan) => deploymentOf(plan))[0]
+  return Object.entries(deployment.uses ?? {}).flatMap(([name, target]) => {
+    const { service } = parseUse(target)
+    const original = manifest?.renamedFrom
+    const isShared = !deployment.usesOverrides?.[name] && current(original)?.uses?.[name] === target
+    return [
+      ...(request.uses?.[name] === null ? [`uses.${name} stays ${target}, because manifest.json sets it`] : []),
+      ...(mentioned.has(name) || isUnknown
+        ? []
+        : [
+            `uses.${name} has no effect, because nothing contains {uses:${name}}. Pass the address with --env 'NAME={uses:${name}}'`,
+          ]),
+      ...(current(service)?.isStopped
+        ? [`uses.${name}: ${service} is stopped. Start it with p2p start ${service}`]
+        : []),
+      ...(isShared
+        ? [`uses.${name}: ${target} is shared with ${original}. For a separate one, use --uses ${name}=SERVICE:PORT`]
+        : []),
+    ]
+  })
+}
+
+function targetProblem(target: string, { plans, nodes, manifestOf }: UseContext): string | undefined {
+  const { service, port } = parseUse(target)
+  const plan = plans.find((each) => each.service === service)
+  if (!plan) {
+    const near = didYouMean(
+      service,
+      plans.map((each) => each.service),
+    )
+    return `service ${service} is not deployed. ${near === undefined ? 'Deploy it first' : `Did you mean ${near}?`}`
+  }
+  const deployment = deploymentOf(plan)
+  if (deployment.job) return `${service} is a job, which does not run all the time. Use a long-running service`
+  const manifest = manifestOf(deployment)
+  const ports = Object.keys(manifest?.ports ?? {})
+  if (manifest && !ports.includes(port)) {
+    const fix = ports.length > 0 ? `Its ports are named: ${ports.join(', ')}` : 'Add it to "ports" in its manifest'
+    return `${service} has no port named ${port}. ${fix}`
+  }
+  const places = new Set([...plan.nodes, ...(plan.data ?? [])].map(({ nodeId }) => nodeId))
+  const outdated = nodes
+    .filter(({ nodeId, status }) => places.has(nodeId) && status === 'alive')
+    .flatMap((node) => outdatedText(node, { requires: ['uses'] }) ?? [])
+  return outdated.length === 0 ? undefined : `${service} cannot be used: ${outdated.join('; ')}. Run p2p upgrade`
+}
+
+/** Returns each `{uses:…}` placeholder with the text after its colon. */
+function placeholdersIn({ env, release }: Deployment, manifest: Manifest = {}): Map<string, string> {
+  const { exec } = manifest
+  const variables = { ...exec?.env, ...manifest.env, ...env }
+  const text = JSON.stringify([exec?.args, exec?.files, variables, release?.command])
+  return new Map([...text.matchAll(/\{uses:([\w.-]+)\}/g)].map(([whole, name = '']) => [whole, name]))
+}

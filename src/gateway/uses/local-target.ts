@@ -1,0 +1,42 @@
+import type { Socket } from 'node:net'
+import { parseUse } from '../../base/uses.ts'
+import type { ServiceRunner } from '../../service/index.ts'
+
+export type LocalServices = Pick<ServiceRunner, 'states' | 'openWeb'>
+
+/** Connects to the named ports of this node's instances. Healthy instances take turns; a failing instance is used only if there is no other. */
+export class LocalTargets {
+  readonly #services: () => LocalServices
+  #turn = 0
+
+  constructor(services: () => LocalServices) {
+    this.#services = services
+  }
+
+  /** Returns the running instances that have the target's port. */
+  instances(target: string): { id: string; health: string }[] {
+    const { service, port } = parseUse(target)
+    const all = this.#services()
+      .states()
+      .find(({ name }) => name === service)?.instances
+    return all?.filter(({ state, ports = {} }) => state === 'running' && Object.hasOwn(ports, port)) ?? []
+  }
+
+  /** @returns undefined if no instance accepts the connection */
+  async connect(target: string): Promise<Socket | undefined> {
+    const running = this.instances(target)
+    const healthy = running.filter(({ health }) => health === 'healthy')
+    const choices = healthy.length > 0 ? healthy : running
+    const first = this.#turn++ % choices.length
+    for (const { id } of [...choices.slice(first), ...choices.slice(0, first)]) {
+      const socket = await this.#services()
+        .openWeb(id, undefined, parseUse(target).port)
+        .catch(() => undefined)
+      if (!socket) continue
+      socket.allowHalfOpen = true
+      // The connection to a named port is always a socket.
+      return socket as Socket
+    }
+    return undefined
+  }
+}

@@ -1,0 +1,45 @@
+import type { Http2Stream } from 'node:http2'
+import { Socket } from 'node:net'
+
+type End = Socket | Http2Stream
+
+const EMPTY = Buffer.alloc(0)
+
+/**
+ * Copies bytes both ways with back-pressure. Each direction ends on its own (half-close). If one side breaks, the other is reset, so that a
+ * truncated stream never looks complete.
+ */
+export function splice(a: End, b: End): void {
+  forward(a, b)
+  forward(b, a)
+}
+
+/** Closes a connection so that its peer sees an error. */
+export function reset(end: End): void {
+  if (end.destroyed) return
+  if (end instanceof Socket && !end.writableEnded) end.resetAndDestroy()
+  else end.destroy(new Error('the other side of the tunnel was reset'))
+}
+
+function forward(from: End, to: End): void {
+  // HTTP/2 also signals the end of a stream that was reset, or whose connection was lost.
+  const isBroken = (): boolean => !(from instanceof Socket) && (from.aborted || Boolean(from.rstCode))
+  const onClose = (): void => {
+    if (to.destroyed || (to.writableEnded && from.writableFinished && !from.errored && !isBroken())) return
+    // Deliver what has been read, which often explains why the connection was closed.
+    if (to.writableFinished) reset(to)
+    else if (to.writableEnded) to.once('finish', () => reset(to))
+    else to.write(EMPTY, () => reset(to))
+  }
+  from.on('error', () => {})
+  from.on('data', (chunk: Buffer) => {
+    if (!to.destroyed && !to.write(chunk)) from.pause()
+  })
+  to.on('drain', () => from.resume())
+  to.once('close', () => from.resume())
+  const onEnd = (): void => void (isBroken() || to.end())
+  if (from.readableEnded) onEnd()
+  else from.once('end', onEnd)
+  if (from.destroyed) onClose()
+  else from.once('close', onClose)
+}

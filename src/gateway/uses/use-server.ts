@@ -1,0 +1,71 @@
+import type { IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 'node:http2'
+import type { NodeId } from '../../base/identity.ts'
+import type { Clock } from '../../base/time.ts'
+import type { UsePermit } from '../../base/uses.ts'
+import type { Transport, UpgradeHandler } from '../../transport/index.ts'
+import { SERVICE_HEADER } from '../tunnel/tunnel-protocol.ts'
+import { acceptTunnels, serveTunnels } from '../tunnel/upgrade-to-tunnels.ts'
+import type { LocalTargets } from './local-target.ts'
+import { splice } from './splice.ts'
+import { USE_STATUS, USES_PROTOCOL, watchSession } from './use-protocol.ts'
+
+export interface UseServerNeeds {
+  clock: Clock
+  transport: Pick<Transport, 'onUpgrade' | 'facts'>
+  local: LocalTargets
+  permit(target: string): UsePermit | undefined
+}
+
+/** Accepts tunnels from other nodes to this node's instances. A node may reach only the ports that this node's plan permits it to reach. */
+export class UseServer {
+  readonly #needs: UseServerNeeds
+  readonly #sessions = new Set<ServerHttp2Session>()
+
+  constructor(needs: UseServerNeeds) {
+    this.#needs = needs
+  }
+
+  start(): void {
+    this.#needs.transport.onUpgrade(this.#onUpgrade, USES_PROTOCOL)
+  }
+
+  stop(): void {
+    for (const session of this.#sessions) session.destroy(new Error('the node is stopping'))
+  }
+
+  readonly #onUpgrade: UpgradeHandler = (request, socket) => {
+    const facts = this.#needs.transport.facts(request)
+    socket.on('error', () => {})
+    if (!facts.identity) {
+      socket.end('HTTP/1.1 403 Forbidden\r\ncontent-length: 0\r\nconnection: close\r\n\r\n')
+      return
+    }
+    const take = (): void => {
+      const session = serveTunnels(socket)
+      this.#sessions.add(session)
+      session.once('close', () => this.#sessions.delete(session))
+      watchSession(this.#needs.clock, session)
+      session.on('stream', (stream, headers) => void this.#onTunnel(stream, headers, facts.identity?.nodeId))
+    }
+    acceptTunnels(socket, take, USES_PROTOCOL)
+  }
+
+  /** Never rejects. @param from undefined if the caller's certificate has expired since the handshake */
+  async #onTunnel(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, from: NodeId | undefined): Promise<void> {
+    stream.on('error', () => {})
+    const finish = (status: number): void => {
+      if (!stream.closed && !stream.destroyed) stream.respond({ ':status': status }, { endStream: true })
+    }
+    const target = String(headers[SERVICE_HEADER] ?? '')
+    if (from === undefined) return finish(USE_STATUS.expired)
+    if (!this.#needs.permit(target)?.from.includes(from)) return finish(USE_STATUS.forbidden)
+    const socket = await this.#needs.local.connect(target)
+    if (!socket) return finish(USE_STATUS.unavailable)
+    if (stream.closed || stream.destroyed || headers[':method'] === 'HEAD') {
+      socket.destroy()
+      return finish(USE_STATUS.open)
+    }
+    stream.respond({ ':status': USE_STATUS.open })
+    splice(stream, socket)
+  }
+}

@@ -1,0 +1,102 @@
+import type { Component } from '../../base/component.ts'
+import { Listeners } from '../../base/listeners.ts'
+import type { Logger } from '../../base/log.ts'
+import { unreachableUse, type UsePermit, type Uses } from '../../base/uses.ts'
+import type { ListenerOptions, UseListeners } from '../../service/index.ts'
+import { type LocalServices, LocalTargets } from './local-target.ts'
+import { UseConnections, type UseConnectionsNeeds } from './use-connections.ts'
+import { UseListener } from './use-listener.ts'
+import { connectToTarget, type UseRouterNeeds } from './use-router.ts'
+import { UseServer, type UseServerNeeds } from './use-server.ts'
+
+const LOOPBACK = '127.0.0.1'
+
+export interface UseTunnelsNeeds
+  extends UseConnectionsNeeds,
+    Pick<UseServerNeeds, 'transport'>,
+    Pick<UseRouterNeeds, 'random' | 'membership'> {
+  log: Logger
+  /** A function, because the service runner is created after this component. */
+  services: () => LocalServices
+  /** Returns the permits in this node's current plan. */
+  permits(): readonly UsePermit[]
+}
+
+/** Carries the connections of `uses`, at both ends. Start it before the services, so that it stops after them. */
+export function createUseTunnels(needs: UseTunnelsNeeds): UseListeners & Component {
+  return new UseTunnels(needs)
+}
+
+class UseTunnels implements UseListeners, Component {
+  readonly name = 'uses'
+  readonly #needs: UseTunnelsNeeds & UseRouterNeeds
+  readonly #server: UseServer
+  readonly #listeners = new Map<string, UseListener>()
+  readonly #changes = new Listeners()
+
+  constructor(needs: UseTunnelsNeeds) {
+    this.#needs = {
+      ...needs,
+      log: needs.log.child('Uses'),
+      local: new LocalTargets(needs.services),
+      remote: new UseConnections(needs),
+      permit: (target) => needs.permits().find((permit) => permit.target === target),
+    }
+    this.#server = new UseServer(this.#needs)
+  }
+
+  async start(): Promise<void> {
+    this.#needs.remote.start()
+    this.#server.start()
+  }
+
+  async stop(): Promise<void> {
+    for (const listener of this.#listeners.values()) listener.close(true)
+    this.#needs.remote.stop()
+    this.#server.stop()
+  }
+
+  async open(service: string, uses: Uses, options: ListenerOptions = {}): ReturnType<UseListeners['open']> {
+    const { host = LOOPBACK } = options
+    const held = Object.entries(uses).map(([name, target]) => {
+      const key = `${service} ${target} ${host}`
+      const listener = this.#listeners.get(key) ?? this.#createListener(service, target)
+      const holder = { ...options, name }
+      this.#listeners.set(key, listener)
+      listener.holders.add(holder)
+      return { key, listener, holder }
+    })
+    const release = (): void => {
+      for (const { key, listener, holder } of held) {
+        if (!listener.holders.delete(holder) || listener.holders.size > 0) continue
+        this.#listeners.delete(key)
+        listener.close()
+        if (listener.problem !== undefined) this.#changes.emit()
+      }
+    }
+    const addresses: [string, { host: string; port: number }][] = []
+    try {
+      for (const { listener, holder } of held)
+        addresses.push([holder.name, { host, port: await listener.listen(host) }])
+    } catch (error) {
+      release()
+      throw error
+    }
+    return { addresses: Object.fromEntries(addresses), release }
+  }
+
+  problems(name: string): string[] {
+    return [...this.#listeners.values()].flatMap(({ service, target, problem, holders }) =>
+      service === name && problem !== undefined ? unreachableUse([...holders][0]?.name ?? '', target, problem) : [],
+    )
+  }
+
+  onChange(listener: () => void): () => void {
+    return this.#changes.add(listener)
+  }
+
+  #createListener(service: string, target: string): UseListener {
+    const connect = (method: 'POST' | 'HEAD') => connectToTarget(this.#needs, target, method)
+    return new UseListener({ ...this.#needs, connect, onChange: () => this.#changes.emit() }, service, target)
+  }
+}

@@ -1,0 +1,53 @@
+import type { Clock } from '../../../../src/base/time.ts'
+import type { UsePermit } from '../../../../src/base/uses.ts'
+import { createUseTunnels } from '../../../../src/gateway/index.ts'
+import type { LocalServices } from '../../../../src/gateway/uses/local-target.ts'
+import { systemClock, systemRandom } from '../../../../src/platform/index.ts'
+import { connectLocally } from '../../../../src/service/host/local-connection.ts'
+import type { InstanceFacts, ServiceState } from '../../../../src/service/index.ts'
+import { StubMembers } from '../../deploy/members.ts'
+import type { IssuedLeaf, TestAuthority } from '../../transport/certificates.ts'
+import { NEVER, startTestNode } from '../../transport/nodes.ts'
+
+export type UseNode = Awaited<ReturnType<typeof startUseNode>>
+
+export interface UseNodeOptions {
+  /** The address of each node. */
+  addresses: Map<string, string>
+  permits: UsePermit[]
+  clock?: Clock
+  leaf?: IssuedLeaf
+  /** By default, the service `db` runs the node's `instances`. */
+  services?: () => LocalServices
+}
+
+/** Starts a node's TLS port and its tunnels for `uses`. */
+export async function startUseNode(authority: TestAuthority, nodeId: string, options: UseNodeOptions) {
+  const { addresses, permits, clock = systemClock, leaf } = options
+  const node = await startTestNode(authority, nodeId, leaf && { leaf })
+  addresses.set(nodeId, node.address)
+  const membership = new StubMembers(nodeId, () => 0)
+  membership.set(nodeId, 'worker')
+  const instances: Pick<InstanceFacts, 'id' | 'state' | 'health' | 'ports'>[] = []
+  const listed: LocalServices = {
+    states: () => [{ name: 'db', instances } as ServiceState],
+    openWeb: (id, output, port = '') =>
+      connectLocally(instances.find((one) => one.id === id)?.ports?.[port] ?? 0, output),
+  }
+  const tunnels = createUseTunnels({
+    ...node,
+    clock,
+    random: systemRandom,
+    membership,
+    services: options.services ?? (() => listed),
+    permits: () => permits,
+    connect: (id, signal) =>
+      node.peers.connect({ nodeId: id, addresses: [addresses.get(id) ?? ''] }, ['http/1.1'], signal),
+  })
+  await tunnels.start(NEVER)
+  const stop = async (): Promise<void> => {
+    await tunnels.stop()
+    await node.stop()
+  }
+  return { ...node, membership, instances, tunnels, stop }
+}

@@ -159,6 +159,20 @@ export function controlStoreSuite(name: string, make: () => Promise<ControlStore
       )
     })
 
+    check('applies concurrent transactions on one key in the order of the calls', async (store) => {
+      // The first value is the largest, so later writes would overtake it.
+      const values = [new Uint8Array(1024 * 1024), ...Array.from({ length: 20 }, (_, i) => bytes(String(i)))]
+      const writes = values.map((value) => put(store, 'a', value))
+      const create = store.transact({ compares: [{ key: 'a', revision: 0 }], operations: [putOf('b', '1')] })
+      const revisions = await Promise.all(writes)
+      assert.deepEqual(
+        revisions,
+        revisions.toSorted((a, b) => a - b),
+      )
+      assert.equal(text((await store.get('a'))?.value), '19')
+      assert.ok(!(await create).succeeded)
+    })
+
     check('does not move when nothing is changed', async (store) => {
       const revision = await put(store, 'a', bytes('1'))
       const results = [

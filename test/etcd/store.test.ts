@@ -9,6 +9,7 @@ import { EtcdStore } from '../../src/storage/etcd/etcd-store.ts'
 import {
   clearKeyspace,
   createElection,
+  createEtcdClient,
   dropClusterEntries,
   type EtcdClient,
   type Keyspace,
@@ -144,6 +145,21 @@ describe('with one etcd member', { skip }, () => {
       clock.advance(1)
       assert.ok(term.signal.aborted)
       assert.ok((await watch).done)
+    })
+
+    test('retries a read or a write that could not be sent, and keeps the term', async () => {
+      await using scope = new Scope()
+      const down = createEtcdClient(needs, { directory: join(directory, 'missing') })
+      let failures = 0
+      const flaky = through((method, ...rest) =>
+        (method.startsWith('kv/') && failures-- > 0 ? down : client).call(method, ...rest),
+      )
+      const term = await (await stand(scope, await readyKeyspace(scope, flaky), 'a')).term()
+      failures = 2
+      await put(term.store, 'secrets/a', bytesOf('1'))
+      failures = 2
+      assert.equal((await term.store.get('secrets/a'))?.version, 1)
+      assert.ok(term.isCurrent())
     })
 
     test('lets only the named successor take over', async () => {

@@ -1,6 +1,7 @@
 import { assert } from '../../base/assert.ts'
 import type {
   ChangeEvent,
+  Compare,
   ControlStore,
   Entry,
   Operation,
@@ -8,18 +9,27 @@ import type {
   TransactionResult,
 } from '../../base/control-store.ts'
 import { messageOf, StorageError } from '../../base/errors.ts'
+import { Semaphore } from '../../base/semaphore.ts'
+import { delay } from '../../base/time.ts'
 import { LeaseTimers } from '../lease-timers.ts'
 import { checkedTransaction, leaseUnknown } from '../vault/transaction-batch.ts'
 import { outcomeUnknown } from './errors.ts'
-import { EtcdError } from './failure.ts'
+import { EtcdError, type Failure, type FailureKind } from './failure.ts'
 import { entryOf, keysOf, type Keyspace, readRange, seal } from './keyspace.ts'
 import { grantLease, renewLease, revokeLease } from './leases.ts'
 import type { EtcdNeeds } from './needs.ts'
 import { watchEntries } from './watch.ts'
 import { changedAt, createdAt, encode, putRequest, type RangeResponse, revisionOf, type TxnResponse } from './wire.ts'
+import { WriteOrder } from './write-order.ts'
 
 /** etcd counts leases in whole seconds, so the store expires them itself. etcd's longer lease removes the keys if the term ends first. */
 const LEASE_MARGIN_S = 30
+/** Half of the client's connections, so that a lease renewal never waits behind the store's requests. */
+const REQUESTS_MAX = 32
+const RETRY_MS = 100
+const RETRY_FOR_MS = 5_000
+/** Failures that usually pass within seconds. */
+const PASSING: ReadonlySet<FailureKind> = new Set(['unreachable', 'no-quorum', 'busy', 'other'])
 
 /** The right to write. It lasts while `key` is the one that was created at `createRevision`. */
 export interface Fence {
@@ -34,8 +44,8 @@ export interface Fence {
 }
 
 /**
- * etcd as a {@link ControlStore}, for one term. Every transaction also compares the fence, so a deposed leader stores nothing. A write is
- * never repeated: if it gets no response, the term ends, and the next leader reads what is really there.
+ * etcd as a {@link ControlStore}, for one term. Every transaction also compares the fence, so a deposed leader stores nothing. A write that
+ * may have reached etcd is never repeated: if it gets no response, the term ends, and the next leader reads what is really there.
  */
 export class EtcdStore implements ControlStore {
   readonly #needs: Pick<EtcdNeeds, 'clock' | 'random'>
@@ -43,6 +53,8 @@ export class EtcdStore implements ControlStore {
   readonly #fence: Fence
   readonly #prefix: string
   readonly #leases: LeaseTimers
+  readonly #writes = new WriteOrder()
+  readonly #requests = new Semaphore(REQUESTS_MAX)
   #revision: number
 
   constructor(needs: Pick<EtcdNeeds, 'clock' | 'random'>, keyspace: Keyspace, fence: Fence) {
@@ -61,42 +73,23 @@ export class EtcdStore implements ControlStore {
   }
 
   async get(key: string): Promise<Entry | undefined> {
-    this.#checkTerm()
     const request = { key: encode(this.#prefix + key) }
-    const { kvs } = await this.#keyspace.client.call<RangeResponse>('kv/range', request, { isRepeatable: true })
+    const { kvs } = await this.#read(() =>
+      this.#keyspace.client.call<RangeResponse>('kv/range', request, { isRepeatable: true }),
+    )
     return kvs?.[0] && entryOf(this.#keyspace, kvs[0])
   }
 
   async range(prefix: string, limit = Infinity): Promise<Entry[]> {
-    this.#checkTerm()
-    return (await readRange(this.#keyspace, prefix, { limit })).entries
+    return (await this.#read(() => readRange(this.#keyspace, prefix, { limit }))).entries
   }
 
   /** @throws {StorageError} also P2P_CLUSTER_NO_LEADER (nothing was stored) and P2P_STORAGE_OUTCOME_UNKNOWN */
   async transact(transaction: Transaction): Promise<TransactionResult> {
-    this.#checkTerm()
-    const { compares = [], operations } = checkedTransaction(transaction).transaction
-    const fence = this.#fence
-    const request = {
-      compare: [
-        createdAt(fence.key, fence.createRevision),
-        ...compares.map(({ key, revision }) => changedAt(this.#prefix + key, revision)),
-      ],
-      success: operations.map((operation) => this.#requestFor(operation)),
-      // Shows whether the fence or one of the caller's comparisons failed.
-      failure: [{ request_range: { key: encode(fence.key) } }],
-    }
-    const response = await this.#keyspace.client.call<TxnResponse>('kv/txn', request).catch((error: unknown) => {
-      throw this.#writeError(error, operations)
-    })
-    const succeeded = response.succeeded === true
-    const holder = response.responses?.[0]?.response_range?.kvs?.[0]
-    if (!succeeded && Number(holder?.create_revision) !== fence.createRevision) {
-      fence.end('its lease in etcd has expired')
-      throw fence.signal.reason
-    }
-    this.#revision = Math.max(this.#revision, revisionOf(response))
-    return { succeeded, revision: revisionOf(response) }
+    const checked = checkedTransaction(transaction)
+    const { compares = [], operations } = checked.transaction
+    const keys = [...compares, ...operations].map(({ key }) => key)
+    return this.#writes.run(keys, checked.bytes, () => this.#commit(compares, operations))
   }
 
   /** Also finishes, without an error, when the term ends. */
@@ -128,6 +121,54 @@ export class EtcdStore implements ControlStore {
     this.#checkTerm()
     this.#leases.disarm(leaseId)
     await revokeLease(this.#keyspace.client, leaseId)
+  }
+
+  async #commit(compares: readonly Compare[], operations: readonly Operation[]): Promise<TransactionResult> {
+    const fence = this.#fence
+    const send = (): Promise<TxnResponse> =>
+      this.#keyspace.client.call('kv/txn', {
+        compare: [
+          createdAt(fence.key, fence.createRevision),
+          ...compares.map(({ key, revision }) => changedAt(this.#prefix + key, revision)),
+        ],
+        success: operations.map((operation) => this.#requestFor(operation)),
+        // Shows whether the fence or one of the caller's comparisons failed.
+        failure: [{ request_range: { key: encode(fence.key) } }],
+      })
+    const response = await this.#attempt(send, ({ kind, isRejected }) => isRejected && PASSING.has(kind)).catch(
+      (error: unknown) => {
+        throw error === fence.signal.reason ? error : this.#writeError(error, operations)
+      },
+    )
+    const succeeded = response.succeeded === true
+    const holder = response.responses?.[0]?.response_range?.kvs?.[0]
+    if (!succeeded && Number(holder?.create_revision) !== fence.createRevision) {
+      fence.end('its lease in etcd has expired')
+      throw fence.signal.reason
+    }
+    this.#revision = Math.max(this.#revision, revisionOf(response))
+    return { succeeded, revision: revisionOf(response) }
+  }
+
+  #read<T>(read: () => Promise<T>): Promise<T> {
+    return this.#attempt(read, ({ kind }) => PASSING.has(kind))
+  }
+
+  /** Retries through an election inside etcd, so that the failure of a standby is only a pause. A longer outage ends the term. */
+  #attempt<T>(call: () => Promise<T>, mayRetry: (failure: Failure) => boolean): Promise<T> {
+    const { clock } = this.#needs
+    return this.#requests.run(async () => {
+      const deadlineMs = clock.nowMs() + RETRY_FOR_MS
+      for (;;) {
+        this.#checkTerm()
+        try {
+          return await call()
+        } catch (error) {
+          if (!(error instanceof EtcdError && mayRetry(error.failure)) || clock.nowMs() >= deadlineMs) throw error
+        }
+        await delay(clock, RETRY_MS, this.#fence.signal)
+      }
+    })
   }
 
   #checkTerm(): void {

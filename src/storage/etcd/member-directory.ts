@@ -92,6 +92,8 @@ export async function memberFlags(files: Files, directory: string, version: stri
     // A peer's source address differs from the address in its certificate behind NAT, or on a machine with two interfaces.
     `--${experimental}peer-skip-client-san-verification`,
     '--pre-vote',
+    // etcd keeps the log since its last snapshot in memory; the default in 3.4 is 100,000 entries.
+    '--snapshot-count=10000',
     '--auto-compaction-mode=revision',
     '--auto-compaction-retention=10000',
     // Fits the largest transaction that the vault accepts.

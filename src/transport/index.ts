@@ -32,4 +32,5 @@ export {
 } from './transport.ts'
 export { splice } from './streams/splice.ts'
 export { SessionProbe } from './session-probe.ts'
+export { TimedPings } from './timed-pings.ts'
 export type { TransportLimits } from './transport-limits.ts'

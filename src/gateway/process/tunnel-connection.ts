@@ -5,7 +5,7 @@ import type { TLSSocket } from 'node:tls'
 import { messageOf, TransportError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { Clock } from '../../base/time.ts'
-import { connectToPeer, keepReading, raceAddresses, SessionProbe } from '../../transport/index.ts'
+import { connectToPeer, keepReading, raceAddresses, SessionProbe, TimedPings } from '../../transport/index.ts'
 import type { GatewaySettings, ServiceNode } from '../contract/gateway-settings.ts'
 import {
   CLIENT_TAG_HEADER,
@@ -21,6 +21,7 @@ import {
   TUNNEL_PATH,
   TUNNELS_MAX,
 } from '../tunnel/tunnel-protocol.ts'
+import { PINGS_MAX, watchLinkRate } from '../tunnel/slow-link-window.ts'
 import { parseTarget } from '../tunnel/tunnel-target.ts'
 import { upgradeToTunnels } from '../tunnel/upgrade-to-tunnels.ts'
 import type { Affinity } from './affinity.ts'
@@ -139,11 +140,11 @@ export class TunnelConnection {
   }
 
   #use(dialling: Promise<Dialled>, settings: GatewaySettings): Promise<Connected> {
-    const connection = dialling.then(({ session }) => ({
-      session,
-      pulse: new LivenessCheck(session),
-      windows: new TunnelWindows(session),
-    }))
+    const connection = dialling.then(({ session }) => {
+      const windows = new TunnelWindows(session)
+      watchLinkRate(session, this.#clock, (limitBytes) => windows.limit(limitBytes))
+      return { session, pulse: new LivenessCheck(session), windows }
+    })
     this.#connection = connection
     const forget = (): void => {
       if (this.#connection === connection) this.#connection = undefined
@@ -171,9 +172,11 @@ export class TunnelConnection {
 
   /** Destroys the connection and all its tunnels if the node stops responding. */
   #watch(session: ClientHttp2Session): void {
-    const probe = new SessionProbe(session, KEEPALIVE)
+    const pings = new TimedPings(session, this.#clock)
+    const probe = new SessionProbe(pings, KEEPALIVE)
     const timer = this.#clock.every(CHECK_MS, () => {
-      if (!probe.check()) session.destroy(noTunnel(this.#node, 'the node stopped responding'))
+      if (!probe.check(false, Math.floor(pings.graceMs / CHECK_MS)))
+        session.destroy(noTunnel(this.#node, 'the node stopped responding'))
     })
     session.once('close', () => timer.cancel())
   }
@@ -281,6 +284,7 @@ async function connectTo(
 function speakHttp2(socket: Duplex): ClientHttp2Session {
   const session = connect('https://node', {
     createConnection: () => keepReading(socket),
+    maxOutstandingPings: PINGS_MAX,
     maxSessionMemory: SESSION_MEMORY_MB,
     peerMaxConcurrentStreams: TUNNELS_MAX,
     settings: { initialWindowSize: WIDE_WINDOW_BYTES, enablePush: false },

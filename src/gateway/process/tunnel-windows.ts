@@ -14,6 +14,8 @@ export class TunnelWindows {
   readonly #session: ClientHttp2Session
   #tunnels = 0
   #isWide = true
+  #limitBytes = Number.POSITIVE_INFINITY
+  #windowBytes = WIDE_WINDOW_BYTES
 
   constructor(session: ClientHttp2Session) {
     this.#session = session
@@ -25,6 +27,13 @@ export class TunnelWindows {
     tunnel.once('close', () => this.#count(-1))
   }
 
+  /** Limits the windows to what suits a slow link. Ignored while an earlier change is unacknowledged. */
+  limit(bytes: number): void {
+    if (this.#session.pendingSettingsAck) return
+    this.#limitBytes = bytes
+    this.#count(0)
+  }
+
   #count(change: number): void {
     this.#tunnels += change
     const session = this.#session
@@ -33,8 +42,10 @@ export class TunnelWindows {
     const isWide = this.#isWide
       ? this.#tunnels <= WIDE_TUNNELS_MAX
       : this.#tunnels <= WIDE_TUNNELS_MAX / 2 && !session.pendingSettingsAck
-    if (isWide === this.#isWide || session.destroyed || session.closed) return
     this.#isWide = isWide
-    session.settings({ initialWindowSize: isWide ? WIDE_WINDOW_BYTES : TUNNEL_WINDOW_BYTES })
+    const windowBytes = Math.min(this.#limitBytes, isWide ? WIDE_WINDOW_BYTES : TUNNEL_WINDOW_BYTES)
+    if (windowBytes === this.#windowBytes || session.destroyed || session.closed) return
+    this.#windowBytes = windowBytes
+    session.settings({ initialWindowSize: windowBytes })
   }
 }

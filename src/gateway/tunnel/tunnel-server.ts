@@ -125,7 +125,7 @@ class GuardedTunnelServer implements TunnelServer {
   #serve(socket: Duplex, isTrusted: () => boolean): void {
     this.#connections.add(socket)
     socket.once('close', () => this.#connections.delete(socket))
-    const session = serveTunnels(socket)
+    const session = serveTunnels(socket, this.#needs.clock)
     const { log } = this.#needs
     session.on('error', (error) => log.debug('Gateway connection failed', { reason: messageOf(error) }))
     session.on('stream', (stream, headers) => {

@@ -2,6 +2,8 @@ import { request } from 'node:http'
 import { performServerHandshake, type ServerHttp2Session } from 'node:http2'
 import type { Duplex } from 'node:stream'
 import type { TLSSocket } from 'node:tls'
+import type { Clock } from '../../base/time.ts'
+import { PINGS_MAX, watchLinkRate } from './slow-link-window.ts'
 import {
   CONNECTION_WINDOW_BYTES,
   TUNNEL_WINDOW_BYTES,
@@ -53,13 +55,19 @@ export function acceptTunnels(socket: Duplex, take: () => void, protocol = TUNNE
 }
 
 /** Starts the HTTP/2 session of the side that accepts tunnels. */
-export function serveTunnels(socket: Duplex): ServerHttp2Session {
+export function serveTunnels(socket: Duplex, clock: Clock): ServerHttp2Session {
   const session = performServerHandshake(socket, {
     maxSessionMemory: SESSION_MEMORY_MB,
     settings: { maxConcurrentStreams: TUNNELS_MAX, initialWindowSize: TUNNEL_WINDOW_BYTES },
+    maxOutstandingPings: PINGS_MAX,
     streamResetBurst: RESETS_MAX,
     streamResetRate: RESETS_MAX,
   })
   session.setLocalWindowSize(CONNECTION_WINDOW_BYTES)
+  watchLinkRate(session, clock, (limitBytes) => {
+    const initialWindowSize = Math.min(limitBytes, TUNNEL_WINDOW_BYTES)
+    if (initialWindowSize !== session.localSettings.initialWindowSize && !session.pendingSettingsAck)
+      session.settings({ initialWindowSize })
+  })
   return session
 }

@@ -107,7 +107,7 @@ export class DataTransfers {
     this.#needs.requireIdle(service)
     const failure = await host.whileStopped(service, async () => {
       log.info('Exporting data', { service })
-      for await (const chunk of data.archive(service, onNote)) {
+      for await (const chunk of joined(data.archive(service, onNote))) {
         signal.throwIfAborted()
         if (!output.write(chunk)) await this.#fromClient(once(output, 'drain'), signal)
       }
@@ -166,4 +166,19 @@ export class DataTransfers {
       signal.removeEventListener('abort', onAbort)
     })
   }
+}
+
+/** Joins small chunks, because each chunk becomes a message and a small file has three. */
+async function* joined(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  let pending: Uint8Array[] = []
+  let pendingBytes = 0
+  for await (const chunk of chunks) {
+    pending.push(chunk)
+    pendingBytes += chunk.length
+    if (pendingBytes < OUTPUT_BYTES / 4) continue
+    yield Buffer.concat(pending)
+    pending = []
+    pendingBytes = 0
+  }
+  yield Buffer.concat(pending)
 }

@@ -150,6 +150,7 @@ function deployed(cli: CliContext, status: DeploymentStatus): string {
     ],
     ['Data', data && `on ${data.node_ids.map(plain).join(', ')}`],
     ...moveFacts(status),
+    ...Object.entries(deployment.uses ?? {}).map(([name, target]) => ['Uses', plain(`${name}=${target}`)] as const),
     ...problems.map((problem) => ['Problem', plain(problem)] as const),
   ])
   if (instances.length === 0) return head

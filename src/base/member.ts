@@ -9,6 +9,8 @@ export interface ServiceRecord {
   health: 'starting' | 'healthy' | 'failing' | 'stopping'
   /** Set while an update is replacing the instance. Calls wait on the service's node until the new instance is ready. */
   isAwaited?: true
+  /** Ports of the healthy instances, by their names in the manifest. */
+  ports?: Record<string, number[]>
   /** Names of the callable methods, without the service's name. */
   methods: string[]
   /** Set if `methods` was truncated to fit into the node record. Callers must then ask the node whether an unlisted method exists. */
@@ -21,6 +23,9 @@ export interface ServiceRecord {
    */
   events?: string[]
 }
+
+/** Maximum number of named ports per service, and of instances per port, in a node's gossip record. */
+export const SERVICE_PORTS_MAX = 64
 
 /** Maximum number of addresses, and maximum number of services, in a node's gossip record. Nodes drop any record that exceeds either limit. */
 export const ADDRESSES_MAX = 64
@@ -37,6 +42,7 @@ export const NODE_FEATURES = {
   env: 'environment variables',
   name: '--name',
   release: 'release commands',
+  singleton: 'singletons',
   uses: 'uses',
 } as const
 export type NodeFeature = keyof typeof NODE_FEATURES

@@ -31,6 +31,22 @@ export function deploymentsIn({ deployment, release }: Assignment): Deployment[]
 /** Limits on the output of a release command that a node reports. The service's log has the rest. */
 export const RELEASE_OUTPUT = { linesMax: 100, charactersMax: 300 } as const
 
+/** A node's right to run a singleton for as long as a majority of the holder and the witnesses renews it. */
+export interface Lease {
+  id: string
+  service: string
+  holder: NodeId
+  /** If empty, the lease needs no renewal and only its holder can give it up. */
+  witnesses: readonly NodeId[]
+  /** Number of times that the coordinator had been restored from a backup when it granted the lease. */
+  recovery: number
+}
+
+export interface LeaseReport extends Lease {
+  /** `held`: the node holds the lease now. `used`: it also runs a process under the lease. `listed`: any other involvement. */
+  state: 'listed' | 'held' | 'used'
+}
+
 /** All assignments of one node, signed by the coordinator. The node stores the plan and applies it autonomously. */
 export interface NodePlan {
   cluster: string
@@ -41,6 +57,8 @@ export interface NodePlan {
   /** The permits for `uses` that name this node at either end. */
   permits?: readonly UsePermit[]
   isDraining: boolean
+  /** Leases that this node holds or witnesses. Present, even if empty, while the coordinator needs reports on this node's leases. */
+  leases?: readonly Lease[]
 }
 
 /** A node's progress in a move. Earlier releases report none of the optional fields. */
@@ -83,6 +101,8 @@ export interface AssignmentReport {
   failure?: string
   /** The dependency that this service is waiting for. */
   waitsFor?: string
+  /** Set if the service is a singleton and this node does not hold its lease. */
+  waitsForLease?: boolean
   /** Set if the service's data directory on this node contains persistent data. */
   hasData?: boolean
   /** Set if the node was reinstalled and lost the service's data. The service does not start until a user intervenes. */
@@ -105,6 +125,10 @@ export interface PlanReport {
   /** Revision of the node's current plan. */
   revision: number
   assignments: readonly AssignmentReport[]
+  /** Leases that could still let a process run because of this node. Absent in reports from earlier releases, which cannot run singletons. */
+  leases?: readonly LeaseReport[]
+  /** Set while renewals that the node granted before it restarted may still be valid. These are missing from `leases`. */
+  isJustStarted?: boolean
   /** Human-readable descriptions of the parts of this report that the coordinator ignored because it could not parse them. */
   unreadable?: readonly string[]
 }

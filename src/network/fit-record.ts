@@ -65,7 +65,7 @@ function take(room: ByteBudget, services: readonly ServiceRecord[], worth: Metho
   const isTight = bare.reduce((sum, shell) => sum + sizeOf(shell) + 1, 0) > room.bytes
   const drafts: Draft[] = []
   for (const [i, service] of services.entries()) {
-    const shell = isTight ? withFewEvents(bare[i] as ServiceRecord) : (bare[i] as ServiceRecord)
+    const shell = isTight ? withFewEvents(withoutPorts(bare[i] as ServiceRecord)) : (bare[i] as ServiceRecord)
     if (drafts.length < countMax && room.take(sizeOf(shell) + 1)) drafts.push({ service, shell, methods: new Set() })
   }
   const candidates = drafts.flatMap((draft) =>
@@ -92,6 +92,11 @@ function withFewEvents({ events, ...shell }: ServiceRecord): ServiceRecord {
   const isForAll = (form: string): boolean => form.startsWith('all:')
   const few = [...(events.some(isForAll) ? ['all:*'] : []), ...(events.every(isForAll) ? [] : ['*'])]
   return { ...shell, events: few }
+}
+
+function withoutPorts(service: ServiceRecord): ServiceRecord {
+  const { ports: _, ...shell } = service
+  return shell
 }
 
 function advertisedOf({ service, shell, methods }: Draft): ServiceRecord {

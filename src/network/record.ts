@@ -8,6 +8,7 @@ import {
   SERVICE_ACCOUNTS_MAX,
   REVOKED_SERIALS_MAX,
   SEEDS_MAX,
+  SERVICE_PORTS_MAX,
   SERVICES_MAX,
 } from '../base/member.ts'
 import { PATHS_MAX } from '../base/peer-paths.ts'
@@ -51,6 +52,7 @@ const nodeRecord = z.object({
         description: z.string().max(2_048),
         health: z.enum(['starting', 'healthy', 'failing', 'stopping']),
         isAwaited: z.literal(true).optional(),
+        ports: z.record(z.string().max(63), z.array(z.int().min(1).max(65_535)).max(SERVICE_PORTS_MAX)).optional(),
         methods: z.array(z.string().max(128)).max(512),
         hasMoreMethods: z.literal(true).optional(),
         idempotent: z.array(z.string().max(128)).max(512).optional(),

@@ -38,6 +38,7 @@ export {
   sourceFilesOf,
 } from './definition/source-imports.ts'
 export {
+  type RunLease,
   type RunnerCommand,
   type InstanceFacts,
   type InstanceState,

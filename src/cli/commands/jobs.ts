@@ -1,6 +1,7 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { DeploymentStatus } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
+import { strayCopyText } from '../../base/stray-copy.ts'
 import { startChange } from '../deploy/change-service.ts'
 import type { CliContext } from '../context.ts'
 import { type Act, type FlagsOf, withConnection, withOutput } from '../options.ts'
@@ -46,6 +47,13 @@ async function jobs(cli: CliContext, flags: FlagsOf<typeof jobsCommand>): Promis
     ],
     'No jobs. Create one by deploying with --cron or --once',
   )
+  if (flags.output !== 'table') return
+  for (const { deployment, strays = [], lease_problem: problem } of found) {
+    if (problem !== undefined) cli.stderr.write(`${deployment.service} cannot start on ${problem}\n`)
+    for (const { node_id: nodeId, since_ms: sinceMs, until_ms: untilMs } of strays) {
+      cli.stderr.write(`${strayCopyText(deployment.service, { nodeId, sinceMs, untilMs })}.\n`)
+    }
+  }
 }
 
 function scheduleText({ deployment: { job, is_stopped: isStopped } }: DeploymentStatus): string {

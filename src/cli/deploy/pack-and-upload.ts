@@ -30,10 +30,10 @@ export function withBundle(
   { digest: artifact, manifest }: UploadedBundle,
   flags: PackFlags,
 ): DeployRequest {
-  const { exec, web, env, release, renamedFrom, uses } = manifest
+  const { exec, web, env, release, renamedFrom, uses, singleton } = manifest
   const given = body.env && exec && web ? withoutListenAddress(cli, body.env, flags) : body.env
   // A coordinator of an earlier release would ignore these parts of the manifest, but it rejects a request that has `env`.
-  const needsSupport = (env ?? release ?? renamedFrom ?? uses) !== undefined
+  const needsSupport = singleton === true || (env ?? release ?? renamedFrom ?? uses) !== undefined
   return { ...body, artifact, ...((given ?? needsSupport) && { env: given ?? {} }) }
 }
 

@@ -44,6 +44,8 @@ export interface AgentServiceNeeds {
   transfer(service: string, direction: DataDirection, signal: AbortSignal): AsyncIterable<CommandEvent>
   /** Sends input or a signal to a running command. */
   giveInput(input: CommandInput): Promise<CommandInputAck>
+  /** @returns whether this node renews the lease as one of its witnesses */
+  renewLease(id: string, holder: NodeId): boolean
   report(): PlanReport
   rejected(): RejectedPlans
   isCoordinator(nodeId: NodeId): boolean
@@ -100,6 +102,17 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
         handler(signed, { caller }) {
           requireLeader(caller, 'deploy_agent/take_plan', 'orchestrator', needs.membership)
           return needs.take(signed)
+        },
+      }),
+      renew_lease: method({
+        description: "Renews a singleton's lease, if this node is one of its witnesses; called by the lease's holder",
+        public: true,
+        requiredRole: 'admin',
+        params: z.strictObject({ id: z.string().max(64) }),
+        result: z.object({ is_renewed: z.boolean() }),
+        handler({ id }, { caller }) {
+          requireService(caller, 'deploy_agent/renew_lease', 'deploy_agent')
+          return { is_renewed: needs.renewLease(id, caller.nodeId) }
         },
       }),
       measure_data: method({

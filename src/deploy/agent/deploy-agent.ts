@@ -12,7 +12,7 @@ import type { Clock, Timer } from '../../base/time.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import type { Caller, RunnerCommand, ServiceDefinition, ServiceRunner, ServiceSpec } from '../../service/index.ts'
 import { Delivery } from '../delivery.ts'
-import { type Assignment, deploymentsIn, type NodePlan, type PlanReport } from '../model.ts'
+import { type Assignment, deploymentsIn, type Lease, type NodePlan, type PlanReport } from '../model.ts'
 import type { ArtifactDigest, Deployment } from '../contract/deployment.ts'
 import type { DataDirection } from '../contract/service-command.ts'
 import { lostData } from '../plan/data-problem.ts'
@@ -29,6 +29,7 @@ import { DataMoves } from './data-moves.ts'
 import { DataTransfers, transferCommand } from './data-transfers.ts'
 import { missingDependency } from './dependencies.ts'
 import { specOf } from './deployment-spec.ts'
+import { NodeLeases } from './node-leases.ts'
 import { RecentCallers } from './recent-callers.ts'
 import { ReleaseRunner } from './release-runner.ts'
 import { ServiceController } from './service-controller.ts'
@@ -57,6 +58,10 @@ export interface DeployAgentNeeds {
   data: ServiceData
   /** Returns the ID assigned to this node's disk at setup. @throws {Error} if the ID is unavailable */
   installation(): Promise<string>
+  /** Returns the time since the machine booted, including any time spent suspended. */
+  uptimeMs(): number
+  /** Returns the number of times that this node's own state was restored from a backup. */
+  recoveryNumber(): number
 }
 
 export interface DeployAgentOptions {
@@ -101,6 +106,7 @@ class VaultDeployAgent implements DeployAgent {
   readonly #controllers = new Map<string, ServiceController>()
   readonly #releases = new Map<string, ReleaseRunner>()
   readonly #moves: DataMoves
+  readonly #leases: NodeLeases
   readonly #transfers: DataTransfers
   /** Number of running `p2p exec` commands by service. */
   readonly #commands = new Map<string, number>()
@@ -140,6 +146,19 @@ class VaultDeployAgent implements DeployAgent {
       onAsked: (service) => this.#controllers.get(service)?.retryNow(),
     })
     this.#transfers = new DataTransfers({ ...needs, log: this.#log, requireIdle: (name) => this.#requireIdle(name) })
+    this.#leases = new NodeLeases({
+      clock: needs.clock,
+      log: this.#log,
+      nodeId: identity.nodeId,
+      uptimeMs: () => needs.uptimeMs(),
+      recoveryNumber: () => needs.recoveryNumber(),
+      renew: (lease, witness) => this.#renew(lease, witness),
+      isInUse: (service) => this.#controllers.get(service)?.usesLease ?? false,
+      onHeldChange: (service) => this.#controllers.get(service)?.leaseChanged(),
+      onChange: () => {
+        if (this.#plan?.leases) this.#reports.request()
+      },
+    })
     const running = new RunningCommands(needs.clock)
     const host = { runCommand: (service: string, command: RunnerCommand) => this.#runCommand(service, command) }
     this.service = createAgentService(
@@ -157,6 +176,7 @@ class VaultDeployAgent implements DeployAgent {
           return commandOutput({ ...needs, host: { runCommand }, running }, service, transferCommand(direction), signal)
         },
         giveInput: (input) => running.give(input),
+        renewLease: (id, holder) => this.#leases.grant(id, holder),
         report: () => this.report(),
         rejected: () => this.rejected(),
         isCoordinator: (nodeId) => needs.membership.get(nodeId)?.record.role === 'coordinator',
@@ -173,6 +193,7 @@ class VaultDeployAgent implements DeployAgent {
       membership.onChange(() => this.#membersChanged()),
     )
     this.#callerTimer = clock.every(CALLERS_MS, () => this.#checkCallers())
+    this.#leases.start()
     this.#membersChanged()
     this.#applyPlan()
   }
@@ -181,6 +202,7 @@ class VaultDeployAgent implements DeployAgent {
     this.#isRunning = false
     for (const unlisten of this.#unsubscribe.splice(0)) unlisten()
     this.#callerTimer?.cancel()
+    this.#leases.stop()
     await this.#transfers.stop()
     await Promise.all([...this.#controllers.values()].map((keeper) => keeper.stop()))
     await this.#reports.stop()
@@ -198,6 +220,7 @@ class VaultDeployAgent implements DeployAgent {
       nodeId: this.#identity.nodeId,
       ...(this.#installation !== undefined && { installation: this.#installation }),
       revision: this.#plan?.revision ?? 0,
+      ...this.#leases.report(),
       assignments: [...this.#controllers.values()].map((keeper) => {
         const release = this.#releases.get(keeper.service)?.report()
         return { ...keeper.report(), ...(release && { release }) }
@@ -277,6 +300,7 @@ class VaultDeployAgent implements DeployAgent {
   /** Applies the current plan to every service. */
   #applyPlan(): void {
     if (!this.#isRunning) return
+    this.#leases.setPlanned(this.#plan?.leases ?? [])
     const wanted = new Map(this.#plan?.assignments.map((assignment) => [assignment.service, assignment]))
     for (const service of new Set([...wanted.keys(), ...this.#controllers.keys()])) {
       const assignment = wanted.get(service)
@@ -301,6 +325,7 @@ class VaultDeployAgent implements DeployAgent {
       missingDependency: (deployment) => missingDependency(deployment, membership.members()),
       onInUse: (name, digest) => this.#inUse(name, digest),
       moves: this.#moves,
+      lease: () => this.#leases.of(service),
       lacksData: (target) => this.#lacksData(target),
       run: (name) => this.#state.run(name),
       keepRun: (name, run) => this.#state.keepRun(name, run),
@@ -489,6 +514,18 @@ class VaultDeployAgent implements DeployAgent {
     })
   }
 
+  async #renew({ id }: Lease, witness: NodeId): Promise<boolean> {
+    const { signal } = new AbortController()
+    const context = contextOfNode(this.#needs, this.#identity, AGENT_SERVICE, CALL_TIMEOUT_MS, signal)
+    try {
+      const answer = await this.#needs.calls.call('deploy_agent/renew_lease', { id }, context, witness)
+      return (answer as { is_renewed: boolean }).is_renewed
+    } catch (error) {
+      this.#log.debug('Failed to renew singleton lease', { witness, reason: messageOf(error) })
+      return false
+    }
+  }
+
   async #sendReport(signal: AbortSignal): Promise<void> {
     // When a leader is available again, the membership event triggers a new report.
     if (this.#aliveLeadership() === undefined) return
@@ -532,8 +569,13 @@ function secretsOf({ secrets, secretVersions = {} }: Deployment): SecretVersion[
 }
 
 /** Returns the reason why a planned service is not running on this node. */
-function whyNot({ service, failure, lacksData, waitsFor }: ServiceController, nodeId: NodeId): string | undefined {
+function whyNot(
+  { service, failure, lacksData, waitsFor, waitsForLease }: ServiceController,
+  nodeId: NodeId,
+): string | undefined {
   if (failure !== undefined) return failure
+  if (waitsForLease)
+    return `it is a singleton, and the node does not hold its lease. For details, run: p2p why ${service}`
   if (lacksData) {
     const { text, remedy } = lostData(service, nodeId)
     return `${text}: ${remedy}`

@@ -4,9 +4,10 @@ import { cutReason } from '../../base/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock, Timer } from '../../base/time.ts'
-import type { MethodCallers, ServiceRunner, ServiceSpec, ServiceState } from '../../service/index.ts'
+import type { MethodCallers, RunLease, ServiceRunner, ServiceSpec, ServiceState } from '../../service/index.ts'
 import type { Assignment, AssignmentReport } from '../model.ts'
 import type { ArtifactDigest, Deployment } from '../contract/deployment.ts'
+import { isRunning } from '../plan/instance-health.ts'
 import type { JobRun } from './agent-state.ts'
 import type { DataMoves } from './data-moves.ts'
 import { specOf, type SpecNeeds } from './deployment-spec.ts'
@@ -15,6 +16,7 @@ import { specOf, type SpecNeeds } from './deployment-spec.ts'
 const RETRY = { minMs: 1_000, maxMs: 60_000 }
 /** Maximum run time of a TypeScript job, unless its manifest sets `startTimeoutMs`. */
 const RUN_MS_MAX = 86_400_000
+const LEASE_LOST = 'stopped because the node lost its singleton lease'
 const PROGRESS_INTERVAL_MS = 30_000
 
 export interface ServiceControllerNeeds extends SpecNeeds {
@@ -29,6 +31,8 @@ export interface ServiceControllerNeeds extends SpecNeeds {
   run(service: string): JobRun | undefined
   keepRun(service: string, run: JobRun): Promise<void>
   moves: Pick<DataMoves, 'follow' | 'progress'>
+  /** Returns this node's right to run the service as a singleton. */
+  lease(): RunLease
   /** Whether the service's data on this node has been lost. */
   lacksData(target: Assignment): Promise<boolean>
   /** Recent callers of the service on this node. */
@@ -53,6 +57,8 @@ export class ServiceController {
   #failure: string | undefined
   #waitsFor: string | undefined
   #lacksData = false
+  /** Whether the runner may have a process that was started under the lease. */
+  #isLeased = false
   /** Whether the artifact and secrets for the current assignment have been fetched. */
   #isFetched = false
   /** Progress of the current download, as last reported. */
@@ -81,6 +87,19 @@ export class ServiceController {
     return this.#lacksData
   }
 
+  /** Whether a process that depends on the singleton lease may be running. */
+  get usesLease(): boolean {
+    const state = this.#isLeased ? this.#runnerState() : undefined
+    return state !== undefined && isRunning(state)
+  }
+
+  /** Whether the service is a singleton that should run here, but this node does not hold its lease. */
+  get waitsForLease(): boolean {
+    const { deployment, instances = 0, run } = this.#target ?? {}
+    const isDue = deployment?.job ? run !== undefined && run.id !== this.#needs.run(this.service)?.id : instances > 0
+    return deployment?.isSingleton === true && isDue && !this.#needs.lease().isHeld()
+  }
+
   /** Whether the service is waiting for another node, either for a dependency or for its data. */
   get waitsForOthers(): boolean {
     return this.#waitsFor !== undefined || (this.#failure !== undefined && this.#target?.move !== undefined)
@@ -102,6 +121,12 @@ export class ServiceController {
       this.#attempt?.abort(new Error('superseded by a newer plan'))
     }
     this.#target = target
+    this.retryNow()
+  }
+
+  /** Called when this node gains or loses the singleton lease. */
+  leaseChanged(): void {
+    if (this.usesLease && !this.#needs.lease().isHeld()) this.#attempt?.abort(new Error(LEASE_LOST))
     this.retryNow()
   }
 
@@ -165,6 +190,7 @@ export class ServiceController {
       ...(run && { run }),
       ...(this.#failure !== undefined && { failure: this.#failure }),
       ...(this.#waitsFor !== undefined && { waitsFor: this.#waitsFor }),
+      ...(this.waitsForLease && { waitsForLease: true }),
       ...(state?.hasData && { hasData: true }),
       ...(this.#lacksData && { lacksData: true }),
       ...(state?.unreachableUses && { unreachableUses: state.unreachableUses.map(cutReason) }),
@@ -227,7 +253,7 @@ export class ServiceController {
     const isWanted = deployment !== undefined && !deployment.isStopped && !deployment.job && instances > 0
     const { instances: present = [] } = this.#runnerState() ?? {}
     const hasNotBegun = present.every(({ state, restarts }) => state === 'starting' && restarts === 0)
-    return isWanted && this.#failures === 0 && hasNotBegun
+    return isWanted && !this.waitsForLease && this.#failures === 0 && hasNotBegun
   }
 
   async #converge(signal: AbortSignal): Promise<void> {
@@ -236,6 +262,7 @@ export class ServiceController {
     const end = async (): Promise<void> => {
       if (this.#runnerState()) await host.remove(this.service)
     }
+    if (this.#isLeased && !this.#needs.lease().isHeld()) await this.#surrender()
     const prepare = async (): Promise<void> => {
       if (!target || target.deployment.isStopped || target.instances === 0) return
       await this.#specOf(target, signal)
@@ -259,6 +286,28 @@ export class ServiceController {
     else await this.#deploy(target, signal)
   }
 
+  /** Stops a singleton that has lost its lease. A service that a user stopped on this node is left alone, so that it stays stopped. */
+  async #surrender(): Promise<void> {
+    // The runner notifies this controller synchronously, which must not happen before the attempt is recorded as running.
+    await Promise.resolve()
+    const last = this.#needs.run(this.service)
+    const result = this.#runResult()
+    if (!this.#runnerState()?.isStopped) await this.#needs.host.remove(this.service)
+    if (last?.state !== 'running') return
+    await this.#saveRun({ id: last.id, ...(result ?? { state: 'failed', exit: LEASE_LOST }) })
+  }
+
+  /** Whether the spec may start now. A singleton needs its lease. @throws {Error} if the coordinator does not know that it needs one */
+  #mayStart({ manifest, lease }: ServiceSpec): boolean {
+    if (!lease && manifest.singleton)
+      throw new Error(
+        'the coordinator ignored "singleton" because it ran an earlier release. Upgrade it, then deploy again',
+      )
+    if (!lease) return true
+    this.#isLeased ||= lease.isHeld()
+    return lease.isHeld()
+  }
+
   async #deploy(target: Assignment, signal: AbortSignal): Promise<void> {
     const { host } = this.#needs
     const { deployment } = target
@@ -268,7 +317,9 @@ export class ServiceController {
     this.#lacksData = !this.#runnerState() && (await this.#needs.lacksData(target))
     if (this.#lacksData) return
     const spec = await this.#specOf(target, signal)
+    if (!this.#mayStart(spec)) return
     await host.deploy(spec, { signal, readyTimeoutMs: deployment.deadlineMs })
+    this.#isLeased = spec.lease !== undefined
     await this.#needs.onInUse(this.service, deployment.artifact)
   }
 
@@ -286,8 +337,10 @@ export class ServiceController {
     this.#waitsFor = this.#needs.missingDependency(deployment)
     if (this.#waitsFor !== undefined) return
     const spec = await this.#specOf(target, signal)
+    if (!this.#mayStart(spec)) return
     if (this.#runnerState()) await host.remove(this.service)
     await this.#saveRun({ id: run.id, state: 'running' })
+    this.#isLeased = spec.lease !== undefined
     await this.#needs.onInUse(this.service, deployment.artifact)
     const isProgram = spec.kind === 'exec'
     const once = {
@@ -343,7 +396,7 @@ export class ServiceController {
     if (!this.#isFetched) this.#failure = undefined
     this.#isFetched = true
     this.#needs.onChange()
-    return spec
+    return target.deployment.isSingleton ? { ...spec, instances: 1, lease: this.#needs.lease() } : spec
   }
 
   #runnerState(): ServiceState | undefined {

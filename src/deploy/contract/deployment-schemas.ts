@@ -177,6 +177,7 @@ const DEPLOYMENT = z
     release: z.object({ command: z.string(), is_from_manifest: z.literal(true).optional() }).optional(),
     release_timeout_ms: z.number().optional(),
     job: JOB.optional(),
+    is_singleton: describe(z.literal(true).optional(), 'Set if two copies never run at once'),
     is_stopped: z.boolean(),
     by: describe(z.string(), 'User who created this generation'),
     at_ms: MOMENT_MS,
@@ -276,6 +277,20 @@ export const DEPLOYMENT_STATUS = z
         })
         .optional(),
       'Result of the last move. `failure` explains why it was rolled back, and `notes` lists what was not copied',
+    ),
+    lease_problem: describe(z.string().optional(), 'Why a singleton cannot start yet. Also listed in `problems`'),
+    strays: describe(
+      z
+        .array(
+          z.object({
+            node_id: z.string(),
+            since_ms: MOMENT_MS,
+            until_ms: MOMENT_MS.optional(),
+            has_data: z.literal(true).optional(),
+          }),
+        )
+        .optional(),
+      'Copies that were given up on unresponsive nodes and may still be running there. `until_ms` is set once the node has returned and confirmed that the copy kept running',
     ),
     commands_on: describe(
       z.array(z.string()).optional(),

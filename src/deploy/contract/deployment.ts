@@ -1,4 +1,5 @@
 import type { NodeId } from '../../base/identity.ts'
+import type { StrayCopy } from '../../base/stray-copy.ts'
 import type { NodeFeature } from '../../base/member.ts'
 import type { Uses } from '../../base/uses.ts'
 
@@ -120,6 +121,8 @@ export interface Deployment {
   releaseTimeoutMs?: number
   /** Features that a node's release must support to run this deployment. */
   requires?: readonly NodeFeature[]
+  /** Set if the manifest has `"singleton": true`. */
+  isSingleton?: true
   job?: JobRule
   isStopped: boolean
   /** The user, time (Unix ms) and command that created this generation. */
@@ -323,6 +326,9 @@ export interface DeploymentStatus {
   /** Set while the service is moving with its data. `reason` explains why the move is stalled. */
   move?: DataMove & { copiedBytes: number; phase?: (typeof MOVE_PHASES)[number]; reason?: string }
   lastMove?: MoveResult
+  strays?: StrayCopy[]
+  /** Why a singleton cannot start yet. Also listed in `problems`. */
+  leaseProblem?: string
   /** Nodes where a `p2p exec` command is running for the service. */
   commandsOn?: NodeId[]
   job?: {

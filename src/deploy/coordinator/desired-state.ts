@@ -9,7 +9,7 @@ import {
 import { DeployError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { ArtifactDigest, Deployment, HistoryEntry } from '../contract/deployment.ts'
-import type { ServicePlan } from '../plan/index.ts'
+import { type LeaseTable, NO_LEASES, type ServicePlan } from '../plan/index.ts'
 
 /** The last plan sent to a node. */
 export interface SentPlan {
@@ -30,6 +30,7 @@ const REMOVED = 'deploy/removed/'
 const LEFT = 'deploy/left/'
 const DRAINED = 'deploy/drained/'
 const NODES = 'deploy/node/'
+const LEASES = 'deploy/leases/'
 
 /**
  * The coordinator's deployment state, held in the control store and in memory. Memory is updated once a change is durable. A write fails if
@@ -42,6 +43,7 @@ export class DesiredState {
   readonly #left = new Map<string, readonly NodeId[]>()
   readonly #drained = new Set<NodeId>()
   readonly #sent = new Map<NodeId, SentPlan>()
+  #leases = NO_LEASES
   /** Revision of each key when it was last read or written. */
   readonly #revisions = new Map<string, number>()
 
@@ -63,6 +65,7 @@ export class DesiredState {
     await this.#read(LEFT, (name, nodeIds) => this.#left.set(name, nodeIds as NodeId[]))
     await this.#read(DRAINED, (nodeId) => this.#drained.add(nodeId))
     await this.#read(NODES, (nodeId, given) => this.#sent.set(nodeId, given as SentPlan))
+    await this.#read(LEASES, (_, table) => (this.#leases = table as LeaseTable))
   }
 
   /** Lists the service plans, sorted by name. */
@@ -153,6 +156,16 @@ export class DesiredState {
   async setSent(nodeId: NodeId, given: SentPlan): Promise<void> {
     await this.#commit([{ type: 'put', key: NODES + nodeId, value: jsonValue(given) }])
     this.#sent.set(nodeId, given)
+  }
+
+  leases(): LeaseTable {
+    return this.#leases
+  }
+
+  async setLeases(table: LeaseTable): Promise<void> {
+    if (JSON.stringify(table) === JSON.stringify(this.#leases)) return
+    await this.#commit([{ type: 'put', key: `${LEASES}table`, value: jsonValue(table) }])
+    this.#leases = table
   }
 
   async #read(prefix: string, each: (name: string, value: unknown) => void): Promise<void> {

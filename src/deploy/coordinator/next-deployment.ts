@@ -12,6 +12,7 @@ export interface NextDeployment {
   artifact: ArtifactDigest
   version: string
   ports: readonly number[]
+  isSingleton: boolean
   /** The uses in the bundle's manifest. */
   manifestUses?: Uses | undefined
   /** Version of each secret, by its name in the cluster. */
@@ -49,6 +50,7 @@ export function nextDeployment(next: NextDeployment): Deployment {
     dependsOn: request.dependsOn ?? present.dependsOn,
     reserve: request.reserve ?? present.reserve,
     ...(ports.length > 0 && { ports }),
+    ...(next.isSingleton && { isSingleton: true }),
     ...(job && { job }),
     isStopped: next.isStopped ?? false,
     by,

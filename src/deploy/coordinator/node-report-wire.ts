@@ -72,6 +72,7 @@ const ASSIGNMENT = z.object({
   release: optional(RELEASE),
   failure: optional(TEXT),
   waitsFor: optional(z.string().max(63)),
+  waitsForLease: optional(z.boolean()),
   hasData: optional(z.boolean()),
   lacksData: optional(z.boolean()),
   unreachableUses: optional(z.array(TEXT).max(64)),
@@ -81,11 +82,23 @@ const ASSIGNMENT = z.object({
   callers: optional(CALLERS),
 })
 
+const LEASE = z.object({
+  id: z.string().max(64),
+  service: z.string().max(63),
+  holder: z.string().max(63),
+  witnesses: z.array(z.string().max(63)).max(16),
+  recovery: COUNT,
+  state: z.enum(['listed', 'held', 'used']),
+})
+
 const REPORT = z.object({
   nodeId: z.string().max(63),
   installation: optional(z.string().min(1).max(64)),
   revision: COUNT,
   assignments: z.array(ASSIGNMENT),
+  // A list with an unreadable entry is dropped whole, because a missing entry would count as proof that a lease has expired.
+  leases: optional(z.array(LEASE).max(4 * ASSIGNMENTS_MAX)),
+  isJustStarted: z.boolean().optional().catch(true),
   unreadable: z.array(z.string()).exactOptional(),
 })
 

@@ -61,7 +61,7 @@ export class PlanSender {
     this.#overfull.delete(nodeId)
     const digest = createHash('sha256').update(text).digest('hex')
     const given = state.sent(nodeId)
-    if (!given && content.assignments.length === 0 && !content.isDraining) return
+    if (!given && content.assignments.length === 0 && !content.isDraining && !content.leases) return
     const isNew = given?.digest !== digest
     if (!this.#needs.isHeard(nodeId)) {
       this.#passedOver.add(nodeId)

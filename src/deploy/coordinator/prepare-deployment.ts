@@ -12,6 +12,7 @@ import { nextDeployment, patched } from './next-deployment.ts'
 import { releaseRefusals, releaseRemarks, releaseSettings } from './release-command.ts'
 import { outdatedRefusals, requiredFeatures } from './required-features.ts'
 import { sharedDataWarning } from './shared-data.ts'
+import { singletonRefusal } from './singleton-refusal.ts'
 import { hasPlaceholder, unusedOptions } from './unused-options.ts'
 import { brokenUses, type UseContext, useRefusals, useWarnings } from './use-checks.ts'
 
@@ -74,7 +75,9 @@ export function prepareDeployment(input: PreparationInput): Prepared {
     force,
   })
   const broken = brokenUses(deployment, input)
+  const contradiction = singletonRefusal(deployment)
   const refusals = [
+    ...(contradiction === undefined ? [] : [{ code: 'P2P_DEPLOY_INVALID', message: contradiction }]),
     ...limitRefusals(request, before, next),
     ...ownRefusals(input, plan, deployment),
     ...configRefusals(input, deployment),
@@ -126,6 +129,7 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
     artifact: request.artifact ?? base?.artifact ?? '',
     version: artifact?.version ?? base?.version ?? '',
     ports: fixedPorts(artifact),
+    isSingleton: asked?.singleton ?? false,
     manifestUses: asked?.uses,
     isStopped: base?.isStopped === true && changesOnlyVariables(request),
     secretVersions: Object.fromEntries(names.map((name) => [name, secretVersion(name) ?? 0])),

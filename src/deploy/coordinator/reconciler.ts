@@ -1,4 +1,5 @@
-import { messageOf } from '../../base/errors.ts'
+import { toHex } from '../../base/bytes.ts'
+import { DeployError, messageOf } from '../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../base/identity.ts'
 import { Listeners } from '../../base/listeners.ts'
 import type { Logger } from '../../base/log.ts'
@@ -14,12 +15,17 @@ import type { ArtifactDigest, DataProblem } from '../contract/deployment.ts'
 import { contextOfNode } from '../node-call.ts'
 import {
   assignmentsOf,
+  AWAY_GRACE_MS,
   deploymentOf,
   idleAssignment,
+  leasesOf,
+  obstacle,
   type PlanNode,
   reconcile,
   type ServicePlan,
+  stepLeases,
   usePermits,
+  withoutNode,
 } from '../plan/index.ts'
 import type { SignedPlan } from '../signed-plan.ts'
 import type { NodeSigner, NodeVerifier } from '../node-signature.ts'
@@ -30,6 +36,7 @@ import { PlanSender } from './plan-sender.ts'
 const CALL_TIMEOUT_MS = 10_000
 /** Delay before a reconciliation pass is retried if its result could not be stored, for example because the disk was full. */
 const PASS_RETRY_MS = 1_000
+const LEASE_ID_BYTES = 12
 
 export interface ReconcilerNeeds {
   clock: Clock
@@ -126,6 +133,32 @@ export class Reconciler {
     if (this.#isHeld)
       return { wanted: 0, problems: ['no changes are applied until the restored state is confirmed: run p2p recovery'] }
     return this.#placements.get(service) ?? { wanted: 0, problems: [] }
+  }
+
+  /** Explains why a node cannot get a singleton's lease yet. @returns undefined if nothing prevents it */
+  leaseObstacle(service: string, nodeId: NodeId): string | undefined {
+    return obstacle(this.#needs.state.leases(), service, nodeId, this.reports())
+  }
+
+  /**
+   * Lets other nodes take over a node's singletons without proof that they have stopped.
+   * @throws {DeployError} P2P_DEPLOY_REFUSED if the node is online or nothing is waiting for it
+   */
+  confirmLost(nodeId: NodeId, by: string): Promise<void> {
+    const { membership, state, log } = this.#needs
+    return this.inTurn(async () => {
+      const { leases, unheard } = state.leases()
+      const isAwaited = unheard.includes(nodeId) || leases.some(({ holder }) => holder === nodeId)
+      if (isPresent(membership.get(nodeId)) || !isAwaited) {
+        const reason = isAwaited ? 'it is online' : 'no singleton is waiting for it'
+        throw new DeployError('P2P_DEPLOY_REFUSED', `Cannot confirm that ${nodeId} is lost: ${reason}`, {
+          node: nodeId,
+        })
+      }
+      await state.setLeases(withoutNode(state.leases(), nodeId))
+      log.warning('Singleton leases of a lost node were released', { node: nodeId, by })
+      await this.passOrRetry()
+    })
   }
 
   /** Returns the latest report of each online node. */
@@ -315,10 +348,31 @@ export class Reconciler {
     for (const plan of plans) if (!changed.has(plan.service)) state.remember(plan)
     await allDone(plans.filter(({ service }) => changed.has(service)).map((plan) => state.setPlan(plan)))
     this.#placements = placements
+    await this.#stepLeases()
     await this.#sendAll()
     this.#nextPass?.cancel()
-    if (nextMs !== undefined) this.#wakeAfter(nextMs)
+    // Witnesses are first reviewed once all nodes have had time to report to this coordinator.
+    const reviewMs = state.leases().leases.length > 0 ? this.#startedMs + AWAY_GRACE_MS - nowMs : 0
+    const dueMs = Math.min(nextMs ?? Number.POSITIVE_INFINITY, reviewMs > 0 ? reviewMs : Number.POSITIVE_INFINITY)
+    if (Number.isFinite(dueMs)) this.#wakeAfter(dueMs)
     this.#listeners.emit()
+  }
+
+  #stepLeases(): Promise<void> {
+    const { clock, random, state, recovery } = this.#needs
+    const nodes = this.planNodes()
+    return state.setLeases(
+      stepLeases(state.leases(), {
+        plans: state.plans(),
+        nodes,
+        reports: this.reports(),
+        isCurrent: (nodeId) => this.isCurrent(nodeId),
+        knownNodes: [...new Set([...nodes.map(({ nodeId }) => nodeId), ...state.sentNodes()])],
+        recovery: recovery.number,
+        uptimeMs: clock.nowMs() - this.#startedMs,
+        newId: () => toHex(random.bytes(LEASE_ID_BYTES)),
+      }),
+    )
   }
 
   /**
@@ -386,10 +440,21 @@ export class Reconciler {
     const assigned = new Map([...nodeIds].map((nodeId) => [nodeId, this.assignmentsOf(nodeId, plans)]))
     const all = this.#permits(plans, assigned)
     await allDone(
-      [...assigned].map(([nodeId, assignments]) => {
+      [...assigned].map(([nodeId, planned]) => {
         const isDraining = state.drained().has(nodeId)
         const permits = all.filter(({ from, to }) => from.includes(nodeId) || to.includes(nodeId))
-        return this.#sender.set({ cluster, nodeId, assignments, ...(permits.length > 0 && { permits }), isDraining })
+        const leases = leasesOf(state.leases(), nodeId)
+        // A node that was downgraded would run a singleton without a lease.
+        const canLease = this.#reports.get(nodeId)?.report.leases !== undefined
+        const assignments = planned.filter((each) => canLease || !each.deployment.isSingleton)
+        return this.#sender.set({
+          cluster,
+          nodeId,
+          assignments,
+          ...(permits.length > 0 && { permits }),
+          isDraining,
+          ...(leases && { leases }),
+        })
       }),
     )
   }

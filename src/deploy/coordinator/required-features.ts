@@ -10,6 +10,7 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     // A program does not know its own service name.
     name: manifest.renamedFrom !== undefined && !manifest.exec,
     release: deployment.release !== undefined,
+    singleton: deployment.isSingleton === true,
     uses: deployment.uses !== undefined,
   }
   return (Object.keys(isUsed) as NodeFeature[]).filter((feature) => isUsed[feature])

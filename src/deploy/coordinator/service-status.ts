@@ -11,10 +11,12 @@ export interface StatusInput {
   reports: ReadonlyMap<NodeId, PlanReport>
   drained: ReadonlySet<NodeId>
   placement: Placement
+  /** Explains why a node cannot get the singleton's lease. */
+  leaseObstacle?: (nodeId: NodeId) => string | undefined
 }
 
 /** Builds a service's user-facing status: the desired state, the reported state and the reasons for any difference. */
-export function serviceStatus({ plan, reports, drained, placement }: StatusInput): DeploymentStatus {
+export function serviceStatus({ plan, reports, drained, placement, leaseObstacle }: StatusInput): DeploymentStatus {
   const { wanted, problems, dataProblem } = placement
   const told = [...reports].flatMap(([nodeId, { assignments }]) =>
     assignments.filter(({ service }) => service === plan.service).map((report) => ({ nodeId, report })),
@@ -33,6 +35,11 @@ export function serviceStatus({ plan, reports, drained, placement }: StatusInput
     })),
   )
   const running = instances.filter(({ state }) => state === 'running')
+  const leaseProblems = told
+    .filter(({ report }) => report.waitsForLease)
+    .map(
+      ({ nodeId }) => `${nodeId}: ${leaseObstacle?.(nodeId) ?? 'waiting for other nodes to renew its singleton lease'}`,
+    )
   const job = jobStatus(plan)
   const move = moveStatus(plan, reports)
   const commandsOn = told.filter(({ report }) => report.commands).map(({ nodeId }) => nodeId)
@@ -52,6 +59,7 @@ export function serviceStatus({ plan, reports, drained, placement }: StatusInput
     problems: [
       ...keptStopped(plan),
       ...problems,
+      ...leaseProblems,
       ...told.flatMap(({ nodeId, report }) => problemsOf(nodeId, report)),
       ...unreachable,
     ],
@@ -66,6 +74,8 @@ export function serviceStatus({ plan, reports, drained, placement }: StatusInput
     ...(stays.length > 0 && { stays }),
     ...(move && { move }),
     ...(plan.lastMove && { lastMove: plan.lastMove }),
+    ...(plan.strays && { strays: [...plan.strays] }),
+    ...(leaseProblems[0] !== undefined && { leaseProblem: leaseProblems[0] }),
     ...(commandsOn.length > 0 && { commandsOn }),
     ...(job && { job }),
   }

@@ -27,6 +27,11 @@ export function healthyCount(report: AssignmentReport | undefined, processGenera
   ).length
 }
 
+/** Whether any instance has a process, or is about to get one. */
+export function isRunning({ instances }: { instances: readonly { state: string }[] }): boolean {
+  return instances.some(({ state }) => state !== 'stopped' && state !== 'failed')
+}
+
 /** Counts the restarts of instances of the given process generation. */
 export function restartCount(report: AssignmentReport | undefined, processGeneration: number): number {
   const own = report?.instances.filter(({ generation }) => generation === processGeneration) ?? []
@@ -57,6 +62,7 @@ export function healthOf(
   // Download errors may be transient. Once the artifact is present, any failure is attributed to the version.
   if (!report.hasArtifact) return { kind: 'fetching', ...(report.failure !== undefined && { reason: report.failure }) }
   if (report.failure !== undefined) return { kind: 'bad', reason: report.failure, isFinal: true }
+  if (report.waitsForLease) return { kind: 'stopping', reason: 'waiting for the singleton lease' }
   if (report.waitsFor !== undefined) return { kind: 'starting', reason: `waiting for ${report.waitsFor}` }
   const own = report.instances.filter(({ generation }) => generation === wanted.processGeneration)
   const failed = own.find(({ state }) => state === 'failed')

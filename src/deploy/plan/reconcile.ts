@@ -21,6 +21,7 @@ import {
   withRollout,
 } from './service-plan.ts'
 import { stepRollout } from './step-rollout.ts'
+import { withStrays } from './stray-copies.ts'
 
 export interface ReconcileInput {
   /**
@@ -89,7 +90,7 @@ function pass(plans: readonly ServicePlan[], facts: NodeFacts, elapsedMs: number
     hasTurned ||= step.plan.generation !== plan.generation || step.plan.rollout.state !== plan.rollout.state
     // Other services may be waiting for this job to finish.
     hasTurned ||= plan.job !== undefined && jobStanding(plan.job) !== jobStanding(step.plan.job as JobPlan)
-    return step.plan
+    return withStrays(plan, step.plan, facts, facts.input.wallMs)
   })
   const nextMs = dueMs.length > 0 ? Math.min(...dueMs) : undefined
   return { plans: next, placements: placement.services, hasTurned, nextMs }
@@ -163,11 +164,16 @@ function plannedNodes(plan: ServicePlan, at: Place, facts: NodeFacts): PlannedNo
     const node = facts.present(nodeId)
     return node && (isStuck || !suits(node, deployment)) && (isForward || of === generation)
   })
+  // A singleton cannot become healthy while it still runs elsewhere, so it is handed over as soon as the new node has its bundle.
+  const ready = (nodeId: NodeId): number =>
+    deployment.isSingleton
+      ? Number(facts.report(nodeId, plan.service)?.hasArtifact ?? 0)
+      : facts.healthy(nodeId, plan.service)
   const kept = handOver({
     target: at.nodes,
     wanted: isStuck ? Number.POSITIVE_INFINITY : at.wanted,
     leaving: new Map(leaving.map(({ nodeId, instances }) => [nodeId, instances])),
-    healthy: new Map([...at.nodes.keys()].map((nodeId) => [nodeId, facts.healthy(nodeId, plan.service)])),
+    healthy: new Map([...at.nodes.keys()].map((nodeId) => [nodeId, ready(nodeId)])),
     keepsUntilPlaced: new Set(
       leaving.map(({ nodeId }) => nodeId).filter((nodeId) => isStuck || facts.present(nodeId)?.isDraining),
     ),
@@ -266,10 +272,10 @@ function isChanged(before: ServicePlan, after: ServicePlan): boolean {
 }
 
 function lasting(plan: ServicePlan): string {
-  const { generation, rollout, nodes, data, move, hasRunAfterMove, job, deployments } = plan
+  const { generation, rollout, nodes, data, move, hasRunAfterMove, job, strays, deployments } = plan
   const generations = deployments.map((deployment) => deployment.generation)
   return JSON.stringify(
-    { generation, generations, rollout, nodes, data, move, hasRunAfterMove, job },
+    { generation, generations, rollout, nodes, data, move, hasRunAfterMove, job, strays },
     (key, value: unknown) => (MEASURED.has(key) ? undefined : value),
   )
 }
@@ -297,6 +303,14 @@ class NodeFacts {
   present(nodeId: NodeId): PlanNode | undefined {
     const node = this.#nodes.get(nodeId)
     return node && isPresent(node) ? node : undefined
+  }
+
+  isDead(nodeId: NodeId): boolean {
+    return (this.#nodes.get(nodeId)?.status ?? 'dead') === 'dead'
+  }
+
+  hasReported(nodeId: NodeId): boolean {
+    return this.#reports.has(nodeId)
   }
 
   isGone(nodeId: NodeId): boolean {

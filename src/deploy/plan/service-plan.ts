@@ -1,5 +1,6 @@
 import { assert } from '../../base/assert.ts'
 import type { NodeId } from '../../base/identity.ts'
+import type { StrayCopy } from '../../base/stray-copy.ts'
 import type { Assignment } from '../model.ts'
 import type { DataMove, Deployment, MoveResult } from '../contract/deployment.ts'
 import { isPinnedToData } from './data-problem.ts'
@@ -40,6 +41,7 @@ export interface ServicePlan {
    */
   hasRunAfterMove?: true
   lastMove?: MoveResult
+  strays?: readonly StrayCopy[]
   /** Progress of the job, if the deployment is a job. */
   job?: JobPlan
 }
@@ -78,6 +80,8 @@ export function changeTo(
   const from = plan && lastGood(plan)
   const beginning = { to: deployment, from, nodes: plan?.nodes ?? [], wallMs }
   const isImmediate = deployment.isStopped || deployment.job !== undefined
+  // A user's change acknowledges the copies that are known to have stopped.
+  const strays = plan?.strays?.filter(({ untilMs }) => untilMs === undefined) ?? []
   const changed: ServicePlan = {
     service: deployment.service,
     generation: deployment.generation,
@@ -88,6 +92,7 @@ export function changeTo(
     ...(plan?.move && { move: plan.move }),
     ...(plan?.hasRunAfterMove && { hasRunAfterMove: true }),
     ...(plan?.lastMove && { lastMove: plan.lastMove }),
+    ...(strays.length > 0 && { strays }),
     ...(deployment.job && !deployment.isStopped && { job: beginJob(deployment, wallMs, plan?.job) }),
   }
   return { ...changed, deployments: deploymentsInUse(changed) }

@@ -35,8 +35,8 @@ type RecordsAt = (owner: string, type: string) => Records
 const NO_RECORDS: Records = { answers: [] }
 
 /**
- * The cluster as a DNS zone: `<service>.service.<cluster>` and `<node>.node.<cluster>`. Every query is answered from the current membership.
- * Names are case-insensitive (RFC 4343).
+ * The cluster as a DNS zone: `<service>.service.<cluster>`, `_<port>._tcp.<service>.service.<cluster>` and `<node>.node.<cluster>`. Every
+ * query is answered from the current membership. Names are case-insensitive (RFC 4343).
  */
 export class Zone {
   readonly #needs: ZoneNeeds
@@ -70,7 +70,9 @@ export class Zone {
     if (relative === 'node' || relative === 'service') return () => NO_RECORDS
     const [, name, branch] = /^(.+)\.(node|service)$/.exec(relative) ?? []
     if (name === undefined) return undefined
-    return branch === 'node' ? this.#findNode(name) : this.#findService(name)
+    if (branch === 'node') return this.#findNode(name)
+    const [, port, service] = /^(?:_(.+)\.)?_tcp\.([^.]+)$/.exec(name) ?? []
+    return service === undefined ? this.#findService(name) : this.#findPort(service, port)
   }
 
   #findNode(name: string): RecordsAt | undefined {
@@ -88,6 +90,23 @@ export class Zone {
     if (known.length === 0) return undefined
     const working = known.filter((member) => answersFor(member, name))
     return (owner, type) => this.#serviceRecords(owner, type, working)
+  }
+
+  /** Finds a service's named port (RFC 2782). Without a port, finds the empty name `_tcp` above the ports. */
+  #findPort(service: string, port: string | undefined): RecordsAt | undefined {
+    const found = this.#needs.membership.members().flatMap((member) =>
+      member.record.services
+        .filter(({ name }) => name.toLowerCase() === service)
+        .flatMap(({ ports = {} }) => Object.entries(ports))
+        .filter(([name]) => port === undefined || name.toLowerCase() === port)
+        .map(([, numbers]) => ({ member, numbers })),
+    )
+    if (found.length === 0) return undefined
+    const instances = found
+      .filter(({ member }) => answersFor(member, service))
+      .flatMap(({ member, numbers }) => numbers.map((number) => ({ ...member, port: number })))
+    return (owner, type) =>
+      type === 'SRV' && port !== undefined ? this.#serviceRecords(owner, type, instances) : NO_RECORDS
   }
 
   #apex(owner: string, type: string): Records {
@@ -120,8 +139,8 @@ export class Zone {
     return { answers }
   }
 
-  /** Returns an SRV record for each node's preferred address. */
-  #srvRecords(owner: string, members: readonly Member[]): Records {
+  /** Returns an SRV record for each node's preferred address, with the node's own port unless `port` is set. */
+  #srvRecords(owner: string, members: readonly (Member & { port?: number })[]): Records {
     const answers: Answer[] = []
     const additionals: Answer[] = []
     for (const member of members) {
@@ -131,8 +150,13 @@ export class Zone {
       // A node may advertise a hostname outside this zone, which other servers resolve.
       const target = addressType(best.host) ? own : validName(best.host)
       if (target === undefined) continue
-      answers.push({ ...record(owner), type: 'SRV', data: { priority: 0, weight: 1, port: best.port, target } })
-      if (target === own) additionals.push(...addressRecords(target, member))
+      answers.push({
+        ...record(owner),
+        type: 'SRV',
+        data: { priority: 0, weight: 1, port: member.port ?? best.port, target },
+      })
+      if (target === own && additionals.every(({ name }) => name !== own))
+        additionals.push(...addressRecords(target, member))
     }
     return { answers, additionals }
   }

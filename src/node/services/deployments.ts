@@ -1,7 +1,8 @@
+import { uptime } from 'node:os'
 import { join } from 'node:path'
 import type { Component } from '../../base/component.ts'
 import type { NodeIdentity } from '../../base/identity.ts'
-import type { Logger } from '../../base/log.ts'
+import { type Logger, silentLogger } from '../../base/log.ts'
 import type { Membership } from '../../base/member.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import type { UsePermit } from '../../base/uses.ts'
@@ -34,7 +35,7 @@ import {
   installationFileOf,
   type ServiceRunner,
 } from '../../service/index.ts'
-import type { Vault } from '../../storage/index.ts'
+import { createRecovery, type Vault } from '../../storage/index.ts'
 import type { ComponentStack } from '../lifecycle.ts'
 import { releasesDirectory } from '../upgrade/release-control.ts'
 import type { Orchestration } from './orchestration.ts'
@@ -120,6 +121,8 @@ export async function createDeployments(
   )
   const programs = createArtifactInstaller({ ...installerNeeds, folders: releaseFolders }, { ownsStore: false })
   const data = createServiceData({ files }, { directoryOf: (service) => dataDirectoryOf(stateDirectory, service) })
+  const recovery = createRecovery({ store: vault.store, clock, log: silentLogger })
+  if (identity.role === 'coordinator') await stack.start(recovery)
   const agent = createDeployAgent(
     {
       ...common,
@@ -128,6 +131,8 @@ export async function createDeployments(
       artifacts,
       verifier,
       data,
+      uptimeMs: () => uptime() * 1_000,
+      recoveryNumber: () => recovery.number,
       installation: () => installationId({ files, random }, installationFileOf(stateDirectory)),
     },
     options,

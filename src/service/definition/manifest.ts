@@ -194,6 +194,8 @@ const MANIFEST = z
      * instances cannot share, and to `start-first` otherwise.
      */
     update: z.strictObject({ order: z.enum(['start-first', 'stop-first']) }).optional(),
+    /** Never runs two copies in the cluster at once, even in a partition. The price is a gap whenever the service changes nodes. */
+    singleton: z.boolean().optional(),
     /** Default configuration, returned by `service.config`; a deployment can override it. */
     config: z.record(z.string(), z.json()).optional(),
     /** Environment variables, which may contain placeholders. They override `exec.env`, and a deployment can override them. */
@@ -327,6 +329,16 @@ function checkTogether(manifest: z.infer<typeof MANIFEST>, context: z.Refinement
       'exec.files',
       'is missing: with "reload": "signal", the program reads its new settings from files. Define at least one file, such as { "name": "text with {config:…}" }',
     )
+  }
+  if (manifest.singleton) {
+    if (instances > 1) issue('instances', 'must be 1 with "singleton": true')
+    if (manifest.update?.order === 'start-first')
+      issue('update.order', 'cannot be "start-first" with "singleton": true, because both versions would run at once')
+    if (kind === 'inline' || kind === 'thread')
+      issue(
+        'kind',
+        `cannot be "${kind}" with "singleton": true, because a singleton needs its own process: use "process"`,
+      )
   }
   const fixed = Object.entries(ports).find(([, port]) => port !== 0)
   if (instances > 1 && fixed) {

@@ -35,6 +35,18 @@ export interface ServiceSpec {
    * services with static files.
    */
   earlierFolder?: string | undefined
+  /** Set for a deployed singleton, whose processes run only under this lease. */
+  lease?: RunLease
+}
+
+/** The right to run a singleton's processes on this node. */
+export interface RunLease {
+  /** Whether a process may start now. */
+  isHeld(): boolean
+  /** Returns the machine's uptime, in milliseconds, at which any process that is still running must be killed. May be infinite. */
+  killAtMs(): number
+  /** Calls the listener when {@link killAtMs} may have changed. @returns a function that unsubscribes */
+  onChange(listener: () => void): () => void
 }
 
 /**

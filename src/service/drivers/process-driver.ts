@@ -100,6 +100,7 @@ export class ProcessDriver implements Driver {
       confinement,
       takeLink: (bytes) => link.channel?.receive(bytes),
       limits: { memoryMb, cpus, processes },
+      lease: spec.lease,
       log: serviceLog,
     })
     const { socket, web } = child

@@ -301,6 +301,10 @@ export class NodeServiceRunner implements ServiceRunner {
     const found = await specOfFolder(this.#needs.files, folder, this.#options.kindDefault)
     const spec = { ...found, ...this.#needs.settingsOf?.(found) }
     checkSpec(spec)
+    if (spec.manifest.singleton) {
+      const message = '"singleton" is not enforced for a local service folder. To enforce it, use p2p deploy'
+      this.#needs.log.warning(message, { folder })
+    }
     return spec
   }
 

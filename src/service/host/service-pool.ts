@@ -1,5 +1,5 @@
 import { messageOf, RpcError } from '../../base/errors.ts'
-import type { ServiceRecord } from '../../base/member.ts'
+import { SERVICE_PORTS_MAX, type ServiceRecord } from '../../base/member.ts'
 import { type Clock, withDeadline } from '../../base/time.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import type {
@@ -320,12 +320,17 @@ export class ServicePool implements InstanceOwner {
 
   record(): ServiceRecord {
     const { name, version, description, status, health, methods } = this.describe()
+    const healthy = this.#ready.filter(({ isHealthy }) => isHealthy).slice(0, SERVICE_PORTS_MAX)
+    const ports = Object.entries(this.#spec.manifest.ports ?? {})
+      .slice(0, SERVICE_PORTS_MAX)
+      .map(([port, fixed]) => [port, healthy.map(({ run }) => run?.ports[port] ?? fixed).filter(Boolean)] as const)
     return {
       name,
       version,
       description: description.slice(0, RECORD_DESCRIPTION_LENGTH_MAX),
       health: health ?? RECORD_HEALTH[status],
       ...(this.#isAwaited && { isAwaited: true as const }),
+      ...(ports.length > 0 && { ports: Object.fromEntries(ports) }),
       methods: methods.filter(({ isPublic }) => isPublic).map((method) => method.name),
     }
   }
@@ -445,8 +450,9 @@ export class ServicePool implements InstanceOwner {
    * Whether the old instances must stop first. Two instances cannot listen on the same port, and most programs cannot safely share a data
    * directory.
    */
-  async #isStopFirst({ manifest: { update, ports = {}, data } }: ServiceSpec): Promise<boolean> {
+  async #isStopFirst({ manifest: { update, ports = {}, data, singleton } }: ServiceSpec): Promise<boolean> {
     const isUsed = (await this.#data?.check()) ?? false
+    if (singleton || this.#spec.manifest.singleton) return true
     if (update) return update.order === 'stop-first'
     return Object.values(ports).some((port) => port !== 0) || (isUsed && data !== 'ephemeral')
   }

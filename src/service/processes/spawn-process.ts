@@ -10,6 +10,8 @@ import type { ControlGroup, ControlGroups, ResourceLimits } from './control-grou
 import { type Confinement, confinedCommand, OTHERS_DIRECTORIES } from './confinement.ts'
 import { type ProcessExit, withSignal } from './exit-text.ts'
 import { type OrphanReaper, MARK_VARIABLE } from './orphan-reaper.ts'
+import { GATE, GATE_FD, watchLease } from './lease-watchdog.ts'
+import type { RunLease } from '../definition/service-spec.ts'
 import { limitingGroup } from './limiting-group.ts'
 import { openLink } from './link-socket.ts'
 import { familyOf, isGroupAlive, memoryOf, statOf } from './linux-processes.ts'
@@ -46,6 +48,8 @@ export interface SpawnOrder {
    */
   takeLink?: ((bytes: Buffer) => void) | undefined
   limits: ResourceLimits
+  /** If set, the process starts only while this lease is held, and is killed when the lease runs out. */
+  lease?: RunLease | undefined
   /** Receives the output line by line. */
   log: ServiceLog
   /** Receives the output instead of `log`. */
@@ -78,12 +82,15 @@ export interface SpawnedProcess {
  */
 export async function spawnProcess(needs: SpawnNeeds, order: SpawnOrder): Promise<SpawnedProcess> {
   const { tools } = needs
+  const { lease } = order
+  if (lease && !lease.isHeld()) throw new Error('this node does not hold the singleton lease')
+  const gate = lease ? GATE : []
   const others = OTHERS_DIRECTORIES.filter((path) => existsSync(path) && lstatSync(path).isDirectory())
   const { user, folder, dataDirectory } = order.confinement
   const closed = user && (closedDirectoryAbove(dataDirectory) ?? closedDirectoryAbove(folder))
   const confined = confinedCommand(order.command, order.confinement, { tools, others, linksOf, closed })
   const group = await limitingGroup(needs.groups, order)
-  const [command, ...args] = [...(group?.entry ?? []), ...confined]
+  const [command, ...args] = [...gate, ...(group?.entry ?? []), ...confined]
   const output = await openOutputPipes(user)
   const input = order.takeInput && (await openInputPipe(user))
   const link = order.takeLink && (await openLink(order.takeLink))
@@ -92,6 +99,7 @@ export async function spawnProcess(needs: SpawnNeeds, order: SpawnOrder): Promis
     ...(output?.writeFds ?? (['pipe', 'pipe'] as const)),
     ...(order.takeLink ? [link?.far ?? ('pipe' as const), 'pipe' as const] : []),
   ]
+  if (gate.length > 0) stdio.push(...Array<'ignore'>(GATE_FD - stdio.length).fill('ignore'), 'pipe')
   try {
     const child = spawn(command as string, args, {
       cwd: order.cwd,
@@ -210,12 +218,13 @@ class GroupedProcess implements SpawnedProcess {
     this.#killed.resolve()
   }
 
-  async #follow({ instance, limits }: SpawnOrder): Promise<ProcessExit> {
+  async #follow({ instance, limits, lease }: SpawnOrder): Promise<ProcessExit> {
     const { guard, reaper } = this.#needs
     const child = this.#child
     const group = this.#group
     const { pid } = child
     if (pid !== undefined && limits.cpus !== undefined && !group) lowerPriority(pid)
+    const unwatch = lease && pid !== undefined ? watchLease(child, lease, () => this.kill()) : undefined
     const streams = this.#output.map((stream) => new Promise((resolve) => stream.once('close', resolve)))
     const closed = Promise.all([new Promise((resolve) => child.once('close', resolve)), ...streams])
     const exit = await new Promise<ProcessExit>((resolve, reject) => {
@@ -236,6 +245,7 @@ class GroupedProcess implements SpawnedProcess {
       if (this.#isTerminated) await this.#groupEnded(pid)
       signalTo(-pid, 'SIGKILL')
       guard.remove(pid)
+      unwatch?.()
       await Promise.all([reaper.ended(pid), this.#awaitOutput(closed)])
     }
     const ranOutOfMemory = (await group?.ranOutOfMemory()) ?? false

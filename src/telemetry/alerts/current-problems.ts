@@ -13,6 +13,7 @@ import { ErrorSpikes } from './error-spikes.ts'
 import { neverStarted } from './never-started.ts'
 import { skippedRuns } from './skipped-runs.ts'
 import { misplacedData } from './misplaced-data.ts'
+import { splitData } from './split-data.ts'
 
 export interface CurrentProblemsNeeds {
   clock: Clock
@@ -82,6 +83,7 @@ export class CurrentProblems {
       ...neverStarted(deployed),
       ...skippedRuns(deployed, nowMs),
       ...misplacedData(deployed),
+      ...splitData(deployed),
     ]
     const alive = membership.members().filter(({ status }) => status === 'alive')
     return { conditions, disproved: new Set(alive.map(({ record }) => `node/${record.nodeId}`)), isChanged }

@@ -9,7 +9,7 @@ export interface DeploymentSource {
   onChange(listener: () => void): () => void
 }
 
-export interface DeployedService extends Partial<Pick<DeploymentStatus, 'move' | 'lastMove' | 'problems'>> {
+export interface DeployedService extends Partial<Pick<DeploymentStatus, 'move' | 'lastMove' | 'problems' | 'strays'>> {
   deployment: { service: string; version: string; by: string; reason: string; isStopped: boolean }
   rollout:
     | {

@@ -70,6 +70,8 @@ export class Deployments {
         artifacts: new StubArtifacts(),
         verifier: place.identity.verifier,
         data: createServiceData({ files: systemFiles }, { directoryOf: () => '' }),
+        uptimeMs: () => place.clock.nowMs(),
+        recoveryNumber: () => 0,
         installation: async () => 'as ever',
       },
       { identity: place.identity.credentials.identity(), softwareVersion: '3.0.0' },

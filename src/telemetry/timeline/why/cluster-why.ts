@@ -21,6 +21,8 @@ export interface WhyDeployments {
     wanted: number
     rollout: { state: string; reason?: string; nodes: readonly { nodeId: string; reason?: string }[] } | undefined
     problems: readonly string[]
+    strays?: NonNullable<DeployedService['strays']>
+    leaseProblem?: string
     unreachableUses?: readonly string[]
     move?: NonNullable<DeployedService['move']>
     data?: { problem?: { text: string; remedy: string } }
@@ -101,6 +103,8 @@ async function serviceAnswer(needs: ClusterWhyNeeds, name: string): Promise<WhyA
       deployment: {
         ...deployed.deployment,
         problems: deployed.problems,
+        strays: deployed.strays,
+        leaseProblem: deployed.leaseProblem,
         unreachableUses: deployed.unreachableUses,
         dataProblem: deployed.data?.problem,
         move: moveInProgress(name, deployed),

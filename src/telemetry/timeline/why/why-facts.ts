@@ -1,3 +1,4 @@
+import type { StrayCopy } from '../../../base/stray-copy.ts'
 import type { NodeId, NodeRole } from '../../../base/identity.ts'
 import type { LogLine } from '../../contract/log-line.ts'
 import type { MemberStatus } from '../../../base/member.ts'
@@ -38,6 +39,9 @@ export interface ServiceWhyFacts extends WhyContext {
     unreachableUses?: readonly string[] | undefined
     /** Set if the service must run on an unsuitable node because its data is stored there. */
     dataProblem?: { text: string; remedy: string } | undefined
+    strays?: readonly StrayCopy[] | undefined
+    /** Why a singleton cannot start yet. */
+    leaseProblem?: string | undefined
     /** Set if the service is stopped while its data is moved. */
     move?: { text: string; remedy: string } | undefined
     /** The rollout in progress. `waitsBecause` is the reason why the rollout is waiting, if that is known. */

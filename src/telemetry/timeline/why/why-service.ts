@@ -1,3 +1,5 @@
+import { strayCopyText } from '../../../base/stray-copy.ts'
+import { splitData } from '../../alerts/split-data.ts'
 import type { TimelineEvent } from '../../contract/timeline.ts'
 import type { WhyAnswer } from '../../contract/why-schemas.ts'
 import { displayName } from '../deployment-events.ts'
@@ -41,19 +43,22 @@ const RESTORE_REMEDIES: readonly [problem: RegExp, remedy: string][] = [
 export function whyService(facts: ServiceWhyFacts): WhyAnswer {
   const subject = { kind: 'service', name: facts.name } as const
   const { name, deployment } = facts
+  const { strays = [] } = deployment ?? {}
+  const [split] = splitData([{ deployment: { service: name }, strays }])
+  const copies = [...strays.map((stray) => strayCopyText(name, stray)), ...(split ? [split.title] : [])]
   if (deployment?.isStopped) {
     const stop = facts.events.find(({ type, service }) => type === 'service-stopped' && service === name)
     const text = stop?.title ?? `${displayName(deployment.by)} stopped ${name}`
     return answerOf(
       subject,
-      { state: 'stopped', sentences: [`${name} is not running because it was stopped`] },
+      { state: 'stopped', sentences: [`${name} is not running because it was stopped`, ...copies] },
       { what: 'stopped', text, sinceMs: stop?.timeMs },
       facts,
     )
   }
   const ends = recentExits(facts)
   const state = stateOf(facts, ends)
-  const sentences = [currentState(facts)]
+  const sentences = [currentState(facts), ...copies]
   if (deployment?.change) {
     const { waitsBecause: why } = deployment.change
     sentences.push(`A rollout of version ${deployment.version} is in progress${why === undefined ? '' : `; ${why}`}`)
@@ -61,6 +66,11 @@ export function whyService(facts: ServiceWhyFacts): WhyAnswer {
   const { dataProblem, move } = deployment ?? {}
   if (move && state !== 'well') {
     return answerOf(subject, { state, sentences }, { what: 'data', text: move.text }, facts, { remedy: move.remedy })
+  }
+  if (deployment?.leaseProblem !== undefined) {
+    const remedy = 'Wait for the lease, or restore the connection to the nodes that are not responding: p2p nodes'
+    const cause = { what: 'placement', text: `On ${deployment.leaseProblem}` } as const
+    return answerOf(subject, { state: state === 'well' ? 'degraded' : state, sentences }, cause, facts, { remedy })
   }
   const cause = state === 'well' ? undefined : currentCause(facts)
   // Do not repeat the data problem if it is already the cause.
@@ -84,6 +94,10 @@ export function whyService(facts: ServiceWhyFacts): WhyAnswer {
     const afterRestore = RESTORE_REMEDIES.find(([pattern]) => pattern.test(cause?.text ?? ''))?.[1]
     const remedy = afterRestore ?? dataProblem?.remedy ?? (other && `Check what happened to ${other}: p2p why ${other}`)
     return answerOf(subject, { state, sentences }, cause, facts, { background: before?.event, remedy })
+  }
+  if (split) {
+    const cause = { what: 'data', text: split.detail ?? split.title } as const
+    return answerOf(subject, { state: 'degraded', sentences }, cause, facts, { remedy: split.remedy })
   }
   const [tasks] = taskProblems(subject, facts.attention)
   if (tasks) {
@@ -112,6 +126,7 @@ export function whyService(facts: ServiceWhyFacts): WhyAnswer {
     sentences.push('However, it is logging errors')
     return answerOf(subject, { state: 'degraded', sentences }, logged, facts)
   }
+  if (copies.length > 0) return answerOf(subject, { state, sentences }, undefined, facts)
   const last = latestFailure(facts.events, name)
   if (!last || facts.nowMs - last.timeMs >= PAST_PROBLEM_MS) {
     return answerOf(subject, { state, sentences: [...sentences, 'No problems in the last 24 hours'] }, undefined, facts)

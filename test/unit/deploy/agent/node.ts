@@ -66,6 +66,8 @@ export class TestNode {
         membership: this.members,
         calls: this.#coordinator(),
         data: createServiceData({ files: systemFiles }, { directoryOf: () => '' }),
+        uptimeMs: () => this.clock.nowMs(),
+        recoveryNumber: () => 0,
         installation: async () => 'as ever',
       },
       { identity: WORKER, softwareVersion: '3.0.0' },

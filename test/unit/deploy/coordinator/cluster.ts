@@ -159,6 +159,8 @@ export class Cluster {
         membership: this.#viewOf(nodeId),
         calls: this.#callsOf(identity),
         data: createServiceData({ files: systemFiles }, { directoryOf: (name) => this.dataOf(nodeId, name) }),
+        uptimeMs: () => this.clock.nowMs(),
+        recoveryNumber: () => 0,
         installation: async () => `installation ${this.#setUps.get(nodeId) ?? 0}`,
       },
       { identity, softwareVersion: '3.0.0' },

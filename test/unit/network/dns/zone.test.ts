@@ -199,3 +199,31 @@ test('reflects a membership change in the next response', () => {
   members[0] = member('worker-1')
   assert.equal(verdictOf(resolve('inventory.service.@', 'A', members)), NXDOMAIN)
 })
+
+test("returns each healthy instance's own port for a named port", () => {
+  const withPorts = (of: Member, ports: Record<string, number[]>): Member => ({
+    ...of,
+    record: { ...of.record, services: of.record.services.map((service) => ({ ...service, ports })) },
+  })
+  const members = [
+    withPorts(member('one', { services: { db: 'healthy' } }), { SQL: [5_001, 5_002], admin: [6_001], idle: [] }),
+    withPorts(member('two', { status: 'dead', services: { db: 'healthy' } }), { SQL: [5_003] }),
+    member('old', { services: { db: 'healthy', plain: 'healthy' } }),
+  ]
+  const { answers, additionals } = resolve('_sql._tcp.db.service.@', 'SRV', members)
+  assert.deepEqual(
+    (dataOf(answers) as { port: number; target: string }[]).map(({ port, target }) => `${target}:${port}`).sort(),
+    [`one.node.${CLUSTER}:5001`, `one.node.${CLUSTER}:5002`],
+  )
+  assert.equal(additionals.length, 1)
+  for (const [name, type, verdict] of [
+    ['_sql._tcp.db', 'A', NODATA],
+    ['_idle._tcp.db', 'SRV', NODATA],
+    ['_tcp.db', 'SRV', NODATA],
+    ['_web._tcp.db', 'SRV', NXDOMAIN],
+    ['_sql._udp.db', 'SRV', NXDOMAIN],
+    ['_tcp.plain', 'SRV', NXDOMAIN],
+  ] as const) {
+    assert.equal(verdictOf(resolve(`${name}.service.@`, type, members)), verdict, name)
+  }
+})

@@ -1,0 +1,148 @@
+import type { NodeId } from '../../base/identity.ts'
+import type { Logger } from '../../base/log.ts'
+import type { Clock, Timer } from '../../base/time.ts'
+import type { Lease, LeaseReport, PlanReport } from '../model.ts'
+import { HeldLease, LEASE_MS } from './held-lease.ts'
+
+const TICK_MS = 250
+/** For this long, a new lease is requested on every tick, because its witnesses receive their plans at about the same time as its holder. */
+const EAGER_MS = 2_000
+
+export interface NodeLeasesNeeds {
+  clock: Clock
+  log: Logger
+  nodeId: NodeId
+  uptimeMs(): number
+  recoveryNumber(): number
+  /** Asks a witness to renew a lease. @returns whether it did */
+  renew(lease: Lease, witness: NodeId): Promise<boolean>
+  /** Whether a process that depends on the service's lease may be running. */
+  isInUse(service: string): boolean
+  /** Called when this node gains or loses the right to run a service. */
+  onHeldChange(service: string): void
+  /** Called when {@link NodeLeases.report} has changed. */
+  onChange(): void
+}
+
+/**
+ * This node's part in the leases of singletons. As a holder, it renews its leases. As a witness, it renews any lease that is in its stored plan.
+ * Neither role needs a coordinator.
+ */
+export class NodeLeases {
+  readonly #needs: NodeLeasesNeeds
+  readonly #held = new Map<string, HeldLease>()
+  /** Services that this node was allowed to run at the last check. */
+  readonly #allowed = new Set<string>()
+  /** The renewals that this node has granted, by lease ID. They use the node's timer clock, because a suspension only makes them last longer. */
+  readonly #promises = new Map<string, { lease: Lease; untilMs: number }>()
+  /** When each lease was first and last requested, by ID. */
+  readonly #asked = new Map<string, { firstMs: number; lastMs: number }>()
+  #planned: readonly Lease[] = []
+  #isJustStarted = true
+  #reported = '[]'
+  #ticker: Timer | undefined
+  #startup: Timer | undefined
+
+  constructor(needs: NodeLeasesNeeds) {
+    this.#needs = needs
+  }
+
+  start(): void {
+    this.#startup = this.#needs.clock.after(LEASE_MS.promise, () => {
+      this.#isJustStarted = false
+      this.#needs.onChange()
+    })
+  }
+
+  stop(): void {
+    this.#startup?.cancel()
+    this.#startup = undefined
+    this.#ticker?.cancel()
+  }
+
+  /** Returns the service's lease on this node. It is the same object each time. */
+  of(service: string): HeldLease {
+    const held = this.#held.get(service) ?? new HeldLease(() => this.#needs.uptimeMs())
+    this.#held.set(service, held)
+    return held
+  }
+
+  setPlanned(leases: readonly Lease[]): void {
+    const { nodeId, clock } = this.#needs
+    // A plan that comes from a backup may contain leases that this node has since stopped backing.
+    this.#planned = leases.filter(({ recovery }) => recovery >= this.#needs.recoveryNumber())
+    const own = this.#planned.filter(({ holder }) => holder === nodeId)
+    for (const service of new Set([...this.#held.keys(), ...own.map((lease) => lease.service)])) {
+      this.of(service).setPlanned(own.filter((lease) => lease.service === service))
+    }
+    for (const id of this.#asked.keys()) if (!own.some((lease) => lease.id === id)) this.#asked.delete(id)
+    if (leases.length > 0) this.#ticker ??= clock.every(TICK_MS, () => this.#tick())
+    this.#tick()
+  }
+
+  /** Handles a holder's request for a renewal. @returns whether it is granted */
+  grant(id: string, holder: NodeId): boolean {
+    const lease = this.#planned.find((each) => each.id === id && each.holder === holder)
+    if (!lease || lease.recovery < this.#needs.recoveryNumber()) return false
+    this.#promises.set(id, { lease, untilMs: this.#needs.clock.nowMs() + LEASE_MS.promise })
+    return true
+  }
+
+  /** Lists every lease that could still let a process run because of this node. */
+  report(): Pick<PlanReport, 'leases' | 'isJustStarted'> {
+    const listed = [...this.#planned, ...[...this.#promises.values()].map(({ lease }) => lease)]
+    const found = new Map(listed.map((lease): [string, LeaseReport] => [lease.id, { ...lease, state: 'listed' }]))
+    for (const [service, held] of this.#held) {
+      const lease = held.inForce
+      if (!lease) continue
+      const isInUse = this.#needs.isInUse(service)
+      if (held.isHeld()) found.set(lease.id, { ...lease, state: isInUse ? 'used' : 'held' })
+      else if (isInUse) found.set(lease.id, { ...lease, state: 'listed' })
+    }
+    return { leases: [...found.values()], ...(this.#isJustStarted && { isJustStarted: true }) }
+  }
+
+  #tick(): void {
+    if (!this.#startup) return
+    const nowMs = this.#needs.clock.nowMs()
+    for (const [id, { untilMs }] of this.#promises) if (nowMs >= untilMs) this.#promises.delete(id)
+    for (const held of this.#held.values()) for (const lease of held.renewable) this.#renewIfDue(held, lease, nowMs)
+    this.#notify()
+    if (this.#reported !== '[]') return
+    this.#ticker?.cancel()
+    this.#ticker = undefined
+  }
+
+  #renewIfDue(held: HeldLease, lease: Lease, nowMs: number): void {
+    const asked = this.#asked.get(lease.id) ?? { firstMs: nowMs, lastMs: Number.NEGATIVE_INFINITY }
+    const isEager = held.inForce?.id !== lease.id && nowMs - asked.firstMs < EAGER_MS
+    if (!isEager && nowMs - asked.lastMs < LEASE_MS.renew) return
+    this.#asked.set(lease.id, { ...asked, lastMs: nowMs })
+    const askedMs = this.#needs.uptimeMs()
+    for (const witness of lease.witnesses) {
+      void this.#needs.renew(lease, witness).then((isRenewed) => {
+        if (!isRenewed || !this.#startup) return
+        held.renewed(lease, witness, askedMs)
+        this.#notify()
+      })
+    }
+  }
+
+  #notify(): void {
+    for (const [service, held] of this.#held) {
+      const isHeld = held.isHeld()
+      if (isHeld === this.#allowed.has(service)) continue
+      if (isHeld) this.#allowed.add(service)
+      else this.#allowed.delete(service)
+      if (!isHeld && this.#needs.isInUse(service)) {
+        const witnesses = held.inForce?.witnesses
+        this.#needs.log.warning('Stopping singleton because its lease was not renewed', { service, witnesses })
+      }
+      this.#needs.onHeldChange(service)
+    }
+    const reported = JSON.stringify(this.report().leases)
+    if (reported === this.#reported) return
+    this.#reported = reported
+    this.#needs.onChange()
+  }
+}

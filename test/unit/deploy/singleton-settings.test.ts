@@ -1,0 +1,69 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { parseManifest } from '../../../src/service/definition/manifest.ts'
+import { splitData } from '../../../src/telemetry/alerts/split-data.ts'
+import { whyService } from '../../../src/telemetry/timeline/why/why-service.ts'
+import { Cluster } from './coordinator/cluster.ts'
+
+test('rejects manifest settings that contradict "singleton"', () => {
+  for (const [settings, field] of [
+    [{ instances: 2 }, /instances: must be 1/],
+    [{ update: { order: 'start-first' } }, /update\.order: cannot be "start-first"/],
+    [{ kind: 'inline' }, /kind: cannot be "inline"/],
+    [{ kind: 'thread' }, /kind: cannot be "thread"/],
+  ] as const) {
+    assert.throws(() => parseManifest({ singleton: true, ...settings }), field)
+    assert.doesNotThrow(() => parseManifest({ singleton: false, ...settings }))
+  }
+})
+
+test('refuses a singleton on a node of an earlier release, and names the node', async (t) => {
+  const cluster = new Cluster()
+  t.after(() => cluster.stop())
+  await cluster.startCoordinator()
+  cluster.members.outdated.add('w1')
+  await cluster.startWorker('w1')
+  const artifact = cluster.upload('mailer', '1.0.0', { manifest: { singleton: true } })
+  const request = { service: 'mailer', artifact, placement: { labels: { role: 'worker' } } }
+  await assert.rejects(cluster.orchestrator.deploy(request, 'person:ada'), /w1 runs an earlier release .* singletons/)
+})
+
+test('raises an alert only for a stray copy that left data behind', () => {
+  const strays = [
+    { nodeId: 'w1', sinceMs: 1, untilMs: 2, hasData: true as const },
+    { nodeId: 'w2', sinceMs: 1 },
+  ]
+  const deployed = [
+    { deployment: { service: 'db' }, strays },
+    { deployment: { service: 'web' }, strays: strays.slice(1) },
+  ]
+  assert.deepEqual(
+    splitData(deployed).map(({ title }) => title),
+    ['db has a second set of data on w1'],
+  )
+})
+
+test('p2p why mentions a second copy, its data, and what a singleton is waiting for', () => {
+  const why = (more: object, healthy = 1) =>
+    whyService({
+      nowMs: 0,
+      events: [],
+      lines: [],
+      failing: [],
+      attention: [],
+      versions: [],
+      nodes: [],
+      name: 'db',
+      wanted: 1,
+      running: healthy,
+      healthy,
+      deployment: { version: '1', isStopped: false, by: 'person:ada', problems: [], change: undefined, ...more },
+    })
+  const stray = { nodeId: 'w1', sinceMs: 0 }
+  assert.match(why({ strays: [stray] }).summary, /A second copy of db may still be running on w1.*manifest\.json\.$/)
+  assert.match(why({ strays: [stray], isStopped: true }).summary, /may still be running on w1/)
+  const split = why({ strays: [{ ...stray, untilMs: 60_000, hasData: true }] })
+  assert.match(split.summary, /kept running on w1 .* db has a second set of data on w1/)
+  assert.equal(split.state, 'degraded')
+  assert.match(why({ leaseProblem: 'w2: waiting for w1' }, 0).cause?.text ?? '', /On w2: waiting for w1/)
+})

@@ -415,6 +415,7 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
 
   await t.test('reaches a local node while the browser reports being offline', async (t) => {
     const { page } = await enter(t, browser, stub, '/services/shop')
+    await page.getByText('More actions').click()
     await page.getByRole('button', { name: 'Scale' }).click()
     const dialog = page.getByRole('dialog')
     await dialog.getByLabel('Instances').fill('6')
@@ -433,7 +434,7 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     await (await credentialField(page)).fill(STUB_CREDENTIAL)
     await page.keyboard.press('Enter')
     await heading(page, HEADLINE).waitFor()
-    await page.getByText('worker-lisbon-1 is not responding').waitFor()
+    await page.getByText('worker-lisbon-1 is not responding for').waitFor()
     await navLink(page, 'Logs').click()
     await page.getByText('connect ECONNREFUSED').first().waitFor()
     assert.deepEqual(await page.evaluate('[Object.keys(sessionStorage), document.cookie]'), [['p2p-token'], ''])
@@ -920,6 +921,7 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     assert.deepEqual(stub.acts.splice(0), [
       `PUT /api/deployments/shop ${JSON.stringify({ artifact: 'a'.repeat(64), count: 4, reason })}`,
     ])
+    await page.getByText('More actions').click()
     await page.getByRole('button', { name: 'Roll back' }).click()
     await dialog.getByLabel('Roll back to').selectOption('6')
     await dialog.getByRole('button', { name: 'Roll back' }).click()

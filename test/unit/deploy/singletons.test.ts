@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { test } from 'node:test'
 import { parseManifest } from '../../../src/service/definition/manifest.ts'
 import { splitData } from '../../../src/telemetry/alerts/split-data.ts'
@@ -66,4 +68,39 @@ test('p2p why mentions a second copy, its data, and what a singleton is waiting 
   assert.match(split.summary, /kept running on w1 .* db has a second set of data on w1/)
   assert.equal(split.state, 'degraded')
   assert.match(why({ leaseProblem: 'w2: waiting for w1' }, 0).cause?.text ?? '', /On w2: waiting for w1/)
+})
+
+test('moves a singleton with its data, and hands the lease over', async (t) => {
+  const cluster = new Cluster()
+  t.after(() => cluster.stop())
+  let copiesMax = 0
+  cluster.onHost = (_, host) =>
+    void host.onChange(() => {
+      copiesMax = Math.max(copiesMax, Object.keys(cluster.running('db')).length)
+    })
+  await cluster.startCoordinator()
+  for (const nodeId of ['w1', 'w2']) await cluster.startWorker(nodeId)
+  const artifact = cluster.upload('db', '1.0.0', { manifest: { singleton: true } })
+  await cluster.orchestrator.deploy(
+    { service: 'db', artifact, placement: { labels: { role: 'worker' } } },
+    'person:ada',
+  )
+  assert.equal(await cluster.ended('db'), 'succeeded')
+  const [from, to] = 'w1' in cluster.running('db') ? (['w1', 'w2'] as const) : (['w2', 'w1'] as const)
+  mkdirSync(cluster.dataOf(from, 'db'), { recursive: true })
+  writeFileSync(join(cluster.dataOf(from, 'db'), 'ledger'), 'paid')
+  cluster.host(from).data.add('db')
+  cluster.host(from).happens('db', 'running')
+  await cluster.pass(40_000)
+  await cluster.orchestrator.move('db', { to }, 'person:ada')
+  while (cluster.orchestrator.get('db').move) await cluster.pass(1_000)
+  assert.deepEqual([Object.keys(cluster.running('db')), copiesMax], [[to], 1])
+  assert.equal(readFileSync(join(cluster.dataOf(to, 'db'), 'ledger'), 'utf8'), 'paid')
+  assert.deepEqual(
+    cluster
+      .agent(from)
+      .plan()
+      ?.leases?.filter(({ holder }) => holder === from) ?? [],
+    [],
+  )
 })

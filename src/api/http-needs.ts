@@ -68,6 +68,10 @@ export interface HttpApiNeeds {
   membership: Membership
   /** On one of several coordinators: returns why no leader can be elected, if that is known. */
   leaderObstacle?: () => string | undefined
+  /** Whether this node runs the control plane now. */
+  isLeading?: () => boolean
+  /** Whether a node is one of several coordinators, or a voter. Set only on their leader. */
+  isCoordinator?: (nodeId: string) => boolean
   /** Provides this node's services, and calls services on any node on behalf of the client that sent a request. */
   services: ServiceDirectory & ServiceMetricsSource & RpcEndpoint & Caller
   nodeFacts: () => NodeFacts

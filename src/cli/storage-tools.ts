@@ -75,8 +75,8 @@ export interface StorageTools {
   /** Discards all commits after `toSequence`. */
   repair(access: StorageAccess, toSequence: number): Promise<StorageCheck>
   list(access: StorageAccess, prefix: string): Promise<StorageEntry[]>
-  /** Writes an encrypted copy of the vault to a new file. */
-  backup(access: StorageAccess, file: string): Promise<BackupFacts>
+  /** Writes an encrypted copy of the vault to a new file. With several coordinators, the copy includes the state in etcd. */
+  backup(access: StorageAccess, file: string, config: NodeConfig): Promise<BackupFacts>
   /**
    * Test-restores a backup, or the vault itself if no file is given, without modifying either.
    * @param rootKeyName the configured file name of the root CA key

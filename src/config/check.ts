@@ -186,12 +186,30 @@ function* brokenRules(values: Partial<ConfigValues>, placed: ReadonlyMap<string,
     yield { key: 'redis_enabled', message: 'redis_enabled: true needs redis_url, such as redis://localhost:6379' }
   }
   yield* sharedEntries(values)
+  yield* etcdRules(values, placed)
   const { port, challenge_port: challengePort } = values
   if (port !== undefined && port !== 0 && port === challengePort) {
     yield {
       key: placed.has('challenge_port') ? 'challenge_port' : 'port',
       message: `port and challenge_port are both ${port}`,
     }
+  }
+}
+
+function* etcdRules(values: Partial<ConfigValues>, placed: ReadonlyMap<string, Placed>): Generator<BrokenRule> {
+  const isExternal = placed.has('etcd_endpoints')
+  const unused = isExternal
+    ? (['etcd_path', 'etcd_peer_port'] as const)
+    : (['etcd_ca_file', 'etcd_cert_file', 'etcd_key_file'] as const)
+  for (const key of unused.filter((one) => placed.has(one))) {
+    yield { key, message: `${key} has no effect ${isExternal ? 'with' : 'without'} etcd_endpoints; remove it` }
+  }
+  if (isExternal && placed.has('etcd_cert_file') !== placed.has('etcd_key_file')) {
+    const key = placed.has('etcd_cert_file') ? 'etcd_cert_file' : 'etcd_key_file'
+    yield { key, message: 'etcd_cert_file and etcd_key_file must be set together' }
+  }
+  if (values.etcd_peer_port !== undefined && values.etcd_peer_port === values.port) {
+    yield { key: 'etcd_peer_port', message: `port and etcd_peer_port are both ${values.port}` }
   }
 }
 

@@ -168,6 +168,7 @@ function resolveValues(values: ConfigValues, sources: ConfigSources, workingDire
     acme: acmeOf(values.acme, sources.environment, homeDirectory),
     alerts: alertsOf(values.alerts, sources.environment, homeDirectory),
     backup: backupOf(values.backup, sources.environment, homeDirectory),
+    etcd: etcdOf(values, homeDirectory),
     stateDirectory,
     storagePath:
       sources.storagePath === undefined
@@ -175,6 +176,19 @@ function resolveValues(values: ConfigValues, sources: ConfigSources, workingDire
         : resolve(workingDirectory, sources.storagePath),
     plotFile: resolvePath(homeDirectory, values.plot_file ?? join('dist', 'services', 'plot')),
     servicesDirectory: resolvePath(homeDirectory, values.services_directory ?? join('dist', 'services')),
+  }
+}
+
+function etcdOf(values: ConfigValues, homeDirectory: string): NodeConfig['etcd'] {
+  const resolved = (path: string | undefined): string | undefined => path && resolvePath(homeDirectory, path)
+  return {
+    // As in a shell, a bare name is looked up on the PATH.
+    path: /[/\\]/.test(values.etcd_path ?? '') ? resolved(values.etcd_path) : values.etcd_path,
+    peerPort: values.etcd_peer_port,
+    endpoints: (values.etcd_endpoints ?? []).map((url) => new URL(url).origin),
+    caFile: resolved(values.etcd_ca_file),
+    certFile: resolved(values.etcd_cert_file),
+    keyFile: resolved(values.etcd_key_file),
   }
 }
 

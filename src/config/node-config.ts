@@ -140,6 +140,18 @@ export interface NodeConfig {
       }
     | undefined
 
+  /** Used only with several coordinators. */
+  readonly etcd: {
+    readonly path: string | undefined
+    readonly peerPort: number | undefined
+    /** Empty if the coordinators run etcd themselves. */
+    readonly endpoints: readonly string[]
+    /** Absolute paths. */
+    readonly caFile: string | undefined
+    readonly certFile: string | undefined
+    readonly keyFile: string | undefined
+  }
+
   readonly stateDirectory: string
   /** Path of the vault. */
   readonly storagePath: string

@@ -7,6 +7,7 @@ import { isHost, normalAddress } from './address.ts'
 import { ALERTS_SCHEMA } from './alerts.ts'
 import { BACKUP_SCHEMA } from './backup.ts'
 import { ACME_SCHEMA } from './acme.ts'
+import { HTTPS_URL } from './https-url.ts'
 import { OIDC_SCHEMA } from './oidc.ts'
 import { parseDuration } from './duration.ts'
 import { PATH } from './path.ts'
@@ -86,7 +87,7 @@ export const CONFIG_SCHEMA = z.strictObject({
   }),
   coordinator_mode: flag(
     false,
-    'Whether the node is the coordinator, which holds the certificate authority and the desired state.',
+    'Whether the node starts as the coordinator, which holds the certificate authority and the desired state. After `p2p coordinators add` or `remove`, the role in the vault applies instead.',
   ),
   port: key(z.int().min(0).max(65_535).optional(), {
     expects: 'a whole number from 0 to 65535',
@@ -386,6 +387,33 @@ export const CONFIG_SCHEMA = z.strictObject({
     description:
       'OpenID Connect provider with which users can sign in at a coordinator. The client secret comes from the cluster secret named by `client_secret_name`, or from the P2P_OIDC_CLIENT_SECRET environment variable. See users.md.',
   }),
+
+  etcd_path: directory(
+    '`etcd` on the `PATH`',
+    'The etcd program that the node runs as one of several coordinators, or as a voter. See coordinators.md.',
+  ),
+  etcd_peer_port: key(z.int().min(1).max(65_535).optional(), {
+    expects: 'a whole number from 1 to 65535',
+    kind: 'integer',
+    fallback: '`port` + 100',
+    description:
+      "Port of the node's etcd member. It must be open between the coordinators. A change takes effect when the node is next added.",
+  }),
+  etcd_endpoints: key(
+    z
+      .array(HTTPS_URL.refine((text) => URL.parse(text)?.pathname === '/'))
+      .min(1)
+      .max(16)
+      .optional(),
+    {
+      expects: 'a list of 1 to 16 URLs of the form https://HOST:PORT',
+      fallback: 'none: coordinators run etcd themselves',
+      description: 'An existing etcd cluster for the state of several coordinators. The endpoints are tried in order.',
+    },
+  ),
+  etcd_ca_file: directory("the system's certificate authorities", 'CA certificate that verifies `etcd_endpoints`.'),
+  etcd_cert_file: directory('none', 'Client certificate for `etcd_endpoints`. It is read again for each connection.'),
+  etcd_key_file: directory('none', 'Private key of `etcd_cert_file`.'),
 
   state_directory: directory(
     '`data/coordinator` or `data/worker`',

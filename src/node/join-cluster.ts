@@ -19,6 +19,7 @@ import { advertisedAddresses, interfacesOf } from './membership/advertised-addre
 import { awaitAdmission } from './trust/await-admission.ts'
 import { certificateRecord } from './trust/certificate-publisher.ts'
 import { Control } from './control/control.ts'
+import { LazyCoordination } from './control/lazy-coordination.ts'
 import type { ComponentStack } from './lifecycle.ts'
 import type { NodeStorage } from './open-storage.ts'
 import type { NodeOptions } from './options.ts'
@@ -31,6 +32,7 @@ export interface ClusterAccess extends NodeStorage {
   /** Its `role` changes when the node is promoted or demoted. */
   identity: NodeIdentity
   control: Control
+  coordination: LazyCoordination
   trust: Trust
   transport: Transport
   peers: MovablePeers
@@ -57,7 +59,8 @@ export async function joinCluster(
   const { config, log } = options
   const control = new Control(storage, options)
   await stack.start({ name: 'control', start: async () => {}, stop: () => control.stop() })
-  if (storage.role === 'coordinator') await control.leadAlone()
+  const coordination = await stack.start(new LazyCoordination(storage, control, options))
+  if (storage.role === 'coordinator' && !storage.hasSeat) await control.leadAlone()
   const trust = await establishTrust(stack, storage, control, options)
   const { credentials, revocations } = trust
   const { nodeId, cluster } = credentials.identity()
@@ -74,11 +77,21 @@ export async function joinCluster(
     createTransport(channelNeeds, { bindAddress: config.bindAddress, port: config.port, cluster }),
   )
   transport.fallback(createStartingHandler(random, () => credentials.refusal()?.reason))
-  if (control.authority)
-    transport.plainRoute(
-      '/internal/crl',
-      plainRevocationList({ crl: async (issuer) => control.authority?.ca.crl(issuer) }),
-    )
+  const crl = async (issuer?: string) =>
+    control.authority?.ca.crl(issuer) ?? coordination.loaded?.revocationList(issuer)
+  let servesCrl = false
+  const followRole = (): void => {
+    coordination.certified(credentials)
+    if (identity.role !== 'coordinator' || servesCrl) return
+    servesCrl = true
+    transport.plainRoute('/internal/crl', plainRevocationList({ crl }))
+  }
+  followRole()
+  credentials.onChange(() => {
+    followRole()
+    control.followRole().catch((error: unknown) => log.error('Failed to take on the new role', { error }))
+  })
+  let termOf = (_nodeId: string): number | undefined => undefined
   const verifier = createRecordVerifier({ credentials, revocations, clock })
   const peers = await stack.start(
     createPeers(
@@ -87,7 +100,10 @@ export async function joinCluster(
         transport,
         certifiedUntil: (peerId) => verifier.certifiedUntil(peerId),
         onNotAccepted(peer, refusal) {
-          if (!control.authority && peer.role === 'coordinator') credentials.notAccepted(refusal)
+          // A standby may refuse a valid certificate, for example if its clock is wrong.
+          if (control.authority || peer.role !== 'coordinator' || termOf(peer.nodeId) === 0) return
+          credentials.notAccepted(refusal)
+          coordination.certified(credentials)
         },
       },
       { nodeId, cluster, limits: { dialTimeoutMs: config.connectTimeoutMs } },
@@ -122,6 +138,8 @@ export async function joinCluster(
         labels: config.labels,
         features: Object.keys(NODE_FEATURES),
         ...certificateRecord(trust),
+        // A coordinator without a term claims to lead.
+        ...(identity.role === 'coordinator' && (!control.term || control.term.group) && { term: 0 }),
         capacity: { cpus: host.cpuCount, memoryBytes: host.memory().totalBytes },
       },
       seeds: trust.coordinators,
@@ -131,10 +149,12 @@ export async function joinCluster(
       compressionThresholdBytes: config.gossipCompressionBytesMin ?? 0,
     },
   )
+  termOf = (peerId) => gossip.get(peerId)?.record.term
   return {
     ...storage,
     identity,
     control,
+    coordination,
     trust,
     transport,
     peers,

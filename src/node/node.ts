@@ -39,6 +39,7 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
       services: node.services.host,
       stopMsMax: () => node.services.host.stopMsMax() + node.gatewayParts.stopMsMax(),
       async stop() {
+        await node.coordination.loaded?.withdraw()
         await node.gossip.leave()
         await stack.stop()
       },

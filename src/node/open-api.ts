@@ -8,6 +8,7 @@ import {
   type RateLimits,
   signInFacts,
 } from '../api/index.ts'
+import { RpcError } from '../base/errors.ts'
 import { trackLeaderRecord } from '../base/leader.ts'
 import type { NodeConfig } from '../config/index.ts'
 import { contextOfNode, createNodeControl } from '../deploy/index.ts'
@@ -17,6 +18,7 @@ import { systemClock as clock, systemFiles as files, systemRandom as random, whi
 import { createRateLimiter } from '../transport/index.ts'
 import type { BuiltNode } from './build-services.ts'
 import type { Control } from './control/control.ts'
+import { singleCoordinatorView } from './control/single-coordinator.ts'
 import type { ComponentStack } from './lifecycle.ts'
 import type { NodeEvent } from './node-event.ts'
 import type { NodeOptions } from './options.ts'
@@ -58,7 +60,11 @@ export async function openApi(stack: ComponentStack, node: BuiltNode, options: N
   const always = { ...apiNeeds(node, options, revokedTokens), ...(dns && { dnsStats: () => dns.stats() }) }
   const current = (): HttpApiNeeds => ({
     ...always,
-    ...(control.coordinator && { logs: control.coordinator.logs, timeline: control.coordinator.timeline }),
+    ...(control.coordinator && {
+      logs: control.coordinator.logs,
+      timeline: control.coordinator.timeline,
+      coordinators: coordinatorAdmin(node),
+    }),
     ...control.serving?.api,
   })
   const api = createHttpApi(current(), { assetsDirectory: assetsDirectory() }, (needs) =>
@@ -79,6 +85,24 @@ export async function openApi(stack: ComponentStack, node: BuiltNode, options: N
   })
   reportJoined(gossip, onEvent)
   deployments.ready()
+}
+
+function coordinatorAdmin({ coordination, gossip, control }: BuiltNode): NonNullable<HttpApiNeeds['coordinators']> {
+  return {
+    view: async () => coordination.loaded?.view() ?? singleCoordinatorView(gossip, control),
+    add: async (request) => (await coordination.load()).add(request),
+    remove: async (request) => (await coordination.load()).remove(request),
+  }
+}
+
+/** A leader that has just resumed after a freeze must not answer from its memory, which may be out of date. */
+function whileCurrent(control: Control, authenticator: HttpApiNeeds['authenticator']): HttpApiNeeds['authenticator'] {
+  return {
+    authenticate(request) {
+      if (!control.serving || control.isLeading) return authenticator.authenticate(request)
+      return Promise.reject(new RpcError('P2P_CLUSTER_NO_LEADER', 'This node has just lost the leadership. Try again'))
+    },
+  }
 }
 
 /** Calls the listener when the token keys or revocations of this node's current token issuer change. */
@@ -108,21 +132,26 @@ function apiNeeds(
     log,
     files,
     transport: node.transport,
-    authenticator: createAuthenticator(
-      {
-        clock,
-        tokenKeys: () => [leaderRecord()?.tokenKeys].filter((keys) => keys !== undefined),
-        programs: () => leaderRecord()?.programs ?? [],
-        get recovery() {
-          return control.authority?.recovery
+    isLeading: () => control.isLeading,
+    leaderObstacle: () => node.coordination.loaded?.obstacle,
+    authenticator: whileCurrent(
+      control,
+      createAuthenticator(
+        {
+          clock,
+          tokenKeys: () => [leaderRecord()?.tokenKeys].filter((keys) => keys !== undefined),
+          programs: () => leaderRecord()?.programs ?? [],
+          get recovery() {
+            return control.authority?.recovery
+          },
+          isRevoked: (id) => revokedTokens.isRevoked(id) || control.authority?.tokenIssuer.isRevoked(id) === true,
         },
-        isRevoked: (id) => revokedTokens.isRevoked(id) || control.authority?.tokenIssuer.isRevoked(id) === true,
-      },
-      {
-        cluster: () => node.identity.cluster,
-        securityProfile: config.securityProfile,
-        bindAddress: config.bindAddress,
-      },
+        {
+          cluster: () => node.identity.cluster,
+          securityProfile: config.securityProfile,
+          bindAddress: config.bindAddress,
+        },
+      ),
     ),
     membership: gossip,
     services,

@@ -12,10 +12,10 @@ import {
   type UnlockKey,
   type Vault,
 } from '../storage/index.ts'
-import { loadStoredRole, type StoredRole } from './control/stored-role.ts'
+import { loadStoredRole, SEAT_KEY, type StoredRole } from './control/stored-role.ts'
 import type { ComponentStack } from './lifecycle.ts'
 import type { NodeOptions } from './options.ts'
-import { entry } from './trust/identity-options.ts'
+import { rootKeyEntryOf } from './trust/identity-options.ts'
 import { hideStateFromGit } from './trust/state-files.ts'
 
 /** The node's local storage, opened before it joins a cluster. */
@@ -28,6 +28,8 @@ export interface NodeStorage {
   /** The role in which the node starts. */
   role: NodeRole
   storedRole: StoredRole | undefined
+  /** Whether the node starts as one of several coordinators, or as a voter. The cluster's state is then in etcd. */
+  hasSeat: boolean
   /** Vault entry of the root CA's key, while this node is the only coordinator. */
   rootKeyEntry: string
   audit: AuditTrail & AuditReader & AuditFeed
@@ -41,17 +43,18 @@ export async function openStorage(stack: ComponentStack, options: NodeOptions): 
   await logSpool.start()
   const storedRole = await loadStoredRole(vault.store)
   const role = storedRole?.role ?? config.role
+  const hasSeat = (await vault.store.get(SEAT_KEY)) !== undefined
   const recovery = createRecovery({ store: vault.store, clock, log: silentLogger })
   // Only coordinators need recovery: a worker's vault holds no state about other nodes.
-  if (role === 'coordinator') await stack.start(recovery)
+  if (role === 'coordinator' && !hasSeat) await stack.start(recovery)
   const audit = await stack.start(
     createAuditTrail(
       { files, store: vault.store, clock, random, log },
       { directory: join(config.stateDirectory, 'audit'), isRestored: recovery.pendingSinceMs !== undefined },
     ),
   )
-  const rootKeyEntry = entry(config.certificateEntries.caKey ?? 'ca_key.key')
-  return { vault, joinKey, unlock, role, storedRole, rootKeyEntry, audit }
+  const rootKeyEntry = rootKeyEntryOf(config)
+  return { vault, joinKey, unlock, role, storedRole, hasSeat, rootKeyEntry, audit }
 }
 
 /** Unlocks the vault with a secret or the plot (key file). Both the vault and the plot are created on first start. */

@@ -12,6 +12,7 @@ export function redactedConfig(config: NodeConfig): Record<string, unknown> {
     alerts,
     oidc,
     backup,
+    etcd,
     ...shown
   } = config
   const { webhooks, email, script } = alerts
@@ -20,6 +21,7 @@ export function redactedConfig(config: NodeConfig): Record<string, unknown> {
     redisUrl: redisUrl === undefined ? undefined : hostOf(redisUrl),
     acme: acme?.directory,
     oidc: oidc?.issuer,
+    etcd: { peerPort: etcd.peerPort, endpoints: etcd.endpoints },
     backup: backup && {
       everyMs: backup.everyMs,
       keep: backup.keep,

@@ -59,6 +59,7 @@ export async function startServices(
   await stack.start(createCertificatePublisher({ gossip, peers, clock, log, trust }))
   await stack.start(node.tasks)
   await stack.start({ name: 'control plane', start: () => node.control.joined(), stop: () => node.control.retire() })
+  node.coordination.joined(node)
   for (const component of [
     ...node.deployments.components,
     ...node.gatewayParts.components,

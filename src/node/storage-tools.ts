@@ -16,6 +16,7 @@ import {
   openPlot,
   type PlotStep,
   readLegacyArchive,
+  readVaultEntries,
   rekeyVault,
   repairVault,
   resolveUnlock,
@@ -25,6 +26,7 @@ import {
   verifyVault,
 } from '../storage/index.ts'
 import { updateBackupNotes } from './backup/backup-notes.ts'
+import { SEAT_KEY } from './control/stored-role.ts'
 import { entry } from './trust/identity-options.ts'
 import { ComponentStack } from './lifecycle.ts'
 import type { Unlock } from './unlock.ts'
@@ -42,6 +44,8 @@ const PLOT_STEPS: Record<PlotStep, { fraction: number; text: string }> = {
   deriving: { fraction: 0.4, text: 'Deriving the fingerprint of the plot (key file)' },
 }
 
+const loadOffline = () => import('./coordinators/offline.ts')
+
 const needs = { files: systemFiles, random: systemRandom }
 
 /** Implements `p2p plot` and `p2p storage`. A vault that a node has open cannot be modified. All functions throw StorageError. */
@@ -57,11 +61,14 @@ export function createStorageTools() {
       return entries.map(({ key, bytes, revision }) => ({ key, sizeBytes: bytes, revision }))
     },
 
-    backup: async (access: Access, file: string) => {
+    backup: async (access: Access, file: string, config: NodeConfig) => {
       const key = await keyOf(access)
       // Read the time before opening the vault, so the copy includes every write acknowledged up to that time.
       const asOfMs = systemClock.wallMs()
-      const report = await backupVault(needs, access.storagePath, key, file)
+      const [seat] = await readVaultEntries(systemFiles, access.storagePath, key, [SEAT_KEY])
+      const fromEtcd =
+        seat && (await (await loadOffline()).backUpFromEtcd(config, seat, { unlock: key, targetPath: file }))
+      const report = fromEtcd ?? (await backupVault(needs, access.storagePath, key, file))
       await hideFromRepository(systemFiles, file)
       await updateBackupNotes(systemFiles, access.storagePath, { backupMs: asOfMs })
       return { revision: report.revision, entries: report.entries, sizeBytes: report.bytes, asOfMs }
@@ -98,6 +105,9 @@ export function createStorageTools() {
       )
       return recoveryKey
     },
+
+    recoverCoordinator: async (config: NodeConfig, unlock: Unlock) =>
+      (await loadOffline()).recoverCoordinator(config, await keyOf({ ...config, unlock })),
 
     importArchive,
 

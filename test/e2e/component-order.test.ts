@@ -16,20 +16,20 @@ interface Recorded {
 }
 
 const NODE = `
-  control, kept revocations, identity,
-  transport, peers, cache,
+  control, coordination, kept revocations, identity,
+  transport, peers, cache, uses,
   artifact store, bundle folders, bundle folders, coordinator,
-  tunnels, service, gossip, kept neighbours, log-shipper, path keeper,
+  tunnels, service, gossip, kept neighbours, log-shipper, path keeper, path monitor,
   revocations, known coordinators, CA of the cluster, record, certificate record, tasks,
   control plane, deploy-agent, program-agent, gateway, machine-sampler, metrics-reporter`
 const API = 'revoked access tokens, sign-ins, http'
 
 const CONTROL_PLANE = `
   recovery, certificate authority, bans, enrolment, acme server, token-issuer, people,
-  machine installer, artifact repository, built-in services, authority record,
+  machine installer, built-in services, authority record,
   kept members, CA rotation, orchestrator, upgrades, gateway admin, timeline-sources, alerts,
   unrecorded certificates, state files`
-const COORDINATOR_STORES = 'log-store, timeline, metric-store, built-in services'
+const COORDINATOR_STORES = 'timeline, history copier, log-store, metric-store, built-in services, artifact repository'
 
 function namesIn(text: string): string[] {
   return text.trim().split(/,\s+/)

@@ -16,6 +16,7 @@ const AUTHENTICATED = [...VIEWERS, ...NODES] as const
  */
 export const ACCESS = {
   'GET /health': 'open',
+  'GET /health/leader': 'open',
   'GET /cluster/nodes': AUTHENTICATED,
   'GET /cluster/events': AUTHENTICATED,
   'GET /services': AUTHENTICATED,

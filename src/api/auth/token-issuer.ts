@@ -1,9 +1,9 @@
 import { assert } from '../../base/assert.ts'
 import { toBase64Url } from '../../base/bytes.ts'
 import type { Component } from '../../base/component.ts'
-import { type ControlStore, getJson, jsonValue, put } from '../../base/control-store.ts'
+import { type ControlStore, jsonValue, parseJsonValue } from '../../base/control-store.ts'
 import { RpcError } from '../../base/errors.ts'
-import { includesRole, type PersonRole, principalLabel } from '../../base/identity.ts'
+import { type NodeId, includesRole, type PersonRole, principalLabel } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
 import type { Recovery } from '../../base/recovery.ts'
@@ -48,8 +48,11 @@ export interface TokenIssuer {
    * Returns this coordinator's operator credential. If `current` is valid, it is returned unchanged. Otherwise a new credential replaces it,
    * which happens on first start or after the credential file was lost. The caller must store the credential in a file that only the node's
    * operating system user can read. The issuer stores only a hash, which is durable once this resolves.
+   * @param owner the coordinator, if there are several, each of which has its own credential. Without it, all other credentials are deleted.
    */
-  ensureOperatorCredential(current: string | undefined): Promise<string>
+  ensureOperatorCredential(current: string | undefined, owner?: NodeId): Promise<string>
+  /** Deletes the operator credential of a former coordinator. */
+  deleteOperatorCredential(owner: NodeId): Promise<void>
   /**
    * @param options.role defaults to the credential's role and cannot exceed it
    * @param options.ttlS seconds, 1 to TOKEN_TTL_S_MAX
@@ -136,7 +139,8 @@ class StoredTokenIssuer implements TokenIssuer, Component {
   readonly #log: Logger
   readonly #revoked: RevokedTokens
   #key: SigningKey | undefined
-  #credential: StoredCredential | undefined
+  /** Operator credentials, by store key. */
+  readonly #credentials = new Map<string, StoredCredential>()
   #verifier: TokenVerifier | undefined
   readonly #links: LoginLinks
   readonly #listeners = new Set<() => void>()
@@ -159,7 +163,9 @@ class StoredTokenIssuer implements TokenIssuer, Component {
         this.#log.error('Failed to invalidate access tokens issued before the restore', { error }),
       )
     })
-    this.#credential = await getJson<StoredCredential>(store, CREDENTIAL_KEY)
+    for (const { key, value } of await store.range(CREDENTIAL_KEY)) {
+      this.#credentials.set(key, parseJsonValue(value) as StoredCredential)
+    }
     await this.#revoked.load()
   }
 
@@ -198,14 +204,27 @@ class StoredTokenIssuer implements TokenIssuer, Component {
     }
   }
 
-  async ensureOperatorCredential(current: string | undefined): Promise<string> {
-    if (current !== undefined && this.#credential && matchesCredential(current, this.#credential.hash)) return current
-    const credential = newOperatorCredential(this.#needs.random)
+  async ensureOperatorCredential(current: string | undefined, owner?: NodeId): Promise<string> {
+    const key = owner === undefined ? CREDENTIAL_KEY : `${CREDENTIAL_KEY}/${owner}`
+    const [foundKey] = [...this.#credentials].find(([, { hash }]) => current && matchesCredential(current, hash)) ?? []
+    const obsolete = [...this.#credentials.keys()].filter((one) => one !== key && (!owner || one === foundKey))
+    const credential = (foundKey && current) ?? newOperatorCredential(this.#needs.random)
+    if (foundKey === key && obsolete.length === 0) return credential
     const stored: StoredCredential = { hash: hashOfCredential(credential), role: 'admin' }
-    await put(this.#needs.store, CREDENTIAL_KEY, jsonValue(stored))
-    this.#log.info(this.#credential ? 'Operator credential replaced' : 'Operator credential created')
-    this.#credential = stored
+    const deletions = obsolete.map((one) => ({ type: 'delete' as const, key: one }))
+    await this.#needs.store.transact({ operations: [{ type: 'put', key, value: jsonValue(stored) }, ...deletions] })
+    if (!foundKey)
+      this.#log.info(this.#credentials.has(key) ? 'Operator credential replaced' : 'Operator credential created')
+    for (const one of obsolete) this.#credentials.delete(one)
+    this.#credentials.set(key, stored)
     return credential
+  }
+
+  async deleteOperatorCredential(owner: NodeId): Promise<void> {
+    const key = `${CREDENTIAL_KEY}/${owner}`
+    if (!this.#credentials.has(key)) return
+    await this.#needs.store.transact({ operations: [{ type: 'delete', key }] })
+    this.#credentials.delete(key)
   }
 
   async issue(
@@ -263,8 +282,8 @@ class StoredTokenIssuer implements TokenIssuer, Component {
 
   /** @throws {RpcError} P2P_AUTH_CREDENTIAL_INVALID */
   #checked(credential: string): StoredCredential {
-    const stored = this.#credential
-    if (stored && matchesCredential(credential, stored.hash)) return stored
+    const stored = [...this.#credentials.values()].find(({ hash }) => matchesCredential(credential, hash))
+    if (stored) return stored
     throw new RpcError(
       'P2P_AUTH_CREDENTIAL_INVALID',
       'The operator credential is not valid for this coordinator. Run "p2p login" as the user that runs the coordinator',

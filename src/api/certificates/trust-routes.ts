@@ -100,7 +100,11 @@ function registerRotationRoutes(app: App, rotation: () => CaRotationAdmin): void
   })
 }
 
-function registerNodeRoutes(app: App, admin: () => TrustAdmin, { membership, deployments }: RouteNeeds): void {
+function registerNodeRoutes(
+  app: App,
+  admin: () => TrustAdmin,
+  { membership, deployments, isCoordinator }: RouteNeeds,
+): void {
   const tags = ['trust']
   const inUse = (nodeId: string): RevokeOptions => {
     const serialInUse = membership.get(nodeId)?.record.certificateSerial
@@ -118,6 +122,10 @@ function registerNodeRoutes(app: App, admin: () => TrustAdmin, { membership, dep
       response: responses({ 200: REVOKED_CERTIFICATES }),
     },
     handler: async ({ params: { id }, caller }) => {
+      if (isCoordinator?.(id)) {
+        const message = `${id} is a coordinator or voter, and still counts towards the quorum. First run: p2p coordinators remove ${id}`
+        throw new NetworkError('P2P_CLUSTER_REFUSED', message, { node: id })
+      }
       const status = membership.get(id)?.status
       if (status === 'alive' || status === 'suspect') {
         throw new NetworkError(

@@ -1,6 +1,6 @@
 import { toSnakeCase } from '../../base/field-names.ts'
 import { isoTime } from '../../base/time.ts'
-import { CLUSTER_NODES, NODE_STATUS } from './schemas.ts'
+import { CLUSTER_NODES, LEADER_HEALTH, NODE_STATUS } from './schemas.ts'
 import type { App } from '../server/fastify-app.ts'
 import { healthOf } from './health.ts'
 import type { RouteNeeds } from '../http-needs.ts'
@@ -13,6 +13,21 @@ import { responses } from '../server/response-schemas.ts'
 /** Routes for the cluster's nodes and this node's status. */
 export function registerClusterRoutes(app: App, needs: RouteNeeds): void {
   const { clock, random, membership, services, nodeFacts, feed, watchers, trustAdmin } = needs
+
+  app.route({
+    method: 'GET',
+    url: '/health/leader',
+    schema: {
+      operationId: 'getLeaderHealth',
+      summary: 'Check whether this node is the leader. Returns 503 if it is not',
+      tags: ['cluster'],
+      response: responses({ 200: LEADER_HEALTH, 503: LEADER_HEALTH }),
+    },
+    handler: async (_request, reply) => {
+      const isLeader = needs.isLeading?.() ?? false
+      return reply.code(isLeader ? 200 : 503).send({ node_id: membership.self().record.nodeId, is_leader: isLeader })
+    },
+  })
 
   app.route({
     method: 'GET',

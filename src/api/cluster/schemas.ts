@@ -13,6 +13,8 @@ export const HEALTH = z
   })
   .register(SCHEMA_DOCS, { id: 'Health' })
 
+export const LEADER_HEALTH = z.object({ node_id: z.string(), is_leader: z.boolean() })
+
 export const CLUSTER_NODE = z
   .object({
     node_id: z.string(),

@@ -118,7 +118,7 @@ function limitClassOf(key: RouteKey | undefined): LimitClass | Lane {
   if (key !== undefined && / \/(internal|acme|install)\b/.test(key)) return 'joining'
   if (key === 'PUT /api/artifacts/{digest}' || key === 'PUT /services/{name}/exec/{run}') return 'uploads'
   if (key?.endsWith('/assets/{file}')) return 'page-files'
-  return key === 'GET /health' || key?.startsWith('GET /metrics') ? 'health' : 'default'
+  return key?.startsWith('GET /health') || key?.startsWith('GET /metrics') ? 'health' : 'default'
 }
 
 function authenticationRequired({ connection }: GateRequest): RpcError {

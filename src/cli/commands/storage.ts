@@ -18,17 +18,24 @@ interface Work {
   tools: StorageTools
   access: StorageAccess
   backup: NodeConfig['backup']
+  config: NodeConfig
 }
 
 async function open(cli: CliContext, flags: StorageFlags): Promise<Work> {
-  const { storagePath, plotFile, backup } = loadConfig({
+  const config = loadConfig({
     file: flags.config,
     environment: cli.environment,
     workingDirectory: cli.workingDirectory,
     storagePath: flags.storage,
   })
+  const { storagePath, plotFile, backup } = config
   const unlock = await chooseUnlock(cli, flags, storagePath)
-  return { tools: (await cli.loadNodeRunner()).createStorageTools(), access: { storagePath, plotFile, unlock }, backup }
+  return {
+    tools: (await cli.loadNodeRunner()).createStorageTools(),
+    access: { storagePath, plotFile, unlock },
+    backup,
+    config,
+  }
 }
 
 const withVault = optionSet((command) =>
@@ -97,9 +104,9 @@ async function backupStorage(
   file: string,
   flags: FlagsOf<typeof backupStorageCommand>,
 ): Promise<void> {
-  const { tools, access } = await open(cli, flags)
+  const { tools, access, config } = await open(cli, flags)
   const path = resolve(cli.workingDirectory, file)
-  const { revision, entries, sizeBytes, asOfMs } = await tools.backup(access, path)
+  const { revision, entries, sizeBytes, asOfMs } = await tools.backup(access, path, config)
   const asOf = new Date(asOfMs).toISOString()
   cli.stderr.write(
     `Wrote ${path}: ${entries} entries, ${formatBytes(sizeBytes)}, up to commit ${revision} (all writes acknowledged by ${asOf}). ` +

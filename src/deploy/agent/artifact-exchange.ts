@@ -28,7 +28,7 @@ export interface ArtifactExchangeNeeds {
   membership: Membership
   calls: Caller
   store: Pick<ArtifactStore, 'get' | 'read'>
-  /** Creates a fresh signature for the artifact. Available only on the leader. */
+  /** Creates a fresh signature for the artifact. Available only on coordinators. */
   readonly sign?: ((digest: ArtifactDigest) => SignedBundle | undefined) | undefined
   /** Returns the nodes that reported having the artifact; leader only. */
   readonly holdersOf?: ((digest: ArtifactDigest) => readonly NodeId[]) | undefined

@@ -21,6 +21,7 @@ import { ManagedSecrets } from './managed-secrets.ts'
 import type { OrchestratorArtifacts } from './orchestrator-artifacts.ts'
 import { createOrchestratorService } from './orchestrator-service.ts'
 import { Reconciler } from './reconciler.ts'
+import { retainedVersions } from './retained-versions.ts'
 import { secretsForNode } from './secrets-for-node.ts'
 import { ServiceMover } from './service-mover.ts'
 import { StoredOrchestrator } from './stored-orchestrator.ts'
@@ -66,6 +67,8 @@ export interface DeployCoordinator extends Component {
   holdersOf(digest: ArtifactDigest): NodeId[]
   /** Returns the services whose bundle exists only on this node. */
   servicesOnlyHere(): string[]
+  /** Returns the bundles of all running and retained versions. */
+  retainedBundles(): Promise<ReadonlySet<ArtifactDigest>>
 }
 
 /**
@@ -102,6 +105,8 @@ export function createDeployCoordinator(
     versionsKept,
   })
   let removal: Timer | undefined
+  /** Standbys ask every few seconds, and reading every history takes a request to the store for each service. */
+  let retained: { generations: string; bundles: ReadonlySet<ArtifactDigest> } | undefined
   return {
     name: 'orchestrator',
     orchestrator,
@@ -135,6 +140,18 @@ export function createDeployCoordinator(
     ],
     holdersOf: (digest) => reconciler.holdersOf(digest),
     servicesOnlyHere: () => reconciler.servicesOnlyOn(identity.nodeId),
+    async retainedBundles() {
+      const plans = state.plans()
+      const generations = plans.map((plan) => [plan.service, ...plan.deployments.map((one) => one.generation)]).join()
+      if (retained?.generations === generations) return retained.bundles
+      const bundles = new Set<ArtifactDigest>()
+      for (const plan of plans) {
+        for (const digest of retainedVersions(plan, await state.history(plan.service), versionsKept).kept)
+          bundles.add(digest)
+      }
+      retained = { generations, bundles }
+      return bundles
+    },
     async start() {
       reconciler.start()
       // Wait for the nodes' reports, which reveal whether this coordinator's state is stale. With stale state, the coordinator might remove

@@ -82,6 +82,8 @@ export class StoredOrchestrator implements Orchestrator {
   async deploy(request: DeployRequest, by: string): Promise<RolloutStatus> {
     // Load the contracts before taking the lock, so that other commands do not wait for the code to load.
     const contracts = await this.#preview.contractsFor(request)
+    const { artifacts } = this.#needs
+    if (request.artifact !== undefined && artifacts.get(request.artifact)) await artifacts.replicate?.(request.artifact)
     return this.#inTurn(async () => {
       const { preview, deployment } = this.#preview.prepare(request, by, contracts)
       refuse(preview)

@@ -37,6 +37,10 @@ export interface UpgradeCoordinatorNeeds {
   artifacts: { get(digest: ArtifactDigest): ArtifactFacts | undefined }
   /** Returns the deployed services. A node is not restarted until their jobs and `p2p exec` commands on that node have finished. */
   deployments?: () => readonly Pick<DeploymentStatus, 'deployment' | 'job' | 'commandsOn'>[]
+  /** Resolves once the release would survive the loss of this machine. */
+  replicate?: (digest: ArtifactDigest) => Promise<void>
+  /** Called before a node is asked to upgrade. A retryable error postpones the request. */
+  prepareRestart?: (nodeId: NodeId) => Promise<void>
 }
 
 /** Upgrades P2P Core on the nodes; coordinators only. An upgrade resumes after a restart. */
@@ -137,6 +141,7 @@ class StoredUpgradeCoordinator implements UpgradeCoordinator {
         const reasons = refusals.map(({ message }) => message).join('; ')
         throw new DeployError('P2P_DEPLOY_REFUSED', `Cannot upgrade to ${version}: ${reasons}`, { refusals })
       }
+      await this.#needs.replicate?.(digest)
       const startedAtMs = this.#needs.clock.wallMs()
       const nodes = waves.flat().map((nodeId) => ({ nodeId, state: 'waiting' as const }))
       const key = toHex(this.#needs.random.bytes(KEY_BYTES))
@@ -243,13 +248,16 @@ class StoredUpgradeCoordinator implements UpgradeCoordinator {
   #request({ key, digest, version }: Upgrade, nodeId: NodeId): void {
     if (this.#requests.has(nodeId)) return
     const { signal } = this.#stopped
-    const context = contextOfNode(this.#needs, this.#identity, UPGRADES_SERVICE, REQUEST_TIMEOUT_MS, signal)
-    const asking = this.#needs.calls
-      .call(`${UPGRADE_AGENT_SERVICE}/switch`, { upgrade: key, digest, version }, context, nodeId)
-      .then(
-        () => this.#onResponse(key, nodeId, 'fetching'),
-        (error: unknown) => this.#onRequestFailed(key, nodeId, error),
-      )
+    const request = async (): Promise<unknown> => {
+      const { prepareRestart, calls } = this.#needs
+      if (prepareRestart) await prepareRestart(nodeId)
+      const context = contextOfNode(this.#needs, this.#identity, UPGRADES_SERVICE, REQUEST_TIMEOUT_MS, signal)
+      return calls.call(`${UPGRADE_AGENT_SERVICE}/switch`, { upgrade: key, digest, version }, context, nodeId)
+    }
+    const asking = request().then(
+      () => this.#onResponse(key, nodeId, 'fetching'),
+      (error: unknown) => this.#onRequestFailed(key, nodeId, error),
+    )
     this.#requests.set(nodeId, asking)
   }
 

@@ -21,6 +21,8 @@ import {
 } from './renewal-schedule.ts'
 
 const PREFIX = 'gateway/public/'
+/** Pauses after refused orders. They outlast the leader, because authorities count refusals. */
+const PAUSES = 'gateway/order-pauses/'
 const PROBE_MS_MAX = 5_000
 /** Maximum delay of a single timer. */
 const TIMER_MS_MAX = 24 * 3_600_000
@@ -84,6 +86,9 @@ interface RenewalState {
   problem?: string | undefined
 }
 
+/** `account` identifies the directory and the account key, because a refusal applies only to those. */
+type Pause = Pick<RenewalState, 'notBeforeMs' | 'failures' | 'problem'> & { account: string }
+
 /** Orders and renews certificates for the hostnames that resolve to the gateways. A certificate is served until its replacement is stored. */
 export class PublicCertificates {
   readonly #needs: PublicCertificatesNeeds
@@ -91,6 +96,7 @@ export class PublicCertificates {
   readonly #orders = new SerialQueue()
   readonly #stopped = new AbortController()
   #stored = new Map<string, Stored>()
+  #pauses = new Map<string, Pause>()
   #timer: Timer | undefined
 
   constructor(needs: PublicCertificatesNeeds) {
@@ -101,6 +107,8 @@ export class PublicCertificates {
     const entries = await this.#needs.store.range(PREFIX)
     const read = entries.map(({ value }) => parseJsonValue(value) as Stored)
     this.#stored = new Map(read.map((certificate) => [certificate.name, certificate]))
+    const pauses = await this.#needs.store.range(PAUSES)
+    this.#pauses = new Map(pauses.map(({ key, value }) => [key.slice(PAUSES.length), parseJsonValue(value) as Pause]))
   }
 
   async stop(): Promise<void> {
@@ -112,10 +120,13 @@ export class PublicCertificates {
   /** Sets the names that need a certificate. */
   setNames(names: readonly string[]): void {
     for (const name of this.#managed.keys()) if (!names.includes(name)) this.#managed.delete(name)
+    for (const name of this.#pauses.keys()) if (!names.includes(name)) void this.#setPause(name, undefined)
     for (const name of names) {
       if (this.#managed.has(name)) continue
       const jitter = this.#needs.random.float()
       const wanted = { renewAtMs: 0, notBeforeMs: 0, checkAtMs: Infinity, jitter, failures: {}, earlyRenewals: 0 }
+      const { account, ...pause } = this.#pauses.get(name) ?? {}
+      if (account === this.#account()) Object.assign(wanted, pause)
       this.#managed.set(name, wanted)
       this.#plan(name, wanted)
     }
@@ -276,6 +287,7 @@ export class PublicCertificates {
       } satisfies Partial<RenewalState>)
       wanted.isRequested = false
       wanted.problem = undefined
+      await this.#setPause(name, undefined)
       this.#plan(name, wanted)
       if (isStagingCertificate(certificate)) {
         log.warning('Browsers do not trust this staging certificate. Set acme.directory to the production URL', {
@@ -289,6 +301,10 @@ export class PublicCertificates {
       const nowMs = clock.wallMs()
       wanted.notBeforeMs = nowMs + retryDelayMs({ kind, error, failures }, current?.chainPem, nowMs, random.float())
       wanted.problem = messageOf(error)
+      if (kind === 'refusal') {
+        const { notBeforeMs, problem } = wanted
+        await this.#setPause(name, { notBeforeMs, failures: { ...wanted.failures }, problem, account: this.#account() })
+      }
       if (isReachable) {
         const fields = { host: name, reason: wanted.problem, retry_at: isoSecond(wanted.notBeforeMs) }
         log.warning('Failed to order certificate', fields)
@@ -296,6 +312,22 @@ export class PublicCertificates {
       if (wanted.problem === problemBefore) return
     }
     onChange()
+  }
+
+  #account(): string {
+    const { directory, thumbprint } = this.#needs.authority
+    return `${directory} ${thumbprint}`
+  }
+
+  /** Never rejects, because the pause in memory still applies. */
+  async #setPause(name: string, pause: Pause | undefined): Promise<void> {
+    const { store, log } = this.#needs
+    if (pause) this.#pauses.set(name, pause)
+    else if (!this.#pauses.delete(name)) return
+    const key = PAUSES + name
+    await store
+      .transact({ operations: [pause ? { type: 'put', key, value: jsonValue(pause) } : { type: 'delete', key }] })
+      .catch((error: unknown) => log.warning('Failed to save order pause', { host: name, reason: messageOf(error) }))
   }
 
   async #store(certificate: Stored): Promise<void> {

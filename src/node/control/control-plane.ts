@@ -12,7 +12,7 @@ import { createGatewayControl, type GatewayControl } from '../gateway/gateway-co
 import type { ComponentStack } from '../lifecycle.ts'
 import { createSavedMembers } from '../membership/saved-members.ts'
 import type { NodeOptions } from '../options.ts'
-import { type Orchestration, startOrchestration } from '../services/orchestration.ts'
+import { createOrchestration, type Orchestration } from '../services/orchestration.ts'
 import { createTimeline } from '../telemetry/timeline.ts'
 import type { Authority } from '../trust/authority.ts'
 import { createCertificateReissuer } from '../trust/certificate-reissuer.ts'
@@ -61,7 +61,7 @@ export async function buildControlPlane(
     { directory: join(config.stateDirectory, 'install') },
   )
   if (machineInstaller) await stack.start(machineInstaller)
-  const deployments = await startOrchestration(stack, needs, options)
+  const deployments = createOrchestration(needs, options)
   const gateways = await createGatewayControl(needs, deployments.admin.deployments, options)
   const backups = await createBackups(needs, options, deployments.secretValue)
   const oidc = config.oidc && (await createOidcLogin(config.oidc, log, deployments.secretValue))
@@ -74,7 +74,11 @@ export async function buildControlPlane(
       audit: node.audit,
       deployments: deployments.admin.deployments,
       checkHost: gateways.checkHost,
-      attention: () => [...coordinator.metrics.attention(), ...(backups?.attention() ?? [])],
+      attention: () => [
+        ...coordinator.metrics.attention(),
+        ...(backups?.attention() ?? []),
+        ...(term.group?.problems() ?? []),
+      ],
       backups,
       isRevoked: (peerId) => ca.holder(peerId)?.revoked_at_ms !== undefined,
     },
@@ -102,6 +106,7 @@ export async function buildControlPlane(
       ...(development && { secrets: observedSecrets(deployments.admin.secrets, development) }),
       ...(machineInstaller && { machineInstaller }),
       ...(oidc && { oidc }),
+      ...(term.group && { isCoordinator: term.group.has }),
       dashboard: coordinator.metrics,
       gatewayAdmin: gateways.admin,
       hostRecovery: gateways.admin.recovery,

@@ -63,6 +63,11 @@ export class Control {
     return this.#running?.isServing && this.#running.plane
   }
 
+  /** Whether the control plane is serving and its term still lasts. */
+  get isLeading(): boolean {
+    return this.serving !== undefined && this.term?.group?.isCurrent() !== false
+  }
+
   /** Calls the listener when a part has come or gone. @returns a function that removes the listener */
   onChange(listener: () => void): () => void {
     return this.#listeners.add(listener)
@@ -78,12 +83,11 @@ export class Control {
   }
 
   /** Begins a term on this node's vault, as the only coordinator. */
-  leadAlone(number?: number): Promise<void> {
+  leadAlone(): Promise<void> {
     const { vault, rootKeyEntry } = this.#storage
     return this.lead({
       ...closableStore(vault.store),
-      number,
-      isShared: false,
+      number: undefined,
       rootKeyEntry,
       async backup(file) {
         await vault.backup(file)
@@ -170,7 +174,7 @@ export class Control {
     const running = this.#running
     if (!running) return
     this.#running = undefined
-    if (!this.#isStopping) this.#node?.gossip.update({ term: 0 })
+    if (!this.#isStopping && this.#node?.identity.role === 'coordinator') this.#node.gossip.update({ term: 0 })
     await this.#partsChanged()
     await this.#stopStack(running.stack)
     await running.term.close()

@@ -1,5 +1,6 @@
 import { join } from 'node:path'
 import { VERSION } from '../../base/version.ts'
+import { type ArtifactRepository, createArtifactRepository } from '../../deploy/index.ts'
 import { systemClock as clock, systemFiles as files } from '../../platform/index.ts'
 import {
   createClusterMetrics,
@@ -22,6 +23,7 @@ export interface CoordinatorParts {
   logs: LogStore
   timeline: ReturnType<typeof createEventStore>
   metrics: ClusterMetrics
+  artifacts: ArtifactRepository
 }
 
 /** Opens the log, event and metric databases, which share a thread. */
@@ -60,7 +62,10 @@ export async function startCoordinatorParts(
     { softwareVersion: VERSION },
   )
   await stack.start(builtInServices(services, [dashboard]))
-  return { logs, timeline, metrics }
+  const artifacts = await stack.start(
+    createArtifactRepository({ store: node.deployments.store, signer: node.signer, clock, log }, identity),
+  )
+  return { logs, timeline, metrics, artifacts }
 }
 
 /** On a standby, the desired state that the metrics are compared with is empty. */

@@ -1,8 +1,10 @@
-import { type ControlStore, getJson } from '../../base/control-store.ts'
+import { type ControlStore, getJson, jsonValue, type Operation } from '../../base/control-store.ts'
 import type { NodeRole } from '../../base/identity.ts'
 import type { IdentityEntries } from '../../pki/index.ts'
 
 const KEY = 'node/role'
+/** Exists while the node is one of several coordinators, or a voter. */
+export const SEAT_KEY = 'etcd/seat'
 
 /** The role of a node that has been part of a group of coordinators. It overrides `coordinator_mode`. */
 export interface StoredRole {
@@ -14,4 +16,8 @@ export interface StoredRole {
 /** @returns undefined if the node still has the role that it started with */
 export function loadStoredRole(store: ControlStore): Promise<StoredRole | undefined> {
   return getJson<StoredRole>(store, KEY)
+}
+
+export function storeRole(role: StoredRole): Operation {
+  return { type: 'put', key: KEY, value: jsonValue(role) }
 }

@@ -1,5 +1,27 @@
 import type { ControlStore } from '../../base/control-store.ts'
 import { StorageError } from '../../base/errors.ts'
+import type { NodeId, NodeRole } from '../../base/identity.ts'
+import type { ArtifactDigest } from '../../deploy/contract/deployment.ts'
+import type { AttentionItem } from '../../telemetry/contract/dashboard-schemas.ts'
+
+/** What the control plane needs to know about the other coordinators. */
+export interface TermGroup {
+  /** Admits workers that have the first coordinator's plot. */
+  joinKey: Uint8Array | undefined
+  /** Whether this node is still the leader. Correct even immediately after the process was frozen. */
+  isCurrent(): boolean
+  /** Whether the node is a coordinator or voter. */
+  has: (nodeId: NodeId) => boolean
+  /** Returns the `HOST:PORT` of each of the other coordinators. */
+  standbyAddresses(): string[]
+  /** Returns the role in a node's next certificate. */
+  roleOf(nodeId: NodeId, current: NodeRole): NodeRole
+  /** Resolves once a bundle would survive the loss of this machine. */
+  replicate(digest: ArtifactDigest): Promise<void>
+  /** @throws {P2PError} a retryable error if restarting the node now would interrupt control */
+  prepareRestart(nodeId: NodeId): Promise<void>
+  problems(): AttentionItem[]
+}
 
 /** One period during which this node runs the control plane. */
 export interface Term {
@@ -7,8 +29,8 @@ export interface Term {
   number: number | undefined
   /** The cluster's entries. */
   store: ControlStore
-  /** Whether other coordinators can take over, because the store is etcd. */
-  isShared: boolean
+  /** Set if other coordinators can take over, because the store is etcd. */
+  group?: TermGroup
   /** Vault entry of the root CA's key, if it is not the default. */
   rootKeyEntry?: string | undefined
   /** Writes the cluster's entries to a new vault file. @returns the number of entries */
@@ -20,8 +42,8 @@ export interface Term {
 }
 
 /**
- * Wraps the vault's store for one term. A request that outlives the control plane must not write to the vault, because the entries may have
- * been copied to etcd in the meantime.
+ * Wraps a store for one term. A request that outlives the control plane must not write to it, because the entries may have been moved to
+ * another store in the meantime.
  */
 export function closableStore(store: ControlStore): Pick<Term, 'store' | 'close'> {
   const writes = new Set<Promise<unknown>>()

@@ -6,11 +6,10 @@ import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import type { ClusterRecovery } from '../../deploy/contract/recovery.ts'
 import type { Secrets } from '../../deploy/contract/secrets.ts'
 import { createDeployCoordinator, createUpgradeCoordinator } from '../../deploy/coordinator/index.ts'
-import { type ArtifactRepository, createArtifactRepository } from '../../deploy/index.ts'
+import type { ArtifactRepository } from '../../deploy/index.ts'
 import { systemClock as clock, systemRandom as random } from '../../platform/index.ts'
 import type { ServiceDefinition } from '../../service/index.ts'
 import type { ControlPlaneNeeds } from '../control/control-plane.ts'
-import type { ComponentStack } from '../lifecycle.ts'
 import type { NodeOptions } from '../options.ts'
 
 /** The leader's deployment components, which create the plans and run upgrades. */
@@ -22,25 +21,35 @@ export interface Orchestration {
   secretValue: (name: string) => string | undefined
   /** Returns the services whose bundle exists only on this coordinator. */
   servicesOnlyHere: () => string[]
+  /** Returns the bundles that the cluster's state names. */
+  bundles: () => Promise<ArtifactDigest[]>
   sign: ArtifactRepository['sign']
   holdersOf: (digest: ArtifactDigest) => NodeId[]
   /** Components used by the HTTP API. */
   admin: { deployments: Orchestrator; secrets: Secrets; artifacts: ArtifactRepository; recovery: ClusterRecovery }
 }
 
-/** Creates the leader's deployment components and starts accepting uploads. */
-export async function startOrchestration(
-  stack: ComponentStack,
-  { node, authority: { recovery }, term }: ControlPlaneNeeds,
+/** Creates the leader's deployment components. */
+export function createOrchestration(
+  { node, coordinator: { artifacts: repository }, authority: { recovery }, term }: ControlPlaneNeeds,
   { config, log }: NodeOptions,
-): Promise<Orchestration> {
+): Orchestration {
   const { identity, signer, verifier, services } = node
   const { store, describe } = node.deployments
   const common = { clock, random, log, membership: node.gossip, calls: services, store: term.store }
   const options = { identity, softwareVersion: VERSION }
-  const repository = await stack.start(createArtifactRepository({ store, signer, clock, log }, identity))
+  const replicate = async (digest: ArtifactDigest): Promise<void> => term.group?.replicate(digest)
   const deployed = (): DeploymentStatus[] => coordinator.orchestrator.list()
-  const upgrades = createUpgradeCoordinator({ ...common, artifacts: store, deployments: deployed }, options)
+  const upgrades = createUpgradeCoordinator(
+    {
+      ...common,
+      artifacts: store,
+      deployments: deployed,
+      replicate,
+      prepareRestart: async (nodeId) => term.group?.prepareRestart(nodeId),
+    },
+    options,
+  )
   const withRelease = (digests: ReadonlySet<ArtifactDigest>): ReadonlySet<ArtifactDigest> => {
     const release = upgrades.artifactInUse()
     return release === undefined ? digests : new Set([...digests, release])
@@ -54,6 +63,7 @@ export async function startOrchestration(
       artifacts: {
         get: (digest) => store.get(digest),
         describe,
+        replicate,
         keepOnly: (keep, needed) => repository.keepOnly(withRelease(keep), withRelease(needed)),
       },
       isReserved: (name) => services.get(name)?.isBuiltin ?? false,
@@ -65,6 +75,7 @@ export async function startOrchestration(
     components: [coordinator, upgrades],
     secretValue: (name) => coordinator.secretValue(name),
     servicesOnlyHere: () => coordinator.servicesOnlyHere(),
+    bundles: async () => [...withRelease(await coordinator.retainedBundles())],
     sign: (digest) => repository.sign(digest),
     holdersOf: (digest) => coordinator.holdersOf(digest),
     admin: {

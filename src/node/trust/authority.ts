@@ -1,5 +1,6 @@
 import type { Component } from '../../base/component.ts'
 import { StorageError } from '../../base/errors.ts'
+import type { NodeId, NodeRole } from '../../base/identity.ts'
 import { REVOKED_SERIALS_MAX } from '../../base/member.ts'
 import type { Recovery } from '../../base/recovery.ts'
 import { isDiskFull } from '../../base/system-errors.ts'
@@ -56,14 +57,14 @@ export interface Authority {
 /** Loads the certificate authority, or creates it on a coordinator's first start, and starts admitting nodes and users. */
 export async function startAuthority(
   stack: ComponentStack,
-  { store, rootKeyEntry, isShared }: Term,
-  { joinKey, storedRole }: NodeStorage,
+  { store, rootKeyEntry, group }: Term,
+  { joinKey: ownJoinKey, storedRole }: NodeStorage,
   { config, log, onEvent }: NodeOptions,
 ): Promise<Authority> {
   const needs = { store, clock, random, log }
   const isNew = (await store.get('pki/root')) === undefined
   // A second CA would split the cluster.
-  if (isNew && (isShared || storedRole)) {
+  if (isNew && (group || storedRole)) {
     const message =
       "The cluster's certificate authority is missing from the store. Restore a backup: p2p storage restore"
     throw new StorageError('P2P_STORAGE_DAMAGED', message)
@@ -74,15 +75,25 @@ export async function startAuthority(
       leafLifetimeMs: config.certificateLifetimeMs,
       // The revocation list is served over plain HTTP. With TLS, a client would have to verify another certificate just to fetch the list
       // (docs/adr/0016-plain-list.md).
-      crlUrl: `http://${advertisedAddresses(config)[0] ?? 'localhost'}/internal/crl`,
+      crlUrl: crlUrlAt(advertisedAddresses(config)[0] ?? 'localhost'),
+      otherCrlUrls: () => group?.standbyAddresses().map(crlUrlAt) ?? [],
       ...(rootKeyEntry !== undefined && { rootKeyEntry }),
     }),
   )
   if (isNew) onEvent({ type: 'ca-created', fingerprint: ca.trust.ca_fingerprint })
   const hostJoinKey = random.bytes(32)
+  const joinKey = group ? group.joinKey : ownJoinKey
+  const roleOf = (nodeId: NodeId, current: NodeRole): NodeRole => {
+    if (group) return group.roleOf(nodeId, current)
+    // The coordinators that an unconfirmed backup names may still be running the cluster.
+    return recovery.pendingSinceMs === undefined ? 'worker' : current
+  }
   const bans = await stack.start(new Bans({ store, ca }))
   const enrolment = await stack.start(
-    createEnrolment({ ...needs, ca, bans, recovery }, { hostJoinKey, ...(joinKey && { plotJoinKey: joinKey }) }),
+    createEnrolment(
+      { ...needs, ca, bans, recovery, roleOf },
+      { hostJoinKey, ...(joinKey && { plotJoinKey: joinKey }) },
+    ),
   )
   const revocationLog = new RevocationLog({ ca, bans })
   const caRotation = createCaRotation({ ...needs, ca, nodeId: config.nodeId })
@@ -145,8 +156,12 @@ export async function startAuthority(
         )
       })
       const present = await readOperatorFile(files, config.stateDirectory)
-      const credential = await tokenIssuer.ensureOperatorCredential(present?.credential)
+      const credential = await tokenIssuer.ensureOperatorCredential(present?.credential, group && config.nodeId)
       await writeOperatorFile(files, config.stateDirectory, { url, cluster, ca_certificate, credential })
     },
   }
+}
+
+function crlUrlAt(address: string): string {
+  return `http://${address}/internal/crl`
 }

@@ -1,5 +1,6 @@
 import { isIP } from 'node:net'
 import { hostname } from 'node:os'
+import { ROOT_KEY_ENTRY } from '../../base/cluster-keys.ts'
 import { ADDRESSES_MAX } from '../../base/member.ts'
 import type { NodeConfig } from '../../config/index.ts'
 import { parseHostPort } from '../../transport/index.ts'
@@ -7,6 +8,11 @@ import { advertisedAddresses } from '../membership/advertised-addresses.ts'
 
 /** Converts a file name from version 2 to the name of the corresponding vault entry. */
 export const entry = (name: string): string => `certs/${name}`
+
+/** Returns the vault entry that holds the root CA's key while this node is the only coordinator. */
+export function rootKeyEntryOf({ certificateEntries: { caKey } }: NodeConfig): string {
+  return caKey === undefined ? ROOT_KEY_ENTRY : entry(caKey)
+}
 
 /**
  * Returns the names of the vault entries that hold the node's certificate. Also returns functions that list the hostnames and addresses that

@@ -18,7 +18,7 @@ const OPERATOR_FILE = 'operator.json'
 const MACHINE_JOIN_FILE = 'host-join.secret'
 /** Names of the files and directories that a node creates in its state directory. */
 const STATE_NAMES =
-  /^(artifacts|audit|backup|bundles|events|log-spool|logs|metrics|node\.log|program|services|vault|operator\.json|host-join\.secret)\b/
+  /^(artifacts|audit|backup|bundles|etcd|events|log-spool|logs|metrics|node\.log|program|services|vault|operator\.json|host-join\.secret)\b/
 /** Patterns for the secret files, used when the directory also holds unrelated files. */
 const SECRET_PATTERNS = [`/${OPERATOR_FILE}*`, `/${MACHINE_JOIN_FILE}*`, '/vault*']
 
@@ -43,6 +43,11 @@ export async function readOperatorFile(files: Files, stateDirectory: string): Pr
 
 export async function writeOperatorFile(files: Files, stateDirectory: string, content: OperatorFile): Promise<void> {
   await writePrivately(files, operatorFilePath(stateDirectory), `${JSON.stringify(content, null, 2)}\n`)
+}
+
+/** Deletes the files that only a coordinator has. */
+export async function removeCoordinatorFiles(files: Files, stateDirectory: string): Promise<void> {
+  for (const name of [OPERATOR_FILE, MACHINE_JOIN_FILE]) await files.removeTree(join(stateDirectory, name))
 }
 
 /**

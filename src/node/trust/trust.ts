@@ -53,12 +53,14 @@ export async function establishTrust(
         hostJoinSecret: () => findMachineJoinSecret(files, config.stateDirectory),
         challengePort: config.challengePort,
         challengeAddress: config.bindAddress,
-        ...(joinToken !== undefined && role === 'worker' && { join: { token: joinToken } }),
+        ...(joinToken !== undefined && config.role === 'worker' && { join: { token: joinToken } }),
         ...(joinKey && { plotJoinKey: joinKey }),
         onWaiting: onEvent,
       },
     ),
   )
+  // The node was stopped between its removal from the coordinators and the renewal that follows.
+  if (storedRole?.role === 'worker' && credentials.identity().role !== 'worker') credentials.renewNow()
   const checkOwnCertificate = (): void => {
     const { serial } = credentials.certificate()
     // The leader replaces its own certificate without asking anyone.
@@ -104,7 +106,7 @@ function followOwnAuthority(
     own = ca.revocations
     const onRevoked = (): void => {
       // This node may next start as a standby, without a CA to ask.
-      if (term?.isShared) followed.learn(ca.revokedSerials())
+      if (term?.group) followed.learn(ca.revokedSerials())
       listeners.emit()
     }
     unlisten = [authority.certify(credentials), own.onChange(onRevoked)]

@@ -35,6 +35,8 @@ import type { ServerSigningRequest } from '../x509/signing.ts'
 /** Default lifetime of a node certificate: one year, as in version 2. */
 const LEAF_LIFETIME_MS = 365 * DAY_MS
 const LEAF_LIFETIME_MS_MIN = MINUTE_MS
+/** CRL reason for the certificates of a former coordinator: `privilegeWithdrawn` (RFC 5280 section 5.3.1). */
+export const DEMOTED = 9
 
 export interface CertificateAuthorityNeeds {
   store: ControlStore
@@ -50,6 +52,8 @@ export interface CertificateAuthorityOptions {
   leafLifetimeMs?: number
   /** CRL URL, for example `http://coordinator:8001/internal/crl`. If omitted, certificates have no CRL distribution point. */
   crlUrl?: string
+  /** Returns the CRL URLs of the other coordinators, which leaf certificates name after `crlUrl`. */
+  otherCrlUrls?: () => readonly string[]
   /** Store key that holds the root's PEM private key. Defaults to `certs/ca_key.key`. */
   rootKeyEntry?: string
 }
@@ -95,6 +99,8 @@ export interface CertificateAuthority {
   revokeSerial(serial: string, reason?: number): Promise<boolean>
   /** Revokes every certificate of a node's gateway. @returns false if there was nothing to revoke */
   revokeGateway(nodeId: NodeId): Promise<boolean>
+  /** Revokes the certificates that a node had as a coordinator. The node can still exchange its latest one for a worker's certificate. */
+  revokeCoordinator(nodeId: NodeId): Promise<void>
   /**
    * Returns a revocation record, authenticated with an HMAC, for workers to store. This CA can verify the record even after being restored
    * from a backup.
@@ -178,7 +184,13 @@ class StoredCertificateAuthority implements CertificateAuthority, Component {
     this.#seals = new RecordSeals((issuerId) => this.#store.issuer(issuerId)?.keyPem)
     const { clock, random, log } = needs
     const parts = { store: this.#store, register: this.#register, clock }
-    this.#issuer = new CertificateIssuer({ ...parts, random, log, leafLifetimeMs: this.#leafLifetimeMs, crlUrl })
+    this.#issuer = new CertificateIssuer({
+      ...parts,
+      random,
+      log,
+      leafLifetimeMs: this.#leafLifetimeMs,
+      crlUrl: () => crlUrl && [crlUrl, ...(options.otherCrlUrls?.() ?? [])],
+    })
     this.#lists = new RevocationLists({ ...parts, leafSigner: (issuerId) => this.#issuer.leafSigner(issuerId) })
   }
 
@@ -268,6 +280,12 @@ class StoredCertificateAuthority implements CertificateAuthority, Component {
       .flatMap((record) => (record.node_id === holder && record.revoked_at_ms === undefined ? record.serial : []))
     for (const serial of serials) await this.revokeSerial(serial)
     return serials.length > 0
+  }
+
+  async revokeCoordinator(nodeId: NodeId): Promise<void> {
+    for (const { node_id: holder, role, serial } of this.#register.certificates()) {
+      if (holder === nodeId && role === 'coordinator') await this.revokeSerial(serial, DEMOTED)
+    }
   }
 
   async revokeNode(nodeId: NodeId, { serialInUse, isRemoved }: RevokeOptions = {}): Promise<IssuedCertificate[]> {

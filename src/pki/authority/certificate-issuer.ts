@@ -9,6 +9,7 @@ import { type AuthorityStore, BACKDATE_MS_MAX, wholeSecond } from './authority-s
 import type { IssuedCertificate } from '../contract/enrolment.ts'
 import { createGate } from '../gate.ts'
 import type { IssuedRecord, IssuedRegister, NodeHolder, Registration } from './issued-register.ts'
+import type { CrlUrl } from '../x509/crl-url.ts'
 import { createLeafSigner, type LeafSigner } from '../x509/leaf.ts'
 import { type CertificateSigningRequest, readCsr } from '../x509/read-csr.ts'
 import { serialFrom } from '../x509/serial.ts'
@@ -41,6 +42,8 @@ export interface Admission {
   isReplacement?: boolean
   /** Serial of the certificate that is renewed. */
   renews?: string
+  /** Role in the new certificate, if it is not the requested one. */
+  role?: NodeRole
   /** Changes to commit together with the certificate, for example the use of a token. */
   alongside?: Transaction
 }
@@ -93,7 +96,7 @@ export interface CertificateIssuerNeeds {
   log: Logger
   leafLifetimeMs: number
   /** See {@link CertificateAuthorityOptions}. */
-  crlUrl: string | undefined
+  crlUrl: () => CrlUrl
 }
 
 /** Signs certificates with the current issuing CA and records them. */
@@ -149,7 +152,7 @@ export class CertificateIssuer {
         gatewayId: request.gatewayId,
         serial,
         validity,
-        crlUrl: this.#needs.crlUrl,
+        crlUrl: this.#needs.crlUrl(),
       }),
     )
     const record: IssuedRecord = {
@@ -187,7 +190,7 @@ export class CertificateIssuer {
       ipAddresses: request.ipAddresses,
       serial,
       validity,
-      crlUrl: this.#needs.crlUrl,
+      crlUrl: this.#needs.crlUrl(),
     })
     const record: NodeRecord = {
       serial,

@@ -53,7 +53,8 @@ export function createWorkerCredentials(
     { ...needs, listenChallenge: needs.listenChallenge ?? listenChallenge },
     {
       nodeId: options.nodeId,
-      role: options.role,
+      // A node that can lead is promoted by the leader's decision, never at its own request.
+      role: needs.ownAuthority ? 'worker' : options.role,
       coordinatorAddresses: options.coordinatorAddresses,
       knownCoordinators: options.knownCoordinators ?? (() => []),
       token: token === undefined ? undefined : parseJoinToken(token),

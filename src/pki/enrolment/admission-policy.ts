@@ -1,11 +1,11 @@
 import { X509Certificate } from 'node:crypto'
 import { assertNever } from '../../base/assert.ts'
 import { PkiError } from '../../base/errors.ts'
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId, NodeRole } from '../../base/identity.ts'
 import type { Recovery } from '../../base/recovery.ts'
 import { type Clock, isoTime } from '../../base/time.ts'
 import type { Bans } from '../authority/bans.ts'
-import type { CertificateAuthority } from '../authority/certificate-authority.ts'
+import { type CertificateAuthority, DEMOTED } from '../authority/certificate-authority.ts'
 import type { Admission } from '../authority/certificate-issuer.ts'
 import { issuedAtMs } from '../authority/issued-register.ts'
 import type { CertificateRequest } from '../contract/enrolment.ts'
@@ -23,6 +23,8 @@ export interface AdmissionPolicyNeeds {
   pending: PendingQueue
   tokens: JoinTokenStore
   recovery?: Pick<Recovery, 'restoredAtMs'>
+  /** Returns the role in the renewed certificate of a node that has the role `current`. By default, roles never change. */
+  roleOf?: (nodeId: NodeId, current: NodeRole) => NodeRole
 }
 
 export interface AdmissionPolicyOptions {
@@ -118,15 +120,31 @@ export class AdmissionPolicy {
         { nodeId: request.node_id },
       )
     }
-    if (record.revoked_at_ms !== undefined) throw this.#revoked(record.node_id, record.revoked_at_ms)
-    if (record.node_id !== request.node_id || record.role !== request.role) {
+    const holder = ca.holder(record.node_id)
+    // A coordinator that was removed while it was down returns as a worker.
+    const isDemoted =
+      record.revocation_reason === DEMOTED &&
+      holder?.revoked_at_ms === undefined &&
+      holder?.key_fingerprint === record.key_fingerprint
+    if (record.revoked_at_ms !== undefined && !isDemoted) throw this.#revoked(record.node_id, record.revoked_at_ms)
+    const { role } = record
+    // Every node may ask for a worker's certificate. Only `roleOf` promotes a node.
+    if (
+      record.node_id !== request.node_id ||
+      role === 'server' ||
+      (request.role !== 'worker' && request.role !== role)
+    ) {
       throw new PkiError(
         'P2P_PKI_PROOF_REJECTED',
         `The certificate of ${record.role} ${record.node_id} cannot be renewed as ${request.role} ${request.node_id}`,
       )
     }
-    const holder = ca.holder(record.node_id)
-    return { holder, approvedDnsNames: holder?.approved_dns_names ?? [], renews: facts.serial }
+    return {
+      holder,
+      approvedDnsNames: holder?.approved_dns_names ?? [],
+      renews: facts.serial,
+      role: isDemoted ? 'worker' : (this.#needs.roleOf?.(record.node_id, role) ?? role),
+    }
   }
 
   /**

@@ -22,7 +22,12 @@ import type { Random } from '../../base/random.ts'
 import type { Recovery } from '../../base/recovery.ts'
 import type { Clock } from '../../base/time.ts'
 import { canonicalAddress } from '../address.ts'
-import { AdmissionPolicy, type AdmissionPolicyOptions, type CheckedRequest } from './admission-policy.ts'
+import {
+  AdmissionPolicy,
+  type AdmissionPolicyNeeds,
+  type AdmissionPolicyOptions,
+  type CheckedRequest,
+} from './admission-policy.ts'
 import { AddressProver, type Challenge, type ResolveHost, resolveHost } from './address-proof.ts'
 import type { Bans } from '../authority/bans.ts'
 import type { CertificateAuthority } from '../authority/certificate-authority.ts'
@@ -37,7 +42,7 @@ import { checkRequest } from './request-check.ts'
 const PENDING_MAX = 256
 const CLIENT_NONCE = /^[A-Za-z0-9_-]{16,128}$/
 
-export interface EnrolmentNeeds {
+export interface EnrolmentNeeds extends Pick<AdmissionPolicyNeeds, 'roleOf'> {
   ca: CertificateAuthority
   bans: Bans
   store: ControlStore
@@ -294,7 +299,7 @@ class CoordinatorEnrolment implements Enrolment, TrustAdmin, Component {
     )
     const issued = await ca.issue({
       csr,
-      identity: { nodeId: request.node_id, role: request.role },
+      identity: { nodeId: request.node_id, role: admission.role ?? request.role },
       ...names,
       admit: () => this.#admission.decideNow(checked),
     })

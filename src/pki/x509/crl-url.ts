@@ -1,9 +1,11 @@
+/** Base URL of the CRLs, without the issuer parameter. Several coordinators each serve the same CRLs, so a leaf may name several URLs. */
+export type CrlUrl = string | readonly string[] | undefined
+
 /**
- * Returns the CRL URL of one CA. The URL must identify the CA, because a cluster has several: the root, and the issuing CAs from before and
+ * Returns the CRL URLs of one CA. A URL must identify the CA, because a cluster has several: the root, and the issuing CAs from before and
  * after a rotation.
- * @param crlUrl base URL of all CRLs
  * @param issuerId hex key identifier of the CA
  */
-export function crlUrlOf(crlUrl: string, issuerId: string): string {
-  return `${crlUrl}?issuer=${issuerId}`
+export function crlUrlsOf(crlUrl: NonNullable<CrlUrl>, issuerId: string): string[] {
+  return [crlUrl].flat().map((base) => `${base}?issuer=${issuerId}`)
 }

@@ -3,7 +3,7 @@ import { isIPv4 } from 'node:net'
 import { assert } from '../../base/assert.ts'
 import { toHex, utf8 } from '../../base/bytes.ts'
 import { formatSpiffeId, type NodeIdentity } from '../../base/identity.ts'
-import { crlUrlOf } from './crl-url.ts'
+import { type CrlUrl, crlUrlsOf } from './crl-url.ts'
 import { COMMON_NAME, ECDSA_WITH_SHA256 } from './csr.ts'
 import { DER, der, type DerElement, derInteger, readDer } from './der.ts'
 import { fromPem, toPem } from './pem.ts'
@@ -23,8 +23,7 @@ export interface Leaf {
   /** Hex, positive, 20 octets. */
   serial: string
   validity: Validity
-  /** Base URL of the CRLs, without the issuer parameter. */
-  crlUrl: string | undefined
+  crlUrl: CrlUrl
 }
 
 /** A certificate revocation list (RFC 5280 section 5). */
@@ -106,7 +105,7 @@ export function createLeafSigner(issuing: CaMaterial): LeafSigner {
         authority,
         ...(crlUrl === undefined
           ? []
-          : [extension(EXTENSION.crlDistributionPoints, distributionPoint(crlUrlOf(crlUrl, toHex(issuerKeyId))))]),
+          : [extension(EXTENSION.crlDistributionPoints, distributionPoints(crlUrlsOf(crlUrl, toHex(issuerKeyId))))]),
       ]
       const subject = der(DER.sequence, der(DER.oid, COMMON_NAME), der(DER.utf8String, utf8(identity.nodeId)))
       const certified = der(
@@ -163,9 +162,9 @@ function enumerated(value: number): Uint8Array {
   return Uint8Array.of(DER.enumerated, 1, value)
 }
 
-function distributionPoint(url: string): Uint8Array {
-  const name = der(TAG.context0, der(TAG.context0, der(TAG.uri, ascii(url))))
-  return der(DER.sequence, der(DER.sequence, name))
+function distributionPoints(urls: readonly string[]): Uint8Array {
+  const names = urls.map((url) => der(TAG.context0, der(TAG.context0, der(TAG.uri, ascii(url)))))
+  return der(DER.sequence, ...names.map((name) => der(DER.sequence, name)))
 }
 
 /** Encodes a time: UTCTime up to 2049, GeneralizedTime after that (RFC 5280 section 4.1.2.5). */

@@ -20,7 +20,7 @@ import {
   X509CertificateGenerator,
 } from '@peculiar/x509'
 import { messageOf, PkiError } from '../../base/errors.ts'
-import { crlUrlOf } from './crl-url.ts'
+import { type CrlUrl, crlUrlsOf } from './crl-url.ts'
 import { fromPem, toPem } from './pem.ts'
 import { type CertificateSigningRequest, CSR_PEM_CHARACTERS_MAX, rejected } from './read-csr.ts'
 
@@ -239,7 +239,7 @@ export async function signServerLeaf(
     serial: string
     validity: Validity
     /** Base URL of the CRLs, without the issuer parameter. */
-    crlUrl: string | undefined
+    crlUrl: CrlUrl
   },
 ): Promise<string> {
   const names = [
@@ -301,8 +301,8 @@ function caExtensions(pathLength: number): Extension[] {
   ]
 }
 
-function distributionPoint(crlUrl: string | undefined, issuerId: string): Extension[] {
-  return crlUrl === undefined ? [] : [new CRLDistributionPointsExtension([crlUrlOf(crlUrl, issuerId)])]
+function distributionPoint(crlUrl: CrlUrl, issuerId: string): Extension[] {
+  return crlUrl === undefined ? [] : [new CRLDistributionPointsExtension(crlUrlsOf(crlUrl, issuerId))]
 }
 
 function keyIdentifiers(publicKeyDer: Uint8Array, issuer: Signer): Extension[] {

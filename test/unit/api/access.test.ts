@@ -51,6 +51,7 @@ const signed = (path: string): (() => { path: string; init: RequestInit }) => {
 /** A valid request for each route, and its expected status. The type ensures that no route is missing. */
 const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: RequestInit; status?: number }> = {
   'GET /health': () => ({ path: '/health' }),
+  'GET /health/leader': () => ({ path: '/health/leader', status: 503 }),
   'GET /cluster/nodes': () => ({ path: '/cluster/nodes' }),
   'GET /services': () => ({ path: '/services' }),
   'GET /services/{name}': () => ({ path: '/services/inventory' }),

@@ -193,3 +193,19 @@ test('uses one account key per directory, and gives the legacy key to the first 
   assert.notEqual(await loadAccountKey(store, STAGING), 'old key')
   assert.equal(await loadAccountKey(store, PRODUCTION), production)
 })
+
+test('a pause after a refused order outlasts a restart, and ends on request', async (t) => {
+  const scene = await start(t, undefined)
+  scene.result = new PkiError('P2P_PKI_REJECTED', 'too many orders', { retryAfterMs: 3 * HOUR_MS })
+  await scene.clock.run(1_000)
+  await scene.restart()
+  await scene.clock.run(HOUR_MS)
+  assert.equal(scene.orders.length, 1)
+  assert.match(scene.certificates().problem(NAME) ?? '', /too many orders/)
+  scene.result = LATER
+  scene.certificates().renew(NAME)
+  await scene.clock.run(1_000)
+  await scene.restart()
+  assert.equal(scene.served(), LATER)
+  assert.equal(scene.certificates().problem(NAME), undefined)
+})

@@ -14,6 +14,7 @@ import {
   createCertificateAuthority,
   createEnrolment,
   createCoordinatorCredentials,
+  type EnrolmentNeeds,
   type EnrolmentOptions,
 } from '../../../src/pki/coordinator/index.ts'
 import type {
@@ -37,6 +38,7 @@ export interface CoordinatorSetup {
   fetchChallenge?: FetchChallenge
   resolveHost?: ResolveHost
   recovery?: { restoredAtMs: number }
+  roles?: Pick<EnrolmentNeeds, 'roleOf'>
 }
 
 /** A complete in-process coordinator. `dial` connects to it directly, without a network. */
@@ -67,7 +69,15 @@ export async function startCoordinator(setup: CoordinatorSetup = {}): Promise<Co
   const { fetchChallenge, recovery, resolveHost = () => Promise.reject(new Error('unknown host')) } = setup
   const bans = new Bans({ store, ca })
   const enrolment = createEnrolment(
-    { ...needs, ca, bans, resolveHost, ...(fetchChallenge && { fetchChallenge }), ...(recovery && { recovery }) },
+    {
+      ...needs,
+      ...setup.roles,
+      ca,
+      bans,
+      resolveHost,
+      ...(fetchChallenge && { fetchChallenge }),
+      ...(recovery && { recovery }),
+    },
     setup.enrolment,
   )
   const names = { dnsNames: () => ['coordinator.test'], ipAddresses: () => ['10.0.0.1'] }

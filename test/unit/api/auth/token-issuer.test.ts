@@ -216,3 +216,21 @@ test('the key set lists the latest revocations and fits in a node record', async
   clock.advance(26 * HOUR_MS)
   assert.equal(JSON.parse(issuer.publicKeys()).revoked, undefined)
 })
+
+test('each of several coordinators has its own operator credential, until it is removed or one remains', async () => {
+  const { issuer: first, store } = await startIssuer()
+  const c1 = await first.ensureOperatorCredential(undefined)
+  assert.equal(await first.ensureOperatorCredential(c1, 'c1'), c1)
+  const c2 = await first.ensureOperatorCredential(undefined, 'c2')
+  const c3 = await first.ensureOperatorCredential(undefined, 'c3')
+  const accepted = async (): Promise<boolean[]> => {
+    const { issuer } = await startIssuer({ store })
+    const results = await Promise.allSettled([c1, c2, c3].map((credential) => issuer.issue(credential, UNRECORDED)))
+    return results.map(({ status }) => status === 'fulfilled')
+  }
+  assert.deepEqual(await accepted(), [true, true, true])
+  await first.deleteOperatorCredential('c1')
+  assert.deepEqual(await accepted(), [false, true, true])
+  assert.equal(await first.ensureOperatorCredential(c2), c2)
+  assert.deepEqual(await accepted(), [false, true, false])
+})

@@ -674,6 +674,27 @@ test('removes a banned node from the queue and blocks a join in progress', async
   assert.equal(racing.coordinator.ca.holder('worker-1'), undefined)
 })
 
+test('promotes a node by renewal, and readmits a demoted coordinator once, as a worker', async () => {
+  const { coordinator, create } = await setUp({ roles: { roleOf: () => 'coordinator' } })
+  const renew = async (from: CertificateResponse): Promise<CertificateResponse> => {
+    const renewing = await create()
+    renewing.chainPem = (from as CertificateResponse & { status: 'issued' }).certificate_chain
+    return renewing.send(coordinator, renewing.request(coordinator))
+  }
+  const requester = await create()
+  const joined = await requester.send(coordinator, requester.request(coordinator, { key: plotJoinKey }))
+  assert.equal(leafOf(joined).identity?.role, 'worker')
+  const promoted = await renew(joined)
+  assert.equal(leafOf(promoted).identity?.role, 'coordinator')
+
+  await coordinator.ca.revokeCoordinator('worker-1')
+  const isRevoked = (response: CertificateResponse): boolean =>
+    coordinator.ca.revocations.isRevoked(leafOf(response).serial)
+  assert.deepEqual([joined, promoted].map(isRevoked), [false, true])
+  assert.equal(leafOf(await renew(promoted)).identity?.role, 'worker')
+  await assert.rejects(renew(promoted), code('P2P_PKI_REVOKED'))
+})
+
 test('renews a presented certificate only under its own name', async () => {
   const { coordinator, create } = await setUp({ ca: { leafLifetimeMs: 60_000 } })
   const requester = await create()

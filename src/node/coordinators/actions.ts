@@ -1,0 +1,70 @@
+import type { NodeId } from '../../base/identity.ts'
+import type { ArtifactDigest } from '../../deploy/contract/deployment.ts'
+import type { MemberOptions } from '../../storage/etcd/index.ts'
+import type { OperatorFile } from '../trust/state-files.ts'
+import type { PeerAddress, Roster, SharedStore } from './roster.ts'
+import type { SettingDigests } from './shared-settings.ts'
+import type { StoredSeat } from './stored-seat.ts'
+
+type Nothing = Record<string, never>
+
+/** A problem with its fix. `kind` stays the same while the text changes, so that the problem raises one alert. */
+export interface Problem {
+  kind: string
+  text: string
+}
+
+/** What a node reports before it becomes a member. */
+export interface Readiness {
+  settings: SettingDigests
+  wallMs: number
+  etcdVersion?: string
+  /** The addresses at which its etcd member could listen, best first. */
+  peers: PeerAddress[]
+  problems: string[]
+}
+
+/** What a coordinator or voter reports about itself. */
+export interface MemberStatus {
+  settings: SettingDigests
+  wallMs: number
+  etcdVersion?: string
+  hasQuorum: boolean
+  isCandidate: boolean
+  /** Set while it runs the control plane. */
+  leadsTerm?: number
+  problems: Problem[]
+}
+
+/** The actions of `system/coordinate`, with their parameters and results (docs/reference/protocol/coordinators.md). */
+export interface Actions {
+  /** Checks that the node can become a member. Holds its peer port open until `release` or `join`. */
+  inspect: [{ store: SharedStore }, Readiness]
+  /** Dials peer ports. Returns a problem, or null, for each. */
+  reach: [{ peers: PeerAddress[] }, (string | null)[]]
+  release: [Nothing, null]
+  /** Takes a seat. `member` is absent if the node needs no new etcd member. */
+  join: [{ seat: StoredSeat; member?: Omit<MemberOptions, 'bindAddress'> }, null]
+  /** Fetches the roster from the caller and acts on it. With `bundles`, also waits until the missing bundles have been fetched. */
+  sync: [{ bundles?: boolean }, null]
+  status: [Nothing, MemberStatus]
+  fetch: [{ digest: ArtifactDigest }, null]
+  /** Served by the leader. Null while a restored state is unconfirmed. */
+  roster: [Nothing, { roster: Roster; bundles: ArtifactDigest[] } | null]
+  /** Served by the leader: the contents of the calling standby's operator credential file. */
+  operator: [{ current?: string }, Omit<OperatorFile, 'url'>]
+  /** Served by the leader: a revocation list in base64url. */
+  crl: [{ issuer?: string }, string]
+}
+
+export type Action = keyof Actions
+
+/** Runs an action on a node, which may be this node. */
+export type Ask = <A extends Action>(
+  nodeId: NodeId,
+  action: A,
+  params: Actions[A][0],
+  timeoutMs?: number,
+) => Promise<Actions[A][1]>
+
+export type Handlers = { [A in Action]: (params: Actions[A][0], caller: NodeId) => Promise<Actions[A][1]> }

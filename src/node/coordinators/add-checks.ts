@@ -1,0 +1,186 @@
+import { messageOf } from '../../base/errors.ts'
+import type { NodeId } from '../../base/identity.ts'
+import type { NodeRecord } from '../../base/member.ts'
+import { versionProblem } from '../../storage/etcd/index.ts'
+import type { Readiness } from './actions.ts'
+import { type Group, isPresent, refusal, requireControl } from './group.ts'
+import { entryOf, type PeerAddress, type Roster, type RosterEntry, type SharedStore, withEntries } from './roster.ts'
+import { settingDigests, settingsProblem } from './shared-settings.ts'
+import { clockProblem, survey } from './status.ts'
+
+/** etcd's recommended limit. Each further member slows every write. */
+const MEMBERS_MAX = 7
+const CHECK_MS = 20_000
+
+export interface Addition {
+  nodes: readonly NodeId[]
+  voters: readonly NodeId[]
+}
+
+/**
+ * Checks everything that could make an addition fail or harm the cluster. Changes nothing.
+ * @returns the roster entries of the nodes that are not members yet, and of this node if it is the only coordinator
+ * @throws {StorageError} P2P_CLUSTER_REFUSED with all problems
+ */
+export async function checkAddition(group: Group, store: SharedStore, addition: Addition): Promise<Roster> {
+  const { gossip } = group.node
+  const self = group.config.nodeId
+  const roster = group.leadership?.roster ?? []
+  const entry = (nodeId: NodeId, isVoter: boolean): RosterEntry => {
+    const address = gossip.get(nodeId)?.record.addresses[0] ?? ''
+    return { ...entryOf(roster, nodeId), nodeId, isVoter, state: nodeId === self ? 'active' : 'joining', address }
+  }
+  const isDone = ({ nodeId, isVoter }: RosterEntry): boolean => {
+    const present = entryOf(roster, nodeId)
+    const hasRole = isVoter || gossip.get(nodeId)?.record.role !== 'worker'
+    return nodeId === self ? !isVoter : present?.state === 'active' && present.isVoter === isVoter && hasRole
+  }
+  const named = [...addition.nodes.map((id) => entry(id, false)), ...addition.voters.map((id) => entry(id, true))]
+  const joiners = named.filter((one) => !isDone(one))
+  if (joiners.length === 0) return []
+  const entering = roster.length === 0 ? withEntries([entry(self, false)], joiners) : joiners
+  const staying = roster.filter(({ nodeId, state }) => state === 'active' && !entryOf(entering, nodeId))
+  const usable = entering.filter(({ nodeId }) => isPresent(group, nodeId) && isCapable(gossip.get(nodeId)?.record))
+
+  const problems = [
+    ...joiners.flatMap((joiner) => joinerProblem(group, joiner) ?? []),
+    ...releaseProblems(group),
+    ...sizeProblems(store, [...staying, ...entering]),
+    ...placementProblems(group, joiners),
+  ]
+  try {
+    const inspected = await inspectAll(group, store, usable, problems)
+    const peers = store === 'etcd' ? await choosePeers(group, staying, inspected, problems) : undefined
+    if (problems.length > 0) throw refusal(`add ${joiners.map(({ nodeId }) => nodeId).join(', ')}`, problems)
+    return entering.map((one) => {
+      const peer = peers?.get(one.nodeId)
+      return { ...one, ...(peer && { peer }) }
+    })
+  } finally {
+    await Promise.allSettled(usable.map(({ nodeId }) => group.ask(nodeId, 'release', {})))
+  }
+}
+
+function isCapable(record: NodeRecord | undefined): boolean {
+  return record?.services.some(({ name, methods }) => name === 'system' && methods.includes('coordinate')) ?? false
+}
+
+function joinerProblem(group: Group, { nodeId, isVoter }: RosterEntry): string | undefined {
+  const present = entryOf(group.leadership?.roster ?? [], nodeId)
+  if (!group.node.gossip.get(nodeId)) return `${nodeId} is not a node of this cluster. List the nodes with: p2p nodes`
+  if (!isPresent(group, nodeId)) return `${nodeId} is not running. Start it first`
+  if (present?.state === 'leaving')
+    return `${nodeId} is being removed. Finish that first: p2p coordinators remove ${nodeId}`
+  if (isVoter && (nodeId === group.config.nodeId || present?.isVoter === false)) {
+    return `${nodeId} is a coordinator. To make it a voter, remove it first`
+  }
+  return undefined
+}
+
+/** A node of an earlier release would obey a deposed leader, whatever its own role. */
+function releaseProblems(group: Group): string[] {
+  return group.node.gossip
+    .members()
+    .filter(({ record }) => isPresent(group, record.nodeId) && !isCapable(record))
+    .map(
+      ({ record }) => `${record.nodeId} runs an earlier release, which supports only one coordinator. Run: p2p upgrade`,
+    )
+}
+
+function sizeProblems(store: SharedStore, members: Roster): string[] {
+  const voters = members.filter(({ isVoter }) => isVoter).length
+  if (store === 'external-etcd') {
+    return voters > 0 ? ['An external etcd has its own quorum and needs no voter. Omit --voter'] : []
+  }
+  if (members.length === 2) {
+    return [
+      'Two members tolerate no failure, because etcd needs a majority. Name a third node, which may be a small one: --voter NODE',
+    ]
+  }
+  if (members.length > MEMBERS_MAX) return [`There would be ${members.length} members, but the limit is ${MEMBERS_MAX}`]
+  return members.length - voters < 2 ? ['Voters never lead, so nobody could take over. Name a second coordinator'] : []
+}
+
+function placementProblems(group: Group, joiners: Roster): string[] {
+  const { deployments } = requireControl(group).plane.deployments.admin
+  return deployments.list().flatMap(({ deployment: { service, placement }, instances }) => {
+    if (placement.labels.role !== 'worker') return []
+    const hosts = joiners.filter(({ nodeId, isVoter }) => !isVoter && instances.some((one) => one.nodeId === nodeId))
+    return hosts.map(
+      ({ nodeId }) =>
+        `${service} is placed with the label role=worker and would have to leave ${nodeId}. Deploy it with another label first`,
+    )
+  })
+}
+
+/** Collects the problems that each new member finds on its own machine, and those of the current members. */
+async function inspectAll(
+  group: Group,
+  store: SharedStore,
+  entering: Roster,
+  problems: string[],
+): Promise<Map<NodeId, Readiness>> {
+  const { config, clock } = group
+  const members = (await survey(group)).filter(({ state }) => state === 'active')
+  for (const { nodeId, status, problems: own } of members) {
+    if (!status?.hasQuorum) problems.push(...own.map(({ text }) => `${nodeId}: ${text}`))
+  }
+  const versions = members.flatMap(({ status }) => status?.etcdVersion ?? [])
+  const inspected = new Map<NodeId, Readiness>()
+  // This node goes first, because the first member determines the etcd cluster's version.
+  const isSelf = ({ nodeId }: RosterEntry): number => Number(nodeId === config.nodeId)
+  for (const { nodeId, isVoter } of entering.toSorted((a, b) => isSelf(b) - isSelf(a))) {
+    try {
+      const ready = await group.ask(nodeId, 'inspect', { store }, CHECK_MS)
+      const { etcdVersion } = ready
+      const found = [
+        ...ready.problems,
+        isVoter ? undefined : settingsProblem(ready.settings, settingDigests(config), config.nodeId),
+        clockProblem(ready.wallMs, clock.wallMs(), config.nodeId),
+        store === 'etcd' && etcdVersion !== undefined ? versionProblem(etcdVersion, versions) : undefined,
+      ]
+      problems.push(...found.flatMap((text) => (text === undefined ? [] : `${nodeId}: ${text}`)))
+      if (etcdVersion !== undefined) versions.push(etcdVersion)
+      if (ready.peers.length > 0) inspected.set(nodeId, ready)
+    } catch (error) {
+      problems.push(`${nodeId}: ${messageOf(error)}`)
+    }
+  }
+  return inspected
+}
+
+/** Finds, for each new member, the best address that every other member can dial. etcd's peers cannot use relays. */
+async function choosePeers(
+  group: Group,
+  staying: Roster,
+  inspected: ReadonlyMap<NodeId, Readiness>,
+  problems: string[],
+): Promise<Map<NodeId, PeerAddress>> {
+  const offers = [
+    ...staying.flatMap(({ nodeId, peer }) => (peer && isPresent(group, nodeId) ? [{ nodeId, peers: [peer] }] : [])),
+    ...[...inspected].map(([nodeId, { peers }]) => ({ nodeId, peers })),
+  ]
+  const chosen = new Map<NodeId, PeerAddress>()
+  const choose = async ({ nodeId, peers }: (typeof offers)[number]): Promise<void> => {
+    const others = offers.filter((other) => other.nodeId !== nodeId)
+    // An address that two machines share, such as that of a container bridge, leads each of them to itself.
+    const own = peers.filter(
+      ({ host, port }) => !others.some((other) => other.peers.some((one) => one.host === host && one.port === port)),
+    )
+    const results = await Promise.all(
+      others.map(({ nodeId: from }) =>
+        group.ask(from, 'reach', { peers: own }, CHECK_MS).catch((error: unknown) => own.map(() => messageOf(error))),
+      ),
+    )
+    const peer = own.find((_, index) => results.every((result) => result[index] === null))
+    if (peer) return void chosen.set(nodeId, peer)
+    if (own.length === 0) problems.push(`${nodeId} has no address of its own. Set advertise_address or etcd_peer_port`)
+    for (const [index, [problem]] of results.entries()) {
+      if (!problem) continue
+      const from = others[index]?.nodeId
+      problems.push(`${from} cannot reach ${nodeId}: ${problem}. Behind NAT, forward the port or use a VPN`)
+    }
+  }
+  await Promise.all(offers.map(choose))
+  return chosen
+}

@@ -1,0 +1,300 @@
+import { once } from 'node:events'
+import type { ChangedCoordinators, Coordinators } from '../../api/types.ts'
+import { assert } from '../../base/assert.ts'
+import { fromBase64Url } from '../../base/bytes.ts'
+import { getJson } from '../../base/control-store.ts'
+import { codeOf, messageOf, RpcError, StorageError } from '../../base/errors.ts'
+import type { NodeId, Principal } from '../../base/identity.ts'
+import { leaderOf, mayLead } from '../../base/leader.ts'
+import { SerialQueue } from '../../base/serial-queue.ts'
+import { delay, isoTime } from '../../base/time.ts'
+import { contextOfNode } from '../../deploy/index.ts'
+import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
+import {
+  dropClusterEntries,
+  type EtcdNeeds,
+  type Keyspace,
+  type Term as ElectedTerm,
+  writeClusterBackup,
+} from '../../storage/etcd/index.ts'
+import type { AttentionItem } from '../../telemetry/contract/dashboard-schemas.ts'
+import type { BuiltNode } from '../build-services.ts'
+import type { Control } from '../control/control.ts'
+import { closableStore } from '../control/term.ts'
+import type { NodeStorage } from '../open-storage.ts'
+import type { NodeOptions } from '../options.ts'
+import type { Action, Actions, Ask } from './actions.ts'
+import { addCoordinators } from './add.ts'
+import type { Addition } from './add-checks.ts'
+import { replicateBundle } from './bundle-mirror.ts'
+import { type Group, requireLeadership } from './group.ts'
+import { Leadership } from './leadership.ts'
+import { MemberActions } from './member-actions.ts'
+import { finishRemoval, removeCoordinators } from './remove.ts'
+import { retireFormerCoordinators } from './retire.ts'
+import { canLead, entryOf, JOIN_KEY, type Roster, ROSTER_KEY } from './roster.ts'
+import { Seat } from './seat.ts'
+import { coordinatorsView, survey } from './status.ts'
+
+/** How often a member asks for the roster, and how often the leader checks the members. */
+const ROUND_MS = 3_000
+/** Pause after the leader has failed to finish a change. Moving to the vault interrupts control, so it is not retried in every round. */
+const RETRY_MS = 30_000
+const CALL_MS = 5_000
+const CRL_CACHE_MS = 10_000
+
+/** The actions that only the leader may ask for. */
+const ORDERS: ReadonlySet<Action> = new Set(['inspect', 'reach', 'release', 'join', 'sync'])
+
+/** Everything that a node does as one of several coordinators. A node loads this module only once it is involved. */
+export class Coordination {
+  readonly #storage: NodeStorage
+  readonly #control: Control
+  readonly #options: NodeOptions
+  readonly #needs: EtcdNeeds
+  readonly #seat: Seat
+  readonly #stopped = new AbortController()
+  /** Changes to the roster run one at a time. */
+  readonly #changes = new SerialQueue()
+  readonly #lists = new Map<string | undefined, { der: Uint8Array; atMs: number }>()
+  /** Set once the node has joined its cluster. */
+  #joined: { group: Group; actions: MemberActions } | undefined
+  #isCertified = (): boolean => true
+  #leadership: Leadership | undefined
+  #problems: AttentionItem[] = []
+  #rounds: Promise<void> | undefined
+  #retryAtMs = 0
+
+  constructor(storage: NodeStorage, control: Control, options: NodeOptions) {
+    this.#storage = storage
+    this.#control = control
+    this.#options = options
+    this.#needs = { clock, files, random, log: options.log.child('Coordinators') }
+    this.#seat = new Seat(
+      {
+        ...this.#needs,
+        storage,
+        isCertified: () => this.#isCertified(),
+        lead: (term, keyspace) => this.#lead(term, keyspace),
+      },
+      options,
+    )
+  }
+
+  /** Why this node cannot take part in elections. */
+  get obstacle(): string | undefined {
+    return this.#seat.problem
+  }
+
+  /** Starts etcd and stands in elections, if the node has a seat. The node needs no certificate for this. */
+  async start(): Promise<void> {
+    const { vault, rootKeyEntry, hasSeat } = this.#storage
+    // An interrupted move leaves entries behind. They are never read, so a full disk need not stop the node.
+    if (hasSeat) await dropClusterEntries(vault.store, rootKeyEntry).catch(() => {})
+    await this.#seat.load()
+  }
+
+  /** Makes the candidacy depend on the node's certificate. Call this again whenever the result of `isCertified` may have changed. */
+  certified(isCertified: () => boolean): void {
+    this.#isCertified = isCertified
+    void this.#seat.updateCandidacy()
+  }
+
+  /** Call this once gossip has started. */
+  joined(node: BuiltNode): void {
+    const leadership = (): Leadership | undefined => this.#leadership
+    const group: Group = {
+      ...this.#needs,
+      config: this.#options.config,
+      node,
+      seat: this.#seat,
+      ask: this.#ask,
+      signal: this.#stopped.signal,
+      get leadership() {
+        return leadership()
+      },
+    }
+    this.#joined = { group, actions: new MemberActions(group) }
+    this.#rounds = this.#runRounds()
+  }
+
+  /** Ends any change in progress and hands over to another coordinator. The etcd member keeps its vote until {@link stop}. */
+  async withdraw(): Promise<void> {
+    this.#stopped.abort(new StorageError('P2P_CLUSTER_NO_LEADER', 'The node is stopping'))
+    await this.#seat.withdraw()
+  }
+
+  async stop(): Promise<void> {
+    await this.withdraw()
+    await Promise.all([this.#rounds, this.#changes.settled, this.#joined?.actions.stop()])
+    await this.#seat.disconnect()
+  }
+
+  view(): Promise<Coordinators> {
+    return coordinatorsView(this.#active.group)
+  }
+
+  add(addition: Addition): Promise<ChangedCoordinators> {
+    return this.#changes.run(() => addCoordinators(this.#active.group, addition))
+  }
+
+  remove({ nodes }: { nodes: readonly NodeId[] }): Promise<ChangedCoordinators> {
+    return this.#changes.run(() => removeCoordinators(this.#active.group, nodes))
+  }
+
+  /** Serves `system/coordinate`. @throws {RpcError} P2P_RPC_ACCESS_DENIED, P2P_RPC_INVALID_PARAMS */
+  async serve(name: string, params: unknown, caller: Extract<Principal, { kind: 'node' }>): Promise<unknown> {
+    const { group, actions } = this.#active
+    if (!Object.hasOwn(actions.handlers, name)) throw new RpcError('P2P_RPC_INVALID_PARAMS', `Unknown action "${name}"`)
+    const action = name as Action
+    const isCoordinator = caller.role === 'coordinator'
+    const isAllowed = ORDERS.has(action)
+      ? isCoordinator && mayLead(group.node.gossip, caller.nodeId)
+      : isCoordinator || action === 'roster'
+    if (!isAllowed) throw new RpcError('P2P_RPC_ACCESS_DENIED', `${caller.nodeId} is not the leader`)
+    const result = await actions.handlers[action](params as never, caller.nodeId)
+    const listed = action === 'roster' && !isCoordinator && (result as Actions['roster'][1])
+    return listed ? { ...listed, bundles: [] } : result
+  }
+
+  /** Returns the leader's revocation list or, while there is no leader, the last one that this node has seen. */
+  async revocationList(issuer: string | undefined): Promise<Uint8Array | undefined> {
+    const cached = this.#lists.get(issuer)
+    const leader = this.#joined && leaderOf(this.#joined.group.node.gossip)?.record.nodeId
+    if (leader === undefined || (cached && clock.nowMs() - cached.atMs < CRL_CACHE_MS)) return cached?.der
+    try {
+      const der = fromBase64Url(await this.#ask(leader, 'crl', issuer === undefined ? {} : { issuer }))
+      this.#lists.set(issuer, { der, atMs: clock.nowMs() })
+      return der
+    } catch (error) {
+      if (codeOf(error) === 'P2P_PKI_REQUEST_UNKNOWN') throw error
+      return cached?.der
+    }
+  }
+
+  get #active(): { group: Group; actions: MemberActions } {
+    if (this.#joined) return this.#joined
+    throw new RpcError('P2P_HTTP_STARTING', 'The node is starting')
+  }
+
+  readonly #ask: Ask = async (nodeId, action, params, timeoutMs = CALL_MS) => {
+    const { group, actions } = this.#active
+    const { identity, services } = group.node
+    if (nodeId === identity.nodeId) return actions.handlers[action](params, nodeId)
+    const context = contextOfNode(group, identity, 'system', timeoutMs, group.signal)
+    return (await services.call('system/coordinate', { action, params }, context, nodeId)) as never
+  }
+
+  /** Runs the control plane for one term. Returning early resigns. */
+  async #lead(term: ElectedTerm, keyspace: Keyspace): Promise<void> {
+    const { config } = this.#options
+    const { unlock, rootKeyEntry } = this.#storage
+    const roster = await getJson<Roster>(term.store, ROSTER_KEY)
+    assert(roster, 'the roster must be moved into etcd with the state')
+    await this.#seat.noteRoster(roster)
+    // The roster in the vault may be out of date, for example if the node was removed while it was down.
+    if (!canLead(entryOf(roster, config.nodeId))) return void this.#seat.updateCandidacy()
+    const leadership = new Leadership(term, roster)
+    const failure = Promise.withResolvers<unknown>()
+    const joinKey = (await term.store.get(JOIN_KEY))?.value
+    this.#leadership = leadership
+    try {
+      await this.#control.lead({
+        ...closableStore(term.store),
+        number: term.number,
+        onFailure: failure.resolve,
+        backup: async (targetPath) => {
+          const options = { vaultPath: config.storagePath, unlock, targetPath, rootKeyEntry }
+          return (await writeClusterBackup(this.#needs, keyspace, options)).entries
+        },
+        group: {
+          joinKey,
+          isCurrent: () => term.isCurrent(),
+          has: (nodeId) => entryOf(leadership.roster, nodeId) !== undefined,
+          standbyAddresses: () =>
+            leadership.roster.filter((one) => canLead(one) && one.nodeId !== config.nodeId).map((one) => one.address),
+          roleOf: (nodeId, current) => leadership.roleOf(nodeId, current),
+          replicate: (digest) => replicateBundle(this.#active.group, digest),
+          prepareRestart: (nodeId) => this.#prepareRestart(nodeId),
+          problems: () => this.#problems,
+        },
+      })
+      const ended = term.signal.aborted ? Promise.resolve() : once(term.signal, 'abort').then(() => {})
+      const error = await Promise.race([failure.promise, ended])
+      if (error !== undefined) throw error
+    } finally {
+      await this.#control.stepDown()
+      this.#leadership = undefined
+      this.#problems = []
+    }
+  }
+
+  /** An upgrade restarts a member only while all others are healthy, and restarts the leader only after it has handed over. */
+  async #prepareRestart(nodeId: NodeId): Promise<void> {
+    const { group } = this.#active
+    const { roster, term } = requireLeadership(group)
+    if (!entryOf(roster, nodeId)) return
+    const others = (await survey(group)).filter((member) => member.state === 'active' && member.nodeId !== nodeId)
+    const unhealthy = others.find(({ isHealthy }) => !isHealthy)
+    if (unhealthy) {
+      group.log.warning('Upgrade is waiting for a coordinator to recover', { node: unhealthy.nodeId, next: nodeId })
+      throw new StorageError('P2P_CLUSTER_ETCD_UNAVAILABLE', `${unhealthy.nodeId} is not healthy`)
+    }
+    const successor = nodeId === group.config.nodeId && others.find(canLead)
+    if (!successor) return
+    await term.resign('this node is about to be upgraded', successor.nodeId)
+    throw term.signal.reason
+  }
+
+  /** Never rejects. */
+  async #runRounds(): Promise<void> {
+    const { group, actions } = this.#active
+    const { signal, log, node } = group
+    while (!signal.aborted) {
+      const leader = leaderOf(node.gossip)?.record.nodeId
+      try {
+        if (this.#control.serving) await this.#leaderRound(group, actions)
+        else if (leader !== undefined && leader !== node.identity.nodeId) await actions.sync(leader)
+      } catch (error) {
+        log.debug('Failed to synchronise with the other coordinators', { reason: messageOf(error) })
+      }
+      await this.#seat.updateCandidacy()
+      await delay(clock, ROUND_MS, signal).catch(() => {})
+    }
+  }
+
+  /** Finishes interrupted removals, fetches missing bundles and turns the members' problems into alerts. */
+  async #leaderRound(group: Group, actions: MemberActions): Promise<void> {
+    // The survey waits for a running change, whose intermediate states are no problems.
+    await this.#changes.run(async () => {
+      if (clock.nowMs() < this.#retryAtMs || !this.#control.serving) return
+      try {
+        if (this.#leadership?.roster.some(({ state }) => state === 'leaving')) await finishRemoval(group)
+        await retireFormerCoordinators(group)
+      } catch (error) {
+        if (this.#control.serving) this.#retryAtMs = clock.nowMs() + RETRY_MS
+        if (!group.signal.aborted)
+          group.log.warning('Failed to finish removing a coordinator', { reason: messageOf(error) })
+      }
+    })
+    const plane = this.#control.serving
+    if (!plane || !this.#leadership) return
+    actions.mirror.want(await plane.deployments.bundles())
+    const members = await survey(group)
+    if (plane !== this.#control.serving) return
+    const since = new Map(this.#problems.map((item) => [item.id, item.since]))
+    this.#problems = members.flatMap(({ nodeId, problems, isHealthy }) =>
+      problems.map(({ kind, text }) => {
+        const id = `coordinators/${nodeId}/${kind}`
+        return {
+          id,
+          severity: isHealthy ? 'warning' : 'error',
+          title: `Coordinator ${nodeId} ${isHealthy ? 'needs attention' : 'cannot take over'}`,
+          detail: text,
+          node_id: nodeId,
+          since: since.get(id) ?? isoTime(clock.wallMs()),
+        }
+      }),
+    )
+  }
+}

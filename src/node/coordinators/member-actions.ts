@@ -1,0 +1,167 @@
+import { toBase64Url } from '../../base/bytes.ts'
+import { getJson } from '../../base/control-store.ts'
+import { messageOf, RpcError } from '../../base/errors.ts'
+import type { NodeId } from '../../base/identity.ts'
+import { SerialQueue } from '../../base/serial-queue.ts'
+import type { Timer } from '../../base/time.ts'
+import { checkExternalEtcd, findEtcd, holdPeerPort, peerPortProblem } from '../../storage/etcd/index.ts'
+import { parseHostPort } from '../../transport/index.ts'
+import { readOperatorFile, removeCoordinatorFiles, writeOperatorFile } from '../trust/state-files.ts'
+import type { Actions, Handlers, Readiness } from './actions.ts'
+import { BundleMirror } from './bundle-mirror.ts'
+import { type Group, requireControl } from './group.ts'
+import { canLead, entryOf, type PeerAddress, type Roster, ROSTER_KEY, type SharedStore } from './roster.ts'
+import { settingDigests } from './shared-settings.ts'
+import { ownStatus } from './status.ts'
+import { connectToEtcd } from './stored-seat.ts'
+
+/** The default peer port is the node's port plus this. */
+const PEER_PORT_OFFSET = 100
+const PEER_ADDRESSES_MAX = 4
+/** The peer port is freed after this long, even if the leader that asked for it has failed. */
+const HOLD_MS = 180_000
+
+/** Performs the actions that other coordinators ask of this node, and keeps this node in line with the leader's roster. */
+export class MemberActions {
+  readonly mirror: BundleMirror
+  readonly #group: Group
+  /** A roster that was requested before a `join` must not be applied after it. */
+  readonly #turns = new SerialQueue()
+  #held: { release: () => Promise<void>; timer: Timer } | undefined
+  /** The roots and the URL for which the operator credential file was last written. */
+  #operatorFileFor = ''
+
+  constructor(group: Group) {
+    this.#group = group
+    this.mirror = new BundleMirror(group)
+  }
+
+  readonly handlers: Handlers = {
+    inspect: ({ store }) => this.#turns.run(() => this.#inspect(store)),
+    reach: ({ peers }) =>
+      Promise.all(peers.map(async ({ host, port }) => (await peerPortProblem(this.#group, host, port)) ?? null)),
+    release: () => this.#turns.run(() => this.#releasePort()).then(() => null),
+    join: (params) => this.#turns.run(() => this.#join(params)).then(() => null),
+    sync: async ({ bundles }, leader) => {
+      await this.sync(leader)
+      if (bundles) await this.mirror.settled
+      return null
+    },
+    status: () => ownStatus(this.#group),
+    fetch: () => Promise.reject(new RpcError('P2P_CLUSTER_REFUSED', 'This release cannot copy bundles')),
+    roster: () => this.#roster(),
+    operator: async ({ current }, caller) => {
+      const { ca, tokenIssuer } = requireControl(this.#group).authority
+      if (!canLead(entryOf(this.#group.leadership?.roster ?? [], caller))) {
+        throw new RpcError('P2P_RPC_ACCESS_DENIED', `${caller} is not a standby`)
+      }
+      const { cluster, ca_certificate } = ca.trust
+      return { cluster, ca_certificate, credential: await tokenIssuer.ensureOperatorCredential(current, caller) }
+    },
+    crl: async ({ issuer }) => toBase64Url(await requireControl(this.#group).authority.ca.crl(issuer)),
+  }
+
+  /** Fetches the leader's roster. A node that is no longer in it gives up its seat and its coordinator's certificate. */
+  sync(leader: NodeId): Promise<void> {
+    const { seat, config, node, ask, log, files } = this.#group
+    return this.#turns.run(async () => {
+      const response = seat.stored && !node.control.term ? await ask(leader, 'roster', {}) : null
+      if (!response) return
+      const entry = entryOf(response.roster, config.nodeId)
+      if (!entry) {
+        await seat.release('worker')
+        await seat.discard()
+        log.info('Removed from the coordinators; continuing as a worker')
+        if (node.identity.role === 'coordinator') node.trust.credentials.renewNow()
+        this.#operatorFileFor = ''
+        return removeCoordinatorFiles(files, config.stateDirectory)
+      }
+      await seat.noteRoster(response.roster)
+      await seat.updateCandidacy()
+      if (node.identity.role !== 'coordinator') return
+      this.mirror.want(response.bundles)
+      if (canLead(entry)) await this.#writeOperatorFile(leader)
+    })
+  }
+
+  async stop(): Promise<void> {
+    await this.#turns.run(() => this.#releasePort())
+    await this.mirror.settled
+  }
+
+  async #roster(): Promise<Actions['roster'][1]> {
+    const { plane, authority } = requireControl(this.#group)
+    const { leadership } = this.#group
+    // Members delete their etcd data in response, and that data may be newer than a restored state.
+    if (authority.recovery.pendingSinceMs !== undefined && !leadership) return null
+    // Read from etcd rather than from memory, so that a deposed leader cannot answer.
+    const roster = leadership ? await getJson<Roster>(leadership.term.store, ROSTER_KEY) : []
+    return roster ? { roster, bundles: await plane.deployments.bundles() } : null
+  }
+
+  async #inspect(store: SharedStore): Promise<Readiness> {
+    const { config, clock } = this.#group
+    const problems: string[] = []
+    const attempt = <T>(check: () => Promise<T>): Promise<T | undefined> =>
+      check().catch((error: unknown) => void problems.push(messageOf(error)))
+    const etcdVersion = await attempt(() => this.#etcdVersion(store))
+    const peers = store === 'etcd' ? await attempt(() => this.#openPeerPort()) : undefined
+    return {
+      settings: settingDigests(config),
+      wallMs: clock.wallMs(),
+      ...(etcdVersion !== undefined && { etcdVersion }),
+      peers: peers ?? [],
+      problems,
+    }
+  }
+
+  async #etcdVersion(store: SharedStore): Promise<string | undefined> {
+    const { config } = this.#group
+    if (store === 'etcd') return (await findEtcd(config.etcd.path)).version
+    // The leader reports missing endpoints as a difference in the configuration.
+    if (config.etcd.endpoints.length === 0) return undefined
+    const client = connectToEtcd(this.#group, store, config)
+    return checkExternalEtcd(client).finally(() => client.close())
+  }
+
+  async #openPeerPort(): Promise<PeerAddress[]> {
+    const { config, node, seat, clock, leadership } = this.#group
+    await this.#releasePort()
+    // After an interrupted `add`, the member is already listening, and etcd has recorded its address.
+    const own = entryOf(leadership?.roster ?? seat.stored?.roster ?? [], config.nodeId)?.peer
+    if (own && seat.member) return [own]
+    const port = config.etcd.peerPort ?? node.transport.address().port + PEER_PORT_OFFSET
+    const release = await holdPeerPort(port, config.bindAddress)
+    this.#held = { release, timer: clock.after(HOLD_MS, () => void this.#releasePort()) }
+    const hosts = new Set(node.gossip.self().record.addresses.flatMap((one) => parseHostPort(one)?.host ?? []))
+    return [...hosts].slice(0, PEER_ADDRESSES_MAX).map((host) => ({ host, port }))
+  }
+
+  async #releasePort(): Promise<void> {
+    const held = this.#held
+    this.#held = undefined
+    held?.timer.cancel()
+    await held?.release()
+  }
+
+  async #join({ seat: offered, member }: Actions['join'][0]): Promise<void> {
+    const { seat, node } = this.#group
+    if (node.control.term) throw new RpcError('P2P_CLUSTER_REFUSED', 'It is leading a cluster of its own')
+    await this.#releasePort()
+    // The seat is stored first, so that a member that has a vote in etcd always starts again after a crash.
+    await seat.take(offered)
+    await seat.updateCandidacy()
+    await seat.connect(offered.store, member)
+  }
+
+  async #writeOperatorFile(leader: NodeId): Promise<void> {
+    const { node, config, files, ask } = this.#group
+    const url = node.url()
+    const wanted = `${node.trust.credentials.trust().roots.join()} ${url}`
+    if (wanted === this.#operatorFileFor) return
+    const current = (await readOperatorFile(files, config.stateDirectory))?.credential
+    const content = await ask(leader, 'operator', current === undefined ? {} : { current })
+    await writeOperatorFile(files, config.stateDirectory, { url, ...content })
+    this.#operatorFileFor = wanted
+  }
+}

@@ -1,0 +1,119 @@
+import type { ChangedCoordinators } from '../../api/types.ts'
+import { messageOf, StorageError } from '../../base/errors.ts'
+import type { NodeId } from '../../base/identity.ts'
+import { clearKeyspace, dropClusterEntries, moveOut, removeMember } from '../../storage/etcd/index.ts'
+import { type Group, isPresent, refusal, requireControl, requireLeadership, waitUntil } from './group.ts'
+import { retireFormerCoordinators } from './retire.ts'
+import { canLead, entryOf, quorumOf } from './roster.ts'
+import { coordinatorsView, survey, type SurveyedMember } from './status.ts'
+
+const START_MS = 30_000
+
+/**
+ * Makes coordinators or voters plain workers. The intent is stored first, so that any leader finishes the change.
+ * @throws {StorageError} P2P_CLUSTER_REFUSED; P2P_CLUSTER_NO_LEADER after this node has handed over to the leader that will finish the change
+ */
+export async function removeCoordinators(group: Group, nodes: readonly NodeId[]): Promise<ChangedCoordinators> {
+  const self = group.config.nodeId
+  const { ca } = requireControl(group).authority
+  const members = await survey(group)
+  const staying = members.filter(({ nodeId, state }) => state !== 'leaving' && !nodes.includes(nodeId))
+  const successor = staying.find((member) => canLead(member) && member.isHealthy)
+  const problems = nodes
+    .filter((nodeId) => !ca.holder(nodeId) && !entryOf(members, nodeId))
+    .map((nodeId) => `${nodeId} is not a node of this cluster. List the coordinators with: p2p coordinators`)
+  if (nodes.includes(self) && !successor) {
+    problems.push('No healthy coordinator would remain to lead. Add or start another coordinator first')
+  } else if (group.seat.member) problems.push(...quorumProblems(staying))
+  if (problems.length > 0) throw refusal(`remove ${nodes.join(', ')}`, problems)
+
+  if (group.seat.stored) {
+    const leadership = requireLeadership(group)
+    await leadership.save(
+      leadership.roster.map((one) => (nodes.includes(one.nodeId) ? { ...one, state: 'leaving' } : one)),
+    )
+    if (nodes.includes(self)) {
+      await leadership.term.resign('this node is being removed', successor?.nodeId)
+      await group.seat.noteRoster(leadership.roster)
+      const message = `${self} has handed over to ${successor?.nodeId}, which is finishing the removal. Repeat the request to wait for it`
+      throw new StorageError('P2P_CLUSTER_NO_LEADER', message)
+    }
+    await finishRemoval(group)
+  }
+  await retireFormerCoordinators(group)
+  const view = await coordinatorsView(group)
+  const notes = nodes
+    .filter((nodeId) => !isPresent(group, nodeId))
+    .map(
+      (nodeId) =>
+        `${nodeId} is not running. It becomes a worker when it starts. If it is gone for good, run: p2p nodes remove ${nodeId}`,
+    )
+  if (view.store === 'etcd' && view.coordinators.length === 2) {
+    notes.push('Two members remain, and neither may fail. Add a third, or remove one of them')
+  }
+  return { ...view, notes }
+}
+
+/** Takes the leaving members out of etcd and out of the roster. Each gives up its seat once it sees that. */
+export async function finishRemoval(group: Group): Promise<void> {
+  const { seat, log } = group
+  const leadership = requireLeadership(group)
+  const { roster, term } = leadership
+  // Members that are down go first, because removing a running member first could cost the quorum.
+  const leaving = roster
+    .filter(({ state }) => state === 'leaving')
+    .sort((a, b) => Number(isPresent(group, a.nodeId)) - Number(isPresent(group, b.nodeId)))
+  const tell = async (nodeId: NodeId): Promise<void> => {
+    log.info('Coordinator removed', { node: nodeId })
+    // A member that misses this call finds out when it next asks for the roster.
+    if (isPresent(group, nodeId)) await group.ask(nodeId, 'sync', {}).catch(() => {})
+  }
+  if (roster.length - leaving.length === 1) {
+    await moveToVault(group)
+    await Promise.all(leaving.map(({ nodeId }) => tell(nodeId)))
+    return
+  }
+  for (const { nodeId } of leaving) {
+    if (seat.member) await removeMember(group, seat.member.client, nodeId, term.signal)
+    await leadership.save(leadership.roster.filter((entry) => entry.nodeId !== nodeId))
+    await seat.noteRoster(leadership.roster)
+    await tell(nodeId)
+  }
+}
+
+function quorumProblems(staying: readonly SurveyedMember[]): string[] {
+  const voting = staying.filter(({ state }) => state === 'active')
+  const down = voting.filter(({ status }) => !status?.hasQuorum).map(({ nodeId }) => nodeId)
+  if (staying.length === 1 || voting.length - down.length >= quorumOf(voting.length)) return []
+  return [`The remaining members would have no quorum without ${down.join(', ')}. Start or remove those first`]
+}
+
+/**
+ * Copies the cluster's state into this node's vault and leads from there. All other members are stored as leaving and can never lead again,
+ * so nothing is written to etcd once this node has resigned.
+ */
+async function moveToVault(group: Group): Promise<void> {
+  const { seat, node, log } = group
+  const { vault, unlock, rootKeyEntry, control } = node
+  const { keyspace, stored } = seat
+  if (!keyspace || !stored) return
+  const standAgain = await seat.withdraw()
+  try {
+    await moveOut(group, keyspace, { vault, unlock, rootKeyEntry })
+    await seat.release('coordinator')
+  } catch (error) {
+    await dropClusterEntries(vault.store, rootKeyEntry).catch(() => {})
+    await standAgain()
+    await waitUntil(group, START_MS, () => control.serving !== undefined)
+    throw error
+  }
+  log.info('Cluster state moved to the vault')
+  await standAgain()
+  await control.leadAlone()
+  if (stored.store === 'external-etcd') {
+    await clearKeyspace(keyspace).catch((error: unknown) => {
+      log.warning('Failed to delete keys from etcd', { prefix: `/p2p/${stored.cluster}/`, reason: messageOf(error) })
+    })
+  }
+  await seat.discard()
+}

@@ -1,0 +1,165 @@
+import type { Component } from '../../base/component.ts'
+import { getJson, jsonValue, type Operation } from '../../base/control-store.ts'
+import { messageOf } from '../../base/errors.ts'
+import type { NodeRole } from '../../base/identity.ts'
+import { SerialQueue } from '../../base/serial-queue.ts'
+import {
+  createElection,
+  createEtcdMember,
+  type Election,
+  type EtcdClient,
+  type EtcdMember,
+  type EtcdNeeds,
+  type Keyspace,
+  type MemberOptions,
+  prepareMember,
+  type Term as ElectedTerm,
+} from '../../storage/etcd/index.ts'
+import { SEAT_KEY, storeRole } from '../control/stored-role.ts'
+import type { NodeStorage } from '../open-storage.ts'
+import type { NodeOptions } from '../options.ts'
+import { identityOptions } from '../trust/identity-options.ts'
+import { canLead, entryOf, type Roster, type SharedStore } from './roster.ts'
+import { connectToEtcd, etcdDirectory, keyspaceOf, type StoredSeat } from './stored-seat.ts'
+
+export interface SeatNeeds extends EtcdNeeds {
+  storage: NodeStorage
+  /** Whether the node's certificate allows it to lead. */
+  isCertified: () => boolean
+  lead: (term: ElectedTerm, keyspace: Keyspace) => Promise<void>
+}
+
+/** This node's place among several coordinators: its etcd member or client, and its candidacy in elections. */
+export class Seat {
+  /** Undefined while the node is a worker or the only coordinator. */
+  stored: StoredSeat | undefined
+  member: (EtcdMember & Component) | undefined
+  client: EtcdClient | undefined
+  election: (Election & Component) | undefined
+  readonly #needs: SeatNeeds
+  readonly #options: NodeOptions
+  readonly #turns = new SerialQueue()
+  #withdrawals = 0
+  #connectProblem: string | undefined
+
+  constructor(needs: SeatNeeds, options: NodeOptions) {
+    this.#needs = needs
+    this.#options = options
+  }
+
+  /** Why this node cannot use etcd, with the fix. */
+  get problem(): string | undefined {
+    return this.#connectProblem ?? this.member?.problem ?? this.election?.problem
+  }
+
+  get keyspace(): Keyspace | undefined {
+    return this.stored && this.client && keyspaceOf(this.stored, this.client)
+  }
+
+  /** Resumes the seat in the vault, if there is one. Does not wait for etcd. */
+  async load(): Promise<void> {
+    this.stored = await getJson<StoredSeat>(this.#needs.storage.vault.store, SEAT_KEY)
+    if (!this.stored) return
+    await this.connect(this.stored.store).catch((error: unknown) => {
+      this.#connectProblem = messageOf(error)
+      this.#needs.log.error('Cannot use etcd', { reason: this.#connectProblem })
+    })
+    await this.updateCandidacy()
+  }
+
+  /** Starts the etcd member, or creates the client of an external etcd. @param fresh replaces the member and all its data */
+  connect(store: SharedStore, fresh?: Omit<MemberOptions, 'bindAddress'>): Promise<EtcdClient> {
+    const { config, signal } = this.#options
+    return this.#turns.run(async () => {
+      signal.throwIfAborted()
+      // The member may be needed for the quorum, so it keeps running unless it is replaced.
+      if (this.member && store === 'etcd' && !fresh) return this.member.client
+      await this.#disconnect()
+      if (store === 'external-etcd') return (this.client = connectToEtcd(this.#needs, store, config))
+      const directory = etcdDirectory(config)
+      if (fresh) await prepareMember(this.#needs, directory, { ...fresh, bindAddress: config.bindAddress })
+      this.member = createEtcdMember(this.#needs, { directory, etcdPath: config.etcd.path })
+      await this.member.start(signal)
+      return (this.client = this.member.client)
+    })
+  }
+
+  /** Stops the etcd member and the candidacy. The data stays. */
+  disconnect(): Promise<void> {
+    return this.#turns.run(() => this.#disconnect())
+  }
+
+  /** Stores the seat. From then on, the node never uses its vault for the cluster's state. */
+  async take(seat: StoredSeat): Promise<void> {
+    const role = seat.dataKey === undefined ? 'worker' : 'coordinator'
+    await this.#commit({ type: 'put', key: SEAT_KEY, value: jsonValue(seat) }, role)
+    this.stored = seat
+  }
+
+  /** Deletes the stored seat. @param role `coordinator` only if the vault now holds the cluster's state */
+  async release(role: NodeRole): Promise<void> {
+    await this.#commit({ type: 'delete', key: SEAT_KEY }, role)
+    this.stored = undefined
+  }
+
+  /** Stops the etcd member of a node that has no seat, and deletes its data. */
+  async discard(): Promise<void> {
+    await this.disconnect()
+    await this.#needs.files.removeTree(etcdDirectory(this.#options.config))
+  }
+
+  async noteRoster(roster: Roster): Promise<void> {
+    const { stored } = this
+    if (!stored || JSON.stringify(roster) === JSON.stringify(stored.roster)) return
+    this.stored = { ...stored, roster }
+    const operations: Operation[] = [{ type: 'put', key: SEAT_KEY, value: jsonValue(this.stored) }]
+    // The roster in etcd is authoritative, so a full disk must not stop the node from following it.
+    await this.#needs.storage.vault.store.transact({ operations }).catch((error: unknown) => {
+      this.#needs.log.warning('Failed to save the list of coordinators', { reason: messageOf(error) })
+    })
+  }
+
+  /** Stands in elections if, and only if, this node may lead. Must not be awaited during this node's own term. */
+  updateCandidacy(): Promise<void> {
+    const { config, signal } = this.#options
+    return this.#turns.run(async () => {
+      const { keyspace, stored } = this
+      const isEligible = canLead(stored && entryOf(stored.roster, config.nodeId)) && this.#needs.isCertified()
+      if (!keyspace || !isEligible || this.#withdrawals > 0) return this.#stopElection()
+      if (this.election) return
+      const lead = (term: ElectedTerm): Promise<void> => this.#needs.lead(term, keyspace)
+      this.election = createElection(this.#needs, keyspace, { nodeId: config.nodeId, lead })
+      await this.election.start(signal)
+    })
+  }
+
+  /** Resigns, and stops standing in elections. @returns a function that lets the node stand again */
+  async withdraw(): Promise<() => Promise<void>> {
+    this.#withdrawals++
+    await this.updateCandidacy()
+    return () => {
+      this.#withdrawals--
+      return this.updateCandidacy()
+    }
+  }
+
+  /** The seat and the role change in one commit: a coordinator without a seat would take its vault for the cluster's state. */
+  async #commit(operation: Operation, role: NodeRole): Promise<void> {
+    const { vault, storedRole } = this.#needs.storage
+    const { entries } = storedRole ?? identityOptions(this.#options.config)
+    await vault.store.transact({ operations: [operation, storeRole({ role, entries })] })
+  }
+
+  async #stopElection(): Promise<void> {
+    await this.election?.stop()
+    this.election = undefined
+  }
+
+  async #disconnect(): Promise<void> {
+    await this.#stopElection()
+    const { client, member } = this
+    this.client = this.member = this.#connectProblem = undefined
+    client?.close()
+    await member?.stop()
+  }
+}

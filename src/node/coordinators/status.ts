@@ -1,0 +1,141 @@
+import type { Coordinators } from '../../api/types.ts'
+import { messageOf } from '../../base/errors.ts'
+import type { NodeId } from '../../base/identity.ts'
+import { inspectEtcd } from '../../storage/etcd/index.ts'
+import { parseHostPort } from '../../transport/index.ts'
+import { singleCoordinatorView } from '../control/single-coordinator.ts'
+import type { MemberStatus, Problem } from './actions.ts'
+import { type Group, isPresent } from './group.ts'
+import { entryOf, quorumOf, type RosterEntry } from './roster.ts'
+import { settingDigests, settingsProblem } from './shared-settings.ts'
+
+/** Leaves time for a member's own check of etcd, which takes up to 1.5 s. */
+const STATUS_MS = 3_000
+/** Well below the five minutes of clock skew that certificates tolerate, and well above the time that a response may take. */
+const SKEW_MS_MAX = 120_000
+
+/** A member of the roster, as seen from this node now. */
+export interface SurveyedMember extends RosterEntry {
+  /** Undefined if the node did not respond. */
+  status: MemberStatus | undefined
+  /** Whether it counts towards the quorum and, unless it is a voter, could take over. */
+  isHealthy: boolean
+  problems: Problem[]
+}
+
+/** Reports on this node. Never rejects. */
+export async function ownStatus({ seat, node, config, clock, leadership }: Group): Promise<MemberStatus> {
+  const health = seat.client && (await inspectEtcd(seat.client))
+  const entry = seat.stored && entryOf(seat.stored.roster, config.nodeId)
+  const problems: Problem[] = []
+  const readd = `Run "p2p coordinators remove ${config.nodeId}", then add it again`
+  const etcd = seat.problem ?? health?.problems[0]
+  if (etcd !== undefined) problems.push({ kind: 'etcd', text: etcd })
+  if (!seat.stored || (entry?.state === 'active' && !entry.isVoter && node.identity.role !== 'coordinator')) {
+    problems.push({ kind: 'seat', text: `It runs as a plain worker, for example after a reinstall. ${readd}` })
+  }
+  const host = entry?.peer?.host
+  if (host !== undefined && !node.gossip.self().record.addresses.some((one) => parseHostPort(one)?.host === host)) {
+    problems.push({ kind: 'address', text: `It no longer has the address ${host}, which etcd uses. ${readd}` })
+  }
+  const etcdVersion = health?.version ?? seat.member?.version
+  return {
+    settings: settingDigests(config),
+    wallMs: clock.wallMs(),
+    ...(etcdVersion !== undefined && { etcdVersion }),
+    hasQuorum: health?.hasQuorum ?? false,
+    isCandidate: seat.election !== undefined && seat.problem === undefined,
+    ...(node.control.serving && leadership?.term.isCurrent() && { leadsTerm: leadership.term.number }),
+    problems,
+  }
+}
+
+/** Asks every member of the roster for its status. Works without a leader. */
+export async function survey(group: Group): Promise<SurveyedMember[]> {
+  const roster = group.leadership?.roster ?? group.seat.stored?.roster ?? []
+  const members = await Promise.all(roster.map((entry) => surveyMember(group, entry)))
+  const reference = leaderAmong(members) ?? members.find(({ nodeId }) => nodeId === group.config.nodeId)
+  for (const { status, isVoter, problems } of members) {
+    if (!status || !reference?.status) continue
+    const settings = isVoter ? undefined : settingsProblem(status.settings, reference.status.settings, reference.nodeId)
+    if (settings !== undefined) problems.push({ kind: 'settings', text: settings })
+    const skew = clockProblem(status.wallMs, reference.status.wallMs, reference.nodeId)
+    if (skew !== undefined) problems.push({ kind: 'clock', text: skew })
+  }
+  return members
+}
+
+export function clockProblem(wallMs: number, expectedMs: number, from: NodeId): string | undefined {
+  const skewMs = wallMs - expectedMs
+  if (Math.abs(skewMs) <= SKEW_MS_MAX) return undefined
+  const minutes = Math.round(Math.abs(skewMs) / 60_000)
+  return `Its clock is ${minutes} min ${skewMs > 0 ? 'ahead of' : 'behind'} that of ${from}. Enable time synchronisation on both machines`
+}
+
+/** Returns the body of `GET /api/coordinators`. */
+export async function coordinatorsView(group: Group): Promise<Coordinators> {
+  const { gossip, control } = group.node
+  const store = group.seat.stored?.store
+  if (store === undefined) return singleCoordinatorView(gossip, control)
+  const members = await survey(group)
+  const leader = leaderAmong(members)
+  const knownTerms = gossip.members().map(({ record }) => record.term ?? 0)
+  return {
+    store,
+    leader: leader?.nodeId ?? null,
+    term: leader?.status?.leadsTerm ?? Math.max(group.seat.election?.leader?.term ?? 0, ...knownTerms),
+    failures_tolerated: failuresTolerated(members, store === 'etcd'),
+    coordinators: members.map((member) => ({
+      node_id: member.nodeId,
+      state: member === leader ? 'leader' : stateOf(member),
+      address: gossip.get(member.nodeId)?.record.addresses[0] ?? member.address,
+      etcd_version: member.status?.etcdVersion ?? null,
+      problems: member.problems.map(({ text }) => text),
+    })),
+  }
+}
+
+/** Returns how many machines, whichever they are, may fail before control is lost. */
+export function failuresTolerated(
+  members: readonly Pick<SurveyedMember, 'state' | 'isVoter' | 'isHealthy'>[],
+  runsEtcd: boolean,
+): number {
+  const active = members.filter(({ state }) => state === 'active')
+  const healthy = active.filter(({ isHealthy }) => isHealthy)
+  const standbys = healthy.filter(({ isVoter }) => !isVoter).length - 1
+  return Math.max(0, runsEtcd ? Math.min(standbys, healthy.length - quorumOf(active.length)) : standbys)
+}
+
+async function surveyMember(group: Group, entry: RosterEntry): Promise<SurveyedMember> {
+  const { nodeId, state, isVoter } = entry
+  const problems: Problem[] = []
+  let status: MemberStatus | undefined
+  let reason = ''
+  try {
+    if (isPresent(group, nodeId)) status = await group.ask(nodeId, 'status', {}, STATUS_MS)
+  } catch (error) {
+    reason = ` (${messageOf(error)})`
+  }
+  const remove = `p2p coordinators remove ${nodeId}`
+  if (!status) problems.push({ kind: 'unreachable', text: `It does not respond${reason}. Start it, or run: ${remove}` })
+  else if (state === 'active') problems.push(...status.problems)
+  else problems.push(...status.problems.filter(({ kind }) => kind !== 'seat'))
+  if (state === 'joining') {
+    const text = `It has not finished joining. If "p2p coordinators add" was interrupted, repeat it, or run: ${remove}`
+    problems.push({ kind: 'joining', text })
+  } else if (state === 'leaving') {
+    problems.push({ kind: 'leaving', text: `It is being removed. If this persists, repeat: ${remove}` })
+  }
+  return { ...entry, status, isHealthy: status?.hasQuorum === true && (isVoter || status.isCandidate), problems }
+}
+
+function leaderAmong(members: readonly SurveyedMember[]): SurveyedMember | undefined {
+  const termOf = ({ status }: SurveyedMember): number => status?.leadsTerm ?? 0
+  return members.filter(termOf).sort((a, b) => termOf(b) - termOf(a))[0]
+}
+
+function stateOf({ status, state, isVoter }: SurveyedMember): 'standby' | 'voter' | 'joining' | 'unreachable' {
+  if (!status) return 'unreachable'
+  if (state === 'joining') return 'joining'
+  return isVoter ? 'voter' : 'standby'
+}

@@ -1,0 +1,48 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { loadConfig } from '../../../../src/config/index.ts'
+import { settingDigests, settingsProblem } from '../../../../src/node/coordinators/shared-settings.ts'
+import { clockProblem, failuresTolerated } from '../../../../src/node/coordinators/status.ts'
+
+/** `C` is a coordinator, `V` a voter and `J` a joining coordinator. Lower case means unhealthy. */
+function members(letters: string) {
+  return letters.split('').map((letter) => ({
+    state: letter === 'J' ? ('joining' as const) : ('active' as const),
+    isVoter: letter.toUpperCase() === 'V',
+    isHealthy: letter === letter.toUpperCase(),
+  }))
+}
+
+test('tolerates as many failures as leave both a quorum and a coordinator', () => {
+  const expected = { CCC: 1, CCc: 0, Ccc: 0, CC: 0, CCJ: 0, CCCC: 1, CCCCC: 2, CCV: 1, CCv: 0, CCVVV: 1, CcVVV: 0 }
+  for (const [letters, count] of Object.entries(expected)) {
+    assert.equal(failuresTolerated(members(letters), true), count, letters)
+  }
+  assert.equal(failuresTolerated(members('CC'), false), 1)
+  assert.equal(failuresTolerated(members('cc'), false), 0)
+})
+
+test('compares settings and their secrets, but not the directories in which files are', () => {
+  const digests = (workingDirectory: string, secret: string, more = {}) =>
+    settingDigests(
+      loadConfig({
+        workingDirectory,
+        environment: { P2P_WEBHOOK_SECRET: secret },
+        flags: {
+          coordinator_mode: true,
+          alerts: { webhooks: ['https://chat.example/hook'], script: 'notify.sh' },
+          backup: { every: '1h', to: 'backups' },
+          ...more,
+        },
+      }),
+    )
+  const first = digests('/srv/a', 'one')
+  assert.equal(settingsProblem(digests('/opt/b', 'one'), first, 'c1'), undefined)
+  const problem = settingsProblem(digests('/srv/a', 'two', { certificate_lifetime: '2d' }), first, 'c1')
+  assert.match(problem ?? '', /c1 in alerts, certificate_lifetime\./)
+})
+
+test('reports a clock that is minutes off, but not the delay of a response', () => {
+  assert.equal(clockProblem(5_000, 0, 'c1'), undefined)
+  assert.match(clockProblem(0, 3_600_000, 'c1') ?? '', /60 min behind that of c1/)
+})

@@ -1,5 +1,5 @@
 import { request } from 'node:http'
-import { performServerHandshake, type ServerHttp2Session } from 'node:http2'
+import { type Http2Session, performServerHandshake, type ServerHttp2Session } from 'node:http2'
 import type { Duplex } from 'node:stream'
 import type { TLSSocket } from 'node:tls'
 import type { Clock } from '../../base/time.ts'
@@ -64,10 +64,15 @@ export function serveTunnels(socket: Duplex, clock: Clock): ServerHttp2Session {
     streamResetRate: RESETS_MAX,
   })
   session.setLocalWindowSize(CONNECTION_WINDOW_BYTES)
+  adaptWindows(session, clock)
+  return session
+}
+
+/** Shrinks the windows of the data that this side receives while the link is slow. */
+export function adaptWindows(session: Http2Session, clock: Clock): void {
   watchLinkRate(session, clock, (limitBytes) => {
     const initialWindowSize = Math.min(limitBytes, TUNNEL_WINDOW_BYTES)
     if (initialWindowSize !== session.localSettings.initialWindowSize && !session.pendingSettingsAck)
       session.settings({ initialWindowSize })
   })
-  return session
 }

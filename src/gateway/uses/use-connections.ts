@@ -5,7 +5,8 @@ import type { RevocationList } from '../../base/credentials.ts'
 import type { NodeId } from '../../base/identity.ts'
 import { type Clock, withDeadline } from '../../base/time.ts'
 import { CONNECTION_WINDOW_BYTES, SERVICE_HEADER, TUNNEL_PATH, TUNNEL_WINDOW_BYTES } from '../tunnel/tunnel-protocol.ts'
-import { SESSION_MEMORY_MB, upgradeToTunnels } from '../tunnel/upgrade-to-tunnels.ts'
+import { PINGS_MAX } from '../tunnel/slow-link-window.ts'
+import { adaptWindows, SESSION_MEMORY_MB, upgradeToTunnels } from '../tunnel/upgrade-to-tunnels.ts'
 import { USE_STATUS, USES_PROTOCOL, watchSession } from './use-protocol.ts'
 
 /** Time limit for dialling a node, and separately for opening a tunnel to it. The next node is tried afterwards. */
@@ -99,11 +100,13 @@ export class UseConnections {
       const session = connect('https://node', {
         createConnection: () => upgraded,
         maxSessionMemory: SESSION_MEMORY_MB,
+        maxOutstandingPings: PINGS_MAX,
         settings: { initialWindowSize: TUNNEL_WINDOW_BYTES, enablePush: false },
       })
       const connection = { session, serial, notAfterMs, holders: 1 }
       this.#all.add(connection)
       watchSession(this.#needs.clock, session)
+      adaptWindows(session, this.#needs.clock)
       session.once('connect', () => session.destroyed || session.setLocalWindowSize(CONNECTION_WINDOW_BYTES))
       session.once('close', () => {
         this.#all.delete(connection)

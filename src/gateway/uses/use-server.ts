@@ -41,7 +41,7 @@ export class UseServer {
       return
     }
     const take = (): void => {
-      const session = serveTunnels(socket)
+      const session = serveTunnels(socket, this.#needs.clock)
       this.#sessions.add(session)
       session.once('close', () => this.#sessions.delete(session))
       watchSession(this.#needs.clock, session)

@@ -10,7 +10,7 @@ import { NODE_REPORT } from './node-report-wire.ts'
 import type { RequestedSecret } from './secrets-for-node.ts'
 
 export interface OrchestratorServiceNeeds {
-  orchestrator: Orchestrator
+  orchestrator: Orchestrator & { confirmLost(nodeId: NodeId, by: string): Promise<void> }
   load: () => Promise<void>
   takeReport: (report: PlanReport, startedAtMs: number) => Promise<void>
   secretsFor: (nodeId: NodeId, wanted: readonly RequestedSecret[]) => (RequestedSecret & { value: string })[]
@@ -126,6 +126,16 @@ export function createOrchestratorService(
       restart_service: change('restart_service', 'Restarts a deployment, one instance at a time', (service, by) =>
         orchestrator.restart(service, by),
       ),
+      confirm_node_lost: method({
+        description: 'Confirms that an offline node will never run again, so that other nodes may start its singletons',
+        public: true,
+        requiredRole: 'operator',
+        params: z.strictObject({ node_id: z.string().min(1).max(63) }),
+        async handler({ node_id: nodeId }, call) {
+          await orchestrator.confirmLost(nodeId, user(call, 'confirm_node_lost'))
+          return { success: true, node_id: nodeId }
+        },
+      }),
       report: method({
         description: "Accepts a status report on a node's services; called by nodes",
         public: true,

@@ -29,6 +29,7 @@ import { startsRelease } from './release-command.ts'
 import { rolledBackTo, earlierDeployment, secretVersionsOf } from './rollback.ts'
 import type { ServiceMover } from './service-mover.ts'
 import { rolloutStatus, serviceStatus } from './service-status.ts'
+import { singletonRefusal } from './singleton-refusal.ts'
 import { brokenUses, useRefusals } from './use-checks.ts'
 
 export interface StoredOrchestratorNeeds extends DeploymentPreviewNeeds {
@@ -218,6 +219,11 @@ export class StoredOrchestrator implements Orchestrator {
     return this.#setDrained(nodeId, false, by)
   }
 
+  /** @see Reconciler.confirmLost */
+  confirmLost(nodeId: NodeId, by: string): Promise<void> {
+    return this.#needs.reconciler.confirmLost(nodeId, by)
+  }
+
   drains(): ReadonlyMap<NodeId, DrainState> {
     const { state, reconciler } = this.#needs
     return new Map([...state.drained()].map((nodeId) => [nodeId, reconciler.mayRun(nodeId) ? 'draining' : 'drained']))
@@ -326,6 +332,8 @@ export class StoredOrchestrator implements Orchestrator {
   async #change(deployment: Deployment, { runsJob = false, release }: ChangeOptions = {}): Promise<RolloutStatus> {
     const { clock, state, log } = this.#needs
     const { service, generation, version, by, reason } = deployment
+    const refusal = singletonRefusal(deployment)
+    if (refusal !== undefined) throw new DeployError('P2P_DEPLOY_INVALID', `Service ${refusal}`, { service })
     const changed = changeTo(state.plan(service), deployment, clock.wallMs(), release)
     const plan = runsJob && changed.job ? { ...changed, job: dueNow(changed.job, clock.wallMs()) } : changed
     this.#sizeLimit.checkChange(plan, `Service ${service} was not changed`)
@@ -420,7 +428,13 @@ export class StoredOrchestrator implements Orchestrator {
   #statusOf(plan: ServicePlan): DeploymentStatus {
     const { reconciler, state } = this.#needs
     const placement = reconciler.placement(plan.service)
-    return serviceStatus({ plan, reports: reconciler.reports(), drained: state.drained(), placement })
+    return serviceStatus({
+      plan,
+      reports: reconciler.reports(),
+      drained: state.drained(),
+      placement,
+      leaseObstacle: (nodeId) => reconciler.leaseObstacle(plan.service, nodeId),
+    })
   }
 
   #known(service: string): ServicePlan {

@@ -93,7 +93,7 @@ test('allows changes only from users who call the coordinator directly', async (
       .filter(([, { requiredRole }]) => requiredRole === 'operator')
       .map(([name]) => ({ service, name })),
   )
-  assert.equal(changing.length, 8)
+  assert.equal(changing.length, 9)
   for (const { service, name } of changing) {
     const refused = { code: 'P2P_RPC_ACCESS_DENIED' }
     const params = { service_name: 'web', artifact: 'a'.repeat(64), count: 1 }

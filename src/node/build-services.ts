@@ -23,6 +23,7 @@ import type { NodeOptions } from './options.ts'
 import { sdkUrl, serviceProcessEntry } from './release-files.ts'
 import { redactedConfig } from './redacted-config.ts'
 import { stoppedServices } from './services/stopped-services.ts'
+import { coordinateMethod } from './system/coordinate.ts'
 import { createSystemService } from './system/system.ts'
 import { createMetrics, type Metrics } from './telemetry/metrics.ts'
 import { createTasks } from './services/tasks.ts'
@@ -98,7 +99,7 @@ export async function buildServices(
     {
       log,
       vault,
-      orchestration: () => control.plane?.deployments,
+      control,
       verifier: access.verifier,
       membership: gossip,
       services,
@@ -127,7 +128,7 @@ export async function buildServices(
 
   const systemService = (): ServiceDefinition => {
     const { authority } = control
-    return createSystemService(
+    const system = createSystemService(
       {
         clock,
         tasks,
@@ -145,6 +146,7 @@ export async function buildServices(
       },
       { nodeId, role: identity.role, softwareVersion: VERSION, statePath: stateDirectory },
     )
+    return { ...system, methods: { ...system.methods, coordinate: coordinateMethod(access.coordination) } }
   }
   const logCollector = (): ServiceDefinition =>
     createLogCollectorService(

@@ -36,7 +36,7 @@ export class BundleMirror {
 
   async #pass(): Promise<void> {
     const { node, clock, log, signal } = this.#group
-    const { store } = node.deployments
+    const { store, fetchBundle } = node.deployments
     const isDue = (digest: ArtifactDigest): boolean =>
       !store.get(digest) && (this.#retries.get(digest) ?? 0) <= clock.nowMs()
     for (
@@ -46,7 +46,7 @@ export class BundleMirror {
     ) {
       const isFirstAttempt = !this.#retries.has(digest)
       try {
-        await this.#group.ask(node.identity.nodeId, 'fetch', { digest })
+        await fetchBundle(digest, signal)
       } catch (error) {
         if (isFirstAttempt && !signal.aborted)
           log.warning('Failed to copy bundle', { digest, reason: messageOf(error) })

@@ -48,7 +48,7 @@ export class MemberActions {
       return null
     },
     status: () => ownStatus(this.#group),
-    fetch: () => Promise.reject(new RpcError('P2P_CLUSTER_REFUSED', 'This release cannot copy bundles')),
+    fetch: ({ digest }) => this.#group.node.deployments.fetchBundle(digest, this.#group.signal).then(() => null),
     roster: () => this.#roster(),
     operator: async ({ current }, caller) => {
       const { ca, tokenIssuer } = requireControl(this.#group).authority

@@ -36,15 +36,14 @@ import {
   type ServiceRunner,
 } from '../../service/index.ts'
 import { createRecovery, type Vault } from '../../storage/index.ts'
+import type { Control } from '../control/control.ts'
 import type { ComponentStack } from '../lifecycle.ts'
 import { releasesDirectory } from '../upgrade/release-control.ts'
-import type { Orchestration } from './orchestration.ts'
 
 export interface DeploymentsNeeds {
   log: Logger
   vault: Vault
-  /** Returns the leader's deployment components while this node leads. */
-  orchestration: () => Orchestration | undefined
+  control: Control
   verifier: NodeVerifier
   membership: Membership
   program: ReleaseControl
@@ -70,12 +69,14 @@ export interface Deployments {
   /** The bundles on this node's disk. */
   store: ArtifactStore
   describe: OrchestratorArtifacts['describe']
+  /** Copies a bundle from other nodes into `store`, without unpacking it. */
+  fetchBundle: (digest: ArtifactDigest, signal: AbortSignal) => Promise<void>
 }
 
 /** Creates the deployment components. File stores are started here, because they must scan their directories before the first request. */
 export async function createDeployments(
   stack: ComponentStack,
-  { log, vault, orchestration, verifier, membership, services, program }: DeploymentsNeeds,
+  { log, vault, control, verifier, membership, services, program }: DeploymentsNeeds,
   { identity, stateDirectory }: DeploymentsOptions,
 ): Promise<Deployments> {
   const { cluster } = identity
@@ -96,10 +97,11 @@ export async function createDeployments(
       ...common,
       store,
       get sign() {
-        return orchestration()?.sign
+        const repository = control.coordinator?.artifacts
+        return repository && ((digest: ArtifactDigest) => repository.sign(digest))
       },
       get holdersOf() {
-        return orchestration()?.holdersOf
+        return control.plane?.deployments.holdersOf
       },
     },
     options,
@@ -151,6 +153,12 @@ export async function createDeployments(
     ready: () => upgradeAgent.ready(),
     store,
     describe,
+    async fetchBundle(digest, signal) {
+      if (store.get(digest)) return
+      const signed = await exchange.signatureOf(digest, signal)
+      // Coordinators come first, because a new bundle is on no worker yet.
+      await installerNeeds.fetcher.fetch(signed, exchange.sourcesOf(digest).toReversed(), { signal })
+    },
   }
 }
 

@@ -23,7 +23,6 @@ export interface Orchestration {
   servicesOnlyHere: () => string[]
   /** Returns the bundles that the cluster's state names. */
   bundles: () => Promise<ArtifactDigest[]>
-  sign: ArtifactRepository['sign']
   holdersOf: (digest: ArtifactDigest) => NodeId[]
   /** Components used by the HTTP API. */
   admin: { deployments: Orchestrator; secrets: Secrets; artifacts: ArtifactRepository; recovery: ClusterRecovery }
@@ -76,7 +75,6 @@ export function createOrchestration(
     secretValue: (name) => coordinator.secretValue(name),
     servicesOnlyHere: () => coordinator.servicesOnlyHere(),
     bundles: async () => [...withRelease(await coordinator.retainedBundles())],
-    sign: (digest) => repository.sign(digest),
     holdersOf: (digest) => coordinator.holdersOf(digest),
     admin: {
       deployments: coordinator.orchestrator,

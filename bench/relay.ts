@@ -106,7 +106,7 @@ export async function benchRelay({ rounds, seconds }: { rounds: number; seconds:
               { caller, traceId: TRACE_ID, deadlineMs: systemClock.nowMs() + 30_000 },
               path,
             )
-          const rate = await rateOf(call, row.inFlight, seconds)
+          const rate = await rateOf(call, row.inFlight, round === 0 ? 4 * seconds : seconds)
           if (round > 0) row[path].push(rate)
         }
       }

@@ -57,7 +57,7 @@ function pingLines(result: PingResult): string[] {
   if (path === 'unreachable') lines.push(`${from} cannot reach ${node}: ${error}`)
   if (path === 'inbound') lines.push('', `One direction only: ${from} uses the connection that ${node} opened.`)
   if (addresses.length > 0 && addresses.every((each) => each.error !== undefined)) {
-    lines.push('', `${from} cannot dial ${node}:`, ...addresses.map((each) => `  ${each.address}: ${each.error}`))
+    lines.push('', `${from} cannot dial ${node}:`, ...addresses.map((each) => `- ${each.address}: ${each.error}`))
   }
   const lossy = addresses.find((each) => each.loses_large_packets)
   if (lossy) {

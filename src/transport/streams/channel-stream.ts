@@ -14,10 +14,10 @@ export const STREAM_FRAMES = { open: 1, accept: 2, data: 3, ack: 4, end: 5, rese
 
 /** Smaller amounts are acknowledged together with later data. */
 const ACK_BYTES_MIN = WINDOW_BYTES_MIN / 4
-/** Acknowledgements are at least this far apart, unless this many bytes were read. Each one costs the peer a system call. */
-const ACK_INTERVAL = { ms: 5, bytes: 128 * 1024 }
-/** While no more than this share of a window is in flight, the link is keeping up, and data is not treated as bulk. */
-const LIGHT_SHARE = 1 / 8
+/** Bytes are acknowledged once they fill a quarter of the peer's window, or after this delay. Each acknowledgement wakes up the peer. */
+const ACK_DELAY_MS = 50
+/** While no more than this share of a grown window is in flight, the link is keeping up, and data is not treated as bulk. */
+const LIGHT_SHARE = 1 / 2
 /** How long a stream outlives its peer. Closing it discards the data that TLS has decrypted but not yet delivered. */
 const LINGER_MS = 1_000
 /** The most that a well-behaved sender has in flight on a stream with the minimum window. */
@@ -38,12 +38,13 @@ export class ChannelStream extends Duplex {
   readonly #link: StreamLink
   readonly #id: number
   readonly #window = new StreamWindow()
+  /** An estimate, from the acknowledgements that this end has sent. */
+  readonly #peerWindow = new StreamWindow()
   readonly #accepted = Promise.withResolvers<void>()
   #unsent: { bytes: Buffer; done: () => void } | undefined
   readonly #unread: Uint8Array[] = []
   #unreadBytes = 0
   #unacknowledged = 0
-  #acknowledgedMs = Number.NEGATIVE_INFINITY
   #ackTimer: Timer | undefined
   #isReading = false
   #hasPeerEnded = false
@@ -150,7 +151,7 @@ export class ChannelStream extends Duplex {
         STREAM_FRAMES.data,
         this.#id,
         unsent.bytes.subarray(0, length),
-        link.inFlight > windowBytes * LIGHT_SHARE,
+        link.inFlight > (windowBytes - WINDOW_BYTES_MIN) * LIGHT_SHARE + ACK_BYTES_MIN,
       )
       unsent.bytes = unsent.bytes.subarray(length)
     }
@@ -182,28 +183,24 @@ export class ChannelStream extends Duplex {
 
   #deliver(bytes: Uint8Array): void {
     this.#unacknowledged += bytes.length + FRAME_COST_BYTES
-    this.#acknowledge()
+    const { clock } = this.#link
+    if (this.#unacknowledged >= this.#peerWindow.bytes(clock.nowMs()) / 4) this.#acknowledge()
+    else if (this.#unacknowledged >= ACK_BYTES_MIN) this.#ackTimer ??= clock.after(ACK_DELAY_MS, () => this.#acknowledge())
     // `push` can call `_read` synchronously, and that request must not be overwritten.
     this.#isReading = false
     if (this.push(bytes)) this.#isReading = true
   }
 
   #acknowledge(): void {
-    if (this.destroyed || this.#isPeerGone || this.#unacknowledged < ACK_BYTES_MIN) return
-    const { clock } = this.#link
-    const waitMs = this.#acknowledgedMs + ACK_INTERVAL.ms - clock.nowMs()
-    if (waitMs > 0 && this.#unacknowledged < ACK_INTERVAL.bytes) {
-      this.#ackTimer ??= clock.after(waitMs, () => {
-        this.#ackTimer = undefined
-        this.#acknowledge()
-      })
-      return
-    }
+    this.#ackTimer?.cancel()
+    this.#ackTimer = undefined
+    if (this.destroyed || this.#isPeerGone) return
+    const isCongested = this.#link.buffer(0) !== 'free'
+    this.#peerWindow.acknowledged(this.#link.clock.nowMs(), this.#unacknowledged, isCongested)
     const ack = Buffer.allocUnsafe(5)
     ack.writeUInt32BE(this.#unacknowledged)
-    ack[4] = Number(this.#link.buffer(0) !== 'free')
+    ack[4] = Number(isCongested)
     this.#unacknowledged = 0
-    this.#acknowledgedMs = clock.nowMs()
     this.#link.send(STREAM_FRAMES.ack, this.#id, ack)
   }
 

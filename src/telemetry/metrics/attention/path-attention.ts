@@ -7,7 +7,7 @@ export function pathAttention(members: readonly Member[]): Attention[] {
   const alive = members.filter(({ status }) => status === 'alive').map(({ record }) => record)
   const isAlive = new Set(alive.map(({ nodeId }) => nodeId))
   const reports = alive.flatMap(({ nodeId: from, paths = [] }) =>
-    paths.filter(({ nodeId }) => isAlive.has(nodeId)).map((path) => ({ from, ...path })),
+    paths.filter(({ nodeId }) => isAlive.has(nodeId)).map((path) => ({ from, ...path, command: `p2p ping ${path.nodeId} --from ${from}` })),
   )
   // A missing or relayed channel affects both ends, and a node of an earlier release reports nothing.
   const mirrored = reports
@@ -23,11 +23,11 @@ export function pathAttention(members: readonly Member[]): Attention[] {
 }
 
 /** @param reports reports with the same state about the same node */
-function itemOf(reports: readonly (PeerPath & { from: string })[], isBlamed: boolean): Attention[] {
-  const { nodeId, state } = reports[0] as PeerPath
+function itemOf(reports: readonly (PeerPath & { from: string; command: string })[], isBlamed: boolean): Attention[] {
+  const { nodeId, state, command } = reports[0] as (typeof reports)[number]
   const peers = [...new Set(reports.map(({ from }) => from))].sort()
   const names = nodeList(peers)
-  const remedy = `Test the path: p2p ping ${nodeId} --from ${peers[0]}`
+  const remedy = `Test the path: ${command}`
   const common = { id: `path/${nodeId}/${state}`, node_id: nodeId, remedy }
   if (state === 'unreachable') {
     return [

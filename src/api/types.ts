@@ -156,4 +156,4 @@ export type CallEdge = z.infer<typeof CALL_EDGE>
 export type AttentionItem = z.infer<typeof ATTENTION_ITEM>
 /** A node as sent to the dashboard. For a node that is alive, `last_seen` is omitted because it would change with every message. */
 export type LiveNode = Omit<ClusterNode, 'last_seen'> & Partial<Pick<ClusterNode, 'last_seen'>>
-export type { TaskList } from '../tasks/index.ts'
+export type { TaskList } from '../tasks/contract/task-list.ts'

@@ -2,30 +2,11 @@ import { z } from 'zod'
 import { RpcError } from '../base/errors.ts'
 import type { NodeId } from '../base/identity.ts'
 import { method } from '../service/index.ts'
-import { TASK_STATES, type TaskFilter, type TaskState } from './task.ts'
+import { TASK_LIST, TASK_STATES, type TaskState } from './contract/task-list.ts'
+import type { TaskFilter } from './task.ts'
 import { LISTED_MAX, type TaskQueue } from './task-queue.ts'
 
 const DELAY_MS_MAX = 366 * 24 * 60 * 60 * 1_000
-
-const TASK_LIST = z.object({
-  waiting: z.int().describe('Total number of waiting tasks that match the filter, across all pages'),
-  aside: z.int().describe('Total number of dead-lettered tasks that match the filter, across all pages'),
-  next_cursor: z.string().optional().describe('Pass it as `cursor` to get the next page; absent on the last page'),
-  tasks: z.array(
-    z.object({
-      task: z.string().describe('NODE:NUMBER'),
-      state: z.enum(TASK_STATES),
-      method: z.string(),
-      attempts: z.int(),
-      added_at_ms: z.number(),
-      next_at_ms: z.number().describe('Time of the next attempt'),
-      reason: z.string().describe('Why the last attempt failed'),
-    }),
-  ),
-})
-
-/** Result of `system/list_tasks`. */
-export type TaskList = z.infer<typeof TASK_LIST>
 
 const CURSOR = /^(aside|waiting):(\d{1,15})$/
 const FILTER = {

@@ -1,8 +1,5 @@
 import type { Subject } from '../base/identity.ts'
-
-/** `waiting`: queued for an attempt. `aside`: dead-lettered until a user retries or drops it. */
-export const TASK_STATES = ['waiting', 'aside'] as const
-export type TaskState = (typeof TASK_STATES)[number]
+import type { TaskState } from './contract/task-list.ts'
 
 /** A call that is stored and retried until it succeeds. */
 export interface TaskOrder {

@@ -39,6 +39,8 @@ export class SendWindow {
   #activeMs = Number.NEGATIVE_INFINITY
   /** The lowest round-trip time since `#measuredMs`. */
   #pathMs = Number.POSITIVE_INFINITY
+  /** The lowest round-trip time of the period before. A lost packet can spoil one measurement, but rarely two in a row. */
+  #earlierPathMs = Number.POSITIVE_INFINITY
   #measuredMs = 0
   #isDraining = false
 
@@ -88,7 +90,7 @@ export class SendWindow {
     this.#acknowledged = position
     this.#activeMs = nowMs
     this.#pathMs = Math.min(this.#pathMs, roundTripMs)
-    const targetMs = this.#pathMs * 1.5 + QUEUE_MS
+    const targetMs = Math.min(this.#pathMs, this.#earlierPathMs) * 1.5 + QUEUE_MS
     // The measured rate multiplied by the target delay.
     const fitting = (inFlightBytes * targetMs) / roundTripMs
     // Change in proportion to the delivered bytes, so that neither a token bucket's burst nor one retransmission is mistaken for the rate.
@@ -109,6 +111,7 @@ export class SendWindow {
   }
 
   #forgetPath(nowMs: number): void {
+    this.#earlierPathMs = this.#pathMs
     this.#pathMs = Number.POSITIVE_INFINITY
     this.#measuredMs = nowMs
   }

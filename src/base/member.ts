@@ -39,6 +39,7 @@ export const SERVICE_ACCOUNTS_MAX = 50
 
 /** Deployment features that this release supports and that some earlier release does not, with their descriptions for messages. */
 export const NODE_FEATURES = {
+  containers: 'containers',
   env: 'environment variables',
   name: '--name',
   release: 'release commands',
@@ -46,6 +47,9 @@ export const NODE_FEATURES = {
   uses: 'uses',
 } as const
 export type NodeFeature = keyof typeof NODE_FEATURES
+
+/** The label of a node with a container engine. Its value is the engine's platform, such as `linux/amd64`. */
+export const ENGINE_LABEL = 'engine'
 
 /** A service account, as distributed to every node. */
 export interface ServiceAccountRecord {

@@ -3,10 +3,15 @@ const NAME = /^(?!constructor$|prototype$)[A-Za-z][A-Za-z0-9_-]{0,62}$/
 
 /**
  * Where a service's code runs. `process`: its own Node.js process (default). `thread`: a worker thread of the node. `inline`: the node's main
- * thread, so a fault affects the node. `exec`: any program; it has no methods.
+ * thread, so a fault affects the node. `exec`: any program; it has no methods. `container`: a program from a container image.
  */
-export const SERVICE_KINDS = ['process', 'thread', 'inline', 'exec'] as const
+export const SERVICE_KINDS = ['process', 'thread', 'inline', 'exec', 'container'] as const
 export type ServiceKind = (typeof SERVICE_KINDS)[number]
+
+/** Whether services of this kind run a program, which has no methods, rather than TypeScript code. */
+export function runsProgram(kind: ServiceKind): boolean {
+  return kind === 'exec' || kind === 'container'
+}
 
 export function isServiceName(name: string): boolean {
   return NAME.test(name)

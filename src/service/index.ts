@@ -27,7 +27,9 @@ export {
   manifestNotes,
   parseManifest,
   parseStoredManifest,
+  programOf,
 } from './definition/manifest.ts'
+export type { ContainerImage, ContainerProgram } from './definition/container.ts'
 export {
   importedFile,
   importsOf,
@@ -55,6 +57,7 @@ export { isWebAppManifest } from './definition/web-app-manifest.ts'
 export type { RunnerEntry } from './drivers/driver-needs.ts'
 export { MAIN_FILES } from './drivers/main-file.ts'
 export { packageFolders } from './drivers/package-folders.ts'
+export { escapePlaceholders } from './drivers/placeholders.ts'
 export { holdsService, whyNoService } from './drivers/unusable-folder.ts'
 export type { StoppedServices } from './host/node-service-runner.ts'
 export { confinementGap, type ConfinementGap } from './processes/confinement.ts'

@@ -1,4 +1,5 @@
 import { backoffMs } from '../../base/backoff.ts'
+import { runsProgram } from '../../base/service-name.ts'
 import { DEPLOYED_SERVICE } from '../../base/bounds.ts'
 import { cutReason } from '../../base/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
@@ -342,7 +343,7 @@ export class ServiceController {
     await this.#saveRun({ id: run.id, state: 'running' })
     this.#isLeased = spec.lease !== undefined
     await this.#needs.onInUse(this.service, deployment.artifact)
-    const isProgram = spec.kind === 'exec'
+    const isProgram = runsProgram(spec.kind)
     const once = {
       ...spec.manifest,
       restart: { ...spec.manifest.restart, policy: 'never' },

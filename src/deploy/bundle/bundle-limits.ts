@@ -4,6 +4,8 @@ const MIB = 1_024 * 1_024
 export const BUNDLE_LIMITS = {
   /** Size of the compressed bundle. */
   bundleBytesMax: 256 * MIB,
+  /** Size of a compressed image layer. This is the largest entry that a ustar header can describe. */
+  layerBytesMax: 8 * 1_024 * MIB - 1,
   /** Size of the manifest's JSON, which is held in memory. */
   manifestBytesMax: 8 * MIB,
   fileCountMax: 32_768,

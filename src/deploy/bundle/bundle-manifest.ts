@@ -5,6 +5,7 @@ import { SERVICE_KINDS, type ServiceKind } from '../../base/service-name.ts'
 import { utf8 } from '../../base/bytes.ts'
 import { messageOf } from '../../base/errors.ts'
 import { type JsonSchema, type Manifest, parseStoredManifest } from '../../service/index.ts'
+import { BUNDLE_IMAGE, type BundleImage, parseImageConfig } from '../image/bundle-image.ts'
 import { bundleError } from './bundle-error.ts'
 import { BUNDLE_LIMITS } from './bundle-limits.ts'
 import { checkNames, FILES_PER_TURN } from './entry-name.ts'
@@ -48,6 +49,8 @@ export interface BundleManifest {
   manifest: Manifest
   /** The service's methods; undefined if they can only be discovered at run time. */
   methods?: readonly BundleMethod[]
+  /** Set for kind `container`. */
+  image?: BundleImage
   /** The files, sorted by path in UTF-16 code unit order. The bundle's entries are in the same order. */
   files: readonly BundleFile[]
 }
@@ -76,6 +79,7 @@ const MANIFEST = z.strictObject({
     )
     .max(128)
     .optional(),
+  image: BUNDLE_IMAGE.optional(),
   files: z.array(z.unknown()),
 })
 
@@ -103,6 +107,7 @@ export async function decodeBundleManifest(bytes: Uint8Array): Promise<BundleMan
   const files = await readFiles(checked.data.files)
   const manifest = { ...checked.data, manifest: serviceManifest(checked.data.manifest), files }
   checkService(manifest)
+  checkImage(manifest)
   await checkFiles(files)
   return manifest
 }
@@ -165,6 +170,22 @@ function checkService({ service, version, kind, manifest }: BundleManifest): voi
       'version',
       `has an invalid version ${JSON.stringify(version)}: expected a semantic version, such as 1.4.2 or 2.0.0-rc.1.`,
     )
+  }
+}
+
+function checkImage({ kind, image }: BundleManifest): void {
+  if ((kind === 'container') !== (image !== undefined)) {
+    throw invalid('image', 'must have an image if and only if its kind is "container". Deploy it with p2p deploy.')
+  }
+  if (!image) return
+  let diffIds: string[]
+  try {
+    diffIds = parseImageConfig(image.config).diffIds
+  } catch (error) {
+    throw invalid('image', `contains an invalid image configuration: ${messageOf(error)}.`, error)
+  }
+  if (diffIds.join() !== image.layers.map(({ diffId }) => diffId).join()) {
+    throw invalid('image', "lists other layers than the image's configuration. Pack the service again.")
   }
 }
 

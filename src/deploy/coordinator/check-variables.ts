@@ -1,5 +1,5 @@
 import { looksLikeSecret } from '../../base/variables.ts'
-import { isWholeSite, type Manifest } from '../../service/index.ts'
+import { isWholeSite, type Manifest, programOf } from '../../service/index.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployment.ts'
 import { diffDeployments } from '../plan/index.ts'
 import { hasPlaceholder } from './unused-options.ts'
@@ -14,8 +14,8 @@ export interface Described {
 }
 
 /** Whether the manifest fills the variable with the secret of the same name, as it does for an app whose start command was detected. */
-export function isFromSecret({ exec, env }: Manifest, name: string): boolean {
-  return { ...exec?.env, ...env }[name] === `{secret:${name}}`
+export function isFromSecret(manifest: Manifest, name: string): boolean {
+  return { ...programOf(manifest)?.env, ...manifest.env }[name] === `{secret:${name}}`
 }
 
 /** Returns the reasons why the service cannot have its variables. No message contains a value. */
@@ -44,16 +44,16 @@ export function variableRefusals(request: DeployRequest, { deployment, manifest 
   ]
 }
 
-function whyReserved(name: string, { exec, web, kind }: Manifest): string | undefined {
+function whyReserved(name: string, { exec, container, web, kind }: Manifest): string | undefined {
   if (/^P2P_/i.test(name)) return 'names that start with P2P_ belong to P2P Core. Choose another name'
-  if (/^(PATH$|LD_|DYLD_)/i.test(name)) {
+  if (!container && /^(PATH$|LD_|DYLD_)/i.test(name)) {
     return 'it would also apply to the programs that set up the sandbox. Set it in a start script'
   }
-  if (exec && web && (name === 'PORT' || name === 'HOST')) {
+  if ((exec ?? container) && web && (name === 'PORT' || name === 'HOST')) {
     return 'the node sets it to the address that the app must listen on. Remove it'
   }
   const isReadAtStart = /^(NODE_OPTIONS|NODE_EXTRA_CA_CERTS|UV_THREADPOOL_SIZE)$/.test(name)
-  if (!exec && (isReadAtStart || (kind === 'thread' && name === 'TZ'))) {
+  if (!exec && !container && (isReadAtStart || (kind === 'thread' && name === 'TZ'))) {
     return 'Node.js reads it before the variables of a TypeScript service are set. Remove it'
   }
   return undefined
@@ -84,7 +84,7 @@ export function variableWarnings(request: DeployRequest, base: Deployment | unde
     ...given
       .filter(([name, value]) => value === null && !Object.hasOwn(base?.env ?? {}, name))
       .map(([name]) =>
-        Object.hasOwn({ ...manifest.exec?.env, ...manifest.env }, name)
+        Object.hasOwn({ ...programOf(manifest)?.env, ...manifest.env }, name)
           ? `${name} cannot be unset, because the bundle sets it. Remove it from manifest.json, or use --unset-secret`
           : `${name} cannot be unset, because it is not set`,
       ),

@@ -1,14 +1,15 @@
 import type { NodeFeature } from '../../base/member.ts'
-import type { Manifest } from '../../service/index.ts'
+import { type Manifest, programOf } from '../../service/index.ts'
 import type { Deployment, DeployPlan } from '../contract/deployment.ts'
 import { outdatedText, type PlanNode, type ServicePlan, suits } from '../plan/index.ts'
 
 /** Lists the features that a node needs to run a deployment. A node of an earlier release would silently ignore them. */
 export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}): NodeFeature[] {
   const isUsed: Record<NodeFeature, boolean> = {
+    containers: manifest.kind === 'container',
     env: Object.keys({ ...manifest.env, ...deployment.env }).length > 0,
     // A program does not know its own service name.
-    name: manifest.renamedFrom !== undefined && !manifest.exec,
+    name: manifest.renamedFrom !== undefined && !programOf(manifest),
     release: deployment.release !== undefined,
     singleton: deployment.isSingleton === true,
     uses: deployment.uses !== undefined,

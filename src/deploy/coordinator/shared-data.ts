@@ -7,7 +7,8 @@ export function sharedDataWarning(
   { service, nodes }: Pick<DeployPlan, 'service' | 'nodes'>,
 ): string[] {
   if (!artifact || artifact.manifest.data === 'ephemeral') return []
-  if (!JSON.stringify(artifact.manifest.exec ?? {}).includes('{data}')) return []
+  const { exec = {}, container } = artifact.manifest
+  if (!JSON.stringify(exec).includes('{data}') && Object.keys(container?.volumes ?? {}).length === 0) return []
   const crowded = nodes.find(({ from, to }) => to > 1 && to > from)
   if (!crowded) return []
   return [

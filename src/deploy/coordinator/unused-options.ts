@@ -1,11 +1,12 @@
-import { isWholeSite, type Manifest } from '../../service/index.ts'
+import { isWholeSite, type Manifest, programOf } from '../../service/index.ts'
 import type { Deployment, DeployRequest } from '../contract/deployment.ts'
 import { missingGrants, NO_PERMISSIONS } from '../permissions.ts'
 import { patched } from './next-deployment.ts'
 
 /** Whether a manifest contains the placeholder for a secret or configuration value. */
-export function hasPlaceholder({ exec, env }: Manifest, kind: 'secret' | 'config', name: string): boolean {
-  return JSON.stringify([exec, env]).includes(`{${kind}:${name}}`)
+export function hasPlaceholder(manifest: Manifest, kind: 'secret' | 'config', name: string): boolean {
+  if (kind === 'secret' && manifest.container?.envSecret === name) return true
+  return JSON.stringify([programOf(manifest), manifest.env]).includes(`{${kind}:${name}}`)
 }
 
 /** Warns about each requested option that has no effect on this kind of service. */
@@ -42,11 +43,11 @@ export function unusedOptions(
 
 function unusedSettings(manifest: Manifest, kind: 'secret' | 'config', names: readonly string[]): string[] {
   if (isWholeSite(manifest)) return names.map((name) => `--${kind} ${name} has no effect: a static site runs no code`)
-  if (!manifest.exec) return []
+  if (!programOf(manifest)) return []
   return names
     .filter((name) => !hasPlaceholder(manifest, kind, name))
     .map(
       (name) =>
-        `--${kind} ${name} is passed only to "p2p exec" and health scripts, not to the program. Add "env": { "${name}": "{${kind}:${name}}" } to "exec" in manifest.json`,
+        `--${kind} ${name} is passed only to "p2p exec" and health scripts, not to the program. Add "env": { "${name}": "{${kind}:${name}}" } to "${manifest.exec ? 'exec' : 'container'}" in manifest.json`,
     )
 }

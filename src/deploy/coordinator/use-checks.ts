@@ -1,6 +1,6 @@
 import { didYouMean } from '../../base/did-you-mean.ts'
 import { parseUse, USES_MAX } from '../../base/uses.ts'
-import type { Manifest } from '../../service/index.ts'
+import { type Manifest, programOf } from '../../service/index.ts'
 import type { Deployment, DeployRequest } from '../contract/deployment.ts'
 import { deploymentOf, outdatedText, type PlanNode, type ServicePlan } from '../plan/index.ts'
 
@@ -112,8 +112,8 @@ function targetProblem(target: string, { plans, nodes, manifestOf }: UseContext)
 
 /** Returns each `{uses:…}` placeholder with the text after its colon. */
 function placeholdersIn({ env, release }: Deployment, manifest: Manifest = {}): Map<string, string> {
-  const { exec } = manifest
-  const variables = { ...exec?.env, ...manifest.env, ...env }
-  const text = JSON.stringify([exec?.args, exec?.files, variables, release?.command])
+  const program = programOf(manifest)
+  const variables = { ...program?.env, ...manifest.env, ...env }
+  const text = JSON.stringify([program?.args, program?.files, variables, release?.command])
   return new Map([...text.matchAll(/\{uses:([\w.-]+)\}/g)].map(([whole, name = '']) => [whole, name]))
 }

@@ -1,7 +1,7 @@
 import { didYouMean } from '../../base/did-you-mean.ts'
 import { USER_ROLES } from '../../base/identity.ts'
 import { isServiceName, SERVICE_KINDS } from '../../base/service-name.ts'
-import { isAbsolute, normalize, resolve, sep } from 'node:path'
+import { resolve } from 'node:path'
 import { z } from 'zod'
 import { messageOf, RpcError } from '../../base/errors.ts'
 import type { Files } from '../../base/files.ts'
@@ -11,6 +11,8 @@ import { DAY_MS } from '../../base/time.ts'
 import { USE_NAME, USE_NAME_RULE, USE_TARGET, USE_TARGET_RULE } from '../../base/uses.ts'
 import { VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/variables.ts'
 import type { Permissions } from '../../deploy/contract/deployment.ts'
+import { CONTAINER, type ContainerProgram, checkContainer } from './container.ts'
+import { ARGUMENTS, INNER_PATH, PATH, TEXT, VARIABLES, WORD } from './manifest-values.ts'
 import { isDescriptiveKey, nestedReplacements, replacementFor } from './unknown-keys.ts'
 import { isWebAppManifest } from './web-app-manifest.ts'
 
@@ -25,16 +27,7 @@ const STOP_SIGNALS = ['SIGTERM', 'SIGINT', 'SIGQUIT', 'SIGHUP', 'SIGUSR1', 'SIGU
 const SERVICE_NAME = z
   .string()
   .refine(isServiceName, 'must be 1 to 63 letters, digits, "_" or "-", starting with a letter')
-/** Name of a port, secret or file. Must be usable in a placeholder. */
-const WORD = z.string().regex(/^[A-Za-z_][A-Za-z0-9_.-]{0,62}$/, 'must be 1 to 63 letters, digits, "_", "-" or "."')
 const MILLISECONDS = z.int().min(1).max(DAY_MS)
-const TEXT = z.string().max(32_768)
-const PATH = z.string().min(1).max(4_096)
-/** A path inside the service's folder. */
-const INNER_PATH = PATH.refine(
-  (path) => !isAbsolute(path) && !normalize(path).split(sep).includes('..'),
-  "must be a path inside the service's folder",
-)
 
 /** Timing and thresholds shared by all health checks. */
 const CHECK_TIMING = {
@@ -113,19 +106,9 @@ const PERMISSIONS = z.strictObject({
 const EXEC = z.strictObject({
   /** A program name in PATH, a path relative to the service's folder (`./server`), or an absolute path. */
   command: PATH,
-  args: z
-    .array(
-      TEXT.refine(
-        (arg) => !arg.includes('{secret:'),
-        'secrets in arguments are visible to every user of the machine: use env instead',
-      ),
-    )
-    .max(256)
-    .default([]),
+  args: ARGUMENTS.default([]),
   cwd: INNER_PATH.optional(),
-  env: z
-    .record(z.string().regex(/^[A-Za-z_][A-Za-z0-9_]*$/, 'must be a valid environment variable name'), TEXT)
-    .default({}),
+  env: VARIABLES.default({}),
   /**
    * In-memory files for the program; `{file:name}` expands to a file's path. With `"reload": "signal"`, the files are rewritten before SIGHUP
    * is sent.
@@ -153,6 +136,8 @@ const MANIFEST = z
     kind: z.enum(SERVICE_KINDS).optional(),
     /** The program of a service of kind `exec`. */
     exec: EXEC.optional(),
+    /** The image and settings of a service of kind `container`. `false` only makes `p2p deploy` ignore a Dockerfile. */
+    container: z.preprocess((value) => (value === false ? undefined : value), CONTAINER.optional()).optional(),
     /** Number of instances on each node. */
     instances: z.int().min(1).max(INSTANCES_MAX).optional(),
     health: HEALTH.optional(),
@@ -227,11 +212,11 @@ const MANIFEST = z
     stopSignal: z.enum(STOP_SIGNALS).optional(),
     /**
      * Unix user to run an `exec` program as, for programs such as PostgreSQL that refuse to run as root. Applies only if the node runs as
-     * root; otherwise the program runs as the node's user.
+     * root; otherwise the program runs as the node's user. For a container, it replaces the image's USER and may be `user:group`.
      */
     user: z
       .string()
-      .regex(/^[A-Za-z0-9_][A-Za-z0-9_.-]{0,31}\$?$/, 'must be a user name or a numeric user ID')
+      .regex(/^\w[\w.-]{0,31}\$?(:\w[\w.-]{0,31})?$/, 'must be a user name or a numeric user ID')
       .optional(),
   })
   .superRefine(checkTogether)
@@ -244,7 +229,7 @@ export type Manifest = z.infer<typeof MANIFEST>
  */
 const FIELDS: readonly string[] = [...Object.keys(MANIFEST.shape), 'files'].filter((key) => key !== 'renamedFrom')
 /** Fields that earlier releases ignored. A bundle that they stored may hold any value under these names, or under a similar name. */
-const LATER_FIELDS: readonly string[] = ['env', 'release', 'uses']
+const LATER_FIELDS: readonly string[] = ['container', 'env', 'release', 'uses']
 /** Minimum length of a field name that is checked for typos. Shorter names produce too many false matches. */
 const MISSPELT_LENGTH_MIN = 4
 
@@ -300,6 +285,11 @@ export function parseStoredManifest(value: Readonly<Record<string, unknown>>): M
   return parseManifest(Object.fromEntries(kept))
 }
 
+/** Returns the section that describes the service's program: `exec` or `container`. Undefined for a TypeScript service or a static site. */
+export function programOf({ exec, container }: Manifest): ExecProgram | ContainerProgram | undefined {
+  return exec ?? container
+}
+
 /** Returns the permissions that a manifest requests, with relative paths resolved against the service's folder. */
 export function requestedPermissions(manifest: Manifest, folder: string): Permissions {
   const { net, childProcess, subject, read, write } = manifest.permissions ?? PERMISSIONS_NONE
@@ -316,17 +306,22 @@ function checkTogether(manifest: z.infer<typeof MANIFEST>, context: z.Refinement
     const near = FIELDS.includes(key) || key.length < MISSPELT_LENGTH_MIN ? undefined : didYouMean(key, FIELDS)
     if (near !== undefined && !LATER_FIELDS.includes(near)) issue(key, `unknown field; did you mean ${near}?`)
   }
+  checkContainer(manifest, issue)
+  const program = programOf(manifest)
+  const section = exec ? 'exec' : 'container'
+  if (exec && user?.includes(':')) issue('user', 'must be a user name or a numeric user ID')
   if (kind === 'exec' && !exec) issue('exec', 'is missing: kind "exec" needs { "command": … }')
   if (exec && kind !== undefined && kind !== 'exec') issue('kind', `must be "exec" when exec is set, not "${kind}"`)
-  if (stopSignal !== undefined && !exec)
+  if (stopSignal !== undefined && !program)
     issue(
       'stopSignal',
-      'applies only to kind "exec"; other kinds of service are stopped by calling their "cleanup" function',
+      'applies only to kind "exec" or "container"; other kinds of service are stopped by calling their "cleanup" function',
     )
-  if (user !== undefined && !exec) issue('user', 'applies only to kind "exec"; other kinds run as the node\'s user')
-  if (exec && reload === 'signal' && Object.keys(exec.files ?? {}).length === 0) {
+  if (user !== undefined && !program)
+    issue('user', 'applies only to kind "exec" or "container"; other kinds run as the node\'s user')
+  if (program && reload === 'signal' && Object.keys(program.files ?? {}).length === 0) {
     issue(
-      'exec.files',
+      `${section}.files`,
       'is missing: with "reload": "signal", the program reads its new settings from files. Define at least one file, such as { "name": "text with {config:…}" }',
     )
   }
@@ -346,8 +341,11 @@ function checkTogether(manifest: z.infer<typeof MANIFEST>, context: z.Refinement
   }
   if (Object.keys(ports).length > 0 && !permissions?.net) issue('ports', 'requires "permissions": { "net": true }')
   const open = Object.entries(ports).find(([, port]) => port === 0)
-  if (open && !exec)
-    issue(`ports.${open[0]}`, 'must be the port that the service listens on; 0 is allowed only for kind "exec"')
+  if (open && !program)
+    issue(
+      `ports.${open[0]}`,
+      'must be the port that the service listens on; 0 is allowed only for kind "exec" or "container"',
+    )
   if (kind === 'inline' && instances > 1) issue('instances', 'must be 1 for kind "inline"')
   if (health?.kind === 'http' || health?.kind === 'tcp' || health?.kind === 'grpc') {
     const known = Object.keys(ports)
@@ -360,18 +358,18 @@ function checkTogether(manifest: z.infer<typeof MANIFEST>, context: z.Refinement
   }
   if (web) {
     const known = Object.keys(ports)
-    if (exec && web.files !== undefined)
-      issue('web.files', 'cannot be combined with "exec": the program must serve its own files')
+    if (program && web.files !== undefined)
+      issue('web.files', `cannot be combined with "${section}": the program must serve its own files`)
     if (web.fallback !== undefined && web.files === undefined)
       issue('web.files', 'is missing: web.fallback needs a directory to serve from')
-    if (web.port === undefined ? exec && known.length !== 1 : !known.includes(web.port)) {
+    if (web.port === undefined ? program && known.length !== 1 : !known.includes(web.port)) {
       issue('web.port', `must name an entry in ports (${known.join(', ') || 'none defined'})`)
     }
   }
-  if (exec && (health?.kind === 'heartbeat' || health?.kind === 'method')) {
+  if (program && (health?.kind === 'heartbeat' || health?.kind === 'method')) {
     issue(
       'health.kind',
-      `"${health.kind}" applies only to services with methods; for kind "exec", use http, tcp, script or none`,
+      `"${health.kind}" applies only to services with methods; for kind "${section}", use http, tcp, script or none`,
     )
   }
 }
@@ -385,7 +383,9 @@ const UNKNOWN_KEYS_SHOWN_MAX = 16
  * @returns sentences without a final full stop
  */
 export function manifestNotes(manifest: Manifest): string[] {
-  const parts = Object.entries(KNOWN_FIELDS).filter(([part]) => part !== 'exec' || manifest.exec !== undefined)
+  const parts = Object.entries(KNOWN_FIELDS).filter(
+    ([part]) => (part !== 'exec' && part !== 'container') || manifest[part] !== undefined,
+  )
   const { read = [], write = [] } = manifest.permissions ?? {}
   const noEffect = (key: string, advice: string): string => `"${key}" in manifest.json has no effect; ${advice}`
   const others: string[] = []
@@ -424,7 +424,7 @@ function issueText(issue: z.core.$ZodIssue, manifest: unknown): string {
   }
   if (issue.code === 'invalid_key') return `${at}${issue.issues[0]?.message ?? issue.message}`
   if (issue.code !== 'unrecognized_keys') return `${at}${issue.message}`
-  const known = KNOWN_FIELDS[issue.path.map(String)[0] ?? ''] ?? []
+  const known = NESTED_FIELDS[path] ?? KNOWN_FIELDS[issue.path.map(String)[0] ?? ''] ?? []
   return issue.keys
     .map((key) => {
       const near = didYouMean(key, known)
@@ -456,6 +456,7 @@ function wrongTypeText(expected: string, given: unknown): string {
 /** Known fields of the sections that reject unknown fields. Used to suggest corrections. */
 const KNOWN_FIELDS: Readonly<Record<string, readonly string[]>> = {
   exec: Object.keys(EXEC.shape),
+  container: Object.keys(CONTAINER.shape),
   restart: Object.keys(RESTART.shape),
   limits: ['memoryMb', 'cpus', 'processes'],
   permissions: Object.keys(PERMISSIONS.shape),
@@ -463,6 +464,11 @@ const KNOWN_FIELDS: Readonly<Record<string, readonly string[]>> = {
   dependsOn: ['service', 'healthy'],
   update: ['order'],
   web: ['port', 'files', 'fallback', 'login'],
+}
+
+const NESTED_FIELDS: Readonly<Record<string, readonly string[]>> = {
+  'container.build': Object.keys(CONTAINER.shape.build.unwrap().shape),
+  'container.network': Object.keys(CONTAINER.shape.network.unwrap().shape),
 }
 
 function failed(path: string, reason: string): RpcError {

@@ -2,6 +2,7 @@ import type { Duplex, Readable, Writable } from 'node:stream'
 import type { ServiceKind } from '../../base/service-name.ts'
 import type { Uses } from '../../base/uses.ts'
 import type { Permissions } from '../../deploy/contract/deployment.ts'
+import type { ContainerImage } from './container.ts'
 import type { ServiceContract } from './descriptor.ts'
 import type { Manifest } from './manifest.ts'
 
@@ -13,6 +14,8 @@ export interface ServiceSpec {
   /** Absolute path of the directory that holds the service's files. The node never writes to this directory. */
   folder: string
   kind: ServiceKind
+  /** Set for kind `container`. */
+  image?: ContainerImage
   /** Number of instances on this node. Each call goes to the instance with the fewest in-flight calls. */
   instances: number
   manifest: Manifest

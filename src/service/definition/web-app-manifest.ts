@@ -1,6 +1,6 @@
 /** Fields that occur in a W3C Web Application Manifest but not in a service manifest. */
 const WEB_APP_FIELDS = ['start_url', 'icons', 'short_name', 'theme_color', 'background_color', 'display']
-const SERVICE_FIELDS = ['kind', 'exec', 'web', 'permissions', 'version']
+const SERVICE_FIELDS = ['kind', 'exec', 'container', 'web', 'permissions', 'version']
 
 /** Whether a `manifest.json` is a web app manifest rather than a service manifest. Both use the same file name. */
 export function isWebAppManifest(manifest: unknown): boolean {

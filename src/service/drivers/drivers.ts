@@ -56,7 +56,7 @@ export class Drivers {
     if (known) return known
     const driver = withUses(this.#make(kind, name), this.#needs.uses)
     this.#made.set(kind, driver)
-    if (kind !== 'inline') void this.#warnOfGap(kind)
+    if (kind !== 'inline' && kind !== 'container') void this.#warnOfGap(kind)
     return driver
   }
 
@@ -90,6 +90,12 @@ export class Drivers {
         return new ThreadDriver(needs, options)
       case 'exec':
         return new ExecDriver(needs, options)
+      case 'container':
+        throw new RpcError(
+          'P2P_SERVICE_LOAD_FAILED',
+          `Cannot run service ${service}: this node has no container engine`,
+          { service },
+        )
     }
   }
 
@@ -110,7 +116,7 @@ export class Drivers {
     return this.#outside
   }
 
-  async #warnOfGap(kind: Exclude<ServiceKind, 'inline'>): Promise<void> {
+  async #warnOfGap(kind: Exclude<ServiceKind, 'inline' | 'container'>): Promise<void> {
     const found = confinementGap(kind, await systemTools(), process.platform)
     if (found === undefined || this.#warnedKinds.has(kind)) return
     this.#warnedKinds.add(kind)

@@ -22,8 +22,8 @@ export interface Placeholders {
   uses: UseAddresses
 }
 
-/** Other text in braces is left as it is. */
-const PLACEHOLDER = /\{(port|folder|data|instance|config|secret|file)(?::([\w.-]+))?\}/g
+/** Other text in braces is left as it is. `{brace}` expands to `{`. */
+const PLACEHOLDER = /\{(port|folder|data|instance|config|secret|file|brace)(?::([\w.-]+))?\}/g
 const USE_PLACEHOLDER = /\{uses:([\w.-]+)\}/g
 
 /**
@@ -38,6 +38,11 @@ export function expandPlaceholders(text: string, values: Placeholders, where: st
     return value ?? noValue(whole, where)
   })
   return expandUses(expanded, values.uses, where)
+}
+
+/** Protects text that was not written for P2P Core, such as `${file}` in a shell command, from {@link expandPlaceholders}. */
+export function escapePlaceholders(text: string): string {
+  return text.replace(PLACEHOLDER, (whole) => `{brace}${whole.slice(1)}`)
 }
 
 /** Expands only `{uses:…}`. @throws the same errors as {@link expandPlaceholders} */
@@ -66,6 +71,8 @@ function valueOf(kind: string, name: string | undefined, values: Placeholders): 
       return name === undefined ? undefined : ownValue(values.secrets, name)
     case 'file':
       return name === undefined ? undefined : ownValue(values.files, name)
+    case 'brace':
+      return '{'
     case 'folder':
       return values.folder
     case 'data':

@@ -1,21 +1,41 @@
+import { z } from 'zod'
+import { RpcError } from '../../base/errors.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
 import { expandPlaceholders, expandUses, type Placeholders } from './placeholders.ts'
 
 /**
- * Returns the environment variables that a service's manifest and deployment set. The deployment overrides `env`, which overrides `exec.env`.
+ * Returns the environment variables that a service's manifest and deployment set. The deployment overrides `env`, which overrides `exec.env`
+ * or `container.env`. The variables in `container.envSecret` have the lowest precedence.
  * The deployment's values are plain text except for `{uses:…}`, because they come from shells and files that know nothing about
  * the other placeholders.
  * @throws {RpcError} P2P_SERVICE_LOAD_FAILED if a placeholder has no value
  */
-export function serviceVariables({ manifest, env = {} }: ServiceSpec, values: Placeholders): Record<string, string> {
+export function serviceVariables(spec: ServiceSpec, values: Placeholders): Record<string, string> {
+  const { manifest, env = {} } = spec
   const sourced = (where: string, variables: Readonly<Record<string, string>> = {}) =>
     Object.entries(variables).map(([name, text]) => [name, { text, where: `${where}.${name}` }] as const)
-  const ofManifest = new Map([...sourced('exec.env', manifest.exec?.env), ...sourced('env', manifest.env)])
+  const ofManifest = new Map([
+    ...sourced('exec.env', manifest.exec?.env),
+    ...sourced('container.env', manifest.container?.env),
+    ...sourced('env', manifest.env),
+  ])
   const expanded = [...ofManifest]
     .filter(([name]) => !Object.hasOwn(env, name))
     .map(([name, { text, where }]) => [name, expandPlaceholders(text, values, where)] as const)
   const own = sourced('env', env).map(
     ([name, { text, where }]) => [name, expandUses(text, values.uses, where)] as const,
   )
-  return Object.fromEntries([...expanded, ...own])
+  return { ...secretVariables(spec), ...Object.fromEntries([...expanded, ...own]) }
+}
+
+function secretVariables({ name, manifest, secrets }: ServiceSpec): Record<string, string> {
+  const secret = manifest.container?.envSecret
+  if (secret === undefined) return {}
+  try {
+    return z.record(z.string().regex(/^[^=]+$/), z.string()).parse(JSON.parse(secrets[secret] ?? ''))
+  } catch {
+    // The parser's message would quote the secret.
+    const message = `container.envSecret: the secret ${secret} must be a JSON object of strings, such as {"NAME":"value"}`
+    throw new RpcError('P2P_SERVICE_LOAD_FAILED', message, { service: name })
+  }
 }

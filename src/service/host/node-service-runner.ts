@@ -1,5 +1,5 @@
 import { Listeners } from '../../base/listeners.ts'
-import { isServiceName, type ServiceKind } from '../../base/service-name.ts'
+import { isServiceName, runsProgram, type ServiceKind } from '../../base/service-name.ts'
 import type { EventHub } from '../events/event-hub.ts'
 import type { ExpectedServices } from '../calls/routing/expected-services.ts'
 import type { OwnCaller } from '../calls/routing/router.ts'
@@ -148,7 +148,7 @@ export class NodeServiceRunner implements ServiceRunner {
   }
 
   async describe(spec: ServiceSpec): Promise<ServiceContract> {
-    if (spec.kind === 'exec') return { methods: [] }
+    if (runsProgram(spec.kind)) return { methods: [] }
     const driver = this.#drivers.of({ ...spec, kind: 'process' })
     return describeService({ driver, clock: this.#needs.clock }, spec)
   }

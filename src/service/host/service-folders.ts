@@ -63,6 +63,10 @@ async function contentsOf(files: Files, path: string): Promise<FolderContents | 
  */
 export async function specOfFolder(files: Files, folder: string, kindDefault: ServiceKind): Promise<ServiceSpec> {
   const written = await readManifest(files, join(folder, 'manifest.json'))
+  if (written.container) {
+    const message = `${folder} describes a container, which cannot run from a local folder. Use p2p deploy`
+    throw new RpcError('P2P_SERVICE_LOAD_FAILED', message, { path: folder })
+  }
   const page = await files.readFile(join(folder, SITE_PAGE)).catch(() => undefined)
   const main = page && (await files.readFile(join(folder, 'main.js')).catch(() => undefined))
   const isSite =

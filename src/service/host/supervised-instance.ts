@@ -1,5 +1,6 @@
 import type { Duplex, Writable } from 'node:stream'
 import { cutReason } from '../../base/cut-text.ts'
+import { runsProgram } from '../../base/service-name.ts'
 import { messageOf, RpcError } from '../../base/errors.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
@@ -105,7 +106,7 @@ export class SupervisedInstance {
       drainTimeoutMs: stopTimeoutMs,
       visitorsTimeoutMs: order.spec.manifest.stopTimeoutMs ?? Math.max(stopTimeoutMs, WEB_DRAIN_MS_MAX),
       // The process also enforces the timeout for `cleanup` itself.
-      endTimeoutMs: order.spec.kind === 'exec' ? stopTimeoutMs : stopTimeoutMs + EXIT_MARGIN_MS,
+      endTimeoutMs: runsProgram(order.spec.kind) ? stopTimeoutMs : stopTimeoutMs + EXIT_MARGIN_MS,
     }
     this.#machine = new InstanceMachine(ruleOf(order.spec), this.#times)
   }
@@ -328,7 +329,7 @@ export class SupervisedInstance {
     if (this.#machine.state !== 'starting') return
     this.#runFacts = facts
     const checks = checksOf(this.#spec)
-    const isProgram = this.#spec.kind === 'exec'
+    const isProgram = runsProgram(this.#spec.kind)
     this.#loops = checks.map((check) => {
       const probe = this.#needs.probe(check, run, this.#order)
       const onAnswer = (loop: HealthLoop): void => this.#onCheckResult(check, loop)
@@ -431,7 +432,7 @@ function checksOf({ kind, manifest }: ServiceSpec): Exclude<HealthCheck, { kind:
   if (kind === 'process' || kind === 'thread') {
     return [health?.kind === 'heartbeat' ? health : HEARTBEAT_DEFAULT, ...own]
   }
-  if (kind === 'exec' && health === undefined && Object.keys(manifest.ports ?? {}).length === 1) return [TCP_DEFAULT]
+  if (runsProgram(kind) && health === undefined && Object.keys(manifest.ports ?? {}).length === 1) return [TCP_DEFAULT]
   return own
 }
 

@@ -51,7 +51,7 @@ class PathMonitor implements Component {
   readonly #stopped = new AbortController()
   #watched = new Map<NodeId, Watched>()
   #timer: Timer | undefined
-  #published = '[]'
+  #published: PeerPath[] = []
   #publishedMs = Number.NEGATIVE_INFINITY
 
   constructor(needs: PathMonitorNeeds) {
@@ -79,8 +79,14 @@ class PathMonitor implements Component {
     for (const { record, status } of members) {
       const { nodeId } = record
       const channel = peers.get(nodeId)
-      const state = status === 'alive' && nodeId !== self ? this.#stateOf(nodeId, channel) : undefined
-      if (!state) continue
+      if (status !== 'alive' || nodeId === self) continue
+      const state = this.#stateOf(nodeId, channel)
+      if (!state) {
+        // A large cluster keeps releasing idle channels. Reporting each of them would flood it with updates.
+        const last = channel ? undefined : this.#published.find((path) => path.nodeId === nodeId && path.relay)
+        if (last) paths.push(last)
+        continue
+      }
       const circumstances = [state, channel?.remoteAddress, record.startedAtMs, record.addresses].join()
       const known = before.get(nodeId)
       const watched = known?.circumstances === circumstances ? known : { state, circumstances, failures: 0, dueMs: 0 }
@@ -141,9 +147,9 @@ class PathMonitor implements Component {
     const { gossip, clock } = this.#needs
     const rank = ({ state }: PeerPath): number => PATH_STATES.indexOf(state as PathState)
     const paths = found.sort((a, b) => rank(a) - rank(b)).slice(0, PATHS_MAX)
-    const text = JSON.stringify(paths)
-    if (text === this.#published || clock.nowMs() - this.#publishedMs < memberCount * PUBLISH_MS_PER_MEMBER) return
-    this.#published = text
+    const isSame = JSON.stringify(paths) === JSON.stringify(this.#published)
+    if (isSame || clock.nowMs() - this.#publishedMs < memberCount * PUBLISH_MS_PER_MEMBER) return
+    this.#published = paths
     this.#publishedMs = clock.nowMs()
     try {
       gossip.update({ paths })

@@ -10,7 +10,7 @@ export const CHANNELS_KEPT = 64
 /**
  * Closes surplus channels, so that a node in a large cluster does not end up connected to every other node. Channels to coordinators are kept,
  * as are channels that have carried calls. A channel that the peer opened is kept too, because that peer may be unable to accept connections.
- * A node with no inbound channels may be unable to accept connections itself, so it keeps all of its channels.
+ * A node with no direct inbound channels may be unable to accept connections itself, so it keeps all of its direct channels.
  * @param opened the newest channel, which is kept because it is about to be used
  */
 export function releaseSpareChannels(
@@ -20,8 +20,11 @@ export function releaseSpareChannels(
 ): void {
   const channels = peers.list()
   let surplus = channels.length - CHANNELS_KEPT
-  if (surplus <= 0 || channels.every(({ dialled }) => dialled)) return
-  const spare = channels.filter(({ dialled, peer }) => dialled && peer.role !== 'coordinator')
+  if (surplus <= 0) return
+  const isDialable = channels.some(({ dialled, relay }) => !dialled && relay === undefined)
+  const spare = channels.filter(
+    ({ dialled, relay, peer }) => dialled && peer.role !== 'coordinator' && (isDialable || relay !== undefined),
+  )
   for (const channel of shuffle(random, spare)) {
     if (surplus <= 0) return
     if (channel !== opened && peers.release(channel)) surplus--

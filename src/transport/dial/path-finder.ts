@@ -33,16 +33,16 @@ export class PathFinder {
   readonly #needs: PathFinderNeeds
   readonly #options: PathFinderOptions
   /** Nodes whose addresses did not work the last time. */
-  readonly #indirect = new Set<NodeId>()
+  readonly #indirect = new Map<NodeId, 'carried' | 'unreachable'>()
 
   constructor(needs: PathFinderNeeds, options: PathFinderOptions) {
     this.#needs = needs
     this.#options = options
   }
 
-  /** Whether the last dial of this node failed at all of its addresses, or was overtaken by a relay. */
+  /** Whether the last dial of this node failed on every path. */
   hasFailed(nodeId: NodeId): boolean {
-    return this.#indirect.has(nodeId)
+    return this.#indirect.get(nodeId) === 'unreachable'
   }
 
   /**
@@ -73,7 +73,7 @@ export class PathFinder {
           }),
         ),
     ]
-    const headStartMs = this.hasFailed(nodeId) ? limits.relayAgainDelayMs : limits.relayDelayMs
+    const headStartMs = this.#indirect.has(nodeId) ? limits.relayAgainDelayMs : limits.relayDelayMs
     try {
       const connection = await raceAddresses<PeerConnection, (typeof attempts)[number]>(
         this.#needs.clock,
@@ -83,11 +83,11 @@ export class PathFinder {
         (late) => late.socket.destroy(),
         signal,
       )
-      if (connection.via) this.#noteFailure(nodeId)
+      if (connection.via) this.#remember(nodeId, 'carried')
       return connection
     } catch (error) {
       if (!(error instanceof AggregateError)) throw error
-      this.#noteFailure(nodeId)
+      this.#remember(nodeId, 'unreachable')
       throw withRelayFailure(error.errors[0], error.errors[1])
     }
   }
@@ -176,9 +176,9 @@ export class PathFinder {
     return abortAfter(this.#needs.clock, this.#options.limits.dialTimeoutMs, { signal, late }, task)
   }
 
-  #noteFailure(nodeId: NodeId): void {
+  #remember(nodeId: NodeId, result: 'carried' | 'unreachable'): void {
     if (this.#indirect.size >= REMEMBERED_MAX) this.#indirect.clear()
-    this.#indirect.add(nodeId)
+    this.#indirect.set(nodeId, result)
   }
 }
 

@@ -67,3 +67,15 @@ test('reports a peer that can only be reached over its own connection, until it 
   await watched.reports([])
   assert.equal(b.peers.get('a'), channel)
 })
+
+test('does not reopen a relayed channel that was released, and keeps reporting its relay', async (t) => {
+  const [a, b, relay] = [await start(t, 'a'), await start(t, 'b'), await start(t, 'relay')]
+  const watched = await monitor(t, a)
+  for (const { peers } of [b, a]) await peers.open({ addresses: [relay.address] })
+  const channel = await a.peers.open({ nodeId: 'b', addresses: [] })
+  await watched.reports([{ nodeId: 'b', state: 'relayed', relay: 'relay' }])
+  assert.ok(a.peers.release(channel))
+  const open = t.mock.method(a.peers, 'open')
+  for (let check = 0; check < 10; check++) await watched.reports([{ nodeId: 'b', state: 'relayed', relay: 'relay' }])
+  assert.equal(open.mock.callCount(), 0)
+})

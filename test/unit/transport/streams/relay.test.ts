@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { createHash, randomBytes } from 'node:crypto'
 import { once } from 'node:events'
+import { connect, performServerHandshake } from 'node:http2'
 import { type AddressInfo, createServer } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import type { TLSSocket } from 'node:tls'
@@ -75,7 +76,7 @@ test('does not wait for an address that never responds', async (t) => {
   await once(silent, 'listening')
   const addresses = [`${HOST}:${(silent.address() as AddressInfo).port}`]
   assert.equal((await a.peers.open({ nodeId: 'b', addresses })).relay, 'relay')
-  assert.ok(a.peers.paths.hasFailed('b'))
+  assert.ok(!a.peers.paths.hasFailed('b'))
 })
 
 test('moves to a direct path, and still delivers on the relayed channel meanwhile', async (t) => {
@@ -188,4 +189,30 @@ test('slows down a writer to the pace of its reader, and delivers every byte', a
   for await (const chunk of sockets[0] as TLSSocket) received.update(chunk)
   await writing
   assert.equal(received.digest('hex'), sent.digest('hex'))
+})
+
+test('closes both ends of a busy HTTP/2 session when its relay is lost', async (t) => {
+  const { a, b, relay } = await startTriangle(t)
+  const closed: Promise<unknown>[] = []
+  b.transport.protocol('test', ({ socket }) => {
+    const served = performServerHandshake(socket).on('error', () => {})
+    closed.push(new Promise((resolve) => served.once('close', resolve)))
+    served.on('stream', (stream) => {
+      stream.on('error', () => {}).respond()
+      stream.pipe(stream)
+    })
+  })
+  for (let round = 0; round < 6; round++) {
+    await join(relay, a, b)
+    const { socket } = await a.peers.connect(hidden('b'), ['test'], NEVER)
+    const session = connect('https://b', { createConnection: () => socket }).on('error', () => {})
+    closed.push(new Promise((resolve) => session.once('close', resolve)))
+    const echoes = Array.from({ length: 8 }, () => session.request({ ':method': 'POST' }).on('error', () => {}))
+    await Promise.all(echoes.map((echo) => once(echo.end(Buffer.alloc(500_000)), 'data')))
+    const lost = round % 2 === 0 ? a : b
+    relay.peers.get(lost.nodeId)?.close()
+    await Promise.all(closed)
+    await until(() => !lost.peers.get('relay'))
+  }
+  assert.equal(closed.length, 12)
 })

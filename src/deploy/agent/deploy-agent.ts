@@ -193,7 +193,7 @@ class VaultDeployAgent implements DeployAgent {
       membership.onChange(() => this.#membersChanged()),
     )
     this.#callerTimer = clock.every(CALLERS_MS, () => this.#checkCallers())
-    this.#leases.start()
+    this.#leases.start(this.#plan?.leases ?? [])
     this.#membersChanged()
     this.#applyPlan()
   }
@@ -299,8 +299,9 @@ class VaultDeployAgent implements DeployAgent {
 
   /** Applies the current plan to every service. */
   #applyPlan(): void {
-    if (!this.#isRunning) return
+    // A report must never combine this plan's revision with an earlier plan's leases, even while the node is stopping.
     this.#leases.setPlanned(this.#plan?.leases ?? [])
+    if (!this.#isRunning) return
     const wanted = new Map(this.#plan?.assignments.map((assignment) => [assignment.service, assignment]))
     for (const service of new Set([...wanted.keys(), ...this.#controllers.keys()])) {
       const assignment = wanted.get(service)

@@ -47,11 +47,13 @@ export class NodeLeases {
     this.#needs = needs
   }
 
-  start(): void {
+  /** @param leases the leases in the stored plan. The very first report must list them, or it would count as proof that they have expired. */
+  start(leases: readonly Lease[]): void {
     this.#startup = this.#needs.clock.after(LEASE_MS.promise, () => {
       this.#isJustStarted = false
       this.#needs.onChange()
     })
+    this.setPlanned(leases)
   }
 
   stop(): void {
@@ -76,7 +78,7 @@ export class NodeLeases {
       this.of(service).setPlanned(own.filter((lease) => lease.service === service))
     }
     for (const id of this.#asked.keys()) if (!own.some((lease) => lease.id === id)) this.#asked.delete(id)
-    if (leases.length > 0) this.#ticker ??= clock.every(TICK_MS, () => this.#tick())
+    if (leases.length > 0 && this.#startup) this.#ticker ??= clock.every(TICK_MS, () => this.#tick())
     this.#tick()
   }
 

@@ -140,6 +140,7 @@ export class SingletonCluster {
     // Work that the old process still has in progress must not reach the disk.
     machine.store = machine.store.copy()
     machine.services = []
+    delete machine.runner
     if (nodeId === 'n0') this.coordinator = undefined
   }
 
@@ -178,7 +179,10 @@ export class SingletonCluster {
         ...common,
         host: machine.runner,
         artifacts,
-        data: createServiceData({ files: systemFiles }, { directoryOf: () => '' }),
+        // Real disk I/O would make a run depend on more than its seed.
+        data: Object.assign(createServiceData({ files: systemFiles }, { directoryOf: () => '' }), {
+          recoverImport: async () => {},
+        }),
         installation: async () => 'as ever',
         uptimeMs: () => clock.nowMs(),
         recoveryNumber: () => recovery.number,

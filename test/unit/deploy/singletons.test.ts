@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import { parseManifest } from '../../../src/service/definition/manifest.ts'
 import { splitData } from '../../../src/telemetry/alerts/split-data.ts'
 import { whyService } from '../../../src/telemetry/timeline/why/why-service.ts'
+import { TestNode } from './agent/node.ts'
 import { Cluster } from './coordinator/cluster.ts'
 
 test('rejects manifest settings that contradict "singleton"', () => {
@@ -103,4 +104,15 @@ test('moves a singleton with its data, and hands the lease over', async (t) => {
       ?.leases?.filter(({ holder }) => holder === from) ?? [],
     [],
   )
+})
+
+test('lists the leases of the stored plan in the first report after a restart', async (t) => {
+  const node = await new TestNode().start()
+  t.after(() => node.stop())
+  const lease = { id: 'a', service: 'db', holder: 'w2', witnesses: ['w1'], recovery: 0 }
+  await node.take({ leases: [lease] })
+  await node.kill()
+  node.reports.length = 0
+  await node.start()
+  assert.deepEqual(node.reports[0]?.leases, [{ ...lease, state: 'listed' }])
 })

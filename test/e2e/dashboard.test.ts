@@ -302,6 +302,13 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     assert.deepEqual(complaints, [])
   })
 
+  await t.test('shows the leader, the standbys and how many machines may fail', async (t) => {
+    const { page } = await enter(t, browser, stub, '/nodes')
+    const section = page.getByRole('region', { name: 'Coordinators' })
+    await section.getByText('No machine may fail now').waitFor()
+    assert.match(await section.innerText(), /coordinator-1\s+leader[^]*coordinator-2\s+standby[^]*It does not respond/)
+  })
+
   await t.test('shows pushed updates when a node dies or is removed', async (t) => {
     const { page } = await enter(t, browser, stub, '/nodes')
     const row = page.getByRole('row', { name: /^worker-oslo-2/ })

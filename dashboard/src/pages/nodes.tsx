@@ -6,6 +6,7 @@ import { PageHeader } from '../components/page-header.tsx'
 import { type Column, DataTable } from '../components/data-table.tsx'
 import { Empty } from '../components/empty.tsx'
 import { amount, counted, percent } from '../components/format.ts'
+import { Coordinators } from '../components/nodes/coordinators.tsx'
 import { JoinTokens, PendingNodes } from '../components/nodes/joining.tsx'
 import { PageLoading } from '../components/loading.tsx'
 import { NodeState } from '../components/state.tsx'
@@ -50,6 +51,7 @@ export function NodesPage() {
             <Empty title="No nodes">Create a join token below, then run the displayed command on a machine.</Empty>
           }
         />
+        <Coordinators />
         {isAdmin && <JoinTokens />}
       </div>
     </>

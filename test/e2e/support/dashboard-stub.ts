@@ -864,6 +864,23 @@ function answersOf(options: StubOptions): Record<string, unknown> {
       issued: ALL.map(certificate),
     },
     '/api/hosts': { hosts: HOSTS },
+    '/api/coordinators': {
+      store: 'etcd',
+      leader: 'coordinator-1',
+      term: 7,
+      failures_tolerated: 0,
+      coordinators: [
+        { node_id: 'coordinator-1', state: 'leader', address: '10.20.0.2:8001', etcd_version: '3.4.23', problems: [] },
+        { node_id: 'coordinator-2', state: 'standby', address: '10.20.0.3:8001', etcd_version: '3.4.23', problems: [] },
+        {
+          node_id: 'coordinator-3',
+          state: 'unreachable',
+          address: '10.20.0.4:8001',
+          etcd_version: null,
+          problems: ['It does not respond. Start it, or run: p2p coordinators remove coordinator-3'],
+        },
+      ],
+    },
     '/api/gateways': { gateways: GATEWAYS },
     '/api/why/host/pay.harbour.example': WHY_HOST,
     '/api/nodes/pending': { pending: [PENDING] },

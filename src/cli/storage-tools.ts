@@ -92,6 +92,8 @@ export interface StorageTools {
   ): Promise<StorageCheck & { found: FoundBackup }>
   /** Changes the vault's key without re-encrypting its data. @returns the new recovery key, if requested */
   rekey(access: StorageAccess, next: NewKey): Promise<string | undefined>
+  /** Makes a stopped coordinator the only one, with the state in its own etcd member. @returns the other members */
+  recoverCoordinator(config: NodeConfig, unlock: Unlock): Promise<{ removed: string[] }>
   /** Imports a version 2 archive, creating the vault if necessary. */
   importArchive(
     access: StorageAccess,

@@ -1,4 +1,6 @@
+import { parseJsonValue } from '../base/control-store.ts'
 import { messageOf, P2PError } from '../base/errors.ts'
+import type { NodeRole } from '../base/identity.ts'
 import { explainSystemError } from '../base/system-errors.ts'
 import type { NodeConfig, Secrets } from '../config/index.ts'
 import { type CertificateFacts, parseJoinToken, readCertificate } from '../pki/index.ts'
@@ -11,6 +13,7 @@ import {
   vaultExists,
   vaultKeyKinds,
 } from '../storage/index.ts'
+import { ROLE_KEY, type StoredRole } from './control/stored-role.ts'
 import { identityOptions } from './trust/identity-options.ts'
 
 /** An error that would prevent a node from starting. */
@@ -27,6 +30,8 @@ export interface StartProbe {
   isLocked: boolean
   /** `needs-password`: the vault is password-protected and no password was provided. */
   vault: 'unread' | 'needs-password' | 'intact'
+  /** The role that `p2p coordinators` has given the node. It overrides the configured role. */
+  role?: NodeRole
   /** The node's own certificate, if the vault has one. */
   certificate?: CertificateFacts
   /** The cluster's root certificate, if the vault has one. */
@@ -71,10 +76,13 @@ async function readVault(config: NodeConfig, { password, recoveryKey }: Secrets)
   }
   const secret = password === undefined ? recoveryKey !== undefined && { recoveryKey } : { password }
   const { unlock } = await resolveUnlock({ files, random }, { vaultPath, plotPath, ...secret })
-  const { entries } = identityOptions(config)
+  const [roleEntry] = await readVaultEntries(files, vaultPath, unlock, [ROLE_KEY])
+  const stored = roleEntry && (parseJsonValue(roleEntry) as StoredRole)
+  const { entries } = stored ?? identityOptions(config)
   const [certificate, root] = await readVaultEntries(files, vaultPath, unlock, [entries.certificate, entries.trust])
   return {
     vault: 'intact',
+    ...(stored && { role: stored.role }),
     ...(certificate && { certificate: readCertificate(certificate) }),
     ...(root && { root: readCertificate(root) }),
   }

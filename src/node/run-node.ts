@@ -123,9 +123,9 @@ async function runLogged(options: RunNodeOptions): Promise<number> {
  * Whether the configuration names external servers that may use TLS. Backup destinations are ignored, because backups run in a separate
  * process.
  */
-function usesExternalTls({ alerts, oidc, acme, otlp, redisUrl }: NodeConfig): boolean {
+function usesExternalTls({ alerts, oidc, acme, otlp, redisUrl, etcd }: NodeConfig): boolean {
   const { webhooks, heartbeat, email } = alerts
-  const addresses = [...webhooks.map(({ url }) => url), heartbeat, otlp?.endpoint, redisUrl]
+  const addresses = [...webhooks.map(({ url }) => url), heartbeat, otlp?.endpoint, redisUrl, ...etcd.endpoints]
   const hasCertificate = addresses.some((url) => url !== undefined && /^(https|rediss):/.test(url))
   return hasCertificate || [email, oidc, acme].some((one) => one !== undefined)
 }

@@ -7,6 +7,7 @@ import { type Act, type FlagsOf, withConnection, withOutput } from '../options.t
 import { facts, type OutputFormat, show, table } from '../output/show.ts'
 import { plain } from '../output/style.ts'
 import { connect } from '../session/connect.ts'
+import { recoverCommand, recoverCoordinator } from './recover-coordinator.ts'
 
 /** Each new member has to start etcd and copy the state, and etcd accepts one change every 5 s. */
 const CHANGE_MS = 5 * 60_000
@@ -28,6 +29,7 @@ export function register(command: Command, act: Act): void {
   listCommand(command).action(act(listCoordinators))
   addCommand(command).action(act(addCoordinators))
   removeCommand(command).action(act(removeCoordinators))
+  recoverCommand(command).action(act(recoverCoordinator))
   command.addHelpText(
     'after',
     `

@@ -4,6 +4,7 @@ import type { Command } from '@commander-js/extra-typings'
 import { ConfigError } from '../../base/errors.ts'
 import { ENVIRONMENT_VARIABLES, loadConfig, type NodeConfig, secretsFrom } from '../../config/index.ts'
 import { checkBackup } from '../doctor/backup-check.ts'
+import { checkEtcd } from '../doctor/etcd-check.ts'
 import { checkSecrets, checkServices, checkStateDirectory } from '../doctor/file-checks.ts'
 import { type Finding, ok, problem, warning } from '../doctor/finding.ts'
 import { checkLogin } from '../doctor/login-check.ts'
@@ -89,6 +90,7 @@ async function checkLocalState(
     ...(await checkSecrets(config, cli.platform)),
     ...checkStart(config, probe, cli.wallMs()),
     ...(await checkBackup(config)),
+    ...(await checkEtcd(config, probe)),
     ...(await checkServices(config)),
     ...(await checkPorts(config, probe.isLocked)),
   ]

@@ -27,7 +27,9 @@ export function checkStart(config: NodeConfig, probe: StartProbe, nowMs: number)
   return probe.vault === 'intact' ? [...findings, checkCertificate(config, probe, nowMs)] : findings
 }
 
-function checkCertificate({ nodeId, role }: NodeConfig, { certificate, root }: StartProbe, nowMs: number): Finding {
+function checkCertificate(config: NodeConfig, probe: StartProbe, nowMs: number): Finding {
+  const { nodeId } = config
+  const { certificate, root, role = config.role } = probe
   const check = 'Certificate'
   if (!certificate) return skipped(check, 'none yet: the node gets one when it starts')
   const clock = `this machine's clock reads ${isoTime(nowMs)}`

@@ -2,7 +2,7 @@ import { type ControlStore, getJson, jsonValue, type Operation } from '../../bas
 import type { NodeRole } from '../../base/identity.ts'
 import type { IdentityEntries } from '../../pki/index.ts'
 
-const KEY = 'node/role'
+export const ROLE_KEY = 'node/role'
 /** Exists while the node is one of several coordinators, or a voter. */
 export const SEAT_KEY = 'etcd/seat'
 
@@ -15,9 +15,9 @@ export interface StoredRole {
 
 /** @returns undefined if the node still has the role that it started with */
 export function loadStoredRole(store: ControlStore): Promise<StoredRole | undefined> {
-  return getJson<StoredRole>(store, KEY)
+  return getJson<StoredRole>(store, ROLE_KEY)
 }
 
 export function storeRole(role: StoredRole): Operation {
-  return { type: 'put', key: KEY, value: jsonValue(role) }
+  return { type: 'put', key: ROLE_KEY, value: jsonValue(role) }
 }

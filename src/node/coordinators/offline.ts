@@ -4,7 +4,12 @@ import type { NodeId } from '../../base/identity.ts'
 import { silentLogger as log } from '../../base/log.ts'
 import type { NodeConfig } from '../../config/index.ts'
 import { createCertificateAuthority } from '../../pki/coordinator/index.ts'
-import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
+import {
+  systemClock as clock,
+  systemFiles as files,
+  systemRandom as random,
+  trustSystemAuthorities,
+} from '../../platform/index.ts'
 import { type Keyspace, moveOut, withRecoveredCopy, writeClusterBackup } from '../../storage/etcd/index.ts'
 import { createRecovery, createVault, type UnlockKey, type VaultReport } from '../../storage/index.ts'
 import { SEAT_KEY } from '../control/stored-role.ts'
@@ -27,6 +32,7 @@ export async function backUpFromEtcd(
 ): Promise<VaultReport | undefined> {
   const seat = parseJsonValue(storedSeat) as StoredSeat
   if (!isCoordinator(seat, config.nodeId)) return undefined
+  if (seat.store === 'external-etcd') trustSystemAuthorities()
   const client = connectToEtcd(needs, seat.store, config)
   const options = { vaultPath: config.storagePath, unlock, targetPath, rootKeyEntry: rootKeyEntryOf(config) }
   return writeClusterBackup(needs, keyspaceOf(seat, client) as Keyspace, options).finally(() => client.close())

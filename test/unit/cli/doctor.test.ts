@@ -10,8 +10,10 @@ import type { Finding } from '../../../src/cli/doctor/finding.ts'
 import { checkEnvironment, checkNodeVersion } from '../../../src/cli/doctor/machine-checks.ts'
 import { checkService } from '../../../src/cli/doctor/service-checks.ts'
 import { checkStart } from '../../../src/cli/doctor/start-checks.ts'
+import type { Operation } from '../../../src/base/control-store.ts'
 import { silentLogger } from '../../../src/base/log.ts'
 import { loadConfig } from '../../../src/config/index.ts'
+import { storeRole } from '../../../src/node/control/stored-role.ts'
 import { readCertificate } from '../../../src/pki/index.ts'
 import { systemClock, systemFiles as files, systemRandom as random } from '../../../src/platform/index.ts'
 import { createPlot, createVault, generatePlot, type UnlockKey } from '../../../src/storage/index.ts'
@@ -73,12 +75,12 @@ async function lockVault(t: TestContext, user: FakeUser): Promise<void> {
   t.after(() => release?.())
 }
 
-async function createTestVault(user: FakeUser, unlock: UnlockKey): Promise<void> {
+async function createTestVault(user: FakeUser, unlock: UnlockKey, more: Operation[] = []): Promise<void> {
   const options = { path: join(user.folder, VAULT), unlock, createIfMissing: true }
   const vault = createVault({ files, random, clock: systemClock, log: silentLogger }, options)
   await vault.start(new AbortController().signal)
   await vault.store.transact({
-    operations: [{ type: 'put', key: 'certs/coordinator_cert.cer', value: Buffer.from(authority.ca) }],
+    operations: [{ type: 'put', key: 'certs/coordinator_cert.cer', value: Buffer.from(authority.ca) }, ...more],
   })
   await vault.stop()
 }
@@ -171,6 +173,21 @@ suite('p2p doctor detects startup problems', () => {
     assert.match(detail('w1', 500), /^problem: not valid before/)
     assert.match(detail('w1', 2_500), /^problem: expired/)
     assert.match(detail('w2', 1_500), /^warning: issued to worker w2/)
+  })
+
+  test('no wrong certificate on a worker that was promoted to coordinator', async (t) => {
+    const user = fakeUser(t)
+    user.environment['P2P_PASSWORD'] = 'the right password'
+    user.nowMs = readCertificate(authority.ca).notBeforeMs + 1_000
+    const entries = { certificate: 'certs/coordinator_cert.cer', key: 'certs/key', trust: 'certs/trust' }
+    await createTestVault(user, { kind: 'password', secret: 'the right password' }, [
+      storeRole({ role: 'coordinator', entries }),
+    ])
+    const { of } = await findings(
+      user,
+      `node_id: w1\nport: 0\ncoordinator_addresses: ["127.0.0.1:1"]\nstate_directory: ${join(user.folder, dirname(VAULT))}\n`,
+    )
+    assert.match(of('Certificate')[0]?.detail ?? '', /renewed automatically/)
   })
 
   test('a failed or restarting unit, with its last log lines', () => {

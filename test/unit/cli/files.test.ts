@@ -6,6 +6,7 @@ import { parse } from 'yaml'
 import { NODE_SECRETS } from '../../../src/config/environment.ts'
 import { StorageError } from '../../../src/base/errors.ts'
 import type { PlotFacts, StorageCheck, StorageTools } from '../../../src/cli/index.ts'
+import { loadConfig } from '../../../src/config/index.ts'
 import { README_COORDINATOR, README_WORKER } from '../config/readme-samples.ts'
 import { fakeUser, type FakeUser } from './fake-context.ts'
 
@@ -37,6 +38,7 @@ function keeper(t: TestContext, more: Partial<StorageTools> = {}): { user: FakeU
       found: { name: 'p2p-1-000009.vault', from: '/mnt/nas', unasked: ['/mnt/usb: it is not mounted'] },
     }),
     rekey: note('rekey', undefined),
+    recoverCoordinator: note('recoverCoordinator', { removed: ['w1', 'w2'] }),
     importArchive: note('importArchive', {
       imported: [{ from: 'certs/a.cer', to: 'legacy/certs/a.cer', sizeBytes: 5 }],
       recoveryKey: undefined,
@@ -50,6 +52,16 @@ function keeper(t: TestContext, more: Partial<StorageTools> = {}): { user: FakeU
 }
 
 const CONFIG = ['--config', 'config/coordinator.yaml']
+
+test('p2p coordinators recover acts only after confirmation, and names the next step', async (t) => {
+  const { user, asked } = keeper(t)
+  assert.equal((await user.run('coordinators', 'recover', ...CONFIG)).code, 2)
+  assert.equal(asked.length, 0)
+  const { code, stderr } = await user.run('coordinators', 'recover', ...CONFIG, '--yes')
+  assert.equal(code, 0, stderr)
+  assert.match(stderr, /is now the only coordinator\. Removed: w1, w2\.\n.*p2p recovery/)
+  assert.deepEqual(asked[0]?.[2], { kind: 'plot' })
+})
 
 function access(user: FakeUser, unlock: object = { kind: 'plot' }): object {
   return {
@@ -191,10 +203,11 @@ suite('p2p storage', () => {
     )
     assert.equal((await user.run('storage', 'restore', 'copy.bin', ...CONFIG, '--storage', 'other')).code, 0)
     assert.equal((await user.run('storage', 'repair', '--to-seq', '41', '--yes', ...CONFIG)).code, 0)
+    const config = loadConfig({ file: CONFIG[1], environment: user.environment, workingDirectory: user.folder })
     assert.deepEqual(asked, [
       ['verify', byPassword],
       ['list', access(user), 'pki/'],
-      ['backup', byPassword, join(user.folder, 'copy.bin')],
+      ['backup', byPassword, join(user.folder, 'copy.bin'), config],
       ['restore', { ...byPassword, storagePath: join(user.folder, 'other') }, join(user.folder, 'copy.bin')],
       ['repair', byPassword, 41],
     ])

@@ -1,0 +1,35 @@
+import type { Command } from '@commander-js/extra-typings'
+import { loadConfig } from '../../config/index.ts'
+import { confirm } from '../confirm.ts'
+import type { CliContext } from '../context.ts'
+import { type FlagsOf, withUnlock } from '../options.ts'
+import { plain } from '../output/style.ts'
+import { chooseUnlock } from '../unlock.ts'
+
+export const recoverCommand = (command: Command) =>
+  withUnlock(
+    command
+      .command('recover')
+      .description('Make a stopped coordinator the only one, after the quorum is lost for good')
+      .requiredOption('--config <file>', 'config file of the surviving coordinator'),
+  ).option('-y, --yes', 'skip the confirmation prompt')
+
+/** `p2p coordinators recover` */
+export async function recoverCoordinator(cli: CliContext, flags: FlagsOf<typeof recoverCommand>): Promise<void> {
+  const config = loadConfig({
+    file: flags.config,
+    environment: cli.environment,
+    workingDirectory: cli.workingDirectory,
+  })
+  if (!flags.yes) {
+    const question = `Make ${config.nodeId} the only coordinator? Changes that had not reached it are lost, and the other coordinators are revoked.`
+    await confirm(cli, question, '--yes')
+  }
+  const unlock = await chooseUnlock(cli, flags, config.storagePath)
+  const tools = (await cli.loadNodeRunner()).createStorageTools()
+  const { removed } = await tools.recoverCoordinator(config, unlock)
+  const others = removed.length > 0 ? ` Removed: ${plain(removed.join(', '))}.` : ''
+  cli.stderr.write(
+    `${config.nodeId} is now the only coordinator.${others}\nStart the node, then review and confirm its state with: p2p recovery\n`,
+  )
+}

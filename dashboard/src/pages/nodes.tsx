@@ -1,6 +1,5 @@
 import { Link } from '@tanstack/react-router'
 import type { LiveNode } from '../../../src/api/types.ts'
-import { describePaths } from '../../../src/base/peer-paths.ts'
 import { hasRole } from '../api/session.ts'
 import { PageHeader } from '../components/page-header.tsx'
 import { type Column, DataTable } from '../components/data-table.tsx'
@@ -8,6 +7,7 @@ import { Empty } from '../components/empty.tsx'
 import { amount, counted, percent } from '../components/format.ts'
 import { Coordinators } from '../components/nodes/coordinators.tsx'
 import { JoinTokens, PendingNodes } from '../components/nodes/joining.tsx'
+import { NetworkPaths } from '../components/nodes/network-paths.tsx'
 import { PageLoading } from '../components/loading.tsx'
 import { NodeState } from '../components/state.tsx'
 import { Ago } from '../components/time.tsx'
@@ -40,11 +40,7 @@ export function NodesPage() {
         <PendingNodes />
         <DataTable
           label="Nodes"
-          columns={columnsOf(
-            metrics,
-            troubles,
-            nodes.some(({ paths }) => paths),
-          )}
+          columns={columnsOf(metrics, troubles)}
           rows={nodes.toSorted((a, b) => rankOf(a, troubles) - rankOf(b, troubles))}
           keyOf={(node) => node.node_id}
           empty={
@@ -52,6 +48,7 @@ export function NodesPage() {
           }
         />
         <Coordinators />
+        <NetworkPaths nodes={nodes} />
         {isAdmin && <JoinTokens />}
       </div>
     </>
@@ -80,17 +77,7 @@ function rankOf({ node_id: nodeId, status }: LiveNode, troubles: readonly Proble
   return !trouble || isQuiet(trouble) ? 2 : trouble.tone === 'bad' ? 0 : 1
 }
 
-const NETWORK: Column<LiveNode> = {
-  title: 'Network',
-  kind: 'wide',
-  cell: ({ paths }) => visible(describePaths(paths).join('; ')),
-}
-
-function columnsOf(
-  metrics: ClusterView['metrics'],
-  troubles: readonly Problem[],
-  hasPaths: boolean,
-): Column<LiveNode>[] {
+function columnsOf(metrics: ClusterView['metrics'], troubles: readonly Problem[]): Column<LiveNode>[] {
   const figure = (
     title: string,
     kind: string,
@@ -130,7 +117,6 @@ function columnsOf(
         return <span className="muted">{failing.map(({ headline }) => visible(headline)).join(', ')}</span>
       },
     },
-    ...(hasPaths ? [NETWORK] : []),
     { title: 'Role', kind: 'wide', cell: ({ role }) => role, sortBy: ({ role }) => role },
     {
       title: 'Address',

@@ -1,0 +1,15 @@
+import type { LiveNode } from '../../../../src/api/types.ts'
+import { describePaths } from '../../../../src/base/peer-paths.ts'
+import { Facts, Section } from '../section.tsx'
+import { visible } from '../visible-text.ts'
+
+/** Lists the nodes that cannot dial some of their peers. Hidden if there are none. */
+export function NetworkPaths({ nodes }: { nodes: readonly LiveNode[] }) {
+  const indirect = nodes.filter(({ paths }) => paths)
+  if (indirect.length === 0) return null
+  return (
+    <Section title="Network" note="Nodes that cannot dial each other">
+      <Facts facts={indirect.map(({ node_id, paths }) => [node_id, visible(describePaths(paths).join('; '))])} />
+    </Section>
+  )
+}

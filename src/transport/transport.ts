@@ -110,7 +110,10 @@ export interface Transport {
   onUpgrade(handler: UpgradeHandler, protocol?: string): void
   /** Serves HTTP/1.1 on a connection tunnelled from a gateway. Requests carry the client's address in {@link CLIENT_HEADER}. */
   serve(connection: Duplex): void
-  /** Serves a TLS connection that arrives inside a channel, as if it had arrived at the port. The client needs a certificate of this cluster. */
+  /**
+   * Serves a TLS connection that arrives inside a channel. The client needs a certificate of this cluster. Only `protocol` and `onUpgrade`
+   * handlers are available, because other routes rely on the client's address.
+   */
   accept(stream: Duplex, via: PeerChannel): void
   /** Returns the connection details for a request received through `fallback` or `onUpgrade`. */
   facts(request: IncomingMessage | Http2ServerRequest): ConnectionFacts
@@ -253,7 +256,8 @@ class TlsServer implements Transport, Component {
     const options = handshakeOptions(this.#credentials.current(), this.#limits, () => this.#protocolHandlers.keys())
     acceptStream(stream, options, (socket) => {
       this.#factsOfCarried.set(socket, connectionFacts(socket, this.#cluster, this.#trust, via))
-      if (socket.authorized && !this.#stopping) this.#server?.emit('secureConnection', socket)
+      if (socket.authorized && socket.alpnProtocol !== 'h2' && !this.#stopping)
+        this.#server?.emit('secureConnection', socket)
       else socket.destroy()
     })
   }
@@ -373,7 +377,7 @@ class TlsServer implements Transport, Component {
   #onHttp1Request(request: IncomingMessage, response: ServerResponse): void {
     limitReceipt(request, response, this.#limits.requestTimeoutMs)
     const connection = this.#http1Connections.get(request.socket)
-    if (!connection) {
+    if (!connection || connection.facts.via) {
       request.destroy()
       return
     }

@@ -8,15 +8,16 @@ import { SimulatedRandom } from '../../../src/testing/index.ts'
 interface Options {
   role?: NodeRole
   dialled?: boolean
+  relay?: string
   /** Whether the channel has carried calls. */
   isUsed?: boolean
 }
 
 function setUp(groups: readonly (Options & { count: number })[]) {
   const used = new Set<PeerChannel>()
-  const channels = groups.flatMap(({ count, role = 'worker', dialled = true, isUsed }, group) =>
+  const channels = groups.flatMap(({ count, role = 'worker', dialled = true, relay, isUsed }, group) =>
     Array.from({ length: count }, (_, i) => {
-      const channel = { peer: { nodeId: `${group}-${i}`, role }, dialled } as unknown as PeerChannel
+      const channel = { peer: { nodeId: `${group}-${i}`, role }, dialled, relay } as unknown as PeerChannel
       if (isUsed) used.add(channel)
       return channel
     }),
@@ -68,4 +69,9 @@ test('keeps channels that carry calls, go to coordinators or were opened by the 
 test('releases nothing without inbound channels, since the node may only be able to dial out', () => {
   const { open } = setUp([{ count: CHANNELS_KEPT * 3 }])
   assert.deepEqual(open(), [])
+})
+
+test('releases only relayed channels on a node that nobody dials directly', () => {
+  const { open } = setUp([{ count: 2, relay: 'c' }, { count: 5, relay: 'c', dialled: false }, { count: CHANNELS_KEPT }])
+  assert.deepEqual(open().sort(), ['0-0', '0-1'])
 })

@@ -4,12 +4,12 @@ import { once } from 'node:events'
 import { connect, performServerHandshake } from 'node:http2'
 import { type AddressInfo, createServer } from 'node:net'
 import { type TestContext, test } from 'node:test'
-import type { TLSSocket } from 'node:tls'
+import { connect as connectTls, type TLSSocket } from 'node:tls'
 import type { PeerChannel } from '../../../../src/base/peer.ts'
 import { CHANNEL_WINDOW_BYTES } from '../../../../src/transport/streams/stream-limits.ts'
 import { until } from '../../../support/until.ts'
 import { createTestAuthority } from '../certificates.ts'
-import { HOST, NEVER, startTestNode, type TestNode, type TestNodeOptions } from '../nodes.ts'
+import { HOST, NEVER, readToEnd, startTestNode, type TestNode, type TestNodeOptions } from '../nodes.ts'
 import { withVersion1Only } from '../scripted-peer.ts'
 
 const authority = await createTestAuthority('test')
@@ -215,4 +215,23 @@ test('closes both ends of a busy HTTP/2 session when its relay is lost', async (
     await until(() => !lost.peers.get('relay'))
   }
   assert.equal(closed.length, 12)
+})
+
+test('serves neither ordinary requests nor clients without a certificate on a stream', async (t) => {
+  const { a, b } = await startTriangle(t)
+  b.transport.route('GET', '/health', async () => ({ status: 200 }))
+  const { socket } = await a.peers.connect(hidden('b'), ['http/1.1'], NEVER)
+  socket.write('GET /health HTTP/1.1\r\nhost: b\r\nconnection: close\r\n\r\n')
+  assert.equal(await readToEnd(socket), '')
+
+  const sockets = accepted(b)
+  const stream = await a.peers.paths.stream('b', NEVER)
+  const anonymous = connectTls({ socket: stream, ALPNProtocols: ['test'], rejectUnauthorized: false })
+  await new Promise((resolve) =>
+    anonymous
+      .on('error', () => {})
+      .once('close', resolve)
+      .resume(),
+  )
+  assert.equal(sockets.length, 0)
 })

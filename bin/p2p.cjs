@@ -42,6 +42,7 @@ function start() {
   // Child processes must not inherit this variable.
   delete process.env.P2P_PROGRAM
   const leave = upgraded ? watchOver(upgraded) : undefined
+  if (process.env.P2P_LAUNCHD_LOG) process.on('exit', preventRestart)
   const built = path.join(upgraded || path.join(__dirname, '..'), 'dist', 'p2p.js')
   const source = path.join(__dirname, 'p2p.ts')
   if (fs.existsSync(built)) {
@@ -58,6 +59,15 @@ function start() {
     console.error('The p2p installation is incomplete: ' + built + ' is missing. Reinstall the package.')
     process.exitCode = 1
   }
+}
+
+/** launchd restarts a job after every exit code but 0. A restart is pointless after a configuration error (2) or corrupt data (78). */
+function preventRestart(code) {
+  if (code !== 2 && code !== 78) return
+  console.error(
+    'p2p: not restarting after exit code ' + code + '. Fix the error above, then run "sudo p2p service install" again.',
+  )
+  process.exitCode = 0
 }
 
 /**
@@ -98,9 +108,14 @@ function isOnTrial(program) {
   }
 }
 
-/** Re-executes the installed release in this process, keeping the same PID. */
+/** Re-executes the installed release in this process. On Windows, the supervisor does that (src/platform/os/replace-process.ts). */
 function restartInstalled(failure) {
-  const environment = Object.assign({}, process.env, { P2P_PROGRAM_FAILURE: failure.slice(0, 300) })
+  const added = { P2P_PROGRAM_FAILURE: failure.slice(0, 300) }
+  if (process.platform === 'win32') {
+    fs.writeFileSync(process.env.P2P_RESTART_FILE, JSON.stringify(added))
+    process.exit(0)
+  }
+  const environment = Object.assign({}, process.env, added)
   if (process.connected) {
     environment.NODE_CHANNEL_FD = String(process.channel.fd)
     environment.NODE_CHANNEL_SERIALIZATION_MODE = 'json'

@@ -270,10 +270,9 @@ async function buildDashboard(): Promise<void> {
 }
 
 function emitTypes(): void {
-  const tsc = join(root, 'node_modules', '.bin', process.platform === 'win32' ? 'tsc.cmd' : 'tsc')
-  const result = spawnSync(tsc, ['--noCheck', '-p', join(root, 'tsconfig.types.json')], {
+  const tsc = join(root, 'node_modules', 'typescript', 'bin', 'tsc')
+  const result = spawnSync(process.execPath, [tsc, '--noCheck', '-p', join(root, 'tsconfig.types.json')], {
     stdio: 'inherit',
-    shell: process.platform === 'win32',
   })
   if (result.status !== 0) throw new Error('emitting dist/types failed')
 }

@@ -52,8 +52,9 @@ export function installedProgram(): string {
 
 /** Runs `npm pack` on a built checkout. @returns the path of the tarball in `directory` */
 export function packProgram(folder: string, directory: string): string {
-  const args = ['pack', '--ignore-scripts', '--json', '--pack-destination', directory]
-  const env = { ...process.env, NODE_OPTIONS: '', npm_config_loglevel: 'error' }
+  const args = ['pack', '--ignore-scripts', '--json']
+  // The directory is not an argument, because the shell that npm needs on Windows would split it at spaces.
+  const env = { ...process.env, NODE_OPTIONS: '', npm_config_pack_destination: directory, npm_config_loglevel: 'error' }
   const output = execFileSync('npm', args, { cwd: folder, env, encoding: 'utf8', shell: process.platform === 'win32' })
   const [{ filename }] = JSON.parse(output) as [{ filename: string }]
   return join(directory, filename)

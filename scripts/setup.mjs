@@ -89,8 +89,11 @@ function hasOwnNode() {
 
 /** The Node that the next npm script will run. */
 function nodeOfScripts() {
-  const brought = join(modules, '.bin', process.platform === 'win32' ? 'node.cmd' : 'node')
-  if (existsSync(brought)) return { path: brought, isBrought: true }
+  const isWindows = process.platform === 'win32'
+  const link = join(modules, '.bin', isWindows ? 'node.cmd' : 'node')
+  // A .cmd file would need a shell, which splits paths at spaces.
+  const path = isWindows ? join(modules, broughtNode.packages['win32-x64'], 'bin', 'node.exe') : link
+  if (existsSync(link)) return { path, isBrought: true }
   return { path: process.execPath, isBrought: false }
 }
 
@@ -140,7 +143,6 @@ function build() {
   const result = spawnSync(node.path, [join(root, 'scripts', 'build.ts')], {
     cwd: root,
     stdio: ['ignore', 2, 2],
-    shell: node.isBrought && process.platform === 'win32',
   })
   if (result.status !== 0) fail('the build failed (see the error above).')
   mkdirSync(join(root, 'dist'), { recursive: true })

@@ -79,6 +79,9 @@ const BORDERS = new Set([
   'api/types.ts',
 ])
 
+/** Differences between operating systems. Any layer above `base/` may import them. */
+const OPERATING_SYSTEM = 'src/platform/os/index.ts'
+
 /** Contract folders hold types, schemas and enumerations that any layer may import. They import only `base/` and each other. */
 const CONTRACT = /^src\/[^/]+\/contract\//
 
@@ -142,6 +145,7 @@ test('a layer imports only the layers below it, and only through their index.ts'
         continue
       }
       if (other === layer || CONTRACT.test(target)) continue
+      if (target === OPERATING_SYSTEM && layer !== 'base') continue
       if (!allowed.includes(other as string)) wrong.push(`${file} imports ${target}: ${layer} may not use ${other}`)
       else if (other !== 'base' && !BORDERS.has(rest.join('/')) && !BORDERS.has(`${other}/${rest.join('/')}`))
         wrong.push(`${file} imports ${target}: use src/${other}/index.ts`)

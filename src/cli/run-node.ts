@@ -3,10 +3,13 @@ import { isAbsolute, join } from 'node:path'
 import { CliError } from '../base/errors.ts'
 import { loadConfig, secretsFrom } from '../config/index.ts'
 import type { NodeEvent } from '../node/index.ts'
+import { needsSupervisor, supervise } from '../platform/os/index.ts'
 import type { RunFlags } from './commands/run.ts'
 import type { CliContext } from './context.ts'
+import { packageRoot } from './develop/package-root.ts'
 import { logFileIn } from './local/log-file.ts'
 import { styler } from './output/style.ts'
+import { LAUNCHD_LOG_VARIABLE } from './system-service/launchd-job.ts'
 import { chooseUnlock, warnOfArgument } from './unlock.ts'
 
 /** `p2p --config FILE`: runs a node until it is stopped. */
@@ -32,6 +35,10 @@ export async function run(cli: CliContext, flags: RunFlags): Promise<number> {
       redis_url: flags.redisUrl,
     },
   })
+  if (needsSupervisor() && reasonAgainstRestart(flags) === undefined) {
+    const args = [...process.execArgv, join(packageRoot(), 'bin', 'p2p.cjs'), ...cli.argv]
+    return supervise(args, join(config.stateDirectory, `restart-${process.pid}.json`))
+  }
   if (flags.join !== undefined) warnOfArgument(cli, '--join', 'P2P_JOIN_TOKEN')
   if (flags.redisUrl?.includes('@')) warnOfArgument(cli, '--redis-url', 'P2P_REDIS_URL')
   const context = await cli.loadNodeRunner()
@@ -39,6 +46,7 @@ export async function run(cli: CliContext, flags: RunFlags): Promise<number> {
   const why = context.runSelectedRelease(config.stateDirectory)
   if (why !== undefined) cli.stderr.write(`${why}\n`)
   const unlock = await chooseUnlock(cli, flags, config.storagePath)
+  const logFile = cli.sendToParent ? logFileIn(config.stateDirectory) : cli.environment[LAUNCHD_LOG_VARIABLE]
   const interruption = cli.interruption()
   try {
     return await context.runNode({
@@ -48,9 +56,9 @@ export async function run(cli: CliContext, flags: RunFlags): Promise<number> {
       otlpHeaders: secretsFrom(cli.environment).otlpHeaders,
       cannotRestart: reasonAgainstRestart(flags),
       signal: interruption.signal,
+      ...(logFile !== undefined && { logFile }),
       // If a parent process started this node, the node's output goes to a log file. In that case, send events to the parent instead of
       // printing them, so that the recovery key is not written to the log file.
-      ...(cli.sendToParent && { logFile: logFileIn(config.stateDirectory) }),
       onEvent: cli.sendToParent ?? ((event) => announce(cli, event)),
     })
   } finally {

@@ -270,6 +270,13 @@ function descriptorOf(server: Server): number {
 
 /** @throws {TransportError} P2P_TRANSPORT_PORT_TAKEN or P2P_TRANSPORT_LISTEN_FAILED with a suggested fix */
 async function openPorts({ httpPort, httpsPort }: Gateway): Promise<Server[]> {
+  if (process.platform === 'win32') {
+    // The gateway process inherits its listening sockets as file descriptors, which sockets on Windows do not have.
+    throw new TransportError(
+      'P2P_TRANSPORT_LISTEN_FAILED',
+      'A node on Windows cannot be a gateway. Choose a Linux or macOS node',
+    )
+  }
   const open: Server[] = []
   try {
     for (const port of [httpPort, httpsPort]) open.push(await openPort(port))

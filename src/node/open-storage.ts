@@ -4,6 +4,7 @@ import type { NodeRole } from '../base/identity.ts'
 import { silentLogger } from '../base/log.ts'
 import { createAuditTrail } from '../audit/index.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../platform/index.ts'
+import { restrictToOwner } from '../platform/os/index.ts'
 import {
   createRecovery,
   createVault,
@@ -59,7 +60,12 @@ export async function openStorage(stack: ComponentStack, options: NodeOptions): 
 
 /** Unlocks the vault with a secret or the plot (key file). Both the vault and the plot are created on first start. */
 async function openVault(stack: ComponentStack, { config, unlock, log, signal, onEvent }: NodeOptions) {
+  const restrict = (path: string): Promise<void> =>
+    restrictToOwner(path).catch((error: unknown) =>
+      log.warning('Failed to restrict access; other users may be able to read this path', { path, error }),
+    )
   await files.makeDirectory(config.stateDirectory)
+  await restrict(config.stateDirectory)
   const resolved = await resolveUnlock(
     { files, random },
     {
@@ -72,6 +78,7 @@ async function openVault(stack: ComponentStack, { config, unlock, log, signal, o
       ...(unlock.kind === 'recovery' && { recoveryKey: unlock.recoveryKey }),
     },
   )
+  await restrict(config.plotFile)
   await hideStateFromGit(files, config.stateDirectory, config.plotFile)
   const vault = await stack.start(
     createVault(

@@ -22,12 +22,15 @@ export interface IoCounters {
 }
 
 /**
- * Reads the machine's I/O counters. On Linux they come from files, which take 0.1 ms to read. Other systems need a slow library, which is
- * never loaded on Linux.
+ * Reads the machine's I/O counters. On Linux they come from files, which take 0.1 ms to read. macOS needs a slow library, which is
+ * never loaded on Linux. On Windows they are unknown, because that library would start PowerShell for every interface and reading.
  */
 export function createIoCounters(): IoCounters {
+  if (platform === 'win32') return { network: unknown, disk: unknown, processCount: unknown }
   return platform === 'linux' ? linuxCounters() : otherCounters
 }
+
+const unknown = async (): Promise<undefined> => undefined
 
 const linuxCounters = (): IoCounters => {
   let known = { names: '', counted: [] as readonly string[] }
@@ -78,7 +81,7 @@ const otherCounters: IoCounters = {
     return stats ? { readBytes: stats.rx, writtenBytes: stats.wx } : undefined
   },
   // On these systems, counting processes would require running an external program.
-  processCount: async () => undefined,
+  processCount: unknown,
 }
 
 /**

@@ -2,10 +2,17 @@ import type { NodeService } from './machine-manager.ts'
 
 /** Name of the job: `launchctl print system/p2p-core`. */
 export const LAUNCHD_LABEL = 'p2p-core'
-export const LAUNCHD_LOG = '/var/log/p2p-core.log'
+/** The job's user owns this directory, because launchd opens the log as that user and the node rotates it. */
+export const LAUNCHD_LOG_DIRECTORY = '/var/log/p2p-core'
+export const LAUNCHD_LOG = `${LAUNCHD_LOG_DIRECTORY}/node.log`
+/** Tells the node which log to rotate, and bin/p2p.cjs that launchd is running it. */
+export const LAUNCHD_LOG_VARIABLE = 'P2P_LAUNCHD_LOG'
+/** launchd's default PATH, preceded by the directories of Homebrew and other installers. */
+const PATH = '/opt/homebrew/bin:/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin'
 
 /**
- * Returns the launchd plist for a node. The job starts at boot and restarts after any non-zero exit.
+ * Returns the launchd plist for a node. The job starts at boot and restarts after any non-zero exit; bin/p2p.cjs exits with 0 if a
+ * restart cannot help.
  * @see launchd.plist(5)
  */
 export function launchdJob({ command, configurationFile, user }: NodeService): string {
@@ -20,6 +27,11 @@ export function launchdJob({ command, configurationFile, user }: NodeService): s
 ${words.map((word) => `    <string>${xmlText(word)}</string>`).join('\n')}
   </array>
   <key>UserName</key><string>${xmlText(user)}</string>
+  <key>EnvironmentVariables</key>
+  <dict>
+    <key>PATH</key><string>${PATH}</string>
+    <key>${LAUNCHD_LOG_VARIABLE}</key><string>${LAUNCHD_LOG}</string>
+  </dict>
   <key>RunAtLoad</key><true/>
   <key>KeepAlive</key><dict><key>SuccessfulExit</key><false/></dict>
   <key>ThrottleInterval</key><integer>5</integer>

@@ -1,5 +1,5 @@
 import { existsSync, readFileSync } from 'node:fs'
-import { configurationOfJob, LAUNCHD_LABEL, LAUNCHD_LOG, launchdJob } from './launchd-job.ts'
+import { configurationOfJob, LAUNCHD_LABEL, LAUNCHD_LOG, LAUNCHD_LOG_DIRECTORY, launchdJob } from './launchd-job.ts'
 import type { ServiceManager } from './machine-manager.ts'
 import { tryTool, runTool, toolLines } from './run-tool.ts'
 
@@ -25,7 +25,7 @@ export const launchd: ServiceManager = {
     return {
       file: FILE,
       configurationFile: configurationOfJob(text),
-      user: /<key>UserName<\/key><string>([^<]*)/.exec(text)?.[1],
+      user: userOf(text),
       isEnabled: code === 0,
       state,
       isRunning: state === 'running',
@@ -35,6 +35,9 @@ export const launchd: ServiceManager = {
   },
 
   start() {
+    runTool('install', ['-d', '-m', '700', '-o', userOf(readFileSync(FILE, 'utf8')) ?? 'root', LAUNCHD_LOG_DIRECTORY])
+    // After a change of user, the log still belongs to the previous one.
+    tryTool('mv', ['-f', LAUNCHD_LOG, `${LAUNCHD_LOG}.1`])
     // A loaded job keeps its old definition until it is unloaded.
     tryTool('launchctl', ['bootout', TARGET])
     runTool('launchctl', ['enable', TARGET])
@@ -43,4 +46,8 @@ export const launchd: ServiceManager = {
 
   stop: () => void runTool('launchctl', ['bootout', TARGET]),
   forget: () => {},
+}
+
+function userOf(job: string): string | undefined {
+  return /<key>UserName<\/key><string>([^<]*)/.exec(job)?.[1]
 }

@@ -26,6 +26,7 @@ export async function* commandOutput(
   { command, timeout_seconds: seconds, attach }: ServiceCommand,
   gone: AbortSignal,
 ): AsyncGenerator<CommandEvent> {
+  const { env, words } = attach?.terminal ? inTerminal(command, attach.terminal) : { env: {}, words: command }
   const parts: CommandEvent[] = []
   let streams: Readable[] = []
   let update = Promise.withResolvers<void>()
@@ -54,7 +55,6 @@ export async function* commandOutput(
   const id = attach && Buffer.from(random.bytes(16)).toString('hex')
   const attached = id === undefined ? undefined : running.add(id, attach?.input === true)
   if (id !== undefined) emit({ run: id })
-  const { env, words } = attach?.terminal ? inTerminal(command, attach.terminal) : { env: {}, words: command }
   const [program = '', ...args] = words
   const order = { command: program, args, env, signal: ending.signal, takeOutput }
   const run = host

@@ -4,6 +4,7 @@ import { cutReason } from '../../base/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/log.ts'
 import { type Clock, delay, type Timer } from '../../base/time.ts'
+import { shellCommand } from '../../platform/os/index.ts'
 import type { RunnerCommand, ServiceRunner, ServiceSpec } from '../../service/index.ts'
 import { type Deployment, RELEASE_TIMEOUT_MS, type ReleaseProgress } from '../contract/deployment.ts'
 import { type Assignment, type AssignmentReport, RELEASE_OUTPUT } from '../model.ts'
@@ -129,7 +130,7 @@ export class ReleaseRunner {
     const signal = AbortSignal.any([cancelled, late.signal])
     try {
       const exit = await this.#needs.run(
-        { ...inShell(release?.command ?? ''), isRelease: true, signal, takeOutput },
+        { ...shellCommand(release?.command ?? ''), isRelease: true, signal, takeOutput },
         spec,
       )
       if (exit.code === 0) return undefined
@@ -148,12 +149,6 @@ function resultOf({ state, exit }: JobRun): ReleaseProgress {
   if (state === 'running')
     return { state: 'failed', reason: 'was interrupted by a node restart and may have run in part' }
   return { state, ...(exit !== undefined && { reason: exit }) }
-}
-
-/** As in npm scripts, the commands of the service's packages are on the PATH. */
-function inShell(command: string): Pick<RunnerCommand, 'command' | 'args'> {
-  if (process.platform === 'win32') return { command: 'cmd.exe', args: ['/d', '/c', command] }
-  return { command: 'sh', args: ['-c', `PATH="$PWD/node_modules/.bin:$PATH"; ${command}`] }
 }
 
 /** The last lines of a command's output. */

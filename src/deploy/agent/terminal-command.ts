@@ -1,10 +1,13 @@
+import { DeployError } from '../../base/errors.ts'
+import { terminalCommand } from '../../platform/os/index.ts'
 import type { ServiceCommand } from '../contract/service-command.ts'
 
 type Terminal = NonNullable<NonNullable<ServiceCommand['attach']>['terminal']>
 
 /**
- * Wraps a command so that it runs in its own terminal, using `script` from util-linux, which expects a single shell command line.
+ * Wraps a command so that it runs in its own terminal, using `script`.
  * @returns the arguments to run and the environment variables they need
+ * @throws {DeployError} P2P_DEPLOY_REFUSED on Windows
  */
 export function inTerminal(
   command: readonly string[],
@@ -12,7 +15,13 @@ export function inTerminal(
 ): { words: string[]; env: Record<string, string> } {
   // Because its input is not a terminal, `script` creates the new terminal with no size and no echo.
   const line = `stty sane cols ${columns} rows ${rows}; exec ${command.map(quoted).join(' ')}`
-  return { words: ['script', '-qefc', line, '/dev/null'], env: { TERM: type, SHELL: '/bin/sh' } }
+  const words = terminalCommand(line)
+  if (!words)
+    throw new DeployError(
+      'P2P_DEPLOY_REFUSED',
+      'A node on Windows cannot provide a terminal. Run the command without -t',
+    )
+  return { words, env: { TERM: type, SHELL: '/bin/sh' } }
 }
 
 /** Quotes any string as a single POSIX shell word. */

@@ -1,9 +1,9 @@
 import { closeSync, constants, openSync, readSync } from 'node:fs'
 import { open } from 'node:fs/promises'
-import { platform } from 'node:process'
 import { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { DeployError } from '../../base/errors.ts'
+import { isExecutableFile } from '../../platform/os/index.ts'
 import type { ReadableFile } from '../../service/index.ts'
 import { bundleError } from './bundle-error.ts'
 
@@ -33,7 +33,7 @@ export function fileOnDisk(path: string, absolute: string, facts: { size: number
   return {
     path,
     sizeBytes: facts.size,
-    isExecutable: platform !== 'win32' && (facts.mode & 0o111) !== 0,
+    isExecutable: isExecutableFile(absolute, facts.mode),
     content: () => readPlainFile(absolute, path, facts.size),
   }
 }

@@ -116,13 +116,16 @@ async function addFiles(sources: Map<string, string>, folder: string, path: stri
   }
 }
 
-/** Finds all dependencies of the release. Returns a map from each dependency's path in the archive to its directory on this machine. */
-async function placePackages(program: string): Promise<Map<string, string>> {
+/**
+ * Finds all dependencies of a release. Returns a map from each dependency's path inside the release to its directory on this machine.
+ * @param installed the directory from which the release's direct dependencies are resolved
+ */
+export async function placePackages(program: string, installed = program): Promise<Map<string, string>> {
   const placed = new Map<string, string>()
   const place = async (folder: string, at: string): Promise<void> => {
     const { dependencies, optionalDependencies } = await readPackage(folder)
     for (const name of Object.keys({ ...dependencies, ...optionalDependencies })) {
-      const found = installedPackage(name, folder)?.folder
+      const found = installedPackage(name, folder === program ? installed : folder)?.folder
       // Native code for another platform is not installed here.
       if (found === undefined) continue
       const shared = `node_modules/${name}`

@@ -8,7 +8,7 @@ import {
   renameSync,
   writeFileSync,
 } from 'node:fs'
-import { mkdir, readFile, rm, symlink } from 'node:fs/promises'
+import { cp, mkdir, readFile, rm, symlink } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import { satisfies } from 'semver'
 import { DeployError, messageOf } from '../../base/errors.ts'
@@ -20,6 +20,8 @@ import {
   releaseToStart,
   type ReleaseVersion,
 } from '../../deploy/index.ts'
+import { canReplaceProcess, replaceProcess } from '../../platform/os/index.ts'
+import { placePackages } from './release-archive.ts'
 import { installedPackage, launcherPath, releaseDirectory } from '../release-files.ts'
 
 /** Environment variable that tells bin/p2p.cjs which release directory to load. */
@@ -37,7 +39,7 @@ export function releasesDirectory(stateDirectory: string): string {
 
 /**
  * Switches to the release selected by an upgrade, unless it is already running. On a switch this function does not return: the process is
- * replaced and keeps its PID.
+ * replaced, and keeps its PID except on Windows.
  * @returns a user-facing message if the selected release cannot be run
  */
 export function runSelectedRelease(stateDirectory: string): string | undefined {
@@ -53,8 +55,8 @@ export function runSelectedRelease(stateDirectory: string): string | undefined {
     failure,
     isThere: (digest) => existsSync(join(folder(digest), 'dist', 'p2p.js')),
   })
-  if (decision.run && typeof process.execve !== 'function') {
-    return `Node.js ${process.versions.node} cannot switch to version ${decision.run.version}. Running the installed release, ${VERSION}`
+  if (decision.run && !canReplaceProcess()) {
+    return `This process cannot switch to version ${decision.run.version}. Running the installed release, ${VERSION}`
   }
   if (decision.pointer === undefined) renameSync(path, `${path}.old`)
   else if (decision.pointer !== pointer) writePointer(path, decision.pointer)
@@ -88,7 +90,7 @@ export function createReleaseControl(options: ReleaseControlOptions): ReleaseCon
       pointer = next
     },
     requireReplaceable() {
-      const why = reasonAgainstReplacing() ?? cannotRestart
+      const why = cannotRestart ?? reasonAgainstReplacing()
       if (why !== undefined) throw new DeployError('P2P_DEPLOY_REFUSED', `Cannot upgrade this node in place: ${why}`)
     },
     prepare: (folder) => linkDependencies(folder),
@@ -102,9 +104,9 @@ export function restartWithSelectedRelease(): never {
 }
 
 function reasonAgainstReplacing(): string | undefined {
-  if (typeof process.execve !== 'function') {
+  if (!canReplaceProcess()) {
     return process.platform === 'win32'
-      ? 'Windows cannot replace a running process. Stop the node, install the new version with npm, and start it again'
+      ? 'on Windows, a node that another program has started, such as p2p local, cannot restart itself. Stop the node, install the new version with npm, and start it again'
       : `Node.js ${process.versions.node} cannot replace a running process. Update Node.js, or install the new version with npm`
   }
   // Node.js closes all other descriptors on a restart.
@@ -121,14 +123,11 @@ function channelDescriptor(): number {
 
 function restartProcess(added: Record<string, string>): never {
   const environment: Record<string, string> = {}
-  for (const [name, value] of Object.entries(process.env)) if (value !== undefined) environment[name] = value
   if (process.connected) {
     environment['NODE_CHANNEL_FD'] = String(channelDescriptor())
     environment['NODE_CHANNEL_SERIALIZATION_MODE'] = 'json'
   }
-  const args = [process.execPath, ...process.execArgv, launcherPath(), ...process.argv.slice(2)]
-  process.execve?.(process.execPath, args, { ...environment, ...added })
-  throw new Error('Cannot replace this process with another release')
+  return replaceProcess([...process.execArgv, launcherPath(), ...process.argv.slice(2)], { ...environment, ...added })
 }
 
 function pointerPath(stateDirectory: string): string {
@@ -157,6 +156,8 @@ function writePointer(path: string, pointer: ReleasePointer): void {
     closeSync(descriptor)
   }
   renameSync(temporary, path)
+  // Windows cannot fsync a directory.
+  if (process.platform === 'win32') return
   const directory = openSync(dirname(path), 'r')
   try {
     fsyncSync(directory)
@@ -191,8 +192,20 @@ export async function linkDependencies(folder: string): Promise<void> {
   await rm(modules, { recursive: true, force: true })
   for (const [name, target] of links) {
     await mkdir(dirname(join(modules, name)), { recursive: true, mode: 0o700 })
-    await symlink(target, join(modules, name), 'dir')
+    // Unlike a symbolic link, a junction needs no privilege on Windows. Other systems ignore the type.
+    const isLinked = await symlink(target, join(modules, name), 'junction').then(
+      () => existsSync(join(modules, name, 'package.json')),
+      () => false,
+    )
+    if (!isLinked) return copyDependencies(folder)
   }
+}
+
+/** For file systems without links. */
+async function copyDependencies(folder: string): Promise<void> {
+  await rm(join(folder, 'node_modules'), { recursive: true, force: true })
+  for (const [at, source] of await placePackages(folder, releaseDirectory()))
+    await cp(source, join(folder, at), { recursive: true })
 }
 
 interface PackageJson {

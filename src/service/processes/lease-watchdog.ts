@@ -21,7 +21,9 @@ const SCRIPT = `
 const { uptime } = require('node:os')
 let [pid, untilMs] = process.argv.slice(1).map(Number)
 const kill = () => {
-  try { process.kill(process.platform === 'win32' ? pid : -pid, 'SIGKILL') } finally { process.exit() }
+  const isWindows = process.platform === 'win32'
+  if (isWindows) require('node:child_process').spawnSync('taskkill.exe', ['/pid', pid, '/t', '/f'], { windowsHide: true })
+  try { process.kill(isWindows ? pid : -pid, 'SIGKILL') } finally { process.exit() }
 }
 for (const signal of ['SIGHUP', 'SIGINT', 'SIGTERM']) process.on(signal, () => {})
 require('node:readline').createInterface(process.stdin).on('line', (line) => { untilMs = Number(line) }).on('close', kill)

@@ -4,6 +4,7 @@ import { constants, setPriority } from 'node:os'
 import type { Socket } from 'node:net'
 import type { Duplex, Readable, Writable } from 'node:stream'
 import type { Clock } from '../../base/time.ts'
+import { invocationOf, openWindowsGroup, type WindowsGroup } from '../../platform/os/index.ts'
 import { childEnvironment } from './child-environment.ts'
 import { servicePath } from './service-path.ts'
 import type { ControlGroup, ControlGroups, ResourceLimits } from './control-groups.ts'
@@ -90,18 +91,20 @@ export async function spawnProcess(needs: SpawnNeeds, order: SpawnOrder): Promis
   const closed = user && (closedDirectoryAbove(dataDirectory) ?? closedDirectoryAbove(folder))
   const confined = confinedCommand(order.command, order.confinement, { tools, others, linksOf, closed })
   const group = await limitingGroup(needs.groups, order)
-  const [command, ...args] = [...gate, ...(group?.entry ?? []), ...confined]
+  const { command, args, env, windowsVerbatimArguments } = invocationOf([...gate, ...(group?.entry ?? []), ...confined])
   const output = await openOutputPipes(user)
   const input = order.takeInput && (await openInputPipe(user))
   const link = order.takeLink && (await openLink(order.takeLink))
+  const windows = await openWindowsGroup(confined[0] as string, order.env['NODE_OPTIONS'], order.takeLink !== undefined)
   const stdio: StdioOptions = [
     order.takeInput ? (input?.readFd ?? 'pipe') : 'ignore',
     ...(output?.writeFds ?? (['pipe', 'pipe'] as const)),
-    ...(order.takeLink ? [link?.far ?? ('pipe' as const), 'pipe' as const] : []),
+    // On Windows, a pending read on a plain pipe blocks writes to it. Elsewhere, 'overlapped' is the same as 'pipe'.
+    ...(order.takeLink ? [link?.far ?? ('overlapped' as const), 'overlapped' as const] : []),
   ]
   if (gate.length > 0) stdio.push(...Array<'ignore'>(GATE_FD - stdio.length).fill('ignore'), 'pipe')
   try {
-    const child = spawn(command as string, args, {
+    const child = spawn(command, args, {
       cwd: order.cwd,
       env: {
         // Otherwise Python buffers its output until it has 8 KiB.
@@ -109,6 +112,8 @@ export async function spawnProcess(needs: SpawnNeeds, order: SpawnOrder): Promis
         ...childEnvironment(process.env),
         PATH: servicePath(),
         ...order.env,
+        ...env,
+        ...windows?.env,
         [MARK_VARIABLE]: needs.reaper.markOf(order.instance),
       },
       stdio,
@@ -116,10 +121,14 @@ export async function spawnProcess(needs: SpawnNeeds, order: SpawnOrder): Promis
       // object kills the process when the node exits.
       detached: process.platform !== 'win32',
       windowsHide: true,
+      windowsVerbatimArguments,
     })
     const stdin = input?.stdin ?? child.stdin
     if (stdin) order.takeInput?.(stdin)
-    return new GroupedProcess(needs, order, { child, output, group, link: link?.near })
+    return new GroupedProcess(needs, order, { child, output, group, link: link?.near, windows })
+  } catch (error) {
+    windows?.kill(undefined)
+    throw error
   } finally {
     output?.closeWriteFds()
     input?.closeReadFd()
@@ -132,6 +141,7 @@ interface Started {
   output: OutputPipes | undefined
   group: ControlGroup | undefined
   link: Socket | undefined
+  windows: WindowsGroup | undefined
 }
 
 class GroupedProcess implements SpawnedProcess {
@@ -139,6 +149,7 @@ class GroupedProcess implements SpawnedProcess {
   readonly #child: ChildProcess
   readonly #output: readonly Readable[]
   readonly #group: ControlGroup | undefined
+  readonly #windows: WindowsGroup | undefined
   /**
    * Whether a caller reads the output at its own pace. If so, the wait for the remaining output has no time limit and is interrupted only by
    * `kill`.
@@ -150,10 +161,11 @@ class GroupedProcess implements SpawnedProcess {
   readonly socket: Socket | undefined
   readonly exited: Promise<ProcessExit>
 
-  constructor(needs: SpawnNeeds, order: SpawnOrder, { child, output, group, link }: Started) {
+  constructor(needs: SpawnNeeds, order: SpawnOrder, { child, output, group, link, windows }: Started) {
     this.#needs = needs
     this.#child = child
     this.#group = group
+    this.#windows = windows
     this.#hasReader = order.takeOutput !== undefined
     this.#isWrapped = needs.tools.bwrap !== undefined
     const { stdout, stderr } = output ?? child
@@ -201,6 +213,7 @@ class GroupedProcess implements SpawnedProcess {
     const { pid } = this.#child
     if (pid === undefined) return
     this.#isTerminated = true
+    if (this.#windows) return this.#windows.terminate(this.#child, signal)
     // If bubblewrap received this signal, it would exit immediately and kill everything in the sandbox.
     if (this.#isWrapped) void this.#signalInside(pid, signal)
     else signalTo(-pid, signal)
@@ -213,9 +226,14 @@ class GroupedProcess implements SpawnedProcess {
   }
 
   kill(): void {
-    const { pid } = this.#child
-    if (pid !== undefined) signalTo(-pid, 'SIGKILL')
+    this.#killGroup()
     this.#killed.resolve()
+  }
+
+  #killGroup(): void {
+    const { pid } = this.#child
+    if (this.#windows) this.#windows.kill(this.#child)
+    else if (pid !== undefined) signalTo(-pid, 'SIGKILL')
   }
 
   async #follow({ instance, limits, lease }: SpawnOrder): Promise<ProcessExit> {
@@ -238,12 +256,13 @@ class GroupedProcess implements SpawnedProcess {
         void reaper.began(pid, instance)
       }
     }).catch(async (error: unknown) => {
+      this.#killGroup()
       await group?.remove()
       throw error
     })
     if (pid !== undefined) {
       if (this.#isTerminated) await this.#groupEnded(pid)
-      signalTo(-pid, 'SIGKILL')
+      this.#killGroup()
       guard.remove(pid)
       unwatch?.()
       await Promise.all([reaper.ended(pid), this.#awaitOutput(closed)])
@@ -268,7 +287,7 @@ class GroupedProcess implements SpawnedProcess {
    * the wait short.
    */
   async #groupEnded(group: number): Promise<void> {
-    while (await isGroupAlive(group)) {
+    while (this.#windows?.isAlive() ?? (await isGroupAlive(group))) {
       await new Promise<void>((resolve) => this.#needs.clock.after(GROUP_CHECK_MS, resolve))
     }
   }
@@ -282,8 +301,7 @@ class GroupedProcess implements SpawnedProcess {
 
 function signalTo(pid: number, signal: NodeJS.Signals): void {
   try {
-    if (process.platform === 'win32') process.kill(Math.abs(pid), signal)
-    else process.kill(pid, signal)
+    process.kill(pid, signal)
   } catch {
     // The process has already exited.
   }

@@ -2,6 +2,7 @@ import { spawn } from 'node:child_process'
 import { accessSync, constants, lstatSync, readFileSync, readlinkSync, realpathSync, statSync } from 'node:fs'
 import { basename, delimiter, dirname, isAbsolute, join, resolve, sep } from 'node:path'
 import { isNodeAtLeast } from '../../base/node-version.ts'
+import { commandExtensions } from '../../platform/os/index.ts'
 
 /**
  * Finds a command as a shell would.
@@ -12,7 +13,7 @@ export function findCommand(command: string, folder: string, path = process.env[
   const places = isPath
     ? [resolve(folder, command)]
     : path.split(delimiter).map((directory) => join(directory, command))
-  const extensions = process.platform === 'win32' ? ['', '.exe', '.cmd', '.bat'] : ['']
+  const extensions = commandExtensions(command)
   return places
     .flatMap((place) => extensions.map((extension) => place + extension))
     .find((place) => isAbsolute(place) && isProgram(place))

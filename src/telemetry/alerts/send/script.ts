@@ -1,5 +1,6 @@
 import { spawn } from 'node:child_process'
 import { basename } from 'node:path'
+import { invocationOf } from '../../../platform/os/index.ts'
 import type { AlertSender } from './alert-sender.ts'
 
 /** Maximum number of characters to keep from the script's output. The output is used to explain a failure. */
@@ -15,15 +16,20 @@ export function createScript({ path }: { path: string }): AlertSender {
     send: (message, signal) =>
       new Promise((resolve, reject) => {
         const { PATH, HOME, LANG } = process.env
+        const { command, args, env, windowsVerbatimArguments } = invocationOf([path])
         // Use a separate process group so that child processes can be killed too.
-        const child = spawn(path, [], {
+        const child = spawn(command, args, {
           stdio: ['pipe', 'ignore', 'pipe'],
-          env: { PATH, HOME, LANG },
-          detached: true,
+          env: { PATH, HOME, LANG, ...env },
+          detached: process.platform !== 'win32',
+          windowsHide: true,
+          windowsVerbatimArguments,
         })
         let output = ''
         const kill = (): void => {
           if (child.pid !== undefined) killGroup(child.pid)
+          // Windows has no process groups.
+          child.kill('SIGKILL')
           // Close the pipe explicitly, because a process that the script started may be holding it open.
           child.stderr.destroy()
         }

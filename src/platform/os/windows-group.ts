@@ -1,0 +1,77 @@
+import { type ChildProcess, execFile } from 'node:child_process'
+import { isBatchFile, systemProgram } from './commands.ts'
+import { openSignalPipe } from './signal-pipe.ts'
+
+/** Stands in for a process group on Windows, which has neither signals nor groups that Node.js can address. */
+export interface WindowsGroup {
+  /** Variables to add to the program's environment. */
+  readonly env: Record<string, string>
+  /** Asks the program to stop. Node.js programs receive the signal, and others Ctrl-C. Kills the program if neither can be delivered. */
+  terminate(child: ChildProcess, signal: NodeJS.Signals): void
+  /** Whether any Node.js process of the group is still running. */
+  isAlive(): boolean
+  /** Kills the program and its descendants, and releases the group. */
+  kill(child: ChildProcess | undefined): void
+}
+
+const TOOL_TIMEOUT_MS = 20_000
+
+/**
+ * @param program path of the program
+ * @param nodeOptions the program's own NODE_OPTIONS
+ * @param isManaged whether the node stops the process over a control socket, so that it needs no signals
+ * @returns undefined on other systems
+ */
+export async function openWindowsGroup(
+  program: string,
+  nodeOptions: string | undefined,
+  isManaged: boolean,
+): Promise<WindowsGroup | undefined> {
+  if (process.platform !== 'win32') return undefined
+  const mayRunNode = !isManaged && (isBatchFile(program) || /\\(node|cmd)\.exe$/i.test(program))
+  const pipe = mayRunNode ? await openSignalPipe() : undefined
+  const kill = (child: ChildProcess | undefined): void => {
+    if (!isRunning(child)) return pipe?.close()
+    // taskkill finds descendants through their parents, so nothing else may be killed first.
+    run('taskkill.exe', ['/pid', String(child.pid), '/t', '/f'], () => {
+      child.kill('SIGKILL')
+      pipe?.close()
+    })
+  }
+  return {
+    env: pipe ? { NODE_OPTIONS: `${nodeOptions ?? ''} ${pipe.nodeOption}`.trim() } : {},
+    terminate(child, signal) {
+      if (pipe?.hasListeners()) return pipe.send(signal)
+      if (!isRunning(child)) return
+      const args = ['-NoProfile', '-NonInteractive', '-Command', ctrlCScript(child.pid)]
+      run('WindowsPowerShell\\v1.0\\powershell.exe', args, (error) => error && kill(child))
+    },
+    isAlive: () => pipe?.hasListeners() === true,
+    kill,
+  }
+}
+
+/** Windows reuses process IDs quickly, so the ID of a process that has exited must not be used. */
+function isRunning(child: ChildProcess | undefined): child is ChildProcess & { pid: number } {
+  return child?.pid !== undefined && child.exitCode === null && child.signalCode === null
+}
+
+function run(tool: string, args: readonly string[], done: (error: Error | null) => unknown): void {
+  execFile(systemProgram(tool), args, { windowsHide: true, timeout: TOOL_TIMEOUT_MS }, done).stdin?.end()
+}
+
+/** Ctrl-C reaches every process of a console. Each program has a hidden console of its own, to which PowerShell attaches itself. */
+function ctrlCScript(pid: number): string {
+  const functions = [
+    'FreeConsole()',
+    'AttachConsole(uint pid)',
+    'SetConsoleCtrlHandler(IntPtr handler, bool add)',
+    'GenerateConsoleCtrlEvent(uint kind, uint group)',
+  ].map((signature) => `[DllImport("kernel32.dll")] public static extern bool ${signature};`)
+  return [
+    `$k = Add-Type -Name Console -Namespace P2P -PassThru -MemberDefinition '${functions.join(' ')}'`,
+    '$null = $k::FreeConsole()',
+    `if ($k::AttachConsole(${pid}) -and $k::SetConsoleCtrlHandler([IntPtr]::Zero, $true) -and $k::GenerateConsoleCtrlEvent(0, 0)) { exit 0 }`,
+    'exit 1',
+  ].join('; ')
+}

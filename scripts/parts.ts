@@ -8,6 +8,8 @@ export interface Part {
   /** The tests that are skipped without it. */
   usedBy: string
   isThere(): boolean
+  /** Whether only `npm run test:platforms` needs it. */
+  isForPlatforms?: boolean
   debianPackages: readonly string[]
   /** A Debian package that is unpacked under {@link PARTS_DIRECTORY} instead of being installed system-wide. */
   unpackedPackage?: string
@@ -145,6 +147,7 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'node 24',
+    isForPlatforms: true,
     usedBy: 'services and stores on the oldest supported Node.js',
     isThere: () => existsSync(OLDEST_NODE),
     debianPackages: [],

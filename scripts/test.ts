@@ -1,6 +1,7 @@
 /*
  * npm test: installs the external programs that the tests need, reports any tests that must be skipped, then runs the static checks and all
  * tests. With CI=true, skipping is an error. Pass test files as arguments to run only those.
+ * npm run test:platforms (--platforms): repeats the tests that depend on the Node.js version or build on the other supported ones.
  */
 import { spawnSync } from 'node:child_process'
 import { existsSync, globSync } from 'node:fs'
@@ -12,7 +13,9 @@ import { installMissing, LINKED_NODE, MONGODB, OLDEST_NODE, PARTS, SANDBOX } fro
 const root = resolve(import.meta.dirname, '..')
 const isCi = process.env['CI'] === 'true'
 
-const missing = PARTS.filter((part) => !part.isThere())
+const isPlatforms = process.argv.includes('--platforms')
+
+const missing = PARTS.filter((part) => (isPlatforms || !part.isForPlatforms) && !part.isThere())
 if (missing.length > 0) {
   console.error(`Installing test dependencies: ${missing.map((part) => part.name).join(', ')}`)
   installMissing(missing)
@@ -53,13 +56,17 @@ function run(label: string, args: string[], env: NodeJS.ProcessEnv = process.env
   }
 }
 
-const chosen = process.argv.slice(2)
-const newestNodes = chosen.length === 0 ? installNewestNodes() : []
-if (chosen.length === 0 && newestNodes.length === 0) {
+const chosen = process.argv.slice(2).filter((word) => word !== '--platforms')
+if (isPlatforms && chosen.length > 0) {
+  console.error('npm run test:platforms takes no arguments. To run selected files, use npm test -- FILE.')
+  process.exit(2)
+}
+const newestNodes = isPlatforms ? installNewestNodes() : []
+if (isPlatforms && newestNodes.length === 0) {
   console.error('SKIPPED: tests on the newest Node.js releases (download failed)')
   if (isCi) process.exit(1)
 }
-if (chosen.length === 0) run('types, lint, format', ['scripts/check.ts'])
+if (!isPlatforms && chosen.length === 0) run('types, lint, format', ['scripts/check.ts'])
 
 const files = chosen.length > 0 ? chosen : globSync('test/**/*.test.ts', { cwd: root }).sort()
 // Tests may skip themselves only if their dependency is listed here as missing.
@@ -74,14 +81,15 @@ const env = {
 // The timeout identifies a hanging test while leaving enough time on a busy machine. Three files run at once because many tests wait, for
 // example for failure detection or gateway shutdown. With two files, two cores are idle 40 % of the time.
 const flags = ['--conditions=source', '--test', '--test-concurrency=3', `--test-timeout=${20 * 60_000}`]
-run('tests', [...flags, ...files], env)
+if (!isPlatforms) run('tests', [...flags, ...files], env)
 const sandboxed = { ...env, PATH: [env.PATH, SANDBOX].join(delimiter) }
-for (const [label, needed, patterns, environment, node] of [
+const inSandbox = [['tests in a sandbox', SANDBOX, IN_SANDBOX, sandboxed, process.execPath]] as const
+const onOtherNodes = [
   ['tests on the oldest supported Node.js', OLDEST_NODE, ON_OLDEST_NODE, env, OLDEST_NODE],
   ...newestNodes.map(({ version, path }) => [`tests on Node.js ${version}`, path, ON_NEWEST_NODES, env, path] as const),
-  ['tests in a sandbox', SANDBOX, IN_SANDBOX, sandboxed, process.execPath],
   ['tests on a Node.js that needs shared libraries', LINKED_NODE, ON_LINKED_NODE, sandboxed, LINKED_NODE],
-] as const) {
+] as const
+for (const [label, needed, patterns, environment, node] of isPlatforms ? onOtherNodes : inSandbox) {
   if (chosen.length > 0 || !existsSync(needed)) continue
   run(label, [...flags, ...globSync(patterns, { cwd: root }).sort()], environment, node)
 }

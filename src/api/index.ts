@@ -3,7 +3,7 @@ export { type FollowedRevocations, followRevocations } from './auth/followed-rev
 export { signInFacts } from './auth/sign-in-facts.ts'
 export { createHttpApi } from './http-api.ts'
 export type { HttpApiNeeds } from './http-needs.ts'
-export type { MachineInstaller, ReleaseDownload } from './install/machine-installer.ts'
+export type { Architecture, MachineInstaller, ReleaseDownload } from './install/machine-installer.ts'
 export { coordinatorOnly } from './server/coordinator-only.ts'
 export { createStartingHandler } from './server/starting-handler.ts'
 export type { RateLimits } from './server/request-guard.ts'

@@ -86,11 +86,16 @@ check_input() {
 
 check_machine() {
   machine="$(uname -s) $(uname -m)"
+  architecture=
   if [ "$machine" != "$system" ]; then
-    other_way "This machine is $machine, but the coordinator only has a build for $system."
+    case $machine in
+      'Linux x86_64') architecture=x64 loader=/lib64/ld-linux-x86-64.so.2 ;;
+      'Linux aarch64') architecture=arm64 loader=/lib/ld-linux-aarch64.so.1 ;;
+      *) other_way "This machine is $machine, but this command only supports 64-bit Linux on x64 and arm64." ;;
+    esac
   fi
   if [ ! -e "$loader" ]; then
-    other_way "This machine uses a different C library from the coordinator: $loader is missing."
+    other_way "This machine lacks the C library that the coordinator's build needs: $loader is missing."
   fi
   for tool in tar gzip sha256sum; do
     command -v $tool >/dev/null || fail "$tool is missing. Install it and run the command again."
@@ -101,6 +106,7 @@ check_machine() {
 other_way() {
   fail "$1
 Install Node.js 24 or later for this platform (https://nodejs.org) and P2P Core $version (npm install --global p2p-core-$version.tgz), then run:
+  echo '{node_id: $node_id, port: $port}' >worker.yaml
   P2P_JOIN_TOKEN=... p2p --config worker.yaml --coord $address"
 }
 
@@ -150,25 +156,39 @@ fetch_program() {
   say "Downloading P2P Core, $((archive_kb / 1024)) MB"
   secret=$(printf %s "${token##*-}" | tr A-F a-f)
   credential=$(printf 'p2p-core program %s' "$secret" | sha256sum)
-  for attempt in 1 2 3; do
-    curl_exit=0
-    status=$(printf '{"credential":"%s"}' "${credential%% *}" |
-      request --retry 5 -H 'content-type: application/json' -d @- -o "$new/archive" -w '%{http_code}' \
-        "https://$address/install/program") || curl_exit=$?
-    case $curl_exit in
-      18 | 28 | 52 | 56) say "Download interrupted (attempt $attempt of 3)" ;;
-      *) break ;;
-    esac
+  download
+  # The coordinator responds with 503 while it fetches the build for another architecture.
+  waits=0
+  while [ -n "$architecture" ] && [ "$curl_exit:$status" = 0:503 ] && [ $((waits += 1)) -le 8 ]; do
+    say "Waiting for the coordinator to fetch the build for $architecture"
+    download
   done
   [ "$curl_exit" = 0 ] || fail "cannot download P2P Core from $address (see the error above). Run the command again."
   if [ "$status" != 200 ]; then
     reason=$(sed -n 's/.*"detail":"\([^"]*\)".*/\1/p' "$new/archive")
     fail "${reason:-the coordinator at $address refused the download with status $status.}"
   fi
+  if [ -n "$architecture" ]; then
+    digest=$(sed -n 's/^p2p-sha256: *\([0-9a-f]*\).*/\1/p' "$new/headers")
+  fi
   echo "$digest  $new/archive" | sha256sum -c >/dev/null 2>&1 ||
     fail 'checksum mismatch: the download is corrupt, or the coordinator has been upgraded. Run the command again.'
   tar -xzf "$new/archive" -C "$new" || fail "cannot unpack P2P Core to $new. Check the free disk space."
-  rm "$new/archive"
+  rm "$new/archive" "$new/headers"
+}
+
+# Sets status and curl_exit.
+download() {
+  for attempt in 1 2 3; do
+    curl_exit=0
+    status=$(printf '{"credential":"%s"%s}' "${credential%% *}" "${architecture:+,\"architecture\":\"$architecture\"}" |
+      request --retry 5 -H 'content-type: application/json' -d @- -o "$new/archive" -D "$new/headers" -w '%{http_code}' \
+        "https://$address/install/program") || curl_exit=$?
+    case $curl_exit in
+      18 | 28 | 52 | 56) say "Download interrupted (attempt $attempt of 3)" ;;
+      *) break ;;
+    esac
+  done
 }
 
 # A minimal system may lack libraries that Node.js needs. The download includes the coordinator's copies; only the missing ones are used.

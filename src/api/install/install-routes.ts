@@ -5,6 +5,7 @@ import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { responses, bodyOf, HEX_256 } from '../server/response-schemas.ts'
+import { ARCHITECTURES } from './machine-installer.ts'
 
 /** Matches a hostname or IP address with an optional port. No other characters are allowed, because the value is embedded in a shell script. */
 const ADDRESS = /^([A-Za-z0-9.-]+|\[[0-9A-Fa-f:.]+\])(:\d{1,5})?$/
@@ -35,21 +36,23 @@ export function registerInstallRoutes(app: App, { machineInstaller, membership }
     url: '/install/program',
     schema: {
       operationId: 'downloadProgram',
-      summary: "Download P2P Core and its Node.js runtime for this coordinator's platform",
+      summary: 'Download P2P Core and its Node.js runtime for Linux',
       tags,
       body: z.strictObject({
         credential: HEX_256.register(SCHEMA_DOCS, {
           description:
             'SHA-256 of a string that consists of `p2p-core program ` and the last part of a join token. Downloading does not use up the token',
         }),
+        architecture: z.enum(ARCHITECTURES).optional().register(SCHEMA_DOCS, { description: "CPU architecture of the machine. Defaults to the coordinator's" }),
       }),
       response: responses({ 200: bodyOf('application/gzip', 'A tar archive') }),
     },
     handler: async (request, reply) => {
-      const { sizeBytes, content } = await installer().download(request.body.credential)
+      const { sizeBytes, digest, content } = await installer().download(request.body.credential, request.body.architecture)
       return reply
         .type('application/gzip')
         .header('content-length', sizeBytes)
+        .header('p2p-sha256', digest)
         .send(content as unknown as string)
     },
   })

@@ -1,8 +1,14 @@
 import type { Readable } from 'node:stream'
 
+/** CPU architectures of the Linux machines that can be installed. */
+export const ARCHITECTURES = ['x64', 'arm64'] as const
+export type Architecture = (typeof ARCHITECTURES)[number]
+
 /** A P2P Core release being downloaded by a machine. */
 export interface ReleaseDownload {
   sizeBytes: number
+  /** SHA-256 of the content, lower-case hex. */
+  digest: string
   /** A gzipped tar archive. */
   content: Readable
 }
@@ -23,7 +29,9 @@ export interface MachineInstaller {
   script(address: string): Promise<string>
   /**
    * @param credential derived from a join token, which is not consumed
+   * @param architecture defaults to the coordinator's
+   * @throws {DeployError} P2P_DEPLOY_REFUSED if the coordinator cannot get that build
    * @throws {PkiError} P2P_PKI_TOKEN_INVALID, P2P_PKI_TOKEN_EXPIRED, P2P_PKI_TOKEN_USED_UP, P2P_PKI_BUSY
    */
-  download(credential: string): Promise<ReleaseDownload>
+  download(credential: string, architecture?: Architecture): Promise<ReleaseDownload>
 }

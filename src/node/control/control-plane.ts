@@ -60,7 +60,7 @@ export async function buildControlPlane(
     { enrolment, identity: trust.credentials, clock, log },
     { directory: join(config.stateDirectory, 'install') },
   )
-  if (machineInstaller) await stack.start(machineInstaller)
+  await stack.start(machineInstaller)
   const deployments = createOrchestration(needs, options)
   const gateways = await createGatewayControl(needs, deployments.admin.deployments, options)
   const backups = await createBackups(needs, options, deployments.secretValue)
@@ -104,7 +104,7 @@ export async function buildControlPlane(
       ...timeline.admin,
       ...deployments.admin,
       ...(development && { secrets: observedSecrets(deployments.admin.secrets, development) }),
-      ...(machineInstaller && { machineInstaller }),
+      machineInstaller,
       ...(oidc && { oidc }),
       ...(term.group && { isCoordinator: term.group.has }),
       dashboard: coordinator.metrics,

@@ -11,7 +11,8 @@ import type { Clock } from '../../base/time.ts'
 import { VERSION } from '../../base/version.ts'
 import type { RenewableCredentials } from '../../pki/index.ts'
 import { systemFiles as files } from '../../platform/index.ts'
-import type { MachineInstaller, ReleaseDownload } from '../../api/index.ts'
+import type { Architecture, MachineInstaller, ReleaseDownload } from '../../api/index.ts'
+import { type Build, foreignBuild } from './foreign-build.ts'
 import { type NodeLibraries, nodeLibraries } from './node-libraries.ts'
 import { type ReleaseArchive, writeReleaseArchive } from './release-archive.ts'
 import { releaseDirectory } from '../release-files.ts'
@@ -20,6 +21,11 @@ import { releaseDirectory } from '../release-files.ts'
 const DOWNLOADS_MAX = 64
 /** A download is aborted if it makes no progress during an interval of this length. */
 const STALL_MS_MAX = 5 * 60_000
+
+/** How long a request waits for another architecture's build. The install script gives up on a request that is silent for 30 seconds. */
+const BUILD_WAIT_MS = 20_000
+/** Approximate sizes of a build, for the script's free space check if this coordinator has no build of its own. */
+const TYPICAL_ARCHIVE: ReleaseArchive = { sizeBytes: 70 * 2 ** 20, unpackedBytes: 200 * 2 ** 20, digest: '' }
 
 /** Maps `process.arch` to the output of `uname -m`. */
 const MACHINES: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: 'aarch64' }
@@ -33,15 +39,14 @@ export interface MachineInstallerNeeds {
 
 /**
  * Lets machines that have nothing installed download the release that this coordinator is running.
- * @param options.directory holds only the archive, which is rebuilt on the first request after each start
- * @returns undefined if there is no install script for this platform
+ * @param options.directory holds the archives, which are rebuilt on the first request after each start
  */
 export function createMachineInstaller(
   needs: MachineInstallerNeeds,
   options: { directory: string },
-): (MachineInstaller & Component) | undefined {
+): MachineInstaller & Component {
   const machine = process.platform === 'linux' ? MACHINES[process.arch] : undefined
-  return machine === undefined ? undefined : new ArchiveInstaller(needs, options.directory, machine)
+  return new ArchiveInstaller(needs, options.directory, machine)
 }
 
 class ArchiveInstaller implements MachineInstaller, Component {
@@ -49,12 +54,14 @@ class ArchiveInstaller implements MachineInstaller, Component {
   readonly #stopped = new AbortController()
   readonly #needs: MachineInstallerNeeds
   readonly #directory: string
-  readonly #machine: string
+  /** Undefined if this coordinator's Node.js runs on none of the supported machines. */
+  readonly #machine: string | undefined
+  readonly #foreign = new Map<Architecture, Promise<Build>>()
   #archive: Promise<ReleaseArchive> | undefined
   #libraries: NodeLibraries | undefined
   #downloads = 0
 
-  constructor(needs: MachineInstallerNeeds, directory: string, machine: string) {
+  constructor(needs: MachineInstallerNeeds, directory: string, machine: string | undefined) {
     this.#needs = needs
     this.#directory = directory
     this.#machine = machine
@@ -65,7 +72,7 @@ class ArchiveInstaller implements MachineInstaller, Component {
   /** Cancels any archive build in progress. */
   async stop(): Promise<void> {
     this.#stopped.abort(new PkiError('P2P_PKI_BUSY', 'This coordinator is stopping. Try again soon'))
-    await this.#archive?.catch(() => {})
+    await Promise.allSettled([this.#archive, ...this.#foreign.values()])
   }
 
   keyPins(): Promise<string[]> {
@@ -73,6 +80,7 @@ class ArchiveInstaller implements MachineInstaller, Component {
   }
 
   async obstacle(): Promise<string | undefined> {
+    if (this.#machine === undefined) return undefined
     const { ofSystem } = await this.#requiredLibraries()
     if (ofSystem.length === 0) return undefined
     const [first, ...others] = ofSystem
@@ -84,16 +92,16 @@ class ArchiveInstaller implements MachineInstaller, Component {
     const obstacle = await this.obstacle()
     if (obstacle !== undefined) return `echo '${obstacle}' >&2; exit 1\n`
     const [archive, pins, text] = await Promise.all([
-      this.#archiveOnce(),
+      this.#machine === undefined ? TYPICAL_ARCHIVE : this.#archiveOnce(),
       this.#needs.identity.keyPins(),
       readFile(join(releaseDirectory(), 'templates', 'install', 'install.sh'), 'utf8'),
     ])
-    const { loader = '/' } = await this.#requiredLibraries()
+    const { loader = '/' } = this.#machine === undefined ? {} : await this.#requiredLibraries()
     const values: Readonly<Record<string, string>> = {
       ADDRESS: address,
       PINS: pins.join(';'),
       VERSION,
-      SYSTEM: `Linux ${this.#machine}`,
+      SYSTEM: this.#machine === undefined ? '' : `Linux ${this.#machine}`,
       LOADER: loader,
       DIGEST: archive.digest,
       ARCHIVE_KB: String(Math.ceil(archive.sizeBytes / 1_024)),
@@ -102,20 +110,49 @@ class ArchiveInstaller implements MachineInstaller, Component {
     return text.replace(/@([A-Z_]+)@/g, (_, name: string) => values[name] as string)
   }
 
-  async download(credential: string): Promise<ReleaseDownload> {
+  async download(credential: string, architecture?: Architecture): Promise<ReleaseDownload> {
     await this.#needs.enrolment.checkDownload(credential)
-    const { sizeBytes } = await this.#archiveOnce()
+    const isOwn = this.#machine !== undefined && (architecture ?? process.arch) === process.arch
+    const { file, sizeBytes, digest } = isOwn
+      ? { ...(await this.#archiveOnce()), file: this.#file() }
+      : await this.#foreignBuild(architecture ?? (process.arch === 'arm64' ? 'arm64' : 'x64'))
     if (this.#downloads >= DOWNLOADS_MAX) {
       throw new PkiError(
         'P2P_PKI_BUSY',
         `Too many concurrent downloads: ${DOWNLOADS_MAX} machines are downloading P2P Core. Try again soon`,
       )
     }
-    return { sizeBytes, content: this.#read() }
+    return { sizeBytes, digest, content: this.#read(file) }
   }
 
-  #read(): Readable {
-    const content = createReadStream(this.#file(), { highWaterMark: 256 * 1_024 })
+  /** Starts the build if necessary. A failure is reported to one request, and the next request tries again. */
+  async #foreignBuild(architecture: Architecture): Promise<Build> {
+    const { clock, log } = this.#needs
+    let build = this.#foreign.get(architecture)
+    if (!build) {
+      build = foreignBuild(architecture, this.#directory, this.#stopped.signal)
+      this.#foreign.set(architecture, build)
+      build.then(
+        ({ file, digest }) => log.info('Prepared install archive for new machines', { file, digest }),
+        (error: unknown) => log.warning('Failed to prepare install archive for new machines', { error }),
+      )
+    }
+    const late = Promise.withResolvers<undefined>()
+    const limit = clock.after(BUILD_WAIT_MS, () => late.resolve(undefined))
+    try {
+      const ready = await Promise.race([build, late.promise])
+      if (ready) return ready
+    } catch (error) {
+      if (this.#foreign.get(architecture) === build) this.#foreign.delete(architecture)
+      throw error
+    } finally {
+      limit.cancel()
+    }
+    throw new PkiError('P2P_PKI_BUSY', `The coordinator is still fetching the build for ${architecture}. Try again soon`)
+  }
+
+  #read(file: string): Readable {
+    const content = createReadStream(file, { highWaterMark: 256 * 1_024 })
     let checkedBytes = 0
     const limit = this.#needs.clock.every(STALL_MS_MAX, () => {
       if (content.bytesRead === checkedBytes) content.destroy()

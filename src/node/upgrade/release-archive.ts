@@ -1,19 +1,29 @@
 import { createHash } from 'node:crypto'
 import { createReadStream, createWriteStream } from 'node:fs'
-import { glob, readdir, readFile, stat } from 'node:fs/promises'
-import { basename, join, posix } from 'node:path'
+import { glob, readdir, readFile, realpath, stat } from 'node:fs/promises'
+import { basename, join, posix, sep } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { constants, createGzip } from 'node:zlib'
+import { isWithin } from '../../base/is-within.ts'
+import { isExecutableFile } from '../../platform/os/index.ts'
 import type { NodeLibraries } from './node-libraries.ts'
 import { installedPackage, releaseDirectory } from '../release-files.ts'
 
-/** An archive of the running release and its Node.js binary, for machines of the same platform. */
+/** An archive of the running release and a Node.js binary. */
 export interface ReleaseArchive {
   sizeBytes: number
   /** Total size of the unpacked files. */
   unpackedBytes: number
   /** SHA-256 of the archive, lower-case hex. */
   digest: string
+}
+
+/** The platform-specific parts of an archive. */
+export interface ArchiveRuntime extends Partial<Pick<NodeLibraries, 'beside' | 'runtime'>> {
+  /** Path of the Node.js binary. Defaults to the running binary. */
+  node?: string
+  /** Directory whose `node_modules` holds the dependencies. Defaults to the running release. */
+  packages?: string
 }
 
 interface ArchiveEntry {
@@ -44,11 +54,11 @@ const PIECE_BYTES = 256 * 1_024
  */
 export async function writeReleaseArchive(
   file: string,
-  libraries: NodeLibraries,
+  runtime: ArchiveRuntime,
   signal: AbortSignal,
 ): Promise<ReleaseArchive> {
   const { pack } = await import('tar-stream')
-  const entries = await archiveEntries(libraries)
+  const entries = await archiveEntries(runtime)
   const archive = pack()
   const hash = createHash('sha256')
   let sizeBytes = 0
@@ -80,24 +90,25 @@ export async function writeReleaseArchive(
   return { sizeBytes, unpackedBytes, digest: hash.digest('hex') }
 }
 
-async function archiveEntries({ beside, runtime }: NodeLibraries): Promise<ArchiveEntry[]> {
+async function archiveEntries(parts: ArchiveRuntime): Promise<ArchiveEntry[]> {
+  const { node = process.execPath, packages, beside = [], runtime = [] } = parts
   const program = releaseDirectory()
   const about = await readPackage(program)
   const sources = new Map([
     ['bin/p2p', join(program, 'bin', 'p2p.sh')],
-    ['lib/node', process.execPath],
+    ['lib/node', node],
     ['lib/p2p-core/package.json', join(program, 'package.json')],
   ])
   for (const [place, library] of beside) sources.set(posix.join('lib', place), library)
   for (const library of runtime) sources.set(`lib/shared/${basename(library)}`, library)
   for (const pattern of about.files.filter((each) => each !== NOT_PACKED)) {
-    for await (const found of glob(pattern, { cwd: program })) await addFiles(sources, program, found, 'lib/p2p-core')
+    for await (const found of glob(pattern, { cwd: program })) await addFiles(sources, program, found.replaceAll(sep, '/'), 'lib/p2p-core')
   }
-  for (const [at, folder] of await placePackages(program)) await addFiles(sources, folder, '', `lib/p2p-core/${at}`)
+  for (const [at, folder] of await placePackages(program, packages, packages && (await realpath(packages)))) await addFiles(sources, folder, '', `lib/p2p-core/${at}`)
   const entries: ArchiveEntry[] = []
   for (const [name, source] of sources) {
     const { mode, size, mtime } = await stat(source)
-    const isExecutable = (mode & 0o111) !== 0 || name === 'bin/p2p'
+    const isExecutable = isExecutableFile(source, mode) || name === 'bin/p2p'
     entries.push({ name, source, mode: isExecutable ? 0o755 : 0o644, size, mtime })
   }
   return entries
@@ -119,8 +130,9 @@ async function addFiles(sources: Map<string, string>, folder: string, path: stri
 /**
  * Finds all dependencies of a release. Returns a map from each dependency's path inside the release to its directory on this machine.
  * @param installed the directory from which the release's direct dependencies are resolved
+ * @param within if set, packages outside this real path are ignored
  */
-export async function placePackages(program: string, installed = program): Promise<Map<string, string>> {
+export async function placePackages(program: string, installed = program, within?: string): Promise<Map<string, string>> {
   const placed = new Map<string, string>()
   const place = async (folder: string, at: string): Promise<void> => {
     const { dependencies, optionalDependencies } = await readPackage(folder)
@@ -128,6 +140,8 @@ export async function placePackages(program: string, installed = program): Promi
       const found = installedPackage(name, folder === program ? installed : folder)?.folder
       // Native code for another platform is not installed here.
       if (found === undefined) continue
+      // Resolution continues in parent directories, which may hold an unrelated project's packages for this platform.
+      if (within !== undefined && !isWithin(found, within)) continue
       const shared = `node_modules/${name}`
       const isOther = placed.has(shared) && placed.get(shared) !== found
       const target = isOther ? `${at}/node_modules/${name}` : shared

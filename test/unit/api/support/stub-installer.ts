@@ -6,5 +6,5 @@ export const stubInstaller: MachineInstaller = {
   keyPins: async () => ['sha256//A='],
   obstacle: async () => undefined,
   script: async (address) => `# ${address}\n`,
-  download: async () => ({ sizeBytes: 4, content: Readable.from([Buffer.from('tar!')]) }),
+  download: async () => ({ sizeBytes: 4, digest: 'd'.repeat(64), content: Readable.from([Buffer.from('tar!')]) }),
 }

@@ -1,0 +1,52 @@
+# This workflow passes actionlint, but has never been run.
+name: test
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+jobs:
+  linux:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 60
+    # The tests install Debian 12 packages, and create namespaces and cgroups as root.
+    container:
+      image: node:26-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v4
+      - run: .ci/run
+
+  # Most other tests use Linux tools, such as sh, ip and systemd.
+  portable:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-latest, windows-latest]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    defaults:
+      run:
+        shell: bash
+        working-directory: path with spaces
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          path: path with spaces
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
+      - run: node scripts/setup.mjs --build
+      - run: npm run check
+      - run: >-
+          node --conditions=source --test --test-timeout=600000
+          'test/unit/base/**/*.test.ts' 'test/unit/platform/os/*.test.ts' 'test/unit/rpc/**/*.test.ts' 'test/cluster/**/*.test.ts'
+          test/e2e/deploy.test.ts

@@ -17,7 +17,11 @@ test('an x64 coordinator serves a build for arm64, which joins and is upgraded',
   const { cwd, port, token, run } = cluster
   const tool = (command: string, ...args: string[]) => promisify(execFile)(command, args, { cwd })
   const credential = sha256(`p2p-core program ${token.split('-').at(-1)?.toLowerCase()}`)
-  const request = ['--json', JSON.stringify({ credential, architecture: 'arm64' }), `https://127.0.0.1:${port}/install/program`]
+  const request = [
+    '--json',
+    JSON.stringify({ credential, architecture: 'arm64' }),
+    `https://127.0.0.1:${port}/install/program`,
+  ]
   await tool('curl', '-fsSk', '--noproxy', '*', '--retry', '8', '-o', 'archive', '-D', 'headers', ...request)
   assert.ok(readFileSync(join(cwd, 'headers'), 'utf8').includes(sha256(readFileSync(join(cwd, 'archive')))))
   await tool('tar', '-xzf', 'archive')
@@ -25,7 +29,11 @@ test('an x64 coordinator serves a build for arm64, which joins and is upgraded',
   assert.equal(platformOf(readFileSync(node)), 'linux-arm64')
 
   cluster.startWorker([...arm64Prefix(), node, join(cwd, 'p2p-core/lib/p2p-core/bin/p2p.cjs')])
-  const ask = (): Promise<boolean> => run('call', 'program/get_program', '--node', 'guest').then(() => true, () => false)
+  const ask = (): Promise<boolean> =>
+    run('call', 'program/get_program', '--node', 'guest').then(
+      () => true,
+      () => false,
+    )
   await eventually(ask, Boolean)
   await cluster.upgradeWorker()
 })

@@ -56,5 +56,8 @@ test('a Windows worker runs a TypeScript service and an npm app, stops them grac
   // The upgrade stops the other service and starts it again.
   await cluster.upgradeWorker()
   assert.match(await log(), /typed cleaned up/)
-  await eventually(() => run('call', 'typed/platform').catch(String), (text) => text.includes('win32'))
+  await eventually(
+    () => run('call', 'typed/platform').catch(String),
+    (text) => text.includes('win32'),
+  )
 })

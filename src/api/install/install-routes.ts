@@ -43,12 +43,18 @@ export function registerInstallRoutes(app: App, { machineInstaller, membership }
           description:
             'SHA-256 of a string that consists of `p2p-core program ` and the last part of a join token. Downloading does not use up the token',
         }),
-        architecture: z.enum(ARCHITECTURES).optional().register(SCHEMA_DOCS, { description: "CPU architecture of the machine. Defaults to the coordinator's" }),
+        architecture: z
+          .enum(ARCHITECTURES)
+          .optional()
+          .register(SCHEMA_DOCS, { description: "CPU architecture of the machine. Defaults to the coordinator's" }),
       }),
       response: responses({ 200: bodyOf('application/gzip', 'A tar archive') }),
     },
     handler: async (request, reply) => {
-      const { sizeBytes, digest, content } = await installer().download(request.body.credential, request.body.architecture)
+      const { sizeBytes, digest, content } = await installer().download(
+        request.body.credential,
+        request.body.architecture,
+      )
       return reply
         .type('application/gzip')
         .header('content-length', sizeBytes)

@@ -55,9 +55,14 @@ export async function foreignBuild(architecture: Architecture, directory: string
   } catch (error) {
     signal.throwIfAborted()
     // The install script cannot print double quotes or line breaks.
-    const reason = messageOf(error).replaceAll(/["\s]+/g, ' ').slice(0, 300)
+    const reason = messageOf(error)
+      .replaceAll(/["\s]+/g, ' ')
+      .slice(0, 300)
     const fix = `Build the archive with npm run package, copy it to ${provided} on the coordinator, and run the command again`
-    throw new DeployError('P2P_DEPLOY_REFUSED', `The coordinator cannot get the build for Linux on ${architecture}: ${reason}. ${fix}`)
+    throw new DeployError(
+      'P2P_DEPLOY_REFUSED',
+      `The coordinator cannot get the build for Linux on ${architecture}: ${reason}. ${fix}`,
+    )
   } finally {
     await rm(work, { recursive: true, force: true })
   }
@@ -77,7 +82,9 @@ async function fetchNode(architecture: Architecture, folder: string, signal: Abo
 /** Returns the dependencies at the versions that this coordinator runs. */
 async function dependencies(): Promise<string[]> {
   const about = await readOwnFile<{ dependencies: Record<string, string> }>('package.json')
-  return Object.entries(about.dependencies).map(([name, range]) => `${name}@${installedPackage(name)?.version ?? range}`)
+  return Object.entries(about.dependencies).map(
+    ([name, range]) => `${name}@${installedPackage(name)?.version ?? range}`,
+  )
 }
 
 /** npm verifies each package against the registry's checksum. No code from the packages runs on this machine. */
@@ -87,8 +94,18 @@ async function npmInstall(folder: string, words: readonly string[], signal: Abor
   const flags = ['--ignore-scripts', '--include=optional', '--no-global', '--no-audit', '--no-fund', '--loglevel=error']
   const npm = process.platform === 'win32' ? 'npm.cmd' : 'npm'
   // A system user may have no home directory for the cache.
-  const { command, args, env: added, windowsVerbatimArguments } = invocationOf([npm, 'install', '--prefix=.', '--cache=cache', ...flags, ...words])
-  const env: NodeJS.ProcessEnv = { ...process.env, ...added, NODE_OPTIONS: '', PATH: [process.env['PATH'], dirname(process.execPath)].join(delimiter) }
+  const {
+    command,
+    args,
+    env: added,
+    windowsVerbatimArguments,
+  } = invocationOf([npm, 'install', '--prefix=.', '--cache=cache', ...flags, ...words])
+  const env: NodeJS.ProcessEnv = {
+    ...process.env,
+    ...added,
+    NODE_OPTIONS: '',
+    PATH: [process.env['PATH'], dirname(process.execPath)].join(delimiter),
+  }
   for (const name of NODE_SECRETS) delete env[name]
   const options = { cwd: folder, env, signal, timeout: NPM_TIMEOUT_MS, windowsHide: true, windowsVerbatimArguments }
   await promisify(execFile)(command, args, options).catch((error: unknown) => {

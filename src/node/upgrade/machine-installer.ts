@@ -148,7 +148,10 @@ class ArchiveInstaller implements MachineInstaller, Component {
     } finally {
       limit.cancel()
     }
-    throw new PkiError('P2P_PKI_BUSY', `The coordinator is still fetching the build for ${architecture}. Try again soon`)
+    throw new PkiError(
+      'P2P_PKI_BUSY',
+      `The coordinator is still fetching the build for ${architecture}. Try again soon`,
+    )
   }
 
   #read(file: string): Readable {

@@ -102,9 +102,11 @@ async function archiveEntries(parts: ArchiveRuntime): Promise<ArchiveEntry[]> {
   for (const [place, library] of beside) sources.set(posix.join('lib', place), library)
   for (const library of runtime) sources.set(`lib/shared/${basename(library)}`, library)
   for (const pattern of about.files.filter((each) => each !== NOT_PACKED)) {
-    for await (const found of glob(pattern, { cwd: program })) await addFiles(sources, program, found.replaceAll(sep, '/'), 'lib/p2p-core')
+    for await (const found of glob(pattern, { cwd: program }))
+      await addFiles(sources, program, found.replaceAll(sep, '/'), 'lib/p2p-core')
   }
-  for (const [at, folder] of await placePackages(program, packages, packages && (await realpath(packages)))) await addFiles(sources, folder, '', `lib/p2p-core/${at}`)
+  for (const [at, folder] of await placePackages(program, packages, packages && (await realpath(packages))))
+    await addFiles(sources, folder, '', `lib/p2p-core/${at}`)
   const entries: ArchiveEntry[] = []
   for (const [name, source] of sources) {
     const { mode, size, mtime } = await stat(source)
@@ -132,7 +134,11 @@ async function addFiles(sources: Map<string, string>, folder: string, path: stri
  * @param installed the directory from which the release's direct dependencies are resolved
  * @param within if set, packages outside this real path are ignored
  */
-export async function placePackages(program: string, installed = program, within?: string): Promise<Map<string, string>> {
+export async function placePackages(
+  program: string,
+  installed = program,
+  within?: string,
+): Promise<Map<string, string>> {
   const placed = new Map<string, string>()
   const place = async (folder: string, at: string): Promise<void> => {
     const { dependencies, optionalDependencies } = await readPackage(folder)

@@ -1,4 +1,4 @@
-import { type ChildProcess, execFile } from 'node:child_process'
+import { type ChildProcess, execFile, type ExecFileException } from 'node:child_process'
 import { isBatchFile, systemProgram } from './commands.ts'
 import { openSignalPipe } from './signal-pipe.ts'
 
@@ -15,6 +15,8 @@ export interface WindowsGroup {
 }
 
 const TOOL_TIMEOUT_MS = 20_000
+/** Exit code of the script that sends Ctrl-C. It is not 0, which a PowerShell that ran nothing would also return. */
+const CTRL_C_SENT = 7
 
 /**
  * @param program path of the program
@@ -44,7 +46,7 @@ export async function openWindowsGroup(
       if (pipe?.hasListeners()) return pipe.send(signal)
       if (!isRunning(child)) return
       const args = ['-NoProfile', '-NonInteractive', '-Command', ctrlCScript(child.pid)]
-      run('WindowsPowerShell\\v1.0\\powershell.exe', args, (error) => error && kill(child))
+      run('WindowsPowerShell\\v1.0\\powershell.exe', args, (error) => error?.code === CTRL_C_SENT || kill(child))
     },
     isAlive: () => pipe?.hasListeners() === true,
     kill,
@@ -56,7 +58,7 @@ function isRunning(child: ChildProcess | undefined): child is ChildProcess & { p
   return child?.pid !== undefined && child.exitCode === null && child.signalCode === null
 }
 
-function run(tool: string, args: readonly string[], done: (error: Error | null) => unknown): void {
+function run(tool: string, args: readonly string[], done: (error: ExecFileException | null) => unknown): void {
   execFile(systemProgram(tool), args, { windowsHide: true, timeout: TOOL_TIMEOUT_MS }, done).stdin?.end()
 }
 
@@ -71,7 +73,7 @@ function ctrlCScript(pid: number): string {
   return [
     `$k = Add-Type -Name Console -Namespace P2P -PassThru -MemberDefinition '${functions.join(' ')}'`,
     '$null = $k::FreeConsole()',
-    `if ($k::AttachConsole(${pid}) -and $k::SetConsoleCtrlHandler([IntPtr]::Zero, $true) -and $k::GenerateConsoleCtrlEvent(0, 0)) { exit 0 }`,
+    `if ($k::AttachConsole(${pid}) -and $k::SetConsoleCtrlHandler([IntPtr]::Zero, $true) -and $k::GenerateConsoleCtrlEvent(0, 0)) { exit ${CTRL_C_SENT} }`,
     'exit 1',
   ].join('; ')
 }

@@ -17,7 +17,13 @@ export async function startMixedCluster(t: Cleanup) {
   const common = { bind_address: '127.0.0.1' }
   await startNode(t, home.config('native', { ...common, port, coordinator_mode: true }), { cwd }).ready()
   // Its own plot (key file) makes the worker join with the token, as on another machine.
-  home.config('guest', { ...common, port: await freePort(), coordinator_addresses: [`127.0.0.1:${port}`], plot_file: 'guest-plot', labels: { kind: 'guest' } })
+  home.config('guest', {
+    ...common,
+    port: await freePort(),
+    coordinator_addresses: [`127.0.0.1:${port}`],
+    plot_file: 'guest-plot',
+    labels: { kind: 'guest' },
+  })
   const run = p2pRunner({ cwd })
   await run('login')
   const [token = ''] = (await run('token', 'create', '--ttl', '1h')).split('\n')

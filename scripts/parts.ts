@@ -11,8 +11,8 @@ export interface Part {
   /** Whether only `npm run test:platforms` needs it. */
   isForPlatforms?: boolean
   debianPackages: readonly string[]
-  /** A Debian package that is unpacked under {@link PARTS_DIRECTORY} instead of being installed system-wide. */
-  unpackedPackage?: string
+  /** Debian packages that are unpacked into one directory under {@link PARTS_DIRECTORY}, named after the first, instead of being installed. */
+  unpackedPackages?: readonly string[]
   /** An npm package that is installed under {@link PARTS_DIRECTORY}. */
   npmPackage?: string
   /**
@@ -35,6 +35,9 @@ export const MONGODB = join(condaFolder('mongodb'), 'bin')
 
 /** Directory of `bwrap`. Most tests run without it and rely on Node.js permissions and plain mounts instead. */
 export const SANDBOX = join(PARTS_DIRECTORY, 'bubblewrap/usr/bin')
+
+/** Root of the unpacked packages of Docker and Podman. */
+export const ENGINES = join(PARTS_DIRECTORY, 'docker.io')
 
 /** @param name the package name, optionally with a version, such as `nodejs=26` */
 function condaFolder(name: string): string {
@@ -165,7 +168,19 @@ export const PARTS: readonly Part[] = [
     usedBy: 'programs in a sandbox',
     isThere: () => existsSync(join(SANDBOX, 'bwrap')) || hasCommand('bwrap'),
     debianPackages: [],
-    unpackedPackage: 'bubblewrap',
+    unpackedPackages: ['bubblewrap'],
+  },
+  {
+    name: 'container engines',
+    usedBy: 'containers',
+    isThere: () => existsSync(join(ENGINES, 'usr/sbin/dockerd')) && canMakeNamespaces(),
+    debianPackages: ['iproute2', 'nftables', 'procps'],
+    // Installing them would start the engines on their default sockets.
+    unpackedPackages: [
+      'docker.io containerd runc tini busybox-static libseccomp2 libdevmapper1.02.1',
+      'podman conmon netavark aardvark-dns golang-github-containers-common libgpgme11 libassuan0 libsubid4 libglib2.0-0',
+      'iptables libip4tc2 libip6tc2 libnfnetlink0 libnetfilter-conntrack3',
+    ].flatMap((line) => line.split(' ')),
   },
   {
     name: 'tini',
@@ -210,13 +225,13 @@ export function installMissing(parts: readonly Part[]): void {
     }
   }
   const packages = parts.flatMap((part) => part.debianPackages)
-  const unpacked = parts.flatMap((part) => part.unpackedPackage ?? [])
+  const unpacked = parts.flatMap((part) => (part.unpackedPackages ? [part.unpackedPackages] : []))
   const mayInstall = process.platform === 'linux' && process.getuid?.() === 0 && hasCommand('apt-get')
   if (packages.length + unpacked.length === 0 || !mayInstall) return
   const env = { ...process.env, DEBIAN_FRONTEND: 'noninteractive' }
   try {
     execFileSync('apt-get', ['update', '-qq'], { stdio: ['ignore', 'ignore', 'inherit'], env })
-    for (const name of unpacked) unpack(name)
+    for (const names of unpacked) unpack(names)
     if (packages.length === 0) return
     execFileSync('apt-get', ['install', '-y', '-qq', '--no-install-recommends', ...packages], {
       stdio: ['ignore', 'ignore', 'inherit'],
@@ -227,9 +242,9 @@ export function installMissing(parts: readonly Part[]): void {
   }
 }
 
-function unpack(name: string): void {
-  const folder = join(PARTS_DIRECTORY, name)
+function unpack(names: readonly string[]): void {
+  const folder = join(PARTS_DIRECTORY, names[0] as string)
   mkdirSync(folder, { recursive: true })
-  const script = `apt-get download -qq "$1" 2>/dev/null && dpkg-deb -x ./"$1"_*.deb .`
-  execFileSync('sh', ['-c', script, 'sh', name], { cwd: folder, stdio: ['ignore', 'ignore', 'inherit'] })
+  const script = `apt-get download -qq "$@" 2>/dev/null && for each in *.deb; do dpkg-deb -x "$each" . && rm "$each"; done`
+  execFileSync('sh', ['-c', script, 'sh', ...names], { cwd: folder, stdio: ['ignore', 'ignore', 'inherit'] })
 }

@@ -77,4 +77,7 @@ export {
   StandaloneService,
 } from './standalone-service.ts'
 export type { ServiceExitFields } from './supervision/service-exit-report.ts'
-export { dataDirectoryOf, installationFileOf, servicesStateOf } from './processes/service-directories.ts'
+export { dataDirectoryOf, installationFileOf, servicesStateOf, volumesFileOf } from './processes/service-directories.ts'
+export { ContainerEngine } from './containers/container-engine.ts'
+export { EngineClient } from './containers/engine-client.ts'
+export { type EngineFiles, engineFiles } from './containers/engine-files.ts'

@@ -13,6 +13,7 @@ import type { Peers } from '../base/peer.ts'
 import type { Random } from '../base/random.ts'
 import type { Clock } from '../base/time.ts'
 import { INDISPENSABLE } from '../network/index.ts'
+import type { ContainerEngine } from './containers/container-engine.ts'
 import { createServiceProxy } from './calls/create-proxy.ts'
 import type {
   Caller,
@@ -67,6 +68,8 @@ export interface ServiceManagerNeeds {
   visitors?: WebClients
   /** If absent, services with `uses` cannot start. */
   uses?: UseListeners
+  /** If absent, containers cannot start. */
+  engine?: ContainerEngine | undefined
   /** Provides extra settings for service folders. If undefined, a service folder gets its settings only from its manifest. */
   settingsOf?: FolderSettings | undefined
 }
@@ -198,6 +201,7 @@ class NodeServiceManager implements ServiceManager, Component {
         expected: this.#expected,
         visitors,
         uses: needs.uses,
+        engine: needs.engine,
         settingsOf: needs.settingsOf,
         isBuiltin: (name) => this.#builtins.has(name),
         onChange: () => this.#changed(),

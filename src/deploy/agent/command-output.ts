@@ -56,7 +56,8 @@ export async function* commandOutput(
   const attached = id === undefined ? undefined : running.add(id, attach?.input === true)
   if (id !== undefined) emit({ run: id })
   const [program = '', ...args] = words
-  const order = { command: program, args, env, signal: ending.signal, takeOutput }
+  const terminal = attach?.terminal && { ...attach.terminal, command }
+  const order = { command: program, args, env, terminal, signal: ending.signal, takeOutput }
   const run = host
     .runCommand(service, {
       ...order,

@@ -95,7 +95,8 @@ export class UseListener {
     const { clock } = this.#needs
     socket.on('error', () => {})
     const from = plainAddress(socket.remoteAddress)
-    if (![...this.holders].some(({ accepts }) => accepts?.(from) ?? true)) return reset(socket)
+    if (!(await this.#accepts(from))) return reset(socket)
+    if (socket.destroyed) return
     this.#sockets.add(socket)
     socket.once('close', () => this.#sockets.delete(socket))
     const limit = clock.after(WAIT_MS_MAX, () => reset(socket))
@@ -109,6 +110,12 @@ export class UseListener {
       await delay(clock, RETRY_MS)
     }
     limit.cancel()
+  }
+
+  /** Asks the oldest run first, so that a run which is still starting does not delay the others. */
+  async #accepts(from: string): Promise<boolean> {
+    for (const { accepts } of this.holders) if (await (accepts?.(from) ?? true)) return true
+    return false
   }
 
   #checkLater(): undefined {

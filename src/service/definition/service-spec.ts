@@ -116,6 +116,11 @@ export interface RunnerCommand {
   env?: Readonly<Record<string, string>>
   /** Whether this is a release command, whose output is also written to the service's log. */
   isRelease?: boolean
+  /**
+   * Set if `command` is a wrapper that creates a terminal on the node. A container engine provides the terminal itself, and runs
+   * `terminal.command` instead.
+   */
+  terminal?: { command: readonly string[]; columns: number; rows: number; type: string } | undefined
   /** Kills the command and all its descendants when aborted. */
   signal: AbortSignal
   takeOutput: (stdout: Readable, stderr: Readable) => void

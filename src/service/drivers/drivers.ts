@@ -2,17 +2,22 @@ import type { ServiceKind } from '../../base/service-name.ts'
 import { RpcError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 import type { MethodDispatcher } from '../calls/dispatch/method-dispatcher.ts'
+import type { ContainerEngine } from '../containers/container-engine.ts'
+import { mountBinds } from '../containers/container-mounts.ts'
 import { createModuleLoader, type ModuleLoader } from '../definition/module-loader.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
 import { transpiledSource } from '../definition/transpile.ts'
 import { confinementGap } from '../processes/confinement.ts'
+import { imageOf } from './container.ts'
+import { runApart } from './container-command.ts'
+import { containerDriver } from './container-driver.ts'
 import type { DriverNeeds, DriverOptions, RunnerEntry } from './driver-needs.ts'
 import { ExecDriver } from './exec-driver.ts'
 import { InlineDriver } from './inline-driver.ts'
 import { LogBudget } from '../processes/output/log-budget.ts'
 import { ProcessDriver } from './process-driver.ts'
 import { ProcessTable } from '../processes/process-table.ts'
-import type { Driver, RunOrder } from './run.ts'
+import type { Driver, RunOrder, ServiceRun } from './run.ts'
 import { type BesideExit, type BesideOrder, runBeside } from './run-beside.ts'
 import { transpiledDirectoryOf } from '../processes/service-directories.ts'
 import { systemTools } from '../processes/system-tools.ts'
@@ -24,6 +29,7 @@ export interface DriversNeeds extends Omit<DriverNeeds, 'logBudget'> {
   random: Random
   dispatch: MethodDispatcher
   uses?: UseListeners | undefined
+  engine?: ContainerEngine | undefined
 }
 
 export interface DriversOptions {
@@ -60,14 +66,31 @@ export class Drivers {
     return driver
   }
 
-  /** @see runBeside */
-  async runBeside(order: RunOrder, beside: BesideOrder): Promise<BesideExit> {
+  /**
+   * Does the slow and fallible part of starting a container, so that the old instances can keep running meanwhile.
+   * @throws {RpcError} P2P_SERVICE_LOAD_FAILED, P2P_SERVICE_START_FAILED; the abort reason
+   */
+  async prepare(spec: ServiceSpec, signal: AbortSignal | undefined): Promise<void> {
+    const { engine } = this.#containerNeeds(spec.name)
+    await mountBinds(engine, spec)
+    await engine.images.ensure(imageOf(spec), signal)
+    signal?.throwIfAborted()
+  }
+
+  /**
+   * @param run a running instance; if it is a container, the command runs inside it
+   * @see runBeside
+   */
+  async runBeside(order: RunOrder, beside: BesideOrder, run?: ServiceRun): Promise<BesideExit> {
+    if (run?.container) return run.container.run(beside)
     const { options, processes } = this.#outsideOf(order.spec.name)
     const id = `${order.id}.${++this.#commands}`
     const uses = new RunUses(this.#needs.uses, order.spec)
-    return runBeside({ ...this.#needs, processes }, options, { order: { ...order, uses }, id }, beside).finally(() =>
-      uses.release(),
-    )
+    const exit =
+      order.spec.kind === 'container'
+        ? runApart(this.#containerNeeds(order.spec.name), { ...order, uses }, beside)
+        : runBeside({ ...this.#needs, processes }, options, { order: { ...order, uses }, id }, beside)
+    return exit.finally(() => uses.release())
   }
 
   async stop(): Promise<void> {
@@ -91,12 +114,15 @@ export class Drivers {
       case 'exec':
         return new ExecDriver(needs, options)
       case 'container':
-        throw new RpcError(
-          'P2P_SERVICE_LOAD_FAILED',
-          `Cannot run service ${service}: this node has no container engine`,
-          { service },
-        )
+        return containerDriver(this.#containerNeeds(service))
     }
+  }
+
+  #containerNeeds(service: string): DriverNeeds & { engine: ContainerEngine } {
+    const { engine } = this.#needs
+    if (engine) return { ...this.#needs, engine }
+    const message = `Cannot run service ${service}: this node has no container engine. Set container_engine in its configuration`
+    throw new RpcError('P2P_SERVICE_LOAD_FAILED', message, { service })
   }
 
   #outsideOf(service: string) {

@@ -125,13 +125,9 @@ class ExecRun implements ServiceRun {
   async #runUntilExit(): Promise<RunExit> {
     const { clock, log, logBudget, files, processes } = this.#needs
     const { spec, id } = this.#order
-    const { limits, ports = {} } = spec.manifest
+    const { limits, ports } = spec.manifest
     this.#events.loaded(spec.name)
-    this.ports = Object.fromEntries(
-      await Promise.all(
-        Object.entries(ports).map(async ([name, port]) => [name, port === 0 ? await freePort() : port]),
-      ),
-    ) as Record<string, number>
+    this.ports = await chosenPorts(ports)
     const needs = await processes.needs()
     this.#setting = await ProgramEnvironment.prepare(files, this.#options.stateDirectory, this.#order, this.ports)
     const program = this.#setting.program()
@@ -165,6 +161,12 @@ class ExecRun implements ServiceRun {
 const READ_ONLY_ADVICE = {
   pattern: READ_ONLY,
   text: 'Program stores files in its own directory, which is replaced on every deployment. Use {data} in the "exec" section of manifest.json to give the program a persistent directory',
+}
+
+/** Replaces each 0 in a manifest's `ports` with a free port. */
+export async function chosenPorts(ports: Readonly<Record<string, number>> = {}): Promise<Record<string, number>> {
+  const chosen = Object.entries(ports).map(async ([name, port]) => [name, port || (await freePort())] as const)
+  return Object.fromEntries(await Promise.all(chosen))
 }
 
 /** Finds a free port. If another process binds the port before the service does, the service exits and gets a different port on restart. */

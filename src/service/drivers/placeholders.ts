@@ -6,10 +6,10 @@ import type { UseAddresses } from './use-addresses.ts'
 export interface Placeholders {
   /** `{port:name}`, or `{port}` if there is only one port. */
   ports: Readonly<Record<string, number>>
-  /** `{folder}`: the service's own directory. */
-  folder: string
+  /** `{folder}`: the service's own directory. A container has neither this nor `{data}`. */
+  folder?: string
   /** `{data}`: the writable data directory. */
-  data: string
+  data?: string
   /** `{instance}`: the instance number. */
   instance: string
   /** `{config:name}` */

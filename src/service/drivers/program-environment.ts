@@ -32,11 +32,11 @@ export class ProgramEnvironment {
   readonly #files: ExecFiles | undefined
   /** A file that the program wrote to its own directory at a time when the directory was writable; undefined if there is no such file. */
   readonly ownFile: string | undefined
-  #values: Placeholders
+  #values: Required<Placeholders>
 
   private constructor(
     order: RunOrder,
-    values: Placeholders,
+    values: Required<Placeholders>,
     own: {
       stateDirectory: string
       user: ProgramUser | undefined
@@ -73,7 +73,7 @@ export class ProgramEnvironment {
     const uses = (await order.uses?.open()) ?? {}
     const names = Object.keys(spec.manifest.exec?.files ?? {})
     const made = names.length > 0 ? await ExecFiles.create(state, user) : undefined
-    const values: Placeholders = {
+    const values: Required<Placeholders> = {
       ports,
       folder,
       data,

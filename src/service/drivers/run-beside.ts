@@ -1,5 +1,6 @@
 import type { Readable, Writable } from 'node:stream'
 import { silentLogger } from '../../base/log.ts'
+import type { RunnerCommand } from '../definition/service-spec.ts'
 import type { DriverNeeds, DriverOptions } from './driver-needs.ts'
 import type { ProcessExit } from '../processes/exit-text.ts'
 import type { ProcessTable } from '../processes/process-table.ts'
@@ -16,6 +17,7 @@ export interface BesideOrder {
   env?: Readonly<Record<string, string>> | undefined
   /** Whether this is a release command, whose output is also written to the service's log. */
   isRelease?: boolean | undefined
+  terminal?: RunnerCommand['terminal']
   /** Ports of the service's instance. */
   ports: Readonly<Record<string, number>>
   /** Kills the command and all its descendants when aborted. */
@@ -39,33 +41,25 @@ export interface BesideExit {
  * @throws {RpcError} P2P_SERVICE_START_FAILED if the command cannot be run; the abort reason
  */
 export async function runBeside(
-  { clock, files, processes, log: nodeLog, logBudget }: DriverNeeds & { processes: ProcessTable },
+  driverNeeds: DriverNeeds & { processes: ProcessTable },
   { stateDirectory }: DriverOptions,
   { order, id }: { order: RunOrder; id: string },
-  { command, args, env, isRelease, ports, signal, takeOutput, takeInput, takeSignals }: BesideOrder,
+  beside: BesideOrder,
 ): Promise<BesideExit> {
+  const { files, processes } = driverNeeds
+  const { command, args, env, isRelease, ports, signal, takeInput, takeSignals } = beside
   const needs = await processes.needs()
   const setting = await ProgramEnvironment.prepare(files, stateDirectory, order, ports)
   try {
     signal.throwIfAborted()
-    const { name } = order.spec
-    const log = isRelease
-      ? new ServiceLog(clock, nodeLog.child(`Service.${name}`), logBudget.of(name))
-      : new ServiceLog(clock, silentLogger, { take: () => true })
-    const takeAndLog = (stdout: Readable, stderr: Readable): void => {
-      takeOutput?.(stdout, stderr)
-      const onLine: Parameters<typeof readLines>[1]['onLine'] = ({ level, message, fields }) =>
-        log.write(level, message, { ...fields, phase: 'release' })
-      readLines(stdout, { clock, level: 'INFO', onLine })
-      readLines(stderr, { clock, level: 'WARNING', onLine })
-    }
+    const { log, take } = commandOutput(driverNeeds, order.spec.name, beside)
     const program = setting.beside(command, isRelease ? setting.releaseArguments(args) : args)
     const own = { ...program, env: { ...program.env, ...env } }
     const child = await spawnProcess(needs, {
       ...own,
       instance: id,
       log,
-      takeOutput: isRelease ? takeAndLog : takeOutput,
+      takeOutput: isRelease ? take : beside.takeOutput,
       takeInput,
     })
     takeSignals?.((sent) => child.terminate(sent))
@@ -78,4 +72,24 @@ export async function runBeside(
   } finally {
     await setting.remove()
   }
+}
+
+/** Returns the log that keeps a command's last lines, and a function that passes its output on. A release command also writes to the service's log. */
+export function commandOutput(
+  { clock, log: nodeLog, logBudget }: DriverNeeds,
+  service: string,
+  { isRelease, takeOutput }: BesideOrder,
+): { log: ServiceLog; take: (stdout: Readable, stderr: Readable) => void } {
+  const log = isRelease
+    ? new ServiceLog(clock, nodeLog.child(`Service.${service}`), logBudget.of(service))
+    : new ServiceLog(clock, silentLogger, { take: () => true })
+  const take = (stdout: Readable, stderr: Readable): void => {
+    takeOutput?.(stdout, stderr)
+    if (takeOutput && !isRelease) return
+    const onLine: Parameters<typeof readLines>[1]['onLine'] = ({ level, message, fields }) =>
+      log.write(level, message, { ...fields, ...(isRelease && { phase: 'release' }) })
+    readLines(stdout, { clock, level: 'INFO', onLine })
+    readLines(stderr, { clock, level: 'WARNING', onLine })
+  }
+  return { log, take }
 }

@@ -6,6 +6,7 @@ import type { ExitCause } from '../supervision/restart-policy.ts'
 import type { Reply } from '../../rpc/index.ts'
 import type { MethodCall } from '../sdk/method.ts'
 import type { LocalMethod } from '../calls/dispatch/local-method.ts'
+import type { BesideExit, BesideOrder } from './run-beside.ts'
 import type { RunUses } from './use-addresses.ts'
 import type { Settings } from '../child/child-message.ts'
 
@@ -55,6 +56,8 @@ export interface RunEvents {
 export interface ServiceRun {
   readonly pid: number | undefined
   readonly ports: Readonly<Record<string, number>>
+  /** Set if the run is a container. */
+  readonly container?: RunContainer
   /** Number of in-flight calls, including open streams. */
   readonly callsUnderWay: number
   /** Whether the process is unresponsive because it is busy with a call, and that call has not yet exceeded its method's `timeoutMs`. */
@@ -81,6 +84,20 @@ export interface ServiceRun {
   /** Requests a graceful exit. Idempotent, like `kill`. */
   end(): void
   kill(): void
+}
+
+/** The operations that must happen inside a running container. */
+export interface RunContainer {
+  /** Runs a user's command. */
+  run(beside: BesideOrder): Promise<BesideExit>
+  /** Runs a `script` health check. */
+  runCheck(check: BesideOrder): Promise<BesideExit>
+  /**
+   * Checks the container's own sockets, because an engine accepts connections at a published port even if nothing listens behind it.
+   * @param portName defaults to the only port
+   * @throws {Error} with the reason and the fix
+   */
+  requireListening(portName: string | undefined): Promise<void>
 }
 
 export interface RunUsage {

@@ -10,8 +10,8 @@ export type UseAddresses = Readonly<Record<string, { host: string; port: number 
 export interface ListenerOptions {
   /** Address to listen on. Default: 127.0.0.1. */
   host?: string
-  /** Decides whether to accept a connection from an IP address. It is called for each connection, so the run's address may be set later. */
-  accepts?: (remoteAddress: string) => boolean
+  /** Decides whether to accept a connection from an IP address. It is called for each connection, and may wait until the run's address is known. */
+  accepts?: (remoteAddress: string) => boolean | Promise<boolean>
 }
 
 /** Listens for a service's connections to the ports that it uses, and forwards them. */

@@ -7,6 +7,8 @@ export interface HealthSchedule extends HealthRule {
   intervalMs: number
   /** A check that takes longer than this fails. */
   timeoutMs: number
+  /** Replaces `intervalMs` until a program passes its first check. Default: 50. */
+  firstIntervalMs?: number | undefined
 }
 
 export interface HealthLoopOptions {
@@ -117,7 +119,7 @@ export class HealthLoop {
   }
 
   #delayMs(): number {
-    const { intervalMs } = this.#schedule
-    return this.#isWaited ? Math.min(intervalMs, FIRST_INTERVAL_MS) : intervalMs
+    const { intervalMs, firstIntervalMs = FIRST_INTERVAL_MS } = this.#schedule
+    return this.#isWaited ? Math.min(intervalMs, firstIntervalMs) : intervalMs
   }
 }

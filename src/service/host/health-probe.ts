@@ -36,6 +36,13 @@ export type HealthProbe = (signal: AbortSignal) => Promise<void>
 
 /** @param service the name that callers use */
 export function healthProbe(needs: ProbeNeeds, check: HealthCheck, service: string, run: ServiceRun): HealthProbe {
+  const probe = probeOf(needs, check, service, run)
+  const { container } = run
+  if (!container || (check.kind !== 'http' && check.kind !== 'grpc' && check.kind !== 'tcp')) return probe
+  return (signal) => container.requireListening(check.port).then(() => probe(signal))
+}
+
+function probeOf(needs: ProbeNeeds, check: HealthCheck, service: string, run: ServiceRun): HealthProbe {
   switch (check.kind) {
     case 'heartbeat':
       return (signal) => run.ping(signal)
@@ -130,7 +137,7 @@ function withPortSeen(clock: Clock, run: ServiceRun, probe: HealthProbe): Health
       await probe(signal)
     } catch (error) {
       const { code, port } = error as NodeJS.ErrnoException & { port?: number }
-      if (run.pid === undefined || code !== 'ECONNREFUSED') throw error
+      if (run.pid === undefined || run.container || code !== 'ECONNREFUSED') throw error
       if (clock.nowMs() - lookedMs >= PORT_SCAN_MS) {
         lookedMs = clock.nowMs()
         hint = listeningHint(port, await portsOf(run.pid))

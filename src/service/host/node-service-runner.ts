@@ -11,6 +11,7 @@ import type { NodeIdentity } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
+import type { ContainerEngine } from '../containers/container-engine.ts'
 import type { Caller, ServiceContract } from '../definition/descriptor.ts'
 import type { MethodDispatcher } from '../calls/dispatch/method-dispatcher.ts'
 import type {
@@ -56,6 +57,7 @@ export interface NodeServiceRunnerNeeds {
   expected: ExpectedServices
   visitors?: WebClients | undefined
   uses?: UseListeners | undefined
+  engine?: ContainerEngine | undefined
   /**
    * Provides a service folder with settings beyond those in its manifest. If undefined, the service gets no extra settings and no secrets.
    * @throws {RpcError} P2P_SERVICE_LOAD_FAILED if a setting is missing
@@ -173,6 +175,7 @@ export class NodeServiceRunner implements ServiceRunner {
     checkSpec(spec)
     const { name } = spec
     if (this.#needs.isBuiltin(name)) throw nameTaken(name, 'a built-in service')
+    if (spec.kind === 'container') await this.#drivers.prepare(spec, options.signal)
     await this.#held.get(name)
     await this.#leaving.get(name)
     const known = this.#pools.get(name)
@@ -237,9 +240,11 @@ export class NodeServiceRunner implements ServiceRunner {
 
   async runCommand(name: string, command: RunnerCommand, idle?: ServiceSpec): ReturnType<ServiceRunner['runCommand']> {
     await this.#held.get(name)
-    const { spec, ports } = idle ? { spec: idle, ports: idle.manifest.ports ?? {} } : this.#requirePool(name)
+    const { spec, ports, run } = idle
+      ? { spec: idle, ports: idle.manifest.ports ?? {}, run: undefined }
+      : this.#requirePool(name)
     const order = this.#orderOf(spec, `${name}#0`)
-    const { exit } = await this.#drivers.runBeside(order, { ...command, ports })
+    const { exit } = await this.#drivers.runBeside(order, { ...command, ports }, run)
     return exit
   }
 
@@ -257,6 +262,7 @@ export class NodeServiceRunner implements ServiceRunner {
   /** Stops all services concurrently. */
   async end(): Promise<void> {
     this.#isStopping = true
+    this.#needs.engine?.beginClosing()
     await Promise.all([...this.#pools.values()].map((pool) => pool.end()))
     await this.#drivers.stop()
   }
@@ -421,7 +427,7 @@ export class NodeServiceRunner implements ServiceRunner {
               clock,
               random,
               identity,
-              runBeside: (beside) => this.#drivers.runBeside(order, beside),
+              runBeside: (beside) => run.container?.runCheck(beside) ?? this.#drivers.runBeside(order, beside),
             },
             check,
             spec.name,

@@ -105,9 +105,14 @@ export class ServicePool implements InstanceOwner {
     return this.#spec
   }
 
+  /** Returns the run of an instance that is ready, if any. */
+  get run(): ServiceRun | undefined {
+    return this.#ready[0]?.run
+  }
+
   /** Returns the ports of a running instance, or the ports in the manifest if no instance is running. */
   get ports(): Readonly<Record<string, number>> {
-    return this.#ready[0]?.run?.ports ?? this.#spec.manifest.ports ?? {}
+    return this.run?.ports ?? this.#spec.manifest.ports ?? {}
   }
 
   /** Maximum time that stopping all instances would take now. */

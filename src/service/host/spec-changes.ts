@@ -15,6 +15,7 @@ export function takesSettings(next: ServiceSpec, now: ServiceSpec): boolean {
 }
 
 function contentOf(spec: ServiceSpec): object {
-  const { instances: _instances, generation: _generation, earlierFolder: _earlier, ...content } = spec
+  // The folder identifies the bundle, and thus the image.
+  const { image: _image, instances: _instances, generation: _generation, earlierFolder: _earlier, ...content } = spec
   return content
 }

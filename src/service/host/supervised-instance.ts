@@ -36,6 +36,8 @@ const EXIT_MARGIN_MS = 1_000
 const WEB_DRAIN_MS_MAX = 30_000
 /** Interval for sampling memory and CPU usage. */
 const SAMPLE_MS = 5_000
+/** Delay between the script checks of a starting container. In Podman, each command leaves two processes behind for minutes. */
+const CONTAINER_SCRIPT_MS = 1_000
 const MIB = 1024 * 1024
 
 export interface SupervisedNeeds {
@@ -335,7 +337,8 @@ export class SupervisedInstance {
       const onAnswer = (loop: HealthLoop): void => this.#onCheckResult(check, loop)
       const isSilenceExplained = (): boolean => run.isComputing
       const options = { probe, isPatient: isProgram, isSilenceExplained, onAnswer }
-      return new HealthLoop(this.#needs.clock, scheduleOf(check), options)
+      const firstIntervalMs = run.container && check.kind === 'script' ? CONTAINER_SCRIPT_MS : undefined
+      return new HealthLoop(this.#needs.clock, { ...scheduleOf(check), firstIntervalMs }, options)
     })
     for (const loop of this.#loops) loop.start()
     if (!isProgram || checks.length === 0) this.#step({ type: 'ready' })
@@ -432,6 +435,7 @@ function checksOf({ kind, manifest }: ServiceSpec): Exclude<HealthCheck, { kind:
   if (kind === 'process' || kind === 'thread') {
     return [health?.kind === 'heartbeat' ? health : HEARTBEAT_DEFAULT, ...own]
   }
+  if (kind === 'container' && health === undefined && manifest.web) return [{ ...TCP_DEFAULT, port: manifest.web.port }]
   if (runsProgram(kind) && health === undefined && Object.keys(manifest.ports ?? {}).length === 1) return [TCP_DEFAULT]
   return own
 }

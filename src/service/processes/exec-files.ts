@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { accessSync, constants } from 'node:fs'
-import { chown, mkdtemp, readdir, rename, rm, writeFile } from 'node:fs/promises'
+import { chmod, chown, mkdtemp, readdir, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { RpcError } from '../../base/errors.ts'
 import type { ProgramUser } from './program-user.ts'
@@ -50,10 +50,11 @@ export class ExecFiles {
   }
 
   /** Replaces each file atomically. */
-  async write(texts: Readonly<Record<string, string>>): Promise<void> {
+  async write(texts: Readonly<Record<string, string>>, mode = 0o600): Promise<void> {
     for (const [name, text] of Object.entries(texts)) {
       const fresh = this.pathOf(`.${name}.new`)
       await writeFile(fresh, text, { mode: 0o600 })
+      await chmod(fresh, mode)
       if (this.#user) await chown(fresh, this.#user.uid, this.#user.gid)
       await rename(fresh, this.pathOf(name))
     }

@@ -69,6 +69,11 @@ function sizeIn(text: string, name: string): number {
   return Number(new RegExp(`^${name}:\\s*(\\d+) kB`, 'm').exec(text)?.[1] ?? 0) * KIB
 }
 
+/** Returns the ID that a process has in its own PID namespace, or undefined if the process has exited. */
+export async function innerPidOf(pid: number): Promise<string | undefined> {
+  return /^NSpid:\s+\d+.*\s(\d+)$/m.exec((await readProc(`${pid}/status`)) ?? '')?.[1]
+}
+
 /** Lists a process and its descendants. */
 export async function familyOf(pid: number): Promise<number[]> {
   const family = [pid]

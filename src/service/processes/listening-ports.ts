@@ -1,5 +1,5 @@
 import { open, readdir, readlink } from 'node:fs/promises'
-import { familyOf } from './linux-processes.ts'
+import { familyOf, statOf } from './linux-processes.ts'
 
 /**
  * Number of bytes to read from the kernel's socket table, enough for about 400 sockets. Linux lists listening sockets first
@@ -10,6 +10,8 @@ const READ_BYTES = 64 * 1_024
 const WAITING = { tcp: '0A', udp: '07' } as const
 /** The wildcard and loopback addresses, as they appear in /proc/net/tcp and tcp6 on little-endian machines. */
 const REACHED_HERE = /^(?:00000000|0100007F|0{32}|0{24}01000000)$/
+/** 127.0.0.0/8, also when mapped to IPv6, and ::1. */
+const LOOPBACK = /^(?:(?:0{16}FFFF0000)?[\dA-F]{6}7F|0{24}01000000)$/
 /** Maximum number of open files to inspect per process. */
 const FILES_MAX = 4_096
 
@@ -31,6 +33,22 @@ export async function portsOf(pid: number): Promise<number[]> {
   return [...new Set(sockets.filter(({ inode }) => own.has(inode)).map(({ port }) => port))].sort((a, b) => a - b)
 }
 
+/**
+ * Returns the ports that are open in a container's network namespace.
+ * @returns undefined if /proc does not show the process
+ */
+export async function listenersInside(
+  pid: number,
+  protocol: Protocol,
+): Promise<{ reachable: number[]; loopback: number[] } | undefined> {
+  if (!(await statOf(pid))) return undefined
+  const sockets = await waitingSockets(protocol, `/proc/${pid}`)
+  const ports = (isLoopback: boolean): number[] => [
+    ...new Set(sockets.filter(({ address }) => LOOPBACK.test(address) === isLoopback).map(({ port }) => port)),
+  ]
+  return { reachable: ports(false), loopback: ports(true) }
+}
+
 interface WaitingSocket {
   /** Hexadecimal, as the kernel writes it. */
   address: string
@@ -38,8 +56,8 @@ interface WaitingSocket {
   inode: string
 }
 
-async function waitingSockets(protocol: Protocol): Promise<WaitingSocket[]> {
-  const tables = await Promise.all([`/proc/net/${protocol}`, `/proc/net/${protocol}6`].map(beginningOf))
+async function waitingSockets(protocol: Protocol, proc = '/proc'): Promise<WaitingSocket[]> {
+  const tables = await Promise.all([`${proc}/net/${protocol}`, `${proc}/net/${protocol}6`].map(beginningOf))
   return tables
     .flatMap((table) => table.split('\n'))
     .map((line) => line.trim().split(/\s+/))

@@ -13,6 +13,11 @@ export function dataDirectoryOf(stateDirectory: string, service: string): string
   return join(servicesStateOf(stateDirectory), service, 'data')
 }
 
+/** Returns the path of the file that lists the container volumes in a data directory, one per line. It exists once a container has had a volume. */
+export function volumesFileOf(dataDirectory: string): string {
+  return join(dataDirectory, '..', 'volumes')
+}
+
 /** Directory for transpiled files. Its name begins with a dot, so it cannot collide with a service name. */
 export function transpiledDirectoryOf(stateDirectory: string): string {
   return join(servicesStateOf(stateDirectory), '.translated')

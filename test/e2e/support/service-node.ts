@@ -5,6 +5,7 @@ import type { LogEntry } from '../../../src/base/log.ts'
 import type { Component } from '../../../src/base/component.ts'
 import { createLogger, systemClock, systemFiles, systemRandom } from '../../../src/platform/index.ts'
 import {
+  type ContainerEngine,
   createServiceManager,
   type InstanceFacts,
   type ServiceManager,
@@ -48,9 +49,10 @@ export async function startServices(
     stopped?: string[]
     spans?: SpanListener
     uses?: UseListeners
+    engine?: ContainerEngine
   } = {},
 ): Promise<ServiceNode> {
-  const { stopped, state: keptState, spans, uses, ...rest } = options
+  const { stopped, state: keptState, spans, uses, engine, ...rest } = options
   const root = realpathSync(mkdtempSync(join(tmpdir(), 'p2p-services-')))
   const directory = join(root, 'services')
   const state = keptState ?? join(root, 'state')
@@ -92,6 +94,7 @@ export async function startServices(
       peers: new MemoryNetwork().join(identity),
       ...(spans && { spans }),
       ...(uses && { uses }),
+      engine,
       ...(stopped && {
         stopped: { load: async () => stopped, save: async (names) => void stopped.splice(0, Infinity, ...names) },
       }),

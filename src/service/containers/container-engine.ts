@@ -1,0 +1,214 @@
+import { realpathSync } from 'node:fs'
+import { toHex } from '../../base/bytes.ts'
+import type { Component } from '../../base/component.ts'
+import { messageOf, RpcError } from '../../base/errors.ts'
+import type { Logger } from '../../base/log.ts'
+import type { Random } from '../../base/random.ts'
+import { SerialQueue } from '../../base/serial-queue.ts'
+import type { Clock, Timer } from '../../base/time.ts'
+import { ExecFiles } from '../processes/exec-files.ts'
+import { type Guarded, guardContainers, STOP_LABEL } from './container-guard.ts'
+import { EngineClient, ignoring } from './engine-client.ts'
+import { EngineImages } from './engine-images.ts'
+
+const INSTALLATION_LABEL = 'p2p.installation'
+const PROCESS_LABEL = 'p2p.process'
+const RETRY_MS = 5_000
+
+export interface ContainerEngineNeeds {
+  clock: Clock
+  random: Random
+  log: Logger
+}
+
+export interface ContainerEngineOptions {
+  socketPath: string
+  stateDirectory: string
+  /** Marks this node's containers, volumes, networks and images. Nothing else in the engine is touched. */
+  installation: string
+}
+
+/** An engine network, as seen from a container. */
+export interface EngineNetwork {
+  name: string
+  /** The node's IPv4 address in the network. */
+  gateway: string | undefined
+}
+
+interface NetworkResponse {
+  IPAM?: { Config?: { Subnet?: string; Gateway?: string }[] | null }
+}
+
+/** This node's share of a Docker or Podman engine. Start it only while the node holds its state directory's lock. */
+export class ContainerEngine implements Component {
+  readonly name = 'containers'
+  readonly client: EngineClient
+  readonly images: EngineImages
+  readonly stateDirectory: string
+  /** Labels for everything that this process creates. */
+  readonly labels: Readonly<Record<string, string>>
+  readonly #needs: ContainerEngineNeeds
+  readonly #installation: string
+  /** Names of the containers that may exist, each with its network. */
+  readonly #containers = new Map<string, string | undefined>()
+  readonly #networkChanges = new SerialQueue()
+  #swept: Promise<void> | undefined
+  #retry: Timer | undefined
+  #unguard: (() => void) | undefined
+  #isClosing = false
+
+  constructor(needs: ContainerEngineNeeds, { socketPath, stateDirectory, installation }: ContainerEngineOptions) {
+    this.#needs = { ...needs, log: needs.log.child('Containers') }
+    this.#installation = installation
+    this.stateDirectory = realpathSync(stateDirectory)
+    this.client = new EngineClient(needs.clock, socketPath)
+    this.images = new EngineImages(needs.clock, this.client, installation)
+    this.labels = { [INSTALLATION_LABEL]: installation, [PROCESS_LABEL]: toHex(needs.random.bytes(8)) }
+  }
+
+  /** Whether the node is stopping, so that nothing should wait for an unreachable engine. */
+  get isClosing(): boolean {
+    return this.#isClosing
+  }
+
+  /** Removes leftover containers in the background, as soon as the engine is reachable. */
+  async start(): Promise<void> {
+    const retry = (): void => {
+      if (!this.#isClosing) this.#retry = this.#needs.clock.after(RETRY_MS, () => void this.ready().catch(retry))
+    }
+    this.ready().catch((error: unknown) => {
+      this.#needs.log.warning('Container engine is unavailable', { reason: messageOf(error) })
+      retry()
+    })
+  }
+
+  beginClosing(): void {
+    this.#isClosing = true
+    this.#retry?.cancel()
+  }
+
+  /** If a container may be left, the guard stays and removes it after the node has exited. */
+  async stop(): Promise<void> {
+    this.beginClosing()
+    await this.#swept?.catch(() => {})
+    if (this.#containers.size === 0) this.#unguard?.()
+  }
+
+  /** Resolves once no container of an earlier process is left. @throws {EngineError} */
+  ready(): Promise<void> {
+    this.#swept ??= this.#sweep().catch((error: unknown) => {
+      this.#swept = undefined
+      throw error
+    })
+    return this.#swept
+  }
+
+  /** Reserves a unique container name, and guards the container until {@link remove}. @throws {EngineError} */
+  async reserve(purpose: string): Promise<string> {
+    await this.ready()
+    const guarded = await this.guarded(PROCESS_LABEL, this.labels[PROCESS_LABEL] as string)
+    const guard = (): void => {
+      this.#unguard = guardContainers(guarded, () => {
+        this.#unguard = () => again.cancel()
+        const again = this.#needs.clock.after(RETRY_MS, guard)
+      })
+    }
+    if (!this.#unguard) guard()
+    const name = `p2p-${purpose.replace(/[^\w.-]/g, '-')}-${toHex(this.#needs.random.bytes(4))}`
+    this.#containers.set(name, undefined)
+    return name
+  }
+
+  async guarded(label: string, value: string): Promise<Guarded> {
+    const { prefix } = await this.client.version()
+    return { socketPath: this.client.socketPath, prefix, label: `${label}=${value}` }
+  }
+
+  /** Kills and removes a container, if it exists. @throws {EngineError} */
+  async remove(container: string): Promise<void> {
+    await this.client
+      .call('DELETE', `/containers/${container}`, { query: { force: true, v: true } })
+      .catch(ignoring(404))
+    this.#containers.delete(container)
+  }
+
+  /**
+   * Returns the network for a reserved container, and creates it if necessary.
+   * @param wanted the name in the manifest; undefined for the engine's default network
+   */
+  network(container: string, wanted: string | undefined): Promise<EngineNetwork> {
+    const name = wanted === undefined ? 'bridge' : `p2p-${wanted}-${this.#installation.slice(0, 8)}`
+    this.#containers.set(container, name)
+    const inspect = () => this.client.call<NetworkResponse>('GET', `/networks/${name}`)
+    return this.#networkChanges.run(async () => {
+      if (wanted !== undefined && !(await inspect().catch(ignoring(404)))) {
+        await this.client.call('POST', '/networks/create', {
+          body: { Name: name, Driver: 'bridge', Labels: this.labels },
+        })
+      }
+      const { Subnet, Gateway } = (await inspect()).IPAM?.Config?.find((range) => range.Subnet?.includes('.')) ?? {}
+      // Docker may omit the gateway of its default network, which is then the first address.
+      return { name, gateway: Gateway || Subnet?.replace(/(\d+)\/\d+$/, (_, last: string) => String(Number(last) + 1)) }
+    })
+  }
+
+  /** Removes this node's unused networks, and its images except those of the wanted bundles. @throws {EngineError} */
+  async keepOnly(wanted: () => ReadonlySet<string>): Promise<void> {
+    await this.ready()
+    await this.images.keepOnly(wanted)
+    await this.#networkChanges.run(async () => {
+      for (const { Name } of await this.#list<{ Name: string }[]>('/networks')) {
+        if ([...this.#containers.values()].includes(Name)) continue
+        // The engine refuses if a user has connected another container.
+        await this.client.call('DELETE', `/networks/${Name}`).catch(ignoring(403, 404, 409, 500))
+      }
+    })
+  }
+
+  /** Creates an in-memory directory for `container.files`. */
+  createFiles(): Promise<ExecFiles> {
+    return ExecFiles.create(this.#filesKey)
+  }
+
+  /** Differs from the key of programs, whose leftover files are removed at another time. */
+  get #filesKey(): string {
+    return `${this.stateDirectory}\0containers`
+  }
+
+  #list<T>(path: string): Promise<T> {
+    return this.client.call('GET', path, {
+      query: { all: true, filters: { label: [`${INSTALLATION_LABEL}=${this.#installation}`] } },
+    })
+  }
+
+  async #sweep(): Promise<void> {
+    const list = () => this.#list<{ Id: string; Labels: Record<string, string> }[]>('/containers/json')
+    const found = await list()
+    if (found.length > 0)
+      this.#needs.log.warning('Removing containers left by an earlier run', { containers: found.length })
+    // The earlier process's guard may be removing the same containers, so only the second listing counts.
+    const results = await Promise.allSettled(
+      found.map(async ({ Id, Labels }) => {
+        await this.client.read(
+          await this.client.open('POST', `/containers/${Id}/stop`, { query: { t: Labels[STOP_LABEL] ?? '0' } }),
+        )
+        await this.remove(Id)
+      }),
+    )
+    const failure = results.find((result) => result.status === 'rejected')
+    if (
+      failure &&
+      (await this.#list<{ State: string }[]>('/containers/json')).some(({ State }) =>
+        /running|paused|stopping/.test(State),
+      )
+    ) {
+      throw new RpcError(
+        'P2P_SERVICE_START_FAILED',
+        `Cannot stop a container left by an earlier run. ${messageOf(failure.reason)}`,
+      )
+    }
+    const { Volumes } = await this.#list<{ Volumes: { Name: string }[] | null }>('/volumes')
+    await Promise.allSettled((Volumes ?? []).map(({ Name }) => this.client.call('DELETE', `/volumes/${Name}`)))
+    await ExecFiles.sweep(this.#filesKey)
+  }
+}

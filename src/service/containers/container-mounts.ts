@@ -1,0 +1,89 @@
+import { chmod, lstat, mkdir, opendir, realpath, writeFile } from 'node:fs/promises'
+import { join, relative } from 'node:path'
+import { messageOf, RpcError } from '../../base/errors.ts'
+import type { ServiceSpec } from '../definition/service-spec.ts'
+import { makeWorldReadable } from '../processes/program-user.ts'
+import { dataDirectoryOf, volumesFileOf } from '../processes/service-directories.ts'
+import type { ContainerEngine } from './container-engine.ts'
+
+/** Holds the in-memory files of all services. */
+const MEMORY_DIRECTORY = '/dev/shm'
+
+/** A directory in the service's data directory, and its path in the container. */
+export interface VolumeFolder {
+  path: string
+  target: string
+  /** Whether the directory has yet to receive its owner and files from the image. */
+  isNew: boolean
+}
+
+/**
+ * Returns `container.mounts` in the engine's `source:target:options` form. The engine mounts as root, so symbolic links are resolved before
+ * the permissions are checked.
+ * @throws {RpcError} P2P_SERVICE_LOAD_FAILED
+ */
+export async function mountBinds(
+  engine: ContainerEngine,
+  { manifest, folder, permissions }: ServiceSpec,
+): Promise<string[]> {
+  const mounts = Object.entries(manifest.container?.mounts ?? {})
+  const resolved = (paths: readonly string[]) => Promise.all(paths.map((path) => realpath(path).catch(() => path)))
+  if (mounts.some(([, source]) => !source.startsWith('/'))) await makeWorldReadable(folder)
+  const bindOf = async ([target, source]: [string, string]): Promise<string> => {
+    const refused = (why: string): Error =>
+      new RpcError('P2P_SERVICE_LOAD_FAILED', `container.mounts: ${source} ${why}`)
+    const isOwn = !source.startsWith('/')
+    const path = await realpath(isOwn ? join(folder, source) : source).catch((error: unknown) => {
+      throw refused(`cannot be mounted on this node (${messageOf(error)}). Create it, and let the node's user reach it`)
+    })
+    const isBelow = async (paths: readonly string[]) => (await resolved(paths)).some((each) => isWithin(path, each))
+    if (!(await isBelow(isOwn ? [folder] : [...permissions.read, ...permissions.write]))) {
+      throw refused(
+        `resolves to ${path}, which the service has no permission to read. Mount and grant that path instead`,
+      )
+    }
+    if (isOwn) return `${path}:${target}:ro,z`
+    const secret = await resolved([engine.client.socketPath, engine.stateDirectory, MEMORY_DIRECTORY])
+    const exposed = secret.find((each) => isWithin(each, path) || isWithin(path, each))
+    if (exposed !== undefined)
+      throw refused(`would expose ${exposed}, which gives control of this node or its secrets. Mount another path`)
+    if (path.includes(':')) throw refused('contains ":", which engines cannot mount. Rename it')
+    return `${path}:${target}:${(await isBelow(permissions.write)) ? 'rw' : 'ro'}`
+  }
+  return Promise.all(mounts.map(bindOf))
+}
+
+/** Creates the directories of `container.volumes`. @throws {RpcError} P2P_SERVICE_LOAD_FAILED */
+export async function volumeFolders(stateDirectory: string, { name, manifest }: ServiceSpec): Promise<VolumeFolder[]> {
+  const volumes = Object.entries(manifest.container?.volumes ?? {})
+  if (volumes.length === 0) return []
+  const data = dataDirectoryOf(stateDirectory, name)
+  await mkdir(data, { recursive: true, mode: 0o700 })
+  await writeFile(volumesFileOf(data), volumes.map(([, folder]) => folder).join('\n'), { flush: true })
+  const folders: VolumeFolder[] = []
+  for (const [target, folder] of volumes) {
+    const path = join(data, folder)
+    const found = await lstat(path).catch(() => undefined)
+    if (found && !found.isDirectory()) {
+      const message = `container.volumes: ${path} is a file or a symbolic link. Replace it with a directory, or rename the volume`
+      throw new RpcError('P2P_SERVICE_LOAD_FAILED', message)
+    }
+    if (!found) await mkdir(path, { recursive: true }).then(() => chmod(path, 0o755))
+    folders.push({ path, target, isNew: await isEmpty(path) })
+  }
+  return folders
+}
+
+/** A directory that the node cannot read already belongs to the container. */
+async function isEmpty(path: string): Promise<boolean> {
+  const directory = await opendir(path).catch(() => undefined)
+  try {
+    return (await directory?.read()) === null
+  } finally {
+    await directory?.close()
+  }
+}
+
+function isWithin(path: string, directory: string): boolean {
+  return !/^\.\.(\/|$)/.test(relative(directory, path))
+}

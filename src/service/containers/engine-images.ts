@@ -1,0 +1,106 @@
+import { RpcError } from '../../base/errors.ts'
+import { SerialQueue } from '../../base/serial-queue.ts'
+import { abortAfter, type Clock, MINUTE_MS } from '../../base/time.ts'
+import type { ContainerImage } from '../definition/container.ts'
+import { type EngineClient, EngineError, ignoring } from './engine-client.ts'
+
+/** An engine reads the whole archive first, and then unpacks it without reporting progress. */
+const SILENCE_MS_MAX = 30 * MINUTE_MS
+const EMPTY_TAG = 'empty'
+const EMPTY_ARCHIVE_BYTES = 1_024
+
+/** This node's images in the engine, which are tagged `p2p.local/<installation>:<bundle digest>`. */
+export class EngineImages {
+  readonly #clock: Clock
+  readonly #client: EngineClient
+  readonly #repository: string
+  /** Keeps two instances from loading the same image, and a removal from taking layers that a load relies on. */
+  readonly #changes = new SerialQueue()
+
+  constructor(clock: Clock, client: EngineClient, installation: string) {
+    this.#clock = clock
+    this.#client = client
+    this.#repository = `p2p.local/${installation}`
+  }
+
+  /**
+   * Loads an image unless the engine has it.
+   * @returns its name in the engine
+   * @throws {RpcError} P2P_SERVICE_LOAD_FAILED if it is for another platform; {EngineError}; the errors of {@link ContainerImage.archive}
+   */
+  async ensure(image: ContainerImage, signal?: AbortSignal): Promise<string> {
+    const { platform } = await this.#client.version()
+    if (!`${image.platform}/`.startsWith(`${platform}/`)) {
+      const message = `The image is for ${image.platform}, but this node's engine runs ${platform}. Deploy with --platform ${platform}`
+      throw new RpcError('P2P_SERVICE_LOAD_FAILED', message)
+    }
+    const tag = tagOf(image.bundle)
+    return this.#ensure(tag, async (name) => {
+      // A changed manifest makes a new bundle of the same image.
+      if (await this.#has(image.id)) {
+        return this.#client.call('POST', `/images/${image.id}/tag`, { query: { repo: this.#repository, tag } })
+      }
+      const late = (): Error =>
+        new EngineError('The container engine stopped responding while it loaded the image. Restart it')
+      return abortAfter(this.#clock, SILENCE_MS_MAX, { signal, late }, (limit, onProgress) => {
+        async function* archive(): AsyncGenerator<Uint8Array> {
+          for await (const chunk of image.archive(name, limit)) {
+            onProgress()
+            yield chunk
+          }
+        }
+        return this.#upload('/images/load', { query: { quiet: true }, archive: archive(), signal: limit })
+      })
+    })
+  }
+
+  /** Returns the name of an image without files, for containers that are never started. */
+  empty(): Promise<string> {
+    async function* archive(): AsyncGenerator<Uint8Array> {
+      yield new Uint8Array(EMPTY_ARCHIVE_BYTES)
+    }
+    return this.#ensure(EMPTY_TAG, (name) =>
+      this.#upload('/images/create', { query: { fromSrc: '-', repo: name }, archive: archive() }),
+    )
+  }
+
+  /** Removes this node's tags, except those of the wanted bundles. An image that has other tags or a container stays in the engine. */
+  keepOnly(wanted: () => ReadonlySet<string>): Promise<void> {
+    return this.#changes.run(async () => {
+      const images = await this.#client.call<{ RepoTags: string[] | null }[]>('GET', '/images/json')
+      for (const name of new Set(images.flatMap(({ RepoTags }) => RepoTags ?? []))) {
+        const [repository, tag] = name.split(':')
+        if (repository !== this.#repository || tag === EMPTY_TAG || [...wanted()].map(tagOf).includes(tag ?? ''))
+          continue
+        await this.#client.call('DELETE', `/images/${name}`, { query: { noprune: true } }).catch(ignoring(404, 409))
+      }
+    })
+  }
+
+  async #ensure(tag: string, create: (name: string) => Promise<void>): Promise<string> {
+    const name = `${this.#repository}:${tag}`
+    if (await this.#has(name)) return name
+    return this.#changes.run(async () => {
+      if (!(await this.#has(name))) await create(name)
+      if (await this.#has(name)) return name
+      throw new EngineError("The container engine accepted the image but did not store it. Check the engine's log")
+    })
+  }
+
+  async #has(name: string): Promise<boolean> {
+    return (await this.#client.call<object>('GET', `/images/${name}/json`).catch(ignoring(404))) !== undefined
+  }
+
+  /** Docker reports a failure in the body of a successful response. */
+  async #upload(path: string, request: Parameters<EngineClient['open']>[2]): Promise<void> {
+    const body = await this.#client.read(await this.#client.open('POST', path, request))
+    const line = body.split('\n').find((each) => each.includes('"errorDetail"'))
+    if (line === undefined) return
+    const { errorDetail } = JSON.parse(line) as { errorDetail: { message: string } }
+    throw new EngineError(`The container engine cannot load the image: ${errorDetail.message}`)
+  }
+}
+
+function tagOf(digest: string): string {
+  return digest.replace(/^sha256[:-]/, '')
+}

@@ -1,0 +1,158 @@
+import type { Socket } from 'node:net'
+import { messageOf } from '../../base/errors.ts'
+import { delay } from '../../base/time.ts'
+import { attachedStreams } from '../containers/attached-streams.ts'
+import type { ContainerEngine } from '../containers/container-engine.ts'
+import { type EngineClient, ignoring } from '../containers/engine-client.ts'
+import { withSignal } from '../processes/exit-text.ts'
+import { familyOf, innerPidOf } from '../processes/linux-processes.ts'
+import { Container } from './container.ts'
+import type { DriverNeeds } from './driver-needs.ts'
+import type { RunOrder } from './run.ts'
+import { type BesideExit, type BesideOrder, commandOutput } from './run-beside.ts'
+
+/** An engine closes a command's streams shortly before it records the exit code. */
+const POLL_MS = 100
+
+type CommandNeeds = DriverNeeds & { engine: ContainerEngine }
+
+/** A command that has started in a container. */
+interface Started {
+  socket: Socket
+  /** Path of the command or container in the engine's API. */
+  path: string
+  signal(name: NodeJS.Signals): Promise<void>
+  exitCode(): Promise<number>
+}
+
+interface ExecFacts {
+  Running: boolean
+  ExitCode: number | null
+  Pid: number
+}
+
+/**
+ * Runs a command in a running container.
+ * @throws {EngineError}; the abort reason
+ */
+export async function runInside(needs: CommandNeeds, container: string, beside: BesideOrder): Promise<BesideExit> {
+  const { client } = needs.engine
+  const { words, env, isTerminal } = commandOf(beside)
+  const Env = Object.entries(env).map(([name, value]) => `${name}=${value}`)
+  beside.signal.throwIfAborted()
+  const { path, socket } = await exec(client, container, {
+    Cmd: words,
+    Env,
+    Tty: isTerminal,
+    AttachStdin: beside.takeInput !== undefined,
+  })
+  const inspect = () => client.call<ExecFacts>('GET', `${path}/json`)
+  return follow(needs, container, beside, {
+    socket,
+    path,
+    // The API cannot signal a command, and the node may not signal the processes of other users.
+    async signal(name) {
+      let facts = await inspect()
+      for (let tries = 0; facts.Pid === 0 && !socket.destroyed && tries < 20; tries++)
+        facts = await delay(needs.clock, POLL_MS).then(inspect)
+      const family = facts.Running && facts.Pid > 0 ? await familyOf(facts.Pid) : []
+      const pids = (await Promise.all(family.map(innerPidOf))).filter((pid) => pid !== undefined)
+      if (pids.length === 0) return
+      const killer = await exec(client, container, {
+        Cmd: ['sh', '-c', `kill -s ${name.slice(3)} ${pids.join(' ')}`],
+        Tty: false,
+      })
+      await new Promise((resolve) => killer.socket.resume().once('end', resolve).once('close', resolve))
+      killer.socket.destroy()
+    },
+    async exitCode() {
+      for (;;) {
+        const facts = await inspect().catch(ignoring(404))
+        // The command was killed with its container.
+        if (!facts) return 137
+        if (!facts.Running && facts.ExitCode !== null) return facts.ExitCode
+        await delay(needs.clock, POLL_MS, beside.signal)
+      }
+    },
+  })
+}
+
+/**
+ * Runs a command in a new container, with a service's image, variables, files and volumes.
+ * @throws {RpcError} P2P_SERVICE_LOAD_FAILED; {EngineError}; the abort reason
+ */
+export async function runApart(needs: CommandNeeds, order: RunOrder, beside: BesideOrder): Promise<BesideExit> {
+  const {
+    words: [command = '', ...args],
+    env,
+    isTerminal,
+  } = commandOf(beside)
+  const { isRelease = false, signal } = beside
+  const hasInput = beside.takeInput !== undefined
+  const container = new Container(needs.engine, order, await needs.engine.reserve(`${order.spec.name}-command`))
+  let socket: Socket | undefined
+  try {
+    await container.create({}, signal, { command, args, env, isRelease, hasInput, isTerminal })
+    socket = await container.attach(hasInput)
+    await container.start()
+    return await follow(needs, order.spec.name, beside, {
+      socket,
+      path: `/containers/${container.name}`,
+      signal: (name) => container.signal(name),
+      exitCode: async () => (await container.wait(signal)).ExitCode,
+    })
+  } finally {
+    socket?.destroy()
+    await container.remove()
+  }
+}
+
+function commandOf({ command, args, env = {}, terminal }: BesideOrder) {
+  if (!terminal) return { words: [command, ...args], env, isTerminal: false }
+  return { words: terminal.command, env: { TERM: terminal.type }, isTerminal: true }
+}
+
+async function exec(client: EngineClient, container: string, settings: { Tty: boolean } & Record<string, unknown>) {
+  const body = { AttachStdout: true, AttachStderr: true, ...settings }
+  const { Id } = await client.call<{ Id: string }>('POST', `/containers/${container}/exec`, { body })
+  const path = `/exec/${Id}`
+  return { path, socket: await client.attach(`${path}/start`, { body: { Detach: false, Tty: settings.Tty } }) }
+}
+
+async function follow(
+  needs: CommandNeeds,
+  service: string,
+  beside: BesideOrder,
+  started: Started,
+): Promise<BesideExit> {
+  const { signal, terminal } = beside
+  const streams = attachedStreams(started.socket, terminal !== undefined)
+  const output = commandOutput(needs, service, beside)
+  output.take(streams.stdout, streams.stderr)
+  beside.takeInput?.(streams.stdin)
+  const send = (name: NodeJS.Signals): Promise<void> =>
+    started
+      .signal(name)
+      .catch((error: unknown) =>
+        needs.log.warning('Failed to signal a command in a container', { reason: messageOf(error) }),
+      )
+  beside.takeSignals?.((name) => void send(name))
+  if (terminal) {
+    // This fails if the command has already exited.
+    needs.engine.client
+      .call('POST', `${started.path}/resize`, { query: { w: terminal.columns, h: terminal.rows } })
+      .catch(() => {})
+  }
+  const aborted = Promise.withResolvers<void>()
+  const onAbort = (): void => aborted.resolve()
+  signal.addEventListener('abort', onAbort)
+  try {
+    if (!signal.aborted) await Promise.race([streams.ended, aborted.promise])
+    signal.throwIfAborted()
+    return { exit: withSignal({ code: await started.exitCode(), signal: null }, true), tail: output.log.tail }
+  } finally {
+    signal.removeEventListener('abort', onAbort)
+    if (signal.aborted) await send('SIGKILL')
+    streams.close()
+  }
+}

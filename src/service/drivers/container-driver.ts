@@ -1,0 +1,254 @@
+import { messageOf, RpcError } from '../../base/errors.ts'
+import { delay } from '../../base/time.ts'
+import type { Settings } from '../child/child-message.ts'
+import { type AttachedStreams, attachedStreams } from '../containers/attached-streams.ts'
+import type { ContainerEngine } from '../containers/container-engine.ts'
+import { guardContainers } from '../containers/container-guard.ts'
+import { EngineError, ignoring } from '../containers/engine-client.ts'
+import { causeOf, exitText, isOutOfMemory, withSignal } from '../processes/exit-text.ts'
+import { familyOf, memoryOf, statOf } from '../processes/linux-processes.ts'
+import { listenersInside } from '../processes/listening-ports.ts'
+import { readLines } from '../processes/output/output-lines.ts'
+import { ServiceLog } from '../processes/output/service-log.ts'
+import { Container, type ContainerFacts, innerPorts, NAME_LABEL } from './container.ts'
+import { runInside } from './container-command.ts'
+import type { DriverNeeds } from './driver-needs.ts'
+import { chosenPorts } from './exec-driver.ts'
+import {
+  type Driver,
+  exitOf,
+  type RunContainer,
+  type RunEvents,
+  type RunExit,
+  type RunOrder,
+  type RunUsage,
+  type ServiceRun,
+} from './run.ts'
+import type { BesideExit, BesideOrder } from './run-beside.ts'
+
+const RETRY_MS = 1_000
+/** Time limit for the remaining output after a container has exited. */
+const OUTPUT_WAIT_MS_MAX = 2_000
+const SIGKILL_CODE = 137
+const NO_HANDLER =
+  'Container ignored its stop signal and was killed. Handle the signal in the program, set "init": true in "container", or raise stopTimeoutMs'
+
+type ContainerNeeds = DriverNeeds & { engine: ContainerEngine }
+
+/** Runs an image in the node's container engine. Only the node supervises it, and each run is a new container. */
+export function containerDriver(needs: ContainerNeeds): Driver {
+  return { start: (order, events) => new ContainerRun(needs, order, events) }
+}
+
+class ContainerRun implements ServiceRun, RunContainer {
+  readonly #needs: ContainerNeeds
+  readonly #order: RunOrder
+  readonly #events: RunEvents
+  readonly #log: ServiceLog
+  /** Aborted when the run is asked to stop. */
+  readonly #stopping = new AbortController()
+  #container: Container | undefined
+  /** Set once the container has started. */
+  #facts: ContainerFacts | undefined
+  #output: AttachedStreams | undefined
+  #request: 'end' | 'kill' | undefined
+  #isSignalled = false
+  #isOver = false
+  #unguard: (() => void) | undefined
+
+  readonly callsUnderWay = 0
+  readonly isComputing = false
+  readonly container: RunContainer = this
+  ports: Readonly<Record<string, number>> = {}
+
+  constructor(needs: ContainerNeeds, order: RunOrder, events: RunEvents) {
+    const { name } = order.spec
+    this.#needs = needs
+    this.#order = order
+    this.#events = events
+    this.#log = new ServiceLog(needs.clock, needs.log.child(`Service.${name}`), needs.logBudget.of(name))
+    void this.#run()
+  }
+
+  get pid(): number | undefined {
+    return this.#facts?.State.Pid || undefined
+  }
+
+  forward(method: string): never {
+    throw new RpcError('P2P_RPC_METHOD_NOT_FOUND', `${this.#order.id} is a container and has no methods`, { method })
+  }
+
+  openWeb(): never {
+    throw new RpcError('P2P_RPC_NO_INSTANCE', `${this.#order.id} is a container: connect to its port instead`)
+  }
+
+  async idle(): Promise<void> {
+    await this.#needs.visitors?.idle(this.#order.id)
+  }
+
+  async ping(): Promise<void> {}
+
+  async reconfigure(settings: Settings): Promise<void> {
+    await this.#container?.update(settings)
+    await this.#container?.signal('SIGHUP')
+  }
+
+  metrics(): undefined {}
+
+  async usage(): Promise<RunUsage | undefined> {
+    const family = this.pid === undefined ? [] : await familyOf(this.pid)
+    const stats = (await Promise.all(family.map(statOf))).filter((stat) => stat !== undefined)
+    if (stats.length === 0) return undefined
+    return {
+      memoryBytes: await memoryOf(family),
+      isMemoryLimited: true,
+      cpuMs: stats.reduce((sum, { cpuMs }) => sum + cpuMs, 0),
+    }
+  }
+
+  end(): void {
+    if (this.#request === undefined) this.#stop('end')
+  }
+
+  kill(): void {
+    if (this.#request === 'end' && this.#isSignalled && !this.#isOver) this.#log.write('WARNING', NO_HANDLER, {})
+    if (this.#request !== 'kill') this.#stop('kill')
+  }
+
+  run(beside: BesideOrder): Promise<BesideExit> {
+    return runInside(this.#needs, (this.#container as Container).name, beside)
+  }
+
+  async runCheck(check: BesideOrder): Promise<BesideExit> {
+    const { web } = this.#order.spec.manifest
+    // A script reaches a program on the container's loopback, but a gateway does not.
+    if (web) await this.requireListening(web.port, true)
+    return this.run({ ...check, args: (this.#container as Container).expand(check.args, 'health.args') })
+  }
+
+  async requireListening(portName: string | undefined, mayBeClosed = false): Promise<void> {
+    const ports = innerPorts(this.#order.spec)
+    const port = portName === undefined ? Object.values(ports)[0] : ports[portName]
+    const listeners = port && this.pid !== undefined && (await listenersInside(this.pid, port.protocol))
+    if (!listeners || listeners.reachable.includes(port.number)) return
+    if (listeners.loopback.includes(port.number)) {
+      throw new Error(
+        `the program listens on port ${port.number} only at the container's loopback address. Make it listen on 0.0.0.0`,
+      )
+    }
+    if (mayBeClosed) return
+    const others = listeners.reachable.join(', ')
+    const hint = others && ` (the program listens on port ${others}; set that with --port, or in "container.ports")`
+    throw new Error(`nothing listens on port ${port.number} in the container${hint}`)
+  }
+
+  #stop(request: 'end' | 'kill'): void {
+    this.#request = request
+    this.#stopping.abort(new Error('stopped before it started'))
+    if (this.#facts) void this.#signal(request)
+  }
+
+  /** Sends the signal for a stop request, until the engine accepts it. Never rejects. */
+  async #signal(request: 'end' | 'kill'): Promise<void> {
+    const signal = request === 'kill' ? 'SIGKILL' : this.#facts?.Config.StopSignal || 'SIGTERM'
+    while (!this.#isOver && this.#request === request) {
+      try {
+        await this.#container?.signal(signal)
+        this.#isSignalled = true
+        return
+      } catch {
+        await delay(this.#needs.clock, RETRY_MS)
+      }
+    }
+  }
+
+  /** Never rejects. */
+  async #run(): Promise<void> {
+    const end = await this.#runUntilExit().catch((error: unknown): RunExit => {
+      return error === this.#stopping.signal.reason ? { cause: 'killed', reason: messageOf(error) } : exitOf(error)
+    })
+    this.#isOver = true
+    this.#output?.close()
+    const container = this.#container
+    // No replacement may start until the engine confirms that this container is gone. If the node stops first, its guard takes over.
+    if (container) await this.#persist(() => container.remove()).then(this.#unguard, () => {})
+    this.#events.ended(end)
+  }
+
+  async #runUntilExit(): Promise<RunExit> {
+    const { engine, clock } = this.#needs
+    const { spec, id } = this.#order
+    const { signal } = this.#stopping
+    this.#events.loaded(spec.name)
+    this.ports = await chosenPorts(spec.manifest.ports)
+    // Fails without a reserved name if the engine is down, so that the run does not wait to remove a container that never existed.
+    await engine.client.call('HEAD', '/_ping', { signal })
+    const container = new Container(engine, this.#order, await engine.reserve(id))
+    this.#container = container
+    await container.create(this.ports, signal)
+    await this.#attach(container)
+    if (spec.lease) {
+      this.#unguard = guardContainers(
+        await engine.guarded(NAME_LABEL, container.name),
+        () => this.#stop('kill'),
+        spec.lease,
+      )
+      if (!spec.lease.isHeld()) throw new Error('this node does not hold the singleton lease')
+    }
+    signal.throwIfAborted()
+    this.#facts = await container.start()
+    if (this.#request) void this.#signal(this.#request)
+    this.#events.ready({ version: spec.version, description: spec.manifest.description ?? '', methods: [] })
+    const state = await this.#persist(async (isRetry) => {
+      if (isRetry && (await container.inspect().catch(ignoring(404)))?.State.Running) {
+        await this.#attach(container)
+        this.#events.health('healthy', undefined)
+      }
+      return container.wait().catch(ignoring(404))
+    })
+    this.#isOver = true
+    const waited = new AbortController()
+    await Promise.race([this.#output?.ended, delay(clock, OUTPUT_WAIT_MS_MAX, waited.signal)]).finally(() =>
+      waited.abort(),
+    )
+    return state ? this.#exitOf(state) : { cause: 'killed', reason: 'the container was removed from the engine' }
+  }
+
+  async #attach(container: Container): Promise<void> {
+    const { clock } = this.#needs
+    this.#output?.close()
+    this.#output = attachedStreams(await container.attach())
+    const onLine: Parameters<typeof readLines>[1]['onLine'] = ({ level, message, fields }) =>
+      this.#log.write(level, message, { ...fields })
+    readLines(this.#output.stdout, { clock, level: 'INFO', onLine })
+    readLines(this.#output.stderr, { clock, level: 'WARNING', onLine })
+  }
+
+  /** Repeats a request until it succeeds or the node stops. Meanwhile the container's state is unknown, so the instance counts as failing. */
+  async #persist<T>(request: (isRetry: boolean) => Promise<T>): Promise<T> {
+    for (let isRetry = false; ; isRetry = true) {
+      try {
+        return await request(isRetry)
+      } catch (error) {
+        if (!(error instanceof EngineError) || this.#needs.engine.isClosing) throw error
+        this.#events.health('failing', error.message)
+        await delay(this.#needs.clock, RETRY_MS)
+      }
+    }
+  }
+
+  #exitOf({ ExitCode: code, OOMKilled }: ContainerFacts['State']): RunExit {
+    const { memoryMb } = this.#order.spec.manifest.limits ?? {}
+    const exit = withSignal({ code, signal: null, ranOutOfMemory: OOMKilled }, true)
+    const { tail } = this.#log
+    // Podman 4 does not report a kill for memory.
+    const mayLackMemory = code === SIGKILL_CODE && !OOMKilled && memoryMb !== undefined && this.#request === undefined
+    const hint = mayLackMemory ? `, probably for exceeding limits.memoryMb (${memoryMb})` : ''
+    return {
+      cause: causeOf(exit),
+      reason: exitText(exit, tail, memoryMb) + hint,
+      isOutOfMemory: isOutOfMemory(exit, tail),
+      ...(exit.code !== null && { exitCode: exit.code }),
+    }
+  }
+}

@@ -1,0 +1,195 @@
+/*
+ * A real container engine for one test file. Importing this module moves the process into its own network, PID, mount and cgroup namespaces,
+ * so the engine's bridges, mounts and containers disappear with the process. P2P_TEST_ENGINE selects `docker` (the default) or `podman`.
+ */
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
+import { createHash } from 'node:crypto'
+import { once } from 'node:events'
+import { existsSync, mkdirSync, mkdtempSync, openSync, readFileSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { buffer } from 'node:stream/consumers'
+import tar from 'tar-stream'
+import { ENGINES } from '../../../scripts/parts.ts'
+import { systemClock } from '../../../src/platform/index.ts'
+import { type ContainerImage, EngineClient } from '../../../src/service/index.ts'
+import { isLeftOut } from './left-out.ts'
+
+const MARK = 'P2P_TEST_ENGINE_NAMESPACES'
+const isPodman = process.env['P2P_TEST_ENGINE'] === 'podman'
+
+/** Why the tests of containers cannot run; false if they can. */
+export const NO_ENGINE = isLeftOut('container engines') && 'no container engine'
+
+if (!NO_ENGINE && process.env[MARK] === undefined) {
+  const namespaces = ['--net', '--pid', '--cgroup', '--mount-proc', '--fork', '--kill-child']
+  const args = [
+    'unshare',
+    ...namespaces,
+    join(ENGINES, 'usr/bin/tini-static'),
+    '--',
+    process.execPath,
+    ...process.execArgv,
+    ...process.argv.slice(1),
+  ]
+  process.execve?.('/usr/bin/unshare', args, { ...process.env, [MARK]: '1' })
+}
+
+export interface TestEngine {
+  socketPath: string
+  client: EngineClient
+  /** Runs the `docker` command against this engine. */
+  docker(...args: string[]): string
+  /** Shuts the engine's service down. Docker also stops its containers. */
+  stop(): Promise<void>
+  start(): Promise<void>
+}
+
+/** Starts the engine on a private socket. Call it once per process. */
+export async function startEngine(): Promise<TestEngine> {
+  if (process.env[MARK] === undefined || process.ppid !== 1)
+    throw new Error('The engine must run in its own namespaces')
+  const directory = prepareMachine()
+  const socketPath = '/run/test-engine/engine.sock'
+  mkdirSync('/run/test-engine')
+  const host = `unix://${socketPath}`
+  const [command, ...args] = isPodman
+    ? ['podman', '--root', directory, '--storage-driver', 'overlay', 'system', 'service', '--time', '0', host]
+    : [
+        'dockerd',
+        '--host',
+        host,
+        '--data-root',
+        directory,
+        '--group',
+        'root',
+        '--oom-score-adjust',
+        '0',
+        '--default-ulimit',
+        'nofile=4096',
+      ]
+  const client = new EngineClient(systemClock, socketPath)
+  const logFile = '/run/test-engine/log'
+  let daemon: ChildProcess
+  const start = async (): Promise<void> => {
+    const log = openSync(logFile, 'a')
+    const PATH = `${process.env['P2P_TEST_ENGINE_PATH'] ?? '/usr/bin'}:/usr/bin:/usr/sbin:/bin:/sbin:/run/bin`
+    daemon = spawn(command, args, { stdio: ['ignore', log, log], env: { PATH, HOME: directory, TMPDIR: directory } })
+    daemon.unref()
+    while (
+      !(await client.call('HEAD', '/_ping').then(
+        () => true,
+        () => false,
+      ))
+    ) {
+      if (daemon.exitCode !== null) throw new Error(`The engine exited: ${readFileSync(logFile, 'utf8').slice(-2_000)}`)
+      await new Promise((resolve) => setTimeout(resolve, 100))
+    }
+  }
+  await start()
+  const stop = async (): Promise<void> => {
+    daemon.ref()
+    if (daemon.kill()) await once(daemon, 'exit')
+  }
+  const docker = (...words: string[]): string =>
+    execFileSync('/usr/bin/docker', ['--host', host, ...words], { encoding: 'utf8' }).trim()
+  return { socketPath, client, docker, start, stop }
+}
+
+/** Makes the unpacked packages look installed, within this mount namespace. @returns a directory for the engine's data */
+function prepareMachine(): string {
+  const run = (command: string, ...args: string[]): void => void execFileSync(command, args)
+  const directory = mkdtempSync(join(tmpdir(), 'p2p-engine-'))
+  process.on('exit', () => run('sh', '-c', 'umount -l /etc; umount -Rl "$0"/data; rm -rf "$0"', directory))
+  for (const name of ['data', 'etc', 'work']) mkdirSync(join(directory, name))
+  run('mount', '--bind', join(directory, 'data'), join(directory, 'data'))
+  run('ip', 'link', 'set', 'lo', 'up')
+  run('mount', '-t', 'overlay', '-o', `lowerdir=${ENGINES}/usr:/usr`, 'overlay', '/usr')
+  run(
+    'mount',
+    '-t',
+    'overlay',
+    '-o',
+    `lowerdir=${ENGINES}/etc:/etc,upperdir=${directory}/etc,workdir=${directory}/work`,
+    'overlay',
+    '/etc',
+  )
+  for (const path of ['/run', '/var/lib']) run('mount', '-t', 'tmpfs', 'tmpfs', path)
+  // Mounting the hierarchies again roots them at this process's own control groups.
+  for (const line of readFileSync('/proc/self/mounts', 'utf8').split('\n')) {
+    const [, path = '', type = '', options = ''] = line.split(' ')
+    if (type.startsWith('cgroup'))
+      run(
+        'sh',
+        '-c',
+        'umount "$0" && mount -t "$1" -o "$2" "$1" "$0"',
+        path,
+        type,
+        options.replace('name=', 'none,name='),
+      )
+  }
+  mkdirSync('/run/bin')
+  if (!existsSync('/usr/sbin/iptables'))
+    for (const name of ['iptables', 'ip6tables']) run('ln', '-s', '/usr/sbin/xtables-nft-multi', `/run/bin/${name}`)
+  const settings = [
+    '[containers]',
+    'default_ulimits=["nofile=4096:4096","nproc=4096:4096"]',
+    'init_path="/usr/bin/tini-static"',
+    '[network]',
+    'network_backend="netavark"',
+    '[engine]',
+    'runtime="runc"',
+    'cgroup_manager="cgroupfs"',
+    'events_logger="file"',
+    'lock_type="file"',
+  ]
+  writeFileSync('/etc/containers/containers.conf', settings.join('\n'))
+  return join(directory, 'data')
+}
+
+/** A file in a test image. A name that ends with `/` is a directory. */
+type ImageFile = { name: string; content?: string | Buffer; uid?: number; mode?: number }
+
+/** Builds an image with BusyBox, as a bundle provides it to a node. */
+export async function busyboxImage(config: object = {}, files: ImageFile[] = []): Promise<ContainerImage> {
+  const sha256 = (bytes: Buffer | string): string => `sha256:${createHash('sha256').update(bytes).digest('hex')}`
+  const busybox = join(ENGINES, 'bin/busybox')
+  const links = execFileSync(busybox, ['--list'], { encoding: 'utf8' })
+    .trim()
+    .split('\n')
+    .filter((name) => name !== 'busybox')
+  const base = [
+    { name: 'bin/' },
+    { name: 'tmp/', mode: 0o1777 },
+    { name: 'bin/busybox', content: readFileSync(busybox) },
+  ]
+  const layers = [await tarOf(base, links), await tarOf([{ name: 'etc/' }, ...files])]
+  const architecture = process.arch === 'x64' ? 'amd64' : process.arch
+  const rootfs = { type: 'layers', diff_ids: layers.map(sha256) }
+  const text = JSON.stringify({ os: 'linux', architecture, config: { Env: ['PATH=/bin'], ...config }, rootfs })
+  return {
+    bundle: sha256(`bundle ${text}`),
+    id: sha256(text),
+    platform: `linux/${architecture}`,
+    async *archive(tag) {
+      const manifest = [{ Config: 'config.json', RepoTags: [tag], Layers: ['0.tar', '1.tar'] }]
+      const contents = layers.map((content, i) => ({ name: `${i}.tar`, content }))
+      yield await tarOf([
+        { name: 'manifest.json', content: JSON.stringify(manifest) },
+        { name: 'config.json', content: text },
+        ...contents,
+      ])
+    },
+  }
+}
+
+function tarOf(files: ImageFile[], links: string[] = []): Promise<Buffer> {
+  const pack = tar.pack()
+  const mtime = new Date(0)
+  for (const { name, content = '', uid = 0, mode = 0o755 } of files) {
+    pack.entry({ name, type: name.endsWith('/') ? 'directory' : 'file', uid, gid: uid, mode, mtime }, content)
+  }
+  for (const name of links) pack.entry({ name: `bin/${name}`, type: 'symlink', linkname: 'busybox', mtime })
+  pack.finalize()
+  return buffer(pack)
+}

@@ -78,13 +78,18 @@ export async function* readArchive(
         throw invalidArchive(`${quoted(path)} is ${UNSUPPORTED[type] ?? `of the unsupported type ${quoted(type)}`}`)
     }
   } catch (error) {
-    if (codeOf(error) === 'P2P_BUNDLE_DAMAGED' || systemCode(error) === 'Z_BUF_ERROR')
-      throw invalidArchive('it is truncated. Copy or export it again')
-    throw systemCode(error)?.startsWith('Z_') ? invalidArchive(`its gzip data is corrupt (${messageOf(error)})`) : error
+    throw archiveError(error)
   }
   if (entries === 0) throw invalidArchive('it contains no files')
   for (const [path, attributes] of [...directories].reverse()) yield { close: { path, ...attributes } }
   yield { entries }
+}
+
+/** Explains an error from reading an archive. Other errors are returned unchanged. */
+export function archiveError(error: unknown): unknown {
+  if (codeOf(error) === 'P2P_BUNDLE_DAMAGED' || systemCode(error) === 'Z_BUF_ERROR')
+    return invalidArchive('it is truncated. Copy or export it again')
+  return systemCode(error)?.startsWith('Z_') ? invalidArchive(`its gzip data is corrupt (${messageOf(error)})`) : error
 }
 
 /**
@@ -100,7 +105,7 @@ export function isLinkInside(path: BytePath, target: BytePath): boolean {
 }
 
 /** Yields each entry's header with its extensions applied. The caller must read a file's content before it continues. */
-async function* headers(reader: ByteReader): AsyncGenerator<TarEntry> {
+export async function* headers(reader: ByteReader): AsyncGenerator<TarEntry> {
   let extension: Partial<TarEntry> = {}
   for (let isFirst = true; ; isFirst = false) {
     const block = Buffer.from(await reader.take(TAR_BLOCK_BYTES, undefined))
@@ -131,7 +136,7 @@ async function readPadding(reader: ByteReader): Promise<void> {
 }
 
 /** Normalises a path; the data directory itself is the empty string. */
-function innerPath(path: BytePath): BytePath {
+export function innerPath(path: BytePath): BytePath {
   if (path.length > PATH_BYTES_MAX || path.includes('\0'))
     throw invalidArchive(`${quoted(path.slice(0, 100))} is not a valid path`)
   const names = path.split('/').filter((name) => name !== '' && name !== '.')
@@ -147,7 +152,8 @@ function isZero(bytes: Uint8Array): boolean {
   return bytes.every((byte) => byte === 0)
 }
 
-async function* decompressed(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+/** Passes an archive through, and unzips it if it is gzipped. */
+export async function* decompressed(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   const iterator = source[Symbol.asyncIterator]()
   let start = Buffer.alloc(0)
   while (start.length < 2) {

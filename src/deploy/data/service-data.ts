@@ -1,10 +1,12 @@
-import { chmod, lstat, rename, stat, statfs, writeFile } from 'node:fs/promises'
+import { createReadStream } from 'node:fs'
+import { chmod, lstat, readFile, rename, stat, statfs, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { formatBytes } from '../../base/bytes.ts'
 import { DeployError } from '../../base/errors.ts'
 import type { Files } from '../../base/files.ts'
+import { type EngineFiles, volumesFileOf } from '../../service/index.ts'
 import type { DataMove } from '../contract/deployment.ts'
-import { disksOf, emptyDirectory, makeWritable, removeData } from './data-disks.ts'
+import { disksOf, emptyDirectory, makeWritable } from './data-disks.ts'
 import {
   attributesOf,
   type BytePath,
@@ -20,6 +22,7 @@ import { readArchive } from './read-archive.ts'
 import { DataReceiver, type OnProgress, setDirectoryAttributes } from './receive-data.ts'
 import { type SendOptions, sentData } from './send-data.ts'
 import { invalidArchive } from './tar-format.ts'
+import { VolumeData } from './volume-data.ts'
 import { writeArchive } from './write-archive.ts'
 
 /** Name prefix for the directory that holds a service's data while it is being sent to another node. The move ID is appended. */
@@ -38,6 +41,9 @@ const IMPORTING = 'data-importing'
  * data directory.
  */
 const INSIDE = '.p2p-'
+
+/** Name of the tar file in which container volumes travel. It is then the only file of the move. */
+const PACKED_VOLUMES = `${INSIDE}volumes.tar`
 
 /** Every new ext4 file system has this directory, so it does not count as service data. */
 const LOST_AND_FOUND = 'lost+found'
@@ -94,12 +100,16 @@ export interface ServiceData {
 
 /** @param directoryOf returns a service's data directory */
 export function createServiceData(
-  { files }: { files: Files },
+  { files, engineFiles }: { files: Files; engineFiles?: EngineFiles | undefined },
   { directoryOf }: { directoryOf: (service: string) => string },
 ): ServiceData {
   const beside = (service: string, name: string): string => join(dirname(directoryOf(service)), name)
   const inside = (service: string, name: string): string => join(directoryOf(service), INSIDE + name)
   const asideOf = (service: string, { id }: DataMove): string => beside(service, ASIDE + id)
+  const volumes = new VolumeData(engineFiles)
+  const remove = (path: string): Promise<void> => volumes.remove(path)
+  const packedOf = (service: string, { id }: DataMove): string => beside(service, `${ASIDE}packed-${id}`)
+  const hasVolumes = (service: string): Promise<boolean> => exists(volumesFileOf(directoryOf(service)))
   const exists = async (path: string): Promise<boolean> => (await files.facts(path)) !== undefined
   /**
    * Whether the data was staged in place. If a data directory cannot be renamed, the data stays there and an empty marker file records that it
@@ -108,13 +118,13 @@ export function createServiceData(
   const isInPlace = async (aside: string): Promise<boolean> => (await stat(aside)).isFile()
   /** Durably renames a directory, replacing any existing destination. */
   const replace = async (from: string, to: string): Promise<void> => {
-    await removeData(to)
+    await remove(to)
     await files.rename(from, to)
     await files.syncDirectory(dirname(to))
   }
   const removeAll = async (directory: string, isMeant: (name: string) => boolean): Promise<void> => {
     if (!(await exists(directory))) return
-    for (const name of (await files.list(directory)).filter(isMeant)) await removeData(join(directory, name))
+    for (const name of (await files.list(directory)).filter(isMeant)) await remove(join(directory, name))
   }
   /** Deletes incomplete copies, except those of the given move. */
   const discard = async (service: string, kept?: DataMove): Promise<void> => {
@@ -141,9 +151,39 @@ export function createServiceData(
     }
     const attributes = attributesOf(await stat(complete, { bigint: true }))
     await moveEntries(complete, directory)
-    await removeData(complete)
+    await remove(complete)
     // Setting the attributes may fail, because a mount point may belong to another user.
     await setDirectoryAttributes(directory, attributes).catch(() => files.syncDirectory(directory))
+  }
+
+  /** Writes a service's volumes to a file that the node can read. */
+  const pack = async (service: string, move: DataMove): Promise<void> => {
+    const packed = packedOf(service, move)
+    await files.makeDirectory(packed)
+    const archive = volumes.archive(directoryOf(service), () => {})
+    await writeFile(join(packed, PACKED_VOLUMES), archive, { flush: true }).catch((error: unknown) => {
+      throw fileError('write', PACKED_VOLUMES, error)
+    })
+  }
+
+  /** Unpacks received volumes, if there are any. @returns the directory with the data */
+  const unpackReceived = async (
+    service: string,
+    move: DataMove,
+    arriving: string,
+    isAttached: boolean,
+  ): Promise<string> => {
+    const file = join(arriving, PACKED_VOLUMES)
+    const facts = await files.facts(file)
+    if (!facts) return arriving
+    if (isAttached) throw attachedVolumes(directoryOf(service))
+    const unpacked = beside(service, `${ARRIVING}-volumes-${move.id}`)
+    await remove(unpacked)
+    const freeBytes = await freeBytesOf(arriving)
+    if (facts.sizeBytes > freeBytes) throw notEnoughSpace(service, 2 * facts.sizeBytes, freeBytes + facts.sizeBytes)
+    await volumes.unpack(createReadStream(file), unpacked, () => {})
+    await writeFile(volumesFileOf(directoryOf(service)), (await namesIn(unpacked)).join('\n'), { flush: true })
+    return unpacked
   }
 
   const receive: ServiceData['receive'] = async (service, move, open, onProgress) => {
@@ -165,9 +205,11 @@ export function createServiceData(
         throw notEnoughSpace(service, move.sizeBytes - storedBytes, freeBytes)
       await receiver.write(await open(position))
     }
+    const received = await unpackReceived(service, move, arriving, isAttached)
     if (isAttached) return install(service, arriving, complete)
     if (await has(service)) await replace(directory, beside(service, REPLACED))
-    await replace(arriving, directory)
+    await replace(received, directory)
+    await remove(arriving)
   }
 
   /** Moves an unpacked archive into place if the import is committed, and deletes it otherwise. Safe to repeat after a crash at any step. */
@@ -175,7 +217,7 @@ export function createServiceData(
     const [directory, marker] = [directoryOf(service), beside(service, IMPORTING)]
     const [outer, inner] = [beside(service, UNPACKED), inside(service, UNPACKED)]
     if (!(await exists(marker))) {
-      for (const path of [outer, inner]) await removeData(path)
+      for (const path of [outer, inner]) await remove(path)
       return
     }
     const complete = inside(service, UNPACKED_COMPLETE)
@@ -183,7 +225,7 @@ export function createServiceData(
       if (await has(service)) await replace(directory, beside(service, REPLACED))
       await replace(outer, directory)
     } else if ((await exists(inner)) || (await exists(complete))) await install(service, inner, complete)
-    await removeData(marker)
+    await remove(marker)
     await files.syncDirectory(dirname(marker))
   }
 
@@ -195,10 +237,14 @@ export function createServiceData(
       const message = `A disk is mounted at ${quoted(mounts[0])} inside the data directory. Unmount it, or mount it at ${directory} itself`
       throw new DeployError('P2P_DEPLOY_INVALID', message)
     }
+    const volumeNames = (await hasVolumes(service))
+      ? (await readFile(volumesFileOf(directory), 'utf8')).split('\n')
+      : undefined
+    if (volumeNames && isAttached) throw attachedVolumes(directory)
     const at = isAttached ? inside : beside
     const [unpacked, replaced] = [at(service, UNPACKED), at(service, REPLACED)]
     const swap = async (): Promise<void> => {
-      await removeData(inside(service, UNPACKED_COMPLETE))
+      await remove(inside(service, UNPACKED_COMPLETE))
       await writeFile(marker, '', { flush: true })
       await files.syncDirectory(dirname(marker))
       await recoverImport(service)
@@ -206,21 +252,28 @@ export function createServiceData(
     return {
       needsStop: isAttached,
       async unpack(archive, nowMs) {
-        await removeData(unpacked)
-        const receiver = new DataReceiver(unpacked, () => {})
-        await receiver.position()
+        await remove(unpacked)
         const freeBytes = await freeBytesOf(directory)
         let neededBytes = 0
         const onFile = (sizeBytes: number): void => {
           neededBytes += sizeBytes
           if (neededBytes > freeBytes) throw notEnoughSpace(service, neededBytes, freeBytes)
         }
+        if (volumeNames) {
+          await volumes.unpack(archive, unpacked, onFile)
+          if ((await namesIn(unpacked)).some((name) => volumeNames.includes(name))) return
+          throw invalidArchive(
+            `it has no directory for any volume of ${service}. Put each volume's files under its name: ${volumeNames.join(', ')}`,
+          )
+        }
+        const receiver = new DataReceiver(unpacked, () => {})
+        await receiver.position()
         await receiver.write(readArchive(archive, nowMs, onFile))
         const reserved = (await namesIn(unpacked)).find((name) => name.startsWith(INSIDE) && isOfDisk(name))
         if (reserved !== undefined) throw invalidArchive(`the name ${quoted(reserved)} is reserved. Remove that entry`)
       },
       async commit() {
-        await removeData(replaced)
+        await remove(replaced)
         await swap()
         return (await exists(replaced)) ? replaced : undefined
       },
@@ -231,9 +284,9 @@ export function createServiceData(
           throw new Error(`Cannot restore the previous data: ${replaced} is not a directory`)
         await replace(replaced, unpacked)
         await swap()
-        await removeData(replaced)
+        await remove(replaced)
       },
-      discard: async () => ((await exists(marker)) ? undefined : removeData(unpacked)),
+      discard: async () => ((await exists(marker)) ? undefined : remove(unpacked)),
     }
   }
 
@@ -241,7 +294,10 @@ export function createServiceData(
     async measure(service) {
       const directory = directoryOf(service)
       await files.makeDirectory(directory)
-      const [sizeBytes, freeBytes] = await Promise.all([sizeOf(directory), freeBytesOf(directory)])
+      const [sizeBytes, freeBytes] = await Promise.all([
+        (await hasVolumes(service)) ? volumes.measure(directory) : sizeOf(directory),
+        freeBytesOf(directory),
+      ])
       return { sizeBytes, freeBytes }
     },
     has,
@@ -251,6 +307,7 @@ export function createServiceData(
       // Anything left by an earlier move is older than the current data.
       await removeAll(dirname(aside), (name) => name.startsWith(ASIDE))
       await files.makeDirectory(directory)
+      if (await hasVolumes(service)) await pack(service, move)
       const { isAttached, mounts } = await disksOf(directory)
       if (isAttached || mounts.length > 0) await writeFile(aside, '')
       else await replace(directory, aside)
@@ -262,6 +319,7 @@ export function createServiceData(
         const message = `Both nodes use the same data directory, so nothing needs copying. Run p2p move ${service} ${move.to} --without-data`
         throw new DeployError('P2P_DEPLOY_INVALID', message)
       }
+      if (await exists(packedOf(service, move))) return yield* sentData(packedOf(service, move), position, options)
       for (const mount of (await disksOf(root)).mounts) {
         options?.onNote?.(`The files on the disk mounted at ${quoted(mount)} were copied, and also remain on that disk`)
       }
@@ -269,13 +327,17 @@ export function createServiceData(
     },
     async takeBack(service, move) {
       const aside = asideOf(service, move)
-      if (!(await exists(aside))) return
-      await ((await isInPlace(aside)) ? removeData(aside) : replace(aside, directoryOf(service)))
+      if (await exists(aside)) await ((await isInPlace(aside)) ? remove(aside) : replace(aside, directoryOf(service)))
+      await remove(packedOf(service, move))
     },
     async drop(service, move) {
       const aside = asideOf(service, move)
-      if ((await exists(aside)) && (await isInPlace(aside))) await emptyDirectory(directoryOf(service), isOfDisk)
-      await removeData(aside)
+      await remove(packedOf(service, move))
+      if ((await exists(aside)) && (await isInPlace(aside))) {
+        if (await hasVolumes(service)) await removeAll(directoryOf(service), (name) => !isOfDisk(name))
+        else await emptyDirectory(directoryOf(service), isOfDisk)
+      }
+      await remove(aside)
     },
     receive: (...request) =>
       receive(...request).catch((error: unknown) => {
@@ -284,6 +346,7 @@ export function createServiceData(
     discard,
     async *archive(service, onNote) {
       const root = directoryOf(service)
+      if (await hasVolumes(service)) return yield* volumes.archive(root, onNote)
       const skips = await skipsIn(root)
       const isLeftOver = (path: BytePath): boolean => path.startsWith(INSIDE) && isOfDisk(path)
       yield* writeArchive(root, { onNote, skips: (path) => (isLeftOver(path) ? 'system directory' : skips(path)) })
@@ -301,7 +364,8 @@ function isOfDisk(path: BytePath): boolean {
 async function skipsIn(root: string): Promise<NonNullable<WalkOptions['skips']>> {
   const { isAttached, mounts } = await disksOf(root)
   const found = new Set(mounts.map((mount) => `${mount}/${LOST_AND_FOUND}`))
-  return (path) => ((isAttached && isOfDisk(path)) || found.has(path) ? 'system directory' : undefined)
+  return (path) =>
+    (isAttached && isOfDisk(path)) || found.has(path) || path === PACKED_VOLUMES ? 'system directory' : undefined
 }
 
 /** Moves the entries of one directory into another, adding a suffix to any name that already exists. */
@@ -332,6 +396,12 @@ async function sizeOf(directory: string): Promise<number> {
     if (entry.kind === 'file') sizeBytes += entry.storedBytes
   }
   return sizeBytes
+}
+
+/** The node may not move another user's directories into a data directory that it cannot replace as a whole. */
+function attachedVolumes(directory: string): DeployError {
+  const message = `Container volumes cannot be copied to ${directory}, because it is a mount point or a symbolic link. Mount the disk at ${dirname(directory)} instead`
+  return new DeployError('P2P_DEPLOY_INVALID', message)
 }
 
 /** Creates the error for service data that does not fit on a node. */

@@ -22,6 +22,9 @@ export interface TarEntry {
   mode: number
   sizeBytes: number
   modifiedMs: number
+  /** The owner, which matters only for container volumes. Default: 0. */
+  uid?: number
+  gid?: number
 }
 
 const NAME_BYTES = 100
@@ -57,6 +60,8 @@ export function decodeHeader(block: Buffer): TarEntry | undefined {
     path: `${prefix}${prefix && '/'}${text(0, NAME_BYTES)}`,
     target: text(157, NAME_BYTES),
     mode: readNumber(block.subarray(100, 108)) & 0o7777,
+    uid: readNumber(block.subarray(108, 116)) || 0,
+    gid: readNumber(block.subarray(116, 124)) || 0,
     sizeBytes: readNumber(block.subarray(124, 136)),
     modifiedMs: readNumber(block.subarray(136, 148)) * 1_000,
   }
@@ -74,6 +79,7 @@ export function decodePax(content: string): Partial<TarEntry> {
     if (key === 'path') fields.path = value
     else if (key === 'linkpath') fields.target = value
     else if (key === 'size') fields.sizeBytes = Number(value)
+    else if (key === 'uid' || key === 'gid') fields[key] = Number(value) >>> 0
     else if (key === 'mtime') fields.modifiedMs = Number(value) * 1_000
     else if (key.startsWith('GNU.sparse.')) fields.type = 'S'
   }
@@ -93,12 +99,12 @@ function isValid({ sizeBytes = 0, modifiedMs = 0 }: Partial<TarEntry>): boolean 
   return Number.isSafeInteger(sizeBytes) && sizeBytes >= 0 && Number.isFinite(modifiedMs)
 }
 
-function encodeHeader({ type, path, target, mode, sizeBytes, modifiedMs }: TarEntry): Buffer {
+function encodeHeader({ type, path, target, mode, sizeBytes, modifiedMs, uid = 0, gid = 0 }: TarEntry): Buffer {
   const block = Buffer.alloc(TAR_BLOCK_BYTES)
   block.write(path, 0, NAME_BYTES, 'latin1')
   writeNumber(block.subarray(100, 108), mode)
-  writeNumber(block.subarray(108, 116), 0)
-  writeNumber(block.subarray(116, 124), 0)
+  writeNumber(block.subarray(108, 116), uid)
+  writeNumber(block.subarray(116, 124), gid)
   writeNumber(block.subarray(124, 136), sizeBytes)
   writeNumber(block.subarray(136, 148), Math.floor(modifiedMs / 1_000))
   block.write(type, 156, 'latin1')

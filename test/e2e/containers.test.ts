@@ -1,0 +1,320 @@
+import { busyboxImage, NO_ENGINE, startEngine, type TestEngine } from './support/engine.ts'
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { chmodSync, existsSync, mkdirSync, readdirSync, symlinkSync } from 'node:fs'
+import { createServer } from 'node:net'
+import { join } from 'node:path'
+import { Readable } from 'node:stream'
+import { buffer } from 'node:stream/consumers'
+import { after, before, describe, type TestContext, test } from 'node:test'
+import { createServiceData } from '../../src/deploy/index.ts'
+import type { DataMove } from '../../src/deploy/contract/deployment.ts'
+import { systemFiles as files } from '../../src/platform/index.ts'
+import { type ContainerImage, dataDirectoryOf, engineFiles, type UseListeners } from '../../src/service/index.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { startContainerNode } from './support/container-node.ts'
+import { eventually } from './support/node-process.ts'
+
+const WAIT = 'trap exit TERM; sleep 1000 & wait'
+const WEB = { ports: { http: 0 }, web: { port: 'http' } }
+const NOBODY = 65_534
+const shell = (line: string) => ({ command: 'sh', args: ['-c', line] })
+
+describe('containers', { skip: NO_ENGINE }, () => {
+  let engine: TestEngine
+  let image: ContainerImage
+  let root: string
+  let nodes = 0
+  before(async () => {
+    engine = await startEngine()
+    image = await busyboxImage()
+    root = '/run/nodes'
+    mkdirSync(root)
+  })
+  after(() => engine.stop())
+  const start = (t: TestContext, uses?: UseListeners) =>
+    startContainerNode(t, engine.socketPath, join(root, `node${++nodes}`), uses)
+  const containers = (): string => engine.docker('ps', '--all', '--quiet')
+  const eventuallyGone = () =>
+    eventually(
+      async () => containers(),
+      (all) => all === '',
+    )
+
+  test('serves requests with its variables, secret files and mounts, logs, runs commands and stops with the signal of its image', async (t) => {
+    const node = await start(t)
+    const line = 'trap "echo bye; exit" USR1; echo "$HOST $PORT $A" >&2; httpd -p {port} -h /www; sleep 1000 & wait'
+    const own = await busyboxImage({ StopSignal: 'SIGUSR1', User: '1000' })
+    const container = {
+      ...shell(line),
+      ports: { http: 8080 },
+      env: { KEY: '{file:key}' },
+      files: { key: '{secret:key}' },
+      mounts: { '/www': 'site' },
+    }
+    const manifest = { ...WEB, container, secrets: ['key'], limits: { memoryMb: 64, cpus: 0.5 } }
+    await node.host.deploy(node.specOf(own, manifest, { secrets: { key: 'sesame' }, env: { A: 'a b' } }))
+    const port = node.instances('app')[0]?.ports?.['http']
+    assert.equal(await (await fetch(`http://127.0.0.1:${port}/`)).text(), 'mounted')
+    assert.equal(engine.docker('ps', '--format', '{{.Ports}}'), `127.0.0.1:${port}->8080/tcp`)
+    assert.doesNotMatch(engine.docker('inspect', containers()), /sesame/)
+    assert.deepEqual(await node.exec('cat $KEY -; id -u >&2; exit 3', { input: '!' }), {
+      code: 3,
+      stdout: 'sesame!',
+      stderr: '1000\n',
+    })
+    const terminal = { command: ['sh', '-c', 'test -t 1 && echo $TERM'], columns: 80, rows: 24, type: 'xterm' }
+    assert.equal((await node.exec('', { terminal })).stdout, 'xterm\r\n')
+
+    const cancel = new AbortController()
+    const sleeping = node.exec('echo; sleep 777; true', {
+      signal: cancel.signal,
+      takeOutput: (stdout) => stdout.once('data', () => cancel.abort(new Error('gone'))),
+    })
+    await assert.rejects(sleeping, /gone/)
+    assert.doesNotMatch((await node.exec('ps')).stdout ?? '', /sleep 777/)
+
+    await node.host.stop('app')
+    const lines = node.log.map(({ message }) => message)
+    assert.ok(lines.includes('0.0.0.0 8080 a b') && lines.includes('bye'), lines.join('\n'))
+    assert.equal(containers(), '')
+  })
+
+  test('keeps the old instance if the new one cannot start, and names the cause', async (t) => {
+    const node = await start(t)
+    const serving = (address: string) => ({
+      ...WEB,
+      container: { ...shell(`httpd -p ${address}; ${WAIT}`), ports: { http: 80 } },
+    })
+    await node.host.deploy(node.specOf(image, serving('80')))
+    const old = containers()
+    const cancel = new AbortController()
+    const deaf = node.host.deploy(node.specOf(image, serving('127.0.0.1:80')), { signal: cancel.signal })
+    await node.until(() => node.instances('app').some(({ reason }) => reason?.includes('listen on 0.0.0.0')))
+    cancel.abort(new Error('cancelled'))
+    await assert.rejects(deaf, /cancelled/)
+
+    const stopFirst = { update: { order: 'stop-first' } }
+    const fresh = await busyboxImage({}, [{ name: 'new', content: 'intact' }])
+    const corrupt: ContainerImage = {
+      ...fresh,
+      async *archive(...request) {
+        yield Buffer.from(
+          (await buffer(fresh.archive(...request))).toString('latin1').replace('intact', 'broken'),
+          'latin1',
+        )
+      },
+    }
+    await assert.rejects(node.host.deploy(node.specOf(corrupt, stopFirst)), /container engine/i)
+    await assert.rejects(
+      node.host.deploy(node.specOf({ ...fresh, platform: 'linux/riscv64' }, stopFirst)),
+      /--platform/,
+    )
+    const allowed = temporaryDirectory(t)
+    symlinkSync('/etc', join(allowed, 'link'))
+    const mounting = (source: string, read: string) =>
+      node.specOf(image, { ...stopFirst, permissions: { read: [read] }, container: { mounts: { '/m': source } } })
+    await assert.rejects(node.host.deploy(mounting(join(allowed, 'link'), allowed)), /resolves to \/etc/)
+    await assert.rejects(node.host.deploy(mounting('/run/test-engine', '/run')), /would expose .*engine\.sock/)
+    assert.equal(containers(), old)
+  })
+
+  test('reports why a container exited', async (t) => {
+    const node = await start(t)
+    const never = { restart: { policy: 'never' }, health: { kind: 'script', command: 'false' } }
+    await assert.rejects(
+      node.host.deploy(node.specOf(image, { ...never, container: shell('echo Error: no database >&2; exit 4') })),
+      /exited with code 4: Error: no database/,
+    )
+    await node.host.remove('app')
+    await assert.rejects(
+      node.host.deploy(
+        node.specOf(image, { ...never, limits: { memoryMb: 16 }, container: { command: 'tail', args: ['/dev/zero'] } }),
+      ),
+      /limits\.memoryMb/,
+    )
+  })
+
+  test('reaches used ports from a release command, and other containers by alias', async (t) => {
+    const uses: UseListeners = {
+      async open(_service, _uses, { host = '', accepts } = {}) {
+        const server = createServer(
+          (socket) => void Promise.resolve(accepts?.(socket.remoteAddress ?? '')).then((is) => socket.end(`${is} `)),
+        )
+        await once(server.listen(0, host), 'listening')
+        return {
+          addresses: { db: { host, port: (server.address() as { port: number }).port } },
+          release: () => server.close(),
+        }
+      },
+      problems: () => [],
+      onChange: () => () => {},
+    }
+    const node = await start(t, uses)
+    const release = (container: object, line: string) =>
+      node.exec(line, { isRelease: true, spec: node.specOf(image, { uses: { db: 'db:sql' }, container }) })
+    const ask = 'nc {uses:db.host} {uses:db.port} -e sh -c "cat >&2"'
+    assert.deepEqual(await release({}, ask), { code: 0, stdout: '', stderr: 'true ' })
+    const container = {
+      ...shell(`echo cache >/tmp/index.html; httpd -h /tmp; ${WAIT}`),
+      ports: { http: 80 },
+      network: { name: 'shop', aliases: ['cache'] },
+    }
+    await node.host.deploy(node.specOf(image, { ...WEB, container }, { name: 'cache' }))
+    assert.deepEqual(await release({ network: { name: 'shop' } }, `${ask}; wget -qO- cache`), {
+      code: 0,
+      stdout: 'cache\n',
+      stderr: 'true ',
+    })
+    const offline = node.specOf(image, { permissions: {} })
+    assert.equal(
+      (await node.exec('cat; ls /sys/class/net | grep eth', { spec: offline, input: 'only this' })).stdout,
+      'only this',
+    )
+    await node.host.remove('cache')
+    await node.engine.keepOnly(() => new Set())
+    assert.doesNotMatch(engine.docker('network', 'ls'), /shop/)
+  })
+
+  test('removes only its own unwanted images, and reloads an image that the engine has lost', async (t) => {
+    const [node, other] = [await start(t), await start(t)]
+    const old = await busyboxImage({}, [{ name: 'old' }])
+    const names = [
+      await node.engine.images.ensure(old),
+      await node.engine.images.ensure(image),
+      await other.engine.images.ensure(old),
+    ]
+    await node.engine.keepOnly(() => new Set([image.bundle]))
+    const listed = engine.docker('images', '--format', '{{.Repository}}:{{.Tag}}').split('\n')
+    assert.deepEqual(
+      names.map((name) => listed.includes(name)),
+      [false, true, true],
+    )
+    engine.docker('rmi', names[2] as string)
+    assert.equal((await other.exec('ls /old', { spec: other.specOf(old, {}) })).code, 0)
+  })
+
+  test('moves, exports and imports a volume that the node cannot read', async (t) => {
+    const [from, to] = [await start(t), await start(t)]
+    const own = await busyboxImage({ User: '999' }, [
+      { name: 'db/', uid: 999, mode: 0o700 },
+      { name: 'db/seed', content: 'seed ', uid: 999, mode: 0o600 },
+    ])
+    const spec = from.specOf(own, { container: { volumes: { '/db': 'rows' } } })
+    const run = (node: typeof from, line: string) => node.exec(line, { spec })
+    const dataOf = (node: typeof from) =>
+      createServiceData(
+        { files, engineFiles: engineFiles(node.engine) },
+        { directoryOf: (name) => dataDirectoryOf(node.state, name) },
+      )
+    for (const path of [engine.socketPath, from.state, to.state]) chmodSync(path, 0o777)
+    process.seteuid?.(NOBODY)
+    try {
+      assert.equal(
+        (
+          await run(
+            from,
+            'cd /db; mkdir -m 700 sub; echo -n kept >sub/row; ln sub/row hard; ln -s /db/hard soft; chmod 700 .',
+          )
+        ).code,
+        0,
+      )
+      assert.throws(() => readdirSync(join(dataDirectoryOf(from.state, 'app'), 'rows')), /EACCES/)
+      const [source, target] = [dataOf(from), dataOf(to)]
+      const { sizeBytes } = await source.measure('app')
+      const move = { id: 'm1', sizeBytes, from: 'a', to: 'b', state: 'copying' } as DataMove
+      await source.setAside('app', move)
+      await target.receive(
+        'app',
+        move,
+        async (position) => source.send('app', move, position),
+        () => {},
+      )
+      await source.drop('app', move)
+      assert.deepEqual(readdirSync(join(from.state, 'services/app')), ['volumes'])
+      const show = async () => (await run(to, 'cat /db/seed /db/soft; stat -c " %u %a" /db /db/sub/row')).stdout
+      assert.equal(await show(), 'seed kept 999 700\n 999 644\n')
+
+      const archive = await buffer(target.archive('app', assert.fail))
+      await run(to, 'echo changed >/db/hard')
+      const incoming = await target.beginImport('app')
+      await assert.rejects(incoming.unpack(Readable.from([archive.subarray(0, -2_000)]), 0), /truncated/)
+      await incoming.unpack(Readable.from([archive]), 0)
+      await incoming.commit()
+      assert.equal(await show(), 'seed kept 999 700\n 999 644\n')
+    } finally {
+      process.seteuid?.(0)
+    }
+    assert.equal(engine.docker('volume', 'ls', '--quiet'), '')
+  })
+
+  describe('without its node', () => {
+    const startParent = async (t: TestContext, state: string, ...rest: string[]) => {
+      const args = [
+        '--conditions=source',
+        join(import.meta.dirname, 'support/container-parent.ts'),
+        engine.socketPath,
+        state,
+        ...rest,
+      ]
+      const parent = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] })
+      t.after(() => parent.kill('SIGKILL'))
+      await Promise.race([once(parent.stdout, 'data'), once(parent, 'exit')])
+      assert.notEqual(containers(), '')
+      return parent
+    }
+
+    test('a container is stopped with its own signal when the node is killed', async (t) => {
+      const state = join(root, 'killed')
+      ;(await startParent(t, state)).kill('SIGKILL')
+      await eventuallyGone()
+      assert.ok(existsSync(join(dataDirectoryOf(state, 'app'), 'files/stopped')))
+    })
+
+    test('a singleton is killed when the lease of a frozen node runs out', async (t) => {
+      ;(await startParent(t, join(root, 'frozen'), '5000')).kill('SIGSTOP')
+      await eventuallyGone()
+    })
+
+    test('a starting node removes the containers of its installation, and no others', async (t) => {
+      const name = await (await start(t)).engine.images.ensure(image)
+      const leave = (installation: string) =>
+        engine
+          .docker(
+            'run',
+            '--detach',
+            '--network',
+            'none',
+            '--pids-limit',
+            '99',
+            '--label',
+            `p2p.installation=${installation}`,
+            name,
+            'sleep',
+            '1000',
+          )
+          .slice(0, 12)
+      leave(`node${nodes + 1}`)
+      const foreign = leave('another')
+      await (await start(t)).engine.ready()
+      assert.equal(containers(), foreign)
+      engine.docker('kill', foreign)
+      engine.docker('rm', '--force', foreign)
+    })
+  })
+
+  test('reports a stopped engine, and runs exactly one container once it is back', async (t) => {
+    const node = await start(t)
+    const spec = node.specOf(image, { container: shell(WAIT), restart: { backoffMsMax: 500 } })
+    await node.host.deploy(spec)
+    await engine.stop()
+    await node.until(() => node.instances('app')[0]?.reason?.includes('Start Docker or Podman') ?? false)
+    await assert.rejects(node.host.deploy({ ...spec, generation: 2 }), /Cannot reach the container engine/)
+    await engine.start()
+    await node.until(() =>
+      node.instances('app').every(({ state, health }) => state === 'running' && health === 'healthy'),
+    )
+    assert.match(containers(), /^\w+$/)
+  })
+})

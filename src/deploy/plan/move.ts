@@ -1,5 +1,5 @@
 import type { NodeId } from '../../base/identity.ts'
-import type { DataMove } from '../contract/deployment.ts'
+import type { DataMove, Deployment } from '../contract/deployment.ts'
 import { lostData } from './data-problem.ts'
 import { NodeCapacity } from './node-capacity.ts'
 import { outdatedText, type PlanNode } from './plan-node.ts'
@@ -8,16 +8,40 @@ import { usedServices, withUseRequirement } from './uses.ts'
 
 /** Returns a copy of the plan without the move and its progress fields. */
 export function withoutMove(plan: ServicePlan): ServicePlan {
-  const { move: _move, movedForMs: _ms, moveWatch: _watch, hasRunAfterMove: _hasRun, ...rest } = plan
+  const {
+    move: _move,
+    movedForMs: _ms,
+    moveWatch: _watch,
+    hasRunAfterMove: _hasRun,
+    hasMovedLabel: _label,
+    ...rest
+  } = plan
   return rest
 }
 
-/** Starts moving the service between nodes. @param move if absent, the service starts without its data, possibly on the same node */
-export function beginMove(
-  plan: ServicePlan,
-  { from, to }: Pick<DataMove, 'from' | 'to'>,
-  move?: DataMove,
-): ServicePlan {
+type Route = Pick<DataMove, 'from' | 'to'>
+
+/**
+ * Starts moving the service between nodes. If its `node` label names the source, the label moves with it.
+ * @param move if absent, the service starts without its data, possibly on the same node
+ */
+export function beginMove(plan: ServicePlan, route: Route, move?: DataMove): ServicePlan {
+  const moved = withPlacesMoved(plan, route, move)
+  if (deploymentOf(plan).placement.labels['node'] !== route.from) return moved
+  return { ...withLabelMoved(moved, route), ...(move && { hasMovedLabel: true }) }
+}
+
+function withLabelMoved(plan: ServicePlan, route: Route): ServicePlan {
+  return { ...plan, deployments: plan.deployments.map((deployment) => relabelled(deployment, route)) }
+}
+
+function relabelled(deployment: Deployment, { from, to }: Route): Deployment {
+  const { placement } = deployment
+  if (placement.labels['node'] !== from) return deployment
+  return { ...deployment, placement: { ...placement, labels: { ...placement.labels, node: to } } }
+}
+
+function withPlacesMoved(plan: ServicePlan, { from, to }: Route, move?: DataMove): ServicePlan {
   const { data = [], lastMove: _, ...rest } = withoutMove(plan)
   const elsewhere = data.filter(({ nodeId }) => nodeId !== from)
   const moved = data.filter(({ nodeId }) => nodeId === from).map(({ instances }) => ({ nodeId: to, instances }))
@@ -35,8 +59,9 @@ export function beginMove(
 export function cancelMove(plan: ServicePlan, move: DataMove, reason: string): ServicePlan {
   const { id, from, to } = move
   const notes = [`The service has already run on ${to}. Anything it wrote remains in its data directory on ${to}`]
+  const back = { from: to, to: from }
   return {
-    ...beginMove(plan, { from: to, to: from }, { ...move, state: 'cancelled' }),
+    ...withPlacesMoved(plan.hasMovedLabel ? withLabelMoved(plan, back) : plan, back, { ...move, state: 'cancelled' }),
     lastMove: { id, from, to, failure: reason, ...(plan.hasRunAfterMove && { notes }) },
   }
 }
@@ -53,7 +78,7 @@ export interface MoveCheck {
 /** Returns a human-readable reason why a service cannot move between two nodes, or undefined if it can. */
 export function moveRefusal({ plan, from, to, plans, nodes, withoutData }: MoveCheck): string | undefined {
   const { service, move } = plan
-  const deployment = deploymentOf(plan)
+  const deployment = relabelled(deploymentOf(plan), { from, to })
   const { placement, count } = deployment
   const node = nodes.find(({ nodeId }) => nodeId === to)
   if (plan.job) return 'jobs are not tied to a node; they run wherever there is capacity'

@@ -40,6 +40,8 @@ export interface ServicePlan {
    * node's.
    */
   hasRunAfterMove?: true
+  /** Set if the move changed the service's `node` label, which a cancelled move changes back. */
+  hasMovedLabel?: true
   lastMove?: MoveResult
   strays?: readonly StrayCopy[]
   /** Progress of the job, if the deployment is a job. */
@@ -91,6 +93,7 @@ export function changeTo(
     ...(plan?.data && { data: plan.data }),
     ...(plan?.move && { move: plan.move }),
     ...(plan?.hasRunAfterMove && { hasRunAfterMove: true }),
+    ...(plan?.hasMovedLabel && { hasMovedLabel: true }),
     ...(plan?.lastMove && { lastMove: plan.lastMove }),
     ...(strays.length > 0 && { strays }),
     ...(deployment.job && !deployment.isStopped && { job: beginJob(deployment, wallMs, plan?.job) }),

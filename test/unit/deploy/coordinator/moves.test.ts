@@ -298,3 +298,20 @@ test('temporarily assigns a stopped service to the node with its data to run a c
   await cluster.killWorker(from)
   await assert.rejects(cluster.orchestrator.prepareCommand('db'), /has its data, is not responding/)
 })
+
+for (const [label, isCancelled, expected] of [
+  ['from', false, 'to'],
+  ['from', true, 'from'],
+  ['to', true, 'to'],
+] as const) {
+  test(`a ${isCancelled ? 'cancelled' : 'completed'} move leaves the label node=${label} as node=${expected}`, async () => {
+    await using db = await start()
+    const { orchestrator } = db.cluster
+    await orchestrator.deploy({ service: 'db', placement: { labels: { node: db[label] } }, force: true }, ADA)
+    await db.cluster.ended('db')
+    await db.move()
+    if (isCancelled) await orchestrator.move('db', { to: db.from }, ADA)
+    assert.equal((await db.outcome()) !== undefined, isCancelled)
+    assert.deepEqual(db.status().deployment.placement.labels, { node: db[expected] })
+  })
+}

@@ -9,6 +9,8 @@ export type Change = DeployPlan['changes'][number]
 const TEXT_MAX = 80
 /** Fields that are always shown for a new service, even with their default values. */
 const ALWAYS_SHOWN: ReadonlySet<string> = new Set(['version', 'artifact', 'count', 'job'])
+/** Optional fields, which have no default value and are therefore shown for a new service whenever they are set. */
+const UNSET = { env: undefined, uses: undefined, release: undefined, releaseTimeoutMs: undefined }
 /** Configuration is compared key by key down to this depth. Deeper objects are compared as a whole. */
 const DEPTH_MAX = 6
 
@@ -20,7 +22,7 @@ const DEPTH_MAX = 6
 export function diffDeployments(before: Deployment | undefined, after: Deployment): Change[] {
   const [from, to] = [before ? fieldsOf(before) : new Map<string, string>(), fieldsOf(after)]
   if (!before) {
-    for (const [path, text] of fieldsOf({ ...after, ...DEPLOYMENT_DEFAULTS })) {
+    for (const [path, text] of fieldsOf({ ...after, ...DEPLOYMENT_DEFAULTS, ...UNSET })) {
       if (!ALWAYS_SHOWN.has(path) && to.get(path) === text) to.delete(path)
     }
   }

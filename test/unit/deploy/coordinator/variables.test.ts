@@ -39,6 +39,14 @@ test('keeps variables across deploys, changes them without a bundle and restores
   assert.deepEqual(running(), { A: '1', B: '2' })
 })
 
+test('lists the variables and release command of a new service in its plan', async (t) => {
+  const { cluster, plan } = await started(t)
+  const artifact = cluster.upload(service, '1.0.0')
+  const { changes } = await plan({ artifact, env: { A: '1', API_KEY: 'k' }, release: 'node migrate.js' })
+  const shown = Object.fromEntries(changes.map(({ path, to }) => [path, to]))
+  assert.deepEqual([shown['env.A'], shown['env.API_KEY'], shown['release']], ['1', '(hidden)', 'node migrate.js'])
+})
+
 test('leaves a stopped service stopped when only its variables change', async (t) => {
   const { cluster, deploy } = await started(t)
   await deploy({ artifact: cluster.upload(service, '1.0.0'), placement })

@@ -46,13 +46,10 @@ export function variableRefusals(request: DeployRequest, { deployment, manifest 
 
 function whyReserved(name: string, { exec, container, web, kind }: Manifest): string | undefined {
   if (/^P2P_/i.test(name)) return 'names that start with P2P_ belong to P2P Core. Choose another name'
-  if (!container && /^(PATH$|LD_|DYLD_)/i.test(name)) {
-    return 'it would also apply to the programs that set up the sandbox. Set it in a start script'
-  }
   if ((exec ?? container) && web && (name === 'PORT' || name === 'HOST')) {
     return 'the node sets it to the address that the app must listen on. Remove it'
   }
-  const isReadAtStart = /^(NODE_OPTIONS|NODE_EXTRA_CA_CERTS|UV_THREADPOOL_SIZE)$/.test(name)
+  const isReadAtStart = /^(NODE_OPTIONS|NODE_EXTRA_CA_CERTS|UV_THREADPOOL_SIZE|(DY)?LD_\w+)$/.test(name)
   if (!exec && !container && (isReadAtStart || (kind === 'thread' && name === 'TZ'))) {
     return 'Node.js reads it before the variables of a TypeScript service are set. Remove it'
   }

@@ -6,6 +6,7 @@ import type { Duplex, Readable, Writable } from 'node:stream'
 import type { Clock } from '../../base/time.ts'
 import { invocationOf, openWindowsGroup, type WindowsGroup } from '../../platform/os/index.ts'
 import { childEnvironment } from './child-environment.ts'
+import { deferVariables } from './deferred-variables.ts'
 import { servicePath } from './service-path.ts'
 import type { ControlGroup, ControlGroups, ResourceLimits } from './control-groups.ts'
 import { type Confinement, confinedCommand, OTHERS_DIRECTORIES } from './confinement.ts'
@@ -89,7 +90,8 @@ export async function spawnProcess(needs: SpawnNeeds, order: SpawnOrder): Promis
   const others = OTHERS_DIRECTORIES.filter((path) => existsSync(path) && lstatSync(path).isDirectory())
   const { user, folder, dataDirectory } = order.confinement
   const closed = user && (closedDirectoryAbove(dataDirectory) ?? closedDirectoryAbove(folder))
-  const confined = confinedCommand(order.command, order.confinement, { tools, others, linksOf, closed })
+  const program = deferVariables(order)
+  const confined = confinedCommand(program.command, order.confinement, { tools, others, linksOf, closed })
   const group = await limitingGroup(needs.groups, order)
   const { command, args, env, windowsVerbatimArguments } = invocationOf([...gate, ...(group?.entry ?? []), ...confined])
   const output = await openOutputPipes(user)
@@ -111,7 +113,7 @@ export async function spawnProcess(needs: SpawnNeeds, order: SpawnOrder): Promis
         PYTHONUNBUFFERED: '1',
         ...childEnvironment(process.env),
         PATH: servicePath(),
-        ...order.env,
+        ...program.env,
         ...env,
         ...windows?.env,
         [MARK_VARIABLE]: needs.reaper.markOf(order.instance),

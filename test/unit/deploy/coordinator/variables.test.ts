@@ -47,6 +47,12 @@ test('lists the variables and release command of a new service in its plan', asy
   assert.deepEqual([shown['env.A'], shown['env.API_KEY'], shown['release']], ['1', '(hidden)', 'node migrate.js'])
 })
 
+test('lets a program set PATH and the variables of the dynamic loader', async (t) => {
+  const { cluster, plan } = await started(t)
+  const artifact = cluster.upload(service, '1.0.0', { manifest: parseManifest({ exec: { command: 'node' } }) })
+  assert.deepEqual((await plan({ artifact, env: { PATH: '/opt/bin', LD_LIBRARY_PATH: '/opt/lib' } })).refusals, [])
+})
+
 test('leaves a stopped service stopped when only its variables change', async (t) => {
   const { cluster, deploy } = await started(t)
   await deploy({ artifact: cluster.upload(service, '1.0.0'), placement })

@@ -1,0 +1,71 @@
+import assert from 'node:assert/strict'
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { type TestContext, test } from 'node:test'
+import { silentLogger } from '../../../../src/base/log.ts'
+import { systemClock, systemFiles } from '../../../../src/platform/index.ts'
+import { ServiceLog } from '../../../../src/service/processes/output/service-log.ts'
+import { ProcessTable } from '../../../../src/service/processes/process-table.ts'
+import { spawnProcess } from '../../../../src/service/processes/spawn-process.ts'
+import { temporaryDirectory } from '../../../support/temporary-directory.ts'
+
+const skip = process.platform !== 'linux' && 'only Linux confines programs'
+
+/** Runs `env` as a confined program, in a folder whose `mount` and `chmod` only print their names. */
+async function run(t: TestContext, variables: (folder: string) => Record<string, string>) {
+  const stateDirectory = temporaryDirectory(t, 'p2p-spawn-')
+  const [folder, dataDirectory] = [join(stateDirectory, 'folder'), join(stateDirectory, 'data')]
+  for (const directory of [folder, dataDirectory]) mkdirSync(directory)
+  for (const name of ['mount', 'chmod'])
+    writeFileSync(join(folder, name), `#!/bin/sh\necho "own ${name} ran"\n`, { mode: 0o755 })
+  const table = new ProcessTable({ clock: systemClock, files: systemFiles, log: silentLogger }, stateDirectory)
+  t.after(() => table.stop())
+  const permissions = { net: true, childProcess: true, read: [], write: [] }
+  let output: Promise<string>[] = []
+  const env = variables(folder)
+  const child = await spawnProcess(await table.needs(), {
+    instance: 'shop#1',
+    command: ['/usr/bin/env', '-0'],
+    cwd: folder,
+    env,
+    confinement: { permissions, folder, dataDirectory, stateDirectory, program: [], isFolderLocked: true },
+    limits: {},
+    log: new ServiceLog(systemClock, silentLogger, { take: () => true }),
+    takeOutput: (...streams) => {
+      output = streams.map((stream) => text(stream))
+    },
+  })
+  const [stdout = '', stderr = ''] = await Promise.all(output)
+  assert.equal((await child.exited).code, 0, stderr)
+  return { env, stdout, stderr }
+}
+
+test('applies LD_PRELOAD only to the program, not to the tools that confine it', { skip }, async (t) => {
+  // The dynamic loader prints one warning in each process that is asked to load the library.
+  const { stderr } = await run(t, () => ({ LD_PRELOAD: '/no-such-library.so' }))
+  assert.equal(stderr.match(/no-such-library/g)?.length, 1, stderr)
+})
+
+test("does not search the service's PATH for the tools that confine it", { skip }, async (t) => {
+  const { env, stdout } = await run(t, (folder) => ({ PATH: folder }))
+  assert.doesNotMatch(stdout, /own \w+ ran/)
+  assert.ok(stdout.split('\0').includes(`PATH=${env['PATH']}`))
+})
+
+test('passes every value to the program unchanged, and no helper variables', { skip }, async (t) => {
+  const { env, stdout } = await run(t, () => ({
+    IFS: '=',
+    SHELL_SYNTAX: `$(echo a) \`b\` $HOME "c" 'd' \\ * ; e=f`,
+    LINES_OF_TEXT: ' é\n😀\n\n',
+    EMPTY: '',
+    UID: '1000',
+    ...Object.fromEntries(Array.from({ length: 500 }, (_, index) => [`V${index}`, `${index}`])),
+  }))
+  const seen = stdout.split('\0')
+  for (const [name, value] of Object.entries(env)) assert.ok(seen.includes(`${name}=${value}`), name)
+  assert.deepEqual(
+    seen.filter((line) => line.startsWith('P2P_')).map((line) => line.split('=')[0]),
+    ['P2P_SERVICE_INSTANCE'],
+  )
+})

@@ -167,6 +167,7 @@ export interface RouteSchemas {
   'POST /api/recovery/confirm': { body: typeof deployIn.CONFIRM_RECOVERY_BODY; response: typeof timeline.DONE }
   'GET /api/artifacts': { response: typeof deploy.ARTIFACTS }
   'GET /api/artifacts/{digest}': { response: typeof deploy.UPLOAD }
+  'GET /api/layers': { query: typeof deployIn.LAYERS_QUERY; response: typeof deploy.LAYERS }
   'POST /api/artifacts': { body: typeof deployIn.BEGIN_UPLOAD_BODY; response: typeof deploy.UPLOAD }
   'PUT /api/artifacts/{digest}': { query: typeof deployIn.UPLOAD_PART_QUERY; response: typeof deploy.UPLOAD }
   'GET /api/secrets': { response: typeof deploy.SECRETS }

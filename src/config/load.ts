@@ -151,6 +151,7 @@ function resolveValues(values: ConfigValues, sources: ConfigSources, workingDire
     redisUrl: values.redis_enabled ? values.redis_url : undefined,
     logEntriesMax: values.max_log_entries,
     logRetentionMs: values.log_retention_days * 86_400_000,
+    artifactStoreBytesMax: values.artifact_store_max_mb * 2 ** 20,
     logStoreBytesMax: values.log_store_max_mb * 2 ** 20,
     logSpoolBytesMax: values.log_spool_max_mb * 2 ** 20,
     serviceVersionsKept: values.service_versions_kept,

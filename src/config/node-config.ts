@@ -73,6 +73,8 @@ export interface NodeConfig {
   readonly redisUrl: string | undefined
   /** Maximum number of log lines that this node keeps in memory. */
   readonly logEntriesMax: number
+  /** Maximum total size of the bundles and image layers on this node. */
+  readonly artifactStoreBytesMax: number
   /** How long a coordinator keeps the cluster's log. */
   readonly logRetentionMs: number
   readonly logStoreBytesMax: number

@@ -311,6 +311,13 @@ export const CONFIG_SCHEMA = z.strictObject({
     'lines',
     'Number of log lines that this node keeps in memory. They may use an average of up to 2 KiB each. A worker serves `GET /api/logs` from these lines.',
   ),
+  artifact_store_max_mb: wholeNumber(
+    512,
+    16_777_216,
+    32_768,
+    'MiB',
+    'Disk space limit for bundles and container image layers. A coordinator stores those of the entire cluster, and a worker those of its own services. Above half of the limit, old versions are deleted early.',
+  ),
   log_retention_days: wholeNumber(1, 3_650, 14, 'days', "How long a coordinator retains the cluster's logs."),
   log_store_max_mb: wholeNumber(
     16,

@@ -105,7 +105,7 @@ export async function buildServices(
       services,
       program: options.program,
     },
-    { identity, stateDirectory },
+    { identity, stateDirectory, artifactStoreBytesMax: config.artifactStoreBytesMax },
   )
   permits = deployments.permits
   const gatewayParts = createGatewayParts(access, { services, tunnels, log })

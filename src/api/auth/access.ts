@@ -170,6 +170,7 @@ export const ACCESS = {
   'POST /api/recovery/confirm': ADMINS,
   'GET /api/artifacts': VIEWERS,
   'GET /api/artifacts/{digest}': VIEWERS,
+  'GET /api/layers': OPERATORS,
   'POST /api/artifacts': OPERATORS,
   'PUT /api/artifacts/{digest}': OPERATORS,
   'GET /api/secrets': OPERATORS, // names, never values
@@ -195,6 +196,7 @@ export const ACCESS = {
  * rollback need.
  */
 const DEPLOY_ROUTES: ReadonlySet<RouteKey> = new Set<RouteKey>([
+  'GET /api/layers',
   'POST /api/artifacts',
   'PUT /api/artifacts/{digest}',
   'POST /api/deployments/{service}/plan',

@@ -1,4 +1,4 @@
-import { ARTIFACTS, UPLOAD } from './schemas.ts'
+import { ARTIFACTS, LAYERS, UPLOAD } from './schemas.ts'
 import { Readable } from 'node:stream'
 import type { ZodTypeProvider } from 'fastify-type-provider-zod'
 import { z } from 'zod'
@@ -10,7 +10,7 @@ import type { App } from '../server/fastify-app.ts'
 import { toSnakeCase } from '../../base/field-names.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { responses } from '../server/response-schemas.ts'
-import { BEGIN_UPLOAD_BODY, UPLOAD_PART_QUERY } from './requests.ts'
+import { BEGIN_UPLOAD_BODY, LAYERS_QUERY, UPLOAD_PART_QUERY } from './requests.ts'
 
 const BUNDLE_TYPE = 'application/octet-stream'
 
@@ -65,6 +65,20 @@ export function registerArtifactRoutes(app: App, needs: RouteNeeds): void {
   })
 
   app.route({
+    method: 'GET',
+    url: '/api/layers',
+    schema: {
+      operationId: 'findLayers',
+      summary: 'Find out which layers of a container image are already stored',
+      description: 'Upload the others with `POST /api/artifacts` and `diff_id`, before the bundle that lists them.',
+      tags,
+      querystring: LAYERS_QUERY,
+      response: responses({ 200: LAYERS }),
+    },
+    handler: async ({ query }) => ({ layers: toSnakeCase(uploads().findLayers(query.diff_ids.split(','))) }),
+  })
+
+  app.route({
     method: 'POST',
     url: '/api/artifacts',
     schema: {
@@ -76,10 +90,10 @@ export function registerArtifactRoutes(app: App, needs: RouteNeeds): void {
       body: BEGIN_UPLOAD_BODY,
       response: responses({ 200: UPLOAD, 201: UPLOAD }),
     },
-    handler: async ({ body: { digest, size_bytes: sizeBytes } }, reply) => {
-      const status = await uploads().begin({ digest, sizeBytes })
+    handler: async ({ body: { digest, size_bytes: sizeBytes, diff_id: diffId } }, reply) => {
+      const status = await uploads().begin({ digest, sizeBytes, ...(diffId && { diffId }) })
       void reply.header(OFFSET_HEADER, status.offset)
-      return reply.code(status.artifact ? 200 : 201).send(toSnakeCase(status))
+      return reply.code(status.artifact || status.layer ? 200 : 201).send(toSnakeCase(status))
     },
   })
 

@@ -1,11 +1,17 @@
 import { z } from 'zod'
 import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import { COUNT, DIGEST } from '../../deploy/contract/deployment-schemas.ts'
+import { SECRET_MODES } from '../../deploy/contract/secrets.ts'
 import { RECOVERY_CHOICES } from '../../deploy/contract/recovery-choice.ts'
 
 export const BEGIN_UPLOAD_BODY = z.strictObject({
   digest: DIGEST,
   size_bytes: z.int().min(1).max(Number.MAX_SAFE_INTEGER),
+  diff_id: DIGEST.optional(),
+})
+
+export const LAYERS_QUERY = z.strictObject({
+  diff_ids: z.string().regex(/^[0-9a-f]{64}(,[0-9a-f]{64}){0,31}$/, 'must be 1 to 32 digests, separated by commas'),
 })
 
 export const UPLOAD_PART_QUERY = z.strictObject({
@@ -37,4 +43,8 @@ export const CONFIRM_RECOVERY_BODY = z.strictObject({
 
 export const SET_SECRET_BODY = z.strictObject({
   value: z.string().min(1).register(SCHEMA_DOCS, { description: 'At most 64 KiB of UTF-8' }),
+  mode: z.enum(SECRET_MODES).optional().register(SCHEMA_DOCS, {
+    description:
+      '`rollout` (default) updates the services that use the secret. `store` leaves that to their next deploy. `compare` changes nothing and only reports `is_unchanged`',
+  }),
 })

@@ -14,11 +14,23 @@ const ARTIFACT = z
       description:
         'Permissions that the bundle requires, in the format of `p2p deploy --grant`: `net`, `write=/var/lib/shop`',
     }),
+    container: z
+      .object({ platform: z.string(), port: z.int().optional(), network: z.string().optional() })
+      .optional()
+      .register(SCHEMA_DOCS, { description: 'Present for a container. `port` is the value of `p2p deploy --port`' }),
     stored_at_ms: z.number().register(SCHEMA_DOCS, { description: 'Unix milliseconds' }),
   })
   .register(SCHEMA_DOCS, { id: 'Artifact' })
 
 export const DEPLOYMENT_VARIABLES = z.object({ env: z.record(z.string(), z.string()) })
+
+const LAYER = z.object({
+  diff_id: z.string().register(SCHEMA_DOCS, { description: 'SHA-256 of the uncompressed layer, lower-case hex' }),
+  digest: z.string().register(SCHEMA_DOCS, { description: 'SHA-256 of the gzipped layer, lower-case hex' }),
+  size_bytes: z.number(),
+})
+
+export const LAYERS = z.object({ layers: z.array(LAYER) })
 
 export const UPLOAD = z
   .object({
@@ -30,18 +42,23 @@ export const UPLOAD = z
     artifact: ARTIFACT.optional().register(SCHEMA_DOCS, {
       description: 'Present once the upload is complete and verified',
     }),
+    layer: LAYER.optional().register(SCHEMA_DOCS, { description: 'Replaces `artifact` for an image layer' }),
   })
   .register(SCHEMA_DOCS, { id: 'Upload' })
 
 export const SECRET = z
   .object({
     name: z.string(),
-    version: z.int().register(SCHEMA_DOCS, { description: 'Incremented each time the value is set' }),
+    version: z.int().register(SCHEMA_DOCS, { description: 'Incremented each time the value changes' }),
     updated_at_ms: z.number().register(SCHEMA_DOCS, { description: 'Unix milliseconds' }),
     by: z.string(),
     used_by: z
       .array(z.string())
       .register(SCHEMA_DOCS, { description: 'Services whose deployment references the secret' }),
+    is_unchanged: z
+      .literal(true)
+      .optional()
+      .register(SCHEMA_DOCS, { description: 'Present after a PUT if the secret already had that value' }),
   })
   .register(SCHEMA_DOCS, { id: 'Secret' })
 

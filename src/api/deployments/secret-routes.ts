@@ -47,7 +47,7 @@ export function registerSecretRoutes(app: App, needs: RouteNeeds): void {
       body: SET_SECRET_BODY,
       response: responses({ 200: SECRET }),
     },
-    handler: async ({ params: { name }, body: { value }, caller }) => {
+    handler: async ({ params: { name }, body: { value, mode }, caller }) => {
       // An operator already controls everything that a service receives. The other secrets may be the cluster's own, such as backup credentials.
       const isUsed = secrets()
         .list()
@@ -56,7 +56,7 @@ export function registerSecretRoutes(app: App, needs: RouteNeeds): void {
         const message = `No service uses the secret ${name}, so only an admin may set it`
         throw new RpcError('P2P_RPC_ACCESS_DENIED', message, { secret: name })
       }
-      return toSnakeCase(await secrets().set(name, value, principalLabel(caller)))
+      return toSnakeCase(await secrets().set(name, value, principalLabel(caller), mode))
     },
   })
 

@@ -68,8 +68,10 @@ async function setSecret(cli: CliContext, name: string, flags: FlagsOf<typeof se
   const value = await valueOf(cli, flags.valueFd)
   const secret = await session.call('PUT /api/secrets/{name}', { params: { name }, body: { value } })
   const users = secret.used_by.map(plain).join(', ')
-  const more = users === '' ? '' : `; rolling out to ${users}`
-  cli.stderr.write(`Set: ${plain(secret.name)}, version ${secret.version}${more}\n`)
+  const more = users === '' || secret.is_unchanged ? '' : `; rolling out to ${users}`
+  cli.stderr.write(
+    `${secret.is_unchanged ? 'Unchanged' : 'Set'}: ${plain(secret.name)}, version ${secret.version}${more}\n`,
+  )
 }
 
 const deleteSecretCommand = (command: Command) =>

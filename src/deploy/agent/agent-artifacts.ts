@@ -1,5 +1,5 @@
 import type { ServiceKind } from '../../base/service-name.ts'
-import type { Manifest } from '../../service/index.ts'
+import type { ContainerImage, Manifest } from '../../service/index.ts'
 import type { ArtifactDigest } from '../contract/deployment.ts'
 
 /** A verified, read-only artifact that is unpacked on this node's disk. */
@@ -7,6 +7,7 @@ export interface UnpackedArtifact {
   folder: string
   manifest: Manifest
   kind: ServiceKind
+  image?: ContainerImage
 }
 
 /** Fetches artifacts and caches them on this node. */

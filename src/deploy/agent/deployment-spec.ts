@@ -20,7 +20,7 @@ export async function specOf(
   onProgress?: Parameters<AgentArtifacts['ensure']>[2],
 ): Promise<ServiceSpec> {
   const secrets = await needs.secretsOf(deployment, signal)
-  const { folder, manifest, kind } = await needs.artifacts.ensure(deployment.artifact, signal, onProgress)
+  const { folder, manifest, kind, image } = await needs.artifacts.ensure(deployment.artifact, signal, onProgress)
   signal.throwIfAborted()
   const { granted, env, uses } = deployment
   return {
@@ -28,6 +28,7 @@ export async function specOf(
     version: deployment.version,
     folder,
     kind,
+    ...(image && { image }),
     instances,
     manifest,
     // A service can always read its own directory.

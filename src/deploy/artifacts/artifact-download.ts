@@ -1,7 +1,6 @@
 import type { NodeId } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Clock } from '../../base/time.ts'
-import type { BundleStatement } from '../bundle/signed-bundle.ts'
 import type { ArtifactDigest } from '../contract/deployment.ts'
 import type { ArtifactSource } from './artifact-source.ts'
 import type { ArtifactStore } from './artifact-store.ts'
@@ -25,7 +24,8 @@ export interface DownloadNeeds {
 }
 
 export interface DownloadTask {
-  statement: BundleStatement
+  /** The artifact's size and digest, from a signed source. `diffId` marks a layer. */
+  statement: { digest: ArtifactDigest; sizeBytes: number; diffId?: string }
   stallMs: number
   line: SourceQueue
   signal: AbortSignal
@@ -87,7 +87,7 @@ export class ArtifactDownload {
 
   #write(): Promise<ArtifactWriter> {
     const { statement, signal } = this.#task
-    return this.#needs.store.write(statement.digest, statement.sizeBytes, signal)
+    return this.#needs.store.write(statement.digest, statement.sizeBytes, signal, statement.diffId ? 'layer' : 'bundle')
   }
 
   async #startOver(writer: ArtifactWriter): Promise<ArtifactWriter> {

@@ -1,7 +1,9 @@
 import type { Manifest } from '../../service/index.ts'
 import type { BundleKind, BundleManifest, BundleMethod } from '../bundle/bundle-manifest.ts'
 import type { SignedBundle } from '../bundle/signed-bundle.ts'
+import type { StoredLayer } from '../contract/artifact-uploads.ts'
 import type { ArtifactDigest } from '../contract/deployment.ts'
+import { parseImageConfig } from '../image/bundle-image.ts'
 
 /** Bundle metadata, stored next to the bundle so that the bundle need not be opened. */
 export interface ArtifactFacts {
@@ -14,6 +16,8 @@ export interface ArtifactFacts {
   manifest: Manifest
   /** The service's methods; undefined if they can only be discovered at run time. */
   methods?: readonly BundleMethod[]
+  /** Set for kind `container`. */
+  image?: { platform: string; layers: readonly StoredLayer[]; port?: number | undefined }
   fileCount: number
   /** Total unpacked size of all files. */
   unpackedBytes: number
@@ -27,7 +31,7 @@ export function factsOf(
   bundle: BundleManifest,
   stored: Pick<ArtifactFacts, 'digest' | 'sizeBytes' | 'storedAtMs' | 'signed'>,
 ): ArtifactFacts {
-  const { service, version, kind, manifest, methods, files } = bundle
+  const { service, version, kind, manifest, methods, image, files } = bundle
   return {
     ...stored,
     service,
@@ -35,6 +39,9 @@ export function factsOf(
     kind,
     manifest,
     ...(methods && { methods }),
+    ...(image && {
+      image: { platform: parseImageConfig(image.config).platform, layers: image.layers, port: image.port },
+    }),
     fileCount: files.length,
     unpackedBytes: files.reduce((sum, file) => sum + file.sizeBytes, 0),
   }

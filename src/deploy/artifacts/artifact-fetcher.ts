@@ -5,13 +5,15 @@ import { Semaphore } from '../../base/semaphore.ts'
 import { SharedTask } from '../../base/shared-task.ts'
 import type { Clock } from '../../base/time.ts'
 import { readBundleManifest } from '../bundle/read-bundle.ts'
-import { type BundleStatement, type SignedBundle, verifiedStatement } from '../bundle/signed-bundle.ts'
+import { type SignedBundle, verifiedStatement } from '../bundle/signed-bundle.ts'
+import type { StoredLayer } from '../contract/artifact-uploads.ts'
 import type { ArtifactDigest } from '../contract/deployment.ts'
 import type { NodeVerifier } from '../node-signature.ts'
-import { ArtifactDownload, type FetchProgress } from './artifact-download.ts'
+import { ArtifactDownload, type DownloadTask, type FetchProgress } from './artifact-download.ts'
 import type { ArtifactFacts } from './artifact-facts.ts'
 import type { ArtifactSource } from './artifact-source.ts'
 import type { ArtifactStore } from './artifact-store.ts'
+import type { ArtifactWriter } from './artifact-writer.ts'
 import { SourceQueue } from './source-queue.ts'
 
 export interface FetchOptions {
@@ -29,6 +31,16 @@ export interface ArtifactFetcher {
    * P2P_ARTIFACT_BUSY; errors from {@link readBundleManifest}
    */
   fetch(signed: SignedBundle, sources: readonly ArtifactSource[], options: FetchOptions): Promise<ArtifactFacts>
+  /**
+   * Fetches the missing layers of a verified bundle, whose signature covers their digests. Progress counts all of them together.
+   * @param sources called for each layer, because a large image takes long enough for nodes to come and go
+   * @throws {DeployError} the same errors as {@link fetch}
+   */
+  fetchLayers(
+    layers: readonly StoredLayer[],
+    sources: () => readonly ArtifactSource[],
+    options: FetchOptions,
+  ): Promise<void>
 }
 
 export interface ArtifactFetcherNeeds {
@@ -55,8 +67,15 @@ export function createArtifactFetcher(needs: ArtifactFetcherNeeds, options: Arti
 }
 
 interface Fetch {
-  work: SharedTask<ArtifactFacts>
+  work: SharedTask<unknown>
   listeners: Set<(progress: FetchProgress) => void>
+}
+
+interface FetchJob {
+  statement: DownloadTask['statement']
+  sources: readonly ArtifactSource[]
+  slots: Semaphore
+  commit(writer: ArtifactWriter, signal: AbortSignal): Promise<unknown>
 }
 
 class SharingArtifactFetcher implements ArtifactFetcher {
@@ -64,6 +83,8 @@ class SharingArtifactFetcher implements ArtifactFetcher {
   readonly #cluster: string
   readonly #stallMs: number
   readonly #slots: Semaphore
+  /** Layers have their own slots, so that a large image does not delay the bundles of other services. */
+  readonly #layerSlots: Semaphore
   readonly #fetches = new Map<ArtifactDigest, Fetch>()
 
   constructor(needs: ArtifactFetcherNeeds, { cluster, fetchesMax, stallMs }: ArtifactFetcherOptions) {
@@ -71,21 +92,45 @@ class SharingArtifactFetcher implements ArtifactFetcher {
     this.#cluster = cluster
     this.#stallMs = stallMs ?? STALL_MS_DEFAULT
     this.#slots = new Semaphore(fetchesMax ?? FETCHES_MAX_DEFAULT)
+    this.#layerSlots = new Semaphore(fetchesMax ?? FETCHES_MAX_DEFAULT)
   }
 
-  async fetch(
-    signed: SignedBundle,
-    sources: readonly ArtifactSource[],
-    { signal, onProgress }: FetchOptions,
-  ): Promise<ArtifactFacts> {
+  async fetch(signed: SignedBundle, sources: readonly ArtifactSource[], options: FetchOptions): Promise<ArtifactFacts> {
     const statement = verifiedStatement(this.#needs.verifier, signed, this.#cluster)
+    const commit: FetchJob['commit'] = async (writer, signal) =>
+      writer.commit(await readBundleManifest(writer.content(), signal), signed)
+    return (await this.#join({ statement, sources, slots: this.#slots, commit }, options)) as ArtifactFacts
+  }
+
+  async fetchLayers(
+    layers: readonly StoredLayer[],
+    sources: () => readonly ArtifactSource[],
+    { signal, onProgress }: FetchOptions,
+  ): Promise<void> {
+    const missing = layers.filter(({ digest }) => !this.#needs.store.has(digest))
+    const sizeBytes = missing.reduce((sum, layer) => sum + layer.sizeBytes, 0)
+    let doneBytes = 0
+    const report = (progress: FetchProgress): void =>
+      onProgress?.({ ...progress, bytes: doneBytes + progress.bytes, sizeBytes })
+    for (const layer of missing) {
+      const commit: FetchJob['commit'] = (writer) => writer.commitLayer(layer.diffId)
+      await this.#join(
+        { statement: layer, sources: sources(), slots: this.#layerSlots, commit },
+        { signal, onProgress: report },
+      )
+      doneBytes += layer.sizeBytes
+    }
+  }
+
+  async #join(job: FetchJob, { signal, onProgress }: FetchOptions): Promise<unknown> {
+    const { digest } = job.statement
     signal.throwIfAborted()
-    let fetch = this.#fetches.get(statement.digest)
+    let fetch = this.#fetches.get(digest)
     while (fetch?.work.isOver) {
       await fetch.work.ended
-      fetch = this.#fetches.get(statement.digest)
+      fetch = this.#fetches.get(digest)
     }
-    fetch ??= this.#begin(statement, signed, sources)
+    fetch ??= this.#begin(job)
     if (onProgress) fetch.listeners.add(onProgress)
     try {
       return await fetch.work.join(signal)
@@ -94,15 +139,15 @@ class SharingArtifactFetcher implements ArtifactFetcher {
     }
   }
 
-  #begin(statement: BundleStatement, signed: SignedBundle, sources: readonly ArtifactSource[]): Fetch {
-    const { digest } = statement
+  #begin(job: FetchJob): Fetch {
+    const { digest } = job.statement
     const listeners = new Set<(progress: FetchProgress) => void>()
     const notify = (progress: FetchProgress): void => {
       for (const listener of listeners) listener(progress)
     }
-    const run = async (signal: AbortSignal): Promise<ArtifactFacts> => {
+    const run = async (signal: AbortSignal): Promise<unknown> => {
       try {
-        return await this.#slots.run(() => this.#fetch(statement, signed, sources, signal, notify), signal)
+        return await job.slots.run(() => this.#fetch(job, signal, notify), signal)
       } finally {
         this.#fetches.delete(digest)
       }
@@ -112,16 +157,10 @@ class SharingArtifactFetcher implements ArtifactFetcher {
     return fetch
   }
 
-  async #fetch(
-    statement: BundleStatement,
-    signed: SignedBundle,
-    sources: readonly ArtifactSource[],
-    signal: AbortSignal,
-    onProgress: (progress: FetchProgress) => void,
-  ): Promise<ArtifactFacts> {
+  async #fetch(job: FetchJob, signal: AbortSignal, onProgress: (progress: FetchProgress) => void): Promise<unknown> {
     const { store, clock, log, random } = this.#needs
-    const there = store.get(statement.digest)
-    if (there) return there
+    const { statement, sources } = job
+    if (store.has(statement.digest)) return store.get(statement.digest)
     const line = new SourceQueue(statement.digest, sources, random)
     const download = new ArtifactDownload(
       { store, clock, log },
@@ -129,7 +168,7 @@ class SharingArtifactFetcher implements ArtifactFetcher {
     )
     const writer = await download.run()
     try {
-      return await writer.commit(await readBundleManifest(writer.content(), signal), signed)
+      return await job.commit(writer, signal)
     } catch (error) {
       // The bytes match the signed digest but are not a usable bundle, so there is no point in keeping them for a retry.
       if (error instanceof DeployError) await writer.discard()

@@ -1,11 +1,13 @@
 import type { ServiceKind } from '../../base/service-name.ts'
 import { codeOf, messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/log.ts'
-import type { Manifest } from '../../service/index.ts'
+import type { ContainerImage, Manifest } from '../../service/index.ts'
 import { bundleError } from '../bundle/bundle-error.ts'
 import type { BundleFolders, UnpackedBundle } from '../bundle/bundle-folders.ts'
 import type { SignedBundle } from '../bundle/signed-bundle.ts'
 import type { ArtifactDigest } from '../contract/deployment.ts'
+import { type BundleImage, parseImageConfig } from '../image/bundle-image.ts'
+import { imageArchive } from '../image/image-archive.ts'
 import type { FetchProgress } from './artifact-download.ts'
 import type { ArtifactFetcher } from './artifact-fetcher.ts'
 import type { ArtifactSource } from './artifact-source.ts'
@@ -15,13 +17,14 @@ export interface InstalledArtifact {
   folder: string
   manifest: Manifest
   kind: ServiceKind
+  image?: ContainerImage
 }
 
 /** Fetches artifacts and unpacks them into the directories that services run from. */
 export interface ArtifactInstaller {
   has(digest: ArtifactDigest): boolean
   /**
-   * Fetches, verifies and unpacks an artifact unless it is already installed.
+   * Fetches, verifies and unpacks an artifact unless it is already installed. For a container, also fetches the missing layers.
    * @throws {DeployError} errors from {@link ArtifactFetcher} and {@link BundleFolders}; P2P_BUNDLE_INVALID if the bundle is not a service
    */
   ensure(
@@ -98,13 +101,37 @@ export function createArtifactInstaller(
     }
   }
 
+  const imageOf = (bundle: ArtifactDigest, image: BundleImage): ContainerImage => {
+    const { id, platform } = parseImageConfig(image.config)
+    return {
+      bundle,
+      id,
+      platform,
+      async *archive(tag, signal) {
+        await fetcher.fetchLayers(image.layers, () => needs.sourcesOf(bundle), { signal })
+        yield* imageArchive(image, tag, ({ digest }) => store.read(digest, 0, signal))
+      },
+    }
+  }
+
   return {
-    has: (digest) => folders.has(digest),
-    ensure: async (digest, signal, onProgress) => installed(await ensureUnpacked(digest, signal, onProgress)),
+    has: (digest) => folders.has(digest) && !store.lacksLayers(digest),
+    async ensure(digest, signal, onProgress) {
+      const bundle = await ensureUnpacked(digest, signal, onProgress)
+      const { image } = bundle.manifest
+      if (!image) return installed(bundle)
+      await fetcher.fetchLayers(image.layers, () => needs.sourcesOf(digest), {
+        signal,
+        ...(onProgress && { onProgress }),
+      })
+      return { ...installed(bundle), image: imageOf(digest, image) }
+    },
     unpacked: ensureUnpacked,
     async keepOnly(wanted) {
       for (const digest of folders.list()) if (!wanted().has(digest)) await folders.remove(digest)
-      if (options.ownsStore) await store.collect(wanted())
+      if (!options.ownsStore) return
+      await store.collect(wanted())
+      await store.makeRoom(wanted())
     },
   }
 }

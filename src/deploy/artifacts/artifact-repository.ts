@@ -1,4 +1,4 @@
-import type { ArtifactUploads, StoredArtifact, UploadStatus } from '../contract/artifact-uploads.ts'
+import type { ArtifactUploads, StoredArtifact, StoredLayer, UploadStatus } from '../contract/artifact-uploads.ts'
 import type { Component } from '../../base/component.ts'
 import { DeployError, messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/log.ts'
@@ -7,6 +7,7 @@ import type { Clock, Timer } from '../../base/time.ts'
 import { readBundle } from '../bundle/read-bundle.ts'
 import { type SignedBundle, signBundle } from '../bundle/signed-bundle.ts'
 import type { ArtifactDigest } from '../contract/deployment.ts'
+import { verifyLayer } from '../image/verify-layer.ts'
 import type { NodeSigner } from '../node-signature.ts'
 import { missingGrants, NO_PERMISSIONS } from '../permissions.ts'
 import type { ArtifactFacts } from './artifact-facts.ts'
@@ -52,6 +53,8 @@ export function createArtifactRepository(
 
 interface Upload {
   writer: ArtifactWriter
+  /** Set for an image layer. */
+  diffId: string | undefined
   /** Set while a chunk is being received or the bundle is being verified. */
   isBusy: boolean
   expiry: Timer
@@ -96,23 +99,29 @@ class UploadingArtifactRepository implements ArtifactRepository, Component {
     return this.#store.list().map(entryOf).reverse()
   }
 
+  findLayers(diffIds: readonly string[]): StoredLayer[] {
+    return this.#store.reserveLayers(diffIds)
+  }
+
   async status(digest: ArtifactDigest): Promise<UploadStatus | undefined> {
     const stored = this.#store.get(digest)
     if (stored) return { digest, sizeBytes: stored.sizeBytes, offset: stored.sizeBytes, artifact: entryOf(stored) }
+    const layer = this.#store.layer(digest)
+    if (layer) return { digest, sizeBytes: layer.sizeBytes, offset: layer.sizeBytes, layer }
     const upload = this.#uploads.get(digest)
     return upload && { digest, sizeBytes: upload.writer.sizeBytes, offset: upload.writer.offset }
   }
 
-  async begin({ digest, sizeBytes }: { digest: ArtifactDigest; sizeBytes: number }): Promise<UploadStatus> {
+  async begin({ digest, sizeBytes, diffId }: Parameters<ArtifactUploads['begin']>[0]): Promise<UploadStatus> {
     const there = await this.status(digest)
-    if (there && !there.artifact && there.sizeBytes !== sizeBytes) {
+    if (there && !there.artifact && !there.layer && there.sizeBytes !== sizeBytes) {
       throw new DeployError(
         'P2P_ARTIFACT_OFFSET_MISMATCH',
         `The upload of ${digest} was started with a size of ${there.sizeBytes} bytes, not ${sizeBytes}. Resume it with the original size`,
         { ...there },
       )
     }
-    return there ?? this.#run(() => this.#begin(digest, sizeBytes))
+    return there ?? this.#run(() => this.#begin(digest, sizeBytes, diffId))
   }
 
   append(digest: ArtifactDigest, offset: number, source: AsyncIterable<Uint8Array>): Promise<UploadStatus> {
@@ -125,12 +134,18 @@ class UploadingArtifactRepository implements ArtifactRepository, Component {
 
   async commit(digest: ArtifactDigest): Promise<UploadStatus> {
     const there = await this.status(digest)
-    if (there?.artifact) return there
-    return this.#exclusively(digest, async ({ writer }) => {
+    if (there?.artifact || there?.layer) return there
+    return this.#exclusively(digest, async ({ writer, diffId }) => {
       const { sizeBytes, offset } = writer
       if (offset < sizeBytes) throw misplaced(writer, `${sizeBytes - offset} bytes are missing`)
       try {
+        if (diffId !== undefined) {
+          await verifyLayer(writer.content(), diffId, this.#stopped.signal)
+          await writer.commitLayer(diffId)
+          return { digest, sizeBytes, offset, layer: { diffId, digest, sizeBytes } }
+        }
         const bundle = await readBundle(writer.content(), { digest, sizeBytes, signal: this.#stopped.signal })
+        for (const layer of bundle.image?.layers ?? []) this.#requireLayer(layer)
         const { service, version } = bundle
         const signed = signBundle(this.#signer, { cluster: this.#cluster, digest, sizeBytes, service, version })
         const artifact = entryOf(await writer.commit(bundle, signed))
@@ -155,7 +170,15 @@ class UploadingArtifactRepository implements ArtifactRepository, Component {
     return signBundle(this.#signer, { cluster: this.#cluster, digest, sizeBytes, service, version })
   }
 
-  async #begin(digest: ArtifactDigest, sizeBytes: number): Promise<UploadStatus> {
+  /** Nodes trust the layers that a signed bundle lists, so each must be one that was verified here. */
+  #requireLayer({ diffId, digest, sizeBytes }: StoredLayer): void {
+    const stored = this.#store.layer(digest)
+    if (stored?.diffId === diffId && stored.sizeBytes === sizeBytes) return
+    const message = `The bundle lists layer ${diffId}, which has not been uploaded. Deploy again`
+    throw new DeployError('P2P_BUNDLE_INVALID', message, { reason: 'layer-missing', digest })
+  }
+
+  async #begin(digest: ArtifactDigest, sizeBytes: number, diffId: string | undefined): Promise<UploadStatus> {
     if (this.#uploads.size + this.#beginning >= UPLOADS_MAX) {
       throw new DeployError(
         'P2P_ARTIFACT_BUSY',
@@ -167,8 +190,8 @@ class UploadingArtifactRepository implements ArtifactRepository, Component {
     }
     this.#beginning++
     try {
-      const writer = await this.#store.write(digest, sizeBytes, this.#stopped.signal)
-      this.#uploads.set(digest, { writer, isBusy: false, expiry: this.#expire(digest) })
+      const writer = await this.#store.write(digest, sizeBytes, this.#stopped.signal, diffId ? 'layer' : 'bundle')
+      this.#uploads.set(digest, { writer, diffId, isBusy: false, expiry: this.#expire(digest) })
       return { digest, sizeBytes, offset: writer.offset }
     } finally {
       this.#beginning--
@@ -225,9 +248,10 @@ class UploadingArtifactRepository implements ArtifactRepository, Component {
   }
 }
 
-function entryOf({ digest, sizeBytes, service, version, storedAtMs, manifest }: ArtifactFacts): StoredArtifact {
+function entryOf({ digest, sizeBytes, service, version, storedAtMs, manifest, image }: ArtifactFacts): StoredArtifact {
   const asks = missingGrants(manifest.permissions ?? NO_PERMISSIONS, NO_PERMISSIONS)
-  return { digest, sizeBytes, service, version, asks, storedAtMs }
+  const container = image && { platform: image.platform, port: image.port, network: manifest.container?.network?.name }
+  return { digest, sizeBytes, service, version, asks, ...(container && { container }), storedAtMs }
 }
 
 function misplaced({ digest, offset, sizeBytes }: ArtifactWriter, what: string): DeployError {

@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto'
 import { join } from 'node:path'
 import { assert } from '../../base/assert.ts'
 import { formatBytes, utf8 } from '../../base/bytes.ts'
@@ -6,26 +7,33 @@ import { parseJsonValue } from '../../base/control-store.ts'
 import { DeployError, messageOf } from '../../base/errors.ts'
 import type { Files, OpenFile } from '../../base/files.ts'
 import type { Logger } from '../../base/log.ts'
-import { isUnreadable } from '../../base/system-errors.ts'
+import { isUnreadable, systemCode } from '../../base/system-errors.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import { BUNDLE_LIMITS } from '../bundle/bundle-limits.ts'
 import type { BundleManifest } from '../bundle/bundle-manifest.ts'
 import { asDiskFull } from '../bundle/disk-full.ts'
 import type { SignedBundle } from '../bundle/signed-bundle.ts'
+import type { StoredLayer } from '../contract/artifact-uploads.ts'
 import type { ArtifactDigest } from '../contract/deployment.ts'
 import { type ArtifactFacts, factsOf } from './artifact-facts.ts'
 import { CHUNK_BYTES_MAX } from './artifact-source.ts'
 import { type ArtifactWriter, PartialArtifact } from './artifact-writer.ts'
 
-/** Stores bundles on this node's disk, keyed by digest. */
+/** Stores bundles and image layers on this node's disk, keyed by digest. A layer is kept as long as a stored bundle lists it. */
 export interface ArtifactStore {
   has(digest: ArtifactDigest): boolean
   get(digest: ArtifactDigest): ArtifactFacts | undefined
-  /** Lists the artifacts, oldest first. */
+  /** Lists the bundles, oldest first. */
   list(): ArtifactFacts[]
+  layer(digest: ArtifactDigest): StoredLayer | undefined
+  /** Returns those of the layers that are stored, and keeps them until a bundle lists them, for at most a day. */
+  reserveLayers(diffIds: readonly string[]): StoredLayer[]
+  /** Whether a stored bundle lists a layer that is not stored. */
+  lacksLayers(bundle: ArtifactDigest): boolean
   /**
    * Streams an artifact from `offset`, in chunks of at most 256 KiB.
-   * @throws {DeployError} P2P_ARTIFACT_UNKNOWN; P2P_ARTIFACT_OFFSET_MISMATCH if `offset` is beyond the end
+   * @throws {DeployError} P2P_ARTIFACT_UNKNOWN; P2P_ARTIFACT_OFFSET_MISMATCH if `offset` is beyond the end;
+   * P2P_ARTIFACT_DIGEST_MISMATCH in place of the last chunk of a corrupted layer, which is then removed
    */
   read(digest: ArtifactDigest, offset?: number, signal?: AbortSignal): AsyncIterable<Uint8Array>
   /**
@@ -33,8 +41,8 @@ export interface ArtifactStore {
    * a time.
    * @throws {DeployError} P2P_ARTIFACT_BUSY; P2P_ARTIFACT_TOO_LARGE; P2P_ARTIFACT_NO_ROOM if the store would exceed its limit
    */
-  write(digest: ArtifactDigest, sizeBytes: number, signal: AbortSignal): Promise<ArtifactWriter>
-  /** Removes an artifact unless it is being read or written. @returns whether it was removed */
+  write(digest: ArtifactDigest, sizeBytes: number, signal: AbortSignal, type?: ArtifactType): Promise<ArtifactWriter>
+  /** Removes a bundle unless it is being read or written. @returns whether it was removed */
   remove(digest: ArtifactDigest): Promise<boolean>
   /** Removes artifacts that are not in `keep` and are more than an hour old, and partial artifacts that have been idle for a day. */
   collect(keep: ReadonlySet<ArtifactDigest>): Promise<ArtifactDigest[]>
@@ -45,6 +53,8 @@ export interface ArtifactStore {
   makeRoom(keep: ReadonlySet<ArtifactDigest>): Promise<ArtifactDigest[]>
 }
 
+type ArtifactType = 'bundle' | 'layer'
+
 export interface ArtifactStoreNeeds {
   files: Files
   clock: Clock
@@ -54,11 +64,11 @@ export interface ArtifactStoreNeeds {
 export interface ArtifactStoreOptions {
   /** Directory reserved for the store. */
   directory: string
-  /** Maximum total size of all complete and partial artifacts. Defaults to 8 GiB. */
+  /** Maximum total size of all complete and partial artifacts. Defaults to 32 GiB. */
   bytesMax?: number
 }
 
-const BYTES_MAX_DEFAULT = 8 * 1_024 ** 3
+const BYTES_MAX_DEFAULT = 32 * 1_024 ** 3
 /** Maximum number of artifacts. Their metadata is held in memory. */
 const ARTIFACTS_MAX = 4_096
 /** A partial artifact is deleted after being idle for this long. */
@@ -74,6 +84,8 @@ const UNREADABLE_RETRY_MS = 10 * 1_000
 
 const DIGEST = /^[0-9a-f]{64}$/
 const NAME = /^([0-9a-f]{64})\.(bundle|json|part)$/
+/** A layer's file name holds its digest and its diff ID, so it needs no metadata file. */
+const LAYER_NAME = /^([0-9a-f]{64})\.([0-9a-f]{64})\.layer$/
 
 export function createArtifactStore(
   needs: ArtifactStoreNeeds,
@@ -90,6 +102,9 @@ class DiskArtifactStore implements ArtifactStore, Component {
   readonly #directory: string
   readonly #bytesMax: number
   readonly #artifacts = new Map<ArtifactDigest, ArtifactFacts>()
+  readonly #layers = new Map<ArtifactDigest, StoredLayer>()
+  /** Until when each layer is kept even though no bundle lists it, in Unix milliseconds. */
+  readonly #reserved = new Map<ArtifactDigest, number>()
   /** Sizes of partial artifacts that have no active writer. */
   readonly #parts = new Map<ArtifactDigest, number>()
   /** Final sizes of the artifacts being written. */
@@ -113,7 +128,9 @@ class DiskArtifactStore implements ArtifactStore, Component {
     const names = new Set((await this.#files.list(this.#directory)).sort())
     for (const name of names) {
       const [, digest, kind] = NAME.exec(name) ?? []
-      if (digest === undefined) await this.#files.removeTree(join(this.#directory, name))
+      const [, layer, diffId] = LAYER_NAME.exec(name) ?? []
+      if (layer !== undefined && diffId !== undefined) await this.#findLayer(layer, diffId)
+      else if (digest === undefined) await this.#files.removeTree(join(this.#directory, name))
       else if (kind === 'bundle') await this.#find(digest)
       else if (kind === 'json' && !names.has(`${digest}.bundle`)) await this.#files.remove(this.#path(digest, 'json'))
       else if (kind === 'part') await this.#findPart(digest)
@@ -126,7 +143,7 @@ class DiskArtifactStore implements ArtifactStore, Component {
   }
 
   has(digest: ArtifactDigest): boolean {
-    return this.#artifacts.has(digest)
+    return this.#artifacts.has(digest) || this.#layers.has(digest)
   }
 
   get(digest: ArtifactDigest): ArtifactFacts | undefined {
@@ -135,6 +152,21 @@ class DiskArtifactStore implements ArtifactStore, Component {
 
   list(): ArtifactFacts[] {
     return [...this.#artifacts.values()].sort((a, b) => a.storedAtMs - b.storedAtMs)
+  }
+
+  layer(digest: ArtifactDigest): StoredLayer | undefined {
+    return this.#layers.get(digest)
+  }
+
+  reserveLayers(diffIds: readonly string[]): StoredLayer[] {
+    const byDiffId = new Map([...this.#layers.values()].map((layer) => [layer.diffId, layer]))
+    const found = diffIds.flatMap((diffId) => byDiffId.get(diffId) ?? [])
+    for (const { digest } of found) this.#reserved.set(digest, this.#clock.wallMs() + PART_LIFETIME_MS)
+    return found
+  }
+
+  lacksLayers(bundle: ArtifactDigest): boolean {
+    return this.get(bundle)?.image?.layers.some(({ digest }) => !this.#layers.has(digest)) ?? false
   }
 
   async *read(digest: ArtifactDigest, offset = 0, signal?: AbortSignal): AsyncGenerator<Uint8Array, void, undefined> {
@@ -156,9 +188,14 @@ class DiskArtifactStore implements ArtifactStore, Component {
     }
   }
 
-  async write(digest: ArtifactDigest, sizeBytes: number, signal: AbortSignal): Promise<ArtifactWriter> {
-    assert(!this.#artifacts.has(digest), `artifact ${digest} already exists`)
-    this.#checkCapacity(digest, sizeBytes)
+  async write(
+    digest: ArtifactDigest,
+    sizeBytes: number,
+    signal: AbortSignal,
+    type: ArtifactType = 'bundle',
+  ): Promise<ArtifactWriter> {
+    assert(!this.has(digest), `artifact ${digest} already exists`)
+    this.#checkCapacity(digest, sizeBytes, type)
     this.#writing.set(digest, sizeBytes)
     const path = this.#path(digest, 'part')
     let file: OpenFile
@@ -171,6 +208,7 @@ class DiskArtifactStore implements ArtifactStore, Component {
     this.#parts.delete(digest)
     const writer = new PartialArtifact(digest, sizeBytes, path, file, {
       publish: (bundle, signed) => this.#publish(digest, sizeBytes, bundle, signed),
+      publishLayer: (diffId) => this.#publishLayer({ diffId, digest, sizeBytes }),
       release: (keptBytes) => this.#release(digest, keptBytes),
     })
     try {
@@ -196,7 +234,7 @@ class DiskArtifactStore implements ArtifactStore, Component {
 
   makeRoom(keep: ReadonlySet<ArtifactDigest>): Promise<ArtifactDigest[]> {
     return this.#removeOldest(keep, GRACE_MS_MIN, () => {
-      return this.#usedBytes() <= this.#bytesMax / 2 && this.#artifacts.size <= ARTIFACTS_MAX / 2
+      return this.#usedBytes() <= this.#bytesMax / 2 && this.#count() <= ARTIFACTS_MAX / 2
     })
   }
 
@@ -207,15 +245,41 @@ class DiskArtifactStore implements ArtifactStore, Component {
   ): Promise<ArtifactDigest[]> {
     const removed: ArtifactDigest[] = []
     const youngFromMs = this.#clock.wallMs() - youngMs
-    for (const { digest, storedAtMs } of this.list()) {
+    await this.#removeUnusedLayers()
+    for (const { digest, storedAtMs, image } of this.list()) {
       if (isEnough() || storedAtMs > youngFromMs) break
-      if (!keep.has(digest) && (await this.remove(digest))) removed.push(digest)
+      if (keep.has(digest) || !(await this.remove(digest))) continue
+      removed.push(digest)
+      if (image) await this.#removeUnusedLayers()
     }
     return removed
   }
 
-  #known(digest: ArtifactDigest): ArtifactFacts {
-    const facts = this.#artifacts.get(digest)
+  async #removeUnusedLayers(): Promise<void> {
+    // A bundle that is unreadable for now may list any layer.
+    if (this.#layers.size === 0 || this.#retries.size > 0) return
+    const listed = this.#listedLayers()
+    const unused = [...this.#layers.values()].filter(
+      ({ digest }) =>
+        !listed.has(digest) && !this.#reading.has(digest) && (this.#reserved.get(digest) ?? 0) <= this.#clock.wallMs(),
+    )
+    await Promise.all(unused.map((layer) => this.#removeLayer(layer)))
+  }
+
+  #listedLayers(): Set<ArtifactDigest> {
+    const listed = new Set<ArtifactDigest>()
+    for (const { image } of this.#artifacts.values()) for (const { digest } of image?.layers ?? []) listed.add(digest)
+    return listed
+  }
+
+  #removeLayer(layer: StoredLayer): Promise<void> {
+    this.#layers.delete(layer.digest)
+    this.#reserved.delete(layer.digest)
+    return this.#files.removeTree(this.#layerPath(layer))
+  }
+
+  #known(digest: ArtifactDigest): ArtifactFacts | StoredLayer {
+    const facts = this.#artifacts.get(digest) ?? this.#layers.get(digest)
     if (facts) return facts
     throw new DeployError('P2P_ARTIFACT_UNKNOWN', `Artifact ${digest} not found on this node`, { digest })
   }
@@ -226,13 +290,26 @@ class DiskArtifactStore implements ArtifactStore, Component {
     sizeBytes: number,
     signal: AbortSignal | undefined,
   ): AsyncGenerator<Uint8Array, void, undefined> {
-    const file = await this.#files.open(this.#path(digest, 'bundle'), 'r')
+    const layer = this.#layers.get(digest)
+    // Nothing else would notice a corrupted layer, and no deploy would upload it again.
+    const hash = layer && from === 0 ? createHash('sha256') : undefined
+    const discard = async (what: string): Promise<never> => {
+      if (layer) await this.#removeLayer(layer)
+      throw damaged(digest, what)
+    }
+    const file = await this.#files
+      .open(layer ? this.#layerPath(layer) : this.#path(digest, 'bundle'), 'r')
+      .catch((error: unknown) =>
+        layer && systemCode(error) === 'ENOENT' ? discard('was deleted') : Promise.reject(error),
+      )
     try {
       for (let offset = from; offset < sizeBytes; ) {
         signal?.throwIfAborted()
         const chunk = await file.read(offset, Math.min(CHUNK_BYTES_MAX, sizeBytes - offset))
-        if (chunk.byteLength === 0) throw damaged(digest, `is truncated at ${offset} of ${sizeBytes} bytes`)
+        if (chunk.byteLength === 0) await discard(`is truncated at ${offset} of ${sizeBytes} bytes`)
         offset += chunk.byteLength
+        hash?.update(chunk)
+        if (hash && offset === sizeBytes && hash.digest('hex') !== digest) await discard('does not match its digest')
         yield chunk
       }
     } finally {
@@ -240,7 +317,7 @@ class DiskArtifactStore implements ArtifactStore, Component {
     }
   }
 
-  #checkCapacity(digest: ArtifactDigest, sizeBytes: number): void {
+  #checkCapacity(digest: ArtifactDigest, sizeBytes: number, type: ArtifactType): void {
     if (this.#writing.has(digest)) {
       throw new DeployError(
         'P2P_ARTIFACT_BUSY',
@@ -250,7 +327,11 @@ class DiskArtifactStore implements ArtifactStore, Component {
         },
       )
     }
-    if (sizeBytes > BUNDLE_LIMITS.bundleBytesMax) {
+    if (type === 'layer' && sizeBytes > BUNDLE_LIMITS.layerBytesMax) {
+      const message = `Image layer too large: ${formatBytes(sizeBytes)} exceeds the limit of ${formatBytes(BUNDLE_LIMITS.layerBytesMax)}. Split it into several layers`
+      throw new DeployError('P2P_ARTIFACT_TOO_LARGE', message, { digest, sizeBytes })
+    }
+    if (type === 'bundle' && sizeBytes > BUNDLE_LIMITS.bundleBytesMax) {
       throw new DeployError(
         'P2P_ARTIFACT_TOO_LARGE',
         `Bundle too large: ${formatBytes(sizeBytes)} exceeds the limit of ${formatBytes(BUNDLE_LIMITS.bundleBytesMax)}. Exclude unneeded files with "files" in manifest.json`,
@@ -258,17 +339,21 @@ class DiskArtifactStore implements ArtifactStore, Component {
       )
     }
     const others = this.#usedBytes() - (this.#parts.get(digest) ?? 0)
-    const isFull = this.#artifacts.size + this.#writing.size >= ARTIFACTS_MAX
+    const isFull = this.#count() + this.#writing.size >= ARTIFACTS_MAX
     if (!isFull && others + sizeBytes <= this.#bytesMax) return
     throw new DeployError(
       'P2P_ARTIFACT_NO_ROOM',
-      `Not enough space for ${formatBytes(sizeBytes)} in ${this.#directory}: ${this.#artifacts.size} artifacts use ${formatBytes(others)}, and the limits are ${ARTIFACTS_MAX} artifacts and ${formatBytes(this.#bytesMax)}. Remove unused services or make their bundles smaller`,
+      `Not enough space for ${formatBytes(sizeBytes)} in ${this.#directory}: ${this.#count()} artifacts use ${formatBytes(others)}, and the limits are ${ARTIFACTS_MAX} artifacts and ${formatBytes(this.#bytesMax)}. Remove unused services or make their bundles smaller, or raise artifact_store_max_mb`,
       { reason: 'bound', digest, usedBytes: others, bytesMax: this.#bytesMax },
     )
   }
 
+  #count(): number {
+    return this.#artifacts.size + this.#layers.size
+  }
+
   #usedBytes(): number {
-    const sizes = [...this.#artifacts.values()].map(({ sizeBytes }) => sizeBytes)
+    const sizes = [...this.#artifacts.values(), ...this.#layers.values()].map(({ sizeBytes }) => sizeBytes)
     return [...sizes, ...this.#parts.values(), ...this.#writing.values()].reduce((sum, each) => sum + each, 0)
   }
 
@@ -285,7 +370,26 @@ class DiskArtifactStore implements ArtifactStore, Component {
     await this.#files.syncDirectory(this.#directory)
     this.#writing.delete(digest)
     this.#artifacts.set(digest, facts)
+    for (const layer of facts.image?.layers ?? []) this.#reserved.delete(layer.digest)
     return facts
+  }
+
+  async #publishLayer(layer: StoredLayer): Promise<void> {
+    const { digest } = layer
+    await this.#files.rename(this.#path(digest, 'part'), this.#layerPath(layer))
+    await this.#files.syncDirectory(this.#directory)
+    this.#writing.delete(digest)
+    this.#layers.set(digest, layer)
+    if (!this.#listedLayers().has(digest)) this.#reserved.set(digest, this.#clock.wallMs() + PART_LIFETIME_MS)
+  }
+
+  async #findLayer(digest: ArtifactDigest, diffId: string): Promise<void> {
+    const path = this.#layerPath({ digest, diffId })
+    const file = await this.#files.facts(path)
+    if (!file?.sizeBytes) return this.#files.removeTree(path)
+    this.#layers.set(digest, { diffId, digest, sizeBytes: file.sizeBytes })
+    // A deploy that was interrupted by the restart may still need it.
+    this.#reserved.set(digest, this.#clock.wallMs() + GRACE_MS)
   }
 
   async #writeFacts(facts: ArtifactFacts): Promise<void> {
@@ -352,6 +456,11 @@ class DiskArtifactStore implements ArtifactStore, Component {
 
   async #removeAll(digest: ArtifactDigest): Promise<void> {
     for (const kind of ['part', 'bundle', 'json', 'json.new']) await this.#files.removeTree(this.#path(digest, kind))
+  }
+
+  #layerPath({ digest, diffId }: Omit<StoredLayer, 'sizeBytes'>): string {
+    assert(DIGEST.test(diffId), 'digests are validated on input')
+    return this.#path(digest, `${diffId}.layer`)
   }
 
   #path(digest: ArtifactDigest, kind: string): string {

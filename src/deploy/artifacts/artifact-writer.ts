@@ -33,6 +33,8 @@ export interface ArtifactWriter {
    * @throws {DeployError} P2P_ARTIFACT_DIGEST_MISMATCH if it is incomplete; any error from `append`
    */
   commit(bundle: BundleManifest, signed: SignedBundle): Promise<ArtifactFacts>
+  /** Like {@link commit}, for an image layer. The caller is responsible for the diff ID. */
+  commitLayer(diffId: string): Promise<void>
   /** Closes the writer and keeps the partial data, so that another writer can resume. Idempotent. */
   close(): Promise<void>
   /** Deletes the partial data. Idempotent. */
@@ -43,6 +45,7 @@ export interface ArtifactWriter {
 export interface WriterOwner {
   /** Called when the file is closed and complete. */
   publish(bundle: BundleManifest, signed: SignedBundle): Promise<ArtifactFacts>
+  publishLayer(diffId: string): Promise<void>
   /** Called when the incomplete file has been closed. `keptBytes` is the number of bytes that remain on disk. */
   release(keptBytes: number): Promise<void>
 }
@@ -112,12 +115,20 @@ export class PartialArtifact implements ArtifactWriter {
     return this.#offset === this.sizeBytes && this.#hash.copy().digest('hex') === this.digest
   }
 
-  async commit(bundle: BundleManifest, signed: SignedBundle): Promise<ArtifactFacts> {
+  commit(bundle: BundleManifest, signed: SignedBundle): Promise<ArtifactFacts> {
+    return this.#commit(() => this.#owner.publish(bundle, signed))
+  }
+
+  commitLayer(diffId: string): Promise<void> {
+    return this.#commit(() => this.#owner.publishLayer(diffId))
+  }
+
+  #commit<T>(publish: () => Promise<T>): Promise<T> {
     return this.#orDiscard(async () => {
       if (!this.isWhole) throw this.#mismatch()
       await this.#file.sync()
       await this.#end()
-      return this.#owner.publish(bundle, signed)
+      return publish()
     })
   }
 

@@ -6,6 +6,7 @@ export const BUNDLE_LIMITS = {
   bundleBytesMax: 256 * MIB,
   /** Size of a compressed image layer. This is the largest entry that a ustar header can describe. */
   layerBytesMax: 8 * 1_024 * MIB - 1,
+  layerUnpackedBytesMax: 64 * 1_024 * MIB,
   /** Size of the manifest's JSON, which is held in memory. */
   manifestBytesMax: 8 * MIB,
   fileCountMax: 32_768,

@@ -8,17 +8,28 @@ export interface StoredArtifact {
   version: string
   /** Required permissions, in the format of `p2p deploy --grant`: `net`, `write=/var/lib/shop`. */
   asks: string[]
+  /** Set for a container. `port` is the value of `--port`. */
+  container?: { platform: string; port?: number | undefined; network?: string | undefined }
   /** Unix milliseconds. */
   storedAtMs: number
 }
 
-/** State of an upload. `artifact` is set once the upload is complete and verified. */
+/** A gzipped layer of a container image. */
+export interface StoredLayer {
+  /** SHA-256 of the uncompressed layer, by which images refer to it. */
+  diffId: string
+  digest: ArtifactDigest
+  sizeBytes: number
+}
+
+/** State of an upload. `artifact` or `layer` is set once the upload is complete and verified. */
 export interface UploadStatus {
   digest: ArtifactDigest
   sizeBytes: number
   /** Number of bytes received, which is the offset of the next chunk. */
   offset: number
   artifact?: StoredArtifact
+  layer?: StoredLayer
 }
 
 /**
@@ -28,14 +39,17 @@ export interface UploadStatus {
 export interface ArtifactUploads {
   /** Lists the bundles, newest first. */
   list(): Promise<StoredArtifact[]>
+  /** Returns those of the layers that are stored, and retains them for the bundle that is about to be uploaded. */
+  findLayers(diffIds: readonly string[]): StoredLayer[]
   /** Returns the state of an upload, or undefined if the bundle is not stored and is not being uploaded. */
   status(digest: ArtifactDigest): Promise<UploadStatus | undefined>
   /**
    * Starts or resumes an upload. If the bundle is already stored, `artifact` is set in the returned state.
+   * @param upload.diffId marks the upload as an image layer
    * @throws {DeployError} P2P_ARTIFACT_BUSY if there are too many uploads; P2P_ARTIFACT_TOO_LARGE; P2P_ARTIFACT_NO_ROOM;
    * P2P_ARTIFACT_OFFSET_MISMATCH if the upload was started with a different size
    */
-  begin(upload: { digest: ArtifactDigest; sizeBytes: number }): Promise<UploadStatus>
+  begin(upload: { digest: ArtifactDigest; sizeBytes: number; diffId?: string | undefined }): Promise<UploadStatus>
   /**
    * Appends the bytes from `source`. If it is interrupted, the bytes received so far are retained.
    * @param offset must equal the number of bytes received so far
@@ -45,7 +59,8 @@ export interface ArtifactUploads {
    */
   append(digest: ArtifactDigest, offset: number, source: AsyncIterable<Uint8Array>): Promise<UploadStatus>
   /**
-   * Verifies every file in the bundle, then signs and stores it. An invalid bundle is deleted.
+   * Verifies every file in the bundle, then signs and stores it. An invalid bundle is deleted, as is one whose layers are not
+   * stored. A layer is verified against both of its digests.
    * @throws {DeployError} P2P_ARTIFACT_UNKNOWN; P2P_ARTIFACT_OFFSET_MISMATCH if bytes are missing; P2P_ARTIFACT_DIGEST_MISMATCH;
    * P2P_BUNDLE_INVALID, P2P_BUNDLE_DAMAGED, P2P_BUNDLE_TOO_LARGE, P2P_BUNDLE_ENTRY_FORBIDDEN
    */

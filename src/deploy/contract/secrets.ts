@@ -1,7 +1,7 @@
 /** Secret metadata. The value is sent only to services that reference the secret. */
 export interface SecretFacts {
   name: string
-  /** Increases each time the value is set. */
+  /** Increases each time the value changes. */
   version: number
   /** Unix milliseconds. */
   updatedAtMs: number
@@ -9,7 +9,13 @@ export interface SecretFacts {
   by: string
   /** Services whose deployments reference the secret. */
   usedBy: string[]
+  /** Set in the result of `set` if the secret already had that value. */
+  isUnchanged?: true
 }
+
+/** `rollout` updates the services that use the secret. `store` leaves that to their next deploy. `compare` changes nothing. */
+export const SECRET_MODES = ['rollout', 'store', 'compare'] as const
+export type SecretMode = (typeof SECRET_MODES)[number]
 
 /** Secrets for services; coordinators only. Users can set a value but never read it. */
 export interface Secrets {
@@ -21,7 +27,7 @@ export interface Secrets {
    * @param value at most 64 KiB of UTF-8
    * @throws {DeployError} P2P_DEPLOY_INVALID
    */
-  set(name: string, value: string, by: string): Promise<SecretFacts>
+  set(name: string, value: string, by: string, mode?: SecretMode): Promise<SecretFacts>
   /** Deletes a secret. @throws {DeployError} P2P_DEPLOY_SECRET_UNKNOWN; P2P_DEPLOY_REFUSED if a deployment references it */
   delete(name: string, by: string): Promise<void>
 }

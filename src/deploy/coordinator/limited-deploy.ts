@@ -28,7 +28,10 @@ export function limitRefusals(
   )
   const { kind } = manifest
   const entersNode = (kind === 'inline' || kind === 'thread') && kind !== before?.manifest.kind
+  const network = manifest.container?.network?.name
+  const joinsNetwork = network !== undefined && network !== before?.manifest.container?.network?.name
   return [
+    ...(joinsNetwork ? [`join the container network ${network}`] : []),
     ...secrets.map((name) => `use the secret ${name}, whose name does not start with ${service}/`),
     ...uses.map((target) => `use ${target}`),
     ...grants.map((grant) => `grant ${grant}`),

@@ -1,6 +1,6 @@
 import { DeployError } from '../../base/errors.ts'
 import type { SecretStore } from '../secrets/secret-store.ts'
-import type { SecretFacts, Secrets } from '../contract/secrets.ts'
+import type { SecretFacts, SecretMode, Secrets } from '../contract/secrets.ts'
 import type { Reconciler } from './reconciler.ts'
 import type { StoredOrchestrator } from './stored-orchestrator.ts'
 
@@ -20,11 +20,15 @@ export class ManagedSecrets implements Secrets {
     return this.#store.facts().map((facts) => ({ ...facts, usedBy: this.#orchestrator.usersOf(facts.name) }))
   }
 
-  set(name: string, value: string, by: string): Promise<SecretFacts> {
+  set(name: string, value: string, by: string, mode: SecretMode = 'rollout'): Promise<SecretFacts> {
     return this.#reconciler.inTurn(async () => {
-      const facts = await this.#store.set(name, value, by)
-      await this.#orchestrator.renewSecret(name, by)
-      return { ...facts, usedBy: this.#orchestrator.usersOf(name) }
+      const isUnchanged = this.#store.isLatest(name, value)
+      const facts =
+        mode === 'compare'
+          ? (this.#store.facts().find((secret) => secret.name === name) ?? { name, version: 0, updatedAtMs: 0, by })
+          : await this.#store.set(name, value, by)
+      if (mode === 'rollout') await this.#orchestrator.renewSecret(name, by)
+      return { ...facts, usedBy: this.#orchestrator.usersOf(name), ...(isUnchanged && { isUnchanged }) }
     })
   }
 

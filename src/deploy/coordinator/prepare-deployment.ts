@@ -7,6 +7,7 @@ import type { ContractOfBundle } from './known-contracts.ts'
 import { missingGrants, NO_PERMISSIONS } from '../permissions.ts'
 import { deploymentOf, planDeployment, type PlanNode, type ServicePlan } from '../plan/index.ts'
 import { changesWithManifest, isFromSecret, keptNotes, variableRefusals, variableWarnings } from './check-variables.ts'
+import { engineRefusals, unusedVolumes, withEngineLabel } from './container-checks.ts'
 import { limitRefusals } from './limited-deploy.ts'
 import { nextDeployment, patched } from './next-deployment.ts'
 import { releaseRefusals, releaseRemarks, releaseSettings } from './release-command.ts'
@@ -74,19 +75,22 @@ export function prepareDeployment(input: PreparationInput): Prepared {
     callersOf: (method) => runningCallers(input, method),
     force,
   })
-  const broken = brokenUses(deployment, input)
+  const broken = [...brokenUses(deployment, input), ...unusedVolumes(input.artifactBefore, input.artifact)]
   const contradiction = singletonRefusal(deployment)
   const refusals = [
     ...(contradiction === undefined ? [] : [{ code: 'P2P_DEPLOY_INVALID', message: contradiction }]),
     ...limitRefusals(request, before, next),
     ...ownRefusals(input, plan, deployment),
     ...configRefusals(input, deployment),
-    ...[...variableRefusals(request, next), ...releaseRefusals(next), ...useRefusals(deployment, input)].map(
-      (message) => ({
-        code: 'P2P_DEPLOY_INVALID',
-        message,
-      }),
-    ),
+    ...[
+      ...variableRefusals(request, next),
+      ...releaseRefusals(next),
+      ...useRefusals(deployment, input),
+      ...engineRefusals(request.placement, input.artifact),
+    ].map((message) => ({
+      code: 'P2P_DEPLOY_INVALID',
+      message,
+    })),
     ...outdatedRefusals(deployment, plan, nodes),
     ...(force ? [] : broken.map((message) => ({ code: 'INCOMPATIBLE', message: `${message}, or use --force` }))),
     ...(force ? [] : busyRefusal(plan)),
@@ -136,7 +140,8 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
     by,
     atMs,
   })
-  const next = { ...changed, ...releaseSettings(request, base, asked) }
+  const placement = withEngineLabel(changed.placement, input.artifactBefore, artifact)
+  const next = { ...changed, placement, ...releaseSettings(request, base, asked) }
   const requires = requiredFeatures(next, asked)
   return requires.length > 0 ? { ...next, requires } : next
 }

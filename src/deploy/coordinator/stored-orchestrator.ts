@@ -272,14 +272,14 @@ export class StoredOrchestrator implements Orchestrator {
   }
 
   /**
-   * Starts a rollout with the secret's latest value for each service that uses it. Must be called inside `inTurn`. One-off jobs are skipped,
-   * because they would run again.
+   * Starts a rollout with the secret's latest value for each service that uses another value. Must be called inside `inTurn`. One-off jobs are
+   * skipped, because they would run again.
    */
   async renewSecret(secret: string, by: string): Promise<void> {
     const { secrets, clock } = this.#needs
     for (const service of this.usersOf(secret)) {
       const present = deploymentOf(this.#known(service))
-      if (present.job?.kind === 'once') continue
+      if (present.job?.kind === 'once' || present.secretVersions?.[secret] === secrets.version(secret)) continue
       const generation = this.#nextGeneration(service)
       await this.#change({
         ...present,

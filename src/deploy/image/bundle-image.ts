@@ -14,6 +14,8 @@ export const BUNDLE_IMAGE = z.strictObject({
       z.strictObject({ diffId: SHA256, digest: SHA256, sizeBytes: z.int().min(1).max(BUNDLE_LIMITS.layerBytesMax) }),
     )
     .max(256),
+  /** The value of `--port`, which later deploys keep. */
+  port: z.int().min(1).max(65_535).optional(),
 })
 
 export type BundleImage = z.infer<typeof BUNDLE_IMAGE>

@@ -1,5 +1,6 @@
 import { DEPLOYED_SERVICE } from '../../base/bounds.ts'
 import type { NodeId } from '../../base/identity.ts'
+import { ENGINE_LABEL } from '../../base/member.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import type { NodeCapacity } from './node-capacity.ts'
 import { isPresent, outdatedText } from './plan-node.ts'
@@ -36,12 +37,16 @@ export function placementProblems({
   const taken: string[] = []
   const outdated: string[] = []
   const unlabelled = new Map<string, NodeCapacity[]>()
+  const { [ENGINE_LABEL]: platform, ...others } = placement.labels
+  const isContainer = deployment.requires?.includes('containers') === true
+  const wrongEngine: NodeCapacity[] = []
   for (const room of rooms) {
-    const lacking = room.missingLabels(placement.labels).join(', ')
+    const lacking = room.missingLabels(isContainer ? others : placement.labels).join(', ')
     const tooOld = outdatedText(room.node, deployment)
     if (lacking !== '') unlabelled.set(lacking, [...(unlabelled.get(lacking) ?? []), room])
     else if (!isPresent(room.node)) away.push(room)
     else if (tooOld !== undefined) outdated.push(tooOld)
+    else if (isContainer && room.node.labels[ENGINE_LABEL] !== platform) wrongEngine.push(room)
     else if (room.node.isDraining) draining.push(room)
     else if (room.node.status === 'suspect') suspected.push(room)
     else if ((counts.get(room.node.nodeId) ?? 0) >= perNodeMax) full.push(room)
@@ -54,6 +59,14 @@ export function placementProblems({
       : `Cannot place ${missing} of ${wanted} ${wanted === 1 ? 'instance' : 'instances'} of ${service}.`,
   ]
   if (outdated.length > 0) causes.push(`${outdated.slice(0, NAMES_MAX).join('; ')}. Run p2p upgrade.`)
+  for (const [engine, nodes] of Map.groupBy(wrongEngine, ({ node }) => node.labels[ENGINE_LABEL])) {
+    const subject = `${names(nodes)} ${nodes.length === 1 ? 'has' : 'have'}`
+    causes.push(
+      engine === undefined
+        ? `${subject} no container engine. Install and start Docker or Podman, and set container_engine in the node's configuration.`
+        : `${subject} an engine for ${engine}, but the image is for ${platform}. Deploy with --platform ${engine}.`,
+    )
+  }
   causes.push(...taken.slice(0, NAMES_MAX))
   if (taken.length > NAMES_MAX) causes.push(`The same applies to ${taken.length - NAMES_MAX} more nodes.`)
   if (taken.length > 0) {

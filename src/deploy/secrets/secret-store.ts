@@ -1,3 +1,4 @@
+import { hash, timingSafeEqual } from 'node:crypto'
 import { type ControlStore, jsonValue, parseJsonValue } from '../../base/control-store.ts'
 import { DeployError } from '../../base/errors.ts'
 import type { Logger } from '../../base/log.ts'
@@ -62,7 +63,15 @@ export class SecretStore {
     return this.#secrets.get(name)?.versions.find((candidate) => candidate.version === version)?.value
   }
 
-  /** Stores a new value. @throws {DeployError} P2P_DEPLOY_INVALID */
+  /** Whether the value equals the secret's latest value. */
+  isLatest(name: string, value: string): boolean {
+    const latest = this.#secrets.get(name)?.versions[0]
+    return (
+      latest !== undefined && timingSafeEqual(hash('sha256', latest.value, 'buffer'), hash('sha256', value, 'buffer'))
+    )
+  }
+
+  /** Stores a value as a new version, unless it equals the latest value. @throws {DeployError} P2P_DEPLOY_INVALID */
   async set(name: string, value: string, by: string): Promise<Omit<SecretFacts, 'usedBy'>> {
     if (!isSecretName(name)) {
       throw invalid(`Invalid secret name "${name}": expected 1 to 128 letters, digits, "_", "-", "." or "/"`, name)
@@ -70,6 +79,8 @@ export class SecretStore {
     const bytes = new TextEncoder().encode(value).byteLength
     if (bytes > SECRET_BYTES_MAX)
       throw invalid(`Secret ${name} is ${bytes} bytes; the limit is ${SECRET_BYTES_MAX}`, name)
+    const unchanged = this.isLatest(name, value) && this.facts().find((facts) => facts.name === name)
+    if (unchanged) return unchanged
     const present = this.#secrets.get(name)
     const { lastVersion = 0, versions = [] } = present ?? {}
     if (versions.length === 0 && this.facts().length >= SECRETS_MAX) {

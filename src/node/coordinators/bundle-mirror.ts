@@ -38,7 +38,7 @@ export class BundleMirror {
     const { node, clock, log, signal } = this.#group
     const { store, fetchBundle } = node.deployments
     const isDue = (digest: ArtifactDigest): boolean =>
-      !store.get(digest) && (this.#retries.get(digest) ?? 0) <= clock.nowMs()
+      (!store.get(digest) || store.lacksLayers(digest)) && (this.#retries.get(digest) ?? 0) <= clock.nowMs()
     for (
       let digest = [...this.#wanted].find(isDue);
       digest && !signal.aborted;

@@ -54,6 +54,7 @@ export interface DeploymentsNeeds {
 export interface DeploymentsOptions {
   identity: NodeIdentity
   stateDirectory: string
+  artifactStoreBytesMax: number
 }
 
 /** The deployment components that every node has. They apply the node's plan. */
@@ -69,7 +70,7 @@ export interface Deployments {
   /** The bundles on this node's disk. */
   store: ArtifactStore
   describe: OrchestratorArtifacts['describe']
-  /** Copies a bundle from other nodes into `store`, without unpacking it. */
+  /** Copies a bundle and its layers from other nodes into `store`, without unpacking it. */
   fetchBundle: (digest: ArtifactDigest, signal: AbortSignal) => Promise<void>
 }
 
@@ -77,14 +78,17 @@ export interface Deployments {
 export async function createDeployments(
   stack: ComponentStack,
   { log, vault, control, verifier, membership, services, program }: DeploymentsNeeds,
-  { identity, stateDirectory }: DeploymentsOptions,
+  { identity, stateDirectory, artifactStoreBytesMax }: DeploymentsOptions,
 ): Promise<Deployments> {
   const { cluster } = identity
   const common = { clock, random, log, membership, calls: services }
   const options = { identity, softwareVersion: VERSION }
 
   const store = await stack.start(
-    createArtifactStore({ files, clock, log }, { directory: join(stateDirectory, 'artifacts') }),
+    createArtifactStore(
+      { files, clock, log },
+      { directory: join(stateDirectory, 'artifacts'), bytesMax: artifactStoreBytesMax },
+    ),
   )
   const folders = await stack.start(
     createBundleFolders({ files, verifier, log }, { directory: join(stateDirectory, 'bundles'), cluster }),
@@ -154,10 +158,12 @@ export async function createDeployments(
     store,
     describe,
     async fetchBundle(digest, signal) {
-      if (store.get(digest)) return
-      const signed = await exchange.signatureOf(digest, signal)
+      const { fetcher } = installerNeeds
       // Coordinators come first, because a new bundle is on no worker yet.
-      await installerNeeds.fetcher.fetch(signed, exchange.sourcesOf(digest).toReversed(), { signal })
+      const sources = () => exchange.sourcesOf(digest).toReversed()
+      const { image } =
+        store.get(digest) ?? (await fetcher.fetch(await exchange.signatureOf(digest, signal), sources(), { signal }))
+      await fetcher.fetchLayers(image?.layers ?? [], sources, { signal })
     },
   }
 }

@@ -27,11 +27,19 @@ test('does not count a deleted secret against the limit', async () => {
   assert.equal((await secrets.set('s0', 'x', 'ada')).version, 3, 'version numbers continue')
 })
 
+test('makes no new version for a value that equals the latest', async () => {
+  const secrets = secretStore()
+  const first = await secrets.set('db', 'one', 'ada')
+  assert.deepEqual(await secrets.set('db', 'one', 'bob'), first)
+  assert.equal((await secrets.set('db', 'two', 'ada')).version, 2)
+  assert.equal((await secrets.set('db', 'one', 'ada')).version, 3)
+})
+
 test('limits the total size of all values to leave space in the vault', async () => {
   const secrets = secretStore()
-  const value = 'ü'.repeat(SECRET_BYTES_MAX / 2)
+  const value = (i: number): string => 'üäöé'.charAt(Math.floor(i / 300)).repeat(SECRET_BYTES_MAX / 2)
   const fitting = SECRETS_BYTES_MAX / SECRET_BYTES_MAX
-  for (let i = 0; i < fitting; i++) await secrets.set(`s${i % 300}`, value, 'ada')
+  for (let i = 0; i < fitting; i++) await secrets.set(`s${i % 300}`, value(i), 'ada')
   await assert.rejects(secrets.set('more', 'x', 'ada'), /would total 67108865 bytes; the limit is 67108864/)
   await secrets.delete('s0', 'ada')
   await secrets.set('more', 'x', 'ada')

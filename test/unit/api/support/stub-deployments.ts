@@ -213,6 +213,10 @@ export class StubUploads implements ArtifactUploads {
     return [STORED]
   }
 
+  findLayers(): [] {
+    return []
+  }
+
   async status(digest: string): Promise<UploadStatus | undefined> {
     const part = this.#parts.get(digest)
     return part && { digest, sizeBytes: part.sizeBytes, offset: part.bytes.length, ...pickArtifact(part) }

@@ -1,0 +1,34 @@
+import { ENGINE_LABEL } from '../../base/member.ts'
+import type { ArtifactFacts } from '../artifacts/artifact-facts.ts'
+import type { PlacementRule } from '../contract/deployment.ts'
+
+/** Requires an engine of the image's platform. The requirement that the previous image added is dropped. */
+export function withEngineLabel(
+  placement: PlacementRule,
+  before: ArtifactFacts | undefined,
+  next: ArtifactFacts | undefined,
+): PlacementRule {
+  const labels = { ...placement.labels }
+  if (before?.image && labels[ENGINE_LABEL] === before.image.platform) delete labels[ENGINE_LABEL]
+  if (next?.image) labels[ENGINE_LABEL] = next.image.platform
+  return { ...placement, labels }
+}
+
+/** Refuses an explicit `engine` label that the image cannot satisfy. */
+export function engineRefusals(requested: PlacementRule | undefined, next: ArtifactFacts | undefined): string[] {
+  const label = requested?.labels[ENGINE_LABEL]
+  if (label === undefined || !next?.image || label === next.image.platform) return []
+  return [`the image is for ${next.image.platform}, but the label requires ${label}: use --platform ${label}`]
+}
+
+/** Describes each volume of the running version whose data the next version would no longer see. */
+export function unusedVolumes(before: ArtifactFacts | undefined, next: ArtifactFacts | undefined): string[] {
+  if (!next || before?.manifest.data === 'ephemeral') return []
+  const used = Object.values(next.manifest.container?.volumes ?? {})
+  return Object.entries(before?.manifest.container?.volumes ?? {})
+    .filter(([, folder]) => !used.includes(folder))
+    .map(
+      ([path, folder]) =>
+        `the new version would not use the data of volume ${folder}, which is now mounted at ${path}: add "volumes": { "PATH": "${folder}" } to "container" in manifest.json`,
+    )
+}

@@ -164,7 +164,9 @@ export class Tunnels {
   release(service: string, tunnel: Tunnel, isReusable: boolean): void {
     this.#count(service, tunnel.nodeId, -1)
     if (this.#streams.size > 0) this.#streams.get(parseTarget(service).service)?.delete(tunnel)
-    if (!isReusable || tunnel.stream.closed || this.#draining.has(keyOf(tunnel))) {
+    // A connection that has been replaced closes only after its last tunnel.
+    const isReplaced = tunnel.stream.session?.closed === true
+    if (!isReusable || isReplaced || tunnel.stream.closed || this.#draining.has(keyOf(tunnel))) {
       end(tunnel)
       return
     }

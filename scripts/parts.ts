@@ -80,6 +80,13 @@ export const PARTS: readonly Part[] = [
       ['nginx', 'mosquitto', 'gunicorn'].every(hasCommand) && existsSync('/usr/lib/postgresql/15/bin/postgres'),
     debianPackages: ['nginx-light', 'mosquitto', 'gunicorn', 'python3-flask', 'postgresql-15'],
   },
+  {
+    name: 'django, psycopg2, tcpdump',
+    usedBy: 'the tutorial',
+    isThere: () =>
+      ['django-admin', 'tcpdump'].every(hasCommand) && existsSync('/usr/lib/python3/dist-packages/psycopg2'),
+    debianPackages: ['python3-django', 'python3-psycopg2', 'tcpdump'],
+  },
   { name: 'php', usedBy: 'PHP sites', isThere: () => hasCommand('php'), debianPackages: ['php-cli'] },
   {
     name: 'mongod',

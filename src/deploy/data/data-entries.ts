@@ -4,6 +4,7 @@ import { lstat, readdir, readlink } from 'node:fs/promises'
 import { getSystemErrorMessage } from 'node:util'
 import { DeployError, P2PError } from '../../base/errors.ts'
 import { systemCode } from '../../base/system-errors.ts'
+import { portableMode } from '../../platform/os/index.ts'
 
 /** A relative path with `/` separators and one character per byte (Latin-1), because file names need not be valid UTF-8. */
 export type BytePath = string
@@ -71,7 +72,7 @@ export async function* dataEntries(
 
 /** Returns the permission bits and the modification time. The time has microsecond precision, which is the finest that Node.js can set. */
 export function attributesOf({ mode, mtimeNs }: BigIntStats): { mode: number; modifiedMs: number } {
-  return { mode: Number(mode) & 0o7777, modifiedMs: Number(mtimeNs / 1_000n) / 1_000 }
+  return { mode: portableMode(Number(mode)), modifiedMs: Number(mtimeNs / 1_000n) / 1_000 }
 }
 
 /** Lists a directory, sorted by decoded name to match the order used by earlier releases. */

@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process'
-import { closeSync, existsSync, openSync, readSync, statSync } from 'node:fs'
+import { closeSync, constants, existsSync, openSync, readSync, statSync } from 'node:fs'
 import { userInfo } from 'node:os'
 import { promisify } from 'node:util'
 import { platformOf } from '../../base/native-platform.ts'
@@ -25,6 +25,16 @@ export function isExecutableFile(path: string, mode: number, platform = process.
     return false
   }
   return start.toString('latin1', 0, 2) === '#!' || /^(linux|darwin)/.test(platformOf(start) ?? '')
+}
+
+/**
+ * Returns the permission bits to give a file's copy on any system. Windows reports every file and directory as writable by all and not
+ * executable, so on Linux a copied directory could not be entered. Such copies are private instead.
+ * @param mode the `mode` of `stat`, including the file type
+ */
+export function portableMode(mode: number, platform = process.platform): number {
+  if (platform !== 'win32') return mode & 0o7777
+  return (mode & constants.S_IFMT) === constants.S_IFDIR ? 0o700 : mode & 0o600
 }
 
 /**

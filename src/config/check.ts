@@ -1,5 +1,6 @@
 import { didYouMean } from '../base/did-you-mean.ts'
 import { isLoopback } from '../base/is-loopback.ts'
+import { ENGINE_LABEL } from '../base/member.ts'
 import { redisUrlMistake } from '../base/redis-url.ts'
 import type { ConfigIssue, Place } from './issue.ts'
 import { REMOVED_KEYS } from './removed-keys.ts'
@@ -167,6 +168,18 @@ function* brokenRules(values: Partial<ConfigValues>, placed: ReadonlyMap<string,
     yield {
       key: 'ssl_ca_key_file',
       message: 'ssl_ca_key_file: only a coordinator has the CA key; remove this setting',
+    }
+  }
+  if (values.container_engine !== undefined && values.labels?.[ENGINE_LABEL] !== undefined) {
+    yield {
+      key: 'labels',
+      message: `labels: "${ENGINE_LABEL}" is reserved on a node with container_engine; rename this label`,
+    }
+  }
+  if (values.container_engine !== undefined && process.platform !== 'linux') {
+    yield {
+      key: 'container_engine',
+      message: 'container_engine: only nodes on Linux can run containers; remove this setting',
     }
   }
   const { gossip_interval_min: shortest, gossip_interval_max: longest } = values

@@ -16,6 +16,7 @@ export const NODE_SECRETS = [
 export const ENVIRONMENT_VARIABLES: readonly string[] = [
   ...NODE_SECRETS,
   'P2P_ARCHIVE_PASSWORD',
+  'P2P_CONTAINER_ENGINE',
   'P2P_JOIN_TOKEN',
   'P2P_NEW_PASSWORD',
   'P2P_RECOVERY_KEY',

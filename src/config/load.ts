@@ -21,7 +21,7 @@ export interface ConfigSources {
   file?: string | undefined
   /** The file's text; read from the disk when absent. */
   text?: string | undefined
-  /** Only variables that hold secrets are read (docs/reference/configuration.md). */
+  /** Only the documented variables are read (docs/reference/configuration.md). */
   environment?: Environment
   /** Values for YAML keys, set by flags or programmatically. */
   flags?: Readonly<Partial<Record<ConfigKey, unknown>>>
@@ -59,6 +59,8 @@ export function loadSettings(sources: ConfigSources): { config: NodeConfig; writ
   }
   const redisUrl = sources.environment?.P2P_REDIS_URL
   if (redisUrl) placed.set('redis_url', placedBy('P2P_REDIS_URL', redisUrl))
+  const engine = sources.environment?.P2P_CONTAINER_ENGINE
+  if (engine) placed.set('container_engine', placedBy('P2P_CONTAINER_ENGINE', engine))
   for (const [key, value] of Object.entries(sources.flags ?? {})) {
     if (value === undefined) continue
     placed.set(key, placedBy(FLAG_NAMES[key as ConfigKey] ?? `--${key.replaceAll('_', '-')}`, value))
@@ -125,6 +127,7 @@ function resolveValues(values: ConfigValues, sources: ConfigSources, workingDire
     advertiseAddress: values.advertise_address,
     interfaceKinds: values.network_interfaces ?? {},
     labels: values.labels ?? {},
+    containerEngineSocket: values.container_engine?.slice('unix://'.length),
     coordinatorAddresses: values.coordinator_addresses ?? [],
     securityProfile: values.security_profile,
     certificateEntries: {

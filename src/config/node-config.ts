@@ -41,6 +41,8 @@ export interface NodeConfig {
   readonly interfaceKinds: Readonly<Record<string, InterfaceKind>>
   /** Labels that deployments use to select this node. */
   readonly labels: Readonly<Record<string, string>>
+  /** Path of the container engine's socket; undefined if the node runs no containers. */
+  readonly containerEngineSocket: string | undefined
   /** `host:port` in the order to try; at least one on a worker, none on a coordinator. */
   readonly coordinatorAddresses: readonly string[]
   /** `open` is allowed only with a loopback `bindAddress`. */

@@ -157,6 +157,18 @@ export const CONFIG_SCHEMA = z.strictObject({
         'Labels that control where services run. For example, set `{rack: a, disk: ssd}` and run `p2p deploy ./shop --label disk=ssd`. Every node in the cluster can read them.',
     },
   ),
+  container_engine: key(
+    z
+      .string()
+      .regex(/^unix:\/\/\/[^\0]{1,106}$/)
+      .optional(),
+    {
+      expects: 'unix:// followed by the absolute path of a socket, such as unix:///run/docker.sock',
+      fallback: 'none: the node runs no containers',
+      description:
+        'Socket of Docker or Podman on this Linux machine. Gives the node the label `engine`. Access to the socket is equivalent to root access. Also set by `P2P_CONTAINER_ENGINE`.',
+    },
+  ),
   security_profile: key(z.enum(['standard', 'open']).default('standard'), {
     expects: 'standard or open',
     description:

@@ -79,6 +79,7 @@ export async function buildServices(
       stopped: stoppedServices(vault.store),
       visitors: tunnels,
       uses,
+      engine: access.engine,
       settingsOf:
         development &&
         ((spec) => developmentSettings(spec, development, (name) => control.plane?.deployments.secretValue(name))),
@@ -104,6 +105,7 @@ export async function buildServices(
       membership: gossip,
       services,
       program: options.program,
+      engine: access.engine,
     },
     { identity, stateDirectory, artifactStoreBytesMax: config.artifactStoreBytesMax },
   )

@@ -22,6 +22,8 @@ import { Control } from './control/control.ts'
 import { LazyCoordination } from './control/lazy-coordination.ts'
 import type { ComponentStack } from './lifecycle.ts'
 import type { NodeStorage } from './open-storage.ts'
+import { nodeLabels, startEngine } from './services/engine.ts'
+import type { ContainerEngine } from '../service/index.ts'
 import type { NodeOptions } from './options.ts'
 import type { MachineFacts } from './system/machine-facts.ts'
 import { plainRevocationList } from './trust/plain-revocation-list.ts'
@@ -42,6 +44,8 @@ export interface ClusterAccess extends NodeStorage {
   signer: RecordSigner
   verifier: RecordVerifier
   host: MachineFacts
+  /** Undefined if `container_engine` is not set. */
+  engine: ContainerEngine | undefined
   /** Returns the current `HOST:PORT` addresses of this node, best first. */
   addresses: () => string[]
   /** Returns the URL of this node's HTTP API. */
@@ -57,6 +61,8 @@ export async function joinCluster(
   options: NodeOptions,
 ): Promise<ClusterAccess> {
   const { config, log } = options
+  // This comes first, so that a node which cannot join still stops the containers that its previous process left.
+  const engine = await startEngine(stack, options)
   const control = new Control(storage, options)
   await stack.start({ name: 'control', start: async () => {}, stop: () => control.stop() })
   const coordination = await stack.start(new LazyCoordination(storage, control, options))
@@ -135,7 +141,7 @@ export async function joinCluster(
       softwareVersion: VERSION,
       record: {
         addresses: addresses(),
-        labels: config.labels,
+        labels: nodeLabels(config),
         features: Object.keys(NODE_FEATURES),
         ...certificateRecord(trust),
         // A coordinator without a term claims to lead.
@@ -163,6 +169,7 @@ export async function joinCluster(
     signer,
     verifier,
     host,
+    engine,
     addresses,
     url: () => `https://${addresses()[0] ?? formatHostPort('127.0.0.1', transport.address().port)}`,
     rankMethods: (worth) => {

@@ -5,6 +5,7 @@ import { ConfigError } from '../../base/errors.ts'
 import { ENVIRONMENT_VARIABLES, loadConfig, type NodeConfig, secretsFrom } from '../../config/index.ts'
 import { checkBackup } from '../doctor/backup-check.ts'
 import { checkEtcd } from '../doctor/etcd-check.ts'
+import { checkEngine } from '../doctor/engine-check.ts'
 import { checkSecrets, checkServices, checkStateDirectory } from '../doctor/file-checks.ts'
 import { type Finding, ok, problem, warning } from '../doctor/finding.ts'
 import { checkLogin } from '../doctor/login-check.ts'
@@ -67,6 +68,7 @@ async function checkConfiguration(
     ),
     checkCoordinators(config, () => cli.wallMs()),
     checkRedis(config.redisUrl),
+    checkEngine(config.containerEngineSocket),
     checkOidc(config.oidc),
   ])
   return [ok('Configuration', `${file}: ${config.role} ${config.nodeId}`), ...checked.flat()]

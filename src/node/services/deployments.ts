@@ -29,7 +29,9 @@ import { systemClock as clock, systemFiles as files, systemRandom as random } fr
 import type { OrchestratorArtifacts } from '../../deploy/coordinator/index.ts'
 import {
   type Caller,
+  type ContainerEngine,
   dataDirectoryOf,
+  engineFiles,
   type ServiceDefinition,
   type ServiceDirectory,
   installationFileOf,
@@ -47,6 +49,7 @@ export interface DeploymentsNeeds {
   verifier: NodeVerifier
   membership: Membership
   program: ReleaseControl
+  engine: ContainerEngine | undefined
   /** This node's service runtime, which runs the deployed services and makes calls to other nodes. */
   services: ServiceDirectory & Caller & { readonly host: ServiceRunner }
 }
@@ -77,7 +80,7 @@ export interface Deployments {
 /** Creates the deployment components. File stores are started here, because they must scan their directories before the first request. */
 export async function createDeployments(
   stack: ComponentStack,
-  { log, vault, control, verifier, membership, services, program }: DeploymentsNeeds,
+  { log, vault, control, verifier, membership, services, program, engine }: DeploymentsNeeds,
   { identity, stateDirectory, artifactStoreBytesMax }: DeploymentsOptions,
 ): Promise<Deployments> {
   const { cluster } = identity
@@ -126,7 +129,10 @@ export async function createDeployments(
     },
   )
   const programs = createArtifactInstaller({ ...installerNeeds, folders: releaseFolders }, { ownsStore: false })
-  const data = createServiceData({ files }, { directoryOf: (service) => dataDirectoryOf(stateDirectory, service) })
+  const data = createServiceData(
+    { files, engineFiles: engine && engineFiles(engine) },
+    { directoryOf: (service) => dataDirectoryOf(stateDirectory, service) },
+  )
   const recovery = createRecovery({ store: vault.store, clock, log: silentLogger })
   if (identity.role === 'coordinator') await stack.start(recovery)
   const agent = createDeployAgent(
@@ -134,7 +140,11 @@ export async function createDeployments(
       ...common,
       store: vault.store,
       host: services.host,
-      artifacts,
+      artifacts: {
+        has: (digest) => artifacts.has(digest),
+        ensure: (...request) => artifacts.ensure(...request),
+        keepOnly: (wanted) => artifacts.keepOnly(wanted).then(() => engine?.keepOnly(wanted)),
+      },
       verifier,
       data,
       uptimeMs: () => uptime() * 1_000,

@@ -1,6 +1,7 @@
 /*
  * A real container engine for one test file. Importing this module moves the process into its own network, PID, mount and cgroup namespaces,
- * so the engine's bridges, mounts and containers disappear with the process. P2P_TEST_ENGINE selects `docker` (the default) or `podman`.
+ * so the engine's bridges, mounts and containers disappear with the process. P2P_TEST_ENGINE selects `docker` (the default) or `podman`,
+ * and P2P_TEST_PODMAN the prefix of another installation of Podman, such as conda-forge's.
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
@@ -16,7 +17,7 @@ import { type ContainerImage, EngineClient } from '../../../src/service/index.ts
 import { isLeftOut } from './left-out.ts'
 
 const MARK = 'P2P_TEST_ENGINE_NAMESPACES'
-const isPodman = process.env['P2P_TEST_ENGINE'] === 'podman'
+const PODMAN = process.env['P2P_TEST_PODMAN'] ?? '/usr'
 
 /** Why the tests of containers cannot run; false if they can. */
 export const NO_ENGINE = isLeftOut('container engines') && 'no container engine'
@@ -39,41 +40,55 @@ export interface TestEngine {
   socketPath: string
   client: EngineClient
   /** Runs the `docker` command against this engine. */
-  docker(...args: string[]): string
+  docker: (...args: string[]) => string
+  load(image: ContainerImage, name: string): Promise<void>
   /** Shuts the engine's service down. Docker also stops its containers. */
   stop(): Promise<void>
   start(): Promise<void>
 }
 
 /** Starts the engine on a private socket. Call it once per process. */
-export async function startEngine(): Promise<TestEngine> {
+export async function startEngine(kind = process.env['P2P_TEST_ENGINE'] ?? 'docker'): Promise<TestEngine> {
+  if (kind !== 'docker' && kind !== 'podman') throw new Error('P2P_TEST_ENGINE must be docker or podman')
   if (process.env[MARK] === undefined || process.ppid !== 1)
     throw new Error('The engine must run in its own namespaces')
   const directory = prepareMachine()
   const socketPath = '/run/test-engine/engine.sock'
   mkdirSync('/run/test-engine')
   const host = `unix://${socketPath}`
-  const [command, ...args] = isPodman
-    ? ['podman', '--root', directory, '--storage-driver', 'overlay', 'system', 'service', '--time', '0', host]
-    : [
-        'dockerd',
-        '--host',
-        host,
-        '--data-root',
-        directory,
-        '--group',
-        'root',
-        '--oom-score-adjust',
-        '0',
-        '--default-ulimit',
-        'nofile=4096',
-      ]
+  const [command, ...args] =
+    kind === 'podman'
+      ? [
+          `${PODMAN}/bin/podman`,
+          '--root',
+          directory,
+          '--storage-driver',
+          'overlay',
+          'system',
+          'service',
+          '--time',
+          '0',
+          host,
+        ]
+      : [
+          'dockerd',
+          '--host',
+          host,
+          '--data-root',
+          directory,
+          '--group',
+          'root',
+          '--oom-score-adjust',
+          '0',
+          '--default-ulimit',
+          'nofile=4096',
+        ]
   const client = new EngineClient(systemClock, socketPath)
   const logFile = '/run/test-engine/log'
   let daemon: ChildProcess
   const start = async (): Promise<void> => {
     const log = openSync(logFile, 'a')
-    const PATH = `${process.env['P2P_TEST_ENGINE_PATH'] ?? '/usr/bin'}:/usr/bin:/usr/sbin:/bin:/sbin:/run/bin`
+    const PATH = '/usr/bin:/usr/sbin:/run/bin'
     daemon = spawn(command, args, { stdio: ['ignore', log, log], env: { PATH, HOME: directory, TMPDIR: directory } })
     daemon.unref()
     while (
@@ -93,7 +108,11 @@ export async function startEngine(): Promise<TestEngine> {
   }
   const docker = (...words: string[]): string =>
     execFileSync('/usr/bin/docker', ['--host', host, ...words], { encoding: 'utf8' }).trim()
-  return { socketPath, client, docker, start, stop }
+  const load: TestEngine['load'] = async (image, name) => {
+    const input = await buffer(image.archive(name, new AbortController().signal))
+    execFileSync('/usr/bin/docker', ['--host', host, 'load'], { input })
+  }
+  return { socketPath, client, docker, load, start, stop }
 }
 
 /** Makes the unpacked packages look installed, within this mount namespace. @returns a directory for the engine's data */
@@ -139,6 +158,8 @@ function prepareMachine(): string {
     'network_backend="netavark"',
     '[engine]',
     'runtime="runc"',
+    `conmon_path=["${PODMAN}/bin/conmon"]`,
+    `helper_binaries_dir=["${PODMAN}/lib/podman","${PODMAN}/bin"]`,
     'cgroup_manager="cgroupfs"',
     'events_logger="file"',
     'lock_type="file"',

@@ -52,6 +52,7 @@ test('loads the README coordinator file with the documented values and units', (
     advertiseAddress: undefined,
     interfaceKinds: {},
     labels: {},
+    containerEngineSocket: undefined,
     coordinatorAddresses: [],
     securityProfile: 'standard',
     certificateEntries: {
@@ -83,6 +84,7 @@ test('loads the README coordinator file with the documented values and units', (
     readTimeoutMs: 45_000,
     redisUrl: undefined,
     logEntriesMax: 1_000,
+    artifactStoreBytesMax: 32 * 2 ** 30,
     logRetentionMs: 14 * 86_400_000,
     logStoreBytesMax: 2 ** 30,
     logSpoolBytesMax: 2 ** 27,
@@ -200,6 +202,20 @@ test('without a file, uses flags, defaults and the working directory', () => {
   const config = loadConfig({ flags: { coordinator_mode: true, port: 0 }, workingDirectory: home })
   assert.equal(config.homeDirectory, home)
   assert.equal(config.port, 0)
+})
+
+test('container_engine takes a Unix socket, also from the environment', { skip: process.platform !== 'linux' }, () => {
+  const text = `${COORDINATOR}container_engine: unix:///srv/a.sock\n`
+  assert.equal(load(COORDINATOR).containerEngineSocket, undefined)
+  assert.equal(load(text).containerEngineSocket, '/srv/a.sock')
+  assert.equal(
+    load(text, { environment: { P2P_CONTAINER_ENGINE: 'unix:///srv/b.sock' } }).containerEngineSocket,
+    '/srv/b.sock',
+  )
+  for (const value of ['tcp://127.0.0.1:2375', '/srv/a.sock', 'true']) {
+    assert.throws(() => load(`${COORDINATOR}container_engine: ${value}`), /container_engine.*unix:\/\//)
+  }
+  assert.throws(() => load(`${text}labels: { engine: mysql }`), /"engine" is reserved/)
 })
 
 test('a later source wins: file, then environment, then flags', () => {

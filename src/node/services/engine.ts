@@ -1,0 +1,32 @@
+import { ENGINE_LABEL } from '../../base/member.ts'
+import type { NodeConfig } from '../../config/index.ts'
+import { installationId } from '../../deploy/index.ts'
+import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
+import { ContainerEngine, EngineClient, installationFileOf } from '../../service/index.ts'
+import type { ComponentStack } from '../lifecycle.ts'
+import type { NodeOptions } from '../options.ts'
+
+/** The architectures whose name in images differs from their name in Node.js. */
+const IMAGE_ARCHITECTURES: Readonly<Record<string, string>> = { x64: 'amd64', ia32: '386', ppc64: 'ppc64le' }
+
+/** @returns undefined if `container_engine` is not set */
+export async function startEngine(
+  stack: ComponentStack,
+  { config, log }: NodeOptions,
+): Promise<ContainerEngine | undefined> {
+  const { containerEngineSocket: socketPath, stateDirectory } = config
+  if (socketPath === undefined) return undefined
+  const installation = await installationId({ files, random }, installationFileOf(stateDirectory))
+  return stack.start(new ContainerEngine({ clock, random, log }, { socketPath, stateDirectory, installation }))
+}
+
+/** Returns the labels of this node's record. The engine's label does not depend on the engine running, so an outage moves no service. */
+export function nodeLabels({ labels, containerEngineSocket }: NodeConfig): Record<string, string> {
+  if (containerEngineSocket === undefined) return labels
+  return { ...labels, [ENGINE_LABEL]: `linux/${IMAGE_ARCHITECTURES[process.arch] ?? process.arch}` }
+}
+
+/** Returns an engine's name and platform. @throws {RpcError} with the cause and the fix */
+export function probeEngine(socketPath: string): Promise<{ name: string; platform: string }> {
+  return new EngineClient(clock, socketPath).version()
+}

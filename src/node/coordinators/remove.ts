@@ -63,10 +63,13 @@ export async function finishRemoval(group: Group): Promise<void> {
   const leaving = roster
     .filter(({ state }) => state === 'leaving')
     .sort((a, b) => Number(isPresent(group, a.nodeId)) - Number(isPresent(group, b.nodeId)))
-  const tell = async (nodeId: NodeId): Promise<void> => {
-    log.info('Coordinator removed', { node: nodeId })
-    // A member that misses this call finds out when it next asks for the roster.
+  // A member that misses this call finds out when it next asks for the roster.
+  const sync = async (nodeId: NodeId): Promise<void> => {
     if (isPresent(group, nodeId)) await group.ask(nodeId, 'sync', {}).catch(() => {})
+  }
+  const tell = (nodeId: NodeId): Promise<void> => {
+    log.info('Coordinator removed', { node: nodeId })
+    return sync(nodeId)
   }
   if (roster.length - leaving.length === 1) {
     await moveToVault(group)
@@ -74,6 +77,8 @@ export async function finishRemoval(group: Group): Promise<void> {
     return
   }
   for (const { nodeId } of leaving) {
+    // The member then expects its etcd process to exit.
+    await sync(nodeId)
     if (seat.member) await removeMember(group, seat.member.client, nodeId, term.signal)
     await leadership.save(leadership.roster.filter((entry) => entry.nodeId !== nodeId))
     await seat.noteRoster(leadership.roster)

@@ -78,7 +78,8 @@ export class Seat {
       if (store === 'external-etcd') return (this.client = connectToEtcd(this.#needs, store, config))
       const directory = etcdDirectory(config)
       if (fresh) await prepareMember(this.#needs, directory, { ...fresh, bindAddress: config.bindAddress })
-      this.member = createEtcdMember(this.#needs, { directory, etcdPath: config.etcd.path })
+      const isLeaving = (): boolean => entryOf(this.stored?.roster ?? [], config.nodeId)?.state === 'leaving'
+      this.member = createEtcdMember(this.#needs, { directory, etcdPath: config.etcd.path, isLeaving })
       await this.member.start(signal)
       return (this.client = this.member.client)
     })

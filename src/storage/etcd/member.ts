@@ -24,6 +24,8 @@ export interface EtcdMemberOptions {
   etcdPath?: string | undefined
   /** Maximum size of the database. Defaults to etcd's 2 GiB. */
   quotaBytes?: number
+  /** Whether the member is being removed from the etcd cluster, which makes the process exit. */
+  isLeaving?: () => boolean
 }
 
 /** The etcd process of a coordinator. */
@@ -84,7 +86,7 @@ class SupervisedMember implements EtcdMember, Component {
       const problem = await this.#runOnce(signal).catch(messageOf)
       if (signal.aborted) return
       failures = clock.nowMs() - startedMs > STABLE_MS ? 1 : failures + 1
-      if (problem !== this.problem) log.error('etcd is not running; will restart it', { reason: problem })
+      if (problem !== this.problem && !this.#options.isLeaving?.()) log.error('etcd is not running; will restart it', { reason: problem })
       this.problem = problem
       await delay(clock, backoffMs(RESTART, failures), signal).catch(() => {})
     }

@@ -1,0 +1,91 @@
+import assert from 'node:assert/strict'
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import type { Coordinators } from '../../src/api/types.ts'
+import { skip } from '../etcd/support/etcd.ts'
+import { startForEtcd } from './support/coordinators.ts'
+import { ask } from './support/node-api.ts'
+import { eventually, p2p } from './support/node-process.ts'
+
+const states = ({ coordinators }: Coordinators): string =>
+  coordinators.map(({ node_id: nodeId, state }) => `${nodeId}:${state}`).join(' ')
+
+test('two coordinators and a voter survive a frozen and a killed leader, and go back to one', { skip }, async (t) => {
+  const odd = { etcd_path: './missing', certificate_lifetime: '2d' }
+  const cluster = await startForEtcd(t, { c2: {}, pi: {}, odd })
+  const { run, until, node, apiOf, cwd } = cluster
+
+  const refused = await p2p(['coordinators', 'add', 'odd'], { cwd })
+  assert.equal(refused.code, 1)
+  for (const problem of [/Two members/, /odd: .*etcd-server/, /odd: .*certificate_lifetime/]) {
+    assert.match(refused.stderr, problem)
+  }
+  await node('odd').stop()
+
+  await cluster.setSecret('in/vault')
+  const added = JSON.parse(await run('coordinators', 'add', 'c2', '--voter', 'pi', '-o', 'json')) as Coordinators
+  assert.equal(states(added), 'c1:leader c2:standby pi:voter')
+  assert.equal(added.failures_tolerated, 1)
+  const health = async (nodeId: string) =>
+    (await ask(apiOf(nodeId), { method: 'GET', path: '/health/leader' })).resume().statusCode
+  assert.deepEqual([await health('c1'), await health('c2'), await health('pi')], [200, 503, 503])
+  assert.equal((await fetch(`http://127.0.0.1:${cluster.ports.c2}/internal/crl`)).status, 200)
+  assert.doesNotMatch(await run('storage', 'list', '--config', cluster.files.c1 as string), /in\/vault|pki\/root/)
+
+  node('c1').kill('SIGSTOP')
+  await until('c2', ({ leader }) => leader === 'c2')
+  await cluster.setSecret('while/frozen')
+  node('c1').kill('SIGCONT')
+  const late = await ask(apiOf('c1'), { method: 'PUT', path: '/api/secrets/deposed', body: { value: 'x' } })
+  assert.notEqual(late.resume().statusCode, 200)
+  await until('c1', (view) => states(view) === 'c1:standby c2:leader pi:voter' && view.failures_tolerated === 1)
+
+  await cluster.kill('c2')
+  await cluster.setSecret('after/kill')
+  const degraded = await until('c1', (view) => states(view) === 'c1:leader c2:unreachable pi:voter')
+  assert.equal(degraded.failures_tolerated, 0)
+
+  await run('coordinators', 'remove', 'c2', 'pi', '--yes')
+  assert.equal(states(await until('c1', ({ store }) => store === 'vault')), 'c1:leader')
+  await cluster.restart('c2')
+  await eventually(
+    () => cluster.roles('c1'),
+    (roles) => roles === 'c1:coordinator c2:worker pi:worker',
+  )
+  const hasEtcd = async () => ['c1', 'c2', 'pi'].some((nodeId) => existsSync(join(cwd, 'data', nodeId, 'etcd')))
+  await eventually(hasEtcd, (has) => !has)
+  assert.deepEqual(await cluster.secrets(), ['after/kill', 'in/vault', 'while/frozen'])
+})
+
+test('a standby recovers alone after the quorum is lost, and the others return as workers', { skip }, async (t) => {
+  const cluster = await startForEtcd(t, { c2: {}, c3: {} })
+  const { run, cwd } = cluster
+  const config = cluster.files.c3 as string
+  await run('coordinators', 'add', 'c2', 'c3')
+  await cluster.setSecret('in/etcd')
+  await run('storage', 'backup', 'standby.vault', '--config', config)
+  const { recoveryKey } = await cluster.coordinator.event('vault-created')
+  const drill = await p2p(['storage', 'drill', 'standby.vault', '--config', config], {
+    cwd,
+    env: { P2P_RECOVERY_KEY: recoveryKey },
+  })
+  assert.equal(drill.code, 0, drill.stderr)
+
+  await Promise.all(['c1', 'c2'].map((nodeId) => cluster.kill(nodeId)))
+  await cluster.until('c3', ({ leader }) => leader === null)
+  const recover = ['coordinators', 'recover', '--config', config, '--yes']
+  assert.match((await p2p(recover, { cwd })).stderr, /P2P_STORAGE_LOCKED/)
+  await cluster.node('c3').stop()
+  await run(...recover)
+  await cluster.restart('c3')
+  await run('login', '--credential-file', join(cwd, 'data/c3/operator.json'))
+  assert.deepEqual(await cluster.secrets(), ['in/etcd'])
+
+  await Promise.all(['c1', 'c2'].map((nodeId) => cluster.restart(nodeId)))
+  const roles = async (): Promise<string> =>
+    (JSON.parse(await run('nodes', '-o', 'json')) as { node_id: string; role: string; status: string }[])
+      .map(({ node_id: nodeId, role, status }) => `${nodeId}:${role}:${status}`)
+      .join(' ')
+  await eventually(roles, (text) => text === 'c1:worker:alive c2:worker:alive c3:coordinator:alive')
+})

@@ -1,0 +1,59 @@
+import type { Coordinators } from '../../../src/api/types.ts'
+import { startCluster } from './cluster.ts'
+import { getJson, type NodeApi, signIn } from './node-api.ts'
+import { type Cleanup, eventually, freePort, makeHome, type NodeProcess, p2p, p2pRunner, startNode, type StartOptions } from './node-process.ts'
+
+/** Starts `c1` and the workers, each with a free peer port, and signs in. */
+export async function startForEtcd(t: Cleanup, workers: Record<string, Record<string, unknown>>, start: StartOptions = {}) {
+  const home = makeHome(t)
+  for (const config of Object.values(workers)) config.etcd_peer_port = await freePort()
+  const config = { rate_limit_enabled: false, etcd_peer_port: await freePort() }
+  const cluster = await startCluster(t, home, { coordinatorId: 'c1', workers, config, start })
+  const cwd = home.directory
+  const run = p2pRunner({ cwd })
+  await run('login', '--credential-file', cluster.operatorFile)
+  const login = await signIn(cluster.url, cluster.operatorFile)
+  const apiOf = (nodeId: string): NodeApi => ({ ...login, url: `https://127.0.0.1:${cluster.ports[nodeId]}` })
+  const node = (nodeId: string): NodeProcess => cluster.nodes[nodeId] as NodeProcess
+  const viewAt = (nodeId: string) => getJson<Coordinators>(apiOf(nodeId), '/api/coordinators').catch(() => undefined)
+  const roles = async (at: string): Promise<string> => {
+    type Nodes = { nodes: { node_id: string; role: string; status: string }[] }
+    const { nodes } = await getJson<Nodes>(apiOf(at), '/cluster/nodes')
+    return nodes.flatMap(({ node_id: id, role, status }) => (status === 'alive' ? `${id}:${role}` : [])).join(' ')
+  }
+  await eventually(
+    () => roles('c1'),
+    (text) => text.split(' ').length > Object.keys(workers).length,
+  )
+  return {
+    ...cluster,
+    cwd,
+    run,
+    apiOf,
+    node,
+    roles,
+    /** Resolves once the node's view of the coordinators satisfies the condition. */
+    until: async (nodeId: string, isMet: (view: Coordinators) => boolean): Promise<Coordinators> =>
+      (await eventually(
+        () => viewAt(nodeId),
+        (view) => view !== undefined && isMet(view),
+      )) as Coordinators,
+    async setSecret(name: string): Promise<void> {
+      await eventually(
+        () => p2p(['secrets', 'set', name], { cwd, input: 'x' }),
+        ({ code }) => code === 0,
+      )
+    },
+    secrets: async (): Promise<string[]> =>
+      (JSON.parse(await run('secrets', 'list', '-o', 'json')) as { name: string }[]).map(({ name }) => name),
+    async kill(nodeId: string): Promise<void> {
+      node(nodeId).kill('SIGKILL')
+      await node(nodeId).exited
+    },
+    async restart(nodeId: string): Promise<void> {
+      cluster.nodes[nodeId] = startNode(t, cluster.files[nodeId] as string, start)
+      await node(nodeId).ready()
+    },
+  }
+}
+

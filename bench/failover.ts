@@ -34,7 +34,11 @@ await withCleanup(async (cleanup) => {
   const cluster = await startForEtcd(cleanup, { c2: {}, c3: {}, w1: {} })
   const first = cluster.apiOf('c1')
   const artifact = await upload(first, `${cluster.cwd}/shop`, SHOP)
-  await send(first, 'PUT', '/api/deployments/shop', { artifact, placement: { labels: { node: 'w1' } }, healthy_ms: 200 })
+  await send(first, 'PUT', '/api/deployments/shop', {
+    artifact,
+    placement: { labels: { node: 'w1' } },
+    healthy_ms: 200,
+  })
   await ended(first, 'shop')
   const shopPid = () => callMethod(cluster.apiOf('w1'), { method: 'shop/pid', timeoutMs: 10_000 })
   const pidBefore = await shopPid()
@@ -68,7 +72,10 @@ await withCleanup(async (cleanup) => {
     const victim = COORDINATORS.find((nodeId) => (nodeId === leader) === (role === 'leader')) as string
     await cluster.kill(victim)
     const killedMs = performance.now()
-    await eventually(async () => writes.lastSentMs, (sentMs) => sentMs > killedMs)
+    await eventually(
+      async () => writes.lastSentMs,
+      (sentMs) => sentMs > killedMs,
+    )
     outages[role].push(writes.lastDoneMs - killedMs)
     console.log(`${kill}: killed ${role} ${victim}; next write after ${seconds(writes.lastDoneMs - killedMs)} s`)
     await cluster.restart(victim)

@@ -7,4 +7,4 @@ export type { Architecture, MachineInstaller, ReleaseDownload } from './install/
 export { coordinatorOnly } from './server/coordinator-only.ts'
 export { createStartingHandler } from './server/starting-handler.ts'
 export type { RateLimits } from './server/request-guard.ts'
-export { loadHttpApp } from './load-http-app.ts'
+export { loadHttpApp, preloadHttpApp } from './load-http-app.ts'

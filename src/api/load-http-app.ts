@@ -14,3 +14,8 @@ export async function loadHttpApp(needs: RouteNeeds): Promise<HttpApp> {
     setFlagsFromString('--semi-space-growth-factor=2')
   }
 }
+
+/** Loads the application's modules ahead of the first request. */
+export async function preloadHttpApp(): Promise<void> {
+  await import('./http-app.ts')
+}

@@ -68,6 +68,7 @@ export async function replicateBundle(group: Group, digest: ArtifactDigest): Pro
     .filter(({ record }) => record.role === 'coordinator' && record.nodeId !== group.config.nodeId)
     .map(({ record }) => record.nodeId)
     .filter((nodeId) => isPresent(group, nodeId))
+  if (standbys.length === 0) return
   try {
     await Promise.any(standbys.map((nodeId) => group.ask(nodeId, 'fetch', { digest }, FETCH_MS)))
   } catch (error) {

@@ -1,4 +1,5 @@
 import { once } from 'node:events'
+import { preloadHttpApp } from '../../api/index.ts'
 import type { ChangedCoordinators, Coordinators } from '../../api/types.ts'
 import { assert } from '../../base/assert.ts'
 import { fromBase64Url } from '../../base/bytes.ts'
@@ -45,6 +46,11 @@ const CRL_CACHE_MS = 10_000
 
 /** The actions that only the leader may ask for. */
 const ORDERS: ReadonlySet<Action> = new Set(['inspect', 'reach', 'release', 'join', 'sync'])
+
+/** Loading these modules takes longer than loading the state, so a standby does it before it is elected. Never rejects. */
+async function preloadControlPlane(): Promise<void> {
+  await Promise.allSettled([import('../trust/authority.ts'), import('../control/control-plane.ts'), preloadHttpApp()])
+}
 
 /** Everything that a node does as one of several coordinators. A node loads this module only once it is involved. */
 export class Coordination {
@@ -259,6 +265,7 @@ export class Coordination {
         log.debug('Failed to synchronise with the other coordinators', { reason: messageOf(error) })
       }
       await this.#seat.updateCandidacy()
+      if (this.#seat.election) await preloadControlPlane()
       await delay(clock, ROUND_MS, signal).catch(() => {})
     }
   }
@@ -272,9 +279,10 @@ export class Coordination {
         if (this.#leadership?.roster.some(({ state }) => state === 'leaving')) await finishRemoval(group)
         await retireFormerCoordinators(group)
       } catch (error) {
-        if (this.#control.serving) this.#retryAtMs = clock.nowMs() + RETRY_MS
-        if (!group.signal.aborted)
-          group.log.warning('Failed to finish removing a coordinator', { reason: messageOf(error) })
+        // The next leader carries on.
+        if (!this.#control.isLeading) return
+        this.#retryAtMs = clock.nowMs() + RETRY_MS
+        group.log.warning('Failed to finish removing a coordinator', { reason: messageOf(error) })
       }
     })
     const plane = this.#control.serving

@@ -102,6 +102,8 @@ async function moveToVault(group: Group): Promise<void> {
   const { vault, unlock, rootKeyEntry, control } = node
   const { keyspace, stored } = seat
   if (!keyspace || !stored) return
+  // Withdraw in the same turn, so that the node is not elected again while the state is being copied.
+  void group.leadership?.term.resign('the state is moving to the vault')
   const standAgain = await seat.withdraw()
   try {
     await moveOut(group, keyspace, { vault, unlock, rootKeyEntry })

@@ -25,6 +25,8 @@ const POLL_MS = 300
 const READ_MS = 2_000
 /** A leader that resigned lets the others stand first, because its reason may still apply. */
 const PAUSE_MS = 2_000
+/** etcd is briefly unavailable whenever it starts or elects a leader of its own, which deserves no warning. */
+const WARN_AFTER_MS = 5_000
 
 export interface ElectionOptions {
   nodeId: NodeId
@@ -66,6 +68,7 @@ class LeaseElection implements Election, Component {
   readonly #listeners = new Listeners()
   readonly #stopped = new AbortController()
   #term: LeasedTerm | undefined
+  #warnAtMs: number | undefined
   #running: Promise<void> | undefined
 
   constructor(needs: ElectionNeeds, keyspace: Keyspace, options: ElectionOptions) {
@@ -168,10 +171,17 @@ class LeaseElection implements Election, Component {
     this.#term = undefined
   }
 
+  #warnIfLasting(problem: string | undefined): void {
+    const nowMs = this.#needs.clock.nowMs()
+    this.#warnAtMs = problem === undefined ? undefined : (this.#warnAtMs ?? nowMs + WARN_AFTER_MS)
+    if (nowMs < (this.#warnAtMs ?? Infinity)) return
+    this.#warnAtMs = Infinity
+    this.#needs.log.warning('Cannot elect a leader', { reason: problem })
+  }
+
   #show(leader: Election['leader'], problem?: string): void {
+    this.#warnIfLasting(problem)
     if (leader?.nodeId === this.leader?.nodeId && leader?.term === this.leader?.term && problem === this.problem) return
-    if (problem !== undefined && this.problem === undefined)
-      this.#needs.log.warning('Cannot elect a leader', { reason: problem })
     this.leader = leader
     this.problem = problem
     this.#listeners.emit()

@@ -86,7 +86,8 @@ class SupervisedMember implements EtcdMember, Component {
       const problem = await this.#runOnce(signal).catch(messageOf)
       if (signal.aborted) return
       failures = clock.nowMs() - startedMs > STABLE_MS ? 1 : failures + 1
-      if (problem !== this.problem && !this.#options.isLeaving?.()) log.error('etcd is not running; will restart it', { reason: problem })
+      if (problem !== this.problem && !this.#options.isLeaving?.())
+        log.error('etcd is not running; will restart it', { reason: problem })
       this.problem = problem
       await delay(clock, backoffMs(RESTART, failures), signal).catch(() => {})
     }

@@ -1,10 +1,24 @@
 import type { Coordinators } from '../../../src/api/types.ts'
 import { startCluster } from './cluster.ts'
 import { getJson, type NodeApi, signIn } from './node-api.ts'
-import { type Cleanup, eventually, freePort, makeHome, type NodeProcess, p2p, p2pRunner, startNode, type StartOptions } from './node-process.ts'
+import {
+  type Cleanup,
+  eventually,
+  freePort,
+  makeHome,
+  type NodeProcess,
+  p2p,
+  p2pRunner,
+  startNode,
+  type StartOptions,
+} from './node-process.ts'
 
 /** Starts `c1` and the workers, each with a free peer port, and signs in. */
-export async function startForEtcd(t: Cleanup, workers: Record<string, Record<string, unknown>>, start: StartOptions = {}) {
+export async function startForEtcd(
+  t: Cleanup,
+  workers: Record<string, Record<string, unknown>>,
+  start: StartOptions = {},
+) {
   const home = makeHome(t)
   for (const config of Object.values(workers)) config.etcd_peer_port = await freePort()
   const config = { rate_limit_enabled: false, etcd_peer_port: await freePort() }
@@ -56,4 +70,3 @@ export async function startForEtcd(t: Cleanup, workers: Record<string, Record<st
     },
   }
 }
-

@@ -571,6 +571,9 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     // When the node responds again, its problem shows as recovered until the alert resolves.
     const back = { ...stubNode('worker-lisbon-1'), status: 'alive' }
     stub.push({ type: 'update', data: { attention: [], nodes: [back] }, cursor: 'c2' })
+    // A service whose first deployment failed is in the headline even without an alert, until it is removed.
+    await heading(page, 'ledger is down').waitFor()
+    await page.route('**/api/deployments', (route) => route.fulfill({ json: { deployments: [] } }))
     await heading(page, 'All systems operational').waitFor()
     await page.getByText('The disk on worker-oslo-2 will be full in about 7 weeks.').waitFor()
     await hour.getByText('recovered; resolves if').first().waitFor()

@@ -62,7 +62,6 @@ export function unreportedProblems(services: readonly ShownService[]): Problem[]
       return {
         ...facts,
         tone: 'bad',
-        state: status?.job ? undefined : 'down',
         hitServices: [],
         places: [],
         isGone: false,

@@ -175,13 +175,13 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
   'Run services:': [
     {
       name: 'deploy',
-      usage: '[options] <folder>',
-      summary: 'Deploy a service from a folder and follow the rollout',
+      usage: '[options] [folder]',
+      summary: 'Deploy a folder, an image or a Compose file',
       load: () => import('./commands/deploy.ts'),
     },
     {
       name: 'plan',
-      usage: '[options] <target>',
+      usage: '[options] [target]',
       summary: 'Preview the changes that a deploy would make',
       load: () => import('./commands/plan.ts'),
     },

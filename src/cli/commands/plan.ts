@@ -1,10 +1,12 @@
 import { resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
+import type { DeployPlan } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
+import { refuseContainerFlags } from '../deploy/check-options.ts'
 import { deployBody, OMITTED_OPTIONS_HELP, withDeployment, withLocations } from '../deploy/deploy-flags.ts'
 import { packAndUpload, withBundle } from '../deploy/pack-and-upload.ts'
 import { requestPlan } from '../deploy/request-plan.ts'
-import { isFolder, requireFolder } from '../deploy/service-folder.ts'
+import { isComposeFile, isFolder, requireFolder, targetOf } from '../deploy/service-folder.ts'
 import type { CliContext } from '../context.ts'
 import { type Act, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { changesAnything, planText } from '../output/plan-text.ts'
@@ -21,10 +23,10 @@ export function register(command: Command, act: Act): void {
 }
 
 const planCommand = (command: Command) =>
-  withDeployment(withOutput(withConnection(command.argument('<target>')))).addHelpText(
+  withDeployment(withOutput(withConnection(command.argument('[target]')))).addHelpText(
     'after',
     `${OMITTED_OPTIONS_HELP}
-The target is a folder or a deployed service. A folder's bundle is uploaded, but nothing is deployed.
+The target is a folder, a Compose file or a deployed service. Bundles and images are uploaded, but nothing is deployed.
 Exit codes: 0 no changes, 3 changes, 1 refused.
 
 Examples:
@@ -37,12 +39,23 @@ Examples:
  * `p2p plan DIR|SERVICE`: shows what a deploy would do.
  * @returns 0 for no changes, 3 for changes, 1 if the deploy would be refused
  */
-async function plan(cli: CliContext, target: string, flags: FlagsOf<typeof planCommand>): Promise<number> {
+async function plan(cli: CliContext, given: string | undefined, flags: FlagsOf<typeof planCommand>): Promise<number> {
+  const target = targetOf(given, flags)
   const body = await deployBody(cli, flags)
+  if (isComposeFile(cli, target)) {
+    const { planCompose } = await import('../deploy/compose/deploy-compose.ts')
+    const plans = await planCompose(cli, target, body, flags)
+    if (!plans) return INTERRUPTED
+    await show(cli, flags.output, plans, () =>
+      plans.map((each) => planText(each, styler(cli.output, cli.environment))).join(''),
+    )
+    return exitCodeOf(plans)
+  }
   const isPath = isFolder(cli, target)
   // Service names cannot contain these characters, so the user meant a folder.
   if (!isPath && /[./\\]/.test(target)) requireFolder(cli, target)
   if (!isPath && flags.name !== undefined) throw new CliError('P2P_CLI_USAGE', '--name requires a folder')
+  if (!isPath) refuseContainerFlags(flags, 'no folder or image is given')
   const session = await connect(cli, flags)
   const bundle = isPath ? await packAndUpload(cli, session, resolve(cli.workingDirectory, target), flags) : undefined
   if (isPath && !bundle) return INTERRUPTED
@@ -53,6 +66,10 @@ async function plan(cli: CliContext, target: string, flags: FlagsOf<typeof planC
   )
   const found = withLocations(cli, flags, answer)
   await show(cli, flags.output, found, () => planText(found, styler(cli.output, cli.environment)))
-  if (found.refusals.length > 0) return REFUSED
-  return changesAnything(found) ? CHANGES : 0
+  return exitCodeOf([found])
+}
+
+function exitCodeOf(plans: readonly DeployPlan[]): number {
+  if (plans.some(({ refusals }) => refusals.length > 0)) return REFUSED
+  return plans.some(changesAnything) ? CHANGES : 0
 }

@@ -26,6 +26,7 @@ export async function secretNames(session: Session, service: string, flags: Depl
 export async function checkOptions(session: Session, packed: PackedBundle, flags: PackFlags): Promise<void> {
   const { service, manifest } = packed.manifest
   const name = plain(service)
+  if (!manifest.container) refuseContainerFlags(flags, `${name} is not a container`)
   if (packed.runs === 'files') {
     const given = [
       ...flagSecrets(flags).map((secret) => `--secret ${secret}`),
@@ -43,8 +44,9 @@ export async function checkOptions(session: Session, packed: PackedBundle, flags
     }
   }
   if (packed.runs === 'detected' && flags.config !== undefined) {
+    const section = manifest.container ? 'container' : 'exec'
     throw usage(
-      `--config has no effect on ${name}, which has no "exec" in manifest.json. Set environment variables with --env NAME=value or --secret NAME=secret, or add "exec" with "env": { "NAME": "{config:NAME}" }`,
+      `--config has no effect on ${name}, which has no "${section}" in manifest.json. Set environment variables with --env NAME=value or --secret NAME=secret, or add "${section}" with "env": { "NAME": "{config:NAME}" }`,
     )
   }
   if (!flags.host) return
@@ -54,11 +56,22 @@ export async function checkOptions(session: Session, packed: PackedBundle, flags
       `--host cannot route to ${name}, because it is a job. Deploy it without --host, or as a service with --no-job`,
     )
   }
+  if (manifest.container && !manifest.ports) {
+    throw usage(
+      `--host cannot route to ${name}, because it has no port. Use --port with the port that the program listens on`,
+    )
+  }
   if (manifest.exec && !manifest.ports) {
     throw usage(
       `--host cannot route to ${name}, because it has no port. Add "ports": { "http": 0 }, "permissions": { "net": true } and "web": {} to manifest.json`,
     )
   }
+}
+
+/** @throws {CliError} P2P_CLI_USAGE if a flag is given that applies only to an image */
+export function refuseContainerFlags(flags: DeployFlags, reason: string): void {
+  const given = (['port', 'pull', 'platform'] as const).find((flag) => flags[flag] !== undefined)
+  if (given !== undefined) throw usage(`--${given} has no effect, because ${reason}. Remove it`)
 }
 
 function flagSecrets({ secret = [] }: DeployFlags): string[] {

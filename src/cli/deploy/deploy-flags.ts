@@ -42,6 +42,11 @@ export const withDeployment = optionSet((command) =>
       'permissions to grant: net,childProcess,subject,read=PATH,write=PATH or none',
       collect,
     )
+    .optionsGroup('Containers:')
+    .option('--image <name>', 'deploy this image instead of a folder; it is pulled if your engine lacks it')
+    .addOption(countOption('--port <number>', 'port that the program listens on in the container', 1, 65_535))
+    .option('--pull', 'pull the image or its base images, even if your engine has them')
+    .option('--platform <os/arch>', 'platform to build or pull for, such as linux/arm64 (default: that of the nodes)')
     .optionsGroup('Rollout:')
     .addOption(new Option('--strategy <kind>', 'rollout strategy').choices(['rolling', 'canary', 'all-at-once']))
     .addOption(countOption('--batch <nodes>', 'nodes to update at a time, 1 by default', 1, DEPLOYED_SERVICE.countMax))
@@ -84,6 +89,11 @@ export async function deployBody(cli: CliContext, flags: DeployFlags): Promise<D
   if (flags.every && flags.count !== undefined) throw usage('--count and --every cannot be used together')
   if (flags.name !== undefined && !isServiceName(flags.name)) {
     throw usage(`Invalid --name "${flags.name}": expected 1 to 63 letters, digits, "_" or "-", starting with a letter`)
+  }
+  if (flags.platform !== undefined && !/^linux\/\w+(\/\w+)?$/.test(flags.platform)) {
+    throw usage(
+      `Invalid --platform "${flags.platform}": expected one Linux platform, such as linux/amd64 or linux/arm64`,
+    )
   }
   const env = await variablesOf(cli, flags)
   const count = flags.every ? 'every' : flags.count

@@ -1,18 +1,19 @@
 import { withVersion } from '../../deploy/contract/deployment.ts'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { formatBytes } from '../../base/bytes.ts'
+import { CliError } from '../../base/errors.ts'
+import { isDiskFull } from '../../base/system-errors.ts'
 import type { DeployRequest } from '../../api/types.ts'
-import type { PackedBundle } from '../../deploy/index.ts'
+import type { ContainerOptions, PackedBundle } from '../../deploy/index.ts'
 import type { Manifest } from '../../service/index.ts'
 import type { CliContext } from '../context.ts'
-import { createLiveText } from '../output/live-text.ts'
-import { progressBar } from '../output/progress-bar.ts'
 import { plain } from '../output/style.ts'
 import type { Session } from '../session/connect.ts'
-import { uploadBundle } from '../session/upload-bundle.ts'
 import { checkOptions, type PackFlags, secretNames } from './check-options.ts'
+import type { ImageNeeds } from './image/deploy-image.ts'
+import { uploadWithProgress } from './upload-with-progress.ts'
 import { withoutListenAddress } from './variable-flags.ts'
 
 /** A bundle that has been uploaded to the coordinator. */
@@ -30,15 +31,15 @@ export function withBundle(
   { digest: artifact, manifest }: UploadedBundle,
   flags: PackFlags,
 ): DeployRequest {
-  const { exec, web, env, release, renamedFrom, uses, singleton } = manifest
-  const given = body.env && exec && web ? withoutListenAddress(cli, body.env, flags) : body.env
+  const { exec, container, web, env, release, renamedFrom, uses, singleton } = manifest
+  const given = body.env && (exec ?? container) && web ? withoutListenAddress(cli, body.env, flags) : body.env
   // A coordinator of an earlier release would ignore these parts of the manifest, but it rejects a request that has `env`.
   const needsSupport = singleton === true || (env ?? release ?? renamedFrom ?? uses) !== undefined
   return { ...body, artifact, ...((given ?? needsSupport) && { env: given ?? {} }) }
 }
 
 /**
- * Packs a service's folder and uploads it to the coordinator, resuming any interrupted upload.
+ * Packs a service's folder, or the image that `--image` names, and uploads it to the coordinator, resuming any interrupted upload.
  * @returns undefined if the user interrupted it
  * @throws {P2PError} if the folder cannot be packed, a flag does not apply or the bundle is rejected
  */
@@ -48,16 +49,25 @@ export async function packAndUpload(
   folder: string,
   flags: PackFlags,
 ): Promise<UploadedBundle | undefined> {
-  const { packBundle } = await import('../../deploy/index.ts')
+  const { packBundle, packImage } = await import('../../deploy/index.ts')
   return packThenUpload(cli, session, async (file, signal) => {
-    const packed = await packBundle(folder, file, {
+    const options = {
       signal,
       name: flags.name,
-      secretsOf: (service) => secretNames(session, service, flags),
-    })
+      secretsOf: (service: string) => secretNames(session, service, flags),
+      imageOf: imageProvider({ cli, session, flags, temporary: dirname(file), signal }),
+    }
+    const packed = await (flags.image === undefined
+      ? packBundle(folder, file, options)
+      : packImage(flags.image, file, options))
     await checkOptions(session, packed, flags)
     return packed
   })
+}
+
+/** Returns a function that builds or pulls an image. Its code is loaded only when a container is deployed. */
+export function imageProvider(needs: ImageNeeds): ContainerOptions['imageOf'] {
+  return async (...request) => (await import('./image/deploy-image.ts')).localImage(needs, ...request)
 }
 
 /**
@@ -76,7 +86,8 @@ export async function uploadRelease(
   return packThenUpload(cli, session, (file, signal) => packRelease(tarball, file, signal), isWanted)
 }
 
-async function packThenUpload(
+/** Packs a bundle into a temporary directory and uploads it. @returns undefined if cancelled or interrupted */
+export async function packThenUpload(
   cli: CliContext,
   session: Session,
   pack: (file: string, signal: AbortSignal) => Promise<PackedBundle>,
@@ -94,20 +105,14 @@ async function packThenUpload(
     cli.stderr.write(`Packed ${plain(withVersion(service, version))}: ${count}, ${formatBytes(sizeBytes)}\n`)
     cli.stderr.write(notesOn(packed))
     if (isWanted && !(await isWanted(version))) return undefined
-    const view = uploadView(cli, sizeBytes)
-    const wasSent = await uploadBundle(session, {
-      file,
-      digest,
-      sizeBytes,
-      signal,
-      pause: cli.pause,
-      wallMs: () => cli.wallMs(),
-      onProgress: view.progress,
-      onLost: view.lost,
-    })
+    const wasSent = await uploadWithProgress(cli, session, { file, digest, sizeBytes, signal })
     if (!wasSent) cli.stderr.write('The coordinator already has this bundle\n')
     return { digest, service, version, manifest: manifest.manifest }
   } catch (error) {
+    if (isDiskFull(error)) {
+      const message = `The disk containing ${tmpdir()} is full; nothing was deployed. Free up space, or set TMPDIR to a directory on another disk`
+      throw new CliError('P2P_CLI_TOOL_FAILED', message, {}, { cause: error })
+    }
     if (!signal.aborted) throw error
     cli.stderr.write('Interrupted; nothing was deployed. Run the same command to resume the upload\n')
     return undefined
@@ -136,35 +141,4 @@ function notesOn({ leftOut = [], native = [], notes = [], manifest }: PackedBund
         `${plain(name)} has native code for ${platforms.join(', ')} only. Use --label to place the service on matching machines${permission}\n`,
     ),
   ].join('')
-}
-
-const BAR_WIDTH = 24
-
-/** Shows upload progress as a bar on a terminal, or otherwise as one line per 25 %. */
-function uploadView(
-  cli: CliContext,
-  sizeBytes: number,
-): { progress: (sentBytes: number) => void; lost: (why: string) => void } {
-  const textOf = (sent: number): string =>
-    `${Math.floor((100 * sent) / sizeBytes)} %, ${formatBytes(sent)} of ${formatBytes(sizeBytes)}`
-  if (cli.stderr.isTTY && cli.environment.TERM !== 'dumb') {
-    const live = createLiveText(cli.stderr)
-    let line = ''
-    return {
-      progress(sent) {
-        line = `Uploading  ${progressBar(sent / sizeBytes, BAR_WIDTH)}  ${textOf(sent)}\n`
-        live.draw(line)
-      },
-      lost: (why) => live.draw(`${line}${plain(why)}; retrying\n`),
-    }
-  }
-  let quarter = 0
-  return {
-    progress(sent) {
-      const reached = Math.floor((4 * sent) / sizeBytes)
-      if (reached > quarter) cli.stderr.write(`Uploading: ${textOf(sent)}\n`)
-      quarter = Math.max(quarter, reached)
-    },
-    lost: (why) => void cli.stderr.write(`${plain(why)}; retrying\n`),
-  }
 }

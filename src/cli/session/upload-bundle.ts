@@ -15,11 +15,15 @@ const PART_MS_LONG = 5_000
 
 const FAILURES_MAX = 5
 const RETRY_MS = 2_000
+/** The coordinator decompresses the whole layer before it responds to the last part. */
+const VERIFY_LAYER_MS_MAX = 15 * 60_000
 
 export interface BundleUpload {
   file: string
   digest: string
   sizeBytes: number
+  /** Marks the file as an image layer. */
+  diffId?: string
   /** Aborts the upload. Parts already sent are kept, so a later upload can resume. */
   signal: AbortSignal
   pause: (durationMs: number, signal: AbortSignal) => Promise<void>
@@ -36,15 +40,15 @@ export interface BundleUpload {
  */
 export async function uploadBundle(session: Session, upload: BundleUpload): Promise<boolean> {
   const begun = await begin(session, upload)
-  if (begun.artifact) return false
+  if (begun.artifact ?? begun.layer) return false
   await using file = await open(upload.file, 'r')
   await sendFrom(session, file, upload, begun)
   return true
 }
 
 /** Starts an upload. If an upload of this bundle has already begun, returns its offset instead; this works even after a coordinator restart. */
-function begin(session: Session, { digest, sizeBytes, signal }: BundleUpload): Promise<Upload> {
-  const body = { digest, size_bytes: sizeBytes }
+function begin(session: Session, { digest, sizeBytes, diffId, signal }: BundleUpload): Promise<Upload> {
+  const body = { digest, size_bytes: sizeBytes, ...(diffId && { diff_id: diffId }) }
   return session.call('POST /api/artifacts', { body, signal })
 }
 
@@ -58,7 +62,7 @@ async function sendFrom(session: Session, file: FileHandle, upload: BundleUpload
     try {
       status ??= await begin(session, upload)
       upload.onProgress(status.offset)
-      if (status.artifact) return
+      if (status.artifact ?? status.layer) return
       const startedMs = wallMs()
       status = await sendPart(session, file, upload, { offset: status.offset, partBytes })
       failures = 0
@@ -79,7 +83,7 @@ async function sendFrom(session: Session, file: FileHandle, upload: BundleUpload
 async function sendPart(
   session: Session,
   file: FileHandle,
-  { digest, signal }: BundleUpload,
+  { digest, sizeBytes, diffId, signal }: BundleUpload,
   { offset, partBytes }: { offset: number; partBytes: number },
 ): Promise<Upload> {
   const { buffer, bytesRead } = await file.read({ buffer: Buffer.alloc(partBytes), position: offset })
@@ -87,6 +91,7 @@ async function sendPart(
     params: { digest },
     query: { offset: String(offset) },
     bytes: buffer.subarray(0, bytesRead),
+    ...(diffId && offset + bytesRead === sizeBytes && { timeoutMs: VERIFY_LAYER_MS_MAX }),
     signal,
   })
 }

@@ -1,10 +1,6 @@
-import { createHash } from 'node:crypto'
 import { existsSync, readFileSync } from 'node:fs'
-import { open, readFile, realpath, rm } from 'node:fs/promises'
+import { readFile, realpath } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
-import { Readable } from 'node:stream'
-import { pipeline } from 'node:stream/promises'
-import { createGzip } from 'node:zlib'
 import { valid } from 'semver'
 import { messageOf } from '../../base/errors.ts'
 import { findJsonMistake, parseJsonText } from '../../base/json-text.ts'
@@ -17,32 +13,25 @@ import {
   type Manifest,
   manifestNotes,
   parseManifest,
+  programOf,
 } from '../../service/index.ts'
-import { type ArtifactDigest, UNVERSIONED } from '../contract/deployment.ts'
+import { UNVERSIONED } from '../contract/deployment.ts'
+import { type ContainerOptions, packContainer, withAssumedPort } from '../image/pack-container.ts'
 import { bundleError } from './bundle-error.ts'
-import { BUNDLE_LIMITS } from './bundle-limits.ts'
-import {
-  BUNDLE_FORMAT,
-  type BundleFile,
-  type BundleManifest,
-  type BundleMethod,
-  decodeBundleManifest,
-  encodeBundleManifest,
-} from './bundle-manifest.ts'
+import type { BundleMethod } from './bundle-manifest.ts'
 import { checkInstalled, checkLocked } from './check-packages.ts'
 import { type Detection, detectionNotes, detectService } from './detect/detect-service.ts'
 import { needsRouter, ROUTER_ARGUMENT } from './detect/php-site.ts'
 import type { KnownProgram } from './detect/project.ts'
 import { dependenciesOf, readPackageJson, SDK_PACKAGE } from './installed-packages.ts'
-import { BUNDLE_MANIFEST_NAME } from './exclusions.ts'
-import { type NativePackage, nativePackages } from './native-code.ts'
-import { changed, type PackedFile } from './packed-file.ts'
+import { nativePackages } from './native-code.ts'
 import { protectPrivateFiles } from './private-files.ts'
-import { checkRatio } from './read-bundle.ts'
 import { type Selection, selectFiles } from './service-folder.ts'
 import { addShared, usedPackages } from './source-imports.ts'
-import { TAR_BLOCK_BYTES, tarHeader } from './tar-header.ts'
 import { versionInSource } from './version-in-source.ts'
+import { type PackedBundle, packFiles } from './write-bundle.ts'
+
+export type { PackedBundle }
 
 export interface PackOptions {
   /** Service name to use instead of the folder's own. */
@@ -54,26 +43,10 @@ export interface PackOptions {
    * environment variable.
    */
   secretsOf?: (service: string) => Promise<readonly string[]>
+  /** Provides the image of a container. Without it, a container cannot be packed. */
+  imageOf?: ContainerOptions['imageOf']
   signal?: AbortSignal
 }
-
-export interface PackedBundle {
-  digest: ArtifactDigest
-  sizeBytes: number
-  manifest: BundleManifest
-  /** Excluded files and folders that the service might need. */
-  leftOut?: readonly string[]
-  /** Packages that do not run on every machine. */
-  native?: readonly NativePackage[]
-  /** Set to `files` for a static site without code, and to `detected` for a program whose start command was auto-detected. Otherwise undefined. */
-  runs?: 'files' | 'detected' | undefined
-  /** Sentences that describe what was detected, and any warnings. */
-  notes?: readonly string[]
-}
-
-/** Offset of the operating system byte in a gzip header; 255 means "unknown" (RFC 1952 section 2.3.1). */
-const GZIP_SYSTEM_OFFSET = 9
-const GZIP_SYSTEM_UNKNOWN = 255
 
 /**
  * Packs a service's folder into a bundle. The output is reproducible: it contains no timestamps, owners or creation order. {@link selectFiles}
@@ -88,6 +61,14 @@ export async function packBundle(folder: string, output: string, options: PackOp
   const { manifest, detection, hasOwnManifest } = await readService(resolve(folder), options.name)
   const program = detection.kind === 'program' ? detection.program : undefined
   const notes = detectionNotes(folder, manifest.name as string, detection)
+  if (manifest.container)
+    return packDescribedContainer(
+      real,
+      manifest,
+      output,
+      { ...options, isDetected: detection.kind === 'dockerfile' },
+      notes,
+    )
   if (program) notes.push(...(await addSecretVariables(manifest, options)))
   if (manifest.exec && needsRouter(manifest.exec)) {
     manifest.exec = { ...manifest.exec, args: [...manifest.exec.args, ROUTER_ARGUMENT] }
@@ -118,30 +99,28 @@ export async function packBundle(folder: string, output: string, options: PackOp
 }
 
 /**
- * Writes files into a bundle.
- * @param files sorted by path in code unit order
+ * Packs an image that has no folder, as if it had been built from a Dockerfile without a manifest.
  * @throws {DeployError} the same errors as {@link packBundle}
  */
-export async function packFiles(
-  files: readonly PackedFile[],
-  about: Omit<BundleManifest, 'format' | 'files'>,
+export async function packImage(image: string, output: string, options: PackOptions): Promise<PackedBundle> {
+  const name = options.name ?? nearServiceName(image.replace(/@.*/, '').replace(/^.*\//, '').replace(/:.*/, ''))
+  if (name === undefined) throw invalid('no-name', image, 'cannot be turned into a service name. Use --name.')
+  const manifest = { name, version: UNVERSIONED, kind: 'container', container: { image }, permissions: { net: true } }
+  return packDescribedContainer('', manifest as Manifest, output, { ...options, isDetected: true }, [])
+}
+
+async function packDescribedContainer(
+  folder: string,
+  manifest: Manifest,
   output: string,
-  signal: AbortSignal | undefined,
+  options: PackOptions & { isDetected: boolean },
+  notes: string[],
 ): Promise<PackedBundle> {
-  const listed: BundleFile[] = []
-  for (const file of files) {
-    signal?.throwIfAborted()
-    listed.push({
-      path: file.path,
-      sizeBytes: file.sizeBytes,
-      sha256: await hashOf(file),
-      isExecutable: file.isExecutable,
-    })
-  }
-  const head = encodeBundleManifest({ format: BUNDLE_FORMAT, ...about, files: listed })
-  const checked = await checkedHead(head)
-  const written = await writeBundle(output, checked, tar(head, files, listed), signal)
-  return { ...written, manifest: checked }
+  const { imageOf, isDetected } = options
+  if (!imageOf) throw invalid('container', basename(folder), 'is a container, which only p2p deploy can pack.')
+  if (isDetected) notes.push(...(await addSecretVariables(manifest, options)))
+  const packed = await packContainer(folder, manifest, output, { ...options, imageOf })
+  return { ...packed, runs: isDetected ? 'detected' : undefined, notes: [...notes, ...(packed.notes ?? [])] }
 }
 
 /** Reads the service's manifest and fills in the name, version and kind, plus the start command if it has to be detected. */
@@ -155,6 +134,10 @@ async function readService(
   const detection = await detectService(folder, raw)
   if (detection.kind === 'site') raw['web'] = { files: '.' }
   if (detection.kind === 'program') Object.assign(raw, programManifest(detection.program, raw))
+  if (detection.kind === 'dockerfile') Object.assign(raw, { container: {}, permissions: { net: true }, ...raw })
+  if (raw['container'] === false) delete raw['container']
+  const isContainer = raw['container'] !== undefined
+  if (isContainer) raw['version'] ??= UNVERSIONED
   const isDetected = detection.kind !== 'described'
   const main = isDetected ? undefined : MAIN_FILES.find((name) => existsSync(join(folder, name)))
   const named = raw['version'] ?? packageJson['version'] ?? versionOf(folder, main)
@@ -165,11 +148,11 @@ async function readService(
     throw invalid('version', place, sentence)
   }
   const name = raw['name'] ?? (isDetected ? nameOfFolder(folder) : basename(folder))
-  const kind = raw['kind'] ?? (raw['exec'] === undefined ? 'process' : 'exec')
+  const kind = raw['kind'] ?? (raw['exec'] !== undefined ? 'exec' : isContainer ? 'container' : 'process')
   const renamed = newName !== undefined && newName !== name && { name: newName, renamedFrom: name }
   const manifest = { ...raw, name, version, kind, ...renamed } as Manifest
   try {
-    parseManifest(manifest)
+    parseManifest(isContainer ? withAssumedPort(manifest) : manifest)
   } catch (error) {
     throw invalid('service-manifest', 'manifest.json', `is invalid: ${messageOf(error)}.`, error)
   }
@@ -180,7 +163,7 @@ async function readService(
 function programManifest({ exec, files }: KnownProgram, raw: Record<string, unknown>): Record<string, unknown> {
   const { ports = { http: 0 }, permissions = { net: true }, web } = raw
   const port = Object.keys(ports as object)[0]
-  return { exec, ports, permissions, ...(files && { files }), ...raw, web: { port, ...(web as object) } }
+  return { exec: { ...exec }, ports, permissions, ...(files && { files }), ...raw, web: { port, ...(web as object) } }
 }
 
 /**
@@ -190,9 +173,10 @@ function programManifest({ exec, files }: KnownProgram, raw: Record<string, unkn
 async function addSecretVariables(manifest: Manifest, { secretsOf }: PackOptions): Promise<string[]> {
   const all = new Set([...(manifest.secrets ?? []), ...((await secretsOf?.(manifest.name as string)) ?? [])])
   const names = [...all].filter((name) => /^[A-Za-z_]\w*$/.test(name)).sort()
-  if (!manifest.exec || names.length === 0) return []
+  const program = programOf(manifest)
+  if (!program || names.length === 0) return []
   const variables = Object.fromEntries(names.map((name) => [name, `{secret:${name}}`]))
-  manifest.exec = { ...manifest.exec, env: { ...manifest.exec.env, ...variables } }
+  program.env = { ...program.env, ...variables }
   for (const name of names) delete manifest.env?.[name]
   return [`Environment variables from secrets: ${names.join(', ')}`]
 }
@@ -279,97 +263,6 @@ async function serviceFiles(folder: string, manifest: Manifest): Promise<Selecti
   addShared(folder, selection.files)
   selection.leftOut.delete('node_modules')
   return selection
-}
-
-async function hashOf(file: PackedFile): Promise<string> {
-  const hash = createHash('sha256')
-  for await (const part of file.content()) hash.update(part)
-  return hash.digest('hex')
-}
-
-/**
- * Runs the same validation on the manifest as a reader of the bundle does. This happens before anything is written, so that a packed bundle is
- * always accepted.
- */
-async function checkedHead(head: Uint8Array): Promise<BundleManifest> {
-  if (head.byteLength > BUNDLE_LIMITS.manifestBytesMax) {
-    throw bundleError(
-      'P2P_BUNDLE_TOO_LARGE',
-      'manifest-too-large',
-      undefined,
-      `has too many files or methods to list in ${BUNDLE_LIMITS.manifestBytesMax} bytes. Exclude some files with "files" in manifest.json.`,
-    )
-  }
-  return await decodeBundleManifest(head)
-}
-
-async function* tar(
-  head: Uint8Array,
-  files: readonly PackedFile[],
-  listed: readonly BundleFile[],
-): AsyncGenerator<Uint8Array, void, undefined> {
-  yield tarHeader(BUNDLE_MANIFEST_NAME, head.byteLength, false)
-  yield head
-  yield padding(head.byteLength)
-  for (const [index, file] of files.entries()) {
-    yield tarHeader(file.path, file.sizeBytes, file.isExecutable)
-    const hash = createHash('sha256')
-    for await (const part of file.content()) {
-      hash.update(part)
-      yield part
-    }
-    if (hash.digest('hex') !== listed[index]?.sha256) throw changed(file.path)
-    yield padding(file.sizeBytes)
-  }
-  yield new Uint8Array(2 * TAR_BLOCK_BYTES)
-}
-
-function padding(sizeBytes: number): Uint8Array {
-  return new Uint8Array(-sizeBytes & (TAR_BLOCK_BYTES - 1))
-}
-
-async function writeBundle(
-  output: string,
-  manifest: BundleManifest,
-  content: AsyncIterable<Uint8Array>,
-  signal: AbortSignal | undefined,
-): Promise<{ digest: ArtifactDigest; sizeBytes: number }> {
-  const handle = await open(output, 'wx', 0o600)
-  const hash = createHash('sha256')
-  let sizeBytes = 0
-  const measure = async function* (source: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void, undefined> {
-    for await (const chunk of source) {
-      const at = GZIP_SYSTEM_OFFSET - sizeBytes
-      if (at >= 0 && at < chunk.byteLength) chunk[at] = GZIP_SYSTEM_UNKNOWN
-      sizeBytes += chunk.byteLength
-      checkSize(sizeBytes)
-      hash.update(chunk)
-      yield chunk
-    }
-  }
-  try {
-    await pipeline(Readable.from(content), createGzip(), measure, handle.createWriteStream(), { signal })
-    checkRatio(manifest, sizeBytes)
-  } catch (error) {
-    await handle.close()
-    await rm(output, { force: true })
-    throw error
-  }
-  return { digest: hash.digest('hex'), sizeBytes }
-}
-
-function checkSize(sizeBytes: number): void {
-  if (sizeBytes <= BUNDLE_LIMITS.bundleBytesMax) return
-  throw tooLarge('bundle-too-large', `is larger than ${BUNDLE_LIMITS.bundleBytesMax} bytes.`)
-}
-
-function tooLarge(reason: string, sentence: string): Error {
-  return bundleError(
-    'P2P_BUNDLE_TOO_LARGE',
-    reason,
-    undefined,
-    `${sentence} Exclude unneeded files with "files" in manifest.json.`,
-  )
 }
 
 function invalid(reason: string, entry: string | undefined, sentence: string, cause?: unknown): Error {

@@ -7,7 +7,7 @@ import { DeployError, messageOf } from '../../base/errors.ts'
 import { bundleError } from '../bundle/bundle-error.ts'
 import { BUNDLE_LIMITS } from '../bundle/bundle-limits.ts'
 import { checkNames } from '../bundle/entry-name.ts'
-import { type PackedBundle, packFiles } from '../bundle/pack-bundle.ts'
+import { type PackedBundle, packFiles } from '../bundle/write-bundle.ts'
 import { generated, type PackedFile } from '../bundle/packed-file.ts'
 import { PACKAGE_NAME } from './upgrade.ts'
 

@@ -22,7 +22,10 @@ import { procfileOf } from './procfile.ts'
 import { type Found, has, isRunnable, type KnownProgram, names, text } from './project.ts'
 
 /** The result of detection. `described` means that the manifest or main file defines how the folder runs. */
-export type Detection = { kind: 'described' | 'site' } | { kind: 'program'; program: KnownProgram }
+export type Detection =
+  { kind: 'described' | 'site' } | { kind: 'dockerfile'; name: string } | { kind: 'program'; program: KnownProgram }
+
+export const DOCKERFILES = ['Dockerfile', 'Containerfile'] as const
 
 /**
  * Decides how to run a folder. Server code is never published as static files unless the manifest requests it.
@@ -33,10 +36,13 @@ export type Detection = { kind: 'described' | 'site' } | { kind: 'program'; prog
 export async function detectService(folder: string, raw: Record<string, unknown>): Promise<Detection> {
   const page = has(folder, SITE_PAGE) ? text(folder, SITE_PAGE) : undefined
   const script = has(folder, 'main.js') ? text(folder, 'main.js') : undefined
+  const { kind, exec, web, container } = raw
+  if (container !== undefined && container !== false) return { kind: 'described' }
+  const isDescribed = kind !== undefined || exec !== undefined || (web as Manifest['web'])?.files !== undefined
+  const dockerfile = container === false || isDescribed ? undefined : DOCKERFILES.find((name) => has(folder, name))
+  if (dockerfile !== undefined && !hasServiceCode(folder, script)) return { kind: 'dockerfile', name: dockerfile }
   if (page !== undefined && isPlainSite(raw, names(folder, '.'), page, script)) return detectWithPage(folder, raw, page)
-  const { kind, exec, web } = raw
-  if (kind !== undefined || exec !== undefined || (web as Manifest['web'])?.files !== undefined)
-    return { kind: 'described' }
+  if (isDescribed) return { kind: 'described' }
   const main = MAIN_FILES.find((name) => has(folder, name))
   if (main !== undefined) {
     const isForBrowsers = main === 'main.js' && isBrowserScript(script ?? '')
@@ -49,6 +55,12 @@ export async function detectService(folder: string, raw: Record<string, unknown>
   if (archive) return programOf(folder, archive)
   if (Object.keys(raw).length > 0) return { kind: 'described' }
   throw refused('no-service', basename(folder), unrecognised(folder))
+}
+
+/** Whether the folder has a main.ts, or a main.js that exports a service. Either takes precedence over a Dockerfile. */
+function hasServiceCode(folder: string, script: string | undefined): boolean {
+  if (has(folder, 'main.ts')) return true
+  return script !== undefined && (script.includes(SDK_PACKAGE) || /\bexport\s+(default\b|class Run\b)/.test(script))
 }
 
 /** Whether main.js or main.ts starts its own server instead of exporting a service. */
@@ -117,6 +129,11 @@ function unrecognised(folder: string): string {
 
 /** Returns sentences that explain the decision to the user, without final full stops. */
 export function detectionNotes(folder: string, name: string, detection: Detection): string[] {
+  if (detection.kind === 'dockerfile') {
+    return [
+      `${name} is a container, because it has a ${detection.name} (override with "container": false in manifest.json)`,
+    ]
+  }
   if (detection.kind === 'site') {
     const built = builtSite(folder)
     return [

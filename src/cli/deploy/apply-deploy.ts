@@ -1,0 +1,62 @@
+import type { DeployRequest, Host } from '../../api/types.ts'
+import type { CliContext } from '../context.ts'
+import type { FlagsOf, withChange } from '../options.ts'
+import { plain } from '../output/style.ts'
+import type { Session } from '../session/connect.ts'
+import { PREPARATION_MS_MAX } from '../session/deployment-path.ts'
+import { followJobRun } from '../session/follow/report-job-run.ts'
+import { reportRollout } from '../session/follow/report-rollout.ts'
+import { hostAdvice } from '../session/host-advice.ts'
+import { loginBody } from './host-login.ts'
+
+type Login = Parameters<typeof loginBody>[0]
+export type ApplyFlags = FlagsOf<typeof withChange> & { host?: string[]; login?: Login; manifestLogin?: Login }
+
+/** Sends a deploy request, follows its rollout, and then routes the hosts. @returns the exit code */
+export async function applyDeploy(
+  cli: CliContext,
+  session: Session,
+  service: string,
+  body: DeployRequest,
+  flags: ApplyFlags,
+): Promise<number> {
+  const rollout = await session.call('PUT /api/deployments/{service}', {
+    params: { service },
+    timeoutMs: PREPARATION_MS_MAX,
+    body,
+  })
+  const exitCode = await reportRollout(cli, session, rollout, flags)
+  if (exitCode !== 0) return exitCode
+  // A job has no instances to wait for, so its rollout succeeds as soon as it is created.
+  if (rollout.state === 'succeeded') return reportOnce(cli, session, service, flags)
+  return setHosts(cli, session, service, flags)
+}
+
+/** Waits for a one-off job to finish, so that build scripts can depend on the result. @returns the exit code */
+async function reportOnce(cli: CliContext, session: Session, service: string, flags: ApplyFlags): Promise<number> {
+  const status = await session.call('GET /api/deployments/{service}', { params: { service } })
+  if (status.deployment.job?.kind !== 'once') return 0
+  if (!flags.detach) return (await followJobRun(cli, session, status, flags)).exitCode
+  cli.stderr.write(`Check the result with "p2p jobs". A deploy with --after ${plain(service)} waits for this job\n`)
+  return 0
+}
+
+/** Routes the `--host` names to the service. @returns the exit code */
+export async function setHosts(
+  cli: CliContext,
+  session: Session,
+  service: string,
+  { host: names = [], login, manifestLogin }: ApplyFlags,
+): Promise<number> {
+  if (names.length === 0) return 0
+  const { hosts } = await session.call('GET /api/hosts')
+  const set: Host[] = []
+  for (const name of names) {
+    // Apply the manifest's sign-in requirement only to new hosts, so that a deploy does not overwrite a setting that a user has changed.
+    const isNew = !hosts.some((present) => present.host === name.toLowerCase())
+    const body = { host: name, service, ...loginBody(login ?? (isNew ? manifestLogin : undefined)) }
+    set.push(await session.call('PUT /api/hosts', { body }))
+  }
+  cli.stderr.write(await hostAdvice(session, set))
+  return 0
+}

@@ -1,0 +1,151 @@
+import { mkdtemp } from 'node:fs/promises'
+import { join } from 'node:path'
+import { formatBytes } from '../../../base/bytes.ts'
+import { CliError, codeOf } from '../../../base/errors.ts'
+import { ENGINE_LABEL } from '../../../base/member.ts'
+import type { StoredLayer } from '../../../deploy/contract/artifact-uploads.ts'
+import type { ContainerOptions, LocalImage } from '../../../deploy/index.ts'
+import type { CliContext } from '../../context.ts'
+import { relativeTime } from '../../output/relative-time.ts'
+import { plain } from '../../output/style.ts'
+import type { Session } from '../../session/connect.ts'
+import { currentDeployment, type PackFlags } from '../check-options.ts'
+import { uploadWithProgress } from '../upload-with-progress.ts'
+import { EngineCommand, toolFailed } from './engine-command.ts'
+import { obtainImage, withoutVariant } from './obtain-image.ts'
+import { gzippedLayer, type SavedImage } from './saved-image.ts'
+
+/** Maximum number of layers in one query, which keeps its URL short. */
+const LAYERS_PER_QUERY = 32
+
+export interface ImageNeeds {
+  cli: CliContext
+  session: Session
+  flags: PackFlags
+  /** A directory that is removed after the deploy. */
+  temporary: string
+  signal: AbortSignal
+}
+
+/** Builds or pulls a service's image for the platform of the nodes that will run it. */
+export async function localImage(
+  needs: ImageNeeds,
+  ...[container, service, folder]: Parameters<ContainerOptions['imageOf']>
+): Promise<LocalImage> {
+  const { cli, session, flags, signal } = needs
+  const current = await currentDeployment(session, service)
+  const platform = await platformOf(needs, service, current?.placement.labels ?? {})
+  const engine = await EngineCommand.find(cli, signal)
+  const directory = await mkdtemp(join(needs.temporary, 'image-'))
+  const image = await obtainImage(cli, engine, {
+    container,
+    service,
+    folder,
+    platform,
+    pull: flags.pull === true,
+    directory,
+  })
+  const stored =
+    current &&
+    (await session.call('GET /api/artifacts/{digest}', { params: { digest: current.artifact } }).catch(() => undefined))
+  const keptPort = container.ports ? undefined : stored?.artifact?.container?.port
+  if (flags.port === undefined && keptPort !== undefined) cli.stderr.write(`Keeping --port ${keptPort}\n`)
+  return {
+    config: image.config,
+    port: flags.port ?? keptPort,
+    isJob: flags.once === true || flags.cron !== undefined || (flags.job && current?.job !== undefined),
+    upload: () => uploadLayers(needs, image, container.image ?? service),
+  }
+}
+
+/** @throws {CliError} P2P_DEPLOY_REFUSED if no node can run the image; P2P_CLI_USAGE if the nodes differ */
+async function platformOf(
+  { session, flags }: ImageNeeds,
+  service: string,
+  { [ENGINE_LABEL]: present, ...kept }: Readonly<Record<string, string>>,
+): Promise<string> {
+  const { nodes } = await session.call('GET /cluster/nodes')
+  const required = flags.label ?? Object.entries(kept).map((pair) => pair.join('='))
+  const withEngine = nodes.filter(({ metadata, status }) => ENGINE_LABEL in metadata.labels && status !== 'left')
+  const suitable = withEngine.filter(({ metadata, role, node_id: node }) => {
+    const labels = Object.entries({ ...metadata.labels, role, node }).map((pair) => pair.join('='))
+    return required.every((label) => labels.includes(label))
+  })
+  // If the labels match no node, the plan explains that.
+  const found = [
+    ...new Set(
+      (suitable.length > 0 ? suitable : withEngine).map(({ metadata }) => metadata.labels[ENGINE_LABEL] as string),
+    ),
+  ]
+  if (flags.platform !== undefined && (flags.force || found.includes(withoutVariant(flags.platform))))
+    return flags.platform
+  if (found.length === 0) {
+    const message = `Cannot place ${service}: no node has a container engine. Install and start Docker or Podman on a node, set container_engine in its configuration, and restart the node`
+    throw new CliError('P2P_DEPLOY_REFUSED', message)
+  }
+  const platforms = plain(found.sort().join(', '))
+  if (flags.platform !== undefined) {
+    const message = `Cannot place ${service}: no eligible node has an engine for ${flags.platform}. Choose one of these platforms: ${platforms}`
+    throw new CliError('P2P_DEPLOY_REFUSED', message)
+  }
+  const platform = found.length === 1 ? found[0] : found.find((each) => each === present)
+  if (platform !== undefined) return platform
+  throw new CliError('P2P_CLI_USAGE', `The nodes have different platforms (${platforms}). Choose one with --platform`)
+}
+
+async function uploadLayers(
+  { cli, session, signal }: ImageNeeds,
+  { facts, layerFiles }: SavedImage,
+  name: string,
+): Promise<StoredLayer[]> {
+  const known = await storedLayers(session, facts.diffIds)
+  const sent: number[] = []
+  const layers: StoredLayer[] = []
+  for (const [index, diffId] of facts.diffIds.entries()) {
+    let layer = known.get(diffId)
+    if (!layer) {
+      const saved = layerFiles[index]
+      if (saved === undefined) {
+        throw toolFailed(
+          `The engine exported ${name} without its layer ${index + 1}. Deploy with --pull to download it again`,
+        )
+      }
+      const { file, digest, sizeBytes } = await gzippedLayer(saved, signal)
+      await uploadWithProgress(
+        cli,
+        session,
+        { file, digest, sizeBytes, diffId, signal },
+        `Uploading layer ${index + 1} of ${layerFiles.length}`,
+      )
+      layer = { diffId, digest, sizeBytes }
+      known.set(diffId, layer)
+      sent.push(sizeBytes)
+    }
+    layers.push(layer)
+  }
+  // Reproducible builds set the time to zero.
+  const builtMs = Date.parse(facts.created ?? '')
+  const built = builtMs > 0 ? `, built ${relativeTime(builtMs, cli.wallMs())}` : ''
+  const count = `${layers.length} ${layers.length === 1 ? 'layer' : 'layers'}`
+  const bytes = formatBytes(sent.reduce((sum, each) => sum + each, 0))
+  cli.stderr.write(`${name}${built}, ${facts.platform}: ${count}, ${sent.length} new, ${bytes} sent\n`)
+  return layers
+}
+
+/** Returns the layers that the coordinator has, by diff ID. */
+async function storedLayers(session: Session, diffIds: readonly string[]): Promise<Map<string, StoredLayer>> {
+  const known = new Map<string, StoredLayer>()
+  for (let at = 0; at < diffIds.length; at += LAYERS_PER_QUERY) {
+    const query = { diff_ids: diffIds.slice(at, at + LAYERS_PER_QUERY).join() }
+    const { layers } = await session.call('GET /api/layers', { query }).catch(async (error: unknown) => {
+      if (codeOf(error) !== 'P2P_HTTP_NOT_FOUND') throw error
+      const { nodes } = await session.call('GET /cluster/nodes')
+      const name = nodes.find(({ role, status }) => role === 'coordinator' && status === 'alive')?.node_id
+      const message = `Coordinator ${name} runs an earlier release, which does not support containers. Run p2p upgrade first`
+      throw new CliError('P2P_DEPLOY_REFUSED', message)
+    })
+    for (const { diff_id: diffId, digest, size_bytes: sizeBytes } of layers)
+      known.set(diffId, { diffId, digest, sizeBytes })
+  }
+  return known
+}

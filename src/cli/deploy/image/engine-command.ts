@@ -1,0 +1,102 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import type { Readable } from 'node:stream'
+import { text } from 'node:stream/consumers'
+import { CliError } from '../../../base/errors.ts'
+import { systemCode } from '../../../base/system-errors.ts'
+import type { CliContext } from '../../context.ts'
+import { plain } from '../../output/style.ts'
+
+/** How much of the end of a command's error output is kept for messages. */
+const ERROR_CHARACTERS_MAX = 2_000
+
+export interface RunOptions {
+  /** Whether the user sees the command's output as it runs. */
+  isShown?: boolean
+  env?: Readonly<Record<string, string>>
+  /** Consumes the standard output. */
+  read?: (output: Readable) => Promise<void>
+}
+
+export interface RunResult {
+  isOk: boolean
+  output: string
+  /** The end of the error output. */
+  errors: string
+  /** The same on one line, or the exit status if there is none. */
+  reason: string
+}
+
+/** The user's `docker` or `podman` command, with its contexts, logins and build cache. */
+export class EngineCommand {
+  readonly name: string
+  /** Also true for a `docker` command that only starts Podman. */
+  isPodman = false
+  readonly #cli: CliContext
+  readonly #signal: AbortSignal
+
+  private constructor(cli: CliContext, name: string, signal: AbortSignal) {
+    this.#cli = cli
+    this.name = name
+    this.#signal = signal
+  }
+
+  /** @throws {CliError} P2P_CLI_TOOL_FAILED if neither command is installed */
+  static async find(cli: CliContext, signal: AbortSignal): Promise<EngineCommand> {
+    for (const name of ['docker', 'podman']) {
+      const command = new EngineCommand(cli, name, signal)
+      try {
+        command.isPodman = /podman/i.test((await command.run(['--version'])).output)
+        return command
+      } catch (error) {
+        if (systemCode(error) !== 'ENOENT') throw error
+      }
+    }
+    throw toolFailed(
+      'Neither docker nor podman is installed on this machine, which builds and pulls the images. Install one of them. To deploy a folder without its Dockerfile, set "container": false in manifest.json',
+    )
+  }
+
+  /** @throws {CliError} P2P_CLI_TOOL_FAILED if the engine does not respond */
+  async requireEngine(): Promise<void> {
+    const { isOk, reason } = await this.run(['version'])
+    if (isOk) return
+    throw toolFailed(
+      `Cannot reach the container engine of this machine: ${reason}. Start it, and check that "${this.name} version" works`,
+    )
+  }
+
+  /** @throws if the command cannot be started; the error of `read`; an AbortError */
+  async run(args: readonly string[], { isShown = false, env, read }: RunOptions = {}): Promise<RunResult> {
+    const { stderr, environment, workingDirectory: cwd } = this.#cli
+    const child = spawn(this.name, args, {
+      cwd,
+      env: { ...environment, ...env },
+      stdio: ['ignore', 'pipe', 'pipe'],
+      signal: this.#signal,
+    })
+    let errors = ''
+    child.stderr.setEncoding('utf8').on('data', (part: string) => {
+      errors = (errors + part).slice(-ERROR_CHARACTERS_MAX)
+      if (isShown) stderr.write(part)
+    })
+    if (isShown) child.stdout.on('data', (part: Buffer) => stderr.write(part))
+    const reading = read ? read(child.stdout).then(() => '') : isShown ? Promise.resolve('') : text(child.stdout)
+    try {
+      const [[code, signal], output] = await Promise.all([once(child, 'close'), reading])
+      const reason = plain(
+        errors
+          .trim()
+          .replaceAll(/\s*\n\s*/g, '; ')
+          .replace(/\.$/, ''),
+      )
+      return { isOk: code === 0, output, errors, reason: reason || `it exited with ${code ?? signal}` }
+    } finally {
+      if (child.pid !== undefined) child.kill()
+    }
+  }
+}
+
+export function toolFailed(message: string): CliError {
+  return new CliError('P2P_CLI_TOOL_FAILED', message)
+}

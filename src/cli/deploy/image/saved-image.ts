@@ -1,0 +1,98 @@
+import { createHash } from 'node:crypto'
+import { createReadStream, createWriteStream } from 'node:fs'
+import { readFile, stat } from 'node:fs/promises'
+import { join, posix } from 'node:path'
+import type { Readable } from 'node:stream'
+import { buffer } from 'node:stream/consumers'
+import { pipeline } from 'node:stream/promises'
+import { createGzip, createZstdDecompress } from 'node:zlib'
+import { extract } from 'tar-stream'
+import { z } from 'zod'
+import { type ImageConfig, parseImageConfig } from '../../../deploy/index.ts'
+
+/** `manifest.json`, which Docker also writes next to the OCI layout that it has used since version 25. */
+const MANIFEST = z.array(z.object({ Config: z.string(), Layers: z.array(z.string()).nullish() }))
+const GZIP_MAGIC = '1f8b'
+const ZSTD_MAGIC = '28b52ffd'
+/** Compresses about twice as fast as the default level, at the cost of a few percent in size. */
+const GZIP_LEVEL = 3
+
+export interface SavedImage {
+  config: string
+  facts: ImageConfig
+  /** The file of each layer, base layer first; undefined for a layer that the engine did not export. */
+  layerFiles: (string | undefined)[]
+}
+
+/** The output of `docker save`, spooled to a directory because `manifest.json` comes last. */
+export class SavedArchive {
+  readonly #directory: string
+  /** Spooled files by entry name. Entry names never become paths. */
+  readonly #files = new Map<string, string>()
+  /** An archive stores a repeated layer as a link. */
+  readonly #links = new Map<string, string>()
+
+  constructor(directory: string) {
+    this.#directory = directory
+  }
+
+  async spool(archive: Readable): Promise<void> {
+    const entries = extract()
+    const spoolEntries = async (): Promise<void> => {
+      for await (const entry of entries) {
+        const { type, linkname } = entry.header
+        const name = posix.normalize(entry.header.name)
+        if (linkname) this.#links.set(name, posix.join(type === 'symlink' ? posix.dirname(name) : '.', linkname))
+        if (type !== 'file') {
+          entry.resume()
+          continue
+        }
+        const file = join(this.#directory, String(this.#files.size))
+        this.#files.set(name, file)
+        await pipeline(entry, createWriteStream(file, { mode: 0o600 }))
+      }
+    }
+    // A failure to spool also fails the pipeline, with a less useful error.
+    const ends = await Promise.allSettled([spoolEntries(), pipeline(archive, entries)])
+    for (const end of ends) if (end.status === 'rejected') throw end.reason
+  }
+
+  /** Lists the images in the archive. @throws {Error} if the archive is malformed */
+  async images(): Promise<SavedImage[]> {
+    const images: SavedImage[] = []
+    for (const { Config, Layers } of MANIFEST.parse(JSON.parse(await this.#text('manifest.json')))) {
+      const config = await this.#text(Config)
+      const facts = parseImageConfig(config)
+      images.push({ config, facts, layerFiles: facts.diffIds.map((_, index) => this.#file(Layers?.[index] ?? '')) })
+    }
+    return images
+  }
+
+  #file(entry: string): string | undefined {
+    const name = posix.normalize(entry)
+    return this.#files.get(this.#links.get(name) ?? name)
+  }
+
+  async #text(entry: string): Promise<string> {
+    const file = this.#file(entry)
+    if (file === undefined) throw new Error(`${entry} is missing`)
+    return readFile(file, 'utf8')
+  }
+}
+
+/** Returns a layer as a gzip file. Docker's containerd image store exports layers as the registry sent them: gzip or zstd. */
+export async function gzippedLayer(
+  saved: string,
+  signal: AbortSignal,
+): Promise<{ file: string; digest: string; sizeBytes: number }> {
+  const magic = (await buffer(createReadStream(saved, { end: 3 }))).toString('hex')
+  const file = magic.startsWith(GZIP_MAGIC) ? saved : `${saved}.gz`
+  if (file !== saved) {
+    const decoders = magic === ZSTD_MAGIC ? [createZstdDecompress()] : []
+    const gzip = createGzip({ level: GZIP_LEVEL, chunkSize: 256 * 1_024 })
+    await pipeline([createReadStream(saved), ...decoders, gzip, createWriteStream(file, { mode: 0o600 })], { signal })
+  }
+  const hash = createHash('sha256')
+  for await (const chunk of createReadStream(file, { signal })) hash.update(chunk as Buffer)
+  return { file, digest: hash.digest('hex'), sizeBytes: (await stat(file)).size }
+}

@@ -1,0 +1,51 @@
+import { formatBytes } from '../../base/bytes.ts'
+import type { CliContext } from '../context.ts'
+import { createLiveText } from '../output/live-text.ts'
+import { progressBar } from '../output/progress-bar.ts'
+import { plain } from '../output/style.ts'
+import type { Session } from '../session/connect.ts'
+import { type BundleUpload, uploadBundle } from '../session/upload-bundle.ts'
+
+/** Uploads a bundle or a layer and shows the progress. @returns false if the coordinator already had it */
+export function uploadWithProgress(
+  cli: CliContext,
+  session: Session,
+  upload: Pick<BundleUpload, 'file' | 'digest' | 'sizeBytes' | 'diffId' | 'signal'>,
+  title = 'Uploading',
+): Promise<boolean> {
+  const view = uploadView(cli, upload.sizeBytes, title)
+  const wallMs = (): number => cli.wallMs()
+  return uploadBundle(session, { ...upload, pause: cli.pause, wallMs, onProgress: view.progress, onLost: view.lost })
+}
+
+const BAR_WIDTH = 24
+
+/** Shows upload progress as a bar on a terminal, or otherwise as one line per 25 %. */
+function uploadView(
+  cli: CliContext,
+  sizeBytes: number,
+  title: string,
+): { progress: (sentBytes: number) => void; lost: (why: string) => void } {
+  const textOf = (sent: number): string =>
+    `${Math.floor((100 * sent) / sizeBytes)} %, ${formatBytes(sent)} of ${formatBytes(sizeBytes)}`
+  if (cli.stderr.isTTY && cli.environment.TERM !== 'dumb') {
+    const live = createLiveText(cli.stderr)
+    let line = ''
+    return {
+      progress(sent) {
+        line = `${title}  ${progressBar(sent / sizeBytes, BAR_WIDTH)}  ${textOf(sent)}\n`
+        live.draw(line)
+      },
+      lost: (why) => live.draw(`${line}${plain(why)}; retrying\n`),
+    }
+  }
+  let quarter = 0
+  return {
+    progress(sent) {
+      const reached = Math.floor((4 * sent) / sizeBytes)
+      if (reached > quarter) cli.stderr.write(`${title}: ${textOf(sent)}\n`)
+      quarter = Math.max(quarter, reached)
+    },
+    lost: (why) => void cli.stderr.write(`${plain(why)}; retrying\n`),
+  }
+}

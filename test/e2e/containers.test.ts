@@ -1,6 +1,6 @@
-import { busyboxImage, NO_ENGINE, startEngine, type TestEngine } from './support/engine.ts'
+import { busyboxImage, ENGINE_TEMPORARY, NO_ENGINE, startEngine, type TestEngine } from './support/engine.ts'
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
+import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { chmodSync, existsSync, mkdirSync, readdirSync, symlinkSync } from 'node:fs'
 import { createServer } from 'node:net'
@@ -111,6 +111,10 @@ describe('containers', { skip: NO_ENGINE }, () => {
       node.host.deploy(node.specOf({ ...fresh, platform: 'linux/riscv64' }, stopFirst)),
       /--platform/,
     )
+    const large = await busyboxImage({}, [{ name: 'large', content: Buffer.alloc(20_000_000) }])
+    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'tmpfs', ENGINE_TEMPORARY])
+    t.after(() => execFileSync('umount', ['-l', ENGINE_TEMPORARY]))
+    await assert.rejects(node.host.deploy(node.specOf(large, stopFirst)), /no space left.*Free up disk space/s)
     const allowed = temporaryDirectory(t)
     symlinkSync('/etc', join(allowed, 'link'))
     const mounting = (source: string, read: string) =>
@@ -275,6 +279,13 @@ describe('containers', { skip: NO_ENGINE }, () => {
     test('a singleton is killed when the lease of a frozen node runs out', async (t) => {
       ;(await startParent(t, join(root, 'frozen'), '5000')).kill('SIGSTOP')
       await eventuallyGone()
+    })
+
+    test('the script for the service manager stops the containers', async (t) => {
+      const state = join(root, 'managed')
+      ;(await startParent(t, state)).kill('SIGSTOP')
+      execFileSync('sh', [join(state, 'stop')])
+      assert.equal(containers(), '')
     })
 
     test('a starting node removes the containers of its installation, and no others', async (t) => {

@@ -57,6 +57,9 @@ SuccessExitStatus=130
 RestartPreventExitStatus=2 78
 # The node stops its services itself.
 KillMode=mixed
+# Containers are outside this cgroup. The node leaves a script that stops them if it dies.
+RuntimeDirectory=%N
+ExecStopPost=-/bin/sh -c '[ ! -e %t/%N/stop-containers ] || exec timeout -s KILL 30 sh %t/%N/stop-containers'
 TimeoutStopSec=${Math.ceil(stopTimeoutMs / 1_000)}
 
 # Service limits use child cgroups. A service that exceeds its memory limit must not stop the node.

@@ -1,3 +1,4 @@
+import { join } from 'node:path'
 import { ENGINE_LABEL } from '../../base/member.ts'
 import type { NodeConfig } from '../../config/index.ts'
 import { installationId } from '../../deploy/index.ts'
@@ -17,7 +18,12 @@ export async function startEngine(
   const { containerEngineSocket: socketPath, stateDirectory } = config
   if (socketPath === undefined) return undefined
   const installation = await installationId({ files, random }, installationFileOf(stateDirectory))
-  return stack.start(new ContainerEngine({ clock, random, log }, { socketPath, stateDirectory, installation }))
+  // The systemd unit runs this file after the node has exited.
+  const runtime = process.env['RUNTIME_DIRECTORY']?.split(':')[0]
+  const stopFile = runtime ? join(runtime, 'stop-containers') : undefined
+  return stack.start(
+    new ContainerEngine({ clock, random, log }, { socketPath, stateDirectory, installation, stopFile }),
+  )
 }
 
 /** Returns the labels of this node's record. The engine's label does not depend on the engine running, so an outage moves no service. */

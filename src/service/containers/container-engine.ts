@@ -1,4 +1,5 @@
 import { realpathSync } from 'node:fs'
+import { rm, writeFile } from 'node:fs/promises'
 import { toHex } from '../../base/bytes.ts'
 import type { Component } from '../../base/component.ts'
 import { messageOf, RpcError } from '../../base/errors.ts'
@@ -7,7 +8,7 @@ import type { Random } from '../../base/random.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import { ExecFiles } from '../processes/exec-files.ts'
-import { type Guarded, guardContainers, STOP_LABEL } from './container-guard.ts'
+import { type Guarded, guardContainers, STOP_LABEL, stopScript } from './container-guard.ts'
 import { EngineClient, ignoring } from './engine-client.ts'
 import { EngineImages } from './engine-images.ts'
 
@@ -26,6 +27,8 @@ export interface ContainerEngineOptions {
   stateDirectory: string
   /** Marks this node's containers, volumes, networks and images. Nothing else in the engine is touched. */
   installation: string
+  /** Where to keep a script that stops the containers, for a service manager that kills the guard together with the node. */
+  stopFile?: string | undefined
 }
 
 /** An engine network, as seen from a container. */
@@ -49,6 +52,7 @@ export class ContainerEngine implements Component {
   readonly labels: Readonly<Record<string, string>>
   readonly #needs: ContainerEngineNeeds
   readonly #installation: string
+  readonly #stopFile: string | undefined
   /** Names of the containers that may exist, each with its network. */
   readonly #containers = new Map<string, string | undefined>()
   readonly #networkChanges = new SerialQueue()
@@ -57,9 +61,13 @@ export class ContainerEngine implements Component {
   #unguard: (() => void) | undefined
   #isClosing = false
 
-  constructor(needs: ContainerEngineNeeds, { socketPath, stateDirectory, installation }: ContainerEngineOptions) {
+  constructor(
+    needs: ContainerEngineNeeds,
+    { socketPath, stateDirectory, installation, stopFile }: ContainerEngineOptions,
+  ) {
     this.#needs = { ...needs, log: needs.log.child('Containers') }
     this.#installation = installation
+    this.#stopFile = stopFile
     this.stateDirectory = realpathSync(stateDirectory)
     this.client = new EngineClient(needs.clock, socketPath)
     this.images = new EngineImages(needs.clock, this.client, installation)
@@ -91,7 +99,9 @@ export class ContainerEngine implements Component {
   async stop(): Promise<void> {
     this.beginClosing()
     await this.#swept?.catch(() => {})
-    if (this.#containers.size === 0) this.#unguard?.()
+    if (this.#containers.size > 0) return
+    this.#unguard?.()
+    if (this.#stopFile !== undefined) await rm(this.#stopFile, { force: true })
   }
 
   /** Resolves once no container of an earlier process is left. @throws {EngineError} */
@@ -210,5 +220,9 @@ export class ContainerEngine implements Component {
     const { Volumes } = await this.#list<{ Volumes: { Name: string }[] | null }>('/volumes')
     await Promise.allSettled((Volumes ?? []).map(({ Name }) => this.client.call('DELETE', `/volumes/${Name}`)))
     await ExecFiles.sweep(this.#filesKey)
+    if (this.#stopFile === undefined) return
+    await writeFile(this.#stopFile, stopScript(await this.guarded(INSTALLATION_LABEL, this.#installation)), {
+      mode: 0o600,
+    })
   }
 }

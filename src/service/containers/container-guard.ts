@@ -77,3 +77,9 @@ export function guardContainers(
     guard.off('exit', onLost).kill('SIGKILL')
   }
 }
+
+/** Returns a shell script that stops the containers immediately. */
+export function stopScript({ socketPath, prefix, label }: Guarded): string {
+  const words = [process.execPath, '-e', SCRIPT, socketPath, prefix, label, '0']
+  return `exec ${words.map((word) => `'${word.replaceAll("'", `'\\''`)}'`).join(' ')}\n`
+}

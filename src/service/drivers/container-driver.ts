@@ -171,7 +171,7 @@ class ContainerRun implements ServiceRun, RunContainer {
     this.#output?.close()
     const container = this.#container
     // No replacement may start until the engine confirms that this container is gone. If the node stops first, its guard takes over.
-    if (container) await this.#persist(() => container.remove()).then(this.#unguard, () => {})
+    if (container) await this.#persist(() => this.#remove(container)).then(this.#unguard, () => {})
     this.#events.ended(end)
   }
 
@@ -212,6 +212,19 @@ class ContainerRun implements ServiceRun, RunContainer {
       waited.abort(),
     )
     return state ? this.#exitOf(state) : { cause: 'killed', reason: 'the container was removed from the engine' }
+  }
+
+  /** A container that has exited is harmless, so it does not hold up the instance if the engine cannot remove it. */
+  async #remove(container: Container): Promise<void> {
+    try {
+      await container.remove()
+    } catch (error) {
+      if ((await container.inspect().catch(ignoring(404)))?.State.Running) throw error
+      this.#needs.log.warning('Failed to remove a stopped container', {
+        container: container.name,
+        reason: messageOf(error),
+      })
+    }
   }
 
   async #attach(container: Container): Promise<void> {

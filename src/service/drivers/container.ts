@@ -207,11 +207,9 @@ export class Container {
   /** Kills the container if it is running. Idempotent. @throws {EngineError} */
   async remove(): Promise<void> {
     this.#addresses.resolve([])
+    await this.#files?.remove().catch(() => {})
     await this.#engine.remove(this.name)
-    await Promise.allSettled([
-      ...this.#volumes.map((volume) => this.#engine.client.call('DELETE', `/volumes/${volume}`)),
-      this.#files?.remove(),
-    ])
+    await Promise.allSettled(this.#volumes.map((volume) => this.#engine.client.call('DELETE', `/volumes/${volume}`)))
   }
 
   #command(oneOff: OneOff | undefined): object {

@@ -1,5 +1,6 @@
 import { connect, type LookupFunction, type Socket } from 'node:net'
 import type { Writable } from 'node:stream'
+import { ignoreWriteErrors } from '../processes/ignore-write-errors.ts'
 import { readsInto } from './reads-into.ts'
 
 /** A program may listen on only one of the loopback addresses, so the second address is tried if the first refuses the connection. */
@@ -33,16 +34,4 @@ export function connectLocally(port: number, output?: Writable): Promise<Socket>
       resolve(socket)
     })
   })
-}
-
-/**
- * When a program rejects an upload, it sends its response and closes the connection. The next write then fails. That error must be ignored, or
- * it would destroy the socket before the response has been read.
- */
-function ignoreWriteErrors(socket: Socket): void {
-  /* oxlint-disable no-underscore-dangle -- the names are Node's */
-  const [write, writev] = [socket._write.bind(socket), socket._writev?.bind(socket)]
-  socket._write = (chunk, encoding, done) => write(chunk, encoding, () => done())
-  socket._writev = (chunks, done) => writev?.(chunks, () => done())
-  /* oxlint-enable no-underscore-dangle */
 }

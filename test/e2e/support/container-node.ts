@@ -20,7 +20,7 @@ export async function startContainerNode(t: Cleanup, socketPath: string, state: 
   const installation = state.replace(/.*\//, '').toLowerCase()
   const engine = new ContainerEngine(
     { clock, random, log: silentLogger },
-    { socketPath, stateDirectory: state, installation },
+    { socketPath, stateDirectory: state, installation, stopFile: `${state}/stop` },
   )
   await engine.start()
   const node = await startServices(t, { 'app/site/index.html': 'mounted' }, { state, engine, ...(uses && { uses }) })

@@ -36,6 +36,9 @@ if (!NO_ENGINE && process.env[MARK] === undefined) {
   process.execve?.('/usr/bin/unshare', args, { ...process.env, [MARK]: '1' })
 }
 
+/** Where the engine unpacks images. It is on the disk, but visible only in this mount namespace. */
+export const ENGINE_TEMPORARY = '/run/engine-temporary'
+
 export interface TestEngine {
   socketPath: string
   client: EngineClient
@@ -55,6 +58,8 @@ export async function startEngine(kind = process.env['P2P_TEST_ENGINE'] ?? 'dock
   const directory = prepareMachine()
   const socketPath = '/run/test-engine/engine.sock'
   mkdirSync('/run/test-engine')
+  for (const path of [ENGINE_TEMPORARY, `${directory}/temporary`]) mkdirSync(path)
+  execFileSync('mount', ['--bind', `${directory}/temporary`, ENGINE_TEMPORARY])
   const host = `unix://${socketPath}`
   const [command, ...args] =
     kind === 'podman'
@@ -89,7 +94,10 @@ export async function startEngine(kind = process.env['P2P_TEST_ENGINE'] ?? 'dock
   const start = async (): Promise<void> => {
     const log = openSync(logFile, 'a')
     const PATH = '/usr/bin:/usr/sbin:/run/bin'
-    daemon = spawn(command, args, { stdio: ['ignore', log, log], env: { PATH, HOME: directory, TMPDIR: directory } })
+    daemon = spawn(command, args, {
+      stdio: ['ignore', log, log],
+      env: { PATH, HOME: directory, TMPDIR: ENGINE_TEMPORARY, DOCKER_TMPDIR: ENGINE_TEMPORARY },
+    })
     daemon.unref()
     while (
       !(await client.call('HEAD', '/_ping').then(

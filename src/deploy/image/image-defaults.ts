@@ -9,11 +9,13 @@ import type { ImageConfig } from './bundle-image.ts'
 const CHECK_MS_DEFAULT = 30_000
 const RETRIES_DEFAULT = 3
 
-export interface PortChoice {
+export interface ImageChoices {
   /** The value of `--port`. */
   port?: number | undefined
   /** Whether a manifest without `ports` gets the image's port. */
   wantsPort: boolean
+  /** A job would never pass the health check of a server that shares its image. */
+  isJob: boolean
 }
 
 /**
@@ -24,7 +26,7 @@ export interface PortChoice {
 export function withImageDefaults(
   written: Manifest,
   image: ImageConfig,
-  choice: PortChoice,
+  choice: ImageChoices,
 ): { manifest: Manifest; notes: string[] } {
   const notes: string[] = []
   const manifest = { ...written, container: { ...written.container } }
@@ -63,7 +65,7 @@ export function withImageDefaults(
     container.volumes = { ...container.volumes, [path]: volumeName(path, Object.values(container.volumes ?? {})) }
     notes.push(`${path} is kept in the service's data directory, because the image declares it as a VOLUME`)
   }
-  if (!manifest.health && image.Healthcheck) {
+  if (!manifest.health && !choice.isJob && image.Healthcheck) {
     const check = healthFields(image.Healthcheck)
     if (check.health) notes.push('Using the HEALTHCHECK of the image')
     Object.assign(manifest, check, written.startTimeoutMs && { startTimeoutMs: written.startTimeoutMs })

@@ -45,9 +45,9 @@ export async function packContainer(
   const texts = Object.entries(options.texts ?? {}).map(([path, text]) => generated(path, utf8(text)))
   const selection = await mountedFiles(folder, container, texts)
   const local = await options.imageOf(container, service, folder)
-  const { config, port } = local
-  const wantsPort = options.isDetected === true && !local.isJob && written.permissions?.net === true
-  const { manifest, notes } = withImageDefaults(written, parseImageConfig(config), { port, wantsPort })
+  const { config, port, isJob } = local
+  const wantsPort = options.isDetected === true && !isJob && written.permissions?.net === true
+  const { manifest, notes } = withImageDefaults(written, parseImageConfig(config), { port, wantsPort, isJob })
   // Build arguments may be confidential, and the paths differ from one machine to the next.
   delete manifest.container?.build
   checked(manifest)

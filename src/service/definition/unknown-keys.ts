@@ -24,6 +24,7 @@ const REPLACEMENTS: readonly [keys: string, fix: string][] = [
   ['releasecommand predeploy predeploycommand migrate', '"release": "COMMAND"'],
   ['workdir workingdir', '"exec": { "cwd": … }'],
   ['host hosts hostname domain domains routes', 'p2p deploy --host NAME'],
+  ['image dockerfile', '"container": { "image": … } or { "build": … }'],
   ['expose', '"ports": { "http": 0 }'],
   ['label labels placement constraints nodeselector', 'p2p deploy --label NAME=VALUE'],
   ['strategy updateconfig', 'p2p deploy --strategy KIND'],

@@ -28,16 +28,22 @@ export interface ProjectService {
 
 /**
  * Translates a Compose project. Services come after those that they depend on.
- * @returns the services, and the places of keys that have no effect
+ * @returns the services, and a sentence about each difference from Compose
  * @throws {CliError} P2P_CLI_USAGE naming everything that is not supported
  */
 export function projectServices(
   file: string,
   source: Pick<ProjectContext, 'project' | 'folder' | 'environment'>,
-): { services: ProjectService[]; inert: string[] } {
+): { services: ProjectService[]; notes: string[] } {
   const problems: string[] = []
   const refuse: ProjectContext['refuse'] = (place, problem) => void problems.push(`${place}: ${problem}`)
-  const context = { ...source, refuse, owners: new Map<string, string>() }
+  const notes: string[] = []
+  const context = {
+    ...source,
+    refuse,
+    note: (sentence: string) => void notes.push(sentence),
+    owners: new Map<string, string>(),
+  }
   const all = Object.entries(source.project.services)
   const networks = new Set(all.flatMap(([, service]) => Object.keys(service.networks)))
   if (all.length === 0) refuse('services', 'there are none; check the active profiles')
@@ -46,11 +52,13 @@ export function projectServices(
   if (problems.length > 0) throw refusal(file, problems)
   const inert = all.flatMap(([key, service]) => [
     ...INERT_KEYS.filter((name) => service[name] !== undefined).map((name) => `${key}.${name}`),
+    // Compose sets `restart` itself for each link.
     ...Object.entries(service.depends_on).flatMap(([other, { restart }]) =>
       restart && !service.links ? `${key}.depends_on.${other}.restart` : [],
     ),
   ])
-  return { services, inert }
+  if (inert.length > 0) notes.push(`These keys have no effect: ${inert.join(', ')}`)
+  return { services, notes }
 }
 
 /** Compose has already rejected cycles. */

@@ -15,6 +15,8 @@ export interface ProjectContext {
   environment: Readonly<Record<string, string | undefined>>
   /** Records a reason why the file cannot be deployed. */
   refuse: (place: string, problem: string) => void
+  /** Records a difference from Compose that the user should know about. */
+  note: (sentence: string) => void
   /** The Compose service that uses each volume or published port. */
   owners: Map<string, string>
 }
@@ -63,7 +65,9 @@ export class ComposeStorage {
       return
     }
     const facts = statSync(source, { throwIfNoEntry: false })
-    if (isReadOnly || (facts && !facts.isDirectory())) this.mounts[target] = path
+    const isFile = facts?.isDirectory() === false
+    if (isFile && !isReadOnly) this.#context.note(`./${path} is mounted read-only in ${this.#service}`)
+    if (isReadOnly || isFile) this.mounts[target] = path
     else if (!facts || readdirSync(source).length === 0) this.#keep(target, path, `folder ./${path}`)
     else
       this.#refuse(

@@ -97,8 +97,8 @@ async function readProject(cli: CliContext, file: string, flags: Flags) {
   const found = await readComposeFile(cli, file)
   const project = { ...found, name: flags.name ?? found.name }
   const folder = dirname(resolve(cli.workingDirectory, file))
-  const { services, inert } = projectServices(file, { project, folder, environment: cli.environment })
-  if (inert.length > 0) cli.stderr.write(`These keys have no effect: ${plain(inert.join(', '))}\n`)
+  const { services, notes } = projectServices(file, { project, folder, environment: cli.environment })
+  for (const note of notes) cli.stderr.write(`${plain(note)}\n`)
   const other = services.find(
     ({ platform = flags.platform }) => flags.platform !== undefined && platform !== flags.platform,
   )

@@ -1,0 +1,108 @@
+import assert from 'node:assert/strict'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { parseComposeProject } from '../../../src/cli/deploy/compose/compose-file.ts'
+import { projectServices } from '../../../src/cli/deploy/compose/compose-services.ts'
+import { folderWith } from '../deploy/image/support.ts'
+
+/** Translates the output of `docker compose config --format json`. */
+function translated(folder: string, services: Record<string, object>, rest = {}) {
+  const all = Object.entries(services).map(([key, service]) => [
+    key,
+    { image: 'a', networks: { default: null }, ...service },
+  ])
+  const json = JSON.stringify({ name: 'shop', services: Object.fromEntries(all), ...rest })
+  return projectServices('compose.yaml', {
+    project: parseComposeProject(json, 'compose.yaml'),
+    folder,
+    environment: {},
+  })
+}
+
+test('orders services by their dependencies and keeps variables out of the manifest', (t) => {
+  const { services, notes } = translated(folderWith(t, {}), {
+    web: {
+      environment: { PASSWORD: 'open$$sesame', UNSET: null },
+      depends_on: { db: { condition: 'service_healthy' }, migrate: { condition: 'service_completed_successfully' } },
+      ports: [{ target: 80, published: '8080' }],
+      links: ['db:database'],
+      labels: { a: 'b' },
+      'x-note': 1,
+    },
+    migrate: { entrypoint: ['sh', '-c'], command: ['cat $${file}'] },
+    db: { healthcheck: { test: ['CMD', 'ping'], interval: '1m30s', timeout: '500ms' }, mem_limit: '536870912' },
+  })
+  const [db, migrate, web] = services
+  assert.deepEqual(
+    services.map(({ name }) => name),
+    ['shop-db', 'shop-migrate', 'shop-web'],
+  )
+  assert.deepEqual(web?.secrets, { env: '{"PASSWORD":"open$sesame"}' })
+  assert.doesNotMatch(JSON.stringify(web.manifest), /sesame/)
+  assert.partialDeepStrictEqual(web.manifest, { ports: { tcp80: 8080 }, container: { ports: { tcp80: '80/tcp' } } })
+  assert.deepEqual(web.request.depends_on[0], { service: 'shop-db', healthy: true })
+  assert.equal(migrate?.request.job?.kind, 'once')
+  assert.partialDeepStrictEqual(migrate.manifest.container, { command: 'sh', args: ['-c', 'cat ${brace}file}'] })
+  assert.partialDeepStrictEqual(db?.manifest, {
+    health: { command: 'ping', intervalMs: 90_000, timeoutMs: 500 },
+    limits: { memoryMb: 512 },
+    container: { network: { name: 'shop', aliases: ['db', 'database'] } },
+  })
+  assert.deepEqual(notes, ['These keys have no effect: web.labels'])
+})
+
+test('turns volumes, files and secrets into volumes, mounts and grants', (t) => {
+  const folder = folderWith(t, { 'app.conf': 'a', 'www/index.html': 'b', password: 'c' })
+  const bind = (source: string, target: string, isReadOnly = false) => ({
+    type: 'bind',
+    source,
+    target,
+    read_only: isReadOnly,
+  })
+  const volumes = [
+    { type: 'volume', source: 'data', target: '/a' },
+    bind(join(folder, 'data'), '/b'),
+    bind(join(folder, 'app.conf'), '/c'),
+    bind(join(folder, 'www'), '/d', true),
+    bind('/srv/prices', '/e', true),
+  ]
+  const secrets = { password: { file: join(folder, 'password') } }
+  const { services, notes } = translated(folder, { web: { volumes, secrets: [{ source: 'password' }] } }, { secrets })
+  const { container, permissions } = services[0]?.manifest ?? {}
+  assert.equal(container?.volumes?.['/a'], 'data')
+  assert.match(container.volumes['/b'] ?? '', /^data-/)
+  assert.deepEqual(container.mounts, { '/c': 'app.conf', '/d': 'www', '/e': '/srv/prices' })
+  assert.deepEqual(permissions?.read, ['/srv/prices'])
+  assert.deepEqual(
+    [container.files, services[0]?.secrets],
+    [{ password: '{secret:file-password}' }, { 'file-password': 'c' }],
+  )
+  assert.deepEqual(notes, ['./app.conf is mounted read-only in web'])
+})
+
+test('does not publish an exposed port on a public address', (t) => {
+  const web = { ports: [{ host_ip: '0.0.0.0', target: 80, published: '80' }], expose: ['9000'] }
+  assert.deepEqual(translated(folderWith(t, {}), { web }).services[0]?.manifest.ports, { tcp80: 80 })
+})
+
+test('refuses everything that it cannot honour, by name', (t) => {
+  const folder = folderWith(t, { 'www/index.html': '' })
+  const shared = { volumes: [{ type: 'volume', source: 'data', target: '/a' }] }
+  const published = { ports: [{ target: 80, published: '80' }] }
+  const refused: [Record<string, object>, RegExp, object?][] = [
+    [
+      { a: { privileged: true }, b: { build: { context: folder, ssh: [] } } },
+      /services\.a\.privileged.*services\.b\.build\.ssh/,
+    ],
+    [{ a: {} }, /volumes\.data\.external/, { volumes: { data: { external: true } } }],
+    [{ a: shared, b: shared }, /volume data is also used by a/],
+    [{ a: published, b: published }, /port 80 is also published by a/],
+    [{ a: { ...published, deploy: { replicas: 2 } } }, /replicas cannot share/],
+    [{ a: {}, b: { networks: { back: null } } }, /several networks/],
+    [{ a: { volumes: [{ type: 'bind', source: '/var/run/docker.sock', target: '/s' }] } }, /engine's socket/],
+    [{ a: { volumes: [{ type: 'bind', source: join(folder, 'www'), target: '/w' }] } }, /www contains files/],
+    [{ a: { volumes: [{ type: 'tmpfs', target: '/t' }] } }, /services\.a\.volumes\.0\.type/],
+    [{ a: { stop_signal: 'SIGSTOP' } }, /services\.a: .*stopSignal/],
+  ]
+  for (const [services, reason, rest] of refused) assert.throws(() => translated(folder, services, rest), reason)
+})

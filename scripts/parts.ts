@@ -181,10 +181,10 @@ export const PARTS: readonly Part[] = [
     name: 'container engines',
     usedBy: 'containers',
     isThere: () => existsSync(join(ENGINES, 'usr/sbin/dockerd')) && canMakeNamespaces(),
-    debianPackages: ['iproute2', 'nftables', 'procps'],
+    debianPackages: ['iproute2', 'nftables', 'procps', 'libdevmapper1.02.1', 'libatomic1', 'libsqlite3-0'],
     // Installing them would start the engines on their default sockets.
     unpackedPackages: [
-      'docker.io containerd runc tini busybox-static libseccomp2 libdevmapper1.02.1',
+      'docker.io containerd runc tini busybox-static libseccomp2',
       'podman conmon netavark aardvark-dns golang-github-containers-common libgpgme11 libassuan0 libsubid4 libglib2.0-0',
       'iptables libip4tc2 libip6tc2 libnfnetlink0 libnetfilter-conntrack3',
     ].flatMap((line) => line.split(' ')),

@@ -28,7 +28,7 @@ import type { Action, Actions, Ask } from './actions.ts'
 import { addCoordinators } from './add.ts'
 import type { Addition } from './add-checks.ts'
 import { replicateBundle } from './bundle-mirror.ts'
-import { type Group, requireLeadership } from './group.ts'
+import { type Group, requireLeadership, waitUntil } from './group.ts'
 import { Leadership } from './leadership.ts'
 import { MemberActions } from './member-actions.ts'
 import { finishRemoval, removeCoordinators } from './remove.ts'
@@ -42,6 +42,7 @@ const ROUND_MS = 3_000
 /** Pause after the leader has failed to finish a change. Moving to the vault interrupts control, so it is not retried in every round. */
 const RETRY_MS = 30_000
 const CALL_MS = 5_000
+const TERM_MS = 10_000
 const CRL_CACHE_MS = 10_000
 
 /** The actions that only the leader may ask for. */
@@ -154,10 +155,13 @@ export class Coordination {
     if (!Object.hasOwn(actions.handlers, name)) throw new RpcError('P2P_RPC_INVALID_PARAMS', `Unknown action "${name}"`)
     const action = name as Action
     const isCoordinator = caller.role === 'coordinator'
-    const isAllowed = ORDERS.has(action)
-      ? isCoordinator && mayLead(group.node.gossip, caller.nodeId)
-      : isCoordinator || action === 'roster'
-    if (!isAllowed) throw new RpcError('P2P_RPC_ACCESS_DENIED', `${caller.nodeId} is not the leader`)
+    if (!isCoordinator && action !== 'roster') {
+      throw new RpcError('P2P_RPC_ACCESS_DENIED', `${caller.nodeId} is not a coordinator`)
+    }
+    // A new leader's first call can arrive before the gossip that announces its term.
+    if (ORDERS.has(action) && !(await waitUntil(group, TERM_MS, () => mayLead(group.node.gossip, caller.nodeId)))) {
+      throw new RpcError('P2P_CLUSTER_NO_LEADER', `${caller.nodeId} is not known as the leader`)
+    }
     const result = await actions.handlers[action](params as never, caller.nodeId)
     const listed = action === 'roster' && !isCoordinator && (result as Actions['roster'][1])
     return listed ? { ...listed, bundles: [] } : result

@@ -12,7 +12,7 @@ const ALERT = z
     id: describe(z.string(), 'Stable for as long as the problem lasts'),
     rule: describe(
       z.string(),
-      '`node`, `path`, `service`, `job`, `gateway`, `host`, `disk`, `certificate`, `clock`, `logs`, `backup`',
+      '`node`, `path`, `service`, `job`, `gateway`, `host`, `disk`, `certificate`, `clock`, `logs`, `backup`, `coordinators`',
     ),
     state: z.enum(ALERT_STATES),
     severity: z.enum(EVENT_SEVERITIES),

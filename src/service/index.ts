@@ -81,3 +81,4 @@ export { dataDirectoryOf, installationFileOf, servicesStateOf, volumesFileOf } f
 export { ContainerEngine } from './containers/container-engine.ts'
 export { EngineClient } from './containers/engine-client.ts'
 export { type EngineFiles, engineFiles } from './containers/engine-files.ts'
+export { closeGracefully } from './host/local-connection.ts'

@@ -1,12 +1,12 @@
 import { hash } from 'node:crypto'
 import { once } from 'node:events'
 import type { Http2Stream } from 'node:http2'
-import { createServer, type Server, type Socket } from 'node:net'
+import { createServer, type Server, Socket } from 'node:net'
 import { messageOf, RpcError } from '../../base/errors.ts'
 import type { Logger } from '../../base/log.ts'
 import { systemCode } from '../../base/system-errors.ts'
 import { type Clock, delay, type Timer } from '../../base/time.ts'
-import type { ListenerOptions } from '../../service/index.ts'
+import { closeGracefully, type ListenerOptions } from '../../service/index.ts'
 import { plainAddress } from '../../transport/index.ts'
 import { reset, splice } from './splice.ts'
 
@@ -123,7 +123,8 @@ export class UseListener {
     this.#check ??= this.#needs.clock.every(UNREACHABLE_MS, () => {
       this.#needs.connect('HEAD').then(
         (connection) => {
-          connection.destroy()
+          if (connection instanceof Socket) closeGracefully(connection)
+          else connection.destroy()
           this.#setProblem(undefined)
         },
         (error: unknown) => this.#check && this.#setProblem(messageOf(error)),

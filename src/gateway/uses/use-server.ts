@@ -2,6 +2,7 @@ import type { IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 
 import type { NodeId } from '../../base/identity.ts'
 import type { Clock } from '../../base/time.ts'
 import type { UsePermit } from '../../base/uses.ts'
+import { closeGracefully } from '../../service/index.ts'
 import type { Transport, UpgradeHandler } from '../../transport/index.ts'
 import { SERVICE_HEADER } from '../tunnel/tunnel-protocol.ts'
 import { acceptTunnels, serveTunnels } from '../tunnel/upgrade-to-tunnels.ts'
@@ -62,7 +63,7 @@ export class UseServer {
     const socket = await this.#needs.local.connect(target)
     if (!socket) return finish(USE_STATUS.unavailable)
     if (stream.closed || stream.destroyed || headers[':method'] === 'HEAD') {
-      socket.destroy()
+      closeGracefully(socket)
       return finish(USE_STATUS.open)
     }
     stream.respond({ ':status': USE_STATUS.open })

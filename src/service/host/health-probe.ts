@@ -14,7 +14,7 @@ import type { BesideExit, BesideOrder } from '../drivers/run-beside.ts'
 import { exitText } from '../processes/exit-text.ts'
 import { isListening, portsOf } from '../processes/listening-ports.ts'
 import { checkGrpcHealth } from './grpc-probe.ts'
-import { LOCALHOST } from './local-connection.ts'
+import { closeGracefully, LOCALHOST } from './local-connection.ts'
 
 const TRACE_ID_BYTES = 16
 /** Lowest HTTP status that counts as a failure. The body is ignored. */
@@ -156,9 +156,15 @@ function listeningHint(asked: number | undefined, ports: readonly number[]): str
 
 function probeTcp(port: number, signal: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
-    const socket = connect({ ...LOCALHOST, port, signal })
+    signal.throwIfAborted()
+    const socket = connect({ ...LOCALHOST, port })
+    // The signal applies only until the connection is open, because aborting later would reset it.
+    const abort = (): void => void socket.destroy(new Error('aborted'))
+    signal.addEventListener('abort', abort)
+    socket.once('close', () => signal.removeEventListener('abort', abort))
     socket.once('connect', () => {
-      socket.destroy()
+      signal.removeEventListener('abort', abort)
+      closeGracefully(socket)
       resolve()
     })
     socket.once('error', (error) => reject(signal.aborted ? signal.reason : firstOf(error)))

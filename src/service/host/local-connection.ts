@@ -35,3 +35,18 @@ export function connectLocally(port: number, output?: Writable): Promise<Socket>
     })
   })
 }
+
+/** Limits on how long, and for how much data, {@link closeGracefully} waits for the program to close its end. */
+const LINGER_IDLE_MS_MAX = 5_000
+const LINGER_BYTES_MAX = 64 * 1_024
+
+/**
+ * Closes a connection that was opened only to check a port. Destroying the socket would reset the connection if the program has sent a
+ * greeting, and a program that does not expect the reset would crash.
+ */
+export function closeGracefully(socket: Socket): void {
+  socket.on('error', () => {}).unref()
+  socket.on('data', () => socket.bytesRead > LINGER_BYTES_MAX && socket.destroy())
+  socket.setTimeout(LINGER_IDLE_MS_MAX, () => socket.destroy())
+  socket.resume().end()
+}

@@ -142,7 +142,10 @@ async function transfer(cli: CliContext, session: Session, order: TransferOrder)
     interruption.dispose()
   }
   const lines = messages.split('\n').filter(Boolean).map(plain)
-  if (exitCode === undefined) throw new CliError('P2P_CLI_UNREACHABLE', [...lines.slice(-1), unknown].join('. '))
+  if (exitCode === undefined) {
+    const causes = lines.slice(-1).map((line) => line.replace(/\.$/, ''))
+    throw new CliError('P2P_CLI_UNREACHABLE', [...causes, unknown].join('. '))
+  }
   if (exitCode === TRANSFER_EXIT.failed) {
     const cause = inputFailure === undefined ? lines.at(-1) : messageOf(inputFailure)
     throw new DeployError('P2P_DEPLOY_REFUSED', `Cannot ${direction} the data of ${service}. ${cause}`)

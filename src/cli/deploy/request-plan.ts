@@ -13,7 +13,7 @@ export async function requestPlan(session: Session, service: string, body: Deplo
     return await session.call('POST /api/deployments/{service}/plan', request)
   } catch (error) {
     const mayBeUnknown =
-      codeOf(error) === 'P2P_HTTP_BODY_INVALID' && (body.env !== undefined || body.release !== undefined)
+      codeOf(error) === 'P2P_HTTP_BODY_INVALID' && (body.env ?? body.uses ?? body.release) !== undefined
     const old = mayBeUnknown ? await outdatedCoordinator(session, service) : undefined
     if (old === undefined) throw error
     const message = `Coordinator ${old} runs an earlier release, which does not support all the options and manifest keys of this deploy. Run p2p upgrade first`

@@ -179,19 +179,24 @@ suite('p2p deploy', () => {
     assert.deepEqual([code, stderr.includes('hunter2')], [2, false])
   })
 
-  test('names a coordinator that would ignore the release command in a manifest', async (t) => {
-    const { user, node } = await shop(t)
-    replaceShop(user, { ...NODE_APP, 'manifest.json': '{"release":"migrate"}' })
-    node.answers['POST /api/deployments/shop/plan'] = ({ body }) =>
-      'env' in (body as object) ? problem('P2P_HTTP_BODY_INVALID', 400) : { body: PLAN }
-    node.answers['GET /api/deployments/shop/env'] = problem('P2P_HTTP_NOT_FOUND', 404)
-    node.answers['GET /cluster/nodes'] = {
-      body: { nodes: [{ node_id: 'c1', role: 'coordinator', status: 'alive' }] },
-    }
-    const { code, stderr } = await user.run('deploy', 'shop')
-    assert.equal(code, 1)
-    assert.match(stderr, /Coordinator c1 runs an earlier release/)
-  })
+  for (const [what, manifest, flags] of [
+    ['the release command in a manifest', '{"release":"migrate"}', []],
+    ['--uses', '{}', ['--uses', 'db=postgres:sql']],
+  ] as const) {
+    test(`names a coordinator that does not support ${what}`, async (t) => {
+      const { user, node } = await shop(t)
+      replaceShop(user, { ...NODE_APP, 'manifest.json': manifest })
+      node.answers['POST /api/deployments/shop/plan'] = ({ body }) =>
+        ['env', 'uses'].some((key) => key in (body as object)) ? problem('P2P_HTTP_BODY_INVALID', 400) : { body: PLAN }
+      node.answers['GET /api/deployments/shop/env'] = problem('P2P_HTTP_NOT_FOUND', 404)
+      node.answers['GET /cluster/nodes'] = {
+        body: { nodes: [{ node_id: 'c1', role: 'coordinator', status: 'alive' }] },
+      }
+      const { code, stderr } = await user.run('deploy', 'shop', ...flags)
+      assert.equal(code, 1)
+      assert.match(stderr, /Coordinator c1 runs an earlier release/)
+    })
+  }
 
   test('asks before a deploy changes both the host and the secrets of a service', async (t) => {
     const { user, node } = await shop(t)

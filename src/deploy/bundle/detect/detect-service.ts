@@ -154,7 +154,10 @@ export function detectionNotes(folder: string, name: string, detection: Detectio
   return [
     `${name} is ${program.name}, because ${program.why}. Start command: "${command}" (override with "exec" in manifest.json)`,
     ...(program.hint === undefined ? [] : [program.hint]),
-    ...skipped.map(([type, line]) => `Ignored Procfile entry: "${type}: ${line}"`),
+    ...skipped.map(
+      ([type, line]) =>
+        `Ignored Procfile entry: "${type}: ${line}"${type === 'release' ? '. To run it on each deploy, pass it with --release' : ''}`,
+    ),
     ...(SERVES_ITSELF.test(entry)
       ? [
           'Warning: the app serves its entire folder, including its source code. Move the public files to a subfolder and serve only that subfolder',

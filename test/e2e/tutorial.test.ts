@@ -4,13 +4,15 @@
  */
 import './support/own-network.ts'
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
+import { execFile, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
+import { promisify } from 'node:util'
+import { findCommand } from '../../src/service/processes/system-tools.ts'
 import { P2P } from './support/node-process.ts'
 
 const PAGE = readFileSync(join(import.meta.dirname, '../../docs/getting-started/tutorial.md'), 'utf8')
@@ -20,12 +22,52 @@ const STEPS = [...PAGE.matchAll(/^```bash\n([^]*?)^```\n(?:\n```text\n([^]*?)^``
   ([, script = '', shown]) => ({ script, shown }),
 )
 
+/** The ports on which the nodes of `p2p local` communicate with each other. */
+const NODE_PORTS = 'portrange 8001-8003'
+
 function reasonToSkip(): string | false {
   if (!existsSync('/usr/lib/postgresql/15/bin/postgres')) return 'PostgreSQL 15 is not installed'
+  const missing = ['django-admin', 'gunicorn', 'tcpdump'].find((command) => findCommand(command, '/') === undefined)
+  if (missing !== undefined) return `${missing} is not installed`
   return process.env['P2P_TEST_OWN_NETWORK'] === undefined && 'the fixed ports need a network namespace'
 }
 
-test('the tutorial deploys, updates and rolls back an app with a database', { skip: reasonToSkip() }, async (t) => {
+/** Starts capturing all loopback traffic. @returns a function that stops the capture */
+async function startCapture(file: string): Promise<() => Promise<void>> {
+  const tcpdump = spawn('tcpdump', ['-i', 'lo', '-Z', 'root', '--immediate-mode', '-B', '65536', '-w', file], {
+    stdio: ['ignore', 'ignore', 'pipe'],
+  })
+  const closed = once(tcpdump, 'close')
+  await once(tcpdump.stderr, 'data')
+  return async () => {
+    tcpdump.kill('SIGINT')
+    await closed
+  }
+}
+
+/** Requests the guestbook from two clients until `done` settles. @returns every distinct response or error */
+async function responsesUntil(done: Promise<unknown>, home: string): Promise<string[]> {
+  const finished = new AbortController()
+  void done.finally(() => finished.abort())
+  const args = ['-sS', '--noproxy', '*', '-m', '60', '--cacert', join(home, '.config/p2p/ca.pem')]
+  // Each run of curl opens a new connection and then reuses it.
+  const urls = Array<string>(5).fill('https://guestbook.localhost:8443/')
+  const seen = new Set<string>()
+  const client = async (): Promise<void> => {
+    const { stdout, stderr } = await promisify(execFile)('curl', [...args, ...urls]).catch((error: unknown) => ({
+      stdout: '',
+      stderr: String(error),
+    }))
+    for (const line of `${stdout}${stderr}`.trimEnd().split('\n')) seen.add(line)
+    if (!finished.signal.aborted) await client()
+  }
+  await Promise.all([client(), client()])
+  return [...seen].sort()
+}
+
+test('the tutorial takes a Django app through a migration, a staging copy, a move and a restore', {
+  skip: reasonToSkip(),
+}, async (t) => {
   const home = mkdtempSync(join(tmpdir(), 'p2p-tutorial-'))
   const cwd = join(home, 'tutorial')
   const bin = join(home, 'bin')
@@ -34,7 +76,8 @@ test('the tutorial deploys, updates and rolls back an app with a database', { sk
   mkdirSync(cwd)
   mkdirSync(bin)
   symlinkSync(P2P, join(bin, 'p2p'))
-  const env = { HOME: home, PATH: [bin, dirname(process.execPath), process.env['PATH']].join(delimiter) }
+  // Debian's python3 comes before any other, because it has Django.
+  const env = { HOME: home, PATH: [bin, dirname(process.execPath), '/usr/bin', process.env['PATH']].join(delimiter) }
   const shell = (script: string) =>
     spawn('bash', ['-e', '-o', 'pipefail', '-c', `exec 2>&1\n${script}`], {
       cwd,
@@ -60,16 +103,39 @@ test('the tutorial deploys, updates and rolls back an app with a database', { sk
     cluster.once('close', () => reject(new Error(`p2p local exited:\n${output}`)))
   })
 
-  const responses: string[] = []
+  const capture = join(home, 'loopback.pcap')
+  const stopCapture = await startCapture(capture)
+  t.after(stopCapture)
+  let pages = 0
+  let duringUpdate: string[] = []
   for (const { script, shown } of steps) {
     const child = shell(script)
-    const [output, [code]] = await Promise.all([text(child.stdout), once(child, 'close')])
+    const closed = once(child, 'close')
+    const printed = text(child.stdout)
+    if (script.endsWith('p2p deploy ./guestbook\n')) duringUpdate = await responsesUntil(closed, home)
+    const [output, [code]] = await Promise.all([printed, closed])
     if (process.env['P2P_TUTORIAL_OUTPUT'] === '1' && output !== '')
       console.log(`$ ${script.trim().split('\n').at(-1)}\n${output}`)
     assert.equal(code, Number(/# exits with code (\d+)/.exec(script)?.[1] ?? 0), `${script}\n${output}`)
+    for (const line of shown?.match(/^ {2}\| .*/gm) ?? []) assert.ok(output.includes(line), `${line}\n${output}`)
     if (!script.startsWith('curl ')) continue
     assert.equal(output, shown, script)
-    responses.push(output.trim())
+    pages++
   }
-  assert.deepEqual(responses, ['Hello, visitor 1', 'Welcome, visitor 2', 'Hello, visitor 3', 'Hello, visitor 4'])
+  assert.equal(pages, 7)
+  assert.deepEqual(duringUpdate, ['Guests: Margaret', 'Guests: Margaret (None)'], 'no request fails during the update')
+
+  await stopCapture()
+  const packets = (filter: string): Buffer =>
+    execFileSync('tcpdump', ['-Z', 'root', '-r', '-', '-w', '-', filter], {
+      input: readFileSync(capture),
+      maxBuffer: 2 ** 30,
+      stdio: 'pipe',
+    })
+  const [betweenNodes, local] = [packets(NODE_PORTS), packets(`not ${NODE_PORTS}`)]
+  assert.ok(betweenNodes.length > 1_000_000, 'the capture includes the traffic between nodes')
+  for (const plain of ['Margaret', 'guestbook_entry']) {
+    assert.ok(local.includes(plain), `${plain} is readable between a program and its own node`)
+    assert.ok(!betweenNodes.includes(plain), `${plain} is not readable between nodes`)
+  }
 })

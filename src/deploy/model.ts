@@ -67,7 +67,7 @@ export interface MoveProgress {
   /** `aside`: the old copy is staged. `here`: the data is in place on this node. `dropped`: the old copy has been deleted. */
   state: 'copying' | 'aside' | 'here' | 'dropped'
   copiedBytes: number
-  /** Increases with every entry and byte received. */
+  /** Increases with every entry and byte received, and on the source node while volumes are staged. */
   position?: number
   /** An error that retrying does not fix. */
   failure?: string

@@ -103,7 +103,7 @@ export class DataMoves {
         // Keep the service running until the target node requests the data, because that node may need minutes to fetch the artifact.
         if (here.isOnHost && this.#requested.get(service) !== move.id) return 'stays'
         await here.end()
-        await data.setAside(service, move).catch((error: unknown) => {
+        await data.setAside(service, move, this.#stagingReporter(service, move)).catch((error: unknown) => {
           this.#failed(service, move, error)
           throw error
         })
@@ -194,6 +194,18 @@ export class DataMoves {
       here.onResumed()
     }
     return this.#reached(service, move, 'here')
+  }
+
+  /** Returns a function that reports, at intervals, that staging is still making progress. */
+  #stagingReporter(service: string, move: DataMove): () => void {
+    const { clock } = this.#needs
+    let reportedMs = clock.nowMs()
+    return () => {
+      if (clock.nowMs() - reportedMs < PROGRESS_INTERVAL_MS) return
+      reportedMs = clock.nowMs()
+      this.#update(service, move, { position: (this.#progressOf(service, move)?.position ?? 0) + 1 })
+      this.#needs.onChange()
+    }
   }
 
   #progressOf(service: string, { id }: DataMove): MoveProgress | undefined {

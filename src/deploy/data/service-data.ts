@@ -76,8 +76,8 @@ export interface ServiceData {
   measure(service: string): Promise<DataSize>
   /** Whether the service's data directory contains any data. */
   has(service: string): Promise<boolean>
-  /** Stages the data for transfer. It stays staged until {@link drop} or {@link takeBack} is called. */
-  setAside(service: string, move: DataMove): Promise<void>
+  /** Stages the data for transfer. It stays staged until {@link drop} or {@link takeBack} is called. Only volumes take long enough to report progress. */
+  setAside(service: string, move: DataMove, onProgress?: () => void): Promise<void>
   /** Streams the staged data. */
   send(service: string, move: DataMove, position: DataPosition, options?: SendOptions): AsyncIterable<DataItem>
   takeBack(service: string, move: DataMove): Promise<void>
@@ -157,10 +157,13 @@ export function createServiceData(
   }
 
   /** Writes a service's volumes to a file that the node can read. */
-  const pack = async (service: string, move: DataMove): Promise<void> => {
+  const pack = async (service: string, move: DataMove, onProgress: () => void): Promise<void> => {
     const packed = packedOf(service, move)
     await files.makeDirectory(packed)
-    const archive = volumes.archive(directoryOf(service), () => {})
+    const archive = watched(
+      volumes.archive(directoryOf(service), () => {}),
+      onProgress,
+    )
     await writeFile(join(packed, PACKED_VOLUMES), archive, { flush: true }).catch((error: unknown) => {
       throw fileError('write', PACKED_VOLUMES, error)
     })
@@ -171,7 +174,7 @@ export function createServiceData(
     service: string,
     move: DataMove,
     arriving: string,
-    isAttached: boolean,
+    { isAttached, onProgress }: { isAttached: boolean; onProgress: OnProgress },
   ): Promise<string> => {
     const file = join(arriving, PACKED_VOLUMES)
     const facts = await files.facts(file)
@@ -181,7 +184,10 @@ export function createServiceData(
     await remove(unpacked)
     const freeBytes = await freeBytesOf(arriving)
     if (facts.sizeBytes > freeBytes) throw notEnoughSpace(service, 2 * facts.sizeBytes, freeBytes + facts.sizeBytes)
-    await volumes.unpack(createReadStream(file), unpacked, () => {})
+    const stream = createReadStream(file)
+    // The position continues above any that the transfer reached, so that the coordinator keeps waiting.
+    const onChunk = (): void => onProgress(facts.sizeBytes, 2 * facts.sizeBytes + stream.bytesRead)
+    await volumes.unpack(watched(stream, onChunk), unpacked, () => {}).finally(() => stream.destroy())
     await writeFile(volumesFileOf(directoryOf(service)), (await namesIn(unpacked)).join('\n'), { flush: true })
     return unpacked
   }
@@ -205,7 +211,7 @@ export function createServiceData(
         throw notEnoughSpace(service, move.sizeBytes - storedBytes, freeBytes)
       await receiver.write(await open(position))
     }
-    const received = await unpackReceived(service, move, arriving, isAttached)
+    const received = await unpackReceived(service, move, arriving, { isAttached, onProgress })
     if (isAttached) return install(service, arriving, complete)
     if (await has(service)) await replace(directory, beside(service, REPLACED))
     await replace(received, directory)
@@ -301,13 +307,13 @@ export function createServiceData(
       return { sizeBytes, freeBytes }
     },
     has,
-    async setAside(service, move) {
+    async setAside(service, move, onProgress = () => {}) {
       const [aside, directory] = [asideOf(service, move), directoryOf(service)]
       if (await exists(aside)) return
       // Anything left by an earlier move is older than the current data.
       await removeAll(dirname(aside), (name) => name.startsWith(ASIDE))
       await files.makeDirectory(directory)
-      if (await hasVolumes(service)) await pack(service, move)
+      if (await hasVolumes(service)) await pack(service, move, onProgress)
       const { isAttached, mounts } = await disksOf(directory)
       if (isAttached || mounts.length > 0) await writeFile(aside, '')
       else await replace(directory, aside)
@@ -396,6 +402,13 @@ async function sizeOf(directory: string): Promise<number> {
     if (entry.kind === 'file') sizeBytes += entry.storedBytes
   }
   return sizeBytes
+}
+
+async function* watched(chunks: AsyncIterable<Uint8Array>, onChunk: () => void): AsyncGenerator<Uint8Array> {
+  for await (const chunk of chunks) {
+    onChunk()
+    yield chunk
+  }
 }
 
 /** The node may not move another user's directories into a data directory that it cannot replace as a whole. */

@@ -13,7 +13,7 @@ import { archiveError, decompressed, headers, innerPath } from './read-archive.t
 import { encodeHeaders, invalidArchive, paddingOf, TAR_TYPES, type TarEntry } from './tar-format.ts'
 
 /** Measuring reads all the data, so it stops early and returns a lower bound. */
-const MEASURE_MS_MAX = 5_000
+const MEASURE_MS_MAX = 20_000
 const KEPT_TYPES: readonly string[] = [TAR_TYPES.file, TAR_TYPES.directory, TAR_TYPES.link, TAR_TYPES.hardlink]
 const END = Buffer.alloc(2 * TAR_BLOCK_BYTES)
 
@@ -47,7 +47,8 @@ export class VolumeData {
       // Files may also change or disappear while the service runs.
       if (sizeBytes === 0 && !(error instanceof DOMException)) throw failure(error)
     }
-    return sizeBytes
+    // Zero would mean that there is no data.
+    return Math.max(1, sizeBytes)
   }
 
   /** Streams a directory as a tar archive with owners. */

@@ -66,7 +66,8 @@ function stepCopying(plan: ServicePlan, move: DataMove, facts: MoveFacts, elapse
   const { copiedBytes = 0, position: steps = copiedBytes } = progressOf(move, target) ?? {}
   // While the target downloads the artifact, the position rises from -1 towards 0, where copying begins.
   const preparing = -1 / (1 + (target?.fetchedBytes ?? 0))
-  const position = { preparing, copying: steps, starting: Number.MAX_SAFE_INTEGER }[phase]
+  const copying = steps + (progressOf(move, source)?.position ?? 0)
+  const position = { preparing, copying, starting: Number.MAX_SAFE_INTEGER }[phase]
   const waitsForCommand = phase !== 'starting' && [source, target].some((report) => report?.commands)
   const watch =
     !moveWatch || position > moveWatch.position || waitsForCommand

@@ -177,3 +177,12 @@ test('the Containerfile command is healthy once the node is ready, and shuts dow
   const [code] = await once(container, 'close')
   assert.equal(code, 0)
 })
+
+test('the Containerfile builds an image that runs a healthy node', {
+  skip: skip || (isLeftOut('container engines') && 'no container engine'),
+}, async () => {
+  // The engine needs a process with its own namespaces.
+  await assert.doesNotReject(
+    run(process.execPath, ['--conditions=source', 'test/e2e/support/run-containerfile.ts', output], { cwd: root }),
+  )
+})

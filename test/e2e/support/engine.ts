@@ -161,7 +161,6 @@ function prepareMachine(): string {
   const settings = [
     '[containers]',
     'default_ulimits=["nofile=4096:4096","nproc=4096:4096"]',
-    'init_path="/usr/bin/tini-static"',
     '[network]',
     'network_backend="netavark"',
     '[engine]',

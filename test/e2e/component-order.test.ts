@@ -94,7 +94,11 @@ test('components start in this order on a coordinator and on a worker, and stop 
   )
   assert.deepEqual(
     coordinator.map(({ started }) => started),
-    [`vault, recovery, audit, ${NODE}, dns, ${API}`, CONTROL_PLANE, COORDINATOR_STORES].map(namesIn),
+    [
+      `vault, recovery, audit, ${NODE.replace('coordinator,', 'recovery, coordinator,')}, dns, ${API}`,
+      CONTROL_PLANE,
+      COORDINATOR_STORES,
+    ].map(namesIn),
   )
   assert.deepEqual(
     worker.map(({ started }) => started),

@@ -45,7 +45,8 @@ export function parseEnvFile(bytes: Uint8Array, file: string): FileVariable[] {
     const quoted = take(QUOTED)
     const rest = quoted ? '' : (take(REST_OF_LINE)?.[0] ?? '')
     if (/^\s*["'`]/.test(rest)) throw invalid(`the value of ${name} has no closing quote`)
-    if (/^\s*[“”‘’„]/.test(rest)) throw invalid(`the value of ${name} starts with a curly quote. Use " or '`)
+    if (/^\s*[\u201c\u201d\u2018\u2019\u201e]/.test(rest))
+      throw invalid(`the value of ${name} starts with a curly quote. Use " or '`)
     if (!take(BLANK)) {
       throw invalid(`the value of ${name} has text after its closing quote. Check that its quotes are paired`)
     }

@@ -1,4 +1,5 @@
 import { CliError } from '../../base/errors.ts'
+import { ENGINE_LABEL } from '../../base/member.ts'
 import type { PackedBundle } from '../../deploy/index.ts'
 import { plain } from '../output/style.ts'
 import type { Session } from '../session/connect.ts'
@@ -20,6 +21,13 @@ export async function secretNames(session: Session, service: string, flags: Depl
   }
   const kept = Object.keys((await currentDeployment(session, service))?.secrets ?? {})
   return [...given, ...kept.filter((name) => !flags.unsetSecret?.includes(name))]
+}
+
+/** Whether the service is deployed as something other than a container, and no flag asks for one. */
+export async function staysProcess(session: Session, service: string, flags: PackFlags): Promise<boolean> {
+  if ((flags.port ?? flags.pull ?? flags.platform) !== undefined) return false
+  const current = await currentDeployment(session, service)
+  return current !== undefined && !(ENGINE_LABEL in current.placement.labels)
 }
 
 /** @throws {CliError} P2P_CLI_USAGE if a flag would have no effect on the packed service */

@@ -11,7 +11,7 @@ import type { Manifest } from '../../service/index.ts'
 import type { CliContext } from '../context.ts'
 import { plain } from '../output/style.ts'
 import type { Session } from '../session/connect.ts'
-import { checkOptions, type PackFlags, secretNames } from './check-options.ts'
+import { checkOptions, type PackFlags, secretNames, staysProcess } from './check-options.ts'
 import type { ImageNeeds } from './image/deploy-image.ts'
 import { uploadWithProgress } from './upload-with-progress.ts'
 import { withoutListenAddress } from './variable-flags.ts'
@@ -55,6 +55,7 @@ export async function packAndUpload(
       signal,
       name: flags.name,
       secretsOf: (service: string) => secretNames(session, service, flags),
+      staysProcess: (service: string) => staysProcess(session, service, flags),
       imageOf: imageProvider({ cli, session, flags, temporary: dirname(file), signal }),
     }
     const packed = await (flags.image === undefined

@@ -43,6 +43,8 @@ export interface PackOptions {
    * environment variable.
    */
   secretsOf?: (service: string) => Promise<readonly string[]>
+  /** Whether the service is already deployed as something other than a container. If so, a Dockerfile alone does not turn it into one. */
+  staysProcess?: (service: string) => Promise<boolean>
   /** Provides the image of a container. Without it, a container cannot be packed. */
   imageOf?: ContainerOptions['imageOf']
   signal?: AbortSignal
@@ -58,9 +60,21 @@ export interface PackOptions {
  */
 export async function packBundle(folder: string, output: string, options: PackOptions = {}): Promise<PackedBundle> {
   const real = await realpath(folder)
-  const { manifest, detection, hasOwnManifest } = await readService(resolve(folder), options.name)
+  const preferred = await readService(resolve(folder), options.name)
+  const isKept =
+    preferred.detection.kind === 'dockerfile' && (await options.staysProcess?.(preferred.manifest.name as string))
+  // If the folder can only run as a container, use the Dockerfile after all.
+  const kept = isKept
+    ? await readService(resolve(folder), options.name, { container: false }).catch(() => undefined)
+    : undefined
+  const { manifest, detection, hasOwnManifest } = kept && kept.detection.kind !== 'described' ? kept : preferred
   const program = detection.kind === 'program' ? detection.program : undefined
   const notes = detectionNotes(folder, manifest.name as string, detection)
+  if (detection !== preferred.detection) {
+    notes.push(
+      `Ignoring the Dockerfile, because ${manifest.name} is not deployed as a container. To switch, add "container": {} to manifest.json`,
+    )
+  }
   if (manifest.container)
     return packDescribedContainer(
       real,
@@ -127,9 +141,10 @@ async function packDescribedContainer(
 async function readService(
   folder: string,
   newName: string | undefined,
+  overrides: Record<string, unknown> = {},
 ): Promise<{ manifest: Manifest; detection: Detection; hasOwnManifest: boolean }> {
   const found = await readJsonFile(folder, 'manifest.json')
-  const raw = isWebAppManifest(found) ? {} : found
+  const raw = Object.assign(isWebAppManifest(found) ? {} : found, overrides)
   const packageJson = await readJsonFile(folder, 'package.json')
   const detection = await detectService(folder, raw)
   if (detection.kind === 'site') raw['web'] = { files: '.' }

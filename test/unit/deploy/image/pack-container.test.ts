@@ -116,3 +116,18 @@ test('explains that a node has no engine, or one for another platform', () => {
   assert.match(problems, /plain has no container engine.*set container_engine/)
   assert.match(problems, /pi has an engine for linux\/arm64.*--platform linux\/arm64/)
 })
+
+test('keeps a deployed site a site although it has a Dockerfile, unless it cannot run otherwise', async (t) => {
+  const pack = (files: Record<string, string>) => {
+    const folder = folderWith(t, { ...DOCKERFILE, ...files })
+    return packBundle(folder, `${folder}.bundle`, {
+      imageOf: async () => imageWith({}),
+      staysProcess: async () => true,
+    })
+  }
+  const site = await pack({ 'index.html': '' })
+  assert.equal(site.runs, 'files')
+  assert.match(site.notes?.join() ?? '', /Ignoring the Dockerfile.*"container": \{\}/)
+  assert.equal((await pack({ 'index.html': '', ...described({ container: {} }) })).manifest.kind, 'container')
+  assert.equal((await pack({})).manifest.kind, 'container')
+})

@@ -86,6 +86,8 @@ async function claim(
   )
   await gossip.start(signal)
   t.after(() => gossip.stop())
+  // A node that takes itself for the only coordinator does not dial its seeds.
+  await peers.open({ addresses: [`127.0.0.1:${port}`] })
   return { gossip, peers }
 }
 

@@ -41,7 +41,10 @@ export function upgradeToTunnels(
     })
     asked.once('upgrade', (_response, upgraded, head) => {
       if (head.length > 0) upgraded.unshift(head)
-      resolve(upgraded)
+      if (upgraded.writableLength === 0) return resolve(upgraded)
+      // Inside a channel, the response can arrive before the request's write has completed. Node.js aborts if HTTP/2 writes in that state.
+      upgraded.once('error', reject)
+      upgraded.write('', (error) => (error ? reject(error) : resolve(upgraded)))
     })
     asked.end()
   })

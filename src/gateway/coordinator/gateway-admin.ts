@@ -71,7 +71,7 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
     const { publicAuthority } = needs
     const onChange = (): void => this.#sendAll()
     this.#custom = new CustomCertificates(needs)
-    this.#own = new OwnCertificates(needs)
+    this.#own = new OwnCertificates(needs, () => this.#sendAll())
     this.#public = publicAuthority && new PublicCertificates({ ...needs, authority: publicAuthority, onChange })
     this.#hosts = new StoredHosts(needs, onChange)
     const revisions = new PlanRevisions(needs, identity)
@@ -110,6 +110,7 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
     this.#renewal?.cancel()
     await this.#public?.stop()
     await this.#gateways.stop()
+    this.#own.stop()
   }
 
   gateways(): Gateway[] {

@@ -1,13 +1,15 @@
 import { type ControlStore, jsonValue, put } from '../../base/control-store.ts'
 import type { TlsMaterial } from '../../base/credentials.ts'
 import type { NodeId } from '../../base/identity.ts'
-import type { Clock } from '../../base/time.ts'
+import type { Clock, Timer } from '../../base/time.ts'
 
 /** Store key prefix, followed by `host/NAME` or `node/NODE`. */
 export const OWN_CERTIFICATES = 'gateway/certificates/'
 const OF_GATEWAY = 'node/'
 /** Fraction of a certificate's lifetime after which it is renewed. */
 const RENEWAL_AT = 2 / 3
+/** Minimum time between reminders, because certificates become very short-lived just before their CA expires. */
+const REMINDER_MS_MIN = 5_000
 
 /** A stored certificate issued by the cluster CA. */
 export interface OwnCertificate extends TlsMaterial {
@@ -33,9 +35,17 @@ export interface OwnCertificatesNeeds {
 export class OwnCertificates {
   readonly #needs: OwnCertificatesNeeds
   readonly #known = new Map<string, OwnCertificate>()
+  readonly #reminders = new Map<string, Timer>()
+  readonly #onDue: () => void
 
-  constructor(needs: OwnCertificatesNeeds) {
+  /** @param onDue called when a certificate that {@link of} returned is due for renewal */
+  constructor(needs: OwnCertificatesNeeds, onDue: () => void) {
     this.#needs = needs
+    this.#onDue = onDue
+  }
+
+  stop(): void {
+    for (const reminder of this.#reminders.values()) reminder.cancel()
   }
 
   /** Loads a previously stored certificate. */
@@ -47,15 +57,16 @@ export class OwnCertificates {
   async of(subject: CertificateSubject): Promise<OwnCertificate> {
     const { store, clock, authority } = this.#needs
     const key = keyOf(subject)
-    const present = this.#known.get(key)
-    if (present && authority.isOfCurrentCa(present.serial)) {
-      const { issuedAtMs, notAfterMs } = present
-      if (clock.wallMs() < issuedAtMs + (notAfterMs - issuedAtMs) * RENEWAL_AT) return present
+    let certificate = this.#known.get(key)
+    if (!certificate || !authority.isOfCurrentCa(certificate.serial) || clock.wallMs() >= renewalMs(certificate)) {
+      certificate = await authority.certify(subject)
+      await put(store, OWN_CERTIFICATES + key, jsonValue(certificate))
+      this.#known.set(key, certificate)
     }
-    const fresh = await authority.certify(subject)
-    await put(store, OWN_CERTIFICATES + key, jsonValue(fresh))
-    this.#known.set(key, fresh)
-    return fresh
+    const leftMs = Math.max(REMINDER_MS_MIN, renewalMs(certificate) - clock.wallMs())
+    this.#reminders.get(key)?.cancel()
+    this.#reminders.set(key, clock.after(leftMs, this.#onDue))
+    return certificate
   }
 
   /** Returns a hostname's certificate chain, if it has one. */
@@ -73,6 +84,10 @@ export class OwnCertificates {
     await this.#needs.store.transact({ operations: [{ type: 'delete', key: OWN_CERTIFICATES + key }] })
     this.#known.delete(key)
   }
+}
+
+function renewalMs({ issuedAtMs, notAfterMs }: OwnCertificate): number {
+  return issuedAtMs + (notAfterMs - issuedAtMs) * RENEWAL_AT
 }
 
 function keyOf(subject: CertificateSubject): string {

@@ -136,6 +136,7 @@ export class CoordinatorSession {
     if (!isErrorCode(code))
       return this.#retryableError(`returned status ${status} for ${path}. Check that this is a coordinator's address`)
     const detail = problem.data?.detail ?? code
+    if (code === 'P2P_RPC_INTERNAL') return this.#retryableError(`failed to handle ${path}: ${detail}`)
     const leader = problem.data?.details?.leader
     return new PkiError(code, `Coordinator ${this.address}: ${detail}`, {
       coordinator: this.address,

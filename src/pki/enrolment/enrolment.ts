@@ -148,7 +148,11 @@ class CoordinatorEnrolment implements Enrolment, TrustAdmin, Component {
       const waiting = await this.#awaitDecision(checked, remoteAddress, signal)
       if (waiting) return { status: 'pending', request_id: waiting.request_id, fingerprint: csr.keyFingerprint }
     }
-    return this.#issue(checked, remoteAddress, challenge, signal)
+    return this.#issue(checked, remoteAddress, challenge, signal).catch((error: unknown) => {
+      // An approval can arrive just before the request's time is up. It is kept, so the next request succeeds.
+      if (!callerSignal.aborted || error !== callerSignal.reason) throw error
+      throw new PkiError('P2P_PKI_BUSY', "The request timed out while the node's addresses were being verified")
+    })
   }
 
   crl(issuer?: string): Promise<Uint8Array> {

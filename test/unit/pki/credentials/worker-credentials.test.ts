@@ -286,6 +286,21 @@ test('reports a retryable error for an address that is not a coordinator', async
   await assert.rejects(started, /given up/)
 })
 
+test('retries after an internal error of the coordinator', async (t) => {
+  const coordinator = await setUp(t)
+  const dial: EnrolmentDial = async (address, options) => ({
+    ...(await coordinator.dial(address, options)),
+    request: () => Promise.resolve({ status: 500, body: { code: 'P2P_RPC_INTERNAL', detail: 'Internal error' } }),
+  })
+  const worker = createWorker(t, coordinator, { dial })
+  const giveUp = new AbortController()
+  const started = worker.identity.start(giveUp.signal)
+  await letPass(worker, 2)
+  assert.match(JSON.stringify(worker.log.lines), /retrying.*Internal error/)
+  giveUp.abort(new Error('given up'))
+  await assert.rejects(started, /given up/)
+})
+
 test('shows both fingerprints while awaiting approval and starts once approved', async (t) => {
   const coordinator = await setUp(t)
   const worker = createWorker(t, coordinator, { join: {} })

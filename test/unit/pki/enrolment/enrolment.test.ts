@@ -759,6 +759,23 @@ test('calls back an unauthenticated node only at its own address', async () => {
   assert.deepEqual(called, ['10.0.0.7'])
 })
 
+test('lets a node retry if its request times out just after the approval', async () => {
+  const waiting = new AbortController()
+  const { coordinator, create } = await setUp({
+    fetchChallenge: async ({ address }) => {
+      if (address === requester.remoteAddress) return requester.keyAuthorization
+      waiting.abort()
+      throw new Error('no route to host')
+    },
+  })
+  const requester: Requester = await create()
+  const request = () => requester.request(coordinator, { ip_addresses: ['192.168.1.20'] })
+  assert.equal((await requester.send(coordinator, request())).status, 'pending')
+  await coordinator.enrolment.approve('worker-1')
+  await assert.rejects(requester.send(coordinator, request(), waiting.signal), code('P2P_PKI_BUSY'))
+  leafOf(await requester.send(coordinator, request()))
+})
+
 test('does not queue a node that fails address validation', async () => {
   const { coordinator, create } = await setUp({ fetchChallenge: () => Promise.reject(new Error('connection refused')) })
   const requester = await create()

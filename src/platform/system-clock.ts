@@ -19,5 +19,5 @@ function timer(handle: NodeJS.Timeout): Timer {
 }
 
 function bounded(delayMs: number): number {
-  return Math.min(delayMs, TIMER_DELAY_MS_MAX)
+  return delayMs > 0 ? Math.min(delayMs, TIMER_DELAY_MS_MAX) : 0
 }

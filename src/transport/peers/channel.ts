@@ -77,6 +77,7 @@ export class Channel implements PeerChannel {
   readonly #reassembly: Reassembly
   readonly #probe: SessionProbe
   readonly #closed = new AbortController()
+  readonly #disconnected = new AbortController()
   readonly #finish: () => void
   #hasCarriedCalls = false
   #isOutOfUse = false
@@ -123,6 +124,11 @@ export class Channel implements PeerChannel {
     return this.#closed.signal
   }
 
+  /** Aborted when streams stop working too. This is later than `closed` if a retired channel still has open streams. */
+  get disconnected(): AbortSignal {
+    return this.#disconnected.signal
+  }
+
   /** Whether the channel has carried anything other than gossip, in either direction. */
   get hasCarriedCalls(): boolean {
     return this.#hasCarriedCalls
@@ -133,7 +139,8 @@ export class Channel implements PeerChannel {
   }
 
   send(kind: FrameKind, payload: Uint8Array, rest?: Uint8Array, lane?: number): void {
-    if (this.closed.aborted) throw this.closed.reason
+    const usable = kind === 'stream' ? this.disconnected : this.closed
+    usable.throwIfAborted()
     const bytes = payload.length + (rest?.length ?? 0)
     if (bytes > this.#limits.frameBytesMax) throw this.#tooLarge(bytes)
     // Bulk data that is held back never causes a small frame to be rejected.
@@ -165,7 +172,7 @@ export class Channel implements PeerChannel {
 
   /** Call once per check period. Closes the channel if the peer is unresponsive. */
   checkAlive(): void {
-    if (this.closed.aborted) return
+    if (this.disconnected.aborted) return
     const isReceiving = this.#bytesSinceCheck >= BUSY_BYTES
     const isSending = this.lanes?.isEmpty() === false
     this.#bytesSinceCheck = 0
@@ -197,15 +204,21 @@ export class Channel implements PeerChannel {
     return this.#isOutOfUse
   }
 
-  /** Retires the channel. It stays open for outstanding responses and closes after `graceMs`, or later if a transfer is still running. */
-  retire(graceMs: number): void {
+  /**
+   * Retires the channel. It stays open for outstanding responses and closes after `graceMs`, or later if a transfer is still running. Streams
+   * cannot move to another channel, so the connection then remains for them alone. They are authenticated from end to end, and therefore do
+   * not depend on the channel's certificate.
+   */
+  retire(graceMs: number, hasStreams: () => boolean = () => false): void {
     this.#isOutOfUse = true
     let periods = 0
     const closing = this.#clock.every(graceMs, () => {
       const isBusy = this.#clock.nowMs() - this.#busyMs < graceMs / 10
-      if (!isBusy || ++periods >= RETIRED_PERIODS_MAX) this.close('it was retired')
+      if (isBusy && ++periods < RETIRED_PERIODS_MAX) return
+      if (hasStreams()) this.#closed.abort(this.#closedError('it was retired'))
+      else this.close('it was retired')
     })
-    this.closed.addEventListener('abort', () => closing.cancel(), { once: true })
+    this.disconnected.addEventListener('abort', () => closing.cancel(), { once: true })
   }
 
   /** Notifies the peer that this side has retired the channel. The peer does not reply. */
@@ -215,7 +228,7 @@ export class Channel implements PeerChannel {
 
   /** Sends an empty frame, even if the queue is full. */
   #signal(kind: number): void {
-    if (this.closed.aborted) return
+    if (this.disconnected.aborted) return
     if (this.#writer.backlogBytes < this.#limits.sendQueueBytesMax + SIGNAL_BYTES_MAX)
       this.#writer.write(kind, NO_PAYLOAD)
     else this.cut('the peer sends pings but does not read the replies')
@@ -223,16 +236,19 @@ export class Channel implements PeerChannel {
 
   #receive({ carrier: { stream }, limits, onFrame }: ChannelParts): void {
     let hasFrame = false
+    const deliver = (kind: number, payload: Uint8Array): void => {
+      if (!this.closed.aborted || kind === FRAME_KINDS.stream) onFrame(this, kind, payload)
+    }
     const parser = new FrameParser(limits.frameBytesMax, (kind, payload) => {
       hasFrame = true
-      if (this.closed.aborted || this.#framePings?.take(kind)) return
+      if (this.disconnected.aborted || this.#framePings?.take(kind)) return
       this.#noteUse(kind)
       if (kind !== FRAGMENT_KIND) {
-        onFrame(this, kind, payload)
+        deliver(kind, payload)
         return
       }
       const frame = this.#reassembly.add(payload)
-      if (frame) onFrame(this, frame.kind, frame.payload)
+      if (frame) deliver(frame.kind, frame.payload)
     })
     stream.on('data', (chunk: Buffer) => {
       this.#isAwaitingResponse = false
@@ -259,18 +275,24 @@ export class Channel implements PeerChannel {
     if (kind !== FRAME_KINDS.gossip && kind !== RELEASE_KIND) this.#hasCarriedCalls = true
   }
 
-  /** @returns false if the channel was already closed */
+  /** @returns false if the channel was already disconnected */
   #markClosed(reason: string): boolean {
-    if (this.closed.aborted) return false
+    if (this.disconnected.aborted) return false
     if (this.#carrier.stream.writable) {
       this.#bulk?.drain()
       this.#writer.drain()
     }
+    const error = this.#closedError(reason)
+    this.#disconnected.abort(error)
+    this.#closed.abort(error)
+    return true
+  }
+
+  #closedError(reason: string): TransportError {
     const path = this.relay === undefined ? `at ${this.remoteAddress}` : `via ${this.relay}`
     const message = `The channel to ${this.peer.nodeId} ${path} is closed: ${reason.replace(/\.$/, '')}.`
     const details = { peer: this.peer.nodeId, address: this.remoteAddress }
-    this.#closed.abort(new TransportError('P2P_TRANSPORT_CHANNEL_CLOSED', message, details))
-    return true
+    return new TransportError('P2P_TRANSPORT_CHANNEL_CLOSED', message, details)
   }
 
   #tooLarge(bytes: number): TransportError {

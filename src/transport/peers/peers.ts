@@ -452,7 +452,7 @@ class ChannelRegistry implements MovablePeers, Component {
     const peerId = channel.peer.nodeId
     const replaced = this.#channels.get(peerId)?.channel
     this.#channels.set(peerId, { channel, peerDial, verified: { issuer, notAfterMs, verifiedUnder }, via })
-    if (isMove) replaced?.retire(this.#limits.moveGraceMs)
+    if (isMove) replaced?.retire(this.#limits.moveGraceMs, () => this.#relay.hasStreams(replaced))
     else replaced?.cut('the peer opened a newer channel')
     this.#cutSurplus(peerId)
     this.#unfinished.add(channel)
@@ -489,7 +489,7 @@ class ChannelRegistry implements MovablePeers, Component {
     const peerId = channel.peer.nodeId
     if (this.#channels.get(peerId)?.channel !== channel) return
     this.#channels.delete(peerId)
-    channel.retire(this.#limits.moveGraceMs)
+    channel.retire(this.#limits.moveGraceMs, () => this.#relay.hasStreams(channel))
     this.#notify(this.#closeListeners, channel)
   }
 

@@ -7,7 +7,7 @@ import type { Clock } from '../../base/time.ts'
 import type { ChannelStream } from './channel-stream.ts'
 import { splice } from './splice.ts'
 import type { StreamLimits } from './stream-limits.ts'
-import { StreamTable, type StreamUsage } from './stream-table.ts'
+import { type StreamChannel, StreamTable, type StreamUsage } from './stream-table.ts'
 
 /** Maximum number of relays asked for one connection. */
 const RELAYS_MAX = 8
@@ -36,10 +36,14 @@ export class Relay {
   }
 
   /** Enables streams on a direct channel whose peer supports them. */
-  attach(channel: PeerChannel): void {
+  attach(channel: StreamChannel): void {
     const onStream = (stream: ChannelStream, target: string): void => void this.#serve(stream, channel, target)
     const { clock } = this.#needs
     this.#tables.set(channel, new StreamTable({ channel, clock, limits: this.#limits, usage: this.#usage, onStream }))
+  }
+
+  hasStreams(channel: PeerChannel): boolean {
+    return this.#tables.get(channel)?.isEmpty === false
   }
 
   receive(channel: PeerChannel, payload: Uint8Array): void {

@@ -18,8 +18,13 @@ export interface StreamUsage {
   bufferedBytes: number
 }
 
+export interface StreamChannel extends PeerChannel {
+  /** Aborted when the channel can no longer carry its open streams. New streams are refused as soon as it is closed. */
+  readonly disconnected: AbortSignal
+}
+
 export interface StreamTableNeeds {
-  channel: PeerChannel
+  channel: StreamChannel
   clock: Clock
   limits: StreamLimits
   usage: StreamUsage
@@ -39,13 +44,16 @@ export class StreamTable implements StreamLink {
   #nextId: number
 
   constructor(needs: StreamTableNeeds) {
-    const { closed, dialled } = needs.channel
+    const { disconnected, dialled } = needs.channel
     this.#needs = needs
     this.clock = needs.clock
     this.#nextId = dialled ? 1 : 2
-    closed.addEventListener('abort', () => this.#streams.forEach((stream) => stream.lose(closed.reason)), {
-      once: true,
-    })
+    const loseAll = (): void => this.#streams.forEach((stream) => stream.lose(disconnected.reason))
+    disconnected.addEventListener('abort', loseAll, { once: true })
+  }
+
+  get isEmpty(): boolean {
+    return this.#streams.size === 0
   }
 
   /**
@@ -108,7 +116,8 @@ export class StreamTable implements StreamLink {
   }
 
   #refusal(): string | undefined {
-    const { usage, limits } = this.#needs
+    const { channel, usage, limits } = this.#needs
+    if (channel.closed.aborted) return 'the channel was retired'
     if (this.#streams.size >= limits.streamsPerChannelMax)
       return `too many streams on one channel (limit ${limits.streamsPerChannelMax})`
     return usage.streams >= limits.streamsMax ? `too many streams in total (limit ${limits.streamsMax})` : undefined
@@ -131,7 +140,7 @@ export class StreamTable implements StreamLink {
     if (unsent !== -1) this.clock.after(RETRY_MS, () => this.#sendDelayed())
   }
 
-  /** @returns false if the channel's queue is full. Frames for a closed channel are dropped, because its streams are closed too */
+  /** @returns false if the channel's queue is full. Frames for a disconnected channel are dropped, because its streams are closed too */
   #trySend(frame: Buffer, rest?: Uint8Array, isBulk = true): boolean {
     try {
       const { channel } = this.#needs

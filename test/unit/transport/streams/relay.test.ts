@@ -100,6 +100,25 @@ test('replaces a relayed channel before the channel that carries it is closed', 
   assert.ok(!first.closed.aborted)
 })
 
+test('keeps a tunnel open after the channel that carries it is replaced, but accepts no more calls there', async (t) => {
+  const { a, b, relay } = await startTriangle(t, { peerLimits: { moveGraceMs: 20 } })
+  const [sockets, frames] = [accepted(b), receivedBy(relay)]
+  const { socket } = await a.peers.connect(hidden('b'), ['test'], NEVER)
+  await until(() => sockets.length === 1)
+  const [ofB, ofRelay] = [b.peers.get('relay') as PeerChannel, relay.peers.get('b') as PeerChannel]
+  await b.peers.move(ofB, [relay.address])
+  await until(() => ofRelay.closed.aborted)
+  assert.throws(() => ofRelay.send('rpc', Buffer.from('too late')), { code: 'P2P_TRANSPORT_CHANNEL_CLOSED' })
+  ofB.send('rpc', Buffer.from('too late'))
+  const far = sockets[0] as TLSSocket
+  far.write('still open')
+  assert.equal(String(await once(socket, 'data')), 'still open')
+  assert.deepEqual(frames, [])
+  socket.destroy()
+  far.destroy()
+  await until(() => ofB.closed.aborted)
+})
+
 test('fails with a retryable error when the relay stops, and then uses another relay', async (t) => {
   const { a, b, relay } = await startTriangle(t)
   await join(await start(t, 'other'), a, b)

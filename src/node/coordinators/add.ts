@@ -170,6 +170,6 @@ async function awaitReadiness(group: Group, joiners: Roster): Promise<string[]> 
 }
 
 function unfinished(nodeId: NodeId, reason: string): StorageError {
-  const message = `Failed to add ${nodeId}: ${reason}. Repeat the command to finish, or undo it with: p2p coordinators remove ${nodeId}`
+  const message = `Failed to add ${nodeId}: ${reason.replace(/\.$/, '')}. Repeat the command to finish, or undo it with: p2p coordinators remove ${nodeId}`
   return new StorageError('P2P_CLUSTER_ETCD_UNAVAILABLE', message, { node: nodeId })
 }

@@ -35,7 +35,7 @@ import { finishRemoval, removeCoordinators } from './remove.ts'
 import { retireFormerCoordinators } from './retire.ts'
 import { canLead, entryOf, JOIN_KEY, type Roster, ROSTER_KEY } from './roster.ts'
 import { Seat } from './seat.ts'
-import { coordinatorsView, survey } from './status.ts'
+import { coordinatorsView, isClockOutvoted, survey, type SurveyedMember } from './status.ts'
 
 /** How often a member asks for the roster, and how often the leader checks the members. */
 const ROUND_MS = 3_000
@@ -67,6 +67,7 @@ export class Coordination {
   /** Set once the node has joined its cluster. */
   #joined: { group: Group; actions: MemberActions } | undefined
   #isCertified = (): boolean => true
+  #isClockWrong = false
   #leadership: Leadership | undefined
   #problems: AttentionItem[] = []
   #rounds: Promise<void> | undefined
@@ -81,7 +82,7 @@ export class Coordination {
       {
         ...this.#needs,
         storage,
-        isCertified: () => this.#isCertified(),
+        isFit: () => this.#isCertified() && !this.#isClockWrong,
         lead: (term, keyspace) => this.#lead(term, keyspace),
       },
       options,
@@ -268,10 +269,27 @@ export class Coordination {
       } catch (error) {
         log.debug('Failed to synchronise with the other coordinators', { reason: messageOf(error) })
       }
+      const isStandby = !this.#control.term && canLead(entryOf(this.#seat.stored?.roster ?? [], node.identity.nodeId))
+      if (isStandby) this.#checkClock(await survey(group))
       await this.#seat.updateCandidacy()
       if (this.#seat.election) await preloadControlPlane()
       await delay(clock, ROUND_MS, signal).catch(() => {})
     }
+  }
+
+  /**
+   * Keeps a node with a wrong clock from leading: the other nodes would reject its certificates, and it would run cron jobs at the wrong time.
+   * The result stands while there is no majority to compare with, which is the case once the leader has failed.
+   */
+  #checkClock(members: readonly SurveyedMember[]): void {
+    const { nodeId } = this.#options.config
+    const isWrong = isClockOutvoted(members, nodeId) ?? this.#isClockWrong
+    if (isWrong === this.#isClockWrong) return
+    const hasSuccessor = members.some((member) => member.nodeId !== nodeId && canLead(member) && member.isHealthy)
+    if (isWrong && !hasSuccessor) return
+    this.#isClockWrong = isWrong
+    if (isWrong) this.#needs.log.warning('Clock differs from the other coordinators; not standing for leader')
+    else this.#needs.log.info('Clock agrees with the other coordinators again')
   }
 
   /** Finishes interrupted removals, fetches missing bundles and turns the members' problems into alerts. */
@@ -294,6 +312,7 @@ export class Coordination {
     actions.mirror.want(await plane.deployments.bundles())
     const members = await survey(group)
     if (plane !== this.#control.serving) return
+    this.#checkClock(members)
     const since = new Map(this.#problems.map((item) => [item.id, item.since]))
     this.#problems = members.flatMap(({ nodeId, problems, isHealthy }) =>
       problems.map(({ kind, text }) => {

@@ -24,8 +24,8 @@ import { connectToEtcd, etcdDirectory, keyspaceOf, type StoredSeat } from './sto
 
 export interface SeatNeeds extends EtcdNeeds {
   storage: NodeStorage
-  /** Whether the node's certificate allows it to lead. */
-  isCertified: () => boolean
+  /** Whether the node's certificate and clock allow it to lead. */
+  isFit: () => boolean
   lead: (term: ElectedTerm, keyspace: Keyspace) => Promise<void>
 }
 
@@ -125,7 +125,7 @@ export class Seat {
     const { config, signal } = this.#options
     return this.#turns.run(async () => {
       const { keyspace, stored } = this
-      const isEligible = canLead(stored && entryOf(stored.roster, config.nodeId)) && this.#needs.isCertified()
+      const isEligible = canLead(stored && entryOf(stored.roster, config.nodeId)) && this.#needs.isFit()
       if (!keyspace || !isEligible || this.#withdrawals > 0) return this.#stopElection()
       if (this.election) return
       const lead = (term: ElectedTerm): Promise<void> => this.#needs.lead(term, keyspace)

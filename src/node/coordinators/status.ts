@@ -23,6 +23,11 @@ export interface SurveyedMember extends RosterEntry {
   problems: Problem[]
 }
 
+interface Timed {
+  nodeId: NodeId
+  status: Pick<MemberStatus, 'wallMs'> | undefined
+}
+
 /** Reports on this node. Never rejects. */
 export async function ownStatus({ seat, node, config, clock, leadership }: Group): Promise<MemberStatus> {
   const health = seat.client && (await inspectEtcd(seat.client))
@@ -55,14 +60,32 @@ export async function survey(group: Group): Promise<SurveyedMember[]> {
   const roster = group.leadership?.roster ?? group.seat.stored?.roster ?? []
   const members = await Promise.all(roster.map((entry) => surveyMember(group, entry)))
   const reference = leaderAmong(members) ?? members.find(({ nodeId }) => nodeId === group.config.nodeId)
+  const timekeeper = timekeeperAmong(reference ? [reference, ...members.filter((one) => one !== reference)] : members)
+  const clock = timekeeper ?? reference
   for (const { status, isVoter, problems } of members) {
     if (!status || !reference?.status) continue
     const settings = isVoter ? undefined : settingsProblem(status.settings, reference.status.settings, reference.nodeId)
     if (settings !== undefined) problems.push({ kind: 'settings', text: settings })
-    const skew = clockProblem(status.wallMs, reference.status.wallMs, reference.nodeId)
+    const skew = clock?.status && clockProblem(status.wallMs, clock.status.wallMs, clock.nodeId)
     if (skew !== undefined) problems.push({ kind: 'clock', text: skew })
   }
   return members
+}
+
+/** Returns the first member whose clock agrees with those of most members that responded, and with at least one other. */
+function timekeeperAmong<T extends Timed>(members: readonly T[]): T | undefined {
+  const clocks = members.flatMap(({ status }) => status?.wallMs ?? [])
+  return members.find(({ status }) => {
+    const agreeing = clocks.filter((wallMs) => status && Math.abs(wallMs - status.wallMs) <= SKEW_MS_MAX)
+    return agreeing.length >= Math.max(2, quorumOf(clocks.length))
+  })
+}
+
+/** Whether a member's clock differs from the majority's. Undefined if there is no majority, as with two clocks that differ. */
+export function isClockOutvoted(members: readonly Timed[], nodeId: NodeId): boolean | undefined {
+  const own = members.find((member) => member.nodeId === nodeId)?.status
+  const expected = timekeeperAmong(members)?.status
+  return own && expected && Math.abs(own.wallMs - expected.wallMs) > SKEW_MS_MAX
 }
 
 export function clockProblem(wallMs: number, expectedMs: number, from: NodeId): string | undefined {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { loadConfig } from '../../../../src/config/index.ts'
 import { settingDigests, settingsProblem } from '../../../../src/node/coordinators/shared-settings.ts'
-import { clockProblem, failuresTolerated } from '../../../../src/node/coordinators/status.ts'
+import { clockProblem, failuresTolerated, isClockOutvoted } from '../../../../src/node/coordinators/status.ts'
 
 /** `C` is a coordinator, `V` a voter and `J` a joining coordinator. Lower case means unhealthy. */
 function members(letters: string) {
@@ -45,4 +45,20 @@ test('compares settings and their secrets, but not the directories in which file
 test('reports a clock that is minutes off, but not the delay of a response', () => {
   assert.equal(clockProblem(5_000, 0, 'c1'), undefined)
   assert.match(clockProblem(0, 3_600_000, 'c1') ?? '', /60 min behind that of c1/)
+})
+
+test('finds a clock wrong only if a majority of the responding members agrees on another time', () => {
+  const outvoted = (...minutes: (number | undefined)[]) => {
+    const clocks = minutes.map((offset, index) => ({
+      nodeId: `c${index}`,
+      status: offset === undefined ? undefined : { wallMs: offset * 60_000 },
+    }))
+    return clocks.map(({ nodeId }) => isClockOutvoted(clocks, nodeId))
+  }
+  assert.deepEqual(outvoted(60, 0, 1), [true, false, false])
+  assert.deepEqual(outvoted(0, 0, -60, 60, 0), [false, false, true, true, false])
+  assert.deepEqual(outvoted(0, 0, undefined), [false, false, undefined])
+  for (const undecided of [[60], [0, 60, undefined], [0, 60, 120], [0, 0, 60, 60]]) {
+    assert.deepEqual(new Set(outvoted(...undecided)), new Set([undefined]))
+  }
 })

@@ -61,7 +61,7 @@ export async function probeStart(config: NodeConfig, secrets: Secrets): Promise<
   if (hasKey) await attempt('vault', async () => Object.assign(probe, await readVault(config, secrets)))
   const { joinToken } = secrets
   if (config.role === 'worker' && joinToken !== undefined) await attempt('join-token', () => parseJoinToken(joinToken))
-  const caFile = config.role === 'coordinator' ? acme?.caFile : undefined
+  const caFile = (probe.role ?? config.role) === 'coordinator' ? acme?.caFile : undefined
   if (caFile !== undefined) await attempt('acme', () => files.readFile(caFile))
   return probe
 }

@@ -12,6 +12,8 @@ import { recoverCommand, recoverCoordinator } from './recover-coordinator.ts'
 /** Each new member has to start etcd and copy the state, and etcd accepts one change every 5 s. */
 const CHANGE_MS = 5 * 60_000
 const ATTEMPTS_MAX = 3
+/** Gives a coordinator that has no standby yet time to restart. */
+const RETRY_MS = 5_000
 /** A change can be repeated safely, so the command continues with the next leader after these errors. */
 const INTERRUPTIONS: ReadonlySet<ErrorCode | undefined> = new Set([
   'P2P_CLUSTER_NO_LEADER',
@@ -124,6 +126,7 @@ async function repeated<T>(cli: CliContext, request: () => Promise<T>): Promise<
     } catch (error) {
       if (attempt === ATTEMPTS_MAX || !INTERRUPTIONS.has(codeOf(error))) throw error
       cli.stderr.write('The leader did not complete the change. Retrying\n')
+      await cli.pause(RETRY_MS, new AbortController().signal)
     }
   }
 }

@@ -60,7 +60,7 @@ async function checkConfiguration(
       return [problem('Configuration', error.message, 'correct the file; "p2p config keys" lists the valid keys')]
     throw error
   }
-  const checked = await Promise.all([
+  const [{ role = config.role, findings }, ...checked] = await Promise.all([
     checkLocalState(
       cli,
       config,
@@ -71,22 +71,27 @@ async function checkConfiguration(
     checkEngine(config.containerEngineSocket),
     checkOidc(config.oidc),
   ])
-  return [ok('Configuration', `${file}: ${config.role} ${config.nodeId}`), ...checked.flat()]
+  return [ok('Configuration', `${file}: ${role} ${config.nodeId}`), ...findings, ...checked.flat()]
 }
 
-/** Checks the node's files and ports. @param service the system service, if it uses this configuration */
+/**
+ * Checks the node's files and ports, and reads the role that `p2p coordinators` may have given it.
+ * @param service the system service, if it uses this configuration
+ */
 async function checkLocalState(
   cli: CliContext,
   config: NodeConfig,
   service: ServiceState | undefined,
-): Promise<Finding[]> {
+): Promise<{ role?: NodeConfig['role'] | undefined; findings: Finding[] }> {
   const { user, configurationFile: file } = service ?? {}
   const isOtherUser = user !== undefined && file !== undefined && user !== userInfo().username
-  if (isOtherUser && process.getuid?.() !== 0)
-    return [warning('Files and ports', `not checked: they belong to user ${user}`, `sudo p2p doctor --config ${file}`)]
+  if (isOtherUser && process.getuid?.() !== 0) {
+    const detail = `not checked: they belong to user ${user}`
+    return { findings: [warning('Files and ports', detail, `sudo p2p doctor --config ${file}`)] }
+  }
   const { probeStart } = await import('../../node/index.ts')
   const probe = await probeStart(config, secretsFrom(cli.environment))
-  return [
+  const findings = [
     ...(await checkStateDirectory(config)),
     ...(isOtherUser ? [checkServiceUser(config, file, user)] : []),
     ...(await checkSecrets(config, cli.platform)),
@@ -96,6 +101,7 @@ async function checkLocalState(
     ...(await checkServices(config)),
     ...(await checkPorts(config, probe.isLocked)),
   ]
+  return { role: probe.role, findings }
 }
 
 const MARKS: Readonly<Record<Finding['result'], readonly [mark: string, format: Format]>> = {

@@ -111,7 +111,13 @@ function requestHealth(url: string): Promise<HealthResponse> {
 
 /** Checks that each coordinator responds and that its clock matches this machine's. */
 export async function checkCoordinators(config: NodeConfig, wallMs: () => number): Promise<Finding[]> {
-  return (await Promise.all(config.coordinatorAddresses.map((address) => checkCoordinator(address, wallMs)))).flat()
+  const checked = await Promise.all(config.coordinatorAddresses.map((address) => checkCoordinator(address, wallMs)))
+  const findings = checked.flat()
+  const isReachable = findings.some(({ check, result }) => check === 'Coordinator' && result === 'ok')
+  // A node needs only one of its coordinators.
+  return findings.map((one) =>
+    isReachable && one.check === 'Coordinator' && one.result === 'problem' ? { ...one, result: 'warning' } : one,
+  )
 }
 
 async function checkCoordinator(address: string, wallMs: () => number): Promise<Finding[]> {

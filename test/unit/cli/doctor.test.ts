@@ -333,6 +333,9 @@ suite('p2p doctor', () => {
       assert.match(of(check)[0]?.detail as string, said)
       assert.equal(code, result === 'problem' ? 1 : 0)
     }
+    const several = worker((await node(t, user)).port).replace('["', '["127.0.0.1:1", "')
+    const { code, of } = await findings(user, several)
+    assert.deepEqual([code, ...of('Coordinator').map(({ result }) => result)], [0, 'warning', 'ok'])
   })
 
   test('checks Redis without printing its password', async (t) => {

@@ -288,8 +288,9 @@ export class Coordination {
     const hasSuccessor = members.some((member) => member.nodeId !== nodeId && canLead(member) && member.isHealthy)
     if (isWrong && !hasSuccessor) return
     this.#isClockWrong = isWrong
-    if (isWrong) this.#needs.log.warning('Clock differs from the other coordinators; not standing for leader')
-    else this.#needs.log.info('Clock agrees with the other coordinators again')
+    if (!isWrong) return this.#needs.log.info('Clock agrees with the other coordinators again')
+    this.#needs.log.warning('Clock differs from the other coordinators; not standing for leader')
+    void this.#leadership?.term.resign('its clock is wrong')
   }
 
   /** Finishes interrupted removals, fetches missing bundles and turns the members' problems into alerts. */

@@ -3,6 +3,7 @@ import { RpcError } from '../base/errors.ts'
 import type { Logger } from '../base/log.ts'
 import type { FallbackHandler, UpgradeHandler } from '../transport/index.ts'
 import { createChangeFeed } from './server/change-feed.ts'
+import { forgetCoordinatorHeaders } from './server/coordinator-headers.ts'
 import { createGate } from './server/request-guard.ts'
 import { createHealthRoute } from './cluster/health.ts'
 import type { HttpApp } from './http-app.ts'
@@ -81,6 +82,7 @@ class LazyHttpApi implements HttpApi {
   async stop(): Promise<void> {
     this.#isStopped = true
     await Promise.all([this.#closeApp(), this.#closed])
+    forgetCoordinatorHeaders(this.#needs.membership)
   }
 
   replace(needs: HttpApiNeeds): void {

@@ -4,7 +4,19 @@ import type { Membership } from '../../base/member.ts'
 type Headers = Readonly<Record<string, string>>
 
 /** Cached until the membership changes, because every RPC response asks for these headers. */
-const cache = new WeakMap<Membership, { headers?: Headers; isReplicated?: boolean }>()
+const cache = new WeakMap<Membership, CacheEntry>()
+
+interface CacheEntry {
+  headers?: Headers
+  isReplicated?: boolean
+  unlisten: () => void
+}
+
+/** Drops the cached headers and their membership listener. Call this when the API stops. */
+export function forgetCoordinatorHeaders(membership: Membership): void {
+  cache.get(membership)?.unlisten()
+  cache.delete(membership)
+}
 
 /**
  * Returns the headers that let a signed-in client find the leader later. `p2p-coordinators` lists every coordinator's address, the leader's
@@ -50,10 +62,10 @@ function headersOf(membership: Membership): Headers {
   }
 }
 
-function entryOf(membership: Membership): { headers?: Headers; isReplicated?: boolean } {
+function entryOf(membership: Membership): CacheEntry {
   const known = cache.get(membership)
   if (known) return known
-  cache.set(membership, {})
-  membership.onChange(() => cache.set(membership, {}))
+  const unlisten = membership.onChange(() => cache.set(membership, { unlisten }))
+  cache.set(membership, { unlisten })
   return entryOf(membership)
 }

@@ -1,3 +1,5 @@
+import { isIP } from 'node:net'
+import { parseHostPort } from '../../transport/index.ts'
 import type { Component } from '../../base/component.ts'
 import { toBase64Url } from '../../base/bytes.ts'
 import { getJson, jsonValue, parseJsonValue, put } from '../../base/control-store.ts'
@@ -194,7 +196,11 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
       : living.filter(({ record }) => record.services.some(({ name }) => name === host.service))
     const gateways = this.gateways().flatMap((gateway) => {
       const { record } = living.find((member) => member.record.nodeId === gateway.nodeId) ?? {}
-      const address = record?.addresses[0]?.replace(/:\d+$/, '').replace(/^\[|\]$/g, '')
+      // In a cloud, clients reach the gateway at its public address. A DNS record needs an IP address, so hostnames are skipped.
+      const hosts = [...(record?.publicAddresses ?? []), ...(record?.addresses ?? [])].flatMap(
+        (text) => parseHostPort(text)?.host ?? [],
+      )
+      const address = hosts.find((text) => isIP(text) !== 0) ?? hosts[0]
       return address === undefined ? [] : { ...gateway, address }
     })
     return checkHost(

@@ -160,7 +160,7 @@ test('a browser signs in through a cross-site OpenID Connect provider', { skip: 
 
   provider.claims = { preferred_username: 'ada', groups: ['others'] }
   await page.getByRole('link', { name: 'Sign in with localhost' }).click()
-  await page.getByRole('alert').filter({ hasText: 'has not assigned you a role' }).waitFor()
+  await page.getByRole('alert').filter({ hasText: 'you have no role in this cluster' }).waitFor()
   assert.equal(new URL(page.url()).hash, '')
 
   provider.claims = { preferred_username: 'ada', groups: ['devs'] }

@@ -132,11 +132,12 @@ function notesOn({ leftOut = [], native = [], notes = [], manifest }: PackedBund
   const mayLoad = manifest.kind === 'exec' || manifest.manifest.permissions?.childProcess === true
   const permission = mayLoad ? '' : '; to load native code, the service needs "permissions": { "childProcess": true }'
   const example = JSON.stringify(['.', leftOut[0]])
+  // A Compose service has no manifest.json.
+  const remedy =
+    manifest.kind === 'container' ? 'give it a mount of its own' : `set "files": ${plain(example)} in manifest.json`
   return [
     ...notes.map((note) => `${plain(note)}\n`),
-    ...(leftOut.length === 0
-      ? []
-      : [`Excluded: ${names}${more}. To include a file, set "files": ${plain(example)} in manifest.json\n`]),
+    ...(leftOut.length === 0 ? [] : [`Excluded: ${names}${more}. To include a file, ${remedy}\n`]),
     ...native.map(
       ({ name, platforms }) =>
         `${plain(name)} has native code for ${platforms.join(', ')} only. Use --label to place the service on matching machines${permission}\n`,

@@ -43,7 +43,7 @@ export async function packContainer(
 ): Promise<PackedBundle> {
   const { name: service = '', version = '', container = {} } = checked(withAssumedPort(written))
   const texts = Object.entries(options.texts ?? {}).map(([path, text]) => generated(path, utf8(text)))
-  const selection = await mountedFiles(folder, container, texts)
+  const selection = await mountedFiles(folder, written, texts)
   const local = await options.imageOf(container, service, folder)
   const { config, port, isJob } = local
   const wantsPort = options.isDetected === true && !isJob && written.permissions?.net === true

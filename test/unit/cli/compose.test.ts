@@ -77,7 +77,10 @@ test('turns volumes, files and secrets into volumes, mounts and grants', (t) => 
     [container.files, services[0]?.secrets],
     [{ password: '{secret:file-password}' }, { 'file-password': 'c' }],
   )
-  assert.deepEqual(notes, ['./app.conf is mounted read-only in web'])
+  assert.deepEqual(notes, [
+    './data does not exist, so /b in web is a volume on the node',
+    './app.conf is mounted read-only in web',
+  ])
 })
 
 test('does not publish an exposed port on a public address', (t) => {

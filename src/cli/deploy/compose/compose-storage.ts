@@ -67,6 +67,8 @@ export class ComposeStorage {
     const facts = statSync(source, { throwIfNoEntry: false })
     const isFile = facts?.isDirectory() === false
     if (isFile && !isReadOnly) this.#context.note(`./${path} is mounted read-only in ${this.#service}`)
+    if (!facts && !isReadOnly)
+      this.#context.note(`./${path} does not exist, so ${target} in ${this.#service} is a volume on the node`)
     if (isReadOnly || isFile) this.mounts[target] = path
     else if (!facts || readdirSync(source).length === 0) this.#keep(target, path, `folder ./${path}`)
     else

@@ -65,6 +65,21 @@ test('packs only the mounted files, and omits build arguments', async (t) => {
   assert.doesNotMatch(JSON.stringify(bundle), /open-sesame/)
 })
 
+test('includes and excludes single files in a mounted folder', async (t) => {
+  const onDisk = { 'conf/a': '1', 'conf/.env': '2', 'conf/private': '3', other: '4' }
+  const selected = async (mounts: Record<string, string>, files?: string[]) => {
+    const root = folderWith(t, { ...described({ container: { mounts }, files }), ...onDisk })
+    const { manifest, leftOut } = await packBundle(root, `${root}.bundle`, { imageOf: async () => imageWith({}) })
+    return [manifest.files.map(({ path }) => path).join(' '), leftOut?.join(' ')]
+  }
+  const folder = { '/c': 'conf' }
+  assert.deepEqual(await selected(folder), ['conf/a conf/private', 'conf/.env'])
+  assert.deepEqual(await selected(folder, ['!conf/private']), ['conf/a', 'conf/.env'])
+  const everything = ['conf/.env conf/a conf/private', '']
+  assert.deepEqual(await selected(folder, ['.', 'conf/.env', 'other']), everything)
+  assert.deepEqual(await selected({ ...folder, '/c/.env': 'conf/.env' }), everything)
+})
+
 test('rejects mounts that are missing, outside the folder or not permitted', async (t) => {
   const mounting = (source: string) =>
     packed(t, described({ container: { mounts: { '/a': source } }, permissions: { read: ['/srv'] } }))

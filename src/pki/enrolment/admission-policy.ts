@@ -100,7 +100,7 @@ export class AdmissionPolicy {
    * Allows the holder of a certificate from this CA, even an expired one, to renew it under the same name. Certificates from other CAs are
    * ignored.
    */
-  #renewal({ request, peerCertificateDer }: CheckedRequest): Admission | undefined {
+  #renewal({ request, csr, peerCertificateDer }: CheckedRequest): Admission | undefined {
     if (!peerCertificateDer) return undefined
     const { ca } = this.#needs
     const certificate = new X509Certificate(peerCertificateDer)
@@ -121,11 +121,12 @@ export class AdmissionPolicy {
       )
     }
     const holder = ca.holder(record.node_id)
-    // A coordinator that was removed while it was down returns as a worker.
+    // A coordinator that was removed while it was down returns as a worker. If it missed the response to that renewal, the node ID already
+    // belongs to the key in its repeated request.
     const isDemoted =
       record.revocation_reason === DEMOTED &&
       holder?.revoked_at_ms === undefined &&
-      holder?.key_fingerprint === record.key_fingerprint
+      (holder?.key_fingerprint === record.key_fingerprint || holder?.key_fingerprint === csr.keyFingerprint)
     if (record.revoked_at_ms !== undefined && !isDemoted) throw this.#revoked(record.node_id, record.revoked_at_ms)
     const { role } = record
     // Every node may ask for a worker's certificate. Only `roleOf` promotes a node.

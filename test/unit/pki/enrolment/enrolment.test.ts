@@ -691,7 +691,15 @@ test('promotes a node by renewal, and readmits a demoted coordinator once, as a 
   const isRevoked = (response: CertificateResponse): boolean =>
     coordinator.ca.revocations.isRevoked(leafOf(response).serial)
   assert.deepEqual([joined, promoted].map(isRevoked), [false, true])
-  assert.equal(leafOf(await renew(promoted)).identity?.role, 'worker')
+  const demoted = await create()
+  demoted.chainPem = (promoted as CertificateResponse & { status: 'issued' }).certificate_chain
+  for (const attempt of ['first', 'after a lost response']) {
+    assert.equal(
+      leafOf(await demoted.send(coordinator, demoted.request(coordinator))).identity?.role,
+      'worker',
+      attempt,
+    )
+  }
   await assert.rejects(renew(promoted), code('P2P_PKI_REVOKED'))
 })
 

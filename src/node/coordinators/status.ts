@@ -1,7 +1,8 @@
 import type { Coordinators } from '../../api/types.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { NodeId } from '../../base/identity.ts'
-import { inspectEtcd } from '../../storage/etcd/index.ts'
+import type { NodeRecord } from '../../base/member.ts'
+import { inspectEtcd, peerPortProblem } from '../../storage/etcd/index.ts'
 import { parseHostPort } from '../../transport/index.ts'
 import { singleCoordinatorView } from '../control/single-coordinator.ts'
 import type { MemberStatus, Problem } from './actions.ts'
@@ -33,7 +34,7 @@ export async function ownStatus({ seat, node, config, clock, leadership }: Group
   const health = seat.client && (await inspectEtcd(seat.client))
   const entry = seat.stored && entryOf(seat.stored.roster, config.nodeId)
   const problems: Problem[] = []
-  const readd = `Run "p2p coordinators remove ${config.nodeId}", then add it again`
+  const readd = readdAdvice(config.nodeId)
   const etcd = seat.problem ?? health?.problems[0]
   if (etcd !== undefined) problems.push({ kind: 'etcd', text: etcd })
   if (!seat.stored || (entry?.state === 'active' && !entry.isVoter && node.identity.role !== 'coordinator')) {
@@ -143,6 +144,10 @@ async function surveyMember(group: Group, entry: RosterEntry): Promise<SurveyedM
   if (!status) problems.push({ kind: 'unreachable', text: `It does not respond${reason}. Start it, or run: ${remove}` })
   else if (state === 'active') problems.push(...status.problems)
   else problems.push(...status.problems.filter(({ kind }) => kind !== 'seat'))
+  if (status && problems.length === 0 && nodeId !== group.config.nodeId) {
+    const text = await publicPeerProblem(group, entry, group.node.gossip.get(nodeId)?.record)
+    if (text !== undefined) problems.push({ kind: 'address', text })
+  }
   if (state === 'joining') {
     const text = `It has not finished joining. If "p2p coordinators add" was interrupted, repeat it, or run: ${remove}`
     problems.push({ kind: 'joining', text })
@@ -150,6 +155,24 @@ async function surveyMember(group: Group, entry: RosterEntry): Promise<SurveyedM
     problems.push({ kind: 'leaving', text: `It is being removed. If this persists, repeat: ${remove}` })
   }
   return { ...entry, status, isHealthy: status?.hasQuorum === true && (isVoter || status.isCandidate), problems }
+}
+
+/**
+ * Dials a member's peer port if its address is not on one of the member's interfaces. The member cannot check such an address: it may be
+ * forwarded by a router, or it may be a former address that other nodes still report.
+ */
+export async function publicPeerProblem(
+  needs: Pick<Group, 'clock'>,
+  { nodeId, peer }: Pick<RosterEntry, 'nodeId' | 'peer'>,
+  record: Pick<NodeRecord, 'publicAddresses'> | undefined,
+): Promise<string | undefined> {
+  if (!peer || !record?.publicAddresses?.some((one) => parseHostPort(one)?.host === peer.host)) return undefined
+  const problem = await peerPortProblem(needs, peer.host, peer.port)
+  return problem && `${problem}. If its address has changed: ${readdAdvice(nodeId)}`
+}
+
+function readdAdvice(nodeId: NodeId): string {
+  return `Run "p2p coordinators remove ${nodeId}", then add it again`
 }
 
 function leaderAmong(members: readonly SurveyedMember[]): SurveyedMember | undefined {

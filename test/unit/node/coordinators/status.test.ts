@@ -1,8 +1,16 @@
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { type AddressInfo, createServer } from 'node:net'
 import { test } from 'node:test'
 import { loadConfig } from '../../../../src/config/index.ts'
 import { settingDigests, settingsProblem } from '../../../../src/node/coordinators/shared-settings.ts'
-import { clockProblem, failuresTolerated, isClockOutvoted } from '../../../../src/node/coordinators/status.ts'
+import {
+  clockProblem,
+  failuresTolerated,
+  isClockOutvoted,
+  publicPeerProblem,
+} from '../../../../src/node/coordinators/status.ts'
+import { systemClock as clock } from '../../../../src/platform/index.ts'
 
 /** `C` is a coordinator, `V` a voter and `J` a joining coordinator. Lower case means unhealthy. */
 function members(letters: string) {
@@ -61,4 +69,16 @@ test('finds a clock wrong only if a majority of the responding members agrees on
   for (const undecided of [[60], [0, 60, undefined], [0, 60, 120], [0, 0, 60, 60]]) {
     assert.deepEqual(new Set(outvoted(...undecided)), new Set([undefined]))
   }
+})
+
+test('reports a peer address that other nodes still announce for a member, but that no longer reaches it', async () => {
+  const server = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const entry = { nodeId: 'c2', peer: { host: '127.0.0.1', port: (server.address() as AddressInfo).port } }
+  const check = (...publicAddresses: string[]) => publicPeerProblem({ clock }, entry, { publicAddresses })
+  const whileForwarded = await check('127.0.0.1:8001')
+  await once(server.close(), 'close')
+  assert.equal(whileForwarded, undefined)
+  assert.match((await check('127.0.0.1:8001')) ?? '', /of 127\.0\.0\.1: .*p2p coordinators remove c2/)
+  assert.equal(await check(), undefined, 'a member checks the addresses of its interfaces itself')
 })

@@ -32,9 +32,9 @@ export function kindOfReason(reason: string): CauseKind | undefined {
 const UNREACHABLE =
   /\bE(?:CONNREFUSED|CONNRESET|TIMEDOUT|HOSTUNREACH|PIPE)\b|\bENOTFOUND\b|connection (?:refused|reset|timed out|closed|terminated)|(?:could not|cannot|unable to) connect|no instance of/i
 
-/** Whether a reason indicates that a dependency could not be reached. */
+/** Whether a reason indicates that another service could not be reached. A Unix socket, such as a container engine's, is not a service. */
 export function mentionsDependency(reason: string): boolean {
-  return UNREACHABLE.test(reason)
+  return UNREACHABLE.test(reason) && !/\/\S+\.sock\b/.test(reason)
 }
 
 /** Suggested fixes by cause. `{}` stands for the service or node. */

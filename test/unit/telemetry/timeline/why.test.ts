@@ -360,6 +360,9 @@ describe('why a service', () => {
     assert.match(alone.summary, /The problem began 4 minutes after this event: ada deployed hello 1\.0\.0\.$/)
     const bug = whyService(service({ ...facts, failing: [{ nodeId: 'w1', reason: 'exit code 3' }], elsewhere: [stop] }))
     assert.doesNotMatch(bug.summary, /stopped db/)
+    const reason = 'Cannot reach the container engine at /run/docker.sock (ECONNREFUSED)'
+    const engine = whyService(service({ ...facts, failing: [{ nodeId: 'w1', reason }], elsewhere: [stop] }))
+    assert.doesNotMatch(engine.summary, /stopped db/)
   })
 
   test('invents no cause when it is degraded for an unknown reason', () => {

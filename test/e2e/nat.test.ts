@@ -78,7 +78,11 @@ test('workers behind two NATs are full members, and stop using the relay once a 
     ['home', home, 'till'],
   ] as const) {
     const { token } = JSON.parse(await ask('token', 'create', '-o', 'json')) as { token: string }
-    const config = makeHome(t).config(nodeId, { port: 8002, labels: { shop: 'yes', [service]: 'yes' }, coordinator_addresses: [`${cloud.address}:8001`] })
+    const config = makeHome(t).config(nodeId, {
+      port: 8002,
+      labels: { shop: 'yes', [service]: 'yes' },
+      coordinator_addresses: [`${cloud.address}:8001`],
+    })
     await startNode(t, config, { prefix: machine.prefix, env: { P2P_JOIN_TOKEN: token } }).ready()
     const folder = join(files.directory, service)
     mkdirSync(folder)

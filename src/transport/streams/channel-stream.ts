@@ -185,7 +185,8 @@ export class ChannelStream extends Duplex {
     this.#unacknowledged += bytes.length + FRAME_COST_BYTES
     const { clock } = this.#link
     if (this.#unacknowledged >= this.#peerWindow.bytes(clock.nowMs()) / 4) this.#acknowledge()
-    else if (this.#unacknowledged >= ACK_BYTES_MIN) this.#ackTimer ??= clock.after(ACK_DELAY_MS, () => this.#acknowledge())
+    else if (this.#unacknowledged >= ACK_BYTES_MIN)
+      this.#ackTimer ??= clock.after(ACK_DELAY_MS, () => this.#acknowledge())
     // `push` can call `_read` synchronously, and that request must not be overwritten.
     this.#isReading = false
     if (this.push(bytes)) this.#isReading = true

@@ -7,7 +7,9 @@ export function pathAttention(members: readonly Member[]): Attention[] {
   const alive = members.filter(({ status }) => status === 'alive').map(({ record }) => record)
   const isAlive = new Set(alive.map(({ nodeId }) => nodeId))
   const reports = alive.flatMap(({ nodeId: from, paths = [] }) =>
-    paths.filter(({ nodeId }) => isAlive.has(nodeId)).map((path) => ({ from, ...path, command: `p2p ping ${path.nodeId} --from ${from}` })),
+    paths
+      .filter(({ nodeId }) => isAlive.has(nodeId))
+      .map((path) => ({ from, ...path, command: `p2p ping ${path.nodeId} --from ${from}` })),
   )
   // A missing or relayed channel affects both ends, and a node of an earlier release reports nothing.
   const mirrored = reports

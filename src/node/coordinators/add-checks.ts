@@ -121,7 +121,17 @@ async function inspectAll(
   problems: string[],
 ): Promise<Map<NodeId, Readiness>> {
   const { config, clock } = group
-  const members = (await survey(group)).filter(({ state }) => state === 'active')
+  const surveyed = await survey(group)
+  const members = surveyed.filter(({ state }) => state === 'active')
+  // A member whose addition was interrupted may already have a vote, and etcd accepts no new member while a voting one is down.
+  const abandoned = surveyed.filter(
+    ({ nodeId, state, status }) => state === 'joining' && !status && !entryOf(entering, nodeId),
+  )
+  for (const { nodeId } of abandoned) {
+    problems.push(
+      `${nodeId} has not finished joining and does not respond. Start it, or run: p2p coordinators remove ${nodeId}`,
+    )
+  }
   for (const { nodeId, status, problems: own } of members) {
     if (!status?.hasQuorum) problems.push(...own.map(({ text }) => `${nodeId}: ${text}`))
   }

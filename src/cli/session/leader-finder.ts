@@ -10,6 +10,8 @@ const LEADER_MS_MAX = 15_000
 /** Time limit for connecting, including the TLS handshake, if there is another coordinator to try. It rises with each round, for slow links. */
 const CONNECT_MS = 2_000
 const CONNECT_MS_MAX = 6_000
+/** While standbys respond, the time limit does not rise for this long, so that a dead leader does not delay finding its successor. */
+const ELECTION_MS = 10_000
 const ROUND_PAUSE_MS = 500
 const COORDINATORS_MAX = 16
 
@@ -103,9 +105,16 @@ export class LeaderFinder {
     /** Grows while it is iterated, as refusals name further coordinators. */
     const urls = this.#candidates()
     let deadlineMs: number | undefined
+    const startedMs = this.#cli.wallMs()
     for (let round = 1; ; round++) {
+      const refusals = [...failures.values()].filter(isElecting)
+      const isElection = refusals.length > 0 && this.#cli.wallMs() - startedMs < ELECTION_MS
+      const leaders = urlsOf(refusals.map(({ details }) => details.leader))
       for (const url of urls) {
-        const connectMsMax = urls.size > 1 ? Math.min(CONNECT_MS * round, CONNECT_MS_MAX) : undefined
+        // An unreachable coordinator is worth waiting for only while a standby names it as the leader.
+        if (isElection && failures.get(url)?.code === 'P2P_CLI_UNREACHABLE' && !leaders.includes(url)) continue
+        const limitMs = isElection ? CONNECT_MS : Math.min(CONNECT_MS * round, CONNECT_MS_MAX)
+        const connectMsMax = urls.size > 1 ? limitMs : undefined
         try {
           const answer = await attempt({ ...access, url, connectMsMax })
           this.#moveTo(url)

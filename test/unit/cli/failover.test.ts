@@ -64,6 +64,20 @@ test('waits for an election, and gives up after 15 s with the reason of each coo
   for (const { url } of [a, b]) assert.ok(stderr.includes(url), stderr)
 })
 
+test('does not wait for a dead leader again while the standbys elect its successor', async (t) => {
+  const standby = await stubNode(t, authority)
+  let dials = 0
+  const dead = await listening(
+    t,
+    createServer(() => dials++),
+  )
+  const user = await signedIn(t, standby, dead)
+  standby.answers[REVOKE] = () =>
+    count(standby, REVOKE) === 5 ? { status: 204 } : problem('P2P_CLUSTER_NO_LEADER', 503)
+  assert.equal((await user.run('token', 'revoke', 't1')).code, 0)
+  assert.equal(dials, 1)
+})
+
 test('repeats a read whose connection breaks, but never a change', async (t) => {
   const [a, b] = [await stubNode(t, authority), await stubNode(t, authority)]
   const breaking = await listening(

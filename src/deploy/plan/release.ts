@@ -5,7 +5,7 @@ import type { AssignmentReport } from '../model.ts'
 /** Time that a release command may take, on top of its timeout, to get a node and for that node to fetch the bundle. */
 const START_MS_MAX = 15 * 60_000
 
-/** One run of a release command, as part of a rollout. It is stored before a node is told to start it, and is never retried. */
+/** One run of a release command, as part of a rollout. It is stored before a node starts it, and is never retried. */
 export interface ReleaseRun extends ReleaseProgress {
   id: string
   /** The node that runs the command. It does not change once it is chosen. */

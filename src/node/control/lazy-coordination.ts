@@ -9,7 +9,7 @@ import type { NodeOptions } from '../options.ts'
 import type { Control } from './control.ts'
 
 /**
- * A coordinator that another one has refused does not stand in elections, because the cluster may have been recovered without it. The pause
+ * A coordinator that another one has rejected does not run for leader, because the cluster may have been recovered without it. The pause
  * is limited, because settling a refusal takes a leader.
  */
 const REFUSED_MS = 120_000

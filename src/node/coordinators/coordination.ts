@@ -94,7 +94,7 @@ export class Coordination {
     return this.#seat.problem
   }
 
-  /** Starts etcd and stands in elections, if the node has a seat. The node needs no certificate for this. */
+  /** Starts etcd and runs for leader, if the node has a seat. The node needs no certificate for this. */
   async start(): Promise<void> {
     const { vault, rootKeyEntry, hasSeat } = this.#storage
     // An interrupted move leaves entries behind. They are never read, so a full disk need not stop the node.

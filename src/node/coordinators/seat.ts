@@ -120,7 +120,7 @@ export class Seat {
     })
   }
 
-  /** Stands in elections if, and only if, this node may lead. Must not be awaited during this node's own term. */
+  /** Runs for leader if, and only if, this node is eligible. Must not be awaited during this node's own term. */
   updateCandidacy(): Promise<void> {
     const { config, signal } = this.#options
     return this.#turns.run(async () => {

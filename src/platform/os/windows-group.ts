@@ -2,7 +2,7 @@ import { type ChildProcess, execFile, type ExecFileException } from 'node:child_
 import { isBatchFile, systemProgram } from './commands.ts'
 import { openSignalPipe } from './signal-pipe.ts'
 
-/** Stands in for a process group on Windows, which has neither signals nor groups that Node.js can address. */
+/** Emulates a process group on Windows, which has neither signals nor groups that Node.js can address. */
 export interface WindowsGroup {
   /** Variables to add to the program's environment. */
   readonly env: Record<string, string>

@@ -10,6 +10,8 @@ import {
 } from '../api/index.ts'
 import { RpcError } from '../base/errors.ts'
 import { trackLeaderRecord } from '../base/leader.ts'
+import type { Member } from '../base/member.ts'
+import { withDeadline } from '../base/time.ts'
 import type { NodeConfig } from '../config/index.ts'
 import { contextOfNode, createNodeControl } from '../deploy/index.ts'
 import type { Gossip } from '../network/index.ts'
@@ -20,12 +22,13 @@ import type { BuiltNode } from './build-services.ts'
 import type { Control } from './control/control.ts'
 import { singleCoordinatorView } from './control/single-coordinator.ts'
 import type { ComponentStack } from './lifecycle.ts'
-import type { NodeEvent } from './node-event.ts'
 import type { NodeOptions } from './options.ts'
 import { assetsDirectory } from './release-files.ts'
 import { operatorFilePath } from './trust/state-files.ts'
 
 const REVOKED_TIMEOUT_MS = 10_000
+/** A worker serves without a coordinator, so it waits only briefly for one before it reports that it is ready. */
+const FIRST_CONTACT_MS = 2_000
 
 /** Phase 5: starts serving DNS and HTTP, and reports that the node is ready. */
 export async function openApi(stack: ComponentStack, node: BuiltNode, options: NodeOptions): Promise<void> {
@@ -74,6 +77,13 @@ export async function openApi(stack: ComponentStack, node: BuiltNode, options: N
   await stack.start(api)
 
   await services.settled()
+  deployments.ready()
+  const contact = firstContact(gossip)
+  // A script that sees "Ready" expects the coordinator to know this worker.
+  if (identity.role === 'worker') {
+    const limit = { signal: options.signal, late: () => new Error('no coordinator responded') }
+    await withDeadline(clock, FIRST_CONTACT_MS, limit, () => contact).catch(() => {})
+  }
   onEvent({
     type: 'ready',
     nodeId,
@@ -83,8 +93,7 @@ export async function openApi(stack: ComponentStack, node: BuiltNode, options: N
     caFingerprint: rootFingerprint(trust.credentials.current().trustPem),
     ...(identity.role === 'coordinator' && { operatorFile: operatorFilePath(config.stateDirectory) }),
   })
-  reportJoined(gossip, onEvent)
-  deployments.ready()
+  void contact.then((met) => onEvent({ type: 'joined', nodeId, met }))
 }
 
 function coordinatorAdmin({ coordination, gossip, control }: BuiltNode): NonNullable<HttpApiNeeds['coordinators']> {
@@ -191,18 +200,17 @@ function createRateLimits(limits: NonNullable<NodeConfig['rateLimits']>): RateLi
   return { rpc: make(limits.rpc), health: make(limits.health), default: make(limits.default) }
 }
 
-/** Reports `joined` as soon as another node is alive. */
-function reportJoined(gossip: Gossip, onEvent: (event: NodeEvent) => void): void {
+/** Resolves with the ID of the first other node that is seen alive. */
+function firstContact(gossip: Gossip): Promise<string> {
   const own = gossip.self().record.nodeId
-  const isOther = (nodeId: string, status: string): boolean => nodeId !== own && status === 'alive'
-  const met = gossip.members().find(({ record, status }) => isOther(record.nodeId, status))
-  if (met) {
-    onEvent({ type: 'joined', nodeId: own, met: met.record.nodeId })
-    return
-  }
-  const unlisten = gossip.onChange(({ member }) => {
-    if (!isOther(member.record.nodeId, member.status)) return
-    unlisten()
-    onEvent({ type: 'joined', nodeId: own, met: member.record.nodeId })
+  const isOther = ({ record, status }: Member): boolean => record.nodeId !== own && status === 'alive'
+  const met = gossip.members().find(isOther)
+  if (met) return Promise.resolve(met.record.nodeId)
+  return new Promise((resolve) => {
+    const unlisten = gossip.onChange(({ member }) => {
+      if (!isOther(member)) return
+      unlisten()
+      resolve(member.record.nodeId)
+    })
   })
 }

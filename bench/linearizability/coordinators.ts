@@ -12,9 +12,18 @@ import {
   listMembers,
   peerUrl,
   prepareMember,
-  promoteMember,
 } from '../../src/storage/etcd/index.ts'
-import { eventually, freePort, HOST, kill, needs, never, readyKeyspace, Scope } from '../../test/etcd/support/etcd.ts'
+import {
+  eventually,
+  freePort,
+  HOST,
+  kill,
+  needs,
+  never,
+  promote,
+  readyKeyspace,
+  Scope,
+} from '../../test/etcd/support/etcd.ts'
 import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
 import type { Outcome, Request, Setup } from './coordinator.ts'
 import { PeerNetwork, PROXY_HOST } from './peer-network.ts'
@@ -108,7 +117,7 @@ export async function prepareCoordinators(scope: Scope): Promise<Coordinators> {
     await prepareMember(needs, directory, { name, peerUrl: url, bindAddress: HOST, tls, initialCluster })
     await (await building.start(createEtcdMember(needs, { directory }))).ready(never)
     building.after(() => client.close())
-    if (first) await promoteMember(needs, first.client, url, never)
+    if (first) await promote(first.client, client, url)
     const member = (await listMembers(client)).find((one) => one.peerUrl === url)
     coordinator.memberId = BigInt(member?.id ?? 0).toString(16)
     all.push(coordinator)

@@ -1,10 +1,11 @@
 import { join } from 'node:path'
 import { type DeploymentStatus, ended, send, statusOf, upload } from '../../test/e2e/support/deployments.ts'
-import { type NodeApi, signIn } from '../../test/e2e/support/node-api.ts'
+import { getJson, type NodeApi, signIn } from '../../test/e2e/support/node-api.ts'
 import { MARK_VARIABLE } from '../../src/service/processes/orphan-reaper.ts'
 import { processesWith } from '../../src/service/processes/linux-processes.ts'
 import {
   type Cleanup,
+  eventually,
   freePort,
   type Home,
   makeHome,
@@ -62,7 +63,12 @@ export class LiveCluster {
     }
     const { url, operatorFile } = await this.#run(COORDINATOR).ready()
     this.#api = { ...(await signIn(url, operatorFile as string)), url }
-    await Promise.all(this.#options.workers.map((name) => this.#run(name).ready()))
+    const { workers } = this.#options
+    await Promise.all(workers.map((name) => this.#run(name).ready()))
+    await eventually(
+      () => getJson<{ nodes: { status: string }[] }>(this.api, '/cluster/nodes'),
+      ({ nodes }) => nodes.filter(({ status }) => status === 'alive').length > workers.length,
+    )
   }
 
   /** Returns the PID of the node's current process. */

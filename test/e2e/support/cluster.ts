@@ -12,7 +12,7 @@ export interface ClusterOptions {
   start?: StartOptions
 }
 
-/** Starts a coordinator and then its workers on loopback, and waits until all are ready. The workers join with the shared plot. */
+/** Starts a coordinator and then its workers on loopback, and waits until all have joined. The workers join with the shared plot. */
 export async function startCluster(t: Cleanup, home: Home, options: ClusterOptions) {
   const { coordinatorId = 'coordinator-1', workers, config, start } = options
   const files: Record<string, string> = {}
@@ -31,5 +31,6 @@ export async function startCluster(t: Cleanup, home: Home, options: ClusterOptio
     await add(nodeId, { coordinator_addresses: [`127.0.0.1:${port}`], ...values })
   }
   await Promise.all(Object.values(nodes).map((node) => node.ready()))
+  await Promise.all(Object.keys(workers).map((nodeId) => (nodes[nodeId] as NodeProcess).event('joined')))
   return { coordinator, port, url, operatorFile: operatorFile as string, files, ports, nodes }
 }

@@ -95,8 +95,17 @@ export async function startMember(scope: Scope, name: string, through?: EtcdClie
   const prepared = await prepare(scope, name, through)
   const member = await scope.start(createEtcdMember(needs, prepared))
   await member.ready(never)
-  if (through) await promoteMember(needs, through, prepared.url, never)
+  if (through) await promote(through, member.client, prepared.url)
   return { ...prepared, member, client: member.client }
+}
+
+/** Promotes a learner, and waits until it has applied the change itself. Until then it rejects most requests. */
+export async function promote(through: EtcdClient, learner: EtcdClient, url: string): Promise<void> {
+  await promoteMember(needs, through, url, never)
+  await eventually(async () => {
+    const { isLearner } = await learner.call<{ isLearner?: boolean }>('maintenance/status', {}, { isLocal: true })
+    return !isLearner
+  })
 }
 
 export function plotKey(name: string): UnlockKey {

@@ -2,7 +2,9 @@ import { type IncomingMessage, request as httpRequest } from 'node:http'
 import { type Duplex, pipeline } from 'node:stream'
 import { messageOf } from '../../base/errors.ts'
 import type { Clock } from '../../base/time.ts'
+import type { Host } from '../contract/gateway-admin.ts'
 import type { Affinity } from './affinity.ts'
+import { socketRefusal, withHostHeaders } from './host-headers.ts'
 import { refusalText } from './response-page.ts'
 import { RESPONSE_HEAD_BYTES_MAX } from './instance-client.ts'
 import { CLIENT_GONE } from './pass-response.ts'
@@ -18,7 +20,7 @@ const CLOSING_MS_MAX = 30_000
 export interface ProxiedSocket {
   /** The service name, followed by a port name if the host specifies a port. See `targetOf`. */
   service: string
-  request: IncomingMessage
+  host: Host
   socket: Duplex
   /** Bytes that the client sent after its request headers. */
   head: Buffer
@@ -26,8 +28,6 @@ export interface ProxiedSocket {
   headers: readonly string[]
   /** Path and query for the instance. */
   path: string
-  /** The host's time limit for the first byte of a response. */
-  timeoutMs: number | undefined
   /** Set if the host uses sticky sessions. */
   affinity: Affinity | undefined
 }
@@ -35,7 +35,7 @@ export interface ProxiedSocket {
 /** Proxies a WebSocket over a dedicated tunnel once an instance has accepted it. Never rejects. */
 export async function passSocket(
   { tunnels, traffic, clock }: { tunnels: Tunnels; traffic: Traffic; clock: Clock },
-  { service, socket, head, headers, path, timeoutMs = FIRST_BYTE_MS_MAX, affinity }: ProxiedSocket,
+  { service, host, socket, head, headers, path, affinity }: ProxiedSocket,
 ): Promise<void> {
   const gone = new AbortController()
   const onClientEnd = (): void => void socket.destroy()
@@ -59,15 +59,17 @@ export async function passSocket(
     socket.once('close', closeTunnel)
     const passed = ['connection', 'Upgrade', 'upgrade', 'websocket', ...headers]
     traffic.forwarded(socket, tunnel.nodeId, passed)
+    const { timeoutMs = FIRST_BYTE_MS_MAX } = host
     const answer = await handshake(clock, tunnel.stream, { path, headers: passed }, timeoutMs)
     traffic.responded(socket, answer.statusCode as number)
+    const sent = withHostHeaders(pairsOf(answer), host)
     if (answer.statusCode === 101) {
-      socket.off('end', onClientEnd).write(headText(answer, pairsOf(answer)), 'latin1')
+      socket.off('end', onClientEnd).write(headText(answer, sent), 'latin1')
       if (head.length > 0) tunnel.stream.write(head)
       tunnel.stream.once('close', close).pipe(socket).pipe(tunnel.stream)
     } else {
       // Node.js has already removed the chunked encoding, so the end of the body is signalled by closing the connection.
-      const kept = pairsOf(answer).filter(([name]) => !/^(?:connection|keep-alive|transfer-encoding)$/i.test(name))
+      const kept = sent.filter(([name]) => !/^(?:connection|keep-alive|transfer-encoding)$/i.test(name))
       socket.write(headText(answer, [...kept, ['connection', 'close']]), 'latin1')
       pipeline(answer, socket.resume(), () => socket.destroy())
     }
@@ -76,7 +78,7 @@ export async function passSocket(
     const refusal = failureOf(error)
     traffic.failed(socket, messageOf(error))
     traffic.responded(socket, refusal.status)
-    socket.write(refusalText(refusal))
+    socket.write(refusalText(socketRefusal(refusal, host)))
     close()
   }
 }

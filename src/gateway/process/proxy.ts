@@ -17,7 +17,7 @@ import type { Admission } from './admission.ts'
 import { Affinity } from './affinity.ts'
 import { respondWithPage, abortResponse, isGone, refusalText, type Response } from './response-page.ts'
 import type { Compression } from './compression.ts'
-import { handlesPreflight, setHostHeaders } from './host-headers.ts'
+import { handlesPreflight, setHostHeaders, socketRefusal } from './host-headers.ts'
 import { passRequest } from './pass-request.ts'
 import { passSocket } from './pass-socket.ts'
 import { failureOf, NO_SITE, PASSWORD_REQUIRED } from './refusals.ts'
@@ -166,15 +166,14 @@ export class Proxy {
     const refusal = await this.#access.refusalOf(rules, { name, address }, request, socket)
     if (refusal) {
       traffic.responded(socket, refusal.status)
-      socket.end(refusalText(refusal))
+      socket.end(refusalText(socketRefusal(refusal, host)))
       return
     }
     await passSocket(this.#needs, {
       service: targetOf(host),
-      request,
+      host,
       socket,
       head,
-      timeoutMs: host.timeoutMs,
       ...this.#forInstance(routed, request),
     })
   }

@@ -164,9 +164,16 @@ function problemsOf(nodeId: NodeId, report: AssignmentReport): string[] {
     ...(isStoppedHere ? [`${nodeId}: stopped by a user: run p2p start ${service} --node ${nodeId}`] : []),
     ...failing.map(
       ({ id, state, reason }) =>
-        `${nodeId}: ${id} ${state === 'backoff' ? 'keeps crashing' : `is ${state}`}${reason ? `: ${reason}` : ''}`,
+        `${nodeId}: ${id} ${PROBLEM_TEXTS[state] ?? 'is unhealthy'}${reason ? `: ${reason}` : ''}`,
     ),
   ]
+}
+
+/** Describes a failing instance by its state. */
+const PROBLEM_TEXTS: Readonly<Record<string, string>> = {
+  backoff: 'keeps crashing',
+  failed: 'has failed',
+  stopped: 'has stopped',
 }
 
 /** Number of restarts after which crashes are reported as a problem. */

@@ -23,3 +23,19 @@ test('reports a drained node as stuck when the replacement instances keep crashi
   assert.deepEqual(status(5).stays, [home])
   assert.deepEqual(status(5).problems, [`${other}: shop#0 keeps crashing: exit code 1 (main.ts:3)`])
 })
+
+test('describes failed and unhealthy instances', () => {
+  const cluster = new Cluster(nodes(1), deployment())
+  cluster.run(10)
+  const problems = (state: 'failed' | 'running') => {
+    const reports = cluster.reports()
+    for (const { assignments } of reports.values()) {
+      for (const instance of assignments.flatMap(({ instances }) => instances))
+        Object.assign(instance, { state, health: 'failing' })
+    }
+    return serviceStatus({ plan: cluster.plan, reports, drained: new Set(), placement: { wanted: 1, problems: [] } })
+      .problems
+  }
+  assert.deepEqual(problems('failed'), ['n1: shop#0 has failed'])
+  assert.deepEqual(problems('running'), ['n1: shop#0 is unhealthy'])
+})

@@ -9,7 +9,12 @@ export const PING_RESULT = z.object({
   node_id: z.string(),
   path: z.enum(['direct', ...PATH_STATES]).describe('`inbound` is a direct connection that only the target can open'),
   relay: z.string().optional(),
-  address: z.string().optional().describe('The other end of a direct connection'),
+  address: z
+    .string()
+    .optional()
+    .describe(
+      "The node's address on a direct connection. It has no port if the node connected from an address that it does not advertise",
+    ),
   error: z.string().optional().describe('Why the node is unreachable'),
   round_trips_ms: z.array(z.number().nullable()).describe('Null for a ping without a reply'),
   addresses: z

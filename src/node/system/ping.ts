@@ -7,7 +7,7 @@ import { rounded } from '../../base/rounded.ts'
 import { abortAfter, type Clock } from '../../base/time.ts'
 import type { Gossip } from '../../network/index.ts'
 import { method } from '../../service/index.ts'
-import { answersSmallRequest, type MovablePeers } from '../../transport/index.ts'
+import { answersSmallRequest, type MovablePeers, parseHostPort } from '../../transport/index.ts'
 
 export interface PingNeeds {
   clock: Clock
@@ -70,9 +70,19 @@ async function pingChannel(
   if (channel.relay !== undefined) return { path: 'relayed', relay: channel.relay, round_trips_ms: times }
   return {
     path: canDial || channel.dialled ? 'direct' : 'inbound',
-    address: channel.remoteAddress,
+    address: addressOf(channel, target.addresses),
     round_trips_ms: times,
   }
+}
+
+/** Returns the node's address on a direct channel. If the node opened the channel, the socket's remote port is only a temporary source port. */
+export function addressOf(
+  { dialled, remoteAddress }: Pick<PeerChannel, 'dialled' | 'remoteAddress'>,
+  addresses: readonly string[],
+): string {
+  const host = parseHostPort(remoteAddress)?.host
+  if (dialled || host === undefined) return remoteAddress
+  return addresses.find((address) => parseHostPort(address)?.host === host) ?? host
 }
 
 /** Uses new connections, because a lost large packet would stall every call on the channel. Never rejects. */

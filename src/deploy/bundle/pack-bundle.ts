@@ -20,7 +20,8 @@ import { type ContainerOptions, packContainer, withAssumedPort } from '../image/
 import { bundleError } from './bundle-error.ts'
 import type { BundleMethod } from './bundle-manifest.ts'
 import { checkInstalled, checkLocked } from './check-packages.ts'
-import { type Detection, detectionNotes, detectService } from './detect/detect-service.ts'
+import { type Detection, detectionNotes, detectService, releaseNotes } from './detect/detect-service.ts'
+import { procfileRelease } from './detect/procfile.ts'
 import { needsRouter, ROUTER_ARGUMENT } from './detect/php-site.ts'
 import type { KnownProgram } from './detect/project.ts'
 import { dependenciesOf, readPackageJson, SDK_PACKAGE } from './installed-packages.ts'
@@ -69,7 +70,10 @@ export async function packBundle(folder: string, output: string, options: PackOp
     : undefined
   const { manifest, detection, hasOwnManifest } = kept && kept.detection.kind !== 'described' ? kept : preferred
   const program = detection.kind === 'program' ? detection.program : undefined
-  const notes = detectionNotes(folder, manifest.name as string, detection)
+  const notes = [
+    ...detectionNotes(folder, manifest.name as string, detection),
+    ...releaseNotes(folder, manifest.release),
+  ]
   if (detection !== preferred.detection) {
     notes.push(
       `Ignoring the Dockerfile, because ${manifest.name} is not deployed as a container. To switch, add "container": {} to manifest.json`,
@@ -149,6 +153,8 @@ async function readService(
   const detection = await detectService(folder, raw)
   if (detection.kind === 'site') raw['web'] = { files: '.' }
   if (detection.kind === 'program') Object.assign(raw, programManifest(detection.program, raw))
+  const release = detection.kind === 'program' ? procfileRelease(folder) : undefined
+  if (release !== undefined) raw['release'] ??= release
   if (detection.kind === 'dockerfile') Object.assign(raw, { container: {}, permissions: { net: true }, ...raw })
   if (raw['container'] === false) delete raw['container']
   const isContainer = raw['container'] !== undefined

@@ -18,7 +18,7 @@ import { loneArchive } from './compiled-apps.ts'
 import { knownProgram, projectsBelow } from './known-program.ts'
 import { builtSite, packagedApp } from './node-apps.ts'
 import { phpServer } from './php-site.ts'
-import { procfileOf } from './procfile.ts'
+import { procfileOf, procfileRelease } from './procfile.ts'
 import { type Found, has, isRunnable, type KnownProgram, names, text } from './project.ts'
 
 /** The result of detection. `described` means that the manifest or main file defines how the folder runs. */
@@ -149,21 +149,33 @@ export function detectionNotes(folder: string, name: string, detection: Detectio
   if (detection.kind !== 'program') return []
   const { program } = detection
   const command = [program.exec.command, ...program.exec.args].join(' ')
-  const skipped = [...procfileOf(folder)].filter(([type]) => type !== 'web' || !program.why.includes('Procfile'))
+  const skipped = [...procfileOf(folder)].filter(
+    ([type]) => type !== 'release' && (type !== 'web' || !program.why.includes('Procfile')),
+  )
   const entry = program.exec.args.map((arg) => text(folder, arg.replace(/^(\w+):.*/, '$1.py'))).join('\n')
   return [
     `${name} is ${program.name}, because ${program.why}. Start command: "${command}" (override with "exec" in manifest.json)`,
     ...(program.hint === undefined ? [] : [program.hint]),
-    ...skipped.map(
-      ([type, line]) =>
-        `Ignored Procfile entry: "${type}: ${line}"${type === 'release' ? '. To run it on each deploy, pass it with --release' : ''}`,
-    ),
+    ...skipped.map(([type, line]) => `Ignored Procfile entry: "${type}: ${line}"`),
     ...(SERVES_ITSELF.test(entry)
       ? [
           'Warning: the app serves its entire folder, including its source code. Move the public files to a subfolder and serve only that subfolder',
         ]
       : []),
   ]
+}
+
+/** Explains what happens to the `release` line of a Procfile. @param release the release command in the completed manifest */
+export function releaseNotes(folder: string, release: string | undefined): string[] {
+  const line = procfileRelease(folder)
+  if (line === undefined) return []
+  if (line === release)
+    return [`Release command from the Procfile: "${line}" (override with --release or --no-release)`]
+  const reason =
+    release === undefined
+      ? 'To run it on each deploy, set "release" in manifest.json'
+      : 'The "release" in manifest.json overrides it'
+  return [`Ignored Procfile entry: "release: ${line}". ${reason}`]
 }
 
 /** The empty element that React, Vue or Angular renders into. */

@@ -12,6 +12,13 @@ export function procfileOf(folder: string): Map<string, string> {
   return new Map(Array.from(lines, ([, type = '', line = '']) => [type, line.trim()]))
 }
 
+/** Returns the Procfile's `release` command. As in the `web` line, `python` becomes `python3`, because many machines have only the latter. */
+export function procfileRelease(folder: string): string | undefined {
+  return procfileOf(folder)
+    .get('release')
+    ?.replaceAll(/(?<=^|&&\s*|;\s+)python(?=\s)/g, 'python3')
+}
+
 /**
  * Returns the Procfile's `web` process. Returns undefined if there is no such process, or if its command needs a shell or refers to a missing
  * file.

@@ -184,3 +184,17 @@ test('rejects a monorepo root and lists the deployable folders', async (t) => {
   const files = { 'apps/web/index.html': '', 'backend/app.py': 'app = Flask(__name__)', 'docs/a.md': '' }
   await assert.rejects(packed(t, files), /These subfolders look deployable: backend, apps\/web\./)
 })
+
+test("uses a Procfile's release line unless the manifest overrides it or describes the program", async (t) => {
+  const app = { ...DJANGO, Procfile: 'release: python manage.py migrate && python seed.py\r\nweb: gunicorn a:b\r\n' }
+  const cases: [manifest: object | undefined, release: string | undefined, note: RegExp][] = [
+    [undefined, 'python3 manage.py migrate && python3 seed.py', /^Release command from the Procfile: "python3 manage/],
+    [{ release: 'make db' }, 'make db', /^Ignored Procfile entry: "release: .* overrides it$/],
+    [{ exec: { command: 'gunicorn' } }, undefined, /^Ignored Procfile entry: "release: .* set "release" in manifest/],
+  ]
+  for (const [own, release, note] of cases) {
+    const { manifest, notes } = await packed(t, { ...app, ...(own && { 'manifest.json': JSON.stringify(own) }) })
+    assert.equal(manifest.manifest.release, release)
+    assert.match(notes.filter((line) => /release/i.test(line)).join('\n'), note)
+  }
+})

@@ -20,6 +20,7 @@ export async function runCli(cli: CliContext): Promise<number> {
       exitCode = code
     })
     redirectOutput(program, cli)
+    refuseOppositeOptions(program)
     await refuseUnknownCommand(program, cli.argv)
     program.hook('preAction', refuseStrayRunOptions)
     await program.parseAsync(cli.argv, { from: 'user' })
@@ -63,6 +64,21 @@ function redirectOutput(command: CommandUnknownOpts, cli: CliContext): void {
   const path = pathOf(command)
   command.showHelpAfterError(`Run "${path} --help" for usage.`)
   for (const child of command.commands) redirectOutput(child, cli)
+}
+
+/** Rejects pairs such as `--allow X --no-allow`. Commander stores both under one name, so it would silently use the last. */
+function refuseOppositeOptions(command: CommandUnknownOpts): void {
+  for (const negative of command.options.filter(({ negate }) => negate)) {
+    const pair = command.options.filter((option) => option.attributeName() === negative.attributeName())
+    const given = new Set<unknown>()
+    for (const option of pair) {
+      command.on(`option:${option.name()}`, () => {
+        if (given.add(option).size > 1)
+          command.error(`error: ${pair.map(({ long }) => long).join(' and ')} cannot be used together`)
+      })
+    }
+  }
+  command.commands.forEach(refuseOppositeOptions)
 }
 
 function pathOf(command: CommandUnknownOpts): string {

@@ -173,6 +173,9 @@ async function setHost(cli: CliContext, name: string, flags: FlagsOf<typeof setH
     compress: flags.compress,
     grpc: flags.grpc,
   }
+  if (flags.password === false && flags.passwordFd !== undefined) {
+    throw new CliError('P2P_CLI_USAGE', '--no-password and --password-fd cannot be used together')
+  }
   const isPasswordSet = flags.password !== undefined || flags.passwordFd !== undefined
   const isNothingSet = Object.values(changes).every((each) => each === undefined) && !isPasswordSet
   if (isNothingSet || (service !== undefined && redirect !== undefined)) {

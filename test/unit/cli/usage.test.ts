@@ -133,3 +133,20 @@ test('docs/reference/cli.md matches the command definitions', async () => {
   const { written, expected } = await referencePage()
   assert.ok(written === expected, 'regenerate it: node --conditions=source test/unit/cli/reference-page.ts')
 })
+
+test('rejects contradictory options in either order', async (t) => {
+  const user = fakeUser(t)
+  const cases: [command: string, one: string, other: string, message: string][] = [
+    ['hosts set a.example', '--allow 10.0.0.0/8', '--no-allow', '--allow and --no-allow cannot be used together'],
+    ['hosts set a.example', '--sticky', '--no-sticky', '--sticky and --no-sticky cannot'],
+    ['hosts set a.example', '--password-fd 3', '--no-password', '--no-password and --password-fd cannot'],
+    ['deploy shop', '--release=migrate', '--no-release', '--release and --no-release cannot'],
+  ]
+  for (const [command, one, other, message] of cases) {
+    for (const line of [`${command} ${one} ${other}`, `${command} ${other} ${one}`]) {
+      const { code, stderr } = await user.run(...line.split(' '))
+      assert.equal(code, 2, line)
+      assert.ok(stderr.includes(message), `${line}: ${stderr}`)
+    }
+  }
+})

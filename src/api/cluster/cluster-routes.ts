@@ -83,7 +83,10 @@ export function registerClusterRoutes(app: App, needs: RouteNeeds): void {
           ...(certificateNotAfterMs !== undefined && { not_after: isoTime(certificateNotAfterMs) }),
           ...(refusal && { refused: refusal }),
         },
-        ...(attention && { attention }),
+        ...(attention && {
+          attention,
+          cluster_status: attention.length > 0 ? ('degraded' as const) : ('healthy' as const),
+        }),
         ...(trustAdmin && { waiting_nodes: trustAdmin.pending().map((node) => node.node_id) }),
         ...(memoryRssBytes !== undefined && { memory_rss_bytes: memoryRssBytes }),
         ...(storageBytes !== undefined && { storage_bytes: storageBytes }),

@@ -125,6 +125,10 @@ export const NODE_STATUS = z
       description:
         '`degraded` means that a service on this node has failed, or that the coordinator reports a problem with the node',
     }),
+    cluster_status: z.enum(['healthy', 'degraded']).optional().register(SCHEMA_DOCS, {
+      description:
+        'Coordinator only: `degraded` means that `attention` lists a problem, such as a service that is down on any node',
+    }),
     started_at: z.iso.datetime(),
     uptime_s: z.number(),
     addresses: z.array(z.string()),

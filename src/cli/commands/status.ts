@@ -24,7 +24,7 @@ async function status(cli: CliContext, flags: FlagsOf<typeof statusCommand>): Pr
     facts(cli, [
       ['Node', `${node.node_id} (${node.role})`],
       ['Cluster', node.cluster],
-      ['Status', node.status],
+      ['Status', statusText(node)],
       ...attentionLines(node),
       ['Version', node.version],
       ['Started', since(node.started_at)],
@@ -43,6 +43,13 @@ async function status(cli: CliContext, flags: FlagsOf<typeof statusCommand>): Pr
       ...backupLines(node, cli.wallMs()),
     ]),
   )
+}
+
+/** Says "healthy" without qualification only if the whole cluster is known to be healthy. */
+function statusText({ status, attention }: NodeStatus): string {
+  if (status !== 'healthy' || attention?.length === 0) return status
+  if (!attention) return 'healthy (this node only; the leading coordinator reports on the cluster)'
+  return `degraded (${attention.length === 1 ? '1 problem' : `${attention.length} problems`} in the cluster, none on this node)`
 }
 
 const PROBLEMS_SHOWN = 5

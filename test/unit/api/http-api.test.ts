@@ -127,6 +127,20 @@ test('a coordinator reports the same problems in its status and its node list', 
   )
 })
 
+test('the cluster status is degraded while a service is down, even if this node is healthy', async () => {
+  const dashboard = new StubDashboard()
+  dashboard.items = []
+  await using node = await startStubNode({ dashboard })
+  const token = await node.tokenFor('viewer')
+  const before = (await node.ask('/api/status', { token })).json()
+  dashboard.items = [
+    { id: 'service/shop', severity: 'error', title: 'Down', detail: '', since: MOMENT, service: 'shop' },
+  ]
+  const after = (await node.ask('/api/status', { token })).json()
+  assert.deepEqual([before['cluster_status'], after['cluster_status']], ['healthy', 'degraded'])
+  assert.equal(after['status'], before['status'])
+})
+
 test('a problem includes the error, path and trace ID, but no internals', async () => {
   await using node = await startStubNode()
   const answer = await node.ask('/cluster/node?secret=1', { token: await node.tokenFor('viewer') })

@@ -958,6 +958,19 @@ suite('p2p token, ca, status and logout', () => {
     assert.match(output, /^Backup +does not include the bundles of shop, which exist only on this node\. Redeploy/m)
     assert.match(output, /^Recovery key +check that you still have it: p2p storage drill --recovery-key/m)
     assert.match(output, /^Restored .*p2p recovery$/m)
+
+    const { body } = node.answers['GET /api/status'] as { body: object }
+    const cases: [attention: object[] | undefined, line: RegExp][] = [
+      [[], /^Status +healthy$/m],
+      [[{ title: 'Service shop is failing' }], /^Status +degraded \(1 problem in the cluster, none on this node\)$/m],
+      [undefined, /^Status +healthy \(this node only;/m],
+    ]
+    for (const [attention, line] of cases) {
+      node.answers['GET /api/status'] = { body: { ...body, status: 'healthy', attention } }
+      const shown = await user.run('status')
+      assert.equal(shown.code, 0)
+      assert.match(shown.output, line)
+    }
   })
 
   test('logout revokes the token, deletes the files and warns if the node is unreachable', async (t) => {

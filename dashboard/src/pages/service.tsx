@@ -79,6 +79,7 @@ export function ServicePage() {
             params={{ service: name }}
             search={value === undefined ? {} : { tab: value }}
             aria-current={tab === value ? 'page' : undefined}
+            activeOptions={{ exact: true }}
             activeProps={{}}
           >
             {text}

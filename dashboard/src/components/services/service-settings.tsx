@@ -23,6 +23,7 @@ export function ServiceSettings({ deployment }: Pick<DeploymentStatus, 'deployme
       <Section title="Configuration" note={`${settings.length}`}>
         <DataTable
           label="Configuration"
+          className="table-settings"
           rows={settings}
           keyOf={([name]) => name}
           empty={<Empty title="No configuration" />}
@@ -44,6 +45,7 @@ export function ServiceSettings({ deployment }: Pick<DeploymentStatus, 'deployme
       <Section title="Secrets" note={`${names.length}`}>
         <DataTable
           label="Secrets"
+          className="table-settings"
           rows={names}
           keyOf={([name]) => name}
           empty={<Empty title="No secrets" />}

@@ -67,6 +67,7 @@ export function Variables({ deployment }: Pick<DeploymentStatus, 'deployment'>) 
       {error && <ErrorMessage>{messageOf(error)}</ErrorMessage>}
       <DataTable
         label="Environment variables"
+        className="table-settings"
         rows={names}
         keyOf={(name) => name}
         columns={columns}

@@ -7,12 +7,14 @@ export const LAUNCHD_LOG_DIRECTORY = '/var/log/p2p-core'
 export const LAUNCHD_LOG = `${LAUNCHD_LOG_DIRECTORY}/node.log`
 /** Tells the node which log to rotate, and bin/p2p.cjs that launchd is running it. */
 export const LAUNCHD_LOG_VARIABLE = 'P2P_LAUNCHD_LOG'
+/** Time that launchd gives the node to stop before killing it. */
+export const LAUNCHD_EXIT_SECONDS = 300
 /** launchd's default PATH, preceded by the directories of Homebrew and other installers. */
 const PATH = '/opt/homebrew/bin:/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin'
 
 /**
  * Returns the launchd plist for a node. The job starts at boot and restarts after any non-zero exit; bin/p2p.cjs exits with 0 if a
- * restart cannot help.
+ * restart cannot help. With any other `ProcessType`, launchd would throttle the CPU and disk use of the node and its services.
  * @see launchd.plist(5)
  */
 export function launchdJob({ command, configurationFile, user }: NodeService): string {
@@ -35,7 +37,8 @@ ${words.map((word) => `    <string>${xmlText(word)}</string>`).join('\n')}
   <key>RunAtLoad</key><true/>
   <key>KeepAlive</key><dict><key>SuccessfulExit</key><false/></dict>
   <key>ThrottleInterval</key><integer>5</integer>
-  <key>ExitTimeOut</key><integer>300</integer>
+  <key>ExitTimeOut</key><integer>${LAUNCHD_EXIT_SECONDS}</integer>
+  <key>ProcessType</key><string>Interactive</string>
   <key>StandardOutPath</key><string>${LAUNCHD_LOG}</string>
   <key>StandardErrorPath</key><string>${LAUNCHD_LOG}</string>
 </dict>

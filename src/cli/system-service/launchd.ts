@@ -1,5 +1,13 @@
 import { existsSync, readFileSync } from 'node:fs'
-import { configurationOfJob, LAUNCHD_LABEL, LAUNCHD_LOG, LAUNCHD_LOG_DIRECTORY, launchdJob } from './launchd-job.ts'
+import { CliError } from '../../base/errors.ts'
+import {
+  configurationOfJob,
+  LAUNCHD_EXIT_SECONDS,
+  LAUNCHD_LABEL,
+  LAUNCHD_LOG,
+  LAUNCHD_LOG_DIRECTORY,
+  launchdJob,
+} from './launchd-job.ts'
 import type { ServiceManager } from './machine-manager.ts'
 import { tryTool, runTool, toolLines } from './run-tool.ts'
 
@@ -35,17 +43,35 @@ export const launchd: ServiceManager = {
   },
 
   start() {
+    // A loaded job keeps its old definition until it is unloaded.
+    unload()
     runTool('install', ['-d', '-m', '700', '-o', userOf(readFileSync(FILE, 'utf8')) ?? 'root', LAUNCHD_LOG_DIRECTORY])
     // After a change of user, the log still belongs to the previous one.
     tryTool('mv', ['-f', LAUNCHD_LOG, `${LAUNCHD_LOG}.1`])
-    // A loaded job keeps its old definition until it is unloaded.
-    tryTool('launchctl', ['bootout', TARGET])
     runTool('launchctl', ['enable', TARGET])
     runTool('launchctl', ['bootstrap', 'system', FILE])
   },
 
-  stop: () => void runTool('launchctl', ['bootout', TARGET]),
+  stop: () => unload(),
   forget: () => {},
+}
+
+/**
+ * Unloads the job, if it is loaded, and waits for the node to exit. `bootout` can return earlier, and `bootstrap` fails with an I/O error
+ * until launchd has removed the job.
+ * @throws {CliError} P2P_CLI_TOOL_FAILED if the job stays loaded
+ */
+export function unload(run = tryTool): void {
+  run('launchctl', ['bootout', TARGET])
+  for (let seconds = 0; run('launchctl', ['print', TARGET]).code === 0; seconds++) {
+    if (seconds > LAUNCHD_EXIT_SECONDS) {
+      throw new CliError(
+        'P2P_CLI_TOOL_FAILED',
+        `launchd did not stop the node. Check the job: sudo launchctl print ${TARGET}`,
+      )
+    }
+    run('sleep', ['1'])
+  }
 }
 
 function userOf(job: string): string | undefined {

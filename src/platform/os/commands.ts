@@ -70,5 +70,6 @@ export function terminalCommand(line: string, platform = process.platform): stri
   if (platform === 'win32') return undefined
   if (platform === 'linux') return ['script', '-qefc', line, '/dev/null']
   // The BSD `script` takes the command as arguments. It fails if its input is a socket, as with Node.js, so `cat` provides a pipe.
-  return ['/bin/bash', '-c', 'exec script -q /dev/null /bin/sh -c "$0" < <(exec cat 2>/dev/null)', line]
+  // With a socket as its input, bash would also run ~/.bashrc, unless --norc is set.
+  return ['/bin/bash', '--norc', '-c', 'exec script -q /dev/null /bin/sh -c "$0" < <(exec cat 2>/dev/null)', line]
 }

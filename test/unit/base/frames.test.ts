@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import * as fc from 'fast-check'
 import { codeOf } from '../../../src/base/errors.ts'
 import { FrameWriter } from '../../../src/base/frame-writer.ts'
 import { FrameParser } from '../../../src/base/frames.ts'
+import { fc } from '../../support/fast-check.ts'
 
 interface Frame {
   kind: number

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { SwapRemoveList } from '../../../src/base/swap-remove-list.ts'
+import { fc } from '../../support/fast-check.ts'
 
 test('behaves like an unordered set', () => {
   const step = fc.record({ which: fc.nat(9), isAdded: fc.boolean() })

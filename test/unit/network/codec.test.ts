@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { Buffer } from 'node:buffer'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { compress, decompress } from '../../../src/network/compression.ts'
 import { decodeFrame, encodeFrames, encodeMessage, PROTOCOL_VERSION } from '../../../src/network/swim/codec.ts'
 import { LIMITS } from '../../../src/network/swim/limits.ts'
 import type { Message } from '../../../src/network/swim/message.ts'
 import { BUCKET_BITS_MAX } from '../../../src/network/swim/view-hash.ts'
+import { fc } from '../../support/fast-check.ts'
 
 const plain = (): undefined => undefined
 const nodeId = fc.stringMatching(/^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/)

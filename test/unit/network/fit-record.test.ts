@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { ADDRESSES_MAX, type NodeRecord, type ServiceRecord } from '../../../src/base/member.ts'
 import { fitRecord } from '../../../src/network/fit-record.ts'
 import { INDISPENSABLE } from '../../../src/network/index.ts'
 import { encodeRecord } from '../../../src/network/record.ts'
+import { fc } from '../../support/fast-check.ts'
 import { nodeRecord } from './swim-fixture.ts'
 
 const names = (count: number, prefix: string): string[] => Array.from({ length: count }, (_, i) => `${prefix}_${i}`)

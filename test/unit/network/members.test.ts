@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import type { MemberStatus } from '../../../src/base/member.ts'
 import { type Claim, Members, outranks } from '../../../src/network/swim/members.ts'
 import { bucketBits, claimHash } from '../../../src/network/swim/view-hash.ts'
 import { SimulatedRandom } from '../../../src/testing/index.ts'
+import { fc } from '../../support/fast-check.ts'
 import { signedRecord } from './swim-fixture.ts'
 
 const claim = fc.record({

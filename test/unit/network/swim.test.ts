@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import type { MemberStatus } from '../../../src/base/member.ts'
 import { encodeMessage } from '../../../src/network/swim/codec.ts'
 import { LIMITS } from '../../../src/network/swim/limits.ts'
 import type { Message } from '../../../src/network/swim/message.ts'
 import { BUCKET_BITS_MAX, bucketOf } from '../../../src/network/swim/view-hash.ts'
+import { fc } from '../../support/fast-check.ts'
 import { envelope, nodeRecord, recordMessage, SwimHarness } from './swim-fixture.ts'
 
 const suspect = (nodeId: string, incarnation = 1, from = 'b', isRefused = false): Message => ({

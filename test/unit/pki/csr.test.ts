@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { generateKeyPairSync } from 'node:crypto'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { PkiError } from '../../../src/base/errors.ts'
 import { createCsr, generateNodeKey } from '../../../src/pki/x509/csr.ts'
 import { fromPem, toPem } from '../../../src/pki/x509/pem.ts'
 import { readCsr as read } from '../../../src/pki/x509/read-csr.ts'
+import { fc } from '../../support/fast-check.ts'
 import { openssl, skipWithoutOpenssl } from './openssl.ts'
 
 /** Async wrapper, so that errors become rejections. */

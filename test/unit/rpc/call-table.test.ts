@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { CallTable } from '../../../src/rpc/call-table.ts'
+import { fc } from '../../support/fast-check.ts'
 
 test('behaves like a map for any call IDs', () => {
   const id = fc.oneof(

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import fc from 'fast-check'
 import type { CallHeader } from '../../../src/rpc/call-header.ts'
 import {
   bytesItemHeader,
@@ -15,6 +14,7 @@ import {
   streamMessage,
 } from '../../../src/rpc/rpc-message.ts'
 import { RawJson } from '../../../src/rpc/raw-json.ts'
+import { fc } from '../../support/fast-check.ts'
 import { contextFields, name } from './context-fields.ts'
 
 const id = fc.integer({ min: 0, max: 2 ** 48 - 1 })

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import * as fc from 'fast-check'
 import type { Operation } from '../../../src/base/control-store.ts'
 import { codeOf } from '../../../src/base/errors.ts'
 import type { Vault } from '../../../src/storage/index.ts'
+import { fc } from '../../support/fast-check.ts'
 import { bytesOf, openVault, textOf, VAULT_PATH, type World, world } from './support.ts'
 
 type Step =

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import * as fc from 'fast-check'
 import { ByteReader } from '../../../src/storage/vault/byte-reader.ts'
 import { ByteWriter } from '../../../src/storage/vault/byte-writer.ts'
 import { containsFrame, decodeFrameHeader } from '../../../src/storage/vault/frame.ts'
@@ -15,6 +14,7 @@ import { decodeCommits, decodeEntries, decodeSnapshotHead, encodeCommits } from 
 import { SegmentOpener, SegmentSealer } from '../../../src/storage/vault/segment.ts'
 import { compareKeys, SortedKeys } from '../../../src/storage/vault/sorted-keys.ts'
 import { SimulatedRandom } from '../../../src/testing/simulated-random.ts'
+import { fc } from '../../support/fast-check.ts'
 import { bytesOf, refusal, textOf } from './support.ts'
 
 const random = new SimulatedRandom(1)

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Answer, OptAnswer } from 'dns-packet'
-import fc from 'fast-check'
 import {
   type DnsQuery,
   QUERY_BYTES_MAX,
@@ -13,6 +12,7 @@ import {
   writeTruncated,
 } from '../../../../src/network/dns/message.ts'
 import { framed, MessageSplitter } from '../../../../src/network/dns/message-splitter.ts'
+import { fc } from '../../../support/fast-check.ts'
 import { decodeReply, queryBytes, queryOf, type Reply } from './fixture.ts'
 
 function address(i: number): Answer {

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { type AcmeIdentifier, checkedIdentifiers, isCovered } from '../../../../src/pki/acme/identifier.ts'
 import {
   type AcmeOrder,
@@ -18,6 +17,7 @@ import {
 } from '../../../../src/pki/acme/order.ts'
 import { AcmeProblem } from '../../../../src/pki/acme/problem.ts'
 import { canonicalAddress, isHostName } from '../../../../src/pki/address.ts'
+import { fc } from '../../../support/fast-check.ts'
 
 const rules = { isHostName, canonicalAddress }
 const NOW_MS = 1_000_000

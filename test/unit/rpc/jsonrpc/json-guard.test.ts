@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { isTooDeep } from '../../../../src/rpc/jsonrpc/json-guard.ts'
+import { fc } from '../../../support/fast-check.ts'
 
 /** A simple reference implementation. */
 function depthOf(value: unknown): number {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import fc from 'fast-check'
 import { errorText, parseRpcBody, RPC_LIMITS, resultText, type RpcBody } from '../../../../src/rpc/jsonrpc/index.ts'
+import { fc } from '../../../support/fast-check.ts'
 
 const parse = (text: string): RpcBody => parseRpcBody(Buffer.from(text))
 const request = (members: object): string => JSON.stringify({ jsonrpc: '2.0', method: 'a/b', id: 1, ...members })

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import fc from 'fast-check'
 import type { Condition } from '../../../../src/telemetry/alerts/alert.ts'
 import { activeSilences, type Silence } from '../../../../src/telemetry/alerts/silence.ts'
 import { AlertMachine, isFlapping } from '../../../../src/telemetry/alerts/alert-machine.ts'
 import { CrashLoops } from '../../../../src/telemetry/alerts/crash-loops.ts'
 import { ErrorSpikes } from '../../../../src/telemetry/alerts/error-spikes.ts'
 import { linearFit } from '../../../../src/telemetry/metrics/attention/linear-fit.ts'
+import { fc } from '../../../support/fast-check.ts'
 
 const S = 1_000
 const MINUTE = 60 * S

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import fc from 'fast-check'
 import { createLogSpool, type LogSpool } from '../../../../src/telemetry/index.ts'
 import { SimulatedClock, SimulatedDisk, SimulatedRandom } from '../../../../src/testing/index.ts'
+import { fc } from '../../../support/fast-check.ts'
 import { ALL, entry, filesOfProcess, messagesOf } from './support.ts'
 import { RecordingLogger } from '../../../support/recording-logger.ts'
 

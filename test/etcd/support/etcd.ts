@@ -8,7 +8,6 @@ import { ROOT_KEY_ENTRY } from '../../../src/base/cluster-keys.ts'
 import type { Component } from '../../../src/base/component.ts'
 import { put } from '../../../src/base/control-store.ts'
 import { silentLogger } from '../../../src/base/log.ts'
-import { nextFreePort } from '../../../src/cli/local/free-port.ts'
 import { createPeerAuthority, issuePeerCertificate } from '../../../src/pki/coordinator/index.ts'
 import { systemClock, systemFiles, systemRandom } from '../../../src/platform/index.ts'
 import {
@@ -26,7 +25,10 @@ import {
 } from '../../../src/storage/etcd/index.ts'
 import { createVault, type UnlockKey } from '../../../src/storage/index.ts'
 import { isLeftOut } from '../../e2e/support/left-out.ts'
+import { freePort } from '../../support/free-port.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
+
+export { freePort }
 
 export const needs = { files: systemFiles, clock: systemClock, random: systemRandom, log: silentLogger }
 export const never = new AbortController().signal
@@ -65,16 +67,6 @@ export async function eventually<T>(read: () => T | Promise<T>): Promise<NonNull
     if (value) return value
     await setTimeout(25)
   }
-}
-
-const takenPorts = new Set<number>()
-/** Below the ephemeral range, so that no outgoing connection takes a port while its member is down. */
-const FIRST_PORT = 10_000 + (process.pid % 200) * 40
-
-export async function freePort(): Promise<number> {
-  const port = await nextFreePort(FIRST_PORT, HOST, takenPorts)
-  takenPorts.add(port)
-  return port
 }
 
 const authority = createPeerAuthority(needs)

@@ -80,7 +80,9 @@ const HEADLINE = /^worker-lisbon-1 is not responding for \d/
 
 /** Returns the accessibility violations that axe finds. */
 async function violationsOf(page: Page): Promise<string[]> {
-  const { violations } = await new AxeBuilder({ page }).analyze()
+  // The default mode opens another tab for each analysis in order to cover cross-origin frames, which the dashboard does not have.
+  const axe = new AxeBuilder({ page }).options({ resultTypes: ['violations'] }).setLegacyMode()
+  const { violations } = await axe.analyze()
   return violations.map(({ id, nodes }) => `${id}: ${nodes.map(({ html }) => html).join(' ')}`)
 }
 

@@ -68,7 +68,7 @@ describe('containers', { skip: NO_ENGINE }, () => {
     assert.equal((await node.exec('', { terminal })).stdout, 'xterm\r\n')
 
     const cancel = new AbortController()
-    const sleeping = node.exec('echo; sleep 777; true', {
+    const sleeping = node.exec('sleep 777 & echo; wait', {
       signal: cancel.signal,
       takeOutput: (stdout) => stdout.once('data', () => cancel.abort(new Error('gone'))),
     })

@@ -14,6 +14,7 @@ import { ask, callMethod, getJson, signIn } from './support/node-api.ts'
 import { freePort } from './support/node-process.ts'
 
 const RESTARTS = 100
+const COLLECTIONS = 5
 
 setFlagsFromString('--expose-gc')
 const collectGarbage = runInNewContext('gc') as () => void
@@ -79,8 +80,11 @@ test('the control plane stops and starts 100 times without failing a call or lea
   assert.ok(calls > 0)
   assert.deepEqual(errors, [])
 
-  await nextTurn()
-  collectGarbage()
+  // V8 holds on to the objects of a function while it optimises that function in the background, so one collection may miss them.
+  for (let round = 0; round < COLLECTIONS; round++) {
+    await nextTurn()
+    collectGarbage()
+  }
   // The HTTP API's fast routes keep the components of the term in which the node started.
   const alive = former.flatMap((reference, index) => (reference.deref() ? Math.floor(index / 2) : []))
   assert.deepEqual(

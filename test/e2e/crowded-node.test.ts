@@ -10,6 +10,7 @@ interface MemberRow {
   node_id: string
   status: string
   addresses: string[]
+  services: Record<string, unknown>
 }
 
 /** Returns a service with so many methods that `last` does not fit in the member record. */
@@ -55,9 +56,13 @@ test('peers see a node with 70 addresses and 12 services of 101 methods, and fin
     { prefix: host.prefix, env: { P2P_JOIN_TOKEN: (JSON.parse(created.stdout) as { token: string }).token } },
   )
   await crowded.ready()
+  // The worker's first record may be older than its services.
   const members = await eventually(
     async () => JSON.parse((await p2p(['nodes', '--output', 'json'], run)).stdout) as MemberRow[],
-    (rows) => rows.some(({ node_id, status }) => node_id === 'worker-1' && status === 'alive'),
+    (rows) =>
+      rows.some(
+        (row) => row.node_id === 'worker-1' && row.status === 'alive' && names.every((name) => name in row.services),
+      ),
   )
   assert.equal(members.find(({ node_id }) => node_id === 'worker-1')?.addresses.length, 64)
   await Promise.all(

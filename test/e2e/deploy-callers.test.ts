@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { send, statusOf, succeeded, upload } from './support/deployments.ts'
+import { seenAlive, send, statusOf, succeeded, upload } from './support/deployments.ts'
 import { callMethod, signIn } from './support/node-api.ts'
 import { eventually, freePort, makeHome, startNode } from './support/node-process.ts'
 
@@ -42,6 +42,7 @@ test('a method with callers cannot be removed, and a changed secret reaches runn
   const api = { ...(await signIn(url, operatorFile as string)), url }
   const addresses = { coordinator_addresses: [`127.0.0.1:${port}`] }
   await startNode(t, home.config('w1', { ...common, port: await freePort(), ...addresses })).ready()
+  await seenAlive(api, 'w1')
   const bring = (name: string, files: Files): Promise<string> => upload(api, join(home.directory, name), files)
   const deploy = async (name: string, files: Files, body: object = {}): Promise<void> => {
     await send(api, 'PUT', `/api/deployments/${name}`, { artifact: await bring(name, files), ...body })

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { healthyByNode, send, statusOf, succeeded, upload } from './support/deployments.ts'
+import { healthyByNode, seenAlive, send, statusOf, succeeded, upload } from './support/deployments.ts'
 import { signIn } from './support/node-api.ts'
 import { eventually, freePort, makeHome, startNode } from './support/node-process.ts'
 
@@ -29,6 +29,7 @@ test('a node fetches a bundle from a peer and resumes the download after being k
   }
   await start('w1')
   let w2 = await start('w2')
+  await seenAlive(api, 'w1', 'w2')
 
   const artifact = await upload(api, join(home.directory, 'large'), {
     'manifest.json': { name: 'large', version: '1.0.0' },

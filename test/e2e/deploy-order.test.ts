@@ -1,7 +1,15 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { type DeploymentStatus, healthyByNode, send, statusOf, succeeded, upload } from './support/deployments.ts'
+import {
+  type DeploymentStatus,
+  healthyByNode,
+  seenAlive,
+  send,
+  statusOf,
+  succeeded,
+  upload,
+} from './support/deployments.ts'
 import { callMethod, signIn } from './support/node-api.ts'
 import { eventually, freePort, makeHome, startNode } from './support/node-process.ts'
 
@@ -70,6 +78,7 @@ test('services wait for their dependencies and spread across labels, and a cron 
       await startNode(t, home.config(nodeId, { ...config, port: await freePort() })).ready()
     }),
   )
+  await seenAlive(api, 'w1', 'w2')
   const artifacts: Record<string, string> = {}
   for (const [name, files] of Object.entries({ ledger: LEDGER, shop: SHOP, report: REPORT })) {
     artifacts[name] = await upload(api, join(home.directory, name), files)

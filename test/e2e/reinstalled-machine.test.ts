@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { cpSync, mkdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { healthyByNode, send, statusOf, succeeded, upload } from './support/deployments.ts'
+import { healthyByNode, seenAlive, send, statusOf, succeeded, upload } from './support/deployments.ts'
 import { signIn } from './support/node-api.ts'
 import { eventually, freePort, makeHome, type NodeProcess, p2p, startNode } from './support/node-process.ts'
 
@@ -39,6 +39,7 @@ test('a service with data waits on a reinstalled machine until the data is resto
       (byNode) => byNode[nodeId] === 1,
     )
   let node = await start()
+  await seenAlive(api, 'w1')
   const reinstall = async (): Promise<void> => {
     await node.stop()
     rmSync(state, { recursive: true })

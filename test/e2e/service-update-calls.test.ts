@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { ended, send, statusOf, succeeded, upload } from './support/deployments.ts'
+import { ended, seenAlive, send, statusOf, succeeded, upload } from './support/deployments.ts'
 import { callMethod, type NodeApi, signIn } from './support/node-api.ts'
 import { eventually, freePort, makeHome, startNode } from './support/node-process.ts'
 
@@ -39,6 +39,7 @@ test('calls wait while a service with data is updated, restarted, rolled back an
   const coordinator: NodeApi = { ...(await signIn(url, operatorFile as string)), url }
   const settings = { port: await freePort(), coordinator_addresses: [`127.0.0.1:${port}`], ...common }
   const worker: NodeApi = { ...coordinator, url: (await startNode(t, home.config('w1', settings)).ready()).url }
+  await seenAlive(coordinator, 'w1')
   const deploy = async (version: string, fault?: string): Promise<void> => {
     const artifact = await upload(coordinator, join(home.directory, 'ledger'), ledger(version, fault))
     const placement = { labels: { role: 'worker' } }
@@ -69,6 +70,7 @@ test('calls wait while a service with data is updated, restarted, rolled back an
 
   const second = { port: await freePort(), coordinator_addresses: [`127.0.0.1:${port}`], ...common }
   await startNode(t, home.config('w2', second)).ready()
+  await seenAlive(coordinator, 'w2')
   answers.clear()
   const moved = new AbortController()
   const keepCallingOn = async (api: NodeApi): Promise<void> => {

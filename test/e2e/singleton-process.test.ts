@@ -13,7 +13,7 @@ import { eventually } from './support/node-process.ts'
 import { type ServiceNode, service, startServices } from './support/service-node.ts'
 
 /** Exits with code 5 if another copy is running. */
-const EXCLUSIVE = `mkdir "$1/lock" || exit 5; trap 'sleep 0.3; rmdir "$1/lock"; exit' TERM; while :; do sleep 0.1; done`
+const EXCLUSIVE = `trap 'sleep 0.3; rmdir "$1/lock"; exit' TERM; mkdir "$1/lock" || exit 5; while :; do sleep 0.1; done`
 const PROGRAM = { exec: { command: 'sh', args: ['-c', EXCLUSIVE, 'sh', '{data}'] }, data: 'ephemeral' }
 
 class TestLease {

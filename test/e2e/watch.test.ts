@@ -137,10 +137,15 @@ test('every kind of watcher sees a change, over HTTP/2 and HTTP/1.1', async (t) 
 
   await t.test('a stopping node responds to pending polls without delaying shutdown', async () => {
     const index = indexIn(await curl('/cluster/nodes', '-i'))
-    const polled = curl(`/cluster/nodes?index=${index}&wait=10m`, '-i')
-    // The poll may arrive before or after shutdown begins. Either way it gets a response and never hangs.
+    const url = `${coordinatorUrl(coordinator)}/cluster/nodes?index=${index}&wait=10m`
+    const poll = startProgram(t, 'curl', ['-sSiv', '-K', join(cwd, 'xdg/p2p/curlrc'), url], cwd)
+    let trace = ''
+    poll.child.stderr.on('data', (chunk) => (trace += chunk))
+    while (!trace.includes('> GET ')) await once(poll.child.stderr, 'data')
+    // The response to a later request shows that the node has read the poll.
+    await curl('/cluster/nodes')
     assert.equal(await coordinator.stop(), 0)
-    assert.match(await polled.catch((error: Error) => error.message), /HTTP\/2 (200|503)|Failed to connect|reset/)
+    assert.match(await poll.line(Boolean), /^HTTP\/2 (200|503)/)
     watch.child.kill('SIGINT')
     assert.equal(await watch.exited, 0)
   })

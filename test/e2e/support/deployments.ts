@@ -85,6 +85,14 @@ export async function upload(api: NodeApi, folder: string, files: Record<string,
   return digest
 }
 
+/** Resolves once the coordinator sees these nodes as alive, so that it can place services on them. */
+export async function seenAlive(api: NodeApi, ...nodeIds: string[]): Promise<void> {
+  await eventually(
+    () => send<{ nodes: { node_id: string; status: string }[] }>(api, 'GET', '/cluster/nodes'),
+    ({ nodes }) => nodeIds.every((id) => nodes.some(({ node_id, status }) => node_id === id && status === 'alive')),
+  )
+}
+
 export function statusOf(api: NodeApi, service: string): Promise<DeploymentStatus> {
   return send(api, 'GET', `/api/deployments/${service}`)
 }

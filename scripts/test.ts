@@ -1,7 +1,7 @@
 /*
  * npm test: installs the external programs that the tests need, reports any tests that must be skipped, then runs the static checks and all
  * tests. With CI=true, skipping is an error. Pass test files as arguments to run only those.
- * npm run test:platforms (--platforms): repeats the tests that depend on the Node.js version or build on the other supported ones.
+ * npm run test:platforms (--platforms): repeats the tests that depend on their environment: in a sandbox, and on other Node.js versions and builds.
  */
 import { spawnSync } from 'node:child_process'
 import { existsSync, globSync } from 'node:fs'
@@ -83,14 +83,14 @@ const env = {
 const flags = ['--conditions=source', '--test', '--test-concurrency=3', `--test-timeout=${20 * 60_000}`]
 if (!isPlatforms) run('tests', [...flags, ...files], env)
 const sandboxed = { ...env, PATH: [env.PATH, SANDBOX].join(delimiter) }
-const inSandbox = [['tests in a sandbox', SANDBOX, IN_SANDBOX, sandboxed, process.execPath]] as const
-const onOtherNodes = [
+const repeats = [
+  ['tests in a sandbox', SANDBOX, IN_SANDBOX, sandboxed, process.execPath],
   ['tests on the oldest supported Node.js', OLDEST_NODE, ON_OLDEST_NODE, env, OLDEST_NODE],
   ...newestNodes.map(({ version, path }) => [`tests on Node.js ${version}`, path, ON_NEWEST_NODES, env, path] as const),
   ['tests on a Node.js that needs shared libraries', LINKED_NODE, ON_LINKED_NODE, sandboxed, LINKED_NODE],
 ] as const
-for (const [label, needed, patterns, environment, node] of isPlatforms ? onOtherNodes : inSandbox) {
-  if (chosen.length > 0 || !existsSync(needed)) continue
+for (const [label, needed, patterns, environment, node] of isPlatforms ? repeats : []) {
+  if (!existsSync(needed)) continue
   run(label, [...flags, ...globSync(patterns, { cwd: root }).sort()], environment, node)
 }
 reportSkipped()

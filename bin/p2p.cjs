@@ -33,6 +33,19 @@ function broughtNode() {
 }
 
 function start() {
+  const bundle = commandBundle(process.argv[2])
+  if (bundle) require('../dist/chunks/code-cache.cjs').runCached(bundle, require('module').createRequire(bundle))
+  else startFullProgram()
+}
+
+/** Returns the path of the small bundle that holds only this command, or undefined if the command has none (scripts/build.ts). */
+function commandBundle(name) {
+  if (!/^[a-z]+$/.test(name) || process.env.P2P_PROGRAM) return undefined
+  const bundle = path.join(__dirname, '..', 'dist', 'chunks', 'command-' + name + '.cjs')
+  return fs.existsSync(bundle) ? bundle : undefined
+}
+
+function startFullProgram() {
   // Most objects allocated during startup stay alive, so V8 would grow its young generation and never shrink it.
   // The node re-enables growth after startup (src/node/run-node.ts).
   require('v8').setFlagsFromString('--semi-space-growth-factor=1')

@@ -17,9 +17,10 @@ import {
 import { isBuiltin } from 'node:module'
 import { basename, dirname, join, relative, resolve } from 'node:path'
 import { brotliCompressSync, constants, gzipSync } from 'node:zlib'
-import { build, type BuildOptions, type OutputFile, type Plugin } from 'esbuild'
+import { build, type BuildOptions, type BuildResult, type OutputFile, type Plugin } from 'esbuild'
 import { build as buildPage } from 'vite'
 import { ASSET_SOURCES, asServed } from '../src/api/docs/docs-assets.ts'
+import { COMMANDS, type CommandEntry } from '../src/cli/command-table.ts'
 
 const root = resolve(import.meta.dirname, '..')
 const dist = join(root, 'dist')
@@ -162,6 +163,79 @@ const ZOD_CUTS = Object.fromEntries(
   ),
 )
 
+/**
+ * Frequently used commands that only query the API. Each also gets a bundle of its own, which bin/p2p.cjs prefers: one CommonJS file loads
+ * several times faster than the forty chunks that such a command shares with the rest of the program.
+ */
+const FREQUENT_COMMANDS = ['nodes', 'services', 'call', 'logs', 'status', 'events', 'why']
+/** Packages that those commands load on demand. */
+const LAZY_PACKAGES = ['yaml', 'semver', 'zod']
+
+const COMMON_JS = {
+  ...PROGRAM,
+  format: 'cjs',
+  outExtension: { '.js': '.cjs' },
+  banner: { js: '"use strict";' },
+  // Turns import() into require(), so that Node.js does not have to start its ES module loader.
+  supported: { 'dynamic-import': false },
+} as const satisfies BuildOptions
+
+/** Reduces the command table to one command, and leaves out the code that only the other commands reach. */
+function onlyCommand({ name, usage, summary }: CommandEntry): Plugin {
+  return {
+    name: 'only-command',
+    setup(pluginBuild) {
+      pluginBuild.onLoad({ filter: /cli[\\/]command-table\.ts$/ }, () => ({
+        contents: `import { register } from './commands/${name}.ts'
+          export const COMMANDS = { Commands: [{ ...${JSON.stringify({ name, usage, summary })}, load: async () => ({ register }) }] }`,
+      }))
+      pluginBuild.onResolve({ filter: /\/run-node\.ts$|\/node\/index\.ts$|^@bomb\.sh\// }, ({ path }) => ({
+        path,
+        namespace: 'unused',
+      }))
+      pluginBuild.onResolve({ filter: new RegExp(`^(${LAZY_PACKAGES.join('|')})$`) }, ({ path }) => ({
+        path: `./package-${path}.cjs`,
+        external: true,
+        sideEffects: false,
+      }))
+    },
+  }
+}
+
+/** Defers loading `node:child_process`, which Commander imports for a feature that P2P Core does not use. */
+const lazyChildProcess: Plugin = {
+  name: 'lazy-child-process',
+  setup(pluginBuild) {
+    pluginBuild.onResolve({ filter: /^node:child_process$/ }, ({ path }) => ({ path, namespace: 'lazy' }))
+    pluginBuild.onLoad({ filter: /.*/, namespace: 'lazy' }, ({ path }) => ({
+      contents: ['spawn', 'spawnSync']
+        .map((name) => `export const ${name} = (...args) => process.getBuiltinModule('${path}').${name}(...args)`)
+        .join('\n'),
+    }))
+  },
+}
+
+function buildCommands(): Promise<BuildResult<{ write: false }>>[] {
+  const commands = Object.values(COMMANDS)
+    .flat()
+    .filter(({ name }) => FREQUENT_COMMANDS.includes(name))
+  return [
+    build({
+      ...COMMON_JS,
+      entryPoints: LAZY_PACKAGES.map((name) => ({ in: name, out: `chunks/package-${name}` })),
+      absWorkingDir: root,
+    }),
+    build({ ...COMMON_JS, entryPoints: { 'chunks/code-cache': join(root, 'src/cli/code-cache.ts') } }),
+    ...commands.map((command) =>
+      build({
+        ...COMMON_JS,
+        entryPoints: { [`chunks/command-${command.name}`]: join(root, 'bin/command.ts') },
+        plugins: [onlyCommand(command), lazyChildProcess, ...PROGRAM.plugins],
+      }),
+    ),
+  ]
+}
+
 /** Keeps the previous build in place until the new one is complete, because it may be in use. */
 async function buildProgram(): Promise<void> {
   const outputs = await Promise.all([
@@ -188,6 +262,7 @@ async function buildProgram(): Promise<void> {
       ...PROGRAM,
     }),
     build({ entryPoints: { gateway: join(root, 'bin/gateway.ts') }, ...PROGRAM }),
+    ...buildCommands(),
   ])
   const chunks = join(dist, 'chunks')
   mkdirSync(chunks, { recursive: true })
@@ -205,7 +280,8 @@ async function buildProgram(): Promise<void> {
 
 /** Whether a file is an entry point or is referenced by another file. Other chunks belong to code that was tree-shaken. */
 function isReached({ path }: OutputFile, _index: number, files: readonly OutputFile[]): boolean {
-  return dirname(path) === dist || files.some((other) => other.path !== path && other.text.includes(basename(path)))
+  const isEntryPoint = dirname(path) === dist || path.endsWith('.cjs')
+  return isEntryPoint || files.some((other) => other.path !== path && other.text.includes(basename(path)))
 }
 
 async function buildServices(): Promise<void> {

@@ -64,8 +64,8 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
 }
 
 /**
- * Files other than an `index.ts` that other folders may import: lazily loaded modules, modules loaded by a service process, the service SDK
- * and the API types.
+ * Files other than an `index.ts` that other folders may import: lazily loaded modules, modules loaded by a service process, the service SDK,
+ * the API types, and two parsers that commands need without the configuration schema.
  */
 const BORDERS = new Set([
   'index.ts',
@@ -77,6 +77,8 @@ const BORDERS = new Set([
   'service/sdk/index.ts',
   'storage/etcd/index.ts',
   'api/types.ts',
+  'config/address.ts',
+  'config/duration.ts',
 ])
 
 /** Differences between operating systems. Any layer above `base/` may import them. */

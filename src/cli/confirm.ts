@@ -1,4 +1,3 @@
-import { createInterface } from 'node:readline/promises'
 import { Writable } from 'node:stream'
 import { CliError } from '../base/errors.ts'
 import type { CliContext } from './context.ts'
@@ -11,6 +10,7 @@ import type { CliContext } from './context.ts'
 export async function confirm(cli: CliContext, question: string, flag: string): Promise<void> {
   if (!cli.input.isTTY) throw new CliError('P2P_CLI_USAGE', `${question} Cannot prompt without a terminal; use ${flag}`)
   cli.stderr.write(`${question} [y/N] `)
+  const { createInterface } = process.getBuiltinModule('node:readline/promises')
   // The terminal already echoes what the user types, so readline must not echo it again.
   const lines = createInterface({
     input: cli.input,

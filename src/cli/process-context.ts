@@ -18,7 +18,10 @@ export function processContext(load: CliContext['load'] = (part) => part()): Cli
     workingDirectory: process.cwd(),
     homeDirectory: homedir(),
     platform: process.platform,
-    input: process.stdin,
+    // Opening standard input takes time, and few commands read it.
+    get input() {
+      return process.stdin
+    },
     output: process.stdout,
     stderr: process.stderr,
     wallMs: () => Date.now(),

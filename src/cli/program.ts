@@ -26,7 +26,7 @@ export async function createProgram(cli: CliContext, onExitCode: (code: number) 
   const [first = ''] = argv
   const words = first.startsWith('-') || first === 'help' || first === 'complete' ? argv : [first]
   await addCommands(program, { act, load: cli.load, isNeeded: (name) => words.includes(name) })
-  await addCompletions(program, argv)
+  await addCompletions(program, words)
   return program
 }
 

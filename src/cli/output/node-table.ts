@@ -1,6 +1,6 @@
 import type { ClusterNode } from '../../api/types.ts'
 import { describePaths } from '../../base/peer-paths.ts'
-import { formatAddress } from '../../config/index.ts'
+import { formatAddress } from '../../config/address.ts'
 import type { CliContext } from '../context.ts'
 import { isBuiltInService } from './built-in-services.ts'
 import { relativeTime } from './relative-time.ts'

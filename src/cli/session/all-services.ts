@@ -27,7 +27,7 @@ export async function allServices(session: Session): Promise<ServiceSummary[]> {
   // A service that ran only on dead nodes is listed as unknown.
   const members = nodes.filter((node) => node.status !== 'left')
   const names = new Set([...members.flatMap((node) => Object.keys(node.services)), ...deployed.keys()])
-  return [...names].toSorted((a, b) => a.localeCompare(b)).map((name) => summary(name, present, deployed.get(name)))
+  return [...names].toSorted().map((name) => summary(name, present, deployed.get(name)))
 }
 
 /** Returns all deployments, or none if the node is not a coordinator. */

@@ -1,7 +1,7 @@
 import type { ClusterNode, ServiceDetails } from '../../api/types.ts'
 import { didYouMean } from '../../base/did-you-mean.ts'
 import { CliError, codeOf } from '../../base/errors.ts'
-import { formatAddress } from '../../config/index.ts'
+import { formatAddress } from '../../config/address.ts'
 import { findDeployment } from './all-services.ts'
 import { callMethod } from './call-method.ts'
 import type { Session } from './connect.ts'

@@ -1,10 +1,8 @@
-import { z } from 'zod'
 import { CliError } from '../../base/errors.ts'
-import { parseDuration } from '../../config/index.ts'
+import { parseDuration } from '../../config/duration.ts'
 
 /** A date with an optional time, seconds and zone. A space may replace the `T`. */
 const TIME = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(Z|[+-]\d\d:?\d\d)?)?$/i
-const DAY = z.iso.date()
 
 /**
  * Parses a time (UTC unless it has a zone) or a duration relative to the local clock, and returns an ISO timestamp.
@@ -42,7 +40,7 @@ export function parseRange(
 function timeMs(flag: string, text: string): number {
   const [, day, time = '00:00', zone = 'Z'] = TIME.exec(text) ?? []
   if (day === undefined) return NaN
-  if (!DAY.safeParse(day).success)
+  if (new Date(day).toJSON()?.slice(0, 10) !== day)
     throw new CliError('P2P_CLI_USAGE', `Invalid ${flag} "${text}": the date ${day} does not exist`)
   return Date.parse(`${day}T${time}${zone.toUpperCase().replace(/^(...)(\d\d)$/, '$1:$2')}`)
 }

@@ -1,4 +1,3 @@
-import { randomUUID } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { CliError, messageOf } from '../../../base/errors.ts'
@@ -106,7 +105,7 @@ export function writeCoordinators(cli: CliContext, profile: string, known: Coord
   const path = profileFiles(cli, profile).coordinators
   try {
     mkdirSync(join(path, '..'), { recursive: true, mode: 0o700 })
-    writePrivate(path, `${JSON.stringify(known, null, 2)}\n`, `${path}.${randomUUID()}`)
+    writePrivate(path, `${JSON.stringify(known, null, 2)}\n`, `${path}.${crypto.randomUUID()}`)
   } catch (error) {
     cli.stderr.write(`warning: could not save the coordinators' addresses in ${path}: ${messageOf(error)}\n`)
   }

@@ -1,0 +1,6 @@
+// Entry point of the single-command bundles (scripts/build.ts). They are CommonJS, so top-level await is not available.
+import { processContext, runCli } from '../src/cli/index.ts'
+
+void runCli(processContext()).then((code) => {
+  process.exitCode = code
+})

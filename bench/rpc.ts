@@ -13,15 +13,18 @@ import type { Principal } from '../src/base/identity.ts'
 import { systemClock } from '../src/platform/index.ts'
 import { defineService, method, type ServiceManager } from '../src/service/index.ts'
 import { z } from '../src/service/sdk/index.ts'
+import { TURN_REQUESTS } from '../src/transport/listen/http2-connection.ts'
+import { TurnShare } from '../src/transport/turn-share.ts'
 import { createTestAuthority } from '../test/unit/transport/certificates.ts'
 import { CLUSTER, createBenchApi, createBenchNode } from './support/bench-node.ts'
 import { openSession } from './support/http2-session.ts'
+import { spread } from './support/spread.ts'
 
 /*
  * Measures calls to an inline service with about 200 bytes of JSON per message: within a node, between nodes (two processes with mutual TLS
  * and the real transport, routing, access checks and schema), and through POST /rpc without rate limits. The baseline is a bare node:http2
- * handler that parses the body and returns the same response. Also reports CPU time per call for both processes, which stays meaningful on a
- * busy machine.
+ * handler that parses the body and returns the same response, in batches of the same size. Also reports CPU time per call for both processes,
+ * which stays meaningful on a busy machine.
  *   node --conditions=source bench/rpc.ts [--rounds 5] [--seconds 2]
  *   node --expose-gc --conditions=source bench/rpc.ts --memory 1000000
  */
@@ -91,8 +94,7 @@ async function serveBare(material: TlsMaterial): Promise<number> {
     requestCert: true,
     rejectUnauthorized: false,
   })
-  server.on('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
-    if (headers[':path'] !== '/rpc') return
+  const respond = (stream: ServerHttp2Stream): void => {
     const chunks: Buffer[] = []
     stream.on('data', (chunk: Buffer) => chunks.push(chunk))
     stream.on('end', () => {
@@ -101,6 +103,11 @@ async function serveBare(material: TlsMaterial): Promise<number> {
       stream.respond({ ':status': 200, ...JSON_HEADERS, 'content-length': Buffer.byteLength(body) })
       stream.end(body)
     })
+  }
+  // Batching alone changes the rate, because the client can work on one batch of responses while the server works on the next.
+  const share = new TurnShare(TURN_REQUESTS)
+  server.on('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
+    if (headers[':path'] === '/rpc') share.run(() => respond(stream))
   })
   server.listen(0, '127.0.0.1')
   await once(server, 'listening')
@@ -273,15 +280,6 @@ async function printMemory(calls: number): Promise<void> {
   })
 }
 
-/** Formats values as `median (min–max)`. */
-function spread(values: number[], digits: number): string {
-  const sorted = values.toSorted((a, b) => a - b)
-  const [least, middle, most] = [sorted[0], sorted[sorted.length >> 1], sorted.at(-1)].map((value) =>
-    (value ?? 0).toFixed(digits),
-  )
-  return `${middle} (${least}–${most})`
-}
-
 function print(rows: RpcBenchRow[]): void {
   for (const { name, inFlight, rates, p50Ms, p99Ms, clientCpuUs, serverCpuUs } of rows) {
     console.log(
@@ -292,6 +290,8 @@ function print(rows: RpcBenchRow[]): void {
   const [route, bare] = rows.slice(-2) as [RpcBenchRow, RpcBenchRow]
   const ratios = route.rates.map((rate, round) => rate / (bare.rates[round] as number))
   console.log(`POST /rpc / bare node:http2, per round: ${spread(ratios, 2)}`)
+  const cpuRatios = route.serverCpuUs.map((cpuUs, round) => cpuUs / (bare.serverCpuUs[round] as number))
+  console.log(`    server CPU per call: ${spread(cpuRatios, 2)}`)
 }
 
 if (process.argv.includes('--serve')) {

@@ -11,8 +11,11 @@ export interface OpenFile {
   close(): Promise<void>
 }
 
-/** `rw` opens or creates the file (mode 0600). `wx` creates it and fails with EEXIST if it exists. */
-export type OpenMode = 'r' | 'rw' | 'wx'
+/**
+ * `rw` opens or creates the file (mode 0600). `wx` creates it and fails with EEXIST if it exists. `journal` is like `rw`, but is faster if
+ * every write is followed by `sync`.
+ */
+export type OpenMode = 'r' | 'rw' | 'wx' | 'journal'
 
 /** Metadata of a file. `mode` holds the permission bits; on Windows it is always 0o600. */
 export interface FileFacts {

@@ -8,15 +8,23 @@ import { acquireFileLock } from './file-lock.ts'
 const FILE_MODE = 0o600
 const DIRECTORY_MODE = 0o700
 
+/**
+ * With O_DSYNC, a write includes its fdatasync, which saves a round trip to the thread pool. Only Linux promises that: on macOS the flag does
+ * not flush the drive's cache.
+ */
+const SYNCED_WRITES = platform === 'linux' ? constants.O_DSYNC : 0
+
 const OPEN_FLAGS: Record<OpenMode, number> = {
   r: constants.O_RDONLY,
   rw: constants.O_RDWR | constants.O_CREAT,
   wx: constants.O_RDWR | constants.O_CREAT | constants.O_EXCL,
+  journal: constants.O_RDWR | constants.O_CREAT | SYNCED_WRITES,
 }
 
 /** The real file system, using node:fs/promises. Throws Node.js errors unchanged. Only `rename` replaces an existing file. */
 export const systemFiles: Files = {
-  open: async (path, mode) => new SystemFile(await open(path, OPEN_FLAGS[mode], FILE_MODE)),
+  open: async (path, mode) =>
+    new SystemFile(await open(path, OPEN_FLAGS[mode], FILE_MODE), (OPEN_FLAGS[mode] & SYNCED_WRITES) !== 0),
   readFile: (path) => readFile(path),
   async facts(path) {
     try {
@@ -52,9 +60,13 @@ export const systemFiles: Files = {
 
 class SystemFile implements OpenFile {
   readonly #handle: FileHandle
+  readonly #syncsWrites: boolean
+  /** Whether `sync` has nothing to do. False at first, because another process may have left unsynced writes. */
+  #isSynced = false
 
-  constructor(handle: FileHandle) {
+  constructor(handle: FileHandle, syncsWrites: boolean) {
     this.#handle = handle
+    this.#syncsWrites = syncsWrites
   }
 
   async read(offset: number, length: number): Promise<Uint8Array> {
@@ -76,11 +88,14 @@ class SystemFile implements OpenFile {
     }
   }
 
-  sync(): Promise<void> {
-    return this.#handle.datasync()
+  async sync(): Promise<void> {
+    if (this.#isSynced) return
+    await this.#handle.datasync()
+    this.#isSynced = this.#syncsWrites
   }
 
   truncate(length: number): Promise<void> {
+    this.#isSynced = false
     return this.#handle.truncate(length)
   }
 

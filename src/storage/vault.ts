@@ -245,7 +245,7 @@ class FileVault implements Vault, Component {
     const { path, unlock } = this.#options
     const replayed: Parameters<ChangeHistory['add']>[] = []
     const loaded = await loadVault(files, path, unlock, { onReplay: (...change) => replayed.push(change) })
-    const file = await files.open(path, 'rw')
+    const file = await files.open(path, 'journal')
     try {
       if (loaded.end < loaded.fileBytes) await cutTornTail(log, file, path, loaded)
       // A killed process may have written records without syncing them. Sync them before they are served.
@@ -323,7 +323,7 @@ class FileVault implements Vault, Component {
     const { bytes, position } = await writeVault(this.#needs, nextPath(path), header, masterKey, queue.state)
     await closeQuietly(queue.journal)
     await promoteNext(files, path)
-    const file = await files.open(path, 'rw').catch((cause: unknown) => {
+    const file = await files.open(path, 'journal').catch((cause: unknown) => {
       throw failed(path, 'Cannot open the new generation of', cause)
     })
     queue.journal = new Journal(

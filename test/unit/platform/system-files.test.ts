@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
-import { stat } from 'node:fs/promises'
+import { constants } from 'node:fs'
+import { readdir, readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { systemFiles } from '../../../src/platform/index.ts'
@@ -32,6 +33,18 @@ test('reads back written data at any offset and after reopening', async (t) => {
   assert.equal(text(await again.read(0, 100)), 'hello')
   await again.close()
   assert.equal(text(await systemFiles.readFile(path)), 'hello')
+})
+
+test('opens a journal with synchronous writes on Linux', { skip: process.platform !== 'linux' }, async (t) => {
+  const path = join(await directory(t), 'journal')
+  const file = await systemFiles.open(path, 'journal')
+  t.after(() => file.close())
+  const { ino } = await stat(path, { bigint: true })
+  const infos = await Promise.all(
+    (await readdir('/proc/self/fdinfo')).map((name) => readFile(`/proc/self/fdinfo/${name}`, 'utf8').catch(() => '')),
+  )
+  const flags = /^flags:\s*(\d+)$/m.exec(infos.find((info) => info.includes(`ino:\t${ino}\n`)) ?? '')?.[1]
+  assert.equal(Number.parseInt(flags ?? '0', 8) & constants.O_DSYNC, constants.O_DSYNC)
 })
 
 test('creates files and directories with owner-only permissions regardless of the umask', {

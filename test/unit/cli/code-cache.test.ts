@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { chmodSync, chownSync, existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, test, type TestContext } from 'node:test'
+import { runCached } from '../../../src/cli/code-cache.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const MODULE = new URL('../../../src/cli/code-cache.ts', import.meta.url).href
@@ -17,7 +18,7 @@ function setUp(t: TestContext) {
   const cache = join(home, '.cache/p2p/command-x.v8')
   const run = (word = 'one'): void => {
     writeFileSync(bundle, `require('node:process').stdout.write('${word}')`)
-    const program = `import { runCached } from '${MODULE}'; runCached(process.argv[1], process.getBuiltinModule)`
+    const program = `(await import('${MODULE}')).${runCached.name}(process.argv[1], process.getBuiltinModule)`
     const output = execFileSync(process.execPath, ['--input-type=module', '-e', program, bundle], {
       env: { HOME: home },
     })

@@ -6,9 +6,10 @@ import type { Logger } from '../base/log.ts'
 import type { PeerChannel, PeerTarget } from '../base/peer.ts'
 import { PATH_STATES, PATHS_MAX, type PathState, type PeerPath } from '../base/peer-paths.ts'
 import type { Random } from '../base/random.ts'
-import type { Clock, Timer } from '../base/time.ts'
+import type { Clock } from '../base/time.ts'
 import type { MovablePeers } from '../transport/index.ts'
 import type { Gossip } from './gossip.ts'
+import { PeriodicDialler } from './periodic-dialler.ts'
 
 export interface PathMonitorNeeds {
   peers: Pick<MovablePeers, 'get' | 'open' | 'move' | 'paths'>
@@ -44,32 +45,19 @@ interface Watched {
   dueMs: number
 }
 
-class PathMonitor implements Component {
+class PathMonitor extends PeriodicDialler {
   readonly name = 'path monitor'
   readonly #needs: PathMonitorNeeds
-  readonly #dials = new Set<Promise<void>>()
-  readonly #stopped = new AbortController()
   #watched = new Map<NodeId, Watched>()
-  #timer: Timer | undefined
   #published: PeerPath[] = []
   #publishedMs = Number.NEGATIVE_INFINITY
 
   constructor(needs: PathMonitorNeeds) {
+    super(needs.clock, CHECK_INTERVAL_MS)
     this.#needs = needs
   }
 
-  async start(signal: AbortSignal): Promise<void> {
-    signal.throwIfAborted()
-    this.#timer = this.#needs.clock.every(CHECK_INTERVAL_MS, () => this.#check())
-  }
-
-  async stop(): Promise<void> {
-    this.#timer?.cancel()
-    this.#stopped.abort(new Error('The node is stopping.'))
-    await Promise.all(this.#dials)
-  }
-
-  #check(): void {
+  protected check(): void {
     const { gossip, peers, clock } = this.#needs
     const self = gossip.self().record.nodeId
     const members = gossip.members()
@@ -110,18 +98,17 @@ class PathMonitor implements Component {
     // Half of all channels in a healthy cluster are inbound, so these tests are spread out.
     const firstInbound = due.find(([, { state }]) => state === 'inbound')
     const chosen = due.filter((entry) => entry[1].state !== 'inbound' || entry === firstInbound)
-    for (const [nodeId, watched] of chosen.slice(0, DIALS_MAX - this.#dials.size)) {
-      const dial = this.#dial(nodeId, watched).finally(() => this.#dials.delete(dial))
-      this.#dials.add(dial)
+    for (const [nodeId, watched] of chosen.slice(0, DIALS_MAX - this.dialCount)) {
+      this.inBackground((signal) => this.#dial(nodeId, watched, signal))
     }
   }
 
   /** Never rejects. */
-  async #dial(nodeId: NodeId, watched: Watched): Promise<void> {
+  async #dial(nodeId: NodeId, watched: Watched, signal: AbortSignal): Promise<void> {
     const { gossip, clock, random, log } = this.#needs
     watched.dueMs = Number.POSITIVE_INFINITY
     try {
-      await this.#attempt(gossip.targetOf(nodeId) ?? { nodeId, addresses: [] }, nodeId, watched.state)
+      await this.#attempt(gossip.targetOf(nodeId) ?? { nodeId, addresses: [] }, nodeId, watched.state, signal)
       watched.failures = 0
       watched.dueMs = clock.nowMs() + (watched.state === 'inbound' ? CONFIRMED_MS : RETRY.minMs)
     } catch (error) {
@@ -130,9 +117,8 @@ class PathMonitor implements Component {
     }
   }
 
-  async #attempt(target: PeerTarget, nodeId: NodeId, state: PathState): Promise<void> {
+  async #attempt(target: PeerTarget, nodeId: NodeId, state: PathState, signal: AbortSignal): Promise<void> {
     const { peers, log } = this.#needs
-    const { signal } = this.#stopped
     const channel = peers.get(nodeId)
     if (!channel) await peers.open(target, signal)
     else if (state === 'inbound') (await peers.paths.direct(target, ['h2'], signal)).socket.destroy()

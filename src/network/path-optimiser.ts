@@ -6,9 +6,10 @@ import type { InterfaceFact } from '../base/interface-fact.ts'
 import type { Logger } from '../base/log.ts'
 import type { PeerChannel } from '../base/peer.ts'
 import type { Random } from '../base/random.ts'
-import type { Clock, Timer } from '../base/time.ts'
+import type { Clock } from '../base/time.ts'
 import type { MovablePeers } from '../transport/index.ts'
 import { betterAddresses } from './addresses.ts'
+import { PeriodicDialler } from './periodic-dialler.ts'
 
 export interface PathOptimiserNeeds {
   peers: Pick<MovablePeers, 'list' | 'move'>
@@ -47,30 +48,17 @@ interface Attempts {
   dueMs: number
 }
 
-class PathOptimiser implements Component {
+class PathOptimiser extends PeriodicDialler {
   readonly name = 'path keeper'
   readonly #needs: PathOptimiserNeeds
   readonly #attempts = new Map<NodeId, Attempts>()
-  readonly #moves = new Set<Promise<void>>()
-  readonly #stopped = new AbortController()
-  #timer: Timer | undefined
 
   constructor(needs: PathOptimiserNeeds) {
+    super(needs.clock, CHECK_INTERVAL_MS)
     this.#needs = needs
   }
 
-  async start(signal: AbortSignal): Promise<void> {
-    signal.throwIfAborted()
-    this.#timer = this.#needs.clock.every(CHECK_INTERVAL_MS, () => this.#check())
-  }
-
-  async stop(): Promise<void> {
-    this.#timer?.cancel()
-    this.#stopped.abort(new Error('The node is stopping.'))
-    await Promise.all(this.#moves)
-  }
-
-  #check(): void {
+  protected check(): void {
     const { peers, interfaces, addressesOf } = this.#needs
     const own = interfaces()
     const ownAddresses = own.map(({ address }) => address).join()
@@ -87,7 +75,7 @@ class PathOptimiser implements Component {
   }
 
   #isDue(nodeId: NodeId, circumstances: string): boolean {
-    if (this.#moves.size >= ATTEMPTS_MAX) return false
+    if (this.dialCount >= ATTEMPTS_MAX) return false
     const attempts = this.#attempts.get(nodeId)
     return attempts?.circumstances !== circumstances || this.#needs.clock.nowMs() >= attempts.dueMs
   }
@@ -99,23 +87,22 @@ class PathOptimiser implements Component {
     const count = before?.circumstances === circumstances ? before.count + 1 : 1
     const dueMs = clock.nowMs() + backoffMs(RETRY, count, random.float())
     this.#attempts.set(nodeId, { circumstances, count, dueMs })
-    const move = this.#move(channel, better).finally(() => this.#moves.delete(move))
-    this.#moves.add(move)
+    this.inBackground((signal) => this.#move(channel, better, signal))
   }
 
   /** Never rejects. */
-  async #move(channel: PeerChannel, better: readonly string[]): Promise<void> {
+  async #move(channel: PeerChannel, better: readonly string[], signal: AbortSignal): Promise<void> {
     const { peers, log } = this.#needs
     const { nodeId } = channel.peer
     try {
-      const { remoteAddress } = await peers.move(channel, better, this.#stopped.signal)
+      const { remoteAddress } = await peers.move(channel, better, signal)
       log.info('Channel moved to a better network path', {
         peer: nodeId,
         from: channel.remoteAddress,
         to: remoteAddress,
       })
     } catch (error) {
-      if (this.#stopped.signal.aborted) return
+      if (signal.aborted) return
       log.debug('Failed to move the channel to a better network path', { peer: nodeId, why: messageOf(error) })
     }
   }

@@ -8,7 +8,7 @@ import { systemCode } from '../../base/system-errors.ts'
 import { type Clock, delay, type Timer } from '../../base/time.ts'
 import { closeGracefully, type ListenerOptions } from '../../service/index.ts'
 import { plainAddress } from '../../transport/index.ts'
-import { reset, splice } from './splice.ts'
+import { reset, spliceTcp } from './splice-tcp.ts'
 
 /** Above the ports that Linux assigns to outgoing connections, and above the usual ports of servers. */
 const PORTS = { first: 61_000, count: 4_000 }
@@ -104,7 +104,7 @@ export class UseListener {
       const connection = await this.#needs.connect('POST').catch(() => this.#checkLater())
       if (connection) {
         this.#setProblem(undefined)
-        splice(socket, connection)
+        spliceTcp(socket, connection)
         break
       }
       await delay(clock, RETRY_MS)

@@ -7,7 +7,7 @@ import type { Transport, UpgradeHandler } from '../../transport/index.ts'
 import { SERVICE_HEADER } from '../tunnel/tunnel-protocol.ts'
 import { acceptTunnels, serveTunnels } from '../tunnel/upgrade-to-tunnels.ts'
 import type { LocalTargets } from './local-target.ts'
-import { splice } from './splice.ts'
+import { spliceTcp } from './splice-tcp.ts'
 import { USE_STATUS, USES_PROTOCOL, watchSession } from './use-protocol.ts'
 
 export interface UseServerNeeds {
@@ -67,6 +67,6 @@ export class UseServer {
       return finish(USE_STATUS.open)
     }
     stream.respond({ ':status': USE_STATUS.open })
-    splice(stream, socket)
+    spliceTcp(stream, socket)
   }
 }

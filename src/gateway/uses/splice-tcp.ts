@@ -7,9 +7,9 @@ const EMPTY = Buffer.alloc(0)
 
 /**
  * Copies bytes both ways with back-pressure. Each direction ends on its own (half-close). If one side breaks, the other is reset, so that a
- * truncated stream never looks complete.
+ * truncated stream never looks complete. The transport's `splice` is not enough here, because it never sends a TCP reset.
  */
-export function splice(a: End, b: End): void {
+export function spliceTcp(a: End, b: End): void {
   forward(a, b)
   forward(b, a)
 }

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto'
 import { posix } from 'node:path'
 import { pipeline, Readable } from 'node:stream'
 import { createGunzip } from 'node:zlib'
+import { formatBytes } from '../../base/bytes.ts'
 import { codeOf, messageOf } from '../../base/errors.ts'
 import { systemCode } from '../../base/system-errors.ts'
 import { ByteReader } from '../bundle/byte-reader.ts'
@@ -15,6 +16,7 @@ const EXTENSION_BYTES_MAX = 1024 * 1024
 const PATH_BYTES_MAX = 4_096
 /** The attributes of every directory are held in memory until the archive ends. */
 const DIRECTORIES_MAX = 1_000_000
+const DIRECTORY_PATHS_BYTES_MAX = 128 * 1024 * 1024
 
 const UNSUPPORTED: Readonly<Record<string, string>> = {
   3: 'a device',
@@ -39,10 +41,14 @@ export async function* readArchive(
     ['', { mode: 0o700, modifiedMs: nowMs }],
   ])
   let entries = 0
+  let pathsBytes = 0
   /** Creates a directory and its parents, which an archive need not list. */
   function* create(path: BytePath): Generator<DataItem> {
     if (directories.has(path)) return
     if (directories.size > DIRECTORIES_MAX) throw invalidArchive(`it has more than ${DIRECTORIES_MAX} directories`)
+    pathsBytes += path.length
+    if (pathsBytes > DIRECTORY_PATHS_BYTES_MAX)
+      throw invalidArchive(`the paths of its directories exceed ${formatBytes(DIRECTORY_PATHS_BYTES_MAX)} in total`)
     yield* create(parentOf(path))
     directories.set(path, { mode: 0o755, modifiedMs: nowMs })
     entries++

@@ -20,7 +20,7 @@ const PRIVATE =
   /^(?:(?:10\.\d+|192\.168|172\.(?:1[6-9]|2\d|3[01])|100\.(?:6[4-9]|[7-9]\d|1[01]\d|12[0-7]))\.\d+\.\d+:|\[f[cd]..:)/i
 
 /**
- * Says which address to use instead of `chosen` on a machine in another network.
+ * Suggests an address to use instead of `chosen` on a machine in another network.
  * @returns undefined if there is no reason to think that `chosen` works only in some networks
  */
 export function addressHint(

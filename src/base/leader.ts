@@ -24,7 +24,7 @@ export function livingCoordinators(membership: MemberList): Member[] {
 }
 
 /**
- * Whether a coordinator that is calling this node may give orders: it is no standby, and no living coordinator has a higher term. The call
+ * Whether this node accepts a calling coordinator as the leader: it is not a standby, and no living coordinator has a higher term. The call
  * shows that the caller is alive, so its gossip status is ignored.
  */
 export function mayLead(membership: Pick<Membership, 'members' | 'get'>, nodeId: NodeId): boolean {

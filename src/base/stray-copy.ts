@@ -1,7 +1,7 @@
 import type { NodeId } from './identity.ts'
 import { isoSecond } from './time.ts'
 
-/** A copy of a service, or a run of a job, that was given up on a node while that node was not responding. */
+/** A copy of a service, or a run of a job, that the planner abandoned because its node was not responding. */
 export interface StrayCopy {
   nodeId: NodeId
   /** When the copy was given up, in Unix milliseconds. */

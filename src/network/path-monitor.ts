@@ -30,7 +30,7 @@ const DIALS_MAX = 4
 const PUBLISH_MS_PER_MEMBER = 200
 
 /**
- * Keeps dialling the live peers that this node is not known to reach directly. A relayed channel moves as soon as either end can dial the
+ * Keeps dialling the live peers to which this node has no confirmed direct path. A relayed channel moves as soon as either end can dial the
  * other. The remaining failures are published in this node's gossip record.
  */
 export function createPathMonitor(needs: PathMonitorNeeds): Component {
@@ -86,7 +86,7 @@ class PathMonitor extends PeriodicDialler {
     this.#publish(paths, members.length)
   }
 
-  /** Returns the state that applies if the next dial fails, or undefined if there is nothing to find out. */
+  /** Returns the state that applies if the next dial fails, or undefined if no dial is needed. */
   #stateOf(nodeId: NodeId, channel: PeerChannel | undefined): PathState | undefined {
     if (!channel) return this.#needs.peers.paths.hasFailed(nodeId) ? 'unreachable' : undefined
     if (channel.relay !== undefined) return 'relayed'

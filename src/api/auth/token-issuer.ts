@@ -48,7 +48,7 @@ export interface TokenIssuer {
    * Returns this coordinator's operator credential. If `current` is valid, it is returned unchanged. Otherwise a new credential replaces it,
    * which happens on first start or after the credential file was lost. The caller must store the credential in a file that only the node's
    * operating system user can read. The issuer stores only a hash, which is durable once this resolves.
-   * @param owner the coordinator, if there are several, each of which has its own credential. Without it, all other credentials are deleted.
+   * @param owner the coordinator that owns the credential, if there are several. If omitted, all other credentials are deleted.
    */
   ensureOperatorCredential(current: string | undefined, owner?: NodeId): Promise<string>
   /** Deletes the operator credential of a former coordinator. */

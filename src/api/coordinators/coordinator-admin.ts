@@ -4,7 +4,7 @@ import type { ChangedCoordinators, Coordinators } from '../types.ts'
 export interface CoordinatorAdmin {
   /** Works on every coordinator, also without a quorum. */
   view(): Promise<Coordinators>
-  /** Resolves once the new coordinators can take over. @throws {P2PError} P2P_CLUSTER_REFUSED with everything that is wrong */
+  /** Resolves once the new coordinators can take over. @throws {P2PError} P2P_CLUSTER_REFUSED listing every problem */
   add(request: { nodes: readonly string[]; voters: readonly string[] }): Promise<ChangedCoordinators>
   /** @throws {P2PError} P2P_CLUSTER_REFUSED; P2P_CLUSTER_NO_LEADER if the next leader must complete the change */
   remove(request: { nodes: readonly string[] }): Promise<ChangedCoordinators>

@@ -67,7 +67,7 @@ export function registerDataRoutes(app: App, needs: RouteNeeds): void {
   }
 }
 
-/** Picks the node that has the service's data. Never guesses between several nodes. */
+/** Picks the node that has the service's data. If several nodes have data, the caller must name one. */
 function placeOfData(
   needs: RouteNeeds,
   service: string,

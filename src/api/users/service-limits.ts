@@ -9,7 +9,7 @@ export interface LimitedAccount {
   services: readonly string[]
 }
 
-/** Returns the caller's limits, or undefined if it has none. Only a coordinator has the accounts, and only a coordinator deploys. */
+/** Returns the caller's limits, or undefined if it has none. Only coordinators can look up limits, and only they accept deploys. */
 export function limitsOf(
   caller: Principal,
   admin: Pick<UserAdmin, 'servicesOf'> | undefined,

@@ -21,7 +21,7 @@ export async function requestPlan(session: Session, service: string, body: Deplo
   }
 }
 
-/** Returns the coordinator's name if it runs a release without environment variables, which lacks the route that lists them. */
+/** Returns the coordinator's name if its release predates environment variables, as shown by the absence of their route. */
 async function outdatedCoordinator(session: Session, service: string): Promise<string | undefined> {
   const answer = await session.call('GET /api/deployments/{service}/env', { params: { service } }).catch(codeOf)
   if (answer !== 'P2P_HTTP_NOT_FOUND') return undefined

@@ -34,7 +34,7 @@ export async function variablesOf(
   }
   for (const file of envFile) {
     const variables = parseEnvFile(await readEnvFile(cli, file), file)
-    // Node.js also reads the file named by --env-file, unless it is started with "--". That leaves nothing in a pipe.
+    // Node.js reads the --env-file itself first, unless it is started with "--", so a pipe may already be empty.
     if (variables.length === 0)
       throw usage(`${file} contains no variables. If it is a pipe, use a regular file instead`)
     for (const { name, value, line } of variables) set(name, value, `${file}:${line}`)

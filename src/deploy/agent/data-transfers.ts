@@ -18,7 +18,7 @@ const OUTPUT_BYTES = 256 * 1024
 /** A transfer has no time limit, so its command gets the longest timeout that a timer supports. */
 const TIMEOUT_SECONDS = 2_000_000
 
-/** Returns the command that stands for a transfer. */
+/** Returns the command that represents a transfer. */
 export function transferCommand(direction: DataDirection): ServiceCommand {
   return {
     command: [direction],
@@ -44,7 +44,7 @@ interface Transfer {
 
 /**
  * Exports and imports service data. A transfer behaves like a command: the archive is its standard output or input, and messages are its
- * standard error. The service is stopped only in this process's memory, so it runs again whichever side of the transfer fails.
+ * standard error. The service's stop is not stored, so the service runs again even if the client or the node fails.
  */
 export class DataTransfers {
   readonly #needs: DataTransfersNeeds
@@ -168,7 +168,7 @@ export class DataTransfers {
   }
 }
 
-/** Joins small chunks, because each chunk becomes a message and a small file has three. */
+/** Joins small chunks, because each chunk is sent as one message and even a small file produces three. */
 async function* joined(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   let pending: Uint8Array[] = []
   let pendingBytes = 0

@@ -50,7 +50,7 @@ export class HeldLease implements RunLease {
   }
 
   setPlanned(leases: readonly Lease[]): void {
-    // Once every lease has been withdrawn, the coordinator may treat them as expired, so a later lease starts from nothing.
+    // Once every lease has been withdrawn, the coordinator may treat them as expired, so earlier renewals must not count for a later lease.
     if (this.#planned.length === 0 && leases.length > 0) this.#set(undefined, Number.NEGATIVE_INFINITY)
     this.#planned = leases
     const isPlanned = (id: string | undefined): boolean => leases.some((lease) => lease.id === id)

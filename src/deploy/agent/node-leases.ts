@@ -5,7 +5,7 @@ import type { Lease, LeaseReport, PlanReport } from '../model.ts'
 import { HeldLease, LEASE_MS } from './held-lease.ts'
 
 const TICK_MS = 250
-/** For this long, a new lease is requested on every tick, because its witnesses receive their plans at about the same time as its holder. */
+/** How long a new lease is requested on every tick. Its witnesses may receive their plans slightly later than its holder. */
 const EAGER_MS = 2_000
 
 export interface NodeLeasesNeeds {
@@ -90,7 +90,7 @@ export class NodeLeases {
     return true
   }
 
-  /** Lists every lease that could still let a process run because of this node. */
+  /** Lists the leases that this node holds or witnesses, and that may still allow a process to run. */
   report(): Pick<PlanReport, 'leases' | 'isJustStarted'> {
     const listed = [...this.#planned, ...[...this.#promises.values()].map(({ lease }) => lease)]
     const found = new Map(listed.map((lease): [string, LeaseReport] => [lease.id, { ...lease, state: 'listed' }]))

@@ -37,7 +37,7 @@ export function useRefusals(deployment: Deployment, context: UseContext): string
   return refusals
 }
 
-/** Describes each use by another service that a deployment would break. */
+/** Lists the uses of other services that this deployment would break. */
 export function brokenUses(deployment: Deployment, { plans, manifestOf }: UseContext): string[] {
   const manifest = manifestOf(deployment)
   return plans.flatMap((plan) =>
@@ -52,7 +52,7 @@ export function brokenUses(deployment: Deployment, { plans, manifestOf }: UseCon
   )
 }
 
-/** Warns about uses whose target is stopped or whose address the service never learns, and about a copy that shares its original's target. */
+/** Warns if a use's target is stopped, its address is never passed to the service, or a `--name` copy shares it with the original. */
 export function useWarnings(
   deployment: Deployment,
   request: DeployRequest,
@@ -79,7 +79,9 @@ export function useWarnings(
         ? [`uses.${name}: ${service} is stopped. Start it with p2p start ${service}`]
         : []),
       ...(isShared
-        ? [`uses.${name}: ${target} is shared with ${original}. For a separate one, use --uses ${name}=SERVICE:PORT`]
+        ? [
+            `uses.${name}: ${target} is shared with ${original}. To use a different service, deploy with --uses ${name}=SERVICE:PORT`,
+          ]
         : []),
     ]
   })

@@ -100,7 +100,7 @@ export function archiveError(error: unknown): unknown {
 
 /**
  * Whether a symbolic link stays inside the data directory, provided that all other links do. `..` is allowed only at the start of the target,
- * because its meaning after another link cannot be seen from the path.
+ * because after a component that is itself a link, it could resolve to anywhere.
  */
 export function isLinkInside(path: BytePath, target: BytePath): boolean {
   const names = target.split('/').filter((name) => name !== '' && name !== '.')

@@ -42,7 +42,7 @@ const IMPORTING = 'data-importing'
  */
 const INSIDE = '.p2p-'
 
-/** Name of the tar file in which container volumes travel. It is then the only file of the move. */
+/** Name of the tar file that holds container volumes during a move. Such a move transfers no other file. */
 const PACKED_VOLUMES = `${INSIDE}volumes.tar`
 
 /** Every new ext4 file system has this directory, so it does not count as service data. */
@@ -185,7 +185,7 @@ export function createServiceData(
     const freeBytes = await freeBytesOf(arriving)
     if (facts.sizeBytes > freeBytes) throw notEnoughSpace(service, 2 * facts.sizeBytes, freeBytes + facts.sizeBytes)
     const stream = createReadStream(file)
-    // The position continues above any that the transfer reached, so that the coordinator keeps waiting.
+    // Report a position beyond that of the transfer, so that the coordinator sees progress and keeps waiting.
     const onChunk = (): void => onProgress(facts.sizeBytes, 2 * facts.sizeBytes + stream.bytesRead)
     await volumes.unpack(watched(stream, onChunk), unpacked, () => {}).finally(() => stream.destroy())
     await writeFile(volumesFileOf(directoryOf(service)), (await namesIn(unpacked)).join('\n'), { flush: true })
@@ -411,7 +411,7 @@ async function* watched(chunks: AsyncIterable<Uint8Array>, onChunk: () => void):
   }
 }
 
-/** The node may not move another user's directories into a data directory that it cannot replace as a whole. */
+/** Such a directory must be filled entry by entry, and the node has no permission to move directories that belong to another user. */
 function attachedVolumes(directory: string): DeployError {
   const message = `Container volumes cannot be copied to ${directory}, because it is a mount point or a symbolic link. Mount the disk at ${dirname(directory)} instead`
   return new DeployError('P2P_DEPLOY_INVALID', message)

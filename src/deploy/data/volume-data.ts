@@ -20,7 +20,7 @@ const END = Buffer.alloc(2 * TAR_BLOCK_BYTES)
 type Owner = Pick<TarEntry, 'uid' | 'gid'>
 
 /**
- * Handles data directories with container volumes, whose files the node can neither read nor give to their owners. Every operation throws
+ * Handles data directories with container volumes, whose files the node has no permission to read or chown. Every operation throws
  * {@link DeployError} P2P_DEPLOY_INVALID, so that a move is rolled back.
  */
 export class VolumeData {

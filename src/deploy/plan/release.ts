@@ -2,7 +2,7 @@ import type { NodeId } from '../../base/identity.ts'
 import { type Deployment, RELEASE_TIMEOUT_MS, type ReleaseProgress } from '../contract/deployment.ts'
 import type { AssignmentReport } from '../model.ts'
 
-/** Time that a release command may take, on top of its timeout, to get a node and for that node to fetch the bundle. */
+/** Time allowed for choosing a node and fetching the bundle, in addition to the release command's own timeout. */
 const START_MS_MAX = 15 * 60_000
 
 /** One run of a release command, as part of a rollout. It is stored before a node starts it, and is never retried. */
@@ -41,7 +41,7 @@ export function isReleasing(run: ReleaseRun | undefined): run is ReleaseRun & { 
 /** Advances an unfinished run. The node enforces the timeout; the limit here covers a node that never reports. */
 export function stepRelease(before: ReleaseRun, input: ReleaseInput): ReleaseRun {
   const { reason: _earlier, ...rest } = before
-  // The time before the first step belongs to whatever the coordinator was doing before the deploy.
+  // In the first step, the elapsed time predates the deploy, so it is not counted.
   const isFirst = before.nodeId === undefined && before.reason === undefined
   const run = progressed({ ...rest, pendingMs: before.pendingMs + (isFirst ? 0 : input.elapsedMs) }, input)
   if (!isReleasing(run) || releaseDueMs(run) > 0) return run

@@ -82,7 +82,7 @@ export function changeTo(
   const from = plan && lastGood(plan)
   const beginning = { to: deployment, from, nodes: plan?.nodes ?? [], wallMs }
   const isImmediate = deployment.isStopped || deployment.job !== undefined
-  // A user's change acknowledges the copies that are known to have stopped.
+  // A change by a user clears the records of stray copies that have stopped.
   const strays = plan?.strays?.filter(({ untilMs }) => untilMs === undefined) ?? []
   const changed: ServicePlan = {
     service: deployment.service,

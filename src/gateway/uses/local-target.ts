@@ -4,7 +4,7 @@ import type { ServiceRunner } from '../../service/index.ts'
 
 export type LocalServices = Pick<ServiceRunner, 'states' | 'openWeb'>
 
-/** Connects to the named ports of this node's instances. Healthy instances take turns; a failing instance is used only if there is no other. */
+/** Connects to the named ports of this node's instances. Healthy instances are used round-robin; a failing instance is used only if there is no other. */
 export class LocalTargets {
   readonly #services: () => LocalServices
   #turn = 0

@@ -112,7 +112,7 @@ export class UseListener {
     limit.cancel()
   }
 
-  /** Asks the oldest run first, so that a run which is still starting does not delay the others. */
+  /** Checks the oldest run first, so that a run which is still starting does not delay the others. */
   async #accepts(from: string): Promise<boolean> {
     for (const { accepts } of this.holders) if (await (accepts?.(from) ?? true)) return true
     return false

@@ -17,7 +17,7 @@ export interface UseRouterNeeds {
 }
 
 /**
- * Connects to an instance of a target, trying each of its nodes once. Healthy nodes come first, and among those this node. Only the nodes in
+ * Connects to an instance of a target, trying each of its nodes once. Healthy nodes come first, starting with this node. Only the nodes in
  * the permit are tried, so a node cannot attract connections by claiming in its record that it runs the service.
  * @throws {Error} with the reasons
  */

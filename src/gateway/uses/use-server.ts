@@ -17,7 +17,7 @@ export interface UseServerNeeds {
   permit(target: string): UsePermit | undefined
 }
 
-/** Accepts tunnels from other nodes to this node's instances. A node may reach only the ports that this node's plan permits it to reach. */
+/** Accepts tunnels from other nodes to this node's instances. This node's plan lists the ports that each node may reach. */
 export class UseServer {
   readonly #needs: UseServerNeeds
   readonly #sessions = new Set<ServerHttp2Session>()

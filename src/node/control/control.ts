@@ -73,7 +73,7 @@ export class Control {
     return this.#listeners.add(listener)
   }
 
-  /** Begins a term, and resolves once it has started as far as the node's own start allows. */
+  /** Begins a term, and resolves once all parts that can run in the node's current startup phase have started. */
   lead(term: Term): Promise<void> {
     return this.#turns.run(async () => {
       await this.#stopTerm()

@@ -68,7 +68,7 @@ export async function startCoordinatorParts(
   return { logs, timeline, metrics, artifacts }
 }
 
-/** On a standby, the desired state that the metrics are compared with is empty. */
+/** A standby has no desired state to compare the metrics with. */
 function clusterMetrics({ gossip, control }: BuiltNode): ClusterMetrics {
   const deployments = () => control.plane?.deployments.admin.deployments
   return createClusterMetrics({

@@ -38,7 +38,7 @@ export function publicAddresses(membership: Pick<Membership, 'self' | 'members'>
   return [...new Set([...proved, ...reported])]
 }
 
-/** Returns the seeds that the node behind them cannot know from its own interfaces. On one LAN, there are none. */
+/** Returns the seed addresses that are not on the interfaces of the node that they reach. On one LAN, there are none. */
 export function seedsToReport(seeds: readonly Seed[], get: (nodeId: string) => Member | undefined): Seed[] {
   return seeds.filter(({ nodeId, address }) => {
     const record = get(nodeId)?.record

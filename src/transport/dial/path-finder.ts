@@ -32,7 +32,7 @@ export interface PathFinderOptions {
 export class PathFinder {
   readonly #needs: PathFinderNeeds
   readonly #options: PathFinderOptions
-  /** Nodes whose addresses did not work the last time. */
+  /** Nodes whose last direct dial failed. */
   readonly #indirect = new Map<NodeId, 'carried' | 'unreachable'>()
 
   constructor(needs: PathFinderNeeds, options: PathFinderOptions) {

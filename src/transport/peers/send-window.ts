@@ -4,7 +4,7 @@ const WINDOW_BYTES_INITIAL = 16 * 1024
 const WINDOW_BYTES_MIN = 4 * 1024
 /** Twice the window of RPC streams, so that it never limits a fast link. */
 const WINDOW_BYTES_MAX = 8 * 1024 * 1024
-/** A window of this size implies a link of at least 10 Mbit/s, or a long round trip beside which one frame hardly matters. */
+/** A window of this size implies a link of at least 10 Mbit/s, or a round trip so long that one frame's delay hardly matters. */
 const FAST_WINDOW_BYTES = 128 * 1024
 /** Number of acknowledgements requested per window. */
 const SLICES = 8

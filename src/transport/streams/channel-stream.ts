@@ -16,14 +16,14 @@ export const STREAM_FRAMES = { open: 1, accept: 2, data: 3, ack: 4, end: 5, rese
 const ACK_BYTES_MIN = WINDOW_BYTES_MIN / 4
 /** Bytes are acknowledged once they fill a quarter of the peer's window, or after this delay. Each acknowledgement wakes up the peer. */
 const ACK_DELAY_MS = 50
-/** While no more than this share of a grown window is in flight, the link is keeping up, and data is not treated as bulk. */
+/** Data counts as bulk only once this share of the window's growth is in flight. Below that, the link is keeping up. */
 const LIGHT_SHARE = 1 / 2
 /** How long a stream outlives its peer. Closing it discards the data that TLS has decrypted but not yet delivered. */
 const LINGER_MS = 1_000
 /** The most that a well-behaved sender has in flight on a stream with the minimum window. */
 const SMALL_BYTES_MAX = WINDOW_BYTES_MIN + FRAME_COST_BYTES
 
-/** The channel of a stream, with the accounts that all its streams share. */
+/** The channel of a stream, with the byte counts that all its streams share. */
 export interface StreamLink {
   readonly clock: Clock
   /** Unacknowledged bytes of all streams. */

@@ -17,7 +17,7 @@ export interface RelayNeeds {
   random: Random
   /** The channels in use. */
   peers: { get(nodeId: NodeId): PeerChannel | undefined; list(): PeerChannel[] }
-  /** Takes a stream that ends at this node. */
+  /** Called with each stream whose target is this node. */
   accept: (stream: Duplex, via: PeerChannel) => void
 }
 
@@ -51,7 +51,7 @@ export class Relay {
   }
 
   /**
-   * Returns the channels that may lead to a node, best first. After the node's own channel come the coordinators, which have a channel to
+   * Returns the channels through which a node may be reachable, best first. After the node's own channel come the coordinators, which have a channel to
    * every node, and then the peers that are known to accept connections.
    */
   channelsTo(target: NodeId): PeerChannel[] {

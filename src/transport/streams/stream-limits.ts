@@ -1,4 +1,4 @@
-/** Limits on the byte streams that channels carry. Together they bound what a relay spends on other nodes. */
+/** Limits on the byte streams that channels carry. Together they bound the resources that a relay uses for other nodes. */
 export interface StreamLimits {
   /** Maximum number of streams on one channel. */
   streamsPerChannelMax: number

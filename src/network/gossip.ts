@@ -2,6 +2,7 @@ import type { Component } from '../base/component.ts'
 import type { RevocationList } from '../base/credentials.ts'
 import type { NodeId, NodeRole } from '../base/identity.ts'
 import type { InterfaceFact } from '../base/interface-fact.ts'
+import { Listeners } from '../base/listeners.ts'
 import type { Logger } from '../base/log.ts'
 import type { Member, MemberEvent, Membership, Seed } from '../base/member.ts'
 import type { PeerChannel, PeerTarget, ReleasablePeers } from '../base/peer.ts'
@@ -109,6 +110,8 @@ export interface Gossip extends Membership {
   targetOf(nodeId: NodeId): PeerTarget | undefined
   /** Returns the configured seed addresses that have been reached, each with the node that responded. */
   reachedSeeds(): Seed[]
+  /** Calls the listener when a reached seed is found to be out of date, or valid again. @returns a function that removes the listener */
+  onSeedsChange(listener: () => void): () => void
   /** Returns the member state to persist across a restart of this node. Undefined for an unknown member. */
   former(nodeId: NodeId): FormerMember | undefined
   /** Restores a member that was dead or had left before this node restarted. The member is skipped if its gossip record fails verification. */
@@ -146,6 +149,7 @@ class SwimGossip implements Gossip, Acquaintable, Component {
   readonly #own: OwnRecord
   readonly #outbox: GossipSender
   readonly #seeds: SeedDialler
+  readonly #seedListeners = new Listeners()
   readonly #coordinators: CoordinatorChannels
   readonly #listeners = new Set<(event: MemberEvent) => void>()
   readonly #unsubscribe: (() => void)[] = []
@@ -179,6 +183,8 @@ class SwimGossip implements Gossip, Acquaintable, Component {
         log: this.#log,
         isNeeded: () => !this.#knowsCoordinator(),
         isAnnounced: (address) => this.members().some(({ record }) => record.addresses.includes(address)),
+        member: (nodeId) => this.get(nodeId),
+        onChange: () => this.#seedListeners.emit(),
       },
       () => (typeof options.seeds === 'function' ? options.seeds() : options.seeds),
     )
@@ -278,6 +284,10 @@ class SwimGossip implements Gossip, Acquaintable, Component {
 
   reachedSeeds(): Seed[] {
     return this.#seeds.reached()
+  }
+
+  onSeedsChange(listener: () => void): () => void {
+    return this.#seedListeners.add(listener)
   }
 
   former(nodeId: NodeId): FormerMember | undefined {

@@ -2,7 +2,7 @@ import { backoffMs } from '../base/backoff.ts'
 import { messageOf } from '../base/errors.ts'
 import type { Logger } from '../base/log.ts'
 import type { NodeId } from '../base/identity.ts'
-import type { NodeRecord, Seed } from '../base/member.ts'
+import type { Member, NodeRecord, Seed } from '../base/member.ts'
 import type { Peers } from '../base/peer.ts'
 import type { Random } from '../base/random.ts'
 import type { Clock, Timer } from '../base/time.ts'
@@ -19,6 +19,9 @@ export interface SeedDiallerNeeds {
   isNeeded: () => boolean
   /** Whether any member announces this address. */
   isAnnounced: (address: string) => boolean
+  member: (nodeId: NodeId) => Member | undefined
+  /** Called when {@link SeedDialler.reached} has changed without a change in membership. */
+  onChange: () => void
 }
 
 /** Dials the configured and remembered coordinators while none is known to be alive, using capped exponential backoff with jitter. */
@@ -28,6 +31,11 @@ export class SeedDialler {
   readonly #stopped = new AbortController()
   /** The node that last responded at each seed address. */
   readonly #reached = new Map<string, NodeId>()
+  /** For each reached seed, the process and interfaces that its node had when the seed was last checked. */
+  readonly #checkedFor = new Map<string, string>()
+  /** Reached seeds that failed their last check. */
+  readonly #stale = new Set<string>()
+  readonly #checks = new Set<Promise<void>>()
   #timer: Timer | undefined
   #dial: Promise<void> | undefined
   #failures = 0
@@ -38,9 +46,9 @@ export class SeedDialler {
     this.#seeds = seeds
   }
 
-  /** Returns the seeds that have been reached. */
+  /** Returns the seeds that have been reached, except those that their node has since left. */
   reached(): Seed[] {
-    return [...this.#reached].map(([address, nodeId]) => ({ address, nodeId }))
+    return [...this.#reached].flatMap(([address, nodeId]) => (this.#stale.has(address) ? [] : { address, nodeId }))
   }
 
   /**
@@ -48,17 +56,17 @@ export class SeedDialler {
    * Seeds that have reached the member come first. For a coordinator, seeds that belong to no known member come last.
    */
   withSeeds({ nodeId, role, addresses }: NodeRecord): string[] {
-    const known = [...this.#reached.keys()].filter(
-      (seed) => this.#reached.get(seed) === nodeId && !addresses.includes(seed),
-    )
+    const own = [...this.#reached.keys()].filter((seed) => this.#reached.get(seed) === nodeId)
+    const known = own.filter((seed) => !addresses.includes(seed) && !this.#stale.has(seed))
     const isUnclaimed = (seed: string): boolean => !this.#reached.has(seed) && !this.#needs.isAnnounced(seed)
     const untried = role === 'coordinator' ? this.#seeds().filter(isUnclaimed) : []
-    return [...new Set([...known, ...addresses, ...untried])]
+    return [...new Set([...known, ...addresses, ...own, ...untried])]
   }
 
   /** Call on startup and after every membership change. */
   check(): void {
     if (this.#seeds().length === 0 || this.#stopped.signal.aborted) return
+    for (const [seed, nodeId] of this.#reached) this.#recheck(seed, nodeId)
     if (!this.#needs.isNeeded()) this.#reset()
     else if (!this.#timer && !this.#dial) this.#begin()
   }
@@ -66,7 +74,35 @@ export class SeedDialler {
   async stop(): Promise<void> {
     this.#stopped.abort(new Error('Gossip has stopped.'))
     this.#timer?.cancel()
-    await this.#dial
+    await Promise.all([this.#dial, ...this.#checks])
+  }
+
+  /** Dials a seed again after its node has returned, restarted or changed its interfaces, because the node may no longer have that address. */
+  #recheck(seed: string, nodeId: NodeId): void {
+    const member = this.#needs.member(nodeId)
+    if (member?.status !== 'alive') return
+    const { record, sinceMs } = member
+    const interfaces = record.addresses.filter((address) => !record.publicAddresses?.includes(address))
+    const state = `${sinceMs} ${record.startedAtMs} ${interfaces.join()}`
+    const before = this.#checkedFor.get(seed) ?? state
+    this.#checkedFor.set(seed, state)
+    if (interfaces.includes(seed)) this.#stale.delete(seed)
+    if (state === before || interfaces.includes(seed)) return
+    const check = this.#reach(seed)
+      .catch(() => {
+        if (this.#stopped.signal.aborted || this.#checkedFor.get(seed) !== state) return
+        this.#stale.add(seed)
+        this.#needs.onChange()
+      })
+      .finally(() => this.#checks.delete(check))
+    this.#checks.add(check)
+  }
+
+  async #reach(seed: string): Promise<void> {
+    const { nodeId } = (await this.#needs.peers.open({ addresses: [seed] }, this.#stopped.signal)).peer
+    const wasWrong = this.#stale.delete(seed) || (this.#reached.get(seed) ?? nodeId) !== nodeId
+    this.#reached.set(seed, nodeId)
+    if (wasWrong) this.#needs.onChange()
   }
 
   #reset(): void {
@@ -91,14 +127,12 @@ export class SeedDialler {
 
   /** Never rejects. */
   async #dialAll(): Promise<void> {
-    const { peers, log } = this.#needs
+    const { log } = this.#needs
     const seeds = [...new Set(this.#seeds())]
-    for (const address of this.#reached.keys()) if (!seeds.includes(address)) this.#reached.delete(address)
-    const dials = seeds.map(async (seed) => {
-      const channel = await peers.open({ addresses: [seed] }, this.#stopped.signal)
-      this.#reached.set(seed, channel.peer.nodeId)
-    })
-    const results = await Promise.allSettled(dials)
+    for (const known of [this.#reached, this.#checkedFor, this.#stale]) {
+      for (const address of known.keys()) if (!seeds.includes(address)) known.delete(address)
+    }
+    const results = await Promise.allSettled(seeds.map((seed) => this.#reach(seed)))
     const failures = results.filter((result) => result.status === 'rejected')
     if (failures.length < results.length || this.#hasWarned || this.#stopped.signal.aborted) return
     this.#hasWarned = true

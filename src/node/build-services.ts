@@ -107,7 +107,7 @@ export async function buildServices(
       program: options.program,
       engine: access.engine,
     },
-    { identity, stateDirectory, artifactStoreBytesMax: config.artifactStoreBytesMax },
+    { identity, configuredRole: config.role, stateDirectory, artifactStoreBytesMax: config.artifactStoreBytesMax },
   )
   permits = deployments.permits
   const gatewayParts = createGatewayParts(access, { services, tunnels, log })

@@ -234,3 +234,17 @@ for (const [kind, request] of [
     assert.equal(strays(), undefined)
   })
 }
+
+test('adds a witness at once after a coordinator has taken over, so that the singleton can fail over', async () => {
+  const cluster = new SingletonCluster({ seed: 1, nodes: 3 })
+  const { sim } = cluster
+  for (const nodeId of ['n0', 'n1']) await cluster.boot(nodeId)
+  await sim.run(5_000)
+  await cluster.deploy(0, { placement: { labels: { role: 'worker' } } })
+  await sim.run(5_000)
+  assert.deepEqual(cluster.copies(), ['n1'])
+  await cluster.boot('n2')
+  await sim.run(10_000)
+  cluster.crash('n1')
+  await sim.runUntil('it has moved', () => cluster.copies().includes('n2'), 90_000)
+})

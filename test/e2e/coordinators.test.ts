@@ -31,7 +31,9 @@ test('two coordinators and a voter survive a frozen and a killed leader, and go 
     (await ask(apiOf(nodeId), { method: 'GET', path: '/health/leader' })).resume().statusCode
   assert.deepEqual([await health('c1'), await health('c2'), await health('pi')], [200, 503, 503])
   assert.equal((await fetch(`http://127.0.0.1:${cluster.ports.c2}/internal/crl`)).status, 200)
-  assert.doesNotMatch(await run('storage', 'list', '--config', cluster.files.c1 as string), /in\/vault|pki\/root/)
+  const entries = await run('storage', 'list', '--config', cluster.files.c1 as string)
+  assert.doesNotMatch(entries, /in\/vault|pki\/root/)
+  assert.match(entries, /pki\/issuing/, 'keeps an earlier release from creating a CA')
 
   node('c1').kill('SIGSTOP')
   await until('c2', ({ leader }) => leader === 'c2')

@@ -278,7 +278,7 @@ function registerTokenRoutes(app: App, admin: () => TrustAdmin, { membership, ma
       const obstacle = await machineInstaller?.obstacle()
       const keyPins = obstacle === undefined ? await machineInstaller?.keyPins() : undefined
       const { addresses, publicAddresses } = membership.self().record
-      const standbys = coordinatorAddresses(membership).filter((address) => !addresses.includes(address))
+      const standbys = coordinatorAddresses(membership, false).filter((address) => !addresses.includes(address))
       return reply.code(201).send({
         ...made,
         addresses,

@@ -20,7 +20,8 @@ const SEGMENT = z.string().max(200)
 /** Routes for the dashboard page and its assets. These files contain no cluster data; the page loads that data with authenticated requests. */
 export function registerDashboardPageRoutes(app: App, needs: RouteNeeds): void {
   async function sendPage(request: FastifyRequest, reply: FastifyReply): Promise<void> {
-    const leader = needs.membership.self().record.role === 'coordinator' && otherLeaderAddress(needs.membership)
+    const { membership } = needs
+    const leader = membership.self().record.role === 'coordinator' && otherLeaderAddress(membership, request.host)
     if (leader) {
       await reply.redirect(`https://${leader}${request.url}`, 302)
       return

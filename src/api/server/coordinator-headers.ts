@@ -1,5 +1,5 @@
 import { leaderOf, livingCoordinators } from '../../base/leader.ts'
-import type { Membership } from '../../base/member.ts'
+import type { Membership, NodeRecord } from '../../base/member.ts'
 
 type Headers = Readonly<Record<string, string>>
 
@@ -19,13 +19,15 @@ export function forgetCoordinatorHeaders(membership: Membership): void {
 }
 
 /**
- * Returns the headers that let a signed-in client find the leader later. `p2p-coordinators` lists every coordinator's address, the leader's
+ * Returns the headers that let a signed-in client find the leader later. `p2p-coordinators` lists the coordinators' addresses, the leader's
  * first. `p2p-leader` is the leader's address, and is sent only by other nodes of a cluster that elects its leader.
+ * @param host the `HOST:PORT` at which the client reached this node
  */
-export function coordinatorHeaders(membership: Membership): Headers {
+export function coordinatorHeaders(membership: Membership, host?: string): Headers {
   const entry = entryOf(membership)
   entry.headers ??= headersOf(membership)
-  return entry.headers
+  const isOutside = 'p2p-leader' in entry.headers && isPublic(membership, host)
+  return isOutside ? headersOf(membership, host) : entry.headers
 }
 
 /** Whether the cluster elects its leader among several coordinators. */
@@ -35,27 +37,42 @@ export function hasElections(membership: Membership): boolean {
   return entry.isReplicated
 }
 
-/** Returns one `HOST:PORT` per coordinator, the leader's first. One of several coordinators is listed even while it is down. */
-export function coordinatorAddresses(membership: Membership): string[] {
+/**
+ * Returns the first `HOST:PORT` of each coordinator, starting with the leader. If there are several, their public addresses follow, and a
+ * coordinator is listed even while it is down.
+ * @param isComplete whether to append the addresses of their other interfaces
+ */
+export function coordinatorAddresses(membership: Membership, isComplete = true): string[] {
   const leader = leaderOf(membership)
   const elected = membership.members().filter(({ record }) => record.term !== undefined)
-  const isSingle = leader !== undefined && leader.record.term === undefined
-  const members = isSingle ? [leader] : [...(leader ? [leader] : []), ...livingCoordinators(membership), ...elected]
-  return [...new Set(members.flatMap(({ record }) => record.addresses.slice(0, 1)))]
+  if (leader && leader.record.term === undefined) return leader.record.addresses.slice(0, 1)
+  const members = [...(leader ? [leader] : []), ...livingCoordinators(membership), ...elected]
+  const each = (pick: (record: NodeRecord) => readonly string[]) => members.flatMap(({ record }) => pick(record))
+  const first = each(({ addresses }) => addresses.slice(0, 1))
+  const outside = each(({ publicAddresses = [] }) => publicAddresses)
+  return [...new Set([...first, ...outside, ...(isComplete ? each(({ addresses }) => addresses) : [])])]
 }
 
-/** Returns the elected leader's `HOST:PORT`, unless this node is the leader. */
-export function otherLeaderAddress(membership: Membership): string | undefined {
+/**
+ * Returns the elected leader's `HOST:PORT`, unless this node is the leader.
+ * @param host the `HOST:PORT` at which the client reached this node. If that is a public address, so is the result, where possible.
+ */
+export function otherLeaderAddress(membership: Membership, host?: string): string | undefined {
   const record = leaderOf(membership)?.record
   const isOther = record?.term !== undefined && record.nodeId !== membership.self().record.nodeId
-  return isOther ? record.addresses[0] : undefined
+  if (!isOther) return undefined
+  return (isPublic(membership, host) ? record.publicAddresses?.[0] : undefined) ?? record.addresses[0]
 }
 
-function headersOf(membership: Membership): Headers {
+function isPublic(membership: Membership, host: string | undefined): boolean {
+  return host !== undefined && membership.self().record.publicAddresses?.includes(host) === true
+}
+
+function headersOf(membership: Membership, host?: string): Headers {
   // A header cannot hold other characters, and the addresses come from other nodes.
   const isPlain = (address: string): boolean => /^[\w.:[\]%-]+$/.test(address)
   const addresses = coordinatorAddresses(membership).filter(isPlain)
-  const leader = otherLeaderAddress(membership)
+  const leader = otherLeaderAddress(membership, host)
   return {
     ...(addresses.length > 0 && { 'p2p-coordinators': addresses.join(', ') }),
     ...(leader !== undefined && isPlain(leader) && { 'p2p-leader': leader }),

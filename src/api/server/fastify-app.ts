@@ -139,7 +139,7 @@ export function createApp(needs: RouteNeeds): App {
   })
   app.addHook('onSend', async (request, reply, payload) => {
     // Computed last, because the request itself may have changed the coordinators.
-    if (isSignedIn(request, reply)) void reply.headers(coordinatorHeaders(needs.membership))
+    if (isSignedIn(request, reply)) void reply.headers(coordinatorHeaders(needs.membership, request.host))
     const type = String(reply.getHeader('content-type'))
     const isStream = payload instanceof Readable && STREAMING_TYPES.test(type)
     if (!isStream) return

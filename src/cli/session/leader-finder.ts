@@ -13,7 +13,9 @@ const CONNECT_MS_MAX = 6_000
 /** While standbys respond, the time limit does not rise for this long, so that a dead leader does not delay finding its successor. */
 const ELECTION_MS = 10_000
 const ROUND_PAUSE_MS = 500
-const COORDINATORS_MAX = 16
+const COORDINATORS_MAX = 32
+/** With more addresses than this, waiting for each unreachable one in turn would take too long. */
+const IN_TURN_MAX = 3
 
 /** Errors with which a node refuses a request without having done anything. */
 const REFUSALS: ReadonlySet<ErrorCode> = new Set([
@@ -101,6 +103,16 @@ export class LeaderFinder {
     attempt: (target: ApiTarget) => Promise<T>,
     { isRead, signal = new AbortController().signal }: { isRead: boolean; signal?: AbortSignal | undefined },
   ): Promise<T> {
+    const done = new AbortController()
+    const probeSignal = AbortSignal.any([signal, done.signal])
+    return this.#tryAll(access, attempt, { isRead, signal, probeSignal }).finally(() => done.abort())
+  }
+
+  async #tryAll<T>(
+    access: Access,
+    attempt: (target: ApiTarget) => Promise<T>,
+    { isRead, signal, probeSignal }: { isRead: boolean; signal: AbortSignal; probeSignal: AbortSignal },
+  ): Promise<T> {
     const failures = new Map<string, P2PError>()
     /** Grows while it is iterated, as refusals name further coordinators. */
     const urls = this.#candidates()
@@ -110,12 +122,15 @@ export class LeaderFinder {
       const refusals = [...failures.values()].filter(isElecting)
       const isElection = refusals.length > 0 && this.#cli.wallMs() - startedMs < ELECTION_MS
       const leaders = urlsOf(refusals.map(({ details }) => details.leader))
+      let probes: Map<string, Promise<P2PError | undefined>> | undefined
       for (const url of urls) {
         // An unreachable coordinator is worth waiting for only while a standby names it as the leader.
         if (isElection && failures.get(url)?.code === 'P2P_CLI_UNREACHABLE' && !leaders.includes(url)) continue
         const limitMs = isElection ? CONNECT_MS : Math.min(CONNECT_MS * round, CONNECT_MS_MAX)
         const connectMsMax = urls.size > 1 ? limitMs : undefined
         try {
+          const unreachable = await probes?.get(url)
+          if (unreachable) throw unreachable
           const answer = await attempt({ ...access, url, connectMsMax })
           this.#moveTo(url)
           return answer
@@ -125,6 +140,9 @@ export class LeaderFinder {
           failures.set(url, error)
           for (const named of this.#namedBy(error)) if (urls.size < COORDINATORS_MAX) urls.add(named)
           deadlineMs ??= this.#cli.wallMs() + LEADER_MS_MAX
+          if (error.code !== 'P2P_CLI_UNREACHABLE' || urls.size <= IN_TURN_MAX) continue
+          const rest = [...urls].slice([...urls].indexOf(url) + 1)
+          probes ??= new Map(rest.map((one) => [one, probe({ ...access, url: one, connectMsMax }, probeSignal)]))
         }
       }
       if (!this.#expectsElection(failures)) throw failures.values().next().value as P2PError
@@ -181,6 +199,15 @@ export class LeaderFinder {
     this.#known = known
     if (this.#options.profile !== undefined) writeCoordinators(this.#cli, this.#options.profile, known)
   }
+}
+
+/** Returns the error if no connection to the target can be opened. Never rejects. */
+function probe(target: ApiTarget, signal: AbortSignal): Promise<P2PError | undefined> {
+  const request = { method: 'GET', path: '/health', signal, timeoutMs: CONNECT_MS_MAX } as const
+  return callApi({ ...target, accessToken: undefined }, request).then(
+    () => undefined,
+    (error: unknown) => (error instanceof P2PError && wasNotSent(error) ? error : undefined),
+  )
 }
 
 function mayRepeat(error: P2PError, isRead: boolean): boolean {

@@ -62,11 +62,11 @@ export function stepLeases(before: LeaseTable, input: LeaseInput): LeaseTable {
     const [present] = active
     const witnesses = witnessesFor(plan, holder, present, input)
     // The witnesses are changed by a second lease for the same holder, one change at a time. A coordinator that has only just taken over does
-    // not know all nodes yet.
+    // not know all nodes yet, so it adds witnesses but drops none.
+    const mayChange = input.uptimeMs >= AWAY_GRACE_MS || present?.witnesses.every((one) => witnesses.includes(one))
     const isOutdated =
       active.length === 1 &&
-      (present?.recovery !== table.recovery ||
-        (input.uptimeMs >= AWAY_GRACE_MS && present.witnesses.join() !== witnesses.join()))
+      (present?.recovery !== table.recovery || (mayChange && present.witnesses.join() !== witnesses.join()))
     if (!present || isOutdated) leases.push({ id: input.newId(), service, holder, witnesses, recovery: table.recovery })
   }
   return { ...table, leases }

@@ -8,7 +8,7 @@ import { delay } from '../../base/time.ts'
 import { contextOfNode } from '../../deploy/index.ts'
 import { dashboardOrigin } from '../../gateway/index.ts'
 import { createPeerAuthority, issuePeerCertificate } from '../../pki/coordinator/index.ts'
-import { addLearner, dropClusterEntries, moveIn, peerUrl, promoteMember } from '../../storage/etcd/index.ts'
+import { addLearner, moveIn, peerUrl, promoteMember } from '../../storage/etcd/index.ts'
 import { type Addition, checkAddition } from './add-checks.ts'
 import { type Group, requireControl, requireLeadership, waitUntil } from './group.ts'
 import { storeRoster } from './leadership.ts'
@@ -92,7 +92,7 @@ async function moveToEtcd(group: Group, store: SharedStore, roster: Roster): Pro
   }
   log.info('Cluster state moved to etcd', { store })
   await seat.updateCandidacy()
-  await dropClusterEntries(vault.store, rootKeyEntry)
+  await seat.dropVaultState()
   await waitUntil(group, STEP_MS, () => control.serving !== undefined)
 }
 

@@ -12,7 +12,6 @@ import { delay, isoTime } from '../../base/time.ts'
 import { contextOfNode } from '../../deploy/index.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
 import {
-  dropClusterEntries,
   type EtcdNeeds,
   type Keyspace,
   type Term as ElectedTerm,
@@ -96,9 +95,8 @@ export class Coordination {
 
   /** Starts etcd and runs for leader, if the node has a seat. The node needs no certificate for this. */
   async start(): Promise<void> {
-    const { vault, rootKeyEntry, hasSeat } = this.#storage
     // An interrupted move leaves entries behind. They are never read, so a full disk need not stop the node.
-    if (hasSeat) await dropClusterEntries(vault.store, rootKeyEntry).catch(() => {})
+    if (this.#storage.hasSeat) await this.#seat.dropVaultState().catch(() => {})
     await this.#seat.load()
   }
 

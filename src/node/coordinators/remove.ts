@@ -1,7 +1,7 @@
 import type { ChangedCoordinators } from '../../api/types.ts'
 import { messageOf, StorageError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/identity.ts'
-import { clearKeyspace, dropClusterEntries, moveOut, removeMember } from '../../storage/etcd/index.ts'
+import { clearKeyspace, moveOut, removeMember } from '../../storage/etcd/index.ts'
 import { type Group, isPresent, refusal, requireControl, requireLeadership, waitUntil } from './group.ts'
 import { retireFormerCoordinators } from './retire.ts'
 import { canLead, entryOf, quorumOf } from './roster.ts'
@@ -109,7 +109,7 @@ async function moveToVault(group: Group): Promise<void> {
     await moveOut(group, keyspace, { vault, unlock, rootKeyEntry })
     await seat.release('coordinator')
   } catch (error) {
-    await dropClusterEntries(vault.store, rootKeyEntry).catch(() => {})
+    await seat.dropVaultState().catch(() => {})
     await standAgain()
     await waitUntil(group, START_MS, () => control.serving !== undefined)
     throw error

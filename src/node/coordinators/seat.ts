@@ -4,8 +4,10 @@ import { messageOf } from '../../base/errors.ts'
 import type { NodeRole } from '../../base/identity.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import {
+  CA_GUARD,
   createElection,
   createEtcdMember,
+  dropClusterEntries,
   type Election,
   type EtcdClient,
   type EtcdMember,
@@ -93,13 +95,20 @@ export class Seat {
   /** Stores the seat. From then on, the node never uses its vault for the cluster's state. */
   async take(seat: StoredSeat): Promise<void> {
     const role = seat.dataKey === undefined ? 'worker' : 'coordinator'
-    await this.#commit({ type: 'put', key: SEAT_KEY, value: jsonValue(seat) }, role)
+    await this.#commit([{ type: 'put', key: SEAT_KEY, value: jsonValue(seat) }, CA_GUARD], role)
     this.stored = seat
+  }
+
+  /** Deletes the cluster's entries from the vault of a node that has a seat. */
+  async dropVaultState(): Promise<void> {
+    const { vault, rootKeyEntry } = this.#needs.storage
+    await vault.store.transact({ operations: [CA_GUARD] })
+    await dropClusterEntries(vault.store, rootKeyEntry)
   }
 
   /** Deletes the stored seat. @param role `coordinator` only if the vault now holds the cluster's state */
   async release(role: NodeRole): Promise<void> {
-    await this.#commit({ type: 'delete', key: SEAT_KEY }, role)
+    await this.#commit([{ type: 'delete', key: SEAT_KEY }], role)
     this.stored = undefined
   }
 
@@ -145,10 +154,10 @@ export class Seat {
   }
 
   /** The seat and the role change in one commit: a coordinator without a seat would take its vault for the cluster's state. */
-  async #commit(operation: Operation, role: NodeRole): Promise<void> {
+  async #commit(operations: Operation[], role: NodeRole): Promise<void> {
     const { vault, storedRole } = this.#needs.storage
     const { entries } = storedRole ?? identityOptions(this.#options.config)
-    await vault.store.transact({ operations: [operation, storeRole({ role, entries })] })
+    await vault.store.transact({ operations: [...operations, storeRole({ role, entries })] })
   }
 
   async #stopElection(): Promise<void> {

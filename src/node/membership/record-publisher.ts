@@ -40,6 +40,7 @@ export function createRecordPublisher(needs: RecordPublisherNeeds): Component {
           credentials.addressesChanged()
         }),
         credentials.onChange(publishAddresses),
+        gossip.onSeedsChange(publishSeeds),
         gossip.onChange(({ member: { record } }) => {
           const self = gossip.self().record
           if (record.nodeId === self.nodeId) return

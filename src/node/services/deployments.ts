@@ -1,7 +1,8 @@
 import { uptime } from 'node:os'
 import { join } from 'node:path'
 import type { Component } from '../../base/component.ts'
-import type { NodeIdentity } from '../../base/identity.ts'
+import type { NodeIdentity, NodeRole } from '../../base/identity.ts'
+import { leaderOf } from '../../base/leader.ts'
 import { type Logger, silentLogger } from '../../base/log.ts'
 import type { Membership } from '../../base/member.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
@@ -40,7 +41,7 @@ import {
 import { createRecovery, type Vault } from '../../storage/index.ts'
 import type { Control } from '../control/control.ts'
 import type { ComponentStack } from '../lifecycle.ts'
-import { releasesDirectory } from '../upgrade/release-control.ts'
+import { releasesDirectory, requireCoordinatorSupport } from '../upgrade/release-control.ts'
 
 export interface DeploymentsNeeds {
   log: Logger
@@ -56,6 +57,8 @@ export interface DeploymentsNeeds {
 
 export interface DeploymentsOptions {
   identity: NodeIdentity
+  /** The role that `coordinator_mode` specifies. */
+  configuredRole: NodeRole
   stateDirectory: string
   artifactStoreBytesMax: number
 }
@@ -81,7 +84,7 @@ export interface Deployments {
 export async function createDeployments(
   stack: ComponentStack,
   { log, vault, control, verifier, membership, services, program, engine }: DeploymentsNeeds,
-  { identity, stateDirectory, artifactStoreBytesMax }: DeploymentsOptions,
+  { identity, configuredRole, stateDirectory, artifactStoreBytesMax }: DeploymentsOptions,
 ): Promise<Deployments> {
   const { cluster } = identity
   const common = { clock, random, log, membership, calls: services }
@@ -159,7 +162,12 @@ export async function createDeployments(
       ?.assignments.flatMap(deploymentsIn)
       .some(({ artifact }) => artifact === digest) ?? false
   const describe = contractReader({ artifacts, folders, host: services.host, isPlanned })
-  const upgradeAgent = createUpgradeAgent({ ...common, control: program, programs }, options)
+  const prepare = async (folder: string): Promise<void> => {
+    const isElecting = leaderOf(membership)?.record.term !== undefined
+    await requireCoordinatorSupport(folder, { isElecting, role: identity.role, configuredRole })
+    await program.prepare(folder)
+  }
+  const upgradeAgent = createUpgradeAgent({ ...common, control: { ...program, prepare }, programs }, options)
   return {
     definitions: [agent.service, upgradeAgent.service, exchange.service],
     components: [agent, upgradeAgent],

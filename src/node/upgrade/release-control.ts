@@ -12,6 +12,7 @@ import { cp, mkdir, readFile, rm, symlink } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import { satisfies } from 'semver'
 import { DeployError, messageOf } from '../../base/errors.ts'
+import type { NodeRole } from '../../base/identity.ts'
 import { VERSION } from '../../base/version.ts'
 import {
   parsePointer,
@@ -201,6 +202,23 @@ export async function linkDependencies(folder: string): Promise<void> {
   }
 }
 
+/**
+ * Checks that the release in `folder` can run a node that has been involved with several coordinators.
+ * @param node.isElecting whether the cluster elects its leader
+ * @throws {DeployError} P2P_DEPLOY_REFUSED
+ */
+export async function requireCoordinatorSupport(
+  folder: string,
+  node: { isElecting: boolean; role: NodeRole; configuredRole: NodeRole },
+): Promise<void> {
+  const { version, p2p } = await readPackage(folder)
+  if (p2p?.features?.includes('coordinators') || (!node.isElecting && node.role === node.configuredRole)) return
+  const fix = node.isElecting
+    ? 'Go back to one coordinator first: p2p coordinators remove NODE...'
+    : `It would start this ${node.role} as a ${node.configuredRole}. Set coordinator_mode to ${node.role === 'coordinator'} and restart the node first`
+  throw new DeployError('P2P_DEPLOY_REFUSED', `Version ${version} declares no support for several coordinators. ${fix}`)
+}
+
 /** For file systems without links. */
 async function copyDependencies(folder: string): Promise<void> {
   await rm(join(folder, 'node_modules'), { recursive: true, force: true })
@@ -212,6 +230,7 @@ interface PackageJson {
   version: string
   dependencies?: Record<string, string>
   engines?: Record<string, string>
+  p2p?: { features?: string[] }
 }
 
 async function readPackage(folder: string): Promise<PackageJson> {

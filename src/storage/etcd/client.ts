@@ -65,7 +65,7 @@ class JsonClient implements EtcdClient {
       `/v3/${method}`,
       JSON.stringify(body),
       options,
-      async (response) => resultOf(await text(response)) as T,
+      async (response) => resultOf(await text(response), this.isExternal) as T,
     )
   }
 
@@ -73,7 +73,8 @@ class JsonClient implements EtcdClient {
     const options = { isRepeatable: true, signal }
     const input = await this.#request(`/v3/${method}`, JSON.stringify(body), options, async (response) => response)
     try {
-      for await (const line of createInterface({ input, signal })) if (line !== '') yield resultOf(line) as T
+      for await (const line of createInterface({ input, signal }))
+        if (line !== '') yield resultOf(line, this.isExternal) as T
     } finally {
       input.destroy()
     }
@@ -111,7 +112,7 @@ class JsonClient implements EtcdClient {
           const onSent = (): void => void (isSent = true)
           const response = await endpoint.send(path, body, { needsLeader: !isLocal, signal: attempt, onSent })
           if (response.statusCode === 200) return read(response)
-          throw errorFrom(response.statusCode ?? 0, await text(response))
+          throw errorFrom(response.statusCode ?? 0, await text(response), this.isExternal)
         })
       } catch (error) {
         signal?.throwIfAborted()
@@ -127,13 +128,13 @@ class JsonClient implements EtcdClient {
 }
 
 /** Parses a response. Streaming methods, which include lease renewal, wrap each message in `result` or `error`. */
-function resultOf(json: string): unknown {
+function resultOf(json: string, isExternal: boolean): unknown {
   const parsed = JSON.parse(json) as { result?: unknown; error?: unknown }
-  if (parsed.error !== undefined) throw errorFrom(200, json)
+  if (parsed.error !== undefined) throw errorFrom(200, json, isExternal)
   return parsed.result ?? parsed
 }
 
-function errorFrom(status: number, body: string): EtcdError {
-  const failure = responseFailure(status, body)
+function errorFrom(status: number, body: string, isExternal: boolean): EtcdError {
+  const failure = responseFailure(status, body, isExternal)
   return new EtcdError(`etcd request failed: ${failure.reason}`, failure)
 }

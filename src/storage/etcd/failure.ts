@@ -26,8 +26,13 @@ export function failureKindOf(error: unknown): FailureKind | undefined {
   return error instanceof EtcdError ? error.failure.kind : undefined
 }
 
-export const DATABASE_FULL =
-  'the database has reached its quota. Compact and defragment it, then run "etcdctl alarm disarm"'
+/** Describes a full database. A node frees the space of its own member, but never that of an external cluster. */
+export function databaseFull(isExternal: boolean): string {
+  const fix = isExternal
+    ? 'Compact and defragment it, then run "etcdctl alarm disarm"'
+    : 'The node is compacting it, so try again in a minute. If that fails, free some disk space'
+  return `the database has reached its quota. ${fix}`
+}
 
 /** etcd's responses that prove that a request had no effect. They are recognised by text, because statuses differ between versions. */
 const REJECTIONS: readonly [pattern: RegExp, kind: FailureKind, reason?: string][] = [
@@ -47,13 +52,14 @@ const REJECTIONS: readonly [pattern: RegExp, kind: FailureKind, reason?: string]
 ]
 
 /** Interprets an error response. Any response that is not recognised counts as no response. */
-export function responseFailure(status: number, body: string): Failure {
+export function responseFailure(status: number, body: string, isExternal: boolean): Failure {
   const message = errorMessageIn(body)
   for (const [pattern, kind, reason = message] of REJECTIONS) {
     if (pattern.test(message)) return { kind, reason, isRejected: true }
   }
   // etcd applies the write that crosses the quota and still returns this error.
-  if (/database space exceeded/.test(message)) return { kind: 'full', reason: DATABASE_FULL, isRejected: false }
+  if (/database space exceeded/.test(message))
+    return { kind: 'full', reason: databaseFull(isExternal), isRejected: false }
   if (status === 404 && !body.startsWith('{')) {
     const reason =
       'the JSON interface is not available (HTTP 404). Set "enable-grpc-gateway: true" in the config file of etcd and restart it'

@@ -2,7 +2,7 @@ import { formatBytes } from '../../base/bytes.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { EtcdClient } from './client.ts'
 import { refused } from './errors.ts'
-import { DATABASE_FULL } from './failure.ts'
+import { databaseFull } from './failure.ts'
 import { versionProblem } from './program.ts'
 import { encode, revisionOf, type StatusResponse } from './wire.ts'
 
@@ -83,12 +83,7 @@ async function dataProblems(client: EtcdClient, status: StatusResponse): Promise
   if (status.errors?.some((error) => error.includes('CORRUPT'))) {
     return ['etcd has detected corrupt data and refuses writes. Restore a backup with "p2p storage restore"']
   }
-  if (isFull(status)) {
-    const reason = isExternal
-      ? DATABASE_FULL
-      : 'the database has reached its quota. The node is compacting it; if that fails, free some disk space'
-    return [`etcd refuses writes: ${reason}`]
-  }
+  if (isFull(status)) return [`etcd refuses writes: ${databaseFull(isExternal)}`]
   if (!isExternal) return []
   const bytes = Number(status.dbSize ?? 0)
   const quota = await quotaOf(client)

@@ -64,12 +64,19 @@ export async function moveIn(
   if (!succeeded) throw interrupted()
 }
 
-/** Deletes the cluster's entries from the vault, once it is recorded that etcd holds them. */
+/**
+ * Marks a vault that does not hold the cluster's state. A release without etcd support creates a new CA in such a vault if `coordinator_mode`
+ * is set, but only while this entry is absent. The value is not JSON, and short enough to be quoted in the error with which that release exits.
+ */
+export const CA_GUARD = { type: 'put', key: 'pki/issuing', value: Buffer.from('use a newer p2p') } satisfies Operation
+
+/** Deletes the cluster's entries from the vault, once it is recorded that etcd holds them. {@link CA_GUARD} stays. */
 export async function dropClusterEntries(store: ControlStore, rootKeyEntry = ROOT_KEY_ENTRY): Promise<void> {
   const moved = (await store.range('')).filter(({ key }) => key === rootKeyEntry || isClusterKey(key))
+  const isGuard = ({ key, value }: Pair): boolean => key === CA_GUARD.key && CA_GUARD.value.equals(value)
   await apply(
     store,
-    moved.map(({ key }) => ({ type: 'delete', key })),
+    moved.filter((entry) => !isGuard(entry)).map(({ key }) => ({ type: 'delete', key })),
   )
 }
 

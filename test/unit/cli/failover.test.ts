@@ -78,6 +78,27 @@ test('does not wait for a dead leader again while the standbys elect its success
   assert.equal(dials, 1)
 })
 
+test('finds the leader behind many unreachable addresses, which it dials together', async (t) => {
+  const [old, next] = [await stubNode(t, authority), await stubNode(t, authority)]
+  const held: Socket[] = []
+  const closed = await listening(
+    t,
+    createServer((socket) => socket.destroy()),
+  )
+  let wereOpenTogether = false
+  const hold = (socket: Socket): void => {
+    held.push(socket.resume())
+    wereOpenTogether ||= held.filter(({ destroyed }) => !destroyed).length > 1
+  }
+  const silent = await Promise.all([1, 2, 3].map(() => listening(t, createServer(hold))))
+  const user = await signedIn(t, old, closed, ...silent, next)
+  old.answers[REVOKE] = problem('P2P_HTTP_STOPPING', 503)
+  next.answers[REVOKE] = { status: 204 }
+  assert.equal((await user.run('token', 'revoke', 't1')).code, 0)
+  assert.equal(count(next, REVOKE), 1)
+  assert.ok(wereOpenTogether)
+})
+
 test('repeats a read whose connection breaks, but never a change', async (t) => {
   const [a, b] = [await stubNode(t, authority), await stubNode(t, authority)]
   const breaking = await listening(

@@ -348,3 +348,24 @@ test('dials the configured address of a coordinator that announces only an unrea
   assert.deepEqual(gossip.reachedSeeds(), [{ address: 'a:8001', nodeId: 'a' }])
   assert.deepEqual(gossip.targetOf('a')?.addresses, ['a:8001', '172.31.0.10:8001', 'down:8001'])
 })
+
+test('stops reporting a seed that its coordinator has left, but keeps one that still reaches it', async (t) => {
+  const world = new World()
+  const a = await world.node('a', { role: 'coordinator' })
+  const { gossip, peers } = await world.node('b', { seeds: ['a:8001'] })
+  await world.until(() => gossip.get('a') !== undefined)
+  let changes = 0
+  gossip.onSeedsChange(() => changes++)
+  const moveTo = async (address: string) => {
+    a.gossip.update({ addresses: [address] })
+    await world.until(() => gossip.get('a')?.record.addresses[0] === address)
+    await world.clock.run(15_000)
+    return gossip.reachedSeeds().map((seed) => seed.address)
+  }
+  assert.deepEqual(await moveTo('172.31.0.10:8001'), ['a:8001'])
+  t.mock.method(peers, 'open', () => Promise.reject(new Error('no route to host')))
+  assert.deepEqual(await moveTo('172.31.0.11:8001'), [])
+  assert.equal(changes, 1)
+  assert.deepEqual(gossip.targetOf('a')?.addresses, ['172.31.0.11:8001', 'a:8001'])
+  assert.deepEqual(await moveTo('a:8001'), ['a:8001'])
+})

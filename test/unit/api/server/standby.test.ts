@@ -44,3 +44,18 @@ test('only signed-in callers get the list of coordinators, which follows the lea
   membership.coordinator('a', { term: 3 })
   assert.equal(await listed('/api/status', { token }), 'a.test:8001, c.test:8001, b.test:8001')
 })
+
+test('lists every address, and names the public address of the leader to a client that used one', async () => {
+  const membership = threeCoordinators()
+  await using node = await startStubNode({ membership })
+  const token = await node.tokenFor('viewer')
+  const addresses = ['c.test:8001', 'c.vpn:8001', 'c.example:8001']
+  membership.coordinator('c', { term: 2, addresses, publicAddresses: ['c.example:8001'] })
+  const { headers } = await node.ask('/api/status', { token })
+  assert.equal(headers.get('p2p-coordinators'), 'c.test:8001, a.test:8001, b.test:8001, c.example:8001, c.vpn:8001')
+  assert.equal(headers.get('p2p-leader'), 'c.test:8001')
+
+  membership.coordinator('a', { term: 0, publicAddresses: [new URL(node.url).host] })
+  assert.equal((await node.ask('/api/status', { token })).headers.get('p2p-leader'), 'c.example:8001')
+  assert.equal((await node.ask('/dashboard', { redirect: 'manual' })).headers.get('location'), 'https://c.example:8001/dashboard')
+})

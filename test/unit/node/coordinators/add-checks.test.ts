@@ -1,0 +1,48 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { loadConfig } from '../../../../src/config/index.ts'
+import { checkAddition } from '../../../../src/node/coordinators/add-checks.ts'
+import type { Group } from '../../../../src/node/coordinators/group.ts'
+import { settingDigests } from '../../../../src/node/coordinators/shared-settings.ts'
+import { systemClock as clock } from '../../../../src/platform/index.ts'
+import { MemberTable } from '../../../support/member-table.ts'
+
+const config = loadConfig({
+  workingDirectory: '/srv',
+  environment: {},
+  flags: { coordinator_mode: true, node_id: 'a' },
+})
+
+/** `a` leads, the addition of `b` was interrupted, and `c` is a worker. Every node that is alive is ready. */
+function groupWith(statusOfB: 'alive' | 'dead'): Group {
+  const services = [{ name: 'system', methods: ['coordinate'] }] as never
+  const gossip = new MemberTable('a')
+    .coordinator('a', { services, term: 1 })
+    .set('b', { services }, statusOfB)
+    .set('c', { services })
+  const roster = [
+    { nodeId: 'a', isVoter: false, state: 'active', address: 'a.test:8001' },
+    { nodeId: 'b', isVoter: false, state: 'joining', address: 'b.test:8001' },
+  ]
+  const control = { serving: { deployments: { admin: { deployments: { list: () => [] } } } }, authority: {} }
+  const report = { settings: settingDigests(config), hasQuorum: true, isCandidate: true, peers: [], problems: [] }
+  const ask = async () => ({ ...report, wallMs: clock.wallMs() })
+  return { clock, config, node: { gossip, control }, leadership: { roster }, ask } as unknown as Group
+}
+
+const add = (group: Group, ...nodes: string[]) => checkAddition(group, 'external-etcd', { nodes, voters: [] })
+
+test('refuses to add a node while a half-added member is down', async () => {
+  await assert.rejects(add(groupWith('dead'), 'c'), {
+    code: 'P2P_CLUSTER_REFUSED',
+    message: /^Cannot add c: b has not finished joining and does not respond.*p2p coordinators remove b$/,
+  })
+  await assert.rejects(add(groupWith('dead'), 'b', 'c'), { message: /b is not running/ })
+})
+
+test('adds a node, or finishes the half-added member, while that member responds', async () => {
+  for (const nodeId of ['b', 'c']) {
+    const [entry] = await add(groupWith('alive'), nodeId)
+    assert.deepEqual([entry?.nodeId, entry?.state], [nodeId, 'joining'])
+  }
+})

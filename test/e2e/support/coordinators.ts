@@ -13,15 +13,16 @@ import {
   type StartOptions,
 } from './node-process.ts'
 
-/** Starts `c1` and the workers, each with a free peer port, and signs in. */
+/** Starts `c1` and the workers, each with a free peer port, and signs in. @param shared configuration keys for every node */
 export async function startForEtcd(
   t: Cleanup,
   workers: Record<string, Record<string, unknown>>,
   start: StartOptions = {},
+  shared: Record<string, unknown> = {},
 ) {
   const home = makeHome(t)
   for (const config of Object.values(workers)) config.etcd_peer_port = await freePort()
-  const config = { rate_limit_enabled: false, etcd_peer_port: await freePort() }
+  const config = { rate_limit_enabled: false, etcd_peer_port: await freePort(), ...shared }
   const cluster = await startCluster(t, home, { coordinatorId: 'c1', workers, config, start })
   const cwd = home.directory
   const run = p2pRunner({ cwd })
@@ -64,8 +65,8 @@ export async function startForEtcd(
       node(nodeId).kill('SIGKILL')
       await node(nodeId).exited
     },
-    async restart(nodeId: string): Promise<void> {
-      cluster.nodes[nodeId] = startNode(t, cluster.files[nodeId] as string, start)
+    async restart(nodeId: string, options = start): Promise<void> {
+      cluster.nodes[nodeId] = startNode(t, cluster.files[nodeId] as string, options)
       await node(nodeId).ready()
     },
   }

@@ -57,5 +57,8 @@ test('lists every address, and names the public address of the leader to a clien
 
   membership.coordinator('a', { term: 0, publicAddresses: [new URL(node.url).host] })
   assert.equal((await node.ask('/api/status', { token })).headers.get('p2p-leader'), 'c.example:8001')
-  assert.equal((await node.ask('/dashboard', { redirect: 'manual' })).headers.get('location'), 'https://c.example:8001/dashboard')
+  assert.equal(
+    (await node.ask('/dashboard', { redirect: 'manual' })).headers.get('location'),
+    'https://c.example:8001/dashboard',
+  )
 })

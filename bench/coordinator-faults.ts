@@ -92,8 +92,8 @@ const SCENARIOS: Record<string, (cleanup: Cleanup) => Promise<string>> = {
     await deploy(cluster, 'tick', 'console.log(`ran in minute ${Math.floor(Date.now() / 60_000)}`)', { job })
     // The job is due after the leader has frozen and before it has been replaced.
     const minute = Math.ceil((Date.now() + 5_000) / 60_000)
-    await pause(minute * 60_000 - 2_000 - Date.now())
     const figures = await underWrites(cleanup, cluster, async () => {
+      await pause(minute * 60_000 - 2_000 - Date.now())
       cluster.node('c1').kill('SIGSTOP')
       await pause(30_000)
       cluster.node('c1').kill('SIGCONT')
@@ -184,7 +184,7 @@ const SCENARIOS: Record<string, (cleanup: Cleanup) => Promise<string>> = {
     const code = 'console.log("singleton started"); setInterval(() => {}, 1000)'
     await deploy(cluster, 'mailer', code, { placement: { labels: { role: 'coordinator' } } }, { singleton: true })
     await succeeded(cluster.apiOf('c1'), 'mailer')
-    await cluster.run('coordinators', 'add', 'c2', 'c3')
+    await change(cluster, 'add')
     await cluster.kill('c1')
     const copies = async () => ['c2', 'c3'].filter((id) => cluster.node(id).output().includes('singleton started'))
     return `killed immediately after the addition, it ran elsewhere ${await timed(eventually(copies, ({ length }) => length === 1))} s later`
@@ -271,7 +271,6 @@ const SCENARIOS: Record<string, (cleanup: Cleanup) => Promise<string>> = {
   async 'interrupted-changes'(cleanup) {
     const cluster = await startWithShop(cleanup)
     started.push(cluster)
-    const { cwd } = cluster
     const steps = [
       ['add', /Cluster state moved to etcd/],
       ['add', /Coordinator added/],
@@ -281,19 +280,12 @@ const SCENARIOS: Record<string, (cleanup: Cleanup) => Promise<string>> = {
       cleanup,
       cluster,
       async () => {
-        const change = (verb: string) =>
-          p2p(['coordinators', verb, 'c2', 'c3', ...(verb === 'add' ? [] : ['--yes'])], { cwd })
-        const finish = (verb: string) =>
-          eventually(
-            () => change(verb),
-            ({ code }) => code === 0,
-          )
         for (const [verb, step] of steps) {
-          await finish(verb === 'add' ? 'remove' : 'add')
+          await change(cluster, verb === 'add' ? 'remove' : 'add')
           // The output of a fresh process does not contain the step yet.
           await cluster.node('c1').stop()
           await cluster.restart('c1')
-          const changing = finish(verb)
+          const changing = change(cluster, verb)
           await new Promise<void>((resolve) => cluster.node('c1').whenWritten(step, resolve))
           await cluster.kill('c1')
           await cluster.restart('c1')
@@ -312,9 +304,21 @@ const started: Cluster[] = []
 async function startThree(cleanup: Cleanup, options?: ClusterOptions): Promise<Cluster> {
   const cluster = await startWithShop(cleanup, options)
   started.push(cluster)
-  await cluster.run('coordinators', 'add', 'c2', 'c3')
-  assert.equal((await whole(cluster)).leader, 'c1')
+  await change(cluster, 'add')
+  // On an overloaded machine, the lease may already have changed hands.
+  for (let { leader } = await whole(cluster); leader !== 'c1'; { leader } = await whole(cluster)) {
+    await cluster.node(leader as string).stop()
+    await cluster.restart(leader as string)
+  }
   return cluster
+}
+
+/** Adds or removes `c2` and `c3`, and repeats the command until it succeeds. */
+function change({ cwd }: Cluster, verb: 'add' | 'remove') {
+  return eventually(
+    () => p2p(['coordinators', verb, 'c2', 'c3', ...(verb === 'add' ? [] : ['--yes'])], { cwd }),
+    ({ code }) => code === 0,
+  )
 }
 
 function whole(cluster: Cluster) {
@@ -344,6 +348,7 @@ async function underWrites(
       async () => writes.lastSentMs,
       (sentMs) => sentMs > sinceMs,
     )
+  await nextWrite()
   await fault(nextWrite)
   await nextWrite()
   await writes.stop()

@@ -21,8 +21,9 @@ export async function startForEtcd(
   shared: Record<string, unknown> = {},
 ) {
   const home = makeHome(t)
-  for (const config of Object.values(workers)) config.etcd_peer_port = await freePort()
-  const config = { rate_limit_enabled: false, etcd_peer_port: await freePort(), ...shared }
+  const peerPort = async () => (shared.etcd_endpoints ? {} : { etcd_peer_port: await freePort() })
+  for (const config of Object.values(workers)) Object.assign(config, await peerPort())
+  const config = { rate_limit_enabled: false, ...(await peerPort()), ...shared }
   const cluster = await startCluster(t, home, { coordinatorId: 'c1', workers, config, start })
   const cwd = home.directory
   const run = p2pRunner({ cwd })

@@ -42,6 +42,7 @@ export const NODE_FEATURES = {
   containers: 'containers',
   env: 'environment variables',
   name: '--name',
+  portVariables: 'container.portVariables (used by Compose files)',
   release: 'release commands',
   singleton: 'singletons',
   uses: 'uses',

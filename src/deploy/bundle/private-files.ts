@@ -14,12 +14,14 @@ const RARELY_PUBLIC =
  * Prevents private files from being served. Credentials in a static site are removed from the selection. A program may need its credentials,
  * so they are packed, with a warning unless "files" lists them. A PHP site gets a router that does not serve them.
  * @param hasOwnManifest false if manifest.json is a web app manifest, which browsers need
+ * @param credentialFix replaces the advice for a file with credentials, if the user has no manifest.json to edit
  * @returns warnings, without final full stops
  */
 export async function protectPrivateFiles(
   { files, leftOut }: Selection,
   manifest: Manifest,
   hasOwnManifest: boolean,
+  credentialFix?: string,
 ): Promise<string[]> {
   const site = manifest.web?.files === undefined ? undefined : posix.join(manifest.web.files, '/').replace(/^\.\/$/, '')
   const named = Array.isArray(manifest['files']) ? manifest['files'].map((path) => posix.normalize(String(path))) : []
@@ -39,7 +41,7 @@ export async function protectPrivateFiles(
       leftOut.add(path)
     } else {
       warnings.push(
-        `Warning: ${path} appears to contain ${kind} and will be copied to every node that runs the service. Use --secret and exclude it with "files": ["!${path}"] in manifest.json, or list it in "files" to confirm`,
+        `Warning: ${path} appears to contain ${kind} and will be copied to every node that runs the service. ${credentialFix ?? `Use --secret and exclude it with "files": ["!${path}"] in manifest.json, or list it in "files" to confirm`}`,
       )
     }
   }

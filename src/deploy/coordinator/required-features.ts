@@ -10,6 +10,7 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     env: Object.keys({ ...manifest.env, ...deployment.env }).length > 0,
     // A program does not know its own service name.
     name: manifest.renamedFrom !== undefined && !programOf(manifest),
+    portVariables: manifest.container?.portVariables !== undefined,
     release: deployment.release !== undefined,
     singleton: deployment.isSingleton === true,
     uses: deployment.uses !== undefined,

@@ -27,6 +27,8 @@ export interface ContainerOptions {
   isDetected?: boolean
   /** Contents of mounted files that are not on disk, by their paths in the bundle. */
   texts?: Readonly<Record<string, string>>
+  /** Advice for a mounted file that contains credentials, if the user has no manifest.json to edit. */
+  credentialFix?: string
   signal?: AbortSignal | undefined
 }
 
@@ -51,7 +53,10 @@ export async function packContainer(
   // Build arguments may be confidential, and the paths differ from one machine to the next.
   delete manifest.container?.build
   checked(manifest)
-  notes.push(...(await protectPrivateFiles(selection, manifest, true)), ...manifestNotes(manifest))
+  notes.push(
+    ...(await protectPrivateFiles(selection, manifest, true, options.credentialFix)),
+    ...manifestNotes(manifest),
+  )
   const image = { config, layers: await local.upload(), ...(port !== undefined && { port }) }
   const files = [...selection.files.values()].sort((a, b) => (a.path < b.path ? -1 : 1))
   const packed = await packFiles(

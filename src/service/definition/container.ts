@@ -43,6 +43,8 @@ export const CONTAINER = z.strictObject({
   ports: z.record(WORD, PORT_INSIDE).optional(),
   /** The node's address at which ports are published. Default: 127.0.0.1. */
   publishOn: z.union([z.ipv4(), z.ipv6()], 'must be an IP address, such as 0.0.0.0').optional(),
+  /** Whether a container with a web port gets the variables PORT and HOST. Default: true. */
+  portVariables: z.boolean().optional(),
   /** Names of folders in the data directory, by their paths in the container. */
   volumes: z.record(PATH_INSIDE, WORD).optional(),
   /** Paths in the service's folder, or absolute paths on the node, by their paths in the container. */

@@ -96,11 +96,11 @@ export class Container {
   async create(ports: Readonly<Record<string, number>>, signal: AbortSignal, oneOff?: OneOff): Promise<void> {
     const { spec, stopTimeoutMs } = this.#order
     const { user, stopSignal, limits = {}, web } = spec.manifest
-    const { cwd, init = false, shmMb, network: wanted } = this.#program
+    const { cwd, init = false, portVariables = true, shmMb, network: wanted } = this.#program
     const image = await this.#engine.images.ensure(imageOf(spec), signal)
     const network = spec.permissions.net ? await this.#engine.network(this.name, wanted?.name) : undefined
     this.#values = { ...this.#values, uses: await this.#openUses(network?.gateway) }
-    const port = web && portOf(this.#values.ports, web.port)
+    const port = portVariables && web && portOf(this.#values.ports, web.port)
     const variables = {
       ...(port && { PORT: port, HOST: '0.0.0.0' }),
       ...serviceVariables(spec, this.#values),

@@ -1,9 +1,12 @@
 import assert from 'node:assert/strict'
+import { symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { parseComposeProject } from '../../../src/cli/deploy/compose/compose-file.ts'
 import { projectServices } from '../../../src/cli/deploy/compose/compose-services.ts'
-import { folderWith } from '../deploy/image/support.ts'
+import { asMountError, CREDENTIAL_FIX } from '../../../src/cli/deploy/compose/mount-advice.ts'
+import { packContainer } from '../../../src/deploy/index.ts'
+import { folderWith, imageWith } from '../deploy/image/support.ts'
 
 /** Translates the output of `docker compose config --format json`. */
 function translated(folder: string, services: Record<string, object>, rest = {}) {
@@ -40,6 +43,7 @@ test('orders services by their dependencies and keeps variables out of the manif
   assert.deepEqual(web?.secrets, { env: '{"PASSWORD":"open$sesame"}' })
   assert.doesNotMatch(JSON.stringify(web.manifest), /sesame/)
   assert.partialDeepStrictEqual(web.manifest, { ports: { tcp80: 8080 }, container: { ports: { tcp80: '80/tcp' } } })
+  assert.equal(web.manifest.container?.portVariables, false)
   assert.deepEqual(web.request.depends_on[0], { service: 'shop-db', healthy: true })
   assert.equal(migrate?.request.job?.kind, 'once')
   assert.partialDeepStrictEqual(migrate.manifest.container, { command: 'sh', args: ['-c', 'cat ${brace}file}'] })
@@ -108,4 +112,19 @@ test('refuses everything that it cannot honour, by name', (t) => {
     [{ a: { stop_signal: 'SIGSTOP' } }, /services\.a: .*stopSignal/],
   ]
   for (const [services, reason, rest] of refused) assert.throws(() => translated(folder, services, rest), reason)
+})
+
+test('does not refer to manifest.json when a mounted folder holds credentials or a symbolic link', async (t) => {
+  const folder = folderWith(t, { 'conf/server.key': '-----BEGIN PRIVATE KEY-----\n' + 'A'.repeat(64) })
+  const volumes = [{ type: 'bind', source: join(folder, 'conf'), target: '/conf', read_only: true }]
+  const { manifest } = translated(folder, { web: { volumes } }).services[0] ?? assert.fail()
+  const options = { imageOf: async () => imageWith({}), credentialFix: CREDENTIAL_FIX }
+  const pack = () => packContainer(folder, manifest, join(folderWith(t, {}), 'bundle'), options)
+  assert.match(
+    (await pack()).notes?.join() ?? '',
+    /server\.key .* use "secrets" in the Compose file instead of a mount$/,
+  )
+  symlinkSync('/etc', join(folder, 'conf/link'))
+  const error = asMountError('web', await pack().catch((failure: unknown) => failure))
+  assert.match(String(error), /services\.web\.volumes: "conf\/link" is a symbolic link.*the container needs$/)
 })

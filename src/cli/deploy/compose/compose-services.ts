@@ -112,6 +112,7 @@ function translate(context: ProjectContext, key: string, service: ComposeService
       files,
       ports: inner,
       publishOn,
+      portVariables: web === undefined ? undefined : false,
       volumes,
       mounts,
       network: { name: project.name, aliases: [...new Set(aliases.filter((alias) => alias !== undefined))] },

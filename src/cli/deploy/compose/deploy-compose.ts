@@ -16,6 +16,7 @@ import { imageProvider, packThenUpload } from '../pack-and-upload.ts'
 import { requestPlan } from '../request-plan.ts'
 import { readComposeFile, refusal } from './compose-file.ts'
 import { type ProjectService, projectServices } from './compose-services.ts'
+import { asMountError, CREDENTIAL_FIX } from './mount-advice.ts'
 
 type Flags = PackFlags & FlagsOf<typeof withConnection>
 
@@ -149,7 +150,10 @@ async function prepare(
     const bundle = await packThenUpload(cli, session, (file, signal) => {
       const own = { ...flags, label, ...(platform && { platform }) }
       const imageOf = imageProvider({ cli, session, flags: own, temporary: dirname(file), signal })
-      return packContainer(project.folder, service.manifest, file, { imageOf, texts: service.texts, signal })
+      const options = { imageOf, texts: service.texts, credentialFix: CREDENTIAL_FIX, signal }
+      return packContainer(project.folder, service.manifest, file, options).catch((error: unknown) => {
+        throw asMountError(service.key, error)
+      })
     })
     if (!bundle) return undefined
     const current = deployed.find((deployment) => deployment.service === service.name)

@@ -2,7 +2,7 @@ import { finished, Readable } from 'node:stream'
 import type { ZodTypeProvider } from 'fastify-type-provider-zod'
 import { z } from 'zod'
 import { cutText } from '../../base/cut-text.ts'
-import { codeOf, messageOf, RpcError } from '../../base/errors.ts'
+import { codeOf, messageOf, P2PError, RpcError } from '../../base/errors.ts'
 import { type NodeId } from '../../base/identity.ts'
 import type { Membership } from '../../base/member.ts'
 import { SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
@@ -24,8 +24,9 @@ const IDLE_MS_MAX = 60_000
 /** Maximum length of the command recorded in the audit log. */
 const NOTE_LENGTH_MAX = 500
 
-/** Exit code of a command that could not be started, as in a shell. */
+/** Exit codes of a command that could not be started or does not exist, as in a shell. */
 const NOT_STARTED = 126
+const NOT_FOUND = 127
 
 const INPUT_TYPE = 'application/octet-stream'
 
@@ -131,7 +132,8 @@ async function* withRefusal(
         ? `Node ${node} runs an earlier release, which cannot run commands for a stopped service. Run p2p upgrade first`
         : messageOf(error)
     yield { stderr: Buffer.from(`p2p: ${reason}\n`).toString('base64') }
-    yield { exit_code: NOT_STARTED }
+    const isMissing = error instanceof P2PError && error.details['reason'] === 'command-not-found'
+    yield { exit_code: isMissing ? NOT_FOUND : NOT_STARTED }
   }
 }
 

@@ -5,6 +5,7 @@ import { PassThrough, type Readable, Writable } from 'node:stream'
 /** A frame starts with the stream's number, three zeros and the length of its payload. */
 const HEADER_BYTES = 8
 const STDERR = 2
+const FIRST_BYTES_MAX = 1_024
 
 /** The standard streams of a process in a container. */
 export interface AttachedStreams {
@@ -13,6 +14,8 @@ export interface AttachedStreams {
   stderr: Readable
   /** Resolves when all output has been read, or the connection is lost. */
   ended: Promise<void>
+  /** Returns the start of the output, where Docker explains why it could not start a command. */
+  firstOutput(): string
   close(): void
 }
 
@@ -23,6 +26,7 @@ export interface AttachedStreams {
 export function attachedStreams(socket: Socket, isTerminal = false): AttachedStreams {
   const [stdout, stderr] = [new PassThrough(), new PassThrough()]
   const closing = new AbortController()
+  let first = ''
   const copy = async (): Promise<void> => {
     let header = Buffer.alloc(0)
     let left = isTerminal ? Number.POSITIVE_INFINITY : 0
@@ -33,6 +37,7 @@ export function attachedStreams(socket: Socket, isTerminal = false): AttachedStr
         chunk = chunk.subarray(part.length)
         if (left > 0) {
           left -= part.length
+          first ||= part.toString('latin1', 0, FIRST_BYTES_MAX)
           if (!target.write(part)) await once(target, 'drain', { signal: closing.signal })
           continue
         }
@@ -59,5 +64,5 @@ export function attachedStreams(socket: Socket, isTerminal = false): AttachedStr
     closing.abort()
     socket.destroy()
   }
-  return { stdin, stdout, stderr, ended, close }
+  return { stdin, stdout, stderr, ended, firstOutput: () => first, close }
 }

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import { messageOf } from '../../base/errors.ts'
+import { messageOf, RpcError } from '../../base/errors.ts'
 import { delay } from '../../base/time.ts'
 import { attachedStreams } from '../containers/attached-streams.ts'
 import type { ContainerEngine } from '../containers/container-engine.ts'
@@ -13,6 +13,9 @@ import { type BesideExit, type BesideOrder, commandOutput } from './run-beside.t
 
 /** An engine closes a command's streams shortly before it records the exit code. */
 const POLL_MS = 100
+/** How container runtimes report a command that does not exist. */
+const NOT_FOUND = /exec: .*(executable file not found|no such file or directory)|executable file .* not found/i
+const NOT_FOUND_CODE = 127
 
 type CommandNeeds = DriverNeeds & { engine: ContainerEngine }
 
@@ -22,7 +25,7 @@ interface Started {
   /** Path of the command or container in the engine's API. */
   path: string
   signal(name: NodeJS.Signals): Promise<void>
-  exitCode(): Promise<number>
+  exitCode(firstOutput: string): Promise<number>
 }
 
 interface ExecFacts {
@@ -65,11 +68,13 @@ export async function runInside(needs: CommandNeeds, container: string, beside: 
       await new Promise((resolve) => killer.socket.resume().once('end', resolve).once('close', resolve))
       killer.socket.destroy()
     },
-    async exitCode() {
+    async exitCode(firstOutput) {
       for (;;) {
         const facts = await inspect().catch(ignoring(404))
         // The command was killed with its container.
         if (!facts) return 137
+        // Docker reports 126 for every command that it cannot start.
+        if (facts.ExitCode === 126 && facts.Pid === 0 && NOT_FOUND.test(firstOutput)) return NOT_FOUND_CODE
         if (!facts.Running && facts.ExitCode !== null) return facts.ExitCode
         await delay(needs.clock, POLL_MS, beside.signal)
       }
@@ -100,6 +105,11 @@ export async function runApart(needs: CommandNeeds, order: RunOrder, beside: Bes
       path: `/containers/${container.name}`,
       signal: (name) => container.signal(name),
       exitCode: async () => (await container.wait(signal)).ExitCode,
+    })
+  } catch (error) {
+    if (!NOT_FOUND.test(messageOf(error))) throw error
+    throw new RpcError('P2P_SERVICE_START_FAILED', `${command}: command not found in the image`, {
+      reason: 'command-not-found',
     })
   } finally {
     socket?.destroy()
@@ -149,7 +159,10 @@ async function follow(
   try {
     if (!signal.aborted) await Promise.race([streams.ended, aborted.promise])
     signal.throwIfAborted()
-    return { exit: withSignal({ code: await started.exitCode(), signal: null }, true), tail: output.log.tail }
+    return {
+      exit: withSignal({ code: await started.exitCode(streams.firstOutput()), signal: null }, true),
+      tail: output.log.tail,
+    }
   } finally {
     signal.removeEventListener('abort', onAbort)
     if (signal.aborted) await send('SIGKILL')

@@ -1,17 +1,18 @@
 /*
- * Deploys containers with the real `p2p` command to a coordinator and a worker. The user and the worker share one engine; P2P_TEST_ENGINE
- * selects it. Needs root and the programs that `npm test` fetches. Exits with 1 if a request failed, or a container or image was left.
- *   node --conditions=source bench/containers.ts [--megabytes 1024] [--updates 50] [--kills 50] [--deploys 200]
+ * Deploys containers with the real `p2p` command to a coordinator and a worker. The user builds with Docker, and P2P_TEST_ENGINE selects
+ * the worker's engine. Needs root and the programs that `npm test` fetches. Exits with 1 if a request failed, a row was lost, or a container
+ * or image was left. A size of 0 skips that step.
+ *   node --conditions=source bench/containers.ts [--megabytes 1024] [--updates 50] [--kills 50] [--deploys 200] [--rows 100]
  */
-import { eventually, makeHome, p2pRunner, startNode } from '../test/e2e/support/node-process.ts'
-import { busyboxImage, startEngine } from '../test/e2e/support/engine.ts'
-import { execFileSync } from 'node:child_process'
+import { eventually, freePort, makeHome, p2pRunner, startNode } from '../test/e2e/support/node-process.ts'
+import { busyboxImage, startBuilder, startEngine } from '../test/e2e/support/engine.ts'
+import { execFile, execFileSync } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { Agent, get } from 'node:https'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { setTimeout as pause } from 'node:timers/promises'
-import { parseArgs } from 'node:util'
+import { parseArgs, promisify } from 'node:util'
 import { startCluster } from '../test/e2e/support/cluster.ts'
 import { withCleanup } from './services/cleanup.ts'
 
@@ -21,6 +22,7 @@ const { values: flags } = parseArgs({
     updates: { type: 'string', default: '50' },
     kills: { type: 'string', default: '50' },
     deploys: { type: 'string', default: '200' },
+    rows: { type: 'string', default: '100' },
   },
 })
 const BASE = 'localhost/base:1'
@@ -29,6 +31,20 @@ const SERVER = 'EXPOSE 80\nCMD httpd -h /www; trap exit TERM; sleep 100000 & wai
 const WRITER =
   'VOLUME /data\nCMD left=-1; trap left=20 TERM; while [ $left != 0 ]; do echo $HOSTNAME >>/data/log; left=$((left - 1)); usleep 50000; done\n'
 const CLIENTS = 4
+const POSTGRES = '/usr/lib/postgresql/15/bin'
+/** PostgreSQL from this machine's files, with the user, volume and stop signal of the official image. */
+const DATABASE = `ADD postgres.tar /
+USER 999
+ENV PATH=${POSTGRES}:/bin PGDATA=/db
+VOLUME /db
+STOPSIGNAL SIGINT
+EXPOSE 5432
+CMD [ -e /db/PG_VERSION ] || { initdb && echo host all all all trust >>/db/pg_hba.conf; }; exec postgres -h '*' -k /tmp
+`
+const PACK_POSTGRES = `mkdir -p db root/etc root/db; echo postgres:x:999:999::/:/bin/sh >root/etc/passwd; chown 999 root/db; chmod 700 root/db
+programs="${POSTGRES}/postgres ${POSTGRES}/initdb ${POSTGRES}/../lib/plpgsql.so ${POSTGRES}/../lib/dict_snowball.so"
+files=$(realpath -s $programs $(ldd $programs | grep -o '/[^ ]* (' | tr -d '(') | sort -u)
+tar -chf db/postgres.tar $files /usr/share/postgresql/15 /usr/share/zoneinfo/UTC -C root etc db 2>/dev/null`
 
 const megabytes = (bytes: number): string => `${(bytes / 1e6).toFixed(1)} MB`
 const loopbackBytes = (): number => Number(/lo:\s*(\d+)/.exec(readFileSync('/proc/net/dev', 'utf8'))?.[1])
@@ -44,15 +60,18 @@ await withCleanup(async (t) => {
   const engine = await startEngine()
   t.after(() => engine.stop())
   const host = `unix://${engine.socketPath}`
-  await engine.load(await busyboxImage(), BASE)
   const home = makeHome(t)
   const cwd = home.directory
+  const builder = await startBuilder(join(cwd, 'builder'))
+  t.after(() => builder.stop())
+  for (const each of [engine, builder]) await each.load(await busyboxImage(), BASE)
   const cluster = await startCluster(t, home, {
     workers: { w1: { container_engine: host } },
     config: { rate_limit_enabled: false },
   })
-  const p2p = p2pRunner({ cwd, env: { DOCKER_HOST: host }, includesStderr: true })
+  const p2p = p2pRunner({ cwd, env: { DOCKER_HOST: `unix://${builder.socketPath}` }, includesStderr: true })
   await p2p('login', '--credential-file', cluster.operatorFile)
+  let worker = cluster.nodes['w1']
   console.log((await engine.client.version()).name)
   const deploy = (name: string, lines: string, edition: number, ...more: string[]): Promise<string> => {
     mkdirSync(join(cwd, name), { recursive: true })
@@ -131,7 +150,6 @@ await withCleanup(async (t) => {
     const file = join(cwd, 'data/w1/services/ledger/data')
     const writers = (): string[] =>
       execFileSync('sh', ['-c', 'uniq "$0"/*/log', file], { encoding: 'utf8' }).trim().split('\n')
-    let worker = cluster.nodes['w1']
     let orphans = 0
     for (let kill = 0; kill < count; kill++) {
       const before = new Set(writers()).size
@@ -154,24 +172,85 @@ await withCleanup(async (t) => {
     await remove('ledger')
   }
 
+  /** Several services are deployed at once, so that the removal of old images races with the loading of new ones. */
   async function deploys(count: number): Promise<void> {
     const tags = (): string[] => engine.docker('images', '--format', '{{.Repository}}:{{.Tag}}').split('\n')
-    const own = (): number => tags().filter((tag) => tag.startsWith('p2p.local/')).length
+    const own = (): number => tags().filter((tag) => tag !== BASE && !tag.endsWith(':empty')).length
     let most = 0
-    for (let edition = 1; edition <= count; edition++) {
-      await deploy('blog', SERVER, edition)
-      most = Math.max(most, own())
+    let editions = 0
+    const deployMany = async (name: string): Promise<void> => {
+      while (editions < count) {
+        await deploy(name, SERVER, ++editions, '--healthy-for', '0s')
+        most = Math.max(most, own())
+      }
     }
-    await remove('blog')
+    const names = ['blog', 'docs', 'news', 'wiki'].slice(0, count)
+    await Promise.all(names.map(deployMany))
+    for (const name of names) await p2p('remove', name, '--yes')
     const left = await eventually(
       async () => own(),
       (size) => size === 0,
     ).catch(own)
     const isIntact = tags().includes(BASE)
     report(
-      `${count} deploys: at most ${most} images on the node, ${left} after removal; the other image is ${isIntact ? 'intact' : 'gone'}`,
+      `${count} deploys of ${names.length} services: at most ${most} images on the node, ${left} after removal; the other image is ${isIntact ? 'intact' : 'gone'}`,
       left + Number(!isIntact),
     )
+  }
+
+  /** A client inserts rows throughout. The reboot kills the node and the database, and restarts the engine. */
+  async function database(rowsPerPhase: number): Promise<void> {
+    execFileSync('sh', ['-c', PACK_POSTGRES], { cwd })
+    const manifest = { ports: { sql: 5432 }, permissions: { net: true }, container: {} }
+    writeFileSync(join(cwd, 'db/manifest.json'), JSON.stringify(manifest))
+    await deploy('db', DATABASE, 1)
+    const place = {
+      port: await freePort(),
+      bind_address: '127.0.0.1',
+      coordinator_addresses: [`127.0.0.1:${cluster.port}`],
+    }
+    await startNode(t, home.config('w2', { ...place, container_engine: host })).event('joined')
+    const sql = async (statement: string): Promise<string> =>
+      (await promisify(execFile)(`${POSTGRES}/psql`, ['-h', '127.0.0.1', '-U', 'postgres', '-Atc', statement])).stdout
+    await eventually(() => sql('create table if not exists rows (id int)').catch(() => ''), Boolean)
+    const acknowledged: number[] = []
+    const client = { isDone: false }
+    const writing = (async () => {
+      for (let id = 0; !client.isDone; id++)
+        await sql(`insert into rows values (${id})`).then(
+          () => acknowledged.push(id),
+          () => pause(200),
+        )
+    })()
+    const reboot = async (): Promise<void> => {
+      worker?.kill('SIGSTOP')
+      engine.docker('kill', ...containers())
+      worker?.kill('SIGKILL')
+      await engine.stop()
+      worker = startNode(t, cluster.files['w1'] as string)
+      await engine.start()
+    }
+    const phases = [async () => {}, () => deploy('db', DATABASE, 2), reboot, () => p2p('move', 'db', 'w2')]
+    try {
+      for (const phase of phases) {
+        await phase()
+        const wanted = acknowledged.length + rowsPerPhase
+        await eventually(
+          async () => acknowledged.length,
+          (count) => count >= wanted,
+        )
+      }
+    } finally {
+      client.isDone = true
+      await writing
+    }
+    const stored = new Set((await sql('select id from rows')).split('\n'))
+    const lost = acknowledged.filter((id) => !stored.has(String(id))).length
+    report(
+      `PostgreSQL: ${lost} of ${acknowledged.length} acknowledged rows lost in an update, a reboot and a move`,
+      lost,
+    )
+    await remove('db')
   }
 
   const steps = [
@@ -179,6 +258,7 @@ await withCleanup(async (t) => {
     [updates, flags.updates],
     [kills, flags.kills],
     [deploys, flags.deploys],
+    [database, flags.rows],
   ] as const
   for (const [step, size] of steps) if (Number(size) > 0) await step(Number(size))
 })

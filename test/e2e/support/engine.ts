@@ -61,40 +61,45 @@ export async function startEngine(kind = process.env['P2P_TEST_ENGINE'] ?? 'dock
   for (const path of [ENGINE_TEMPORARY, `${directory}/temporary`]) mkdirSync(path)
   execFileSync('mount', ['--bind', `${directory}/temporary`, ENGINE_TEMPORARY])
   const host = `unix://${socketPath}`
-  const [command, ...args] =
-    kind === 'podman'
-      ? [
-          `${PODMAN}/bin/podman`,
-          '--root',
-          directory,
-          '--storage-driver',
-          'overlay',
-          'system',
-          'service',
-          '--time',
-          '0',
-          host,
-        ]
-      : [
-          'dockerd',
-          '--host',
-          host,
-          '--data-root',
-          directory,
-          '--group',
-          'root',
-          '--oom-score-adjust',
-          '0',
-          '--default-ulimit',
-          'nofile=4096',
-        ]
+  const podman = [`${PODMAN}/bin/podman`, '--root', directory, '--storage-driver', 'overlay', 'system', 'service']
+  const command = kind === 'podman' ? [...podman, '--time', '0', host] : dockerd(host, directory)
+  return launch(command, socketPath, directory)
+}
+
+/** Starts a second engine, which stands for the engine of the user who deploys. Call it after {@link startEngine}. */
+export function startBuilder(directory: string): Promise<TestEngine> {
+  const socketPath = '/run/test-engine/builder.sock'
+  const apart = [
+    '--exec-root',
+    '/run/builder',
+    '--pidfile',
+    '/run/builder.pid',
+    '--bridge',
+    'builder',
+    '--iptables=false',
+  ]
+  // With `--bridge none`, Docker would delete the bridge of the first engine.
+  execFileSync('sh', ['-c', 'ip link add builder type bridge && ip address add 10.200.0.1/24 dev builder'])
+  mkdirSync(directory)
+  return launch([...dockerd(`unix://${socketPath}`, directory), ...apart], socketPath, directory)
+}
+
+function dockerd(host: string, directory: string): string[] {
+  const limits = ['--oom-score-adjust', '0', '--default-ulimit', 'nofile=4096']
+  return ['dockerd', '--host', host, '--data-root', directory, '--group', 'root', ...limits]
+}
+
+async function launch([command = '', ...args]: string[], socketPath: string, directory: string): Promise<TestEngine> {
+  const host = `unix://${socketPath}`
   const client = new EngineClient(systemClock, socketPath)
-  const logFile = '/run/test-engine/log'
+  const logFile = `${socketPath}.log`
   let daemon: ChildProcess
   const start = async (): Promise<void> => {
     const log = openSync(logFile, 'a')
     const PATH = '/usr/bin:/usr/sbin:/run/bin'
     daemon = spawn(command, args, {
+      // After a kill for memory, Podman leaves a file in its working directory.
+      cwd: directory,
       stdio: ['ignore', log, log],
       env: { PATH, HOME: directory, TMPDIR: ENGINE_TEMPORARY, DOCKER_TMPDIR: ENGINE_TEMPORARY },
     })

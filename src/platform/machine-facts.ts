@@ -33,7 +33,8 @@ function memoryFacts(): { totalBytes: number; availableBytes: number } {
   return { totalBytes, availableBytes: Math.min(availableMemory(), totalBytes) }
 }
 
-async function diskFacts(path: string): Promise<{ totalBytes: number; freeBytes: number }> {
+/** Returns the size and free space of the file system that holds a path. */
+export async function diskFacts(path: string): Promise<{ totalBytes: number; freeBytes: number }> {
   const { bsize, blocks, bavail } = await statfs(path)
   return { totalBytes: blocks * bsize, freeBytes: bavail * bsize }
 }

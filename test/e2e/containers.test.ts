@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { after, before, describe, type TestContext, test } from 'node:test'
+import { DeployError } from '../../src/base/errors.ts'
 import { createServiceData } from '../../src/deploy/index.ts'
 import type { DataMove } from '../../src/deploy/contract/deployment.ts'
 import { systemFiles as files } from '../../src/platform/index.ts'
@@ -66,6 +67,9 @@ describe('containers', { skip: NO_ENGINE }, () => {
     })
     const terminal = { command: ['sh', '-c', 'test -t 1 && echo $TERM'], columns: 80, rows: 24, type: 'xterm' }
     assert.equal((await node.exec('', { terminal })).stdout, 'xterm\r\n')
+
+    assert.equal((await node.exec('', { command: 'missing', args: [] })).code, 127)
+    assert.equal((await node.exec('', { command: '/www/index.html', args: [] })).code, 126)
 
     const cancel = new AbortController()
     const sleeping = node.exec('sleep 777 & echo; wait', {
@@ -176,6 +180,11 @@ describe('containers', { skip: NO_ENGINE }, () => {
       (await node.exec('cat; ls /sys/class/net | grep eth', { spec: offline, input: 'only this' })).stdout,
       'only this',
     )
+    const plain = node.specOf(image, { ...WEB, container: { ports: { http: 80 }, portVariables: false } })
+    assert.equal((await node.exec('echo $HOST$PORT', { spec: plain })).stdout, '\n')
+    await assert.rejects(node.exec('', { spec: plain, command: 'missing' }), {
+      details: { reason: 'command-not-found' },
+    })
     await node.host.remove('cache')
     await node.engine.keepOnly(() => new Set())
     assert.doesNotMatch(engine.docker('network', 'ls'), /shop/)
@@ -196,7 +205,15 @@ describe('containers', { skip: NO_ENGINE }, () => {
       [false, true, true],
     )
     engine.docker('rmi', names[2] as string)
-    assert.equal((await other.exec('ls /old', { spec: other.specOf(old, {}) })).code, 0)
+    let loads = 0
+    const corruptedOnce: ContainerImage = {
+      ...old,
+      async *archive(...request) {
+        if (loads++ === 0) throw new DeployError('P2P_ARTIFACT_DIGEST_MISMATCH', 'corrupted on disk')
+        yield* old.archive(...request)
+      },
+    }
+    assert.equal((await other.exec('ls /old', { spec: other.specOf(corruptedOnce, {}) })).code, 0)
   })
 
   test('moves, exports and imports a volume that the node cannot read', async (t) => {
@@ -322,7 +339,9 @@ describe('containers', { skip: NO_ENGINE }, () => {
     await engine.stop()
     await node.until(() => node.instances('app')[0]?.reason?.includes('Start Docker or Podman') ?? false)
     await assert.rejects(node.host.deploy({ ...spec, generation: 2 }), /Cannot reach the container engine/)
+    assert.match((await node.engine.problem()) ?? '', /Start Docker or Podman/)
     await engine.start()
+    assert.equal(await node.engine.problem(), undefined)
     await node.until(() =>
       node.instances('app').every(({ state, health }) => state === 'running' && health === 'healthy'),
     )

@@ -294,7 +294,7 @@ function registerChangeRoutes(app: App, needs: RouteNeeds, apiFor: (service: str
     handler: async ({ params: { service }, body, caller }, reply) => {
       const deployments = apiFor(service)
       requireOwnService(limitsOf(caller, needs.people?.admin), service)
-      const rollout = await deployments.rollback(service, principalLabel(caller), body?.generation)
+      const rollout = await deployments.rollback(service, principalLabel(caller), body?.generation, body?.force)
       return reply.code(202).send(toSnakeCase(rollout))
     },
   })

@@ -33,6 +33,10 @@ export const ROLLBACK_DEPLOYMENT_BODY = z
       .min(1)
       .optional()
       .register(SCHEMA_DOCS, { description: 'Defaults to the last successful generation before the current one' }),
+    force: z
+      .boolean()
+      .optional()
+      .register(SCHEMA_DOCS, { description: "Roll back even if a container's volume would be left unused" }),
   })
   .nullish()
 

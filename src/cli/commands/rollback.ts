@@ -16,6 +16,7 @@ const rollbackCommand = (command: Command) =>
         wholeNumber(1, Number.MAX_SAFE_INTEGER),
       ),
     )
+    .option('--force', "roll back even if a container's volume would be left unused")
     .addHelpText('after', '\nExamples:\n  p2p rollback shop\n  p2p history shop && p2p rollback shop 4\n')
 
 /** `p2p rollback SERVICE [GENERATION]` */
@@ -28,7 +29,7 @@ async function rollback(
   const send = (session: Session) =>
     session.call('POST /api/deployments/{service}/rollback', {
       params: { service },
-      body: generation === undefined ? undefined : { generation },
+      body: generation === undefined && !flags.force ? undefined : { generation, force: flags.force },
     })
   return startChange(cli, service, { send }, flags)
 }

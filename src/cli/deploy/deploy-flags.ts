@@ -54,7 +54,7 @@ export const withDeployment = optionSet((command) =>
     .option('--healthy-for <duration>', 'how long a new instance must stay healthy (default: 5s)')
     .option(
       '--deadline <duration>',
-      'fail the rollout if new instances are not healthy within this time (default: 30s)',
+      'fail the rollout if new instances are not healthy within this time (default: 30s; 2m for a container with a volume)',
     )
     .option(
       '--after <service>',

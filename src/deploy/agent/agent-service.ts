@@ -37,6 +37,7 @@ export interface AgentServiceNeeds {
   signedPlan(): SignedPlan | undefined
   control(service: string, action: ControlAction, by: string): Promise<void>
   measure(service: string): Promise<DataSize>
+  engineProblem(): Promise<string | undefined>
   /** Streams a service's data to the node that the service is moving to. */
   send(service: string, request: DataRequest, signal: AbortSignal): AsyncIterable<DataItem>
   run(service: string, command: ServiceCommand, signal: AbortSignal): AsyncIterable<CommandEvent>
@@ -126,6 +127,17 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
           requireService(caller, 'deploy_agent/measure_data', 'orchestrator', 'coordinator')
           const { sizeBytes, freeBytes } = await needs.measure(service)
           return { size_bytes: sizeBytes, free_bytes: freeBytes }
+        },
+      }),
+      check_engine: method({
+        description: "Returns why this node's container engine does not respond, if it has one; called by coordinators",
+        public: true,
+        requiredRole: 'admin',
+        params: z.strictObject({}),
+        result: z.object({ problem: z.string().nullable() }),
+        async handler(_params, { caller }) {
+          requireService(caller, 'deploy_agent/check_engine', 'orchestrator', 'coordinator')
+          return { problem: (await needs.engineProblem()) ?? null }
         },
       }),
       read_files: readMethod('read_files'),

@@ -56,6 +56,8 @@ export interface DeployAgentNeeds {
   membership: Membership
   calls: Caller
   data: ServiceData
+  /** The node's container engine, if it has one. `problem` returns why it does not respond. */
+  engine?: { problem(): Promise<string | undefined> } | undefined
   /** Returns the ID assigned to this node's disk at setup. @throws {Error} if the ID is unavailable */
   installation(): Promise<string>
   /** Returns the time since the machine booted, including any time spent suspended. */
@@ -169,6 +171,7 @@ class VaultDeployAgent implements DeployAgent {
         signedPlan: () => this.#plan && this.#state.plan,
         control: (service, action, by) => this.#control(service, action, by),
         measure: (service) => needs.data.measure(service),
+        engineProblem: async () => needs.engine?.problem(),
         send: (service, ...request) => this.#moves.send(this.#assignment(service), ...request),
         run: (service, command, signal) => commandOutput({ ...needs, host, running }, service, command, signal),
         transfer: (service, direction, signal) => {

@@ -7,6 +7,7 @@ import { type Clock, delay, type Timer } from '../../base/time.ts'
 import { shellCommand } from '../../platform/os/index.ts'
 import type { RunnerCommand, ServiceRunner, ServiceSpec } from '../../service/index.ts'
 import { type Deployment, RELEASE_TIMEOUT_MS, type ReleaseProgress } from '../contract/deployment.ts'
+import { isImageFailure } from '../image/image-failure.ts'
 import { type Assignment, type AssignmentReport, RELEASE_OUTPUT } from '../model.ts'
 import type { JobRun } from './agent-state.ts'
 
@@ -111,6 +112,7 @@ export class ReleaseRunner {
         return await this.#needs.specOf(deployment, signal)
       } catch (error) {
         signal.throwIfAborted()
+        if (isImageFailure(error)) throw error
         report({ state: 'waiting', reason: cutReason(messageOf(error)) })
         await delay(this.#needs.clock, RETRY_MS, signal)
       }

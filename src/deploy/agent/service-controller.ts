@@ -8,6 +8,7 @@ import type { Clock, Timer } from '../../base/time.ts'
 import type { MethodCallers, RunLease, ServiceRunner, ServiceSpec, ServiceState } from '../../service/index.ts'
 import type { Assignment, AssignmentReport } from '../model.ts'
 import type { ArtifactDigest, Deployment } from '../contract/deployment.ts'
+import { isImageFailure } from '../image/image-failure.ts'
 import { isRunning } from '../plan/instance-health.ts'
 import type { JobRun } from './agent-state.ts'
 import type { DataMoves } from './data-moves.ts'
@@ -391,7 +392,11 @@ export class ServiceController {
   }
 
   async #specOf(target: Assignment, signal: AbortSignal): Promise<ServiceSpec> {
-    const spec = await specOf(this.#needs, target, signal, this.#onFetchProgress)
+    const spec = await specOf(this.#needs, target, signal, this.#onFetchProgress).catch((error: unknown) => {
+      // The bundle itself is here. Reporting that makes the coordinator fail the rollout instead of waiting for the download.
+      if (isImageFailure(error) && !signal.aborted) this.#isFetched = true
+      throw error
+    })
     // Clear any earlier download error. If a report contained that error although the artifact is present, the coordinator would conclude that
     // the version itself is broken.
     if (!this.#isFetched) this.#failure = undefined

@@ -1,5 +1,5 @@
 import type { ServiceKind } from '../../base/service-name.ts'
-import { codeOf, messageOf } from '../../base/errors.ts'
+import { codeOf, messageOf, P2PError } from '../../base/errors.ts'
 import type { Logger } from '../../base/log.ts'
 import type { ContainerImage, Manifest } from '../../service/index.ts'
 import { bundleError } from '../bundle/bundle-error.ts'
@@ -8,8 +8,9 @@ import type { SignedBundle } from '../bundle/signed-bundle.ts'
 import type { ArtifactDigest } from '../contract/deployment.ts'
 import { type BundleImage, parseImageConfig } from '../image/bundle-image.ts'
 import { imageArchive } from '../image/image-archive.ts'
+import { imageFailure } from '../image/image-failure.ts'
 import type { FetchProgress } from './artifact-download.ts'
-import type { ArtifactFetcher } from './artifact-fetcher.ts'
+import type { ArtifactFetcher, FetchOptions } from './artifact-fetcher.ts'
 import type { ArtifactSource } from './artifact-source.ts'
 import type { ArtifactStore } from './artifact-store.ts'
 
@@ -101,6 +102,21 @@ export function createArtifactInstaller(
     }
   }
 
+  const fetchLayers = async (bundle: ArtifactDigest, image: BundleImage, fetch: FetchOptions): Promise<void> => {
+    let hasAskedCoordinator = false
+    const sources = (): readonly ArtifactSource[] => {
+      const found = needs.sourcesOf(bundle)
+      hasAskedCoordinator = !options.ownsStore || found.some(({ isCoordinator }) => isCoordinator)
+      return found
+    }
+    await fetcher.fetchLayers(image.layers, sources, fetch).catch((error: unknown) => {
+      if (codeOf(error) === 'P2P_ARTIFACT_NO_ROOM') throw imageFailure(error)
+      if (!(error instanceof P2PError && error.details['isLost'] && hasAskedCoordinator)) throw error
+      const message = `Image layer ${String(error.details['digest']).slice(0, 12)} is corrupted or missing on every node. Run p2p deploy again to upload it`
+      throw imageFailure(error, message)
+    })
+  }
+
   const imageOf = (bundle: ArtifactDigest, image: BundleImage): ContainerImage => {
     const { id, platform } = parseImageConfig(image.config)
     return {
@@ -108,7 +124,7 @@ export function createArtifactInstaller(
       id,
       platform,
       async *archive(tag, signal) {
-        await fetcher.fetchLayers(image.layers, () => needs.sourcesOf(bundle), { signal })
+        await fetchLayers(bundle, image, { signal })
         yield* imageArchive(image, tag, ({ digest }) => store.read(digest, 0, signal))
       },
     }
@@ -120,7 +136,7 @@ export function createArtifactInstaller(
       const bundle = await ensureUnpacked(digest, signal, onProgress)
       const { image } = bundle.manifest
       if (!image) return installed(bundle)
-      await fetcher.fetchLayers(image.layers, () => needs.sourcesOf(digest), {
+      await fetchLayers(digest, image, {
         signal,
         ...(onProgress && { onProgress }),
       })

@@ -59,6 +59,8 @@ export interface ArtifactStoreNeeds {
   files: Files
   clock: Clock
   log: Logger
+  /** Returns the free space on the store's disk. */
+  freeBytes?: () => Promise<number>
 }
 
 export interface ArtifactStoreOptions {
@@ -99,6 +101,7 @@ class DiskArtifactStore implements ArtifactStore, Component {
   readonly #files: Files
   readonly #clock: Clock
   readonly #log: Logger
+  readonly #freeBytes: ArtifactStoreNeeds['freeBytes']
   readonly #directory: string
   readonly #bytesMax: number
   readonly #artifacts = new Map<ArtifactDigest, ArtifactFacts>()
@@ -114,10 +117,11 @@ class DiskArtifactStore implements ArtifactStore, Component {
   /** Retry timers for artifacts that exist but could not be read. */
   readonly #retries = new Map<ArtifactDigest, Timer>()
 
-  constructor({ files, clock, log }: ArtifactStoreNeeds, { directory, bytesMax }: ArtifactStoreOptions) {
+  constructor({ files, clock, log, freeBytes }: ArtifactStoreNeeds, { directory, bytesMax }: ArtifactStoreOptions) {
     this.#files = files
     this.#clock = clock
     this.#log = log
+    this.#freeBytes = freeBytes
     this.#directory = directory
     this.#bytesMax = bytesMax ?? BYTES_MAX_DEFAULT
   }
@@ -200,6 +204,7 @@ class DiskArtifactStore implements ArtifactStore, Component {
     const path = this.#path(digest, 'part')
     let file: OpenFile
     try {
+      if (type === 'layer') await this.#checkDisk(sizeBytes - (this.#parts.get(digest) ?? 0))
       file = await this.#files.open(path, 'rw')
     } catch (error) {
       this.#writing.delete(digest)
@@ -346,6 +351,14 @@ class DiskArtifactStore implements ArtifactStore, Component {
       `Not enough space for ${formatBytes(sizeBytes)} in ${this.#directory}: ${this.#count()} artifacts use ${formatBytes(others)}, and the limits are ${ARTIFACTS_MAX} artifacts and ${formatBytes(this.#bytesMax)}. Remove unused services or make their bundles smaller, or raise artifact_store_max_mb`,
       { reason: 'bound', digest, usedBytes: others, bytesMax: this.#bytesMax },
     )
+  }
+
+  /** Filling the disk with a layer that cannot fit would harm the services that run here. */
+  async #checkDisk(neededBytes: number): Promise<void> {
+    const freeBytes = (await this.#freeBytes?.()) ?? Number.POSITIVE_INFINITY
+    if (neededBytes <= freeBytes) return
+    const message = `The disk containing ${this.#directory} is too full for an image layer: ${formatBytes(neededBytes)} needed, ${formatBytes(freeBytes)} free. Free up space on that disk, then deploy again`
+    throw new DeployError('P2P_ARTIFACT_NO_ROOM', message, { reason: 'disk-full' })
   }
 
   #count(): number {

@@ -13,6 +13,8 @@ export class SourceQueue {
   readonly #queue: ArtifactSource[]
   readonly #failures = new Map<NodeId, number>()
   readonly #reasons = new Map<NodeId, string>()
+  /** Whether a source that may still have the artifact was dropped. */
+  #mayRecover = false
 
   constructor(digest: ArtifactDigest, sources: readonly ArtifactSource[], random: Random) {
     this.#digest = digest
@@ -29,7 +31,7 @@ export class SourceQueue {
     throw new DeployError(
       'P2P_ARTIFACT_UNAVAILABLE',
       `Cannot fetch artifact ${this.#digest} from any node (${reasons.length > 0 ? reasons.join('; ') : 'no node has it'}). The fetch will be retried; check that a coordinator is up`,
-      { digest: this.#digest, reasons },
+      { digest: this.#digest, reasons, isLost: !this.#mayRecover },
     )
   }
 
@@ -41,5 +43,6 @@ export class SourceQueue {
     const index = this.#queue.findIndex((source) => source.nodeId === nodeId)
     const [source] = index < 0 ? [] : this.#queue.splice(index, 1)
     if (source && !isFinal && failures < FAILURES_MAX) this.#queue.push(source)
+    else if (!isFinal) this.#mayRecover = true
   }
 }

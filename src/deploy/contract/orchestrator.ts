@@ -31,8 +31,12 @@ export interface Orchestrator {
    */
   deploy(request: DeployRequest, by: string): Promise<RolloutStatus>
   scale(service: string, count: number | 'every', by: string): Promise<RolloutStatus>
-  /** Rolls back to the given generation, or to the last successful generation before the current one. @throws P2P_DEPLOY_NO_EARLIER */
-  rollback(service: string, by: string, generation?: number): Promise<RolloutStatus>
+  /**
+   * Rolls back to the given generation, or to the last successful generation before the current one.
+   * @param force allows a generation that would leave a container's volume unused
+   * @throws P2P_DEPLOY_NO_EARLIER, P2P_DEPLOY_REFUSED
+   */
+  rollback(service: string, by: string, generation?: number, force?: boolean): Promise<RolloutStatus>
   start(service: string, by: string): Promise<RolloutStatus>
   stop(service: string, by: string): Promise<void>
   /** Performs a rolling restart. */

@@ -1,6 +1,7 @@
 import { ENGINE_LABEL } from '../../base/member.ts'
 import type { ArtifactFacts } from '../artifacts/artifact-facts.ts'
 import type { PlacementRule } from '../contract/deployment.ts'
+import { DEPLOYMENT_DEFAULTS } from '../deployment-defaults.ts'
 
 /** Requires an engine of the image's platform. The requirement that the previous image added is dropped. */
 export function withEngineLabel(
@@ -27,8 +28,11 @@ export function unusedVolumes(before: ArtifactFacts | undefined, next: ArtifactF
   const used = Object.values(next.manifest.container?.volumes ?? {})
   return Object.entries(before?.manifest.container?.volumes ?? {})
     .filter(([, folder]) => !used.includes(folder))
-    .map(
-      ([path, folder]) =>
-        `the new version would not use the data of volume ${folder}, which is now mounted at ${path}: add "volumes": { "PATH": "${folder}" } to "container" in manifest.json`,
-    )
+    .map(([path, folder]) => `volume ${folder}, which is now mounted at ${path}`)
+}
+
+/** Returns the defaults that a new service takes from its manifest. A container may need more time to start than a program. */
+export function containerDefaults(next: ArtifactFacts | undefined): { deadlineMs?: number } {
+  const { container, startTimeoutMs = 0 } = next?.manifest ?? {}
+  return container && startTimeoutMs > DEPLOYMENT_DEFAULTS.deadlineMs ? { deadlineMs: startTimeoutMs } : {}
 }

@@ -17,6 +17,7 @@ import type { NodeSigner, NodeVerifier } from '../node-signature.ts'
 import { CallerLedger } from './caller-ledger.ts'
 import { PlanRecovery } from './cluster-recovery.ts'
 import { DesiredState } from './desired-state.ts'
+import { engineCheck } from './engine-check.ts'
 import { ManagedSecrets } from './managed-secrets.ts'
 import type { OrchestratorArtifacts } from './orchestrator-artifacts.ts'
 import { createOrchestratorService } from './orchestrator-service.ts'
@@ -101,6 +102,7 @@ export function createDeployCoordinator(
     artifacts,
     callers,
     mover: new ServiceMover({ clock, random, log, calls, state, reconciler }, identity),
+    checkEngines: engineCheck({ clock, random, calls }, identity),
     isReserved,
     versionsKept,
   })

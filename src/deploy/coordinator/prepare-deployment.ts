@@ -7,7 +7,7 @@ import type { ContractOfBundle } from './known-contracts.ts'
 import { missingGrants, NO_PERMISSIONS } from '../permissions.ts'
 import { deploymentOf, planDeployment, type PlanNode, type ServicePlan } from '../plan/index.ts'
 import { changesWithManifest, isFromSecret, keptNotes, variableRefusals, variableWarnings } from './check-variables.ts'
-import { engineRefusals, unusedVolumes, withEngineLabel } from './container-checks.ts'
+import { containerDefaults, engineRefusals, unusedVolumes, withEngineLabel } from './container-checks.ts'
 import { limitRefusals } from './limited-deploy.ts'
 import { nextDeployment, patched } from './next-deployment.ts'
 import { releaseRefusals, releaseRemarks, releaseSettings } from './release-command.ts'
@@ -75,7 +75,11 @@ export function prepareDeployment(input: PreparationInput): Prepared {
     callersOf: (method) => runningCallers(input, method),
     force,
   })
-  const broken = [...brokenUses(deployment, input), ...unusedVolumes(input.artifactBefore, input.artifact)]
+  const unused = unusedVolumes(input.artifactBefore, input.artifact).map(
+    (volume) =>
+      `the new version would not use the data of ${volume}: mount a volume of that name ("container.volumes" in manifest.json, or "volumes" in a Compose file)`,
+  )
+  const broken = [...brokenUses(deployment, input), ...unused]
   const contradiction = singletonRefusal(deployment)
   const refusals = [
     ...(contradiction === undefined ? [] : [{ code: 'P2P_DEPLOY_INVALID', message: contradiction }]),
@@ -127,7 +131,7 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
   const dependsOn = request.dependsOn ?? (request.artifact === undefined ? undefined : asked?.dependsOn)
   const names = [...new Set(Object.values(secrets))]
   const changed = nextDeployment({
-    request: { ...request, env, secrets, ...(dependsOn && { dependsOn }) },
+    request: { ...(!base && containerDefaults(artifact)), ...request, env, secrets, ...(dependsOn && { dependsOn }) },
     base,
     generation,
     artifact: request.artifact ?? base?.artifact ?? '',

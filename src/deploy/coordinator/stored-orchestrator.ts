@@ -23,7 +23,9 @@ import {
 } from '../plan/index.ts'
 import { fixedPorts } from '../artifacts/artifact-facts.ts'
 import { retainedVersions } from './retained-versions.ts'
-import { DeploymentPreview, type DeploymentPreviewNeeds } from './deployment-preview.ts'
+import { type BundleContracts, DeploymentPreview, type DeploymentPreviewNeeds } from './deployment-preview.ts'
+import type { EngineCheck } from './engine-check.ts'
+import { unusedVolumes, withEngineLabel } from './container-checks.ts'
 import { PlanSizeLimit } from './plan-size-limit.ts'
 import { startsRelease } from './release-command.ts'
 import { rolledBackTo, earlierDeployment, secretVersionsOf } from './rollback.ts'
@@ -35,6 +37,7 @@ import { brokenUses, useRefusals } from './use-checks.ts'
 export interface StoredOrchestratorNeeds extends DeploymentPreviewNeeds {
   log: Logger
   mover: ServiceMover
+  checkEngines: EngineCheck
   /** Number of versions of each service for which the bundle is retained. */
   versionsKept: number
 }
@@ -77,13 +80,28 @@ export class StoredOrchestrator implements Orchestrator {
 
   async plan(request: DeployRequest): Promise<DeployPlan> {
     const contracts = await this.#preview.contractsFor(request)
-    return this.#inTurn(async () => this.#preview.prepare(request, 'a plan', contracts).preview)
+    return this.#checkedPlan(request, contracts)
+  }
+
+  /** Previews a request, and checks the engines of the nodes that would run its containers. */
+  async #checkedPlan(request: DeployRequest, contracts: BundleContracts): Promise<DeployPlan> {
+    const { preview, deployment } = await this.#inTurn(async () => this.#preview.prepare(request, 'a plan', contracts))
+    if (!isContainer(deployment) || deployment.isStopped) return preview
+    const problems = await this.#needs.checkEngines(
+      preview.nodes.filter(({ to }) => to > 0).map(({ nodeId }) => nodeId),
+    )
+    if (request.force) return { ...preview, warnings: [...preview.warnings, ...problems] }
+    const refusals = problems.map((message) => ({ code: 'P2P_DEPLOY_REFUSED', message }))
+    return { ...preview, refusals: [...preview.refusals, ...refusals] }
   }
 
   async deploy(request: DeployRequest, by: string): Promise<RolloutStatus> {
     // Load the contracts before taking the lock, so that other commands do not wait for the code to load.
     const contracts = await this.#preview.contractsFor(request)
-    const { artifacts } = this.#needs
+    const { artifacts, state } = this.#needs
+    const present = state.plan(request.service)
+    const wanted = artifacts.get(request.artifact ?? (present ? deploymentOf(present).artifact : ''))
+    if (wanted?.manifest.kind === 'container') refuse(await this.#checkedPlan(request, contracts))
     if (request.artifact !== undefined && artifacts.get(request.artifact)) await artifacts.replicate?.(request.artifact)
     return this.#inTurn(async () => {
       const { preview, deployment } = this.#preview.prepare(request, by, contracts)
@@ -123,7 +141,7 @@ export class StoredOrchestrator implements Orchestrator {
     return this.#vary(service, by, restarted, { runsJob: true })
   }
 
-  rollback(service: string, by: string, generation?: number): Promise<RolloutStatus> {
+  rollback(service: string, by: string, generation?: number, force = false): Promise<RolloutStatus> {
     return this.#inTurn(async () => {
       const plan = this.#known(service)
       if (generation === undefined && plan.rollout.state === 'running') {
@@ -133,11 +151,19 @@ export class StoredOrchestrator implements Orchestrator {
       const earlier = earlierDeployment(plan, await state.history(service), generation)
       this.#refuseWithoutBundle(earlier)
       this.#refuseBrokenUses(earlier)
+      const present = deploymentOf(plan)
+      const [running, restored] = [artifacts.get(present.artifact), artifacts.get(earlier.artifact)]
+      const unused = force ? [] : unusedVolumes(running, restored)
+      if (unused.length > 0) {
+        const message = `Cannot roll back ${service} to generation ${earlier.generation}: it would not use the data of ${unused.join(' or ')}. To roll back anyway, use p2p rollback --force; the data stays on the node`
+        throw new DeployError('P2P_DEPLOY_REFUSED', message, { service })
+      }
       const next = this.#nextGeneration(service)
       return this.#change(
         {
-          ...rolledBackTo(earlier, deploymentOf(plan), secrets),
-          ports: fixedPorts(artifacts.get(earlier.artifact)),
+          ...rolledBackTo(earlier, present, secrets),
+          ...(restored && { placement: withEngineLabel(present.placement, running, restored) }),
+          ports: fixedPorts(restored),
           generation: next,
           processGeneration: next,
           by,
@@ -179,6 +205,12 @@ export class StoredOrchestrator implements Orchestrator {
   }
 
   async move(service: string, request: MoveRequest, by: string): Promise<DeploymentStatus> {
+    const plan = this.#known(service)
+    // Moving back to the source cancels a move, which must always be possible.
+    const needsEngine = isContainer(deploymentOf(plan)) && plan.move?.state !== 'copying'
+    const [problem] = needsEngine ? await this.#needs.checkEngines([request.to]) : []
+    if (problem !== undefined)
+      throw new DeployError('P2P_DEPLOY_REFUSED', `Cannot move service ${service} to ${problem}`, { service })
     await this.#needs.mover.move(this.#known(service), request, by)
     return this.get(service)
   }
@@ -448,6 +480,10 @@ export class StoredOrchestrator implements Orchestrator {
   #inTurn<T>(work: () => Promise<T>): Promise<T> {
     return this.#needs.reconciler.inTurn(work)
   }
+}
+
+function isContainer({ requires }: Deployment): boolean {
+  return requires?.includes('containers') === true
 }
 
 /** Keeps the list of deployments small, because dashboards receive it after every change. */

@@ -8,6 +8,8 @@ import type { ImageConfig } from './bundle-image.ts'
 /** Docker's defaults for a HEALTHCHECK. */
 const CHECK_MS_DEFAULT = 30_000
 const RETRIES_DEFAULT = 3
+/** A database initialises its volume at the first start, and replays its log after a crash. */
+const START_WITH_VOLUME_MS = 120_000
 
 export interface ImageChoices {
   /** The value of `--port`. */
@@ -70,6 +72,8 @@ export function withImageDefaults(
     if (check.health) notes.push('Using the HEALTHCHECK of the image')
     Object.assign(manifest, check, written.startTimeoutMs && { startTimeoutMs: written.startTimeoutMs })
   }
+  if (Object.keys(container.volumes ?? {}).length > 0 && written.startTimeoutMs === undefined)
+    manifest.startTimeoutMs = Math.max(manifest.startTimeoutMs ?? 0, START_WITH_VOLUME_MS)
   // The default check of a single port connects over TCP.
   if (names.length === 1 && String(container.ports?.[main ?? '']).endsWith('/udp')) manifest.health ??= { kind: 'none' }
   return { manifest, notes }

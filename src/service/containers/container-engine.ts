@@ -113,6 +113,11 @@ export class ContainerEngine implements Component {
     return this.#swept
   }
 
+  /** Returns why the engine does not respond, with the fix, or undefined if it does. */
+  problem(): Promise<string | undefined> {
+    return this.client.ping().then(() => undefined, messageOf)
+  }
+
   /** Reserves a unique container name, and guards the container until {@link remove}. @throws {EngineError} */
   async reserve(purpose: string): Promise<string> {
     await this.ready()

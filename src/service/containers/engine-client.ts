@@ -12,6 +12,7 @@ const API_MINOR = { min: 41, preferred: 44 }
 /** Generous, because a busy engine can take many seconds to create or remove a container. */
 const REQUEST_MS_MAX = 120_000
 const VERSION_MS_MAX = 20_000
+const PING_MS_MAX = 10_000
 
 /** A failed request to the container engine. */
 export class EngineError extends RpcError {
@@ -78,6 +79,13 @@ export class EngineClient {
       throw error
     })
     return this.#version
+  }
+
+  /** Checks that the engine responds at all. */
+  ping(): Promise<void> {
+    return this.#limited(PING_MS_MAX, undefined, async (signal) => {
+      await this.read(await this.#send('GET', '/_ping', { signal }))
+    })
   }
 
   /** Sends a request with a time limit, and returns the parsed response. */

@@ -1,4 +1,4 @@
-import { RpcError } from '../../base/errors.ts'
+import { codeOf, RpcError } from '../../base/errors.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { abortAfter, type Clock, MINUTE_MS } from '../../base/time.ts'
 import type { ContainerImage } from '../definition/container.ts'
@@ -6,6 +6,7 @@ import { type EngineClient, EngineError, ignoring } from './engine-client.ts'
 
 /** An engine reads the whole archive first, and then unpacks it without reporting progress. */
 const SILENCE_MS_MAX = 30 * MINUTE_MS
+const LOAD_ATTEMPTS_MAX = 5
 const EMPTY_TAG = 'empty'
 const EMPTY_ARCHIVE_BYTES = 1_024
 
@@ -40,17 +41,28 @@ export class EngineImages {
       if (await this.#has(image.id)) {
         return this.#client.call('POST', `/images/${image.id}/tag`, { query: { repo: this.#repository, tag } })
       }
-      const late = (): Error =>
-        new EngineError('The container engine stopped responding while it loaded the image. Restart it')
-      return abortAfter(this.#clock, SILENCE_MS_MAX, { signal, late }, (limit, onProgress) => {
-        async function* archive(): AsyncGenerator<Uint8Array> {
-          for await (const chunk of image.archive(name, limit)) {
-            onProgress()
-            yield chunk
-          }
+      for (let attempt = 1; ; attempt++) {
+        try {
+          return await this.#load(image, name, signal)
+        } catch (error) {
+          // The next archive fetches a corrupted layer again.
+          if (codeOf(error) !== 'P2P_ARTIFACT_DIGEST_MISMATCH' || attempt === LOAD_ATTEMPTS_MAX) throw error
         }
-        return this.#upload('/images/load', { query: { quiet: true }, archive: archive(), signal: limit })
-      })
+      }
+    })
+  }
+
+  #load(image: ContainerImage, name: string, signal: AbortSignal | undefined): Promise<void> {
+    const late = (): Error =>
+      new EngineError('The container engine stopped responding while it loaded the image. Restart it')
+    return abortAfter(this.#clock, SILENCE_MS_MAX, { signal, late }, (limit, onProgress) => {
+      async function* archive(): AsyncGenerator<Uint8Array> {
+        for await (const chunk of image.archive(name, limit)) {
+          onProgress()
+          yield chunk
+        }
+      }
+      return this.#upload('/images/load', { query: { quiet: true }, archive: archive(), signal: limit })
     })
   }
 

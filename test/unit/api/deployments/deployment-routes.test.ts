@@ -164,7 +164,7 @@ test('scale, rollback, start, stop, restart, remove, drain and undrain pass on t
   }
   assert.equal(await post('/api/deployments/shop/scale', { count: 5 }), 202)
   assert.equal(await post('/api/deployments/shop/rollback'), 202)
-  assert.equal(await post('/api/deployments/shop/rollback', { generation: 2 }), 202)
+  assert.equal(await post('/api/deployments/shop/rollback', { generation: 2, force: true }), 202)
   assert.equal(await post('/api/deployments/shop/start'), 202)
   assert.equal(await post('/api/deployments/shop/stop'), 200)
   assert.equal(await post('/api/deployments/shop/restart'), 202)
@@ -174,8 +174,8 @@ test('scale, rollback, start, stop, restart, remove, drain and undrain pass on t
   const by = 'person:operator'
   assert.deepEqual(deployments.done, [
     ['scale', 'shop', 5, by],
-    ['rollback', 'shop', by, undefined],
-    ['rollback', 'shop', by, 2],
+    ['rollback', 'shop', by, undefined, undefined],
+    ['rollback', 'shop', by, 2, true],
     ['start', 'shop', by],
     ['stop', 'shop', by],
     ['restart', 'shop', by],

@@ -64,6 +64,8 @@ export class Cluster {
   kept: ReadonlySet<string> | undefined
   /** Number of times each node's machine was reinstalled. */
   readonly #setUps = new Map<NodeId, number>()
+  /** Why each node's container engine does not respond. */
+  readonly engineProblems = new Map<NodeId, string>()
   /** Unreachable nodes. */
   readonly cut = new Set<NodeId>()
   /** Awaited before each call between nodes. */
@@ -159,6 +161,7 @@ export class Cluster {
         membership: this.#viewOf(nodeId),
         calls: this.#callsOf(identity),
         data: createServiceData({ files: systemFiles }, { directoryOf: (name) => this.dataOf(nodeId, name) }),
+        engine: { problem: async () => this.engineProblems.get(nodeId) },
         uptimeMs: () => this.clock.nowMs(),
         recoveryNumber: () => 0,
         installation: async () => `installation ${this.#setUps.get(nodeId) ?? 0}`,

@@ -13,10 +13,12 @@ import {
   createArtifactFetcher,
   createArtifactInstaller,
   createArtifactRepository,
+  createArtifactStore,
   createBundleFolders,
   packImage,
   type SignedBundle,
 } from '../../../../src/deploy/index.ts'
+import { isImageFailure } from '../../../../src/deploy/image/image-failure.ts'
 import { SimulatedRandom, simulatedSigner, simulatedVerifier as verifier } from '../../../../src/testing/index.ts'
 import { DIRECTORY, never, readAll, world } from '../artifacts/support.ts'
 import { CLUSTER as cluster, COORDINATOR, chunksOf, sha256 } from '../bundle/support.ts'
@@ -35,7 +37,13 @@ const [BASE, ONE, TWO] = [layerOf(1), layerOf(2), layerOf(3)]
 /** Sets up a coordinator's repository and a worker that fetches from it. */
 async function stage(t: TestContext) {
   const [here, there] = [world(1), world(2)]
-  const [store, workerStore] = [await here.open(), await there.open()]
+  const store = await here.open()
+  const space = { freeBytes: Number.POSITIVE_INFINITY }
+  const workerStore = createArtifactStore(
+    { files: there.disk, clock: there.clock, log, freeBytes: async () => space.freeBytes },
+    { directory: DIRECTORY },
+  )
+  await workerStore.start(never)
   const repository = createArtifactRepository(
     { store, signer: simulatedSigner(COORDINATOR), clock: here.clock, log },
     { cluster },
@@ -76,7 +84,7 @@ async function stage(t: TestContext) {
       if (repository.findLayers([layer.diffId]).length === 0) await upload(bytes, layer.diffId)
     return uploadBundle(layers.map(({ layer }) => layer))
   }
-  return { here, there, store, repository, installer, fetched, upload, uploadBundle, deploy }
+  return { here, there, store, repository, installer, fetched, upload, uploadBundle, deploy, space }
 }
 
 async function imagesIn(t: TestContext, tar: AsyncIterable<unknown>) {
@@ -146,6 +154,32 @@ test('fetches a layer again after it was corrupted on disk', async (t) => {
   await assert.rejects(readAll(image.archive('a:b', never)), /corrupted on disk/)
   assert.equal(installer.has(bundle), false)
   assert.ok((await readAll(image.archive('a:b', never))).includes(BASE.bytes))
+})
+
+test("asks for another deploy if the coordinator's copy of a layer is corrupted, and then fetches it", async (t) => {
+  const { here, installer, deploy, upload } = await stage(t)
+  const bundle = await deploy(BASE)
+  const file = await here.disk.open(`${DIRECTORY}/${BASE.layer.digest}.${BASE.layer.diffId}.layer`, 'rw')
+  await file.write(1_000, new Uint8Array(16))
+  await file.close()
+  const error = await installer.ensure(bundle, never).catch((failure: unknown) => failure)
+  assert.ok(isImageFailure(error))
+  assert.match(String(error), /corrupted or missing on every node. Run p2p deploy again/)
+  await upload(BASE.bytes, BASE.layer.diffId)
+  await installer.ensure(bundle, never)
+  assert.ok(installer.has(bundle))
+})
+
+test('does not start to fetch a layer that would fill the disk', async (t) => {
+  const { installer, fetched, deploy, space } = await stage(t)
+  const bundle = await deploy(BASE)
+  space.freeBytes = BASE.layer.sizeBytes - 1
+  const error = await installer.ensure(bundle, never).catch((failure: unknown) => failure)
+  assert.ok(isImageFailure(error))
+  assert.match(String(error), /too full for an image layer.*Free up space/)
+  assert.deepEqual(fetched, [bundle])
+  space.freeBytes++
+  await installer.ensure(bundle, never)
 })
 
 test('reads exported layers that are plain, gzipped, zstd-compressed, linked or missing', async (t) => {

@@ -94,6 +94,7 @@ test("requires the image's engine, and reports a volume that a new image no long
   const withVolume = async (path: string) => factsOf(await packed(t, DOCKERFILE, { Volumes: { [path]: {} } }), stored)
   const [before, next] = [await withVolume('/db/data'), await withVolume('/db')]
   assert.match(unusedVolumes(before, next).join(), /volume db-data, which is now mounted at \/db\/data/)
+  assert.equal(before.manifest.startTimeoutMs, 120_000)
   assert.deepEqual(unusedVolumes(before, before), [])
   const placement = withEngineLabel({ labels: { disk: 'ssd' } }, undefined, before)
   assert.deepEqual(placement.labels, { disk: 'ssd', engine: 'linux/amd64' })

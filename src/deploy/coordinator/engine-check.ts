@@ -1,0 +1,25 @@
+import type { NodeId, NodeIdentity } from '../../base/identity.ts'
+import type { Random } from '../../base/random.ts'
+import type { Clock } from '../../base/time.ts'
+import type { Caller } from '../../service/index.ts'
+import { contextOfNode } from '../node-call.ts'
+
+/** Longer than the time that a node waits for its engine. */
+const CHECK_MS_MAX = 15_000
+
+/** Returns a sentence, with the node's name and the fix, for each of the nodes whose container engine does not respond. */
+export type EngineCheck = (nodeIds: readonly NodeId[]) => Promise<string[]>
+
+/** A node that is unreachable or runs an earlier release is not reported, because the rollout deals with it. */
+export function engineCheck(
+  needs: { clock: Clock; random: Random; calls: Caller },
+  identity: NodeIdentity,
+): EngineCheck {
+  const check = async (nodeId: NodeId): Promise<string[]> => {
+    const context = contextOfNode(needs, identity, 'orchestrator', CHECK_MS_MAX, new AbortController().signal)
+    const response = await needs.calls.call('deploy_agent/check_engine', {}, context, nodeId).catch(() => undefined)
+    const problem = (response as { problem: string | null } | undefined)?.problem
+    return problem ? [`${nodeId}: ${problem}`] : []
+  }
+  return async (nodeIds) => (await Promise.all(nodeIds.map(check))).flat()
+}

@@ -1,0 +1,73 @@
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import type { DeployRequest } from '../../../../src/deploy/contract/deployment.ts'
+import { imageFailure } from '../../../../src/deploy/index.ts'
+import { parseManifest } from '../../../../src/service/index.ts'
+import { Cluster } from './cluster.ts'
+
+const ADA = 'person:ada'
+
+async function start(t: TestContext) {
+  const cluster = new Cluster()
+  t.after(() => cluster.stop())
+  await cluster.startCoordinator()
+  for (const nodeId of ['w1', 'w2']) await cluster.startWorker(nodeId)
+  let patch = 0
+  const request = (container: object, fields: object = {}): DeployRequest => {
+    const manifest = parseManifest({ kind: 'container', container, ...fields })
+    return { service: 'db', artifact: cluster.upload('db', `1.0.${patch++}`, { manifest }) }
+  }
+  const deploy = async (wanted: DeployRequest): Promise<string> => {
+    await cluster.orchestrator.deploy({ placement: { labels: { node: 'w1' } }, ...wanted }, ADA)
+    return cluster.ended('db')
+  }
+  return { cluster, orchestrator: cluster.orchestrator, request, deploy }
+}
+
+test('refuses a deploy or move to a node whose engine is stopped, before anything changes', async (t) => {
+  const { cluster, orchestrator, request, deploy } = await start(t)
+  cluster.engineProblems.set('w2', 'Start Docker')
+  assert.equal(await deploy(request({})), 'succeeded')
+  await assert.rejects(orchestrator.move('db', { to: 'w2' }, ADA), /Cannot move service db to w2: Start Docker/)
+  cluster.engineProblems.set('w1', 'Start Podman')
+  const next = request({})
+  await assert.rejects(deploy(next), /was not deployed: w1: Start Podman/)
+  await assert.rejects(deploy({ service: 'db', env: { A: '1' } }), /w1: Start Podman/)
+  assert.equal(orchestrator.get('db').deployment.generation, 1)
+  const forced = await orchestrator.plan({ ...next, force: true })
+  assert.deepEqual([forced.refusals, forced.warnings.at(-1)], [[], 'w1: Start Podman'])
+  cluster.engineProblems.clear()
+  assert.equal(await deploy(next), 'succeeded')
+})
+
+test('refuses a rollback that would leave a volume unused, unless it is forced', async (t) => {
+  const { cluster, orchestrator, request, deploy } = await start(t)
+  await deploy(request({ volumes: { '/old': 'old' } }))
+  const next = request({ volumes: { '/new': 'new' } })
+  await assert.rejects(deploy(next), /would not use the data of volume old/)
+  await deploy({ ...next, force: true })
+  await assert.rejects(orchestrator.rollback('db', ADA), /would not use the data of volume new.*rollback --force/)
+  await orchestrator.rollback('db', ADA, undefined, true)
+  assert.equal(await cluster.ended('db'), 'succeeded')
+  assert.deepEqual(cluster.running('db'), { w1: '1 × 1.0.0' })
+})
+
+test("takes a new container's deadline from its start timeout, and keeps a chosen deadline", async (t) => {
+  const { orchestrator, request, deploy } = await start(t)
+  const slow = { startTimeoutMs: 120_000 }
+  await deploy(request({}, slow))
+  assert.equal(orchestrator.get('db').deployment.deadlineMs, 120_000)
+  await deploy({ ...request({}, slow), deadlineMs: 10_000 })
+  await deploy(request({}, slow))
+  assert.equal(orchestrator.get('db').deployment.deadlineMs, 10_000)
+})
+
+test('rolls back at once if an image cannot be stored or loaded', async (t) => {
+  const { cluster, orchestrator, request, deploy } = await start(t)
+  await deploy(request({}))
+  const { artifacts } = cluster.workers.get('w1') ?? assert.fail()
+  artifacts.failure = imageFailure(new Error('The disk is full'))
+  assert.equal(await deploy(request({})), 'rolled-back')
+  assert.match(orchestrator.get('db').rollout?.reason ?? '', /w1: The disk is full/)
+  assert.deepEqual(cluster.running('db'), { w1: '1 × 1.0.0' })
+})

@@ -1,15 +1,14 @@
-import { type ClientHttp2Session, type ClientHttp2Stream, connect } from 'node:http2'
+import type { ClientHttp2Session, ClientHttp2Stream } from 'node:http2'
 import { createInterface } from 'node:readline'
 import type { Duplex } from 'node:stream'
 import type { TLSSocket } from 'node:tls'
 import { messageOf, TransportError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { Clock } from '../../base/time.ts'
-import { connectToPeer, keepReading, raceAddresses, SessionProbe, TimedPings } from '../../transport/index.ts'
+import { connectToPeer, raceAddresses, SessionProbe, TimedPings } from '../../transport/index.ts'
 import type { GatewaySettings, ServiceNode } from '../contract/gateway-settings.ts'
 import {
   CLIENT_TAG_HEADER,
-  CONNECTION_WINDOW_BYTES,
   DRAINING_PATH,
   FORWARD_PROTOCOL,
   INSTANCE_HEADER,
@@ -19,11 +18,10 @@ import {
   PORT_HEADER,
   SERVICE_HEADER,
   TUNNEL_PATH,
-  TUNNELS_MAX,
 } from '../tunnel/tunnel-protocol.ts'
-import { PINGS_MAX, watchLinkRate } from '../tunnel/slow-link-window.ts'
+import { watchLinkRate } from '../tunnel/slow-link-window.ts'
 import { parseTarget } from '../tunnel/tunnel-target.ts'
-import { upgradeToTunnels } from '../tunnel/upgrade-to-tunnels.ts'
+import { connectTunnels, upgradeToTunnels } from '../tunnel/upgrade-to-tunnels.ts'
 import type { Affinity } from './affinity.ts'
 import { LivenessCheck } from './liveness-check.ts'
 import { TunnelWindows, WIDE_WINDOW_BYTES } from './tunnel-windows.ts'
@@ -42,8 +40,6 @@ const CHECK_MS = 1_000
  * another node.
  */
 const KEEPALIVE = { idleChecks: 1, answerChecks: 3 }
-/** Memory limit in megabytes for all tunnels of a connection. */
-const SESSION_MEMORY_MB = 256
 
 /** Asks a node to dial this gateway. */
 export type DialBack = (nodeId: NodeId, addresses: readonly string[], signal: AbortSignal) => Promise<Duplex>
@@ -209,7 +205,10 @@ export class TunnelConnection {
         this.#clock,
         [...ways.values()],
         NEXT_WAY_DELAY_MS,
-        async (way, signal) => ({ session: speakHttp2(await way(signal)), isForwarded: way === forward }),
+        async (way, signal) => ({
+          session: connectTunnels(await way(signal), WIDE_WINDOW_BYTES),
+          isForwarded: way === forward,
+        }),
         (late) => late.session.close(),
         NEVER,
       )
@@ -279,20 +278,6 @@ async function connectTo(
   const trust = { credentials: { current: () => identity }, revocations: { isRevoked: () => false } }
   const expected = { cluster, nodeId, self: undefined }
   return (await connectToPeer(address, expected, trust, signal, ['http/1.1'], stream)).socket
-}
-
-function speakHttp2(socket: Duplex): ClientHttp2Session {
-  const session = connect('https://node', {
-    createConnection: () => keepReading(socket),
-    maxOutstandingPings: PINGS_MAX,
-    maxSessionMemory: SESSION_MEMORY_MB,
-    peerMaxConcurrentStreams: TUNNELS_MAX,
-    settings: { initialWindowSize: WIDE_WINDOW_BYTES, enablePush: false },
-  })
-  session.once('connect', () => session.setLocalWindowSize(CONNECTION_WINDOW_BYTES))
-  // The error is also emitted on each stream.
-  session.on('error', () => {})
-  return session
 }
 
 function noTunnel({ nodeId }: ServiceNode, reason: unknown): TransportError {

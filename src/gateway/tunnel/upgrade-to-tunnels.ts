@@ -1,8 +1,15 @@
 import { request } from 'node:http'
-import { type Http2Session, performServerHandshake, type ServerHttp2Session } from 'node:http2'
+import {
+  type ClientHttp2Session,
+  connect,
+  type Http2Session,
+  performServerHandshake,
+  type ServerHttp2Session,
+} from 'node:http2'
 import type { Duplex } from 'node:stream'
 import type { TLSSocket } from 'node:tls'
 import type { Clock } from '../../base/time.ts'
+import { keepReading } from '../../transport/index.ts'
 import { PINGS_MAX, watchLinkRate } from './slow-link-window.ts'
 import {
   CONNECTION_WINDOW_BYTES,
@@ -13,7 +20,7 @@ import {
 } from './tunnel-protocol.ts'
 
 /** Memory limit in megabytes for all tunnels of a connection. */
-export const SESSION_MEMORY_MB = 256
+const SESSION_MEMORY_MB = 256
 /**
  * Limit on HTTP/2 stream resets. Every cancelled download resets its tunnel, so a low limit would cause the connection to be closed in normal
  * use.
@@ -55,6 +62,21 @@ export function acceptTunnels(socket: Duplex, take: () => void, protocol = TUNNE
   socket.write(`HTTP/1.1 101 Switching Protocols\r\nupgrade: ${protocol}\r\nconnection: Upgrade\r\n\r\n`, () => {
     if (!socket.destroyed) take()
   })
+}
+
+/** Starts the HTTP/2 session of the side that opens tunnels. @param initialWindowSize the receive window of each tunnel, in bytes */
+export function connectTunnels(socket: Duplex, initialWindowSize: number): ClientHttp2Session {
+  const session = connect('https://node', {
+    createConnection: () => keepReading(socket),
+    maxOutstandingPings: PINGS_MAX,
+    maxSessionMemory: SESSION_MEMORY_MB,
+    peerMaxConcurrentStreams: TUNNELS_MAX,
+    settings: { initialWindowSize, enablePush: false },
+  })
+  session.once('connect', () => session.destroyed || session.setLocalWindowSize(CONNECTION_WINDOW_BYTES))
+  // The error is also emitted on each stream.
+  session.on('error', () => {})
+  return session
 }
 
 /** Starts the HTTP/2 session of the side that accepts tunnels. */

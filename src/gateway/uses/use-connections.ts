@@ -1,12 +1,11 @@
 import { once } from 'node:events'
-import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants } from 'node:http2'
+import { type ClientHttp2Session, type ClientHttp2Stream, constants } from 'node:http2'
 import type { TLSSocket } from 'node:tls'
 import type { RevocationList } from '../../base/credentials.ts'
 import type { NodeId } from '../../base/identity.ts'
 import { type Clock, withDeadline } from '../../base/time.ts'
-import { CONNECTION_WINDOW_BYTES, SERVICE_HEADER, TUNNEL_PATH, TUNNEL_WINDOW_BYTES } from '../tunnel/tunnel-protocol.ts'
-import { PINGS_MAX } from '../tunnel/slow-link-window.ts'
-import { adaptWindows, SESSION_MEMORY_MB, upgradeToTunnels } from '../tunnel/upgrade-to-tunnels.ts'
+import { SERVICE_HEADER, TUNNEL_PATH, TUNNEL_WINDOW_BYTES } from '../tunnel/tunnel-protocol.ts'
+import { adaptWindows, connectTunnels, upgradeToTunnels } from '../tunnel/upgrade-to-tunnels.ts'
 import { USE_STATUS, USES_PROTOCOL, watchSession } from './use-protocol.ts'
 
 /** Time limit for dialling a node, and separately for opening a tunnel to it. The next node is tried afterwards. */
@@ -97,17 +96,11 @@ export class UseConnections {
     const dialled: Promise<Connection> = this.#step(async (signal) => {
       const { socket, serial, notAfterMs } = await this.#needs.connect(nodeId, signal)
       const upgraded = await upgradeToTunnels(socket, { host: nodeId }, signal, USES_PROTOCOL)
-      const session = connect('https://node', {
-        createConnection: () => upgraded,
-        maxSessionMemory: SESSION_MEMORY_MB,
-        maxOutstandingPings: PINGS_MAX,
-        settings: { initialWindowSize: TUNNEL_WINDOW_BYTES, enablePush: false },
-      })
+      const session = connectTunnels(upgraded, TUNNEL_WINDOW_BYTES)
       const connection = { session, serial, notAfterMs, holders: 1 }
       this.#all.add(connection)
       watchSession(this.#needs.clock, session)
       adaptWindows(session, this.#needs.clock)
-      session.once('connect', () => session.destroyed || session.setLocalWindowSize(CONNECTION_WINDOW_BYTES))
       session.once('close', () => {
         this.#all.delete(connection)
         if (this.#current.get(nodeId) === dialled) this.#current.delete(nodeId)

@@ -1,4 +1,3 @@
-import '../e2e/support/own-network.ts'
 import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -12,7 +11,7 @@ const SERVICE = `
 import { defineService, method, z } from 'p2p-core/service'
 export default defineService({
   name: 'typed',
-  cleanup: ({ log }) => log.info('typed cleaned up'),
+  cleanup: ({ logger }) => logger.info('typed cleaned up'),
   methods: {
     platform: method({ description: 'Returns the platform', public: true, params: z.strictObject({}), result: z.string(), handler: (): string => process.platform }),
   },

@@ -86,8 +86,8 @@ export function arm64Prefix(): [string, ...string[]] {
     const libraries = ['libc6', 'libgcc-s1', 'libstdc++6', 'libatomic1'].map((name) => `${name}-arm64-cross`)
     run(into, 'apt-get', 'download', '-qq', 'qemu-user-static', ...libraries)
     for (const file of readdirSync(into)) run(into, 'dpkg-deb', '--extract', file, '.')
-    const qemu = `'${into}/usr/bin/qemu-aarch64-static' -cpu cortex-a72 -L '${into}/usr/aarch64-linux-gnu'`
-    writeFileSync(join(into, 'emulate'), `#!/bin/sh\nexec ${qemu} "$@"\n`, { mode: 0o755 })
+    const qemu = '"$here/usr/bin/qemu-aarch64-static" -cpu cortex-a72 -L "$here/usr/aarch64-linux-gnu"'
+    writeFileSync(join(into, 'emulate'), `#!/bin/sh\nhere=$(dirname "$0")\nexec ${qemu} "$@"\n`, { mode: 0o755 })
   })
   const rule = `:qemu-arm64:M::${ELF_MAGIC}:${ELF_MASK}:${directory}/emulate:`
   const table = '/proc/sys/fs/binfmt_misc'

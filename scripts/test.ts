@@ -2,6 +2,7 @@
  * npm test: installs the external programs that the tests need, reports any tests that must be skipped, then runs the static checks and all
  * tests. With CI=true, skipping is an error. Pass test files as arguments to run only those.
  * npm run test:platforms (--platforms): repeats the tests that depend on their environment: in a sandbox, and on other Node.js versions and builds.
+ * It also runs a Windows worker under Wine and an arm64 worker under QEMU.
  */
 import { spawnSync } from 'node:child_process'
 import { existsSync, globSync } from 'node:fs'
@@ -46,6 +47,9 @@ const ON_LINKED_NODE = ['test/e2e/{install-machine,service-process,service-exec}
 
 /** Tests that run programs as other users with their own files and permissions, which works differently under bubblewrap. */
 const IN_SANDBOX = ['test/e2e/{programs,service-exec,service-process}.test.ts']
+
+/** Workers for other platforms, in a cluster with a native coordinator. They install their emulators themselves. */
+const UNDER_EMULATION = ['test/platforms/windows.ts', 'test/platforms/arm64.ts']
 
 function run(label: string, args: string[], env: NodeJS.ProcessEnv = process.env, node = process.execPath): void {
   console.error(`\n== ${label}`)
@@ -92,5 +96,10 @@ const repeats = [
 for (const [label, needed, patterns, environment, node] of isPlatforms ? repeats : []) {
   if (!existsSync(needed)) continue
   run(label, [...flags, ...globSync(patterns, { cwd: root }).sort()], environment, node)
+}
+if (isPlatforms) {
+  const canEmulate = process.platform === 'linux' && process.arch === 'x64' && process.getuid?.() === 0
+  if (canEmulate) run('tests under Wine and QEMU', [...flags, ...UNDER_EMULATION], env)
+  else console.error('SKIPPED: Windows and arm64 workers (emulating them needs root on Debian for x64)')
 }
 reportSkipped()

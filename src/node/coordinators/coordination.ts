@@ -27,6 +27,7 @@ import type { Action, Actions, Ask } from './actions.ts'
 import { addCoordinators } from './add.ts'
 import type { Addition } from './add-checks.ts'
 import { replicateBundle } from './bundle-mirror.ts'
+import { DiskCheck } from './disk-check.ts'
 import { type Group, requireLeadership, waitUntil } from './group.ts'
 import { Leadership } from './leadership.ts'
 import { MemberActions } from './member-actions.ts'
@@ -67,6 +68,7 @@ export class Coordination {
   #joined: { group: Group; actions: MemberActions } | undefined
   #isCertified = (): boolean => true
   #isClockWrong = false
+  #isDiskUnfit = false
   #leadership: Leadership | undefined
   #problems: AttentionItem[] = []
   #rounds: Promise<void> | undefined
@@ -81,7 +83,7 @@ export class Coordination {
       {
         ...this.#needs,
         storage,
-        isFit: () => this.#isCertified() && !this.#isClockWrong,
+        isFit: () => this.#isCertified() && !this.#isClockWrong && !this.#isDiskUnfit,
         lead: (term, keyspace) => this.#lead(term, keyspace),
       },
       options,
@@ -114,6 +116,7 @@ export class Coordination {
       config: this.#options.config,
       node,
       seat: this.#seat,
+      disk: new DiskCheck(this.#needs, this.#options.config.stateDirectory),
       ask: this.#ask,
       signal: this.#stopped.signal,
       get leadership() {
@@ -261,6 +264,7 @@ export class Coordination {
     const { signal, log, node } = group
     while (!signal.aborted) {
       const leader = leaderOf(node.gossip)?.record.nodeId
+      if (this.#seat.stored) void group.disk.run()
       try {
         if (this.#control.serving) await this.#leaderRound(group, actions)
         else if (leader !== undefined && leader !== node.identity.nodeId) await actions.sync(leader)
@@ -268,11 +272,30 @@ export class Coordination {
         log.debug('Failed to synchronise with the other coordinators', { reason: messageOf(error) })
       }
       const isStandby = !this.#control.term && canLead(entryOf(this.#seat.stored?.roster ?? [], node.identity.nodeId))
-      if (isStandby) this.#checkClock(await survey(group))
+      if (isStandby) this.#checkFitness(await survey(group))
       await this.#seat.updateCandidacy()
       if (this.#seat.election) await preloadControlPlane()
       await delay(clock, ROUND_MS, signal).catch(() => {})
     }
+  }
+
+  #checkFitness(members: readonly SurveyedMember[]): void {
+    this.#checkClock(members)
+    this.#checkDisk(members)
+  }
+
+  /** Keeps a node from leading while its disk accepts no writes, provided that another coordinator is in better shape. */
+  #checkDisk(members: readonly SurveyedMember[]): void {
+    const { problem } = this.#active.group.disk
+    const isSuccessor = (member: SurveyedMember): boolean =>
+      canLead(member) && member.isHealthy && !member.problems.some(({ kind }) => kind === 'disk')
+    const others = members.filter(({ nodeId }) => nodeId !== this.#options.config.nodeId)
+    const isUnfit = problem !== undefined && others.some(isSuccessor)
+    if (isUnfit === this.#isDiskUnfit) return
+    this.#isDiskUnfit = isUnfit
+    if (!isUnfit) return this.#needs.log.info('Standing for leader again')
+    this.#needs.log.warning('Disk accepts no writes; not standing for leader', { reason: problem })
+    void this.#leadership?.term.resign('its disk accepts no writes')
   }
 
   /**
@@ -311,7 +334,7 @@ export class Coordination {
     actions.mirror.want(await plane.deployments.bundles())
     const members = await survey(group)
     if (plane !== this.#control.serving) return
-    this.#checkClock(members)
+    this.#checkFitness(members)
     const since = new Map(this.#problems.map((item) => [item.id, item.since]))
     this.#problems = members.flatMap(({ nodeId, problems, isHealthy }) =>
       problems.map(({ kind, text }) => {

@@ -8,6 +8,7 @@ import type { BuiltNode } from '../build-services.ts'
 import type { ControlPlane } from '../control/control-plane.ts'
 import type { Authority } from '../trust/authority.ts'
 import type { Ask } from './actions.ts'
+import type { DiskCheck } from './disk-check.ts'
 import type { Leadership } from './leadership.ts'
 import type { Seat } from './seat.ts'
 
@@ -18,6 +19,7 @@ export interface Group extends EtcdNeeds {
   config: NodeConfig
   node: BuiltNode
   seat: Seat
+  disk: DiskCheck
   ask: Ask
   /** Set while this node is the elected leader. */
   readonly leadership: Leadership | undefined

@@ -30,13 +30,14 @@ interface Timed {
 }
 
 /** Reports on this node. Never rejects. */
-export async function ownStatus({ seat, node, config, clock, leadership }: Group): Promise<MemberStatus> {
+export async function ownStatus({ seat, disk, node, config, clock, leadership }: Group): Promise<MemberStatus> {
   const health = seat.client && (await inspectEtcd(seat.client))
   const entry = seat.stored && entryOf(seat.stored.roster, config.nodeId)
   const problems: Problem[] = []
   const readd = readdAdvice(config.nodeId)
   const etcd = seat.problem ?? health?.problems[0]
   if (etcd !== undefined) problems.push({ kind: 'etcd', text: etcd })
+  if (disk.problem !== undefined) problems.push({ kind: 'disk', text: disk.problem })
   if (!seat.stored || (entry?.state === 'active' && !entry.isVoter && node.identity.role !== 'coordinator')) {
     problems.push({ kind: 'seat', text: `It runs as a plain worker, for example after a reinstall. ${readd}` })
   }

@@ -228,7 +228,11 @@ function pairs(flag: string, texts: readonly string[]): Record<string, string> {
 /** Parses permissions such as `net,childProcess,read=/srv/data`, from one or more flags. */
 export function grantedOf(texts: readonly string[]): NonNullable<DeployRequest['granted']> {
   const granted: NonNullable<DeployRequest['granted']> = { net: false, child_process: false, read: [], write: [] }
-  for (const word of texts.flatMap((text) => text.split(',')).map((text) => text.trim())) {
+  const words = texts.flatMap((text) => text.split(',')).map((text) => text.trim())
+  if (words.includes('none') && words.some((word) => word !== 'none')) {
+    throw usage('--grant none cannot be combined with other permissions')
+  }
+  for (const word of words) {
     const [, kind, path] = /^(read|write)=(\/.*|[A-Za-z]:[\\/].*)$/.exec(word) ?? []
     if (word === 'net') granted.net = true
     else if (word === 'childProcess') granted.child_process = true

@@ -141,6 +141,7 @@ test('rejects contradictory options in either order', async (t) => {
     ['hosts set a.example', '--sticky', '--no-sticky', '--sticky and --no-sticky cannot'],
     ['hosts set a.example', '--password-fd 3', '--no-password', '--no-password and --password-fd cannot'],
     ['deploy shop', '--release=migrate', '--no-release', '--release and --no-release cannot'],
+    ['deploy shop', '--grant none', '--grant net', '--grant none cannot be combined'],
   ]
   for (const [command, one, other, message] of cases) {
     for (const line of [`${command} ${one} ${other}`, `${command} ${other} ${one}`]) {

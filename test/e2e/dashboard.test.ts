@@ -478,6 +478,9 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
 
   await t.test('edits variables and sets a secret', async (t) => {
     const { page } = await enter(t, browser, stub, '/services/shop?tab=settings')
+    const current = page.getByRole('navigation', { name: 'Service tabs' }).locator('[aria-current]')
+    await current.first().waitFor()
+    assert.deepEqual(await current.allTextContents(), ['Configuration'])
     const dialog = page.getByRole('dialog')
     const submit = async (button: string, fields: Record<string, string>, confirm = 'Save and redeploy') => {
       await page.getByRole('button', { name: button }).click()

@@ -1,6 +1,6 @@
 /*
  * Compares the vault's commits per second with node:sqlite at the same durability (every acknowledged commit is on stable storage). Both use
- * the same disk and take turns in the same run.
+ * the same disk and take turns in the same run. A bare append without encryption shows the most that an append-only file can reach.
  *
  *   node --conditions=source bench/vault.ts [--rounds 5] [--seconds 1] [--directory DIR]
  */
@@ -12,6 +12,7 @@ import { parseArgs } from 'node:util'
 import { silentLogger } from '../src/base/log.ts'
 import { systemClock, systemFiles, systemRandom } from '../src/platform/index.ts'
 import { createVault } from '../src/storage/index.ts'
+import { spread } from './support/spread.ts'
 
 export interface VaultBenchOptions {
   rounds: number
@@ -44,15 +45,24 @@ export async function benchVault({ rounds, seconds, directory }: VaultBenchOptio
   const commit = async (i: number): Promise<void> => {
     await vault.store.transact({ operations: [{ type: 'put', key: `bench/${i % KEYS}`, value: valueOf(i) }] })
   }
+  const bare = await systemFiles.open(join(folder, 'bare'), 'journal')
+  let bareBytes = 0
+  const append = async (i: number): Promise<void> => {
+    await bare.write(bareBytes, valueOf(i))
+    await bare.sync()
+    bareBytes += VALUE_BYTES
+  }
   const rows: VaultBenchRow[] = [
     { name: 'vault, 1 writer', commitsPerSecond: [] },
     { name: 'vault, 64 writers', commitsPerSecond: [] },
     { name: 'node:sqlite WAL synchronous=FULL, 1 writer', commitsPerSecond: [] },
+    { name: 'bare append, 1 writer', commitsPerSecond: [] },
   ]
   const measures = [
     () => rateOf(1, seconds, commit),
     () => rateOf(64, seconds, commit),
     () => sqliteRate(database, seconds),
+    () => rateOf(1, seconds, append),
   ]
   try {
     for (let round = 0; round < rounds; round++) {
@@ -60,6 +70,7 @@ export async function benchVault({ rounds, seconds, directory }: VaultBenchOptio
     }
   } finally {
     database.close()
+    await bare.close()
     await vault.stop()
     await rm(folder, { recursive: true })
   }
@@ -122,4 +133,9 @@ if (import.meta.main) {
   const { rounds, seconds, directory } = values
   const rows = await benchVault({ rounds: Number(rounds), seconds: Number(seconds), directory })
   for (const row of rows) console.log(formatRow(row))
+  const [vault, , sqlite, bare] = rows as [VaultBenchRow, VaultBenchRow, VaultBenchRow, VaultBenchRow]
+  for (const { name, commitsPerSecond } of [vault, bare]) {
+    const ratios = commitsPerSecond.map((rate, round) => rate / (sqlite.commitsPerSecond[round] as number))
+    console.log(`${name} / SQLite, per round: ${spread(ratios, 2)}`)
+  }
 }

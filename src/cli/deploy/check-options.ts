@@ -2,6 +2,7 @@ import { CliError } from '../../base/errors.ts'
 import { ENGINE_LABEL } from '../../base/member.ts'
 import type { PackedBundle } from '../../deploy/index.ts'
 import { plain } from '../output/style.ts'
+import { findDeployment } from '../session/all-services.ts'
 import type { Session } from '../session/connect.ts'
 import type { DeployFlags } from './deploy-flags.ts'
 
@@ -87,8 +88,7 @@ function flagSecrets({ secret = [] }: DeployFlags): string[] {
 }
 
 export async function currentDeployment(session: Session, service: string) {
-  const { deployments } = await session.call('GET /api/deployments')
-  return deployments.find(({ deployment }) => deployment.service === service)?.deployment
+  return (await findDeployment(session, service))?.deployment
 }
 
 function usage(message: string): CliError {

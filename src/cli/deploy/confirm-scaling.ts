@@ -1,6 +1,7 @@
 import { confirm } from '../confirm.ts'
 import type { CliContext } from '../context.ts'
 import { plain } from '../output/style.ts'
+import { findDeployment } from '../session/all-services.ts'
 import type { Session } from '../session/connect.ts'
 
 /**
@@ -13,8 +14,7 @@ export async function confirmScaling(
   session: Session,
   { service, count, flag }: { service: string; count: number | 'every'; flag: string },
 ): Promise<void> {
-  const { deployments } = await session.call('GET /api/deployments')
-  const found = deployments.find(({ deployment }) => deployment.service === service)
+  const found = await findDeployment(session, service)
   if (!found?.data || count === 0 || count === found.deployment.count) return
   const places = found.data.node_ids.map(plain).join(', ')
   const question = `${plain(service)} has data on ${places}. Instances on other nodes start without that data, and removed instances leave their data behind. Continue?`

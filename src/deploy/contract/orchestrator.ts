@@ -16,7 +16,8 @@ export type DrainState = 'draining' | 'drained'
  * the call returns.
  */
 export interface Orchestrator {
-  list(): DeploymentStatus[]
+  /** Returns the status of every service, or only of the named services that are deployed. */
+  list(services?: readonly string[]): DeploymentStatus[]
   /** Returns a service's status. This method and the methods below throw P2P_DEPLOY_UNKNOWN_SERVICE if the service is not deployed. */
   get(service: string): DeploymentStatus
   /** Returns the environment variables that a deployment sets. Show the values only to operators. */
@@ -69,6 +70,6 @@ export interface Orchestrator {
   history(service: string): Promise<HistoryEntry[]>
   /** Yields the status after each change until the rollout finishes. */
   follow(service: string, signal: AbortSignal): AsyncIterable<RolloutStatus>
-  /** Calls the listener whenever the result of `list` or `drains` changes. */
-  onChange(listener: () => void): () => void
+  /** Calls the listener whenever the result of `list` or `drains` changes, with the services whose desired state or rollout changed, if known. */
+  onChange(listener: (changed?: readonly string[]) => void): () => void
 }

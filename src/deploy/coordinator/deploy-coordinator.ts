@@ -22,7 +22,7 @@ import { ManagedSecrets } from './managed-secrets.ts'
 import type { OrchestratorArtifacts } from './orchestrator-artifacts.ts'
 import { createOrchestratorService } from './orchestrator-service.ts'
 import { Reconciler } from './reconciler.ts'
-import { retainedVersions } from './retained-versions.ts'
+import { RetainedBundles } from './retained-versions.ts'
 import { secretsForNode } from './secrets-for-node.ts'
 import { ServiceMover } from './service-mover.ts'
 import { StoredOrchestrator } from './stored-orchestrator.ts'
@@ -92,6 +92,7 @@ export function createDeployCoordinator(
     { clock, random, log, membership, calls, signer, verifier, state, recovery },
     identity,
   )
+  const retained = new RetainedBundles(state, versionsKept)
   const orchestrator = new StoredOrchestrator({
     clock,
     log,
@@ -101,14 +102,13 @@ export function createDeployCoordinator(
     secrets: secretStore,
     artifacts,
     callers,
+    retained,
     mover: new ServiceMover({ clock, random, log, calls, state, reconciler }, identity),
     checkEngines: engineCheck({ clock, random, calls }, identity),
     isReserved,
     versionsKept,
   })
   let removal: Timer | undefined
-  /** Standbys ask every few seconds, and reading every history takes a request to the store for each service. */
-  let retained: { generations: string; bundles: ReadonlySet<ArtifactDigest> } | undefined
   return {
     name: 'orchestrator',
     orchestrator,
@@ -142,18 +142,7 @@ export function createDeployCoordinator(
     ],
     holdersOf: (digest) => reconciler.holdersOf(digest),
     servicesOnlyHere: () => reconciler.servicesOnlyOn(identity.nodeId),
-    async retainedBundles() {
-      const plans = state.plans()
-      const generations = plans.map((plan) => [plan.service, ...plan.deployments.map((one) => one.generation)]).join()
-      if (retained?.generations === generations) return retained.bundles
-      const bundles = new Set<ArtifactDigest>()
-      for (const plan of plans) {
-        for (const digest of retainedVersions(plan, await state.history(plan.service), versionsKept).kept)
-          bundles.add(digest)
-      }
-      retained = { generations, bundles }
-      return bundles
-    },
+    retainedBundles: async () => (await retained.all()).kept,
     async start() {
       reconciler.start()
       // Wait for the nodes' reports, which reveal whether this coordinator's state is stale. With stale state, the coordinator might remove

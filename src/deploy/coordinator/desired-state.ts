@@ -39,6 +39,7 @@ const LEASES = 'deploy/leases/'
 export class DesiredState {
   readonly #store: ControlStore
   readonly #plans = new Map<string, ServicePlan>()
+  #sorted: readonly ServicePlan[] | undefined
   readonly #removed = new Map<string, number>()
   readonly #left = new Map<string, readonly NodeId[]>()
   readonly #drained = new Set<NodeId>()
@@ -57,9 +58,9 @@ export class DesiredState {
       const ports = deployment.ports ?? portsOf(deployment.artifact)
       return ports.length === 0 ? deployment : { ...deployment, ports }
     }
-    await this.#read(SERVICES, (name, value) => {
+    await this.#read(SERVICES, (_, value) => {
       const plan = value as ServicePlan
-      this.#plans.set(name, { ...plan, deployments: plan.deployments.map(withPorts) })
+      this.remember({ ...plan, deployments: plan.deployments.map(withPorts) })
     })
     await this.#read(REMOVED, (name, generation) => this.#removed.set(name, generation as number))
     await this.#read(LEFT, (name, nodeIds) => this.#left.set(name, nodeIds as NodeId[]))
@@ -69,8 +70,9 @@ export class DesiredState {
   }
 
   /** Lists the service plans, sorted by name. */
-  plans(): ServicePlan[] {
-    return [...this.#plans.values()].sort((a, b) => (a.service < b.service ? -1 : 1))
+  plans(): readonly ServicePlan[] {
+    this.#sorted ??= [...this.#plans.values()].sort((a, b) => (a.service < b.service ? -1 : 1))
+    return this.#sorted
   }
 
   plan(service: string): ServicePlan | undefined {
@@ -99,12 +101,14 @@ export class DesiredState {
         ? [{ type: 'delete' as const, key: historyKey(service, to - HISTORY_MAX) }]
         : []),
     ])
-    this.#plans.set(service, plan)
+    this.remember(plan)
   }
 
   /** Updates measured durations in memory only. They are measured again after a restart. */
   remember(plan: ServicePlan): void {
+    if (this.#plans.get(plan.service) === plan) return
     this.#plans.set(plan.service, plan)
+    this.#sorted = undefined
   }
 
   async removePlan(service: string): Promise<void> {
@@ -118,6 +122,7 @@ export class DesiredState {
       ...history.map(({ key }): Operation => ({ type: 'delete', key })),
     ])
     this.#plans.delete(service)
+    this.#sorted = undefined
     this.#removed.set(service, generation)
     this.#left.set(service, left)
   }

@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto'
+import { isDeepStrictEqual } from 'node:util'
 import type { NodeId } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
@@ -31,10 +32,20 @@ export interface PlanSenderNeeds {
 /** A node's plan without its revision. */
 export type PlanContent = Omit<NodePlan, 'revision'>
 
+interface MeasuredPlan {
+  content: PlanContent
+  /** Length of the plan's text with the longest possible revision. */
+  length: number
+  digest: string
+}
+
+const REVISION_LENGTH_MAX = `,"revision":${Number.MAX_SAFE_INTEGER}`.length
+
 /** Signs and sends each node's latest plan. The revision is made durable before the plan is sent. */
 export class PlanSender {
   readonly #needs: PlanSenderNeeds
   readonly #newest = new Map<NodeId, NodePlan>()
+  readonly #measured = new Map<NodeId, MeasuredPlan>()
   readonly #deliveries = new Map<NodeId, Delivery>()
   /** Why each node's latest plan cannot be sent. */
   readonly #overfull = new Map<NodeId, string>()
@@ -52,14 +63,12 @@ export class PlanSender {
   async set(content: PlanContent): Promise<void> {
     const { state } = this.#needs
     const { nodeId } = content
-    const text = JSON.stringify(content)
-    const length = JSON.stringify({ ...content, revision: Number.MAX_SAFE_INTEGER }).length
+    const { length, digest } = this.#measure(content)
     if (length > PLAN_BYTES_MAX) {
       this.#refuse(nodeId, length)
       return
     }
     this.#overfull.delete(nodeId)
-    const digest = createHash('sha256').update(text).digest('hex')
     const given = state.sent(nodeId)
     if (!given && content.assignments.length === 0 && !content.isDraining && !content.leases) return
     const isNew = given?.digest !== digest
@@ -71,6 +80,20 @@ export class PlanSender {
     if (isNew) await this.#save(nodeId, revision, digest)
     this.#newest.set(nodeId, { ...content, revision })
     if (isNew || this.#passedOver.has(nodeId)) this.#delivery(nodeId).request()
+  }
+
+  /** Every pass sets every node's plan, but few plans change, so an unchanged plan is not serialised again. */
+  #measure(content: PlanContent): MeasuredPlan {
+    const known = this.#measured.get(content.nodeId)
+    if (known && isSameContent(known.content, content)) return known
+    const text = JSON.stringify(content)
+    const measured = {
+      content,
+      length: text.length + REVISION_LENGTH_MAX,
+      digest: createHash('sha256').update(text).digest('hex'),
+    }
+    this.#measured.set(content.nodeId, measured)
+    return measured
   }
 
   /**
@@ -155,4 +178,22 @@ export class PlanSender {
     this.#passedOver.delete(nodeId)
     await this.#needs.give(nodeId, signPlan(this.#needs.signer, plan), signal)
   }
+}
+
+function isSameContent(
+  { assignments, ...rest }: PlanContent,
+  { assignments: others, ...otherRest }: PlanContent,
+): boolean {
+  return (
+    assignments.length === others.length &&
+    assignments.every((one, i) => hasSameFields(one, others[i] as typeof one)) &&
+    isDeepStrictEqual(rest, otherRest)
+  )
+}
+
+/** A deep comparison that is fast if the fields are identical, as the deployments in unchanged assignments are. */
+function hasSameFields<T extends object>(a: T, b: T): boolean {
+  for (const key in a) if (a[key] !== b[key] && !isDeepStrictEqual(a[key], b[key])) return false
+  for (const key in b) if (!(key in a)) return false
+  return true
 }

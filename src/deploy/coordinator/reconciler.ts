@@ -73,7 +73,9 @@ export class Reconciler {
   readonly #sender: PlanSender
   readonly #reports = new Map<NodeId, StoredReport>()
   readonly #awaySinceMs = new Map<NodeId, number>()
-  readonly #listeners = new Listeners()
+  readonly #listeners = new Listeners<[changed: readonly string[]]>()
+  /** The plans as they were when the listeners were last called. */
+  readonly #announced = new WeakSet<ServicePlan>()
   /**
    * Services that are kept in a node's plan because a `p2p exec` command is using them. This set is not persisted, because a command is killed
    * when its connection to this coordinator closes.
@@ -121,11 +123,11 @@ export class Reconciler {
     await this.#sender.stop()
     await this.#turns.settled
     // There will be no further pass, so notify waiting listeners now.
-    this.#listeners.emit()
+    this.#announce()
   }
 
-  /** Calls the listener whenever user-visible state changes. @returns a function that unsubscribes */
-  onChange(listener: () => void): () => void {
+  /** Calls the listener whenever user-visible state changes, with the services whose plans changed. @returns a function that unsubscribes */
+  onChange(listener: (changed: readonly string[]) => void): () => void {
     return this.#listeners.add(listener)
   }
 
@@ -181,6 +183,7 @@ export class Reconciler {
   assignmentsOf(nodeId: NodeId, plans = this.#needs.state.plans()): Assignment[] {
     const planned = assignmentsOf(plans, nodeId)
     const lent = new Set([...this.#lent].filter((entry) => entry.nodeId === nodeId).map(({ service }) => service))
+    if (lent.size === 0) return planned
     for (const { service } of planned) lent.delete(service)
     return [...planned, ...plans.filter(({ service }) => lent.has(service)).map(idleAssignment)]
   }
@@ -331,7 +334,7 @@ export class Reconciler {
     if (this.#isHeld) {
       // Time spent waiting for a user to confirm the restored state does not count towards any deadline.
       this.#lastPassMs = undefined
-      this.#listeners.emit()
+      this.#announce()
       return
     }
     const { clock, state } = this.#needs
@@ -355,7 +358,13 @@ export class Reconciler {
     const reviewMs = state.leases().leases.length > 0 ? this.#startedMs + AWAY_GRACE_MS - nowMs : 0
     const dueMs = Math.min(nextMs ?? Number.POSITIVE_INFINITY, reviewMs > 0 ? reviewMs : Number.POSITIVE_INFINITY)
     if (Number.isFinite(dueMs)) this.#wakeAfter(dueMs)
-    this.#listeners.emit()
+    this.#announce()
+  }
+
+  #announce(): void {
+    const changed = this.#needs.state.plans().filter((plan) => !this.#announced.has(plan))
+    for (const plan of changed) this.#announced.add(plan)
+    this.#listeners.emit(changed.map(({ service }) => service))
   }
 
   #stepLeases(): Promise<void> {
@@ -390,8 +399,11 @@ export class Reconciler {
       return { ...node, ...listeningAt(addresses), ...(planFailure !== undefined && { planFailure }) }
     })
     const known = new Set(nodes.map(({ nodeId }) => nodeId))
-    const places = state.plans().flatMap(({ nodes: planned, data = [] }) => [...planned, ...data])
-    const holders = new Set(places.map(({ nodeId }) => nodeId))
+    const holders = new Set<NodeId>()
+    for (const { nodes: planned, data = [] } of state.plans()) {
+      for (const { nodeId } of planned) holders.add(nodeId)
+      for (const { nodeId } of data) holders.add(nodeId)
+    }
     const missing = [...holders].filter((nodeId) => !known.has(nodeId))
     const awayForMs = clock.nowMs() - this.#startedMs
     return [

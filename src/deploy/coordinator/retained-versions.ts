@@ -1,13 +1,46 @@
 import type { ArtifactDigest, Deployment, HistoryEntry } from '../contract/deployment.ts'
 import { deploymentOf, type ServicePlan } from '../plan/index.ts'
+import type { DesiredState } from './desired-state.ts'
 import { isSameProcess } from './next-deployment.ts'
 
 /** The bundles that the coordinator retains for one service. */
-export interface RetainedVersions {
+interface RetainedVersions {
   /** Bundles that are running, are part of a rollout, or may be needed for a rollback. They are never removed. */
   needed: ArtifactDigest[]
   /** The newest versions plus the needed bundles. */
   kept: ArtifactDigest[]
+}
+
+/** Finds the bundles to retain. Reading a history takes a request to the store, so each is read again only after its service has changed. */
+export class RetainedBundles {
+  readonly #state: Pick<DesiredState, 'plans' | 'history'>
+  readonly #versionsMax: number
+  /** A history changes only together with the plan's rollout. */
+  readonly #known = new WeakMap<ServicePlan['rollout'], RetainedVersions & Pick<ServicePlan, 'deployments'>>()
+
+  /** @param versionsMax number of versions of each service to retain, including the current version */
+  constructor(state: Pick<DesiredState, 'plans' | 'history'>, versionsMax: number) {
+    this.#state = state
+    this.#versionsMax = versionsMax
+  }
+
+  /** Returns the bundles of all services. */
+  async all(): Promise<Record<keyof RetainedVersions, ReadonlySet<ArtifactDigest>>> {
+    const services = await Promise.all(this.#state.plans().map((plan) => this.#of(plan)))
+    return {
+      needed: new Set(services.flatMap(({ needed }) => needed)),
+      kept: new Set(services.flatMap(({ kept }) => kept)),
+    }
+  }
+
+  async #of(plan: ServicePlan): Promise<RetainedVersions> {
+    const { service, rollout, deployments } = plan
+    const known = this.#known.get(rollout)
+    if (known?.deployments === deployments) return known
+    const versions = retainedVersions(plan, await this.#state.history(service), this.#versionsMax)
+    this.#known.set(rollout, { ...versions, deployments })
+    return versions
+  }
 }
 
 /**
@@ -15,11 +48,7 @@ export interface RetainedVersions {
  * @param history the service's history, newest first
  * @param versionsMax number of versions to retain, including the current version
  */
-export function retainedVersions(
-  plan: ServicePlan,
-  history: readonly HistoryEntry[],
-  versionsMax: number,
-): RetainedVersions {
+function retainedVersions(plan: ServicePlan, history: readonly HistoryEntry[], versionsMax: number): RetainedVersions {
   const earlier = lastOtherVersion(deploymentOf(plan), history)
   const needed = [...plan.deployments, ...(earlier ? [earlier] : [])].map(({ artifact }) => artifact)
   const versions = [...new Set(history.map(({ deployment }) => deployment.artifact))]

@@ -18,9 +18,7 @@ export interface StatusInput {
 /** Builds a service's user-facing status: the desired state, the reported state and the reasons for any difference. */
 export function serviceStatus({ plan, reports, drained, placement, leaseObstacle }: StatusInput): DeploymentStatus {
   const { wanted, problems, dataProblem } = placement
-  const told = [...reports].flatMap(([nodeId, { assignments }]) =>
-    assignments.filter(({ service }) => service === plan.service).map((report) => ({ nodeId, report })),
-  )
+  const told = reportsOn(plan.service, reports)
   const instances = told.flatMap(({ nodeId, report }) =>
     report.instances.map(({ id, generation = 0, state, health, restarts, reason, ports }) => ({
       nodeId,
@@ -81,6 +79,20 @@ export function serviceStatus({ plan, reports, drained, placement, leaseObstacle
   }
 }
 
+/** Reports are immutable, and listing the services would otherwise search every report once for each service. */
+const indexes = new WeakMap<PlanReport, ReadonlyMap<string, AssignmentReport[]>>()
+
+/** Returns each node's report on one service. */
+function reportsOn(service: string, reports: StatusInput['reports']): { nodeId: NodeId; report: AssignmentReport }[] {
+  const found = []
+  for (const [nodeId, whole] of reports) {
+    const index = indexes.get(whole) ?? Map.groupBy(whole.assignments, (report) => report.service)
+    indexes.set(whole, index)
+    for (const report of index.get(service) ?? []) found.push({ nodeId, report })
+  }
+  return found
+}
+
 /** Lists the uses whose target is not running at all. If there are none, lists the uses that a node has failed to reach. */
 function unreachableUses(
   plan: ServicePlan,
@@ -91,10 +103,8 @@ function unreachableUses(
   if (isStopped) return []
   const down = Object.entries(uses).flatMap(([name, target]) => {
     const { service } = parseUse(target)
-    const isRunning = [...reports.values()].some(({ assignments }) =>
-      assignments.some(
-        (other) => other.service === service && other.instances.some(({ state }) => state === 'running'),
-      ),
+    const isRunning = reportsOn(service, reports).some(({ report }) =>
+      report.instances.some(({ state }) => state === 'running'),
     )
     return isRunning ? [] : unreachableUse(name, target, `${service} is not running. See p2p why ${service}`)
   })

@@ -22,7 +22,7 @@ import {
   type ServicePlan,
 } from '../plan/index.ts'
 import { fixedPorts } from '../artifacts/artifact-facts.ts'
-import { retainedVersions } from './retained-versions.ts'
+import type { RetainedBundles } from './retained-versions.ts'
 import { type BundleContracts, DeploymentPreview, type DeploymentPreviewNeeds } from './deployment-preview.ts'
 import type { EngineCheck } from './engine-check.ts'
 import { unusedVolumes, withEngineLabel } from './container-checks.ts'
@@ -37,6 +37,7 @@ import { brokenUses, useRefusals } from './use-checks.ts'
 export interface StoredOrchestratorNeeds extends DeploymentPreviewNeeds {
   log: Logger
   mover: ServiceMover
+  retained: RetainedBundles
   checkEngines: EngineCheck
   /** Number of versions of each service for which the bundle is retained. */
   versionsKept: number
@@ -66,8 +67,11 @@ export class StoredOrchestrator implements Orchestrator {
     this.#preview = new DeploymentPreview(needs, this.#sizeLimit)
   }
 
-  list(): DeploymentStatus[] {
-    return this.#needs.state.plans().map((plan) => this.#statusOf(withoutReleaseOutput(plan)))
+  list(services?: readonly string[]): DeploymentStatus[] {
+    const { state, reconciler } = this.#needs
+    const plans = services?.flatMap((service) => state.plan(service) ?? []) ?? state.plans()
+    const reports = reconciler.reports()
+    return plans.map((plan) => this.#statusOf(withoutReleaseOutput(plan), reports))
   }
 
   get(service: string): DeploymentStatus {
@@ -291,7 +295,7 @@ export class StoredOrchestrator implements Orchestrator {
     }
   }
 
-  onChange(listener: () => void): () => void {
+  onChange(listener: (changed: readonly string[]) => void): () => void {
     return this.#needs.reconciler.onChange(listener)
   }
 
@@ -393,13 +397,10 @@ export class StoredOrchestrator implements Orchestrator {
   }
 
   async #collect(): Promise<void> {
-    const { state, artifacts, versionsKept, log } = this.#needs
+    const { retained, artifacts, log } = this.#needs
     try {
-      const services = await Promise.all(
-        state.plans().map(async (plan) => retainedVersions(plan, await state.history(plan.service), versionsKept)),
-      )
-      const kept = new Set(services.flatMap((service) => service.kept))
-      await artifacts.keepOnly(kept, new Set(services.flatMap((service) => service.needed)))
+      const { kept, needed } = await retained.all()
+      await artifacts.keepOnly(kept, needed)
     } catch (error) {
       log.warning('Failed to remove old bundles', { reason: messageOf(error) })
     }
@@ -457,12 +458,12 @@ export class StoredOrchestrator implements Orchestrator {
     return this.#needs.state.lastGeneration(service) + 1
   }
 
-  #statusOf(plan: ServicePlan): DeploymentStatus {
+  #statusOf(plan: ServicePlan, reports = this.#needs.reconciler.reports()): DeploymentStatus {
     const { reconciler, state } = this.#needs
     const placement = reconciler.placement(plan.service)
     return serviceStatus({
       plan,
-      reports: reconciler.reports(),
+      reports,
       drained: state.drained(),
       placement,
       leaseObstacle: (nodeId) => reconciler.leaseObstacle(plan.service, nodeId),

@@ -116,7 +116,7 @@ class Draft {
   /** Places the missing instances. */
   fill(): void {
     const { count, isStopped, placement } = this.deployment
-    if (isStopped) return
+    if (isStopped || (count !== 'every' && this.#total >= count)) return
     const candidates = [...this.#capacities.values()]
       .filter(({ node }) => node.status === 'alive' && !node.isDraining)
       .filter((room) => room.hasLabels(placement.labels) && outdatedText(room.node, this.deployment) === undefined)

@@ -83,6 +83,7 @@ function pass(plans: readonly ServicePlan[], facts: NodeFacts, elapsedMs: number
   const dueMs = placement.nextMs === undefined ? [] : [placement.nextMs]
   let hasTurned = false
   const next = plans.map((plan, i) => {
+    if (isSettled(plan, placement.services[i] as ServicePlacement, facts)) return plan
     const heldBy = unmetDependency(deploymentOf(plan), services)
     const at = { ...(placement.services[i] as ServicePlacement), heldBy }
     const step = plan.job ? jobPass(plan, at, facts, elapsedMs) : rolloutPass(plan, at, facts, elapsedMs)
@@ -94,6 +95,22 @@ function pass(plans: readonly ServicePlan[], facts: NodeFacts, elapsedMs: number
   })
   const nextMs = dueMs.length > 0 ? Math.min(...dueMs) : undefined
   return { plans: next, placements: placement.services, hasTurned, nextMs }
+}
+
+/**
+ * Whether a service already runs its only generation exactly where it is placed, and has nothing in progress. This is true of most services in
+ * most passes, which then have nothing to compute.
+ */
+function isSettled(plan: ServicePlan, at: ServicePlacement, facts: NodeFacts): boolean {
+  if (plan.rollout.state !== 'succeeded' || plan.deployments.length > 1 || plan.nodes.length !== at.nodes.size)
+    return false
+  if (plan.job || plan.move || plan.movedForMs !== undefined || plan.strays) return false
+  return plan.nodes.every(({ nodeId, instances, runId }) => {
+    const node = facts.present(nodeId)
+    return (
+      at.nodes.get(nodeId) === instances && runId === undefined && node !== undefined && suits(node, deploymentOf(plan))
+    )
+  })
 }
 
 /** A service's placement, and the reason it cannot start yet, if any. */
@@ -214,13 +231,15 @@ function jobPass(before: ServicePlan, at: Place, facts: NodeFacts, elapsedMs: nu
 
 /** Records which nodes hold the service's data. For nodes on which the service is not running, the last known state is kept. */
 function withData(plan: ServicePlan, facts: NodeFacts): ServicePlan {
-  const { data: before = [], nodes, ...rest } = plan
+  const { data: before = [], nodes, service } = plan
   if (nodes.length === 0) return plan
+  if (before.length === 0 && !nodes.some(({ nodeId }) => facts.report(nodeId, service)?.hasData)) return plan
   const known = new Map(before.map((place) => [place.nodeId, place]))
-  const data = nodes.flatMap((node) => dataOn(node, known.get(node.nodeId), facts, plan.service))
+  const data = nodes.flatMap((node) => dataOn(node, known.get(node.nodeId), facts, service))
   const isSame = data.length === before.length && data.every((place, i) => isSameData(place, before[i]))
   if (isSame) return plan
-  return { ...rest, nodes, ...(data.length > 0 && { data }) }
+  const { data: _, ...rest } = plan
+  return { ...rest, ...(data.length > 0 && { data }) }
 }
 
 function dataOn(

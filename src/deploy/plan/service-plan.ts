@@ -141,32 +141,35 @@ export function withRollout(plan: ServicePlan, rollout: Rollout): ServicePlan {
  * hold its data.
  */
 export function placedInstances(plans: readonly ServicePlan[]): PlacementInput['placed'] {
-  return plans.flatMap(({ service, nodes, data = [], rollout }) => {
-    const places = new Map(data.map((place) => [place.nodeId, place]))
+  const all: PlacementInput['placed'][number][] = []
+  for (const { service, nodes, data = [], rollout } of plans) {
+    const places = data.length > 0 ? new Map(data.map((place) => [place.nodeId, place])) : undefined
     // A first version starts where its release command runs, because the command may create data there.
     const releaseNode = rollout.state === 'running' ? rollout.release?.nodeId : undefined
     const first = releaseNode === undefined ? [] : [{ nodeId: releaseNode, instances: 1 }]
     const placed: readonly PlacedInstances[] = nodes.length > 0 ? nodes : data.length > 0 ? data : first
-    return placed.map(({ nodeId, instances }) => {
-      const place = places.get(nodeId)
-      return { service, nodeId, instances, ...(place && { data: place.isLost ? 'lost' : 'there' }) }
-    })
-  })
+    for (const { nodeId, instances } of placed) {
+      const place = places?.get(nodeId)
+      all.push({ service, nodeId, instances, ...(place && { data: place.isLost ? 'lost' : 'there' }) })
+    }
+  }
+  return all
 }
 
 /** Returns one node's assignments, omitting services that have nothing to do on that node. */
 export function assignmentsOf(plans: readonly ServicePlan[], nodeId: NodeId): Assignment[] {
   const jobs = new Set(plans.filter((plan) => deploymentOf(plan).job).map(({ service }) => service))
-  return plans.flatMap((plan) => {
+  const assignments: Assignment[] = []
+  for (const plan of plans) {
     const { service, move } = plan
     const isMoving = move !== undefined && (move.from === nodeId || move.to === nodeId)
     const planned = plan.nodes.find((node) => node.nodeId === nodeId)
     const { release: run } = plan.rollout
     const releases = isReleasing(run) && run.nodeId === nodeId
-    if (!planned && !isMoving && !releases) return []
+    if (!planned && !isMoving && !releases) continue
     const { generation, instances, runId } = planned ?? { generation: plan.generation, instances: 0 }
     const dataOf = dataOfNode(plan, nodeId)
-    return {
+    assignments.push({
       service,
       generation,
       instances,
@@ -175,8 +178,9 @@ export function assignmentsOf(plans: readonly ServicePlan[], nodeId: NodeId): As
       ...(dataOf !== undefined && { dataOf }),
       ...(runId !== undefined && { run: { id: runId } }),
       ...(releases && { release: { id: run.id, deployment: deploymentOf(plan) } }),
-    }
-  })
+    })
+  }
+  return assignments
 }
 
 /** Returns an assignment with no instances, which gives a node a service's artifact and secrets for running commands. */
@@ -202,7 +206,8 @@ function withoutJobs(deployment: Deployment, jobs: ReadonlySet<string>): Deploym
 /** Returns the deployment of a generation that is in use, by default the desired generation. */
 export function deploymentOf(plan: ServicePlan, generation: number = plan.generation): Deployment {
   const found = plan.deployments.find((deployment) => deployment.generation === generation)
-  assert(found, `${plan.service} has no generation ${generation} in use`)
+  // Every pass calls this several times for each service, so the message is built only when it is needed.
+  if (!found) assert(false, `${plan.service} has no generation ${generation} in use`)
   return found
 }
 

@@ -80,7 +80,10 @@ class ClusterAlerts implements AlertsApi, Component {
       onLine: (line) => this.#problems.count(line),
     })
     this.#timer = clock.every(EVALUATE_MS, () => this.#evaluate())
-    this.#unsubscribe = membership.onChange(() => this.#evaluate())
+    // A node's record changes whenever one of its services does. An evaluation covers every service, so such changes wait for the timer.
+    this.#unsubscribe = membership.onChange(({ member, previous, isRemoved }) => {
+      if (member.status !== previous || isRemoved) this.#evaluate()
+    })
   }
 
   async stop(): Promise<void> {

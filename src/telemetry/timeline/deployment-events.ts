@@ -5,8 +5,8 @@ import { spanText } from './why/cause.ts'
 
 /** The subset of the coordinator's orchestrator that this module uses. */
 export interface DeploymentSource {
-  list(): readonly DeployedService[]
-  onChange(listener: () => void): () => void
+  list(services?: readonly string[]): readonly DeployedService[]
+  onChange(listener: (changed?: readonly string[]) => void): () => void
 }
 
 export interface DeployedService extends Partial<Pick<DeploymentStatus, 'move' | 'lastMove' | 'problems' | 'strays'>> {

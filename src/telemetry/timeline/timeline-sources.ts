@@ -63,8 +63,8 @@ class TimelineSources implements Component {
 
   async start(_signal: AbortSignal): Promise<void> {
     const { clock, recorder, membership, audit, deployments, logs } = this.#needs
-    const recordDeployments = (): void => {
-      for (const deployed of deployments.list()) recordDeploymentEvent(recorder, deployed, clock.wallMs())
+    const recordDeployments = (services?: readonly string[]): void => {
+      for (const deployed of deployments.list(services)) recordDeploymentEvent(recorder, deployed, clock.wallMs())
     }
     this.#unsubscribe.push(
       membership.onChange(({ member }) => this.#recordMember(member)),

@@ -126,7 +126,7 @@ suite('p2p deploy', () => {
     const { user, node, uploaded } = await shop(t)
     replaceShop(user, NODE_APP)
     const deployment = { service: 'shop', secrets: { API_KEY: 'shop/key' } }
-    node.answers['GET /api/deployments'] = { body: { deployments: [{ deployment }] } }
+    node.answers['GET /api/deployments/shop'] = { body: { deployment } }
     const { code, stderr } = await user.run('deploy', 'shop', '--secret', 'DB_URL=shop/db')
     assert.equal(code, 0, stderr)
     assert.match(stderr, /^Environment variables from secrets: API_KEY, DB_URL$/m)
@@ -201,7 +201,7 @@ suite('p2p deploy', () => {
   test('asks before a deploy changes both the host and the secrets of a service', async (t) => {
     const { user, node } = await shop(t)
     const deployment = { service: 'shop', secrets: { DB: 'shop/db' } }
-    node.answers['GET /api/deployments'] = { body: { deployments: [{ deployment }] } }
+    node.answers['GET /api/deployments/shop'] = { body: { deployment } }
     node.answers['GET /api/hosts'] = { body: { hosts: [{ host: 'shop.example', service: 'shop' }] } }
     user.typed = ['n\n']
     const { code, stderr } = await user.run('deploy', 'shop', '--host', 'staging.example', '--secret', 'DB=staging/db')
@@ -654,7 +654,7 @@ suite('service changes', () => {
   test('scale prompts first if the service has data', async (t) => {
     const { user, node } = await shop(t)
     const deployed = status('shop', { data: { node_ids: ['w1'] } }, { count: 1 })
-    node.answers['GET /api/deployments'] = { body: { deployments: [deployed] } }
+    node.answers['GET /api/deployments/shop'] = { body: deployed }
     node.answers['POST /api/deployments/shop/scale'] = { status: 202, body: ROLLOUT }
     user.typed = ['n\n']
     const { code, stderr } = await user.run('scale', 'shop', '2')

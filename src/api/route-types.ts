@@ -168,6 +168,7 @@ export interface RouteSchemas {
   'GET /api/artifacts': { response: typeof deploy.ARTIFACTS }
   'GET /api/artifacts/{digest}': { response: typeof deploy.UPLOAD }
   'GET /api/layers': { query: typeof deployIn.LAYERS_QUERY; response: typeof deploy.LAYERS }
+  'GET /api/segments': { query: typeof deployIn.SEGMENTS_QUERY; response: typeof deploy.SEGMENTS }
   'POST /api/artifacts': { body: typeof deployIn.BEGIN_UPLOAD_BODY; response: typeof deploy.UPLOAD }
   'PUT /api/artifacts/{digest}': { query: typeof deployIn.UPLOAD_PART_QUERY; response: typeof deploy.UPLOAD }
   'GET /api/secrets': { response: typeof deploy.SECRETS }

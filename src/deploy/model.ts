@@ -83,6 +83,8 @@ export interface AssignmentReport {
   hasArtifact: boolean
   /** How much of the artifact has arrived. Set only during a long download, and updated about twice a minute. */
   fetchedBytes?: number
+  /** How many of the artifact's files are in place. Set only if unpacking takes a while, and updated about once a second. */
+  unpackedPercent?: number
   instances: readonly {
     id: string
     /** The running deployment's `processGeneration`. */

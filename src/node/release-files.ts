@@ -70,6 +70,11 @@ export function logStoreThreadUrl(): URL {
   return isSource ? new URL('../telemetry/logs/thread/main.ts', here) : new URL('log-store-thread.js', dist)
 }
 
+/** Returns the entry point of the threads that unpack large bundles. */
+export function folderThreadUrl(): URL {
+  return isSource ? new URL('../deploy/bundle/thread/main.ts', here) : new URL('folder-thread.js', dist)
+}
+
 /** Returns the directory of the API pages' scripts and styles. */
 export function assetsDirectory(): string {
   return fileURLToPath(new URL('assets/', dist))

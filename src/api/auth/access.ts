@@ -171,6 +171,7 @@ export const ACCESS = {
   'GET /api/artifacts': VIEWERS,
   'GET /api/artifacts/{digest}': VIEWERS,
   'GET /api/layers': OPERATORS,
+  'GET /api/segments': OPERATORS,
   'POST /api/artifacts': OPERATORS,
   'PUT /api/artifacts/{digest}': OPERATORS,
   'GET /api/secrets': OPERATORS, // names, never values
@@ -197,6 +198,7 @@ export const ACCESS = {
  */
 const DEPLOY_ROUTES: ReadonlySet<RouteKey> = new Set<RouteKey>([
   'GET /api/layers',
+  'GET /api/segments',
   'POST /api/artifacts',
   'PUT /api/artifacts/{digest}',
   'POST /api/deployments/{service}/plan',

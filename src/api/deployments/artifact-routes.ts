@@ -1,4 +1,4 @@
-import { ARTIFACTS, LAYERS, UPLOAD } from './schemas.ts'
+import { ARTIFACTS, LAYERS, SEGMENTS, UPLOAD } from './schemas.ts'
 import { Readable } from 'node:stream'
 import type { ZodTypeProvider } from 'fastify-type-provider-zod'
 import { z } from 'zod'
@@ -10,7 +10,7 @@ import type { App } from '../server/fastify-app.ts'
 import { toSnakeCase } from '../../base/field-names.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { responses } from '../server/response-schemas.ts'
-import { BEGIN_UPLOAD_BODY, LAYERS_QUERY, UPLOAD_PART_QUERY } from './requests.ts'
+import { BEGIN_UPLOAD_BODY, LAYERS_QUERY, SEGMENTS_QUERY, UPLOAD_PART_QUERY } from './requests.ts'
 
 const BUNDLE_TYPE = 'application/octet-stream'
 
@@ -76,6 +76,23 @@ export function registerArtifactRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 200: LAYERS }),
     },
     handler: async ({ query }) => ({ layers: toSnakeCase(uploads().findLayers(query.diff_ids.split(','))) }),
+  })
+
+  app.route({
+    method: 'GET',
+    url: '/api/segments',
+    schema: {
+      operationId: 'findSegments',
+      summary: "List the segments of a service's newest bundle",
+      description: 'The next version can then be uploaded as a patch, which refers to the segments that are unchanged.',
+      tags,
+      querystring: SEGMENTS_QUERY,
+      response: responses({ 200: SEGMENTS }),
+    },
+    handler: async ({ query }) => {
+      const base = await uploads().findBase(query.service)
+      return base ? { base: toSnakeCase(base) } : {}
+    },
   })
 
   app.route({

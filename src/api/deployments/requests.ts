@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
-import { COUNT, DIGEST } from '../../deploy/contract/deployment-schemas.ts'
+import { COUNT, DIGEST, SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import { SECRET_MODES } from '../../deploy/contract/secrets.ts'
 import { RECOVERY_CHOICES } from '../../deploy/contract/recovery-choice.ts'
 
@@ -13,6 +13,8 @@ export const BEGIN_UPLOAD_BODY = z.strictObject({
 export const LAYERS_QUERY = z.strictObject({
   diff_ids: z.string().regex(/^[0-9a-f]{64}(,[0-9a-f]{64}){0,31}$/, 'must be 1 to 32 digests, separated by commas'),
 })
+
+export const SEGMENTS_QUERY = z.strictObject({ service: SERVICE_NAME })
 
 export const UPLOAD_PART_QUERY = z.strictObject({
   offset: z

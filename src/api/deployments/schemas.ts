@@ -32,6 +32,18 @@ const LAYER = z.object({
 
 export const LAYERS = z.object({ layers: z.array(LAYER) })
 
+export const SEGMENTS = z.object({
+  base: z
+    .object({
+      digest: z.string(),
+      segments: z.array(z.object({ id: z.string(), file_count: z.int(), size_bytes: z.int() })),
+    })
+    .optional()
+    .register(SCHEMA_DOCS, {
+      description: 'Absent if the service has no bundle, or its newest bundle has no segments',
+    }),
+})
+
 export const UPLOAD = z
   .object({
     digest: z.string(),

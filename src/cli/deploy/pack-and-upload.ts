@@ -2,10 +2,12 @@ import { withVersion } from '../../deploy/contract/deployment.ts'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
+import { setFlagsFromString } from 'node:v8'
 import { formatBytes } from '../../base/bytes.ts'
-import { CliError } from '../../base/errors.ts'
+import { CliError, codeOf, messageOf } from '../../base/errors.ts'
 import { isDiskFull } from '../../base/system-errors.ts'
 import type { DeployRequest } from '../../api/types.ts'
+import type { BaseBundle } from '../../deploy/contract/artifact-uploads.ts'
 import type { ContainerOptions, PackedBundle } from '../../deploy/index.ts'
 import type { Manifest } from '../../service/index.ts'
 import type { CliContext } from '../context.ts'
@@ -13,6 +15,7 @@ import { plain } from '../output/style.ts'
 import type { Session } from '../session/connect.ts'
 import { checkOptions, type PackFlags, secretNames, staysProcess } from './check-options.ts'
 import type { ImageNeeds } from './image/deploy-image.ts'
+import { packProgress } from './pack-progress.ts'
 import { uploadWithProgress } from './upload-with-progress.ts'
 import { withoutListenAddress } from './variable-flags.ts'
 
@@ -49,10 +52,14 @@ export async function packAndUpload(
   folder: string,
   flags: PackFlags,
 ): Promise<UploadedBundle | undefined> {
+  // bin/p2p.cjs keeps V8's young generation small, which makes packing many files spend much of its time collecting garbage.
+  setFlagsFromString('--semi-space-growth-factor=2')
   const { packBundle, packImage } = await import('../../deploy/index.ts')
-  return packThenUpload(cli, session, async (file, signal) => {
+  return packThenUpload(cli, session, async (file, signal, mayPatch) => {
     const options = {
       signal,
+      baseOf: mayPatch ? (service: string) => findBase(session, service, signal) : undefined,
+      onProgress: packProgress(cli),
       name: flags.name,
       secretsOf: (service: string) => secretNames(session, service, flags),
       staysProcess: (service: string) => staysProcess(session, service, flags),
@@ -64,6 +71,23 @@ export async function packAndUpload(
     await checkOptions(session, packed, flags)
     return packed
   })
+}
+
+/** Asks the coordinator for the bundle that the new version can be sent as a patch of. */
+async function findBase(session: Session, service: string, signal: AbortSignal): Promise<BaseBundle | undefined> {
+  try {
+    const { base } = await session.call('GET /api/segments', { query: { service }, signal })
+    if (!base) return undefined
+    const segments = base.segments.map(({ id, file_count: fileCount, size_bytes: sizeBytes }) => ({
+      id,
+      fileCount,
+      sizeBytes,
+    }))
+    return { digest: base.digest, segments }
+  } catch {
+    // A coordinator of an earlier release has no such route. Any other problem is reported by the upload.
+    return undefined
+  }
 }
 
 /** Returns a function that builds or pulls an image. Its code is loaded only when a container is deployed. */
@@ -91,7 +115,7 @@ export async function uploadRelease(
 export async function packThenUpload(
   cli: CliContext,
   session: Session,
-  pack: (file: string, signal: AbortSignal) => Promise<PackedBundle>,
+  pack: (file: string, signal: AbortSignal, mayPatch: boolean) => Promise<PackedBundle>,
   isWanted?: (version: string) => Promise<boolean>,
 ): Promise<UploadedBundle | undefined> {
   const temporary = mkdtempSync(join(tmpdir(), 'p2p-bundle-'))
@@ -99,14 +123,31 @@ export async function packThenUpload(
   const { signal } = interruption
   try {
     const file = join(temporary, 'bundle')
-    const packed = await pack(file, signal)
-    const { digest, sizeBytes, manifest } = packed
+    const packed = await pack(file, signal, true)
+    const { manifest, patch } = packed
+    const sizeBytes = patch?.bundleBytes ?? packed.sizeBytes
     const { service, version, files } = manifest
     const count = `${files.length} ${files.length === 1 ? 'file' : 'files'}`
     cli.stderr.write(`Packed ${plain(withVersion(service, version))}: ${count}, ${formatBytes(sizeBytes)}\n`)
     cli.stderr.write(notesOn(packed))
     if (isWanted && !(await isWanted(version))) return undefined
-    const wasSent = await uploadWithProgress(cli, session, { file, digest, sizeBytes, signal })
+    const upload = (bundle: PackedBundle) =>
+      uploadWithProgress(
+        cli,
+        session,
+        { file, digest: bundle.digest, sizeBytes: bundle.sizeBytes, signal },
+        bundle.patch && 'Uploading changes',
+      )
+    const uploadWhole = async (error: unknown) => {
+      // The base may have been removed or corrupted, or another coordinator may have taken over.
+      if (!patch || !/^P2P_(BUNDLE|ARTIFACT)_/.test(codeOf(error) ?? '')) throw error
+      cli.stderr.write(`Uploading the complete bundle, because the changes were rejected: ${plain(messageOf(error))}\n`)
+      rmSync(file)
+      return upload(await pack(file, signal, false))
+    }
+    const { digest, wasSent } = patch?.sameAs
+      ? { digest: patch.sameAs, wasSent: false }
+      : await upload(packed).catch(uploadWhole)
     if (!wasSent) cli.stderr.write('The coordinator already has this bundle\n')
     return { digest, service, version, manifest: manifest.manifest }
   } catch (error) {

@@ -4,15 +4,15 @@ import { createLiveText } from '../output/live-text.ts'
 import { progressBar } from '../output/progress-bar.ts'
 import { plain } from '../output/style.ts'
 import type { Session } from '../session/connect.ts'
-import { type BundleUpload, uploadBundle } from '../session/upload-bundle.ts'
+import { type BundleUpload, uploadBundle, type UploadResult } from '../session/upload-bundle.ts'
 
-/** Uploads a bundle or a layer and shows the progress. @returns false if the coordinator already had it */
+/** Uploads a bundle or a layer and shows the progress. */
 export function uploadWithProgress(
   cli: CliContext,
   session: Session,
   upload: Pick<BundleUpload, 'file' | 'digest' | 'sizeBytes' | 'diffId' | 'signal'>,
   title = 'Uploading',
-): Promise<boolean> {
+): Promise<UploadResult> {
   const view = uploadView(cli, upload.sizeBytes, title)
   const wallMs = (): number => cli.wallMs()
   return uploadBundle(session, { ...upload, pause: cli.pause, wallMs, onProgress: view.progress, onLost: view.lost })

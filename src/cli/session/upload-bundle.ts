@@ -33,17 +33,23 @@ export interface BundleUpload {
   onLost: (why: string) => void
 }
 
+export interface UploadResult {
+  /** Digest of the stored artifact. After a patch, this is not the digest of the uploaded file. */
+  digest: string
+  /** False if the coordinator already had it. */
+  wasSent: boolean
+}
+
 /**
  * Uploads a bundle to the coordinator, resuming any earlier attempt and retrying transient failures.
- * @returns false if the coordinator already had the bundle
  * @throws {P2PError} if the coordinator rejects it or the retries run out; the signal's reason
  */
-export async function uploadBundle(session: Session, upload: BundleUpload): Promise<boolean> {
+export async function uploadBundle(session: Session, upload: BundleUpload): Promise<UploadResult> {
   const begun = await begin(session, upload)
-  if (begun.artifact ?? begun.layer) return false
+  if (begun.artifact ?? begun.layer) return { digest: upload.digest, wasSent: false }
   await using file = await open(upload.file, 'r')
-  await sendFrom(session, file, upload, begun)
-  return true
+  const { artifact } = await sendFrom(session, file, upload, begun)
+  return { digest: artifact?.digest ?? upload.digest, wasSent: true }
 }
 
 /** Starts an upload. If an upload of this bundle has already begun, returns its offset instead; this works even after a coordinator restart. */
@@ -52,7 +58,7 @@ function begin(session: Session, { digest, sizeBytes, diffId, signal }: BundleUp
   return session.call('POST /api/artifacts', { body, signal })
 }
 
-async function sendFrom(session: Session, file: FileHandle, upload: BundleUpload, begun: Upload): Promise<void> {
+async function sendFrom(session: Session, file: FileHandle, upload: BundleUpload, begun: Upload): Promise<Upload> {
   const { signal, wallMs } = upload
   let partBytes = PART_BYTES_FIRST
   let failures = 0
@@ -62,7 +68,7 @@ async function sendFrom(session: Session, file: FileHandle, upload: BundleUpload
     try {
       status ??= await begin(session, upload)
       upload.onProgress(status.offset)
-      if (status.artifact ?? status.layer) return
+      if (status.artifact ?? status.layer) return status
       const startedMs = wallMs()
       status = await sendPart(session, file, upload, { offset: status.offset, partBytes })
       failures = 0

@@ -21,7 +21,7 @@ export interface AgentArtifacts {
   ensure(
     digest: ArtifactDigest,
     signal: AbortSignal,
-    onProgress?: (progress: { bytes: number }) => void,
+    onProgress?: (progress: { bytes: number } | { unpackedFraction: number }) => void,
   ): Promise<UnpackedArtifact>
   /**
    * Removes every artifact that `wanted` does not return.

@@ -8,6 +8,7 @@ import { type Caller, defineService, method, type ServiceDefinition } from '../.
 import type { ArtifactSource } from '../artifacts/artifact-source.ts'
 import type { ArtifactStore } from '../artifacts/artifact-store.ts'
 import { inPieces } from '../artifacts/in-pieces.ts'
+import { firstBytes, storedSegments } from '../artifacts/stored-segments.ts'
 import type { SignedBundle } from '../bundle/signed-bundle.ts'
 import { requireService } from '../internal-caller.ts'
 import type { ArtifactDigest } from '../contract/deployment.ts'
@@ -83,10 +84,14 @@ export function createArtifactExchange(
   const source = ({ record: { nodeId, role } }: Member): ArtifactSource => ({
     nodeId,
     isCoordinator: role === 'coordinator',
-    async *read(digest, offset, signal) {
+    async *read(digest, offset, signal, length) {
       const context = contextOfNode({ clock, random }, identity, SERVICE, IDLE_MS_MAX, signal)
-      const chunks = await calls.call('artifacts/read', { digest, offset }, context, nodeId)
+      const chunks = await calls.call('artifacts/read', { digest, offset, ...(length && { length }) }, context, nodeId)
       yield* chunks as AsyncIterable<Uint8Array>
+    },
+    async segments(digest, signal) {
+      const context = contextOfNode({ clock, random }, identity, SERVICE, REQUEST_TIMEOUT_MS, signal)
+      return calls.call('artifacts/segments', { digest }, context, nodeId)
     },
   })
 
@@ -110,10 +115,21 @@ export function createArtifactExchange(
           requiredRole: 'admin',
           stream: true,
           timeoutMs: IDLE_MS_MAX,
-          params: z.strictObject({ digest: DIGEST, offset: z.int().min(0) }),
-          handler({ digest, offset }, { caller, signal }) {
+          params: z.strictObject({ digest: DIGEST, offset: z.int().min(0), length: z.int().min(1).optional() }),
+          handler({ digest, offset, length = Infinity }, { caller, signal }) {
             requireService(caller, 'artifacts/read', SERVICE)
-            return inPieces(store.read(digest, offset, signal), clock)
+            return inPieces(firstBytes(store.read(digest, offset, signal), length), clock)
+          },
+        }),
+        segments: method({
+          description: "Lists a bundle's segments, so that a node can read only those it lacks; called by other nodes",
+          public: true,
+          requiredRole: 'admin',
+          params: z.strictObject({ digest: DIGEST }),
+          async handler({ digest }, { caller, signal }) {
+            requireService(caller, 'artifacts/segments', SERVICE)
+            const segments = await storedSegments(store, digest, signal)
+            return segments.map((segment) => ({ digest: segment.digest, sizeBytes: segment.sizeBytes }))
           },
         }),
         describe: method({

@@ -20,6 +20,7 @@ const RETRY = { minMs: 1_000, maxMs: 60_000 }
 const RUN_MS_MAX = 86_400_000
 const LEASE_LOST = 'stopped because the node lost its singleton lease'
 const PROGRESS_INTERVAL_MS = 30_000
+const UNPACK_PROGRESS_INTERVAL_MS = 1_000
 
 export interface ServiceControllerNeeds extends SpecNeeds {
   clock: Clock
@@ -66,6 +67,7 @@ export class ServiceController {
   /** Progress of the current download, as last reported. */
   #fetchedBytes: number | undefined
   #progressDueMs: number | undefined
+  #unpacking: { dueMs: number; percent?: number } | undefined
   /** Notifies the service runner that the start attempt has finished. The runner then releases the calls that were waiting for the service. */
   #settle: (() => void) | undefined
 
@@ -120,6 +122,7 @@ export class ServiceController {
       this.#waitsFor = undefined
       this.#isFetched = false
       this.#fetchedBytes = undefined
+      this.#unpacking = undefined
       this.#attempt?.abort(new Error('superseded by a newer plan'))
     }
     this.#target = target
@@ -178,6 +181,7 @@ export class ServiceController {
       generation: this.#target?.generation ?? state?.generation ?? 0,
       hasArtifact: this.#isFetched,
       ...(!this.#isFetched && this.#fetchedBytes !== undefined && { fetchedBytes: this.#fetchedBytes }),
+      ...(!this.#isFetched && this.#unpacking?.percent !== undefined && { unpackedPercent: this.#unpacking.percent }),
       instances: (state?.instances ?? [])
         .slice(0, DEPLOYED_SERVICE.perNodeMax)
         .map(({ id, generation, state: is, health, restarts, reason, ports }) => ({
@@ -382,12 +386,24 @@ export class ServiceController {
   }
 
   /** Reports that a long download is making progress, so that the coordinator keeps waiting for it. */
-  readonly #onFetchProgress = ({ bytes }: { bytes: number }): void => {
+  readonly #onFetchProgress = (progress: { bytes: number } | { unpackedFraction: number }): void => {
     const nowMs = this.#needs.clock.nowMs()
+    if ('unpackedFraction' in progress) {
+      this.#onUnpackProgress(nowMs, progress.unpackedFraction)
+      return
+    }
     this.#progressDueMs ??= nowMs + PROGRESS_INTERVAL_MS
     if (nowMs < this.#progressDueMs) return
     this.#progressDueMs = nowMs + PROGRESS_INTERVAL_MS
-    this.#fetchedBytes = bytes
+    this.#fetchedBytes = progress.bytes
+    this.#needs.onChange()
+  }
+
+  #onUnpackProgress(nowMs: number, fraction: number): void {
+    const dueMs = nowMs + UNPACK_PROGRESS_INTERVAL_MS
+    this.#unpacking ??= { dueMs }
+    if (nowMs < this.#unpacking.dueMs) return
+    this.#unpacking = { dueMs, percent: Math.floor(100 * fraction) }
     this.#needs.onChange()
   }
 

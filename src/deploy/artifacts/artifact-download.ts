@@ -30,6 +30,8 @@ export interface DownloadTask {
   line: SourceQueue
   signal: AbortSignal
   onProgress: (progress: FetchProgress) => void
+  /** Returns the number of bytes that were copied from a local bundle instead of being downloaded. */
+  reusedBytes: () => number
 }
 
 /**
@@ -75,6 +77,7 @@ export class ArtifactDownload {
       this.#needs.log.info('Artifact fetched', {
         digest: this.#task.statement.digest,
         bytes: writer.sizeBytes,
+        ...(this.#task.reusedBytes() > 0 && { reused: this.#task.reusedBytes() }),
         from: [...this.#contributors].map((giver) => giver ?? `an earlier fetch (${offset} bytes)`),
         ms: Math.round(this.#needs.clock.nowMs() - startedMs),
       })

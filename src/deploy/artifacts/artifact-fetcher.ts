@@ -14,7 +14,9 @@ import type { ArtifactFacts } from './artifact-facts.ts'
 import type { ArtifactSource } from './artifact-source.ts'
 import type { ArtifactStore } from './artifact-store.ts'
 import type { ArtifactWriter } from './artifact-writer.ts'
+import { reusingSource } from './reusing-source.ts'
 import { SourceQueue } from './source-queue.ts'
+import { baseOf } from './stored-segments.ts'
 
 export interface FetchOptions {
   signal: AbortSignal
@@ -26,7 +28,7 @@ export interface ArtifactFetcher {
   /**
    * Fetches an artifact signed by a coordinator of this cluster, trying neighbours in random order and coordinators last. Partial downloads
    * resume, even after a failure or restart. Concurrent callers share one fetch, which uses the first caller's sources and is cancelled once
-   * all callers have aborted.
+   * all callers have aborted. Segments that the service's newest stored bundle has too are copied from that bundle.
    * @throws {DeployError} P2P_BUNDLE_SIGNATURE_INVALID; P2P_ARTIFACT_UNAVAILABLE with each source's reason; P2P_ARTIFACT_NO_ROOM;
    * P2P_ARTIFACT_BUSY; errors from {@link readBundleManifest}
    */
@@ -72,7 +74,7 @@ interface Fetch {
 }
 
 interface FetchJob {
-  statement: DownloadTask['statement']
+  statement: DownloadTask['statement'] & { service?: string }
   sources: readonly ArtifactSource[]
   slots: Semaphore
   commit(writer: ArtifactWriter, signal: AbortSignal): Promise<unknown>
@@ -161,10 +163,14 @@ class SharingArtifactFetcher implements ArtifactFetcher {
     const { store, clock, log, random } = this.#needs
     const { statement, sources } = job
     if (store.has(statement.digest)) return store.get(statement.digest)
-    const line = new SourceQueue(statement.digest, sources, random)
+    const base = statement.service === undefined ? undefined : await baseOf(store, statement.service, signal)
+    let reusedBytes = 0
+    const onReused = (bytes: number): void => void (reusedBytes += bytes)
+    const reusing = base && sources.map((source) => reusingSource(source, { store, base, onReused }))
+    const line = new SourceQueue(statement.digest, reusing ?? sources, random)
     const download = new ArtifactDownload(
       { store, clock, log },
-      { statement, stallMs: this.#stallMs, line, signal, onProgress },
+      { statement, stallMs: this.#stallMs, line, signal, onProgress, reusedBytes: () => reusedBytes },
     )
     const writer = await download.run()
     try {

@@ -21,6 +21,9 @@ export interface InstalledArtifact {
   image?: ContainerImage
 }
 
+/** Progress of a download, or of the unpacking that follows it. */
+export type InstallProgress = FetchProgress | { unpackedFraction: number }
+
 /** Fetches artifacts and unpacks them into the directories that services run from. */
 export interface ArtifactInstaller {
   has(digest: ArtifactDigest): boolean
@@ -31,7 +34,7 @@ export interface ArtifactInstaller {
   ensure(
     digest: ArtifactDigest,
     signal: AbortSignal,
-    onProgress?: (progress: FetchProgress) => void,
+    onProgress?: (progress: InstallProgress) => void,
   ): Promise<InstalledArtifact>
   /**
    * Like {@link ensure}, but also accepts bundles that are not services.
@@ -40,7 +43,7 @@ export interface ArtifactInstaller {
   unpacked(
     digest: ArtifactDigest,
     signal: AbortSignal,
-    onProgress?: (progress: FetchProgress) => void,
+    onProgress?: (progress: InstallProgress) => void,
   ): Promise<UnpackedBundle>
   /**
    * Removes every artifact that `wanted` does not return.
@@ -78,16 +81,19 @@ export function createArtifactInstaller(
     signed: SignedBundle,
     digest: ArtifactDigest,
     signal: AbortSignal,
-    onProgress: ((progress: FetchProgress) => void) | undefined,
+    onProgress: ((progress: InstallProgress) => void) | undefined,
   ): Promise<UnpackedBundle> => {
     await fetcher.fetch(signed, needs.sourcesOf(digest), { signal, ...(onProgress && { onProgress }) })
-    return folders.unpack(signed, store.read(digest, 0, signal), signal)
+    return folders.unpack(signed, store.read(digest, 0, signal), signal, {
+      readAgain: (cancelled) => store.read(digest, 0, cancelled),
+      onProgress: (unpackedFraction) => onProgress?.({ unpackedFraction }),
+    })
   }
 
   const ensureUnpacked = async (
     digest: ArtifactDigest,
     signal: AbortSignal,
-    onProgress?: (progress: FetchProgress) => void,
+    onProgress?: (progress: InstallProgress) => void,
   ): Promise<UnpackedBundle> => {
     const there = await folders.get(digest)
     if (there) return there
@@ -145,6 +151,9 @@ export function createArtifactInstaller(
     unpacked: ensureUnpacked,
     async keepOnly(wanted) {
       for (const digest of folders.list()) if (!wanted().has(digest)) await folders.remove(digest)
+      // A coordinator also unpacks bundles that it does not run, to read their methods.
+      const needed = wanted()
+      folders.keepSpares((digest) => needed.has(digest) || (!options.ownsStore && store.has(digest)))
       if (!options.ownsStore) return
       await store.collect(wanted())
       await store.makeRoom(wanted())

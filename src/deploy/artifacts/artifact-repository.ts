@@ -1,18 +1,27 @@
-import type { ArtifactUploads, StoredArtifact, StoredLayer, UploadStatus } from '../contract/artifact-uploads.ts'
+import type {
+  ArtifactUploads,
+  BaseBundle,
+  StoredArtifact,
+  StoredLayer,
+  UploadStatus,
+} from '../contract/artifact-uploads.ts'
 import type { Component } from '../../base/component.ts'
 import { DeployError, messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/log.ts'
 import { isUnreadable } from '../../base/system-errors.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import { readBundle } from '../bundle/read-bundle.ts'
+import { isSegment, type ListedSegment, listParts, type Reference } from '../bundle/segments.ts'
 import { type SignedBundle, signBundle } from '../bundle/signed-bundle.ts'
 import type { ArtifactDigest } from '../contract/deployment.ts'
 import { verifyLayer } from '../image/verify-layer.ts'
 import type { NodeSigner } from '../node-signature.ts'
 import { missingGrants, NO_PERMISSIONS } from '../permissions.ts'
+import { applyPatch, wrongBase } from './apply-patch.ts'
 import type { ArtifactFacts } from './artifact-facts.ts'
 import type { ArtifactStore } from './artifact-store.ts'
 import type { ArtifactWriter } from './artifact-writer.ts'
+import { baseOf } from './stored-segments.ts'
 import { eachUntilAborted } from './until-aborted.ts'
 
 /** A coordinator's store of all bundles in the cluster. */
@@ -42,6 +51,8 @@ export interface ArtifactRepositoryOptions {
 
 /** Maximum number of concurrent uploads. Each holds an open file. */
 const UPLOADS_MAX = 16
+/** Enough for about 50 apps of 20,000 files, in about 2 MB of memory. */
+const VERIFIED_SEGMENTS_MAX = 16_384
 const IDLE_MS_MAX = 60 * 60 * 1_000
 
 export function createArtifactRepository(
@@ -68,6 +79,8 @@ class UploadingArtifactRepository implements ArtifactRepository, Component {
   readonly #log: Logger
   readonly #cluster: string
   readonly #uploads = new Map<ArtifactDigest, Upload>()
+  /** Digests of the segments that this process has verified, least recently used first. */
+  readonly #verified = new Set<string>()
   /** Number of uploads whose files are being opened. */
   #beginning = 0
   readonly #stopped = new AbortController()
@@ -101,6 +114,13 @@ class UploadingArtifactRepository implements ArtifactRepository, Component {
 
   findLayers(diffIds: readonly string[]): StoredLayer[] {
     return this.#store.reserveLayers(diffIds)
+  }
+
+  async findBase(service: string): Promise<BaseBundle | undefined> {
+    const base = await this.#run(() => baseOf(this.#store, service, this.#stopped.signal))
+    return (
+      base && { ...base, segments: base.segments.map(({ id, fileCount, sizeBytes }) => ({ id, fileCount, sizeBytes })) }
+    )
   }
 
   async status(digest: ArtifactDigest): Promise<UploadStatus | undefined> {
@@ -144,13 +164,9 @@ class UploadingArtifactRepository implements ArtifactRepository, Component {
           await writer.commitLayer(diffId)
           return { digest, sizeBytes, offset, layer: { diffId, digest, sizeBytes } }
         }
-        const bundle = await readBundle(writer.content(), { digest, sizeBytes, signal: this.#stopped.signal })
-        for (const layer of bundle.image?.layers ?? []) this.#requireLayer(layer)
-        const { service, version } = bundle
-        const signed = signBundle(this.#signer, { cluster: this.#cluster, digest, sizeBytes, service, version })
-        const artifact = entryOf(await writer.commit(bundle, signed))
-        this.#log.info('Bundle accepted', { service, version, digest, bytes: sizeBytes })
-        return { digest, sizeBytes, offset, artifact }
+        const parts = writer.isWhole ? await listParts(writer.content()) : []
+        const facts = await (parts.every(isSegment) ? this.#accept(writer, parts) : this.#acceptPatch(writer, parts))
+        return { digest, sizeBytes, offset, artifact: entryOf(facts) }
       } catch (error) {
         if (!this.#stopped.signal.aborted && !isUnreadable(error)) await writer.discard()
         throw error
@@ -168,6 +184,67 @@ class UploadingArtifactRepository implements ArtifactRepository, Component {
     if (!stored) return undefined
     const { sizeBytes, service, version } = stored
     return signBundle(this.#signer, { cluster: this.#cluster, digest, sizeBytes, service, version })
+  }
+
+  /**
+   * Verifies, signs and stores a bundle. A segment is not decompressed if the same bytes have been verified before.
+   * @param baseService set if the bundle came as a patch, which must not be a way to read another service's files
+   */
+  async #accept(
+    writer: ArtifactWriter,
+    segments: readonly ListedSegment[],
+    baseService?: string,
+  ): Promise<ArtifactFacts> {
+    const { digest, sizeBytes } = writer
+    const known = new Set(segments.filter((each) => this.#verified.has(each.digest)).map(({ offset }) => offset))
+    const bundle = await readBundle(writer.content(), {
+      digest,
+      sizeBytes,
+      signal: this.#stopped.signal,
+      async onManifest({ service }) {
+        if (service !== (baseService ?? service)) throw wrongBase('a bundle of another service')
+      },
+      skips: (_files, offset) => known.has(offset),
+    })
+    for (const layer of bundle.image?.layers ?? []) this.#requireLayer(layer)
+    this.#remember(segments)
+    const { service, version } = bundle
+    const signed = signBundle(this.#signer, { cluster: this.#cluster, digest, sizeBytes, service, version })
+    const facts = await writer.commit(bundle, signed)
+    this.#log.info('Bundle accepted', { service, version, digest, bytes: sizeBytes })
+    return facts
+  }
+
+  async #acceptPatch(patch: ArtifactWriter, parts: readonly (ListedSegment | Reference)[]): Promise<ArtifactFacts> {
+    const { signal } = this.#stopped
+    const bundle = await applyPatch(this.#store, patch, parts, signal)
+    let facts = this.#store.get(bundle.digest)
+    if (!facts) {
+      let writer = await this.#store.write(bundle.digest, bundle.sizeBytes, signal)
+      try {
+        if (writer.offset > 0) {
+          await writer.discard()
+          writer = await this.#store.write(bundle.digest, bundle.sizeBytes, signal)
+        }
+        for await (const chunk of bundle.content()) await writer.append(chunk)
+        facts = await this.#accept(writer, (await listParts(writer.content())).filter(isSegment), bundle.service)
+      } finally {
+        await writer.discard()
+      }
+    }
+    await patch.discard()
+    return facts
+  }
+
+  #remember(segments: readonly ListedSegment[]): void {
+    for (const { digest } of segments) {
+      this.#verified.delete(digest)
+      this.#verified.add(digest)
+    }
+    for (const oldest of this.#verified) {
+      if (this.#verified.size <= VERIFIED_SEGMENTS_MAX) break
+      this.#verified.delete(oldest)
+    }
   }
 
   /** Nodes trust the layers that a signed bundle lists, so each must be one that was verified here. */

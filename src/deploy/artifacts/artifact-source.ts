@@ -9,9 +9,12 @@ export interface ArtifactSource {
   /**
    * Streams the artifact from `offset` to the end. Chunks are at most 256 KiB, and each is requested only after the previous chunk has been
    * stored.
+   * @param length stops after this many bytes; only for a node that has answered {@link segments}
    * @throws P2P_ARTIFACT_UNKNOWN if the node does not have the artifact
    */
-  read(digest: ArtifactDigest, offset: number, signal: AbortSignal): AsyncIterable<Uint8Array>
+  read(digest: ArtifactDigest, offset: number, signal: AbortSignal, length?: number): AsyncIterable<Uint8Array>
+  /** Lists the `digest` and `sizeBytes` of a bundle's segments. The response is not validated. */
+  segments?(digest: ArtifactDigest, signal: AbortSignal): Promise<unknown>
 }
 
 /** Maximum size of a chunk that is read, sent or accepted. */

@@ -3,20 +3,27 @@ import type { Component } from '../../base/component.ts'
 import { DeployError, messageOf } from '../../base/errors.ts'
 import type { Files } from '../../base/files.ts'
 import type { Logger } from '../../base/log.ts'
+import { isDiskFull } from '../../base/system-errors.ts'
 import type { ArtifactDigest } from '../contract/deployment.ts'
 import type { NodeVerifier } from '../node-signature.ts'
-import { bundleError } from './bundle-error.ts'
-import { type BundleManifest, decodeBundleManifest } from './bundle-manifest.ts'
+import { type BundleManifest, decodeAcceptedManifest } from './bundle-manifest.ts'
 import { BUNDLE_MANIFEST_NAME } from './exclusions.ts'
-import { FolderWriter } from './folder-writer.ts'
 import { asDiskFull } from './disk-full.ts'
-import { readBundle } from './read-bundle.ts'
 import { type BundleStatement, type SignedBundle, verifiedStatement } from './signed-bundle.ts'
+import { MANY_FILES, SpareFolders } from './spare-folders.ts'
+import { unpackInto } from './unpack-into.ts'
 
 /** A verified, complete, read-only bundle unpacked into a directory. */
 export interface UnpackedBundle {
   folder: string
   manifest: BundleManifest
+}
+
+export interface UnpackOptions {
+  /** Reads the bundle once more, in the background, for the spare copy that makes the next version quick to unpack. */
+  readAgain?: (signal: AbortSignal) => AsyncIterable<Uint8Array>
+  /** Called with the fraction of the files that are in place. */
+  onProgress?: ((fraction: number) => void) | undefined
 }
 
 /** Manages unpacked bundles. Each bundle is in a directory named after its digest, and a directory gets that name only once it is complete. */
@@ -31,8 +38,16 @@ export interface BundleFolders {
    * @throws {DeployError} P2P_BUNDLE_SIGNATURE_INVALID; P2P_BUNDLE_INVALID, P2P_BUNDLE_DAMAGED, P2P_BUNDLE_TOO_LARGE,
    * P2P_BUNDLE_ENTRY_FORBIDDEN, P2P_ARTIFACT_DIGEST_MISMATCH; P2P_ARTIFACT_NO_ROOM. No files are left behind on error.
    */
-  unpack(signed: SignedBundle, source: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<UnpackedBundle>
+  unpack(
+    signed: SignedBundle,
+    source: AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+    options?: UnpackOptions,
+  ): Promise<UnpackedBundle>
+  /** Removes a bundle's directory. The files of a large bundle disappear in the background. */
   remove(digest: ArtifactDigest): Promise<void>
+  /** Removes the spare copies of all other bundles in the background. */
+  keepSpares(isWanted: (digest: ArtifactDigest) => boolean): void
 }
 
 export interface BundleFoldersNeeds {
@@ -45,11 +60,15 @@ export interface BundleFoldersOptions {
   /** Directory reserved for unpacked bundles. */
   directory: string
   cluster: string
+  /** Entry point of the thread that writes large bundles to the real disk. Without it, everything goes through `files` and there are no spare copies. */
+  threadUrl?: URL
 }
 
 const DIGEST = /^[0-9a-f]{64}$/
 /** Suffix of a directory that is still being written. */
 const UNFINISHED = '.new'
+/** Approximate size of a file's entry in the manifest. */
+const ENTRY_BYTES = 150
 
 export function createBundleFolders(
   needs: BundleFoldersNeeds,
@@ -65,16 +84,20 @@ class DiskBundleFolders implements BundleFolders, Component {
   readonly #log: Logger
   readonly #directory: string
   readonly #cluster: string
+  readonly #threadUrl: URL | undefined
+  readonly #spares: SpareFolders | undefined
   readonly #present = new Set<ArtifactDigest>()
   /** The most recent operation on each bundle's directory, by digest. A new operation waits for the previous operation to finish. */
   readonly #busy = new Map<ArtifactDigest, Promise<unknown>>()
 
-  constructor({ files, verifier, log }: BundleFoldersNeeds, { directory, cluster }: BundleFoldersOptions) {
+  constructor({ files, verifier, log }: BundleFoldersNeeds, { directory, cluster, threadUrl }: BundleFoldersOptions) {
     this.#files = files
     this.#verifier = verifier
     this.#log = log
     this.#directory = directory
     this.#cluster = cluster
+    this.#threadUrl = threadUrl
+    this.#spares = threadUrl && new SpareFolders({ files, log }, directory, threadUrl)
   }
 
   /** Loads the unpacked bundles and cleans up after any crash. */
@@ -82,12 +105,13 @@ class DiskBundleFolders implements BundleFolders, Component {
     await this.#files.makeDirectory(this.#directory)
     for (const name of await this.#files.list(this.#directory)) {
       if (DIGEST.test(name)) this.#present.add(name)
+      else if (this.#spares) await this.#spares.adopt(name)
       else await this.#files.removeTree(join(this.#directory, name))
     }
   }
 
   async stop(): Promise<void> {
-    await Promise.allSettled(this.#busy.values())
+    await Promise.all([this.#spares?.stop(), Promise.allSettled(this.#busy.values())])
   }
 
   has(digest: ArtifactDigest): boolean {
@@ -102,10 +126,15 @@ class DiskBundleFolders implements BundleFolders, Component {
     return this.#serialised(digest, () => this.#get(digest))
   }
 
-  async unpack(signed: SignedBundle, source: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<UnpackedBundle> {
+  async unpack(
+    signed: SignedBundle,
+    source: AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+    options: UnpackOptions = {},
+  ): Promise<UnpackedBundle> {
     const statement = verifiedStatement(this.#verifier, signed, this.#cluster)
     return this.#serialised(statement.digest, async () => {
-      return (await this.#get(statement.digest)) ?? (await this.#unpack(statement, source, signal))
+      return (await this.#get(statement.digest)) ?? (await this.#unpack(statement, source, signal, options))
     })
   }
 
@@ -113,12 +142,16 @@ class DiskBundleFolders implements BundleFolders, Component {
     return this.#serialised(digest, () => this.#remove(digest))
   }
 
+  keepSpares(isWanted: (digest: ArtifactDigest) => boolean): void {
+    this.#spares?.keepOnly(isWanted)
+  }
+
   async #get(digest: ArtifactDigest): Promise<UnpackedBundle | undefined> {
     if (!this.#present.has(digest)) return undefined
     const folder = join(this.#directory, digest)
     try {
       const bytes = await this.#files.readFile(join(folder, BUNDLE_MANIFEST_NAME))
-      return { folder, manifest: await decodeBundleManifest(bytes) }
+      return { folder, manifest: await decodeAcceptedManifest(bytes) }
     } catch (error) {
       if (!isDamage(error)) throw error
       this.#log.warning('Removing corrupted unpacked bundle', { folder, reason: messageOf(error) })
@@ -131,38 +164,40 @@ class DiskBundleFolders implements BundleFolders, Component {
     statement: BundleStatement,
     source: AsyncIterable<Uint8Array>,
     signal: AbortSignal,
+    { readAgain, onProgress }: UnpackOptions,
   ): Promise<UnpackedBundle> {
-    const { digest, sizeBytes } = statement
+    const { digest } = statement
     const folder = join(this.#directory, digest)
     const unfinished = folder + UNFINISHED
-    const writer = new FolderWriter(this.#files, unfinished)
+    const needs = { files: this.#files, threadUrl: this.#threadUrl }
     try {
       await this.#files.removeTree(unfinished)
-      const manifest = await readBundle(source, {
-        digest,
-        sizeBytes,
+      const manifest = await unpackInto(needs, unfinished, {
+        statement,
+        source,
         signal,
-        onManifest: async (head, bytes) => {
-          checkStatement(head, statement)
-          await writer.makeFolders(head.files.map(({ path }) => path))
-          await writer.write(BUNDLE_MANIFEST_NAME, only(bytes), false)
-        },
-        onFile: (file, content) => writer.write(file.path, content, file.isExecutable),
+        spares: this.#spares,
+        onProgress,
       })
-      await writer.finish()
       await this.#files.rename(unfinished, folder)
       await this.#files.syncDirectory(this.#directory)
       this.#present.add(digest)
+      if (readAgain) {
+        this.#spares?.prepare(digest, manifest, (spare, cancelled) =>
+          unpackInto(needs, spare, { statement, source: readAgain(cancelled), signal: cancelled }),
+        )
+      }
       return { folder, manifest }
     } catch (error) {
-      await this.#discard(writer, unfinished)
+      if (isDiskFull(error)) this.keepSpares(() => false)
+      await this.#discard(unfinished)
       throw asDiskFull(error, this.#directory)
     }
   }
 
-  async #discard(writer: FolderWriter, unfinished: string): Promise<void> {
+  async #discard(unfinished: string): Promise<void> {
     try {
-      await writer.discard()
+      await this.#files.removeTree(unfinished)
     } catch (error) {
       this.#log.warning('Failed to remove partially unpacked bundle; will retry at next start', {
         folder: unfinished,
@@ -175,6 +210,8 @@ class DiskBundleFolders implements BundleFolders, Component {
   async #remove(digest: ArtifactDigest): Promise<void> {
     if (!this.#present.delete(digest)) return
     const folder = join(this.#directory, digest)
+    const listBytes = this.#spares && (await this.#files.facts(join(folder, BUNDLE_MANIFEST_NAME)))?.sizeBytes
+    if ((listBytes ?? 0) > MANY_FILES * ENTRY_BYTES) await this.#spares?.discard(folder)
     await this.#files.removeTree(folder + UNFINISHED)
     await this.#files.rename(folder, folder + UNFINISHED).catch((error: unknown) => {
       if (!isMissing(error)) throw error
@@ -201,19 +238,4 @@ function isDamage(error: unknown): boolean {
 
 function isMissing(error: unknown): boolean {
   return error instanceof Error && 'code' in error && error.code === 'ENOENT'
-}
-
-/** Compares the manifest with the signed statement, so that one service or version cannot be passed off as another. */
-function checkStatement(manifest: BundleManifest, { service, version }: BundleStatement): void {
-  if (manifest.service === service && manifest.version === version) return
-  throw bundleError(
-    'P2P_BUNDLE_INVALID',
-    'statement-mismatch',
-    undefined,
-    `contains ${manifest.service} ${manifest.version}, but the signature is for ${service} ${version}.`,
-  )
-}
-
-async function* only(bytes: Uint8Array): AsyncGenerator<Uint8Array, void, undefined> {
-  yield bytes
 }

@@ -10,6 +10,7 @@ export const BUNDLE_LIMITS = {
   /** Size of the manifest's JSON, which is held in memory. */
   manifestBytesMax: 8 * MIB,
   fileCountMax: 32_768,
+  segmentCountMax: 8_192,
   fileBytesMax: 256 * MIB,
   /** Total unpacked size of all files. */
   totalBytesMax: 512 * MIB,

@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { valid } from 'semver'
 import { z } from 'zod'
@@ -94,7 +95,15 @@ export function encodeBundleManifest(manifest: BundleManifest): Uint8Array {
  * @throws {DeployError} P2P_BUNDLE_INVALID, P2P_BUNDLE_TOO_LARGE, P2P_BUNDLE_ENTRY_FORBIDDEN
  */
 export async function decodeBundleManifest(bytes: Uint8Array): Promise<BundleManifest> {
-  const value = await parseJson(bytes)
+  const manifest = await decodeAcceptedManifest(bytes)
+  await checkFiles(manifest.files)
+  return manifest
+}
+
+/** Like {@link decodeBundleManifest}, for a manifest whose list of files has been validated before. That takes most of the time. */
+export async function decodeAcceptedManifest(bytes: Uint8Array): Promise<BundleManifest> {
+  const long = await splitLongManifest(bytes)
+  const value = long?.value ?? (await parseJson(bytes))
   const format = (value as { format?: unknown } | null)?.format
   if (typeof format === 'number' && format !== BUNDLE_FORMAT) {
     throw invalid(
@@ -104,12 +113,41 @@ export async function decodeBundleManifest(bytes: Uint8Array): Promise<BundleMan
   }
   const checked = MANIFEST.safeParse(value)
   if (!checked.success) throw wrongShape(checked.error.issues[0])
-  const files = await readFiles(checked.data.files)
+  const files = long?.files ?? (await readFiles(checked.data.files))
   const manifest = { ...checked.data, manifest: serviceManifest(checked.data.manifest), files }
   checkService(manifest)
   checkImage(manifest)
-  await checkFiles(files)
   return manifest
+}
+
+const LIST_START = '"files":[{"path":'
+/** Matches a canonical entry of `files` and the character after it. A valid path has no character that JSON escapes. */
+const LIST_ENTRY =
+  /\{"path":"([^"\\\p{Cc}]*)","sizeBytes":(0|[1-9]\d{0,14}),"sha256":"([0-9a-f]{64})","isExecutable":(?:(true)|false)\}([,\]])/uy
+
+/**
+ * Reads a long list of files in batches, because `JSON.parse` would block the event loop.
+ * @returns the files, and the rest of the manifest with an empty list; undefined unless the manifest is long and ends with a canonical list
+ */
+async function splitLongManifest(bytes: Uint8Array): Promise<{ value: unknown; files: BundleFile[] } | undefined> {
+  if (bytes.byteLength <= LONG_CHARACTERS || !isUtf8(bytes)) return undefined
+  const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString()
+  const start = text.indexOf(LIST_START)
+  if (start < 0) return undefined
+  const files: BundleFile[] = []
+  let at = text.indexOf('{', start)
+  for (let hasMore = true; hasMore; ) {
+    if (files.length % (8 * FILES_PER_TURN) === 0) await nextTurn()
+    LIST_ENTRY.lastIndex = at
+    const match = LIST_ENTRY.exec(text)
+    if (!match) return undefined
+    const [, path = '', size, sha256 = '', executable, next] = match
+    files.push({ path, sizeBytes: Number(size), sha256, isExecutable: executable !== undefined })
+    at = LIST_ENTRY.lastIndex
+    hasMore = next === ','
+  }
+  if (text.slice(at) !== '}' || text[start - 1] !== ',') return undefined
+  return { value: await parseJson(utf8(`${text.slice(0, start)}"files":[]}`)), files }
 }
 
 async function readFiles(list: readonly unknown[]): Promise<BundleFile[]> {

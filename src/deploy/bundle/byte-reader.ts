@@ -24,6 +24,29 @@ export class ByteReader {
     return piece
   }
 
+  /** Returns the next `length` bytes without copying or waiting, or undefined if they are not all buffered. */
+  takeBuffered(length: number): Uint8Array | undefined {
+    if (length > this.#chunk.byteLength) return undefined
+    const piece = this.#chunk.subarray(0, length)
+    this.#chunk = this.#chunk.subarray(length)
+    return piece
+  }
+
+  /** Returns the next `length` bytes without consuming them; fewer at the end of the stream. */
+  async peek(length: number): Promise<Uint8Array> {
+    while (this.#chunk.byteLength < length) {
+      const next = await this.#source.next()
+      if (next.done) break
+      this.#chunk = this.#chunk.byteLength === 0 ? next.value : Buffer.concat([this.#chunk, next.value])
+    }
+    return this.#chunk.subarray(0, length)
+  }
+
+  /** Streams everything that is left. */
+  async *rest(): AsyncGenerator<Uint8Array, void, undefined> {
+    while (!(await this.isAtEnd())) yield* this.stream(this.#chunk.byteLength, undefined)
+  }
+
   /** Streams the next `length` bytes. The caller must consume all of them. */
   async *stream(length: number, entry: string | undefined): AsyncGenerator<Uint8Array, void, undefined> {
     let left = length

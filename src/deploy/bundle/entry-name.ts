@@ -17,6 +17,11 @@ const RESERVED = /^(con|prn|aux|nul|conin\$|conout\$|clock\$|com[0-9¹²³]|lpt[
 /** Characters that Windows rejects or interprets: drive letters, streams, wildcards and its path separator. */
 const SPECIAL = /[<>:"|?*\\]/
 const ASCII = /^[ -~]*$/
+/** Matches the usual paths, which need no closer look: short ASCII names without special characters, device names or trailing dots. */
+const ORDINARY = new RegExp(
+  `^(?=.{1,100}$)(?:(?!(?:con|prn|aux|nul|com\\d|lpt\\d)(?:[./]|$))[\\w@+.-]*[\\w@+-](?:/(?!$)|$)){1,${BUNDLE_LIMITS.depthMax}}$`,
+  'i',
+)
 const INVISIBLE = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Cs}]/u
 
 /**
@@ -24,6 +29,7 @@ const INVISIBLE = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Cs}]/u
  * special meaning on any file system.
  */
 export function nameFault(path: string): NameFault | undefined {
+  if (ORDINARY.test(path)) return undefined
   return formFault(path) ?? path.split('/').map(partFault).find(Boolean) ?? sizeFault(path)
 }
 
@@ -116,12 +122,6 @@ function newFolders(path: string, known: Set<string>): string[] {
     found.unshift(folder)
   }
   return found
-}
-
-/** Lists a path's parent directories: `a` and `a/b` for `a/b/c`. */
-export function foldersOf(path: string): string[] {
-  const parts = path.split('/')
-  return parts.slice(1).map((_, index) => parts.slice(0, index + 1).join('/'))
 }
 
 /**

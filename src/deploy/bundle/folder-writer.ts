@@ -1,6 +1,6 @@
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import type { Files } from '../../base/files.ts'
-import { foldersOf } from './entry-name.ts'
+import type { FileContent } from './read-bundle.ts'
 
 /** Maximum number of files that are synced to disk concurrently. Syncing many files takes about as long as syncing a single file. */
 const SYNCS_MAX = 16
@@ -13,8 +13,17 @@ interface WrittenFile {
   mode: number
 }
 
-/** Writes new, read-only files into a new directory. They are durable once {@link finish} resolves. */
-export class FolderWriter {
+/** Writes new, read-only files into a directory, and creates their parent directories. */
+export interface FolderWriter {
+  write(path: string, content: FileContent, isExecutable: boolean): Promise<void>
+  /** Resolves when all changes are durable. */
+  finish(): Promise<void>
+  /** Resolves when the writer no longer touches the directory. */
+  close(): Promise<void>
+}
+
+/** A {@link FolderWriter} for a few files, which are not worth starting a thread for. */
+export class DirectFolderWriter implements FolderWriter {
   readonly #files: Files
   readonly #folder: string
   readonly #directories = new Set<string>()
@@ -25,15 +34,10 @@ export class FolderWriter {
     this.#folder = folder
   }
 
-  /** Creates the parent directories of these files. */
-  async makeFolders(paths: readonly string[]): Promise<void> {
-    for (const path of paths) for (const folder of foldersOf(path)) this.#directories.add(folder)
-    await this.#files.makeDirectory(this.#folder)
-    for (const directory of this.#directories) await this.#files.makeDirectory(join(this.#folder, directory))
-  }
-
-  async write(path: string, content: AsyncIterable<Uint8Array>, isExecutable: boolean): Promise<void> {
+  async write(path: string, content: FileContent, isExecutable: boolean): Promise<void> {
     const absolute = join(this.#folder, path)
+    if (!this.#directories.has(dirname(path))) await this.#files.makeDirectory(dirname(absolute))
+    for (let at = dirname(path); !this.#directories.has(at); at = dirname(at)) this.#directories.add(at)
     const file = await this.#files.open(absolute, 'wx')
     try {
       let offset = 0
@@ -47,7 +51,7 @@ export class FolderWriter {
     this.#written.push({ path: absolute, mode: isExecutable ? EXECUTABLE_MODE : MODE })
   }
 
-  /** Resolves when all files are durable. Syncing is deferred until now because the first sync usually flushes the other files too. */
+  /** Syncing is deferred until now because the first sync usually flushes the other files too. */
   async finish(): Promise<void> {
     for (let i = 0; i < this.#written.length; i += SYNCS_MAX) {
       const sealed = this.#written.slice(i, i + SYNCS_MAX).map((file) => this.#seal(file))
@@ -55,13 +59,9 @@ export class FolderWriter {
       if (failed) throw failed.reason
     }
     for (const directory of this.#directories) await this.#files.syncDirectory(join(this.#folder, directory))
-    await this.#files.syncDirectory(this.#folder)
   }
 
-  /** Deletes the written files. */
-  discard(): Promise<void> {
-    return this.#files.removeTree(this.#folder)
-  }
+  async close(): Promise<void> {}
 
   async #seal({ path, mode }: WrittenFile): Promise<void> {
     const file = await this.#files.open(path, 'rw')

@@ -7,7 +7,7 @@ import type { ArtifactDigest } from '../contract/deployment.ts'
 import { bundleError } from './bundle-error.ts'
 import { BUNDLE_LIMITS } from './bundle-limits.ts'
 
-const OUTPUT_CHUNK_BYTES = 64 * 1_024
+const OUTPUT_CHUNK_BYTES = 256 * 1_024
 
 /**
  * Decompresses a gzip stream (RFC 1952), which must be complete and have no trailing data. Decompression is streamed, so memory use does not
@@ -39,17 +39,11 @@ export async function* inflate(
   if (!input.isAtEnd || gunzip.bytesWritten !== input.sizeBytes) {
     throw bundleError('P2P_BUNDLE_DAMAGED', 'trailing-garbage', undefined, 'has trailing data. Fetch or pack it again.')
   }
-  if (digest !== undefined && input.digest() !== digest) {
-    throw new DeployError(
-      'P2P_ARTIFACT_DIGEST_MISMATCH',
-      `The bundle does not match digest ${digest}: it was corrupted in transit or on disk.`,
-      { digest },
-    )
-  }
+  if (digest !== undefined) input.checkDigest(digest)
 }
 
 /** Counts and hashes the bytes passing through. Also records any error from the source, which zlib would otherwise report as its own. */
-class MeasuredSource implements AsyncIterable<Uint8Array> {
+export class MeasuredSource implements AsyncIterable<Uint8Array> {
   failure: unknown
   isAtEnd = false
   sizeBytes = 0
@@ -62,8 +56,14 @@ class MeasuredSource implements AsyncIterable<Uint8Array> {
     this.#source = source
   }
 
-  digest(): ArtifactDigest {
-    return this.#hash.digest('hex')
+  /** Call this at the end of the source. @throws {DeployError} P2P_ARTIFACT_DIGEST_MISMATCH */
+  checkDigest(digest: ArtifactDigest): void {
+    if (this.#hash.digest('hex') === digest) return
+    throw new DeployError(
+      'P2P_ARTIFACT_DIGEST_MISMATCH',
+      `The bundle does not match digest ${digest}: it was corrupted in transit or on disk.`,
+      { digest },
+    )
   }
 
   /** Resolves when the source has released its resources. */

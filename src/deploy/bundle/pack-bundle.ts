@@ -30,11 +30,11 @@ import { protectPrivateFiles } from './private-files.ts'
 import { type Selection, selectFiles } from './service-folder.ts'
 import { addShared, usedPackages } from './source-imports.ts'
 import { versionInSource } from './version-in-source.ts'
-import { type PackedBundle, packFiles } from './write-bundle.ts'
+import { type PackedBundle, packFiles, type Segmenting } from './write-bundle.ts'
 
 export type { PackedBundle }
 
-export interface PackOptions {
+export interface PackOptions extends Segmenting {
   /** Service name to use instead of the folder's own. */
   name?: string | undefined
   /** The service's methods, if known. Otherwise the first node that runs this version reports them. */
@@ -106,7 +106,7 @@ export async function packBundle(folder: string, output: string, options: PackOp
     manifest,
     ...(options.methods && { methods: options.methods }),
   }
-  const packed = await packFiles(sorted, about, output, options.signal)
+  const packed = await packFiles(sorted, about, output, options.signal, options)
   return {
     ...packed,
     leftOut: [...leftOut].sort(),

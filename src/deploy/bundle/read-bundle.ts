@@ -1,4 +1,5 @@
-import { createHash, type Hash } from 'node:crypto'
+import { createHash, type Hash, hash as hashOnce } from 'node:crypto'
+import type { BundleSegment } from '../contract/artifact-uploads.ts'
 import type { ArtifactDigest } from '../contract/deployment.ts'
 import { bundleError } from './bundle-error.ts'
 import { BUNDLE_LIMITS } from './bundle-limits.ts'
@@ -6,7 +7,8 @@ import { type BundleFile, type BundleManifest, decodeBundleManifest } from './bu
 import { BUNDLE_MANIFEST_NAME } from './exclusions.ts'
 import { ByteReader } from './byte-reader.ts'
 import { unexpectedEntry } from './unexpected-entry.ts'
-import { inflate } from './inflate.ts'
+import { inflate, MeasuredSource } from './inflate.ts'
+import { checkSegmentCount, idOfFiles, notASegment, peekHeader } from './segments.ts'
 import { TAR_BLOCK_BYTES, tarHeader } from './tar-header.ts'
 
 export interface ReadBundleOptions {
@@ -18,11 +20,20 @@ export interface ReadBundleOptions {
   /** Called before the first file. `bytes` is the content of the first entry. */
   onManifest?: (manifest: BundleManifest, bytes: Uint8Array) => Promise<void>
   /** Must consume the file's entire content, which is then verified against the manifest. */
-  onFile?: (file: BundleFile, content: AsyncIterable<Uint8Array>) => Promise<void>
+  onFile?: (file: BundleFile, content: FileContent) => Promise<void>
+  /**
+   * Whether to pass over a segment without decompressing it, because the caller has already verified its files. `onFile` is then not called
+   * for them.
+   * @param offset position of the segment in the bundle
+   */
+  skips?: (files: readonly BundleFile[], offset: number) => boolean
 }
+
+export type FileContent = AsyncIterable<Uint8Array> | Iterable<Uint8Array>
 
 /** An archive ends with two blocks of zeros. */
 const END_BYTES = 2 * TAR_BLOCK_BYTES
+const ZEROS = new Uint8Array(TAR_BLOCK_BYTES)
 
 /**
  * Reads and verifies an entire bundle. The format is canonical: after the manifest, every byte except file contents is known in advance, and
@@ -34,17 +45,92 @@ export async function readBundle(
   source: AsyncIterable<Uint8Array>,
   options: ReadBundleOptions,
 ): Promise<BundleManifest> {
-  const reader = new ByteReader(inflate(source, options.digest, options.signal))
+  const input = new ByteReader(source)
   try {
-    const { manifest, bytes } = await takeManifest(reader)
-    checkRatio(manifest, options.sizeBytes)
-    await options.onManifest?.(manifest, bytes)
+    options.signal.throwIfAborted()
+    return await ((await peekHeader(input)) ? readSegments : readStream)(input.rest(), options)
+  } finally {
+    await input.close()
+  }
+}
+
+function readStream(source: AsyncIterable<Uint8Array>, options: ReadBundleOptions): Promise<BundleManifest> {
+  return reading(inflate(source, options.digest, options.signal), async (reader) => {
+    const manifest = await takeHead(reader, options)
     for (const file of manifest.files) await takeFile(reader, file, manifest, options.onFile ?? readThrough)
     await takeEnd(reader, manifest)
     return manifest
+  })
+}
+
+/** Like {@link readStream}, and also verifies that each segment holds exactly what its header says, because later versions rely on that. */
+async function readSegments(source: AsyncIterable<Uint8Array>, options: ReadBundleOptions): Promise<BundleManifest> {
+  const { signal, onFile = readThrough } = options
+  const measured = new MeasuredSource(source)
+  const input = new ByteReader(measured)
+  let [count, offset] = [0, 0]
+  const peek = async (): Promise<BundleSegment | undefined> => {
+    signal.throwIfAborted()
+    const header = await peekHeader(input)
+    if (header ? 'bundle' in header : !(await input.isAtEnd())) throw notASegment()
+    return header as BundleSegment | undefined
+  }
+  const take = ({ sizeBytes }: BundleSegment): AsyncIterable<Uint8Array> => {
+    checkSegmentCount(++count)
+    offset += sizeBytes
+    return input.stream(sizeBytes, undefined)
+  }
+  const withoutFiles = async function* (): AsyncGenerator<Uint8Array, void, undefined> {
+    for (let segment = await peek(); segment?.fileCount === 0; segment = await peek()) {
+      const hash = createHash('sha256')
+      yield* hashed(inflate(take(segment), undefined, signal), hash)
+      if (hash.digest('hex') !== segment.id) throw wrongSegment()
+    }
+  }
+  const manifest = await reading(withoutFiles(), async (reader) => {
+    const head = await takeHead(reader, options)
+    if (!(await reader.isAtEnd())) throw wrongSegment()
+    return head
+  })
+  for (let index = 0; index < manifest.files.length; ) {
+    const segment = await peek()
+    if (!segment) throw notASegment()
+    const files = manifest.files.slice(index, (index += segment.fileCount))
+    if (files.length === 0 || files.length < segment.fileCount || idOfFiles(files) !== segment.id) throw wrongSegment()
+    if (options.skips?.(files, offset)) {
+      for await (const _part of take(segment)) continue
+      continue
+    }
+    await reading(inflate(take(segment), undefined, signal), async (reader) => {
+      for (const file of files) await takeFile(reader, file, manifest, onFile)
+      if (!(await reader.isAtEnd())) throw wrongSegment()
+    })
+  }
+  await reading(withoutFiles(), (reader) => takeEnd(reader, manifest))
+  if (await peek()) throw wrongSegment()
+  measured.checkDigest(options.digest)
+  return manifest
+}
+
+function wrongSegment(): Error {
+  const sentence = 'has a segment that does not match its header. Fetch or pack it again.'
+  return bundleError('P2P_BUNDLE_DAMAGED', 'segment-mismatch', undefined, sentence)
+}
+
+async function reading<T>(source: AsyncIterable<Uint8Array>, read: (reader: ByteReader) => Promise<T>): Promise<T> {
+  const reader = new ByteReader(source)
+  try {
+    return await read(reader)
   } finally {
     await reader.close()
   }
+}
+
+async function takeHead(reader: ByteReader, options: ReadBundleOptions): Promise<BundleManifest> {
+  const { manifest, bytes } = await takeManifest(reader)
+  checkRatio(manifest, options.sizeBytes)
+  await options.onManifest?.(manifest, bytes)
+  return manifest
 }
 
 /**
@@ -55,12 +141,7 @@ export async function readBundleManifest(
   source: AsyncIterable<Uint8Array>,
   signal: AbortSignal,
 ): Promise<BundleManifest> {
-  const reader = new ByteReader(inflate(source, undefined, signal))
-  try {
-    return (await takeManifest(reader)).manifest
-  } finally {
-    await reader.close()
-  }
+  return (await reading(inflate(source, undefined, signal), takeManifest)).manifest
 }
 
 /** Checks the compression ratio. @throws {DeployError} P2P_BUNDLE_TOO_LARGE if the ratio indicates a decompression bomb */
@@ -95,15 +176,24 @@ async function takeFile(
   reader: ByteReader,
   file: BundleFile,
   manifest: BundleManifest,
-  onFile: (file: BundleFile, content: AsyncIterable<Uint8Array>) => Promise<void>,
+  onFile: (file: BundleFile, content: FileContent) => Promise<void>,
 ): Promise<void> {
-  const header = await reader.take(TAR_BLOCK_BYTES, file.path)
+  const header = reader.takeBuffered(TAR_BLOCK_BYTES) ?? (await reader.take(TAR_BLOCK_BYTES, file.path))
   if (!isEqual(header, tarHeader(file.path, file.sizeBytes, file.isExecutable))) {
     throw unexpectedEntry(header, file, manifest)
   }
-  const hash = createHash('sha256')
-  await onFile(file, hashed(reader.stream(file.sizeBytes, file.path), hash))
-  if (hash.digest('hex') !== file.sha256) {
+  // Most files are small enough that streaming would cost more than hashing and writing them.
+  const whole = reader.takeBuffered(file.sizeBytes)
+  let sha256: string
+  if (whole) {
+    sha256 = hashOnce('sha256', whole)
+    await onFile(file, [whole])
+  } else {
+    const hash = createHash('sha256')
+    await onFile(file, hashed(reader.stream(file.sizeBytes, file.path), hash))
+    sha256 = hash.digest('hex')
+  }
+  if (sha256 !== file.sha256) {
     const sentence = 'does not match its checksum in the manifest. Fetch or pack it again.'
     throw bundleError('P2P_BUNDLE_DAMAGED', 'content-mismatch', file.path, sentence)
   }
@@ -117,13 +207,14 @@ async function* hashed(content: AsyncIterable<Uint8Array>, hash: Hash): AsyncGen
   }
 }
 
-async function readThrough(_file: BundleFile, content: AsyncIterable<Uint8Array>): Promise<void> {
+async function readThrough(_file: BundleFile, content: FileContent): Promise<void> {
   for await (const _part of content) continue
 }
 
 /** Reads the padding up to the next block, which must be zeros. */
 async function takePadding(reader: ByteReader, sizeBytes: number, entry: string): Promise<void> {
-  const padding = await reader.take(-sizeBytes & (TAR_BLOCK_BYTES - 1), entry)
+  const length = -sizeBytes & (TAR_BLOCK_BYTES - 1)
+  const padding = reader.takeBuffered(length) ?? (await reader.take(length, entry))
   if (!isZero(padding)) {
     throw bundleError('P2P_BUNDLE_INVALID', 'padding', entry, 'is followed by non-zero padding.')
   }
@@ -144,7 +235,7 @@ async function takeEnd(reader: ByteReader, manifest: BundleManifest): Promise<vo
 }
 
 function isZero(bytes: Uint8Array): boolean {
-  return bytes.every((byte) => byte === 0)
+  return isEqual(bytes, ZEROS.subarray(0, bytes.byteLength))
 }
 
 function isEqual(a: Uint8Array, b: Uint8Array): boolean {

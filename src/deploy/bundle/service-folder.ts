@@ -1,6 +1,7 @@
-import { existsSync, type Stats } from 'node:fs'
-import { lstat, readdir, realpath } from 'node:fs/promises'
+import { existsSync, lstatSync, readdirSync, type Stats } from 'node:fs'
+import { lstat, realpath } from 'node:fs/promises'
 import { dirname, join, posix, sep } from 'node:path'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { utf8 } from '../../base/bytes.ts'
 import { DeployError } from '../../base/errors.ts'
 import { bundleError } from './bundle-error.ts'
@@ -89,7 +90,9 @@ class FolderWalk {
   }
 
   async addFolder(absolute: string, path: string, packing: Packing): Promise<void> {
-    const names = await readdir(absolute)
+    // Synchronous calls are several times faster for many small files. Yielding once per folder lets signal handlers run.
+    await nextTurn()
+    const names = readdirSync(absolute)
     const twice = names.find((name) => name !== inBundle(name) && names.includes(inBundle(name)))
     if (twice !== undefined) {
       const sentence = 'appears twice, in two different Unicode forms. Remove one of them.'
@@ -140,7 +143,7 @@ class FolderWalk {
   /** Adds a file or folder. If the service is unlikely to need it and any part of it cannot be packed, it is skipped entirely. */
   async #addFound(absolute: string, path: string, packing: Packing): Promise<void> {
     const name = path.slice(path.lastIndexOf('/') + 1)
-    const facts = await lstat(absolute)
+    const facts = lstatSync(absolute)
     if (packing !== 'package' && !(packing === 'usual' && isDispensable(name))) {
       return this.#add(absolute, path, packing, facts)
     }

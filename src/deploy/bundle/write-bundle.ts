@@ -1,8 +1,10 @@
 import { createHash } from 'node:crypto'
-import { open, rm } from 'node:fs/promises'
+import { createReadStream } from 'node:fs'
+import { type FileHandle, open, rm } from 'node:fs/promises'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { createGzip } from 'node:zlib'
+import type { BaseBundle } from '../contract/artifact-uploads.ts'
 import type { ArtifactDigest } from '../contract/deployment.ts'
 import { bundleError } from './bundle-error.ts'
 import { BUNDLE_LIMITS } from './bundle-limits.ts'
@@ -17,11 +19,15 @@ import { BUNDLE_MANIFEST_NAME } from './exclusions.ts'
 import type { NativePackage } from './native-code.ts'
 import { changed, type PackedFile } from './packed-file.ts'
 import { checkRatio } from './read-bundle.ts'
-import { TAR_BLOCK_BYTES, tarHeader } from './tar-header.ts'
+import { TAR_BLOCK_BYTES, tarHeader, tarPadding } from './tar-header.ts'
+import { planSegments, writeSegments } from './write-segments.ts'
 
 export interface PackedBundle {
+  /** Digest and size of the written file. */
   digest: ArtifactDigest
   sizeBytes: number
+  /** Set if the file is a patch: the size of the complete bundle, and the base's digest if nothing differs from it. */
+  patch?: { bundleBytes: number; sameAs?: ArtifactDigest }
   manifest: BundleManifest
   /** Excluded files and folders that the service might need. */
   leftOut?: readonly string[]
@@ -33,9 +39,23 @@ export interface PackedBundle {
   notes?: readonly string[]
 }
 
+/** Enables segments for a large bundle. */
+export interface Segmenting {
+  /** Returns the stored bundle that the output may be a patch of. */
+  baseOf?: ((service: string) => Promise<BaseBundle | undefined>) | undefined
+  /** Called with a fraction from 0 to 1. */
+  onProgress?: ((fraction: number) => void) | undefined
+}
+
+/** A smaller archive is not divided into segments. */
+const SEGMENTED_BYTES_MIN = 1_024 * 1_024
+/** Hashing the files takes about this fraction of the time, and compressing them the rest. */
+const HASHING_SHARE = 0.25
+
 /** Offset of the operating system byte in a gzip header; 255 means "unknown" (RFC 1952 section 2.3.1). */
 const GZIP_SYSTEM_OFFSET = 9
 const GZIP_SYSTEM_UNKNOWN = 255
+const WRITE_BYTES = 256 * 1_024
 
 /**
  * Writes files into a bundle.
@@ -47,7 +67,10 @@ export async function packFiles(
   about: Omit<BundleManifest, 'format' | 'files'>,
   output: string,
   signal: AbortSignal | undefined,
+  segmenting?: Segmenting,
 ): Promise<PackedBundle> {
+  const archiveBytes = files.reduce((sum, file) => sum + TAR_BLOCK_BYTES + file.sizeBytes, 0)
+  const large = archiveBytes >= SEGMENTED_BYTES_MIN ? segmenting : undefined
   const listed: BundleFile[] = []
   for (const file of files) {
     signal?.throwIfAborted()
@@ -57,11 +80,38 @@ export async function packFiles(
       sha256: await hashOf(file),
       isExecutable: file.isExecutable,
     })
+    large?.onProgress?.((HASHING_SHARE * listed.length) / files.length)
   }
   const head = encodeBundleManifest({ format: BUNDLE_FORMAT, ...about, files: listed })
-  const checked = await checkedHead(head)
-  const written = await writeBundle(output, checked, tar(head, files, listed), signal)
-  return { ...written, manifest: checked }
+  const [manifest, base] = await Promise.all([checkedHead(head), large?.baseOf?.(about.service)])
+  const handle = await open(output, 'wx', 0o600)
+  let written: { sizeBytes: number; reusedBytes: number }
+  try {
+    if (large) {
+      const entries = (from: number, to: number) => coalesced(tarEntries(files.slice(from, to), listed.slice(from, to)))
+      const onProgress = (sizeBytes: number, fraction: number): void => {
+        checkSize(sizeBytes)
+        large.onProgress?.(HASHING_SHARE + (1 - HASHING_SHARE) * fraction)
+      }
+      written = await writeSegments(handle, planSegments(head, listed, entries), { base, signal, onProgress })
+    } else written = { sizeBytes: await writeStream(handle, tar(head, files, listed), signal), reusedBytes: 0 }
+    checkRatio(manifest, written.sizeBytes)
+    await handle.close()
+  } catch (error) {
+    await handle.close()
+    await rm(output, { force: true })
+    throw error
+  }
+  const { sizeBytes: bundleBytes, reusedBytes } = written
+  const patch = { bundleBytes, ...(base && reusedBytes === bundleBytes && { sameAs: base.digest }) }
+  return { ...(await measure(output)), manifest, ...(reusedBytes > 0 && { patch }) }
+}
+
+async function measure(path: string): Promise<{ digest: ArtifactDigest; sizeBytes: number }> {
+  const hash = createHash('sha256')
+  const stream = createReadStream(path, { highWaterMark: WRITE_BYTES })
+  for await (const chunk of stream) hash.update(chunk as Buffer)
+  return { digest: hash.digest('hex'), sizeBytes: stream.bytesRead }
 }
 
 async function hashOf(file: PackedFile): Promise<string> {
@@ -93,7 +143,15 @@ async function* tar(
 ): AsyncGenerator<Uint8Array, void, undefined> {
   yield tarHeader(BUNDLE_MANIFEST_NAME, head.byteLength, false)
   yield head
-  yield padding(head.byteLength)
+  yield tarPadding(head.byteLength)
+  yield* tarEntries(files, listed)
+  yield new Uint8Array(2 * TAR_BLOCK_BYTES)
+}
+
+async function* tarEntries(
+  files: readonly PackedFile[],
+  listed: readonly BundleFile[],
+): AsyncGenerator<Uint8Array, void, undefined> {
   for (const [index, file] of files.entries()) {
     yield tarHeader(file.path, file.sizeBytes, file.isExecutable)
     const hash = createHash('sha256')
@@ -102,43 +160,43 @@ async function* tar(
       yield part
     }
     if (hash.digest('hex') !== listed[index]?.sha256) throw changed(file.path)
-    yield padding(file.sizeBytes)
+    yield tarPadding(file.sizeBytes)
   }
-  yield new Uint8Array(2 * TAR_BLOCK_BYTES)
 }
 
-function padding(sizeBytes: number): Uint8Array {
-  return new Uint8Array(-sizeBytes & (TAR_BLOCK_BYTES - 1))
+/** Joins small parts, because each write to zlib is a round trip to the thread pool. */
+async function* coalesced(parts: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
+  let pending: Uint8Array[] = []
+  let pendingBytes = 0
+  for await (const part of parts) {
+    pending.push(part)
+    pendingBytes += part.byteLength
+    if (pendingBytes < WRITE_BYTES) continue
+    yield Buffer.concat(pending)
+    pending = []
+    pendingBytes = 0
+  }
+  yield Buffer.concat(pending)
 }
 
-async function writeBundle(
-  output: string,
-  manifest: BundleManifest,
+/** Writes the archive as a single gzip member. @returns its size */
+async function writeStream(
+  handle: FileHandle,
   content: AsyncIterable<Uint8Array>,
   signal: AbortSignal | undefined,
-): Promise<{ digest: ArtifactDigest; sizeBytes: number }> {
-  const handle = await open(output, 'wx', 0o600)
-  const hash = createHash('sha256')
+): Promise<number> {
   let sizeBytes = 0
-  const measure = async function* (source: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void, undefined> {
+  const store = async (source: AsyncIterable<Buffer>): Promise<void> => {
     for await (const chunk of source) {
       const at = GZIP_SYSTEM_OFFSET - sizeBytes
       if (at >= 0 && at < chunk.byteLength) chunk[at] = GZIP_SYSTEM_UNKNOWN
       sizeBytes += chunk.byteLength
       checkSize(sizeBytes)
-      hash.update(chunk)
-      yield chunk
+      await handle.appendFile(chunk)
     }
   }
-  try {
-    await pipeline(Readable.from(content), createGzip(), measure, handle.createWriteStream(), { signal })
-    checkRatio(manifest, sizeBytes)
-  } catch (error) {
-    await handle.close()
-    await rm(output, { force: true })
-    throw error
-  }
-  return { digest: hash.digest('hex'), sizeBytes }
+  await pipeline(Readable.from(coalesced(content)), createGzip(), store, { signal })
+  return sizeBytes
 }
 
 function checkSize(sizeBytes: number): void {

@@ -22,6 +22,22 @@ export interface StoredLayer {
   sizeBytes: number
 }
 
+/** A gzip member of a large bundle. */
+export interface BundleSegment {
+  /** Identifies the uncompressed content, together with `fileCount`. */
+  id: string
+  /** 0 for a part of the manifest and for the end of the archive. */
+  fileCount: number
+  /** Compressed size. */
+  sizeBytes: number
+}
+
+/** A stored bundle that a patch can refer to. */
+export interface BaseBundle {
+  digest: ArtifactDigest
+  segments: BundleSegment[]
+}
+
 /** State of an upload. `artifact` or `layer` is set once the upload is complete and verified. */
 export interface UploadStatus {
   digest: ArtifactDigest
@@ -41,6 +57,8 @@ export interface ArtifactUploads {
   list(): Promise<StoredArtifact[]>
   /** Returns those of the layers that are stored, and retains them for the bundle that is about to be uploaded. */
   findLayers(diffIds: readonly string[]): StoredLayer[]
+  /** Returns the service's newest bundle, if it has segments. */
+  findBase(service: string): Promise<BaseBundle | undefined>
   /** Returns the state of an upload, or undefined if the bundle is not stored and is not being uploaded. */
   status(digest: ArtifactDigest): Promise<UploadStatus | undefined>
   /**
@@ -60,7 +78,7 @@ export interface ArtifactUploads {
   append(digest: ArtifactDigest, offset: number, source: AsyncIterable<Uint8Array>): Promise<UploadStatus>
   /**
    * Verifies every file in the bundle, then signs and stores it. An invalid bundle is deleted, as is one whose layers are not
-   * stored. A layer is verified against both of its digests.
+   * stored. A layer is verified against both of its digests. A patch is replaced by the complete bundle, so `artifact` then has another digest.
    * @throws {DeployError} P2P_ARTIFACT_UNKNOWN; P2P_ARTIFACT_OFFSET_MISMATCH if bytes are missing; P2P_ARTIFACT_DIGEST_MISMATCH;
    * P2P_BUNDLE_INVALID, P2P_BUNDLE_DAMAGED, P2P_BUNDLE_TOO_LARGE, P2P_BUNDLE_ENTRY_FORBIDDEN
    */

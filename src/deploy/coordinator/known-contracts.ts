@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { codeOf, messageOf } from '../../base/errors.ts'
+import { runsProgram } from '../../base/service-name.ts'
 import type { ArtifactDigest, Deployment } from '../contract/deployment.ts'
 import type { MethodDescriptor, ServiceContract } from '../../service/index.ts'
 import type { ArtifactFacts } from '../artifacts/artifact-facts.ts'
@@ -54,6 +55,8 @@ export class KnownContracts {
  * never show up as a difference.
  */
 function describedBy(facts: ArtifactFacts): ServiceContract | undefined {
+  // A program has no methods, so there is no need to unpack it.
+  if (facts.kind !== 'program' && runsProgram(facts.kind)) return { methods: [] }
   const methods = facts.methods?.map(
     (method): MethodDescriptor => ({
       service: facts.service,

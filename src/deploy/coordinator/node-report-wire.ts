@@ -67,6 +67,7 @@ const ASSIGNMENT = z.object({
   generation: COUNT,
   hasArtifact: z.boolean(),
   fetchedBytes: optional(COUNT),
+  unpackedPercent: optional(COUNT.max(100)),
   instances: z.array(INSTANCE),
   run: optional(RUN),
   release: optional(RELEASE),

@@ -60,7 +60,11 @@ export function healthOf(
   if (report.isStoppedHere) return { kind: 'good' }
   if (report.lacksData) return { kind: 'starting', reason: "the service's data is missing on this node" }
   // Download errors may be transient. Once the artifact is present, any failure is attributed to the version.
-  if (!report.hasArtifact) return { kind: 'fetching', ...(report.failure !== undefined && { reason: report.failure }) }
+  if (!report.hasArtifact) {
+    const { failure, unpackedPercent } = report
+    const reason = failure ?? (unpackedPercent === undefined ? undefined : `unpacking, ${unpackedPercent} %`)
+    return { kind: 'fetching', ...(reason !== undefined && { reason }) }
+  }
   if (report.failure !== undefined) return { kind: 'bad', reason: report.failure, isFinal: true }
   if (report.waitsForLease) return { kind: 'stopping', reason: 'waiting for the singleton lease' }
   if (report.waitsFor !== undefined) return { kind: 'starting', reason: `waiting for ${report.waitsFor}` }

@@ -41,6 +41,7 @@ import {
 import { createRecovery, type Vault } from '../../storage/index.ts'
 import type { Control } from '../control/control.ts'
 import type { ComponentStack } from '../lifecycle.ts'
+import { folderThreadUrl } from '../release-files.ts'
 import { releasesDirectory, requireCoordinatorSupport } from '../upgrade/release-control.ts'
 
 export interface DeploymentsNeeds {
@@ -76,6 +77,7 @@ export interface Deployments {
   /** The bundles on this node's disk. */
   store: ArtifactStore
   describe: OrchestratorArtifacts['describe']
+  keepSpares: BundleFolders['keepSpares']
   /** Copies a bundle and its layers from other nodes into `store`, without unpacking it. */
   fetchBundle: (digest: ArtifactDigest, signal: AbortSignal) => Promise<void>
 }
@@ -97,7 +99,10 @@ export async function createDeployments(
     ),
   )
   const folders = await stack.start(
-    createBundleFolders({ files, verifier, log }, { directory: join(stateDirectory, 'bundles'), cluster }),
+    createBundleFolders(
+      { files, verifier, log },
+      { directory: join(stateDirectory, 'bundles'), cluster, threadUrl: folderThreadUrl() },
+    ),
   )
   const releaseFolders = await stack.start(
     createBundleFolders({ files, verifier, log }, { directory: releasesDirectory(stateDirectory), cluster }),
@@ -175,6 +180,7 @@ export async function createDeployments(
     ready: () => upgradeAgent.ready(),
     store,
     describe,
+    keepSpares: (isWanted) => folders.keepSpares(isWanted),
     async fetchBundle(digest, signal) {
       const { fetcher } = installerNeeds
       // Coordinators come first, because a new bundle is on no worker yet.

@@ -63,7 +63,10 @@ export function createOrchestration(
         get: (digest) => store.get(digest),
         describe,
         replicate,
-        keepOnly: (keep, needed) => repository.keepOnly(withRelease(keep), withRelease(needed)),
+        keepOnly(keep, needed) {
+          node.deployments.keepSpares((digest) => needed.has(digest))
+          return repository.keepOnly(withRelease(keep), withRelease(needed))
+        },
       },
       isReserved: (name) => services.get(name)?.isBuiltin ?? false,
     },

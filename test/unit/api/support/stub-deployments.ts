@@ -213,6 +213,10 @@ export class StubUploads implements ArtifactUploads {
     return [STORED]
   }
 
+  async findBase(): Promise<undefined> {
+    return undefined
+  }
+
   findLayers(): [] {
     return []
   }

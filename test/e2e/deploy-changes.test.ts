@@ -9,12 +9,14 @@ import { seenAlive } from './support/deployments.ts'
 import { signIn } from './support/node-api.ts'
 import { eventually, makeHome, p2pRunner } from './support/node-process.ts'
 
-/** Reports what it finds in two of its files, then overwrites one of them. */
+/** Reports what it finds in two of its files, then overwrites one of them unless a sandbox prevents that. */
 const PROGRAM = `
   const fs = require('node:fs')
   const seen = ['lib/p1/note.txt', 'lib/p2/cache.txt'].map((path) => fs.readFileSync(path, 'utf8')).join(' ')
-  fs.chmodSync('lib/p2/cache.txt', 0o600)
-  fs.writeFileSync('lib/p2/cache.txt', 'dirty')
+  try {
+    fs.chmodSync('lib/p2/cache.txt', 0o600)
+    fs.writeFileSync('lib/p2/cache.txt', 'dirty')
+  } catch {}
   console.log('Found', seen)
   setInterval(() => {}, 1000)
 `
@@ -29,7 +31,7 @@ test('sends only the changes of a large app, and starts each version with its ow
   const note = join(app, 'lib/p1/note.txt')
   await writeFolder(app, {
     ...largeApp(),
-    'manifest.json': JSON.stringify({ name: 'app', exec: { command: 'node', args: ['main.cjs'] } }),
+    'manifest.json': JSON.stringify({ name: 'app', version: '0.0.0', exec: { command: 'node', args: ['main.cjs'] } }),
     'main.cjs': PROGRAM,
     'lib/p1/note.txt': 'one',
     'lib/p2/cache.txt': 'clean',

@@ -31,11 +31,15 @@ export async function sendSignal(
   name: ApiQuery<typeof INPUT_ROUTE>['signal'],
 ): Promise<void> {
   const { service, run, node } = command
-  await session.call(INPUT_ROUTE, {
-    params: { name: service, run },
-    query: { node, offset: '0', signal: name },
-    bytes: new Uint8Array(),
-  })
+  await session
+    .call(INPUT_ROUTE, {
+      params: { name: service, run },
+      query: { node, offset: '0', signal: name },
+      bytes: new Uint8Array(),
+    })
+    .catch((error: unknown) => {
+      if (!hasExited(error)) throw error
+    })
 }
 
 /** Forwards `input` until it ends or the command closes its stdin. Retries a chunk after a transient failure. */
@@ -64,6 +68,7 @@ export async function sendInput(
         offset = taken.offset
         if (taken.is_closed || (isLast && waiting.isEmpty)) return
       } catch (error) {
+        if (hasExited(error)) return
         const isRetryable = error instanceof P2PError && error.facts.retryable && !signal.aborted
         if (!isRetryable || ++failures >= FAILURES_MAX) throw error
         await pause(RETRY_MS, signal)
@@ -72,6 +77,11 @@ export async function sendInput(
   } finally {
     waiting.stop()
   }
+}
+
+/** Whether the command has exited. Its exit code is then still on its way, on another connection. */
+function hasExited(error: unknown): boolean {
+  return codeOf(error) === 'P2P_SERVICE_NOT_FOUND'
 }
 
 /** Whether any data is available on stdin. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { PassThrough } from 'node:stream'
 import { test } from 'node:test'
 import { RpcError } from '../../../src/base/errors.ts'
-import { hasInput, isTooOld, sendInput } from '../../../src/cli/commands/command-input.ts'
+import { hasInput, isTooOld, sendInput, sendSignal } from '../../../src/cli/commands/command-input.ts'
 import { requestFor, type RouteArguments } from '../../../src/cli/session/api-client.ts'
 import type { Session } from '../../../src/cli/session/connect.ts'
 
@@ -50,6 +50,12 @@ test('stops sending when the command closes stdin, and reports a rejection', asy
   input.write('y\n')
   const refusing = { call: () => Promise.reject(new RpcError('P2P_RPC_ACCESS_DENIED', 'no')) } as unknown as Session
   await assert.rejects(sendInput(host(input), refusing, COMMAND, signal), { code: 'P2P_RPC_ACCESS_DENIED' })
+})
+
+test('does not fail if the command exits before its input or a signal arrives', async () => {
+  const exited = { call: () => Promise.reject(new RpcError('P2P_SERVICE_NOT_FOUND', 'exited')) } as unknown as Session
+  await assert.doesNotReject(sendInput(host(new PassThrough().end()), exited, COMMAND, signal))
+  await assert.doesNotReject(sendSignal(exited, COMMAND, 'SIGINT'))
 })
 
 test('detects whether a pipe has input', async () => {

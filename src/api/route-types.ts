@@ -180,6 +180,7 @@ export interface RouteSchemas {
   'DELETE /api/gateways/{id}': object
   'GET /api/hosts': { response: typeof hosts.HOSTS }
   'PUT /api/hosts': { body: typeof hostsIn.SET_HOST_BODY; response: typeof hosts.HOST }
+  'POST /api/hosts/{host}/plan': { body: typeof hostsIn.PLAN_HOST_BODY }
   'DELETE /api/hosts/{host}': object
   'GET /api/hosts/{host}/check': { response: typeof hosts.HOST_FINDINGS }
   'GET /api/certificates': { response: typeof hosts.CUSTOM_CERTIFICATES }

@@ -184,6 +184,7 @@ export const ACCESS = {
   'DELETE /api/gateways/{id}': ADMINS,
   'GET /api/hosts': VIEWERS,
   'PUT /api/hosts': OPERATORS,
+  'POST /api/hosts/{host}/plan': OPERATORS,
   'DELETE /api/hosts/{host}': OPERATORS,
   'GET /api/hosts/{host}/check': OPERATORS, // contacts other machines
   'GET /api/certificates': VIEWERS, // without keys
@@ -205,6 +206,7 @@ const DEPLOY_ROUTES: ReadonlySet<RouteKey> = new Set<RouteKey>([
   'PUT /api/deployments/{service}',
   'POST /api/deployments/{service}/rollback',
   'PUT /api/hosts',
+  'POST /api/hosts/{host}/plan',
 ])
 
 /** A key of the access table, such as `GET /services/{name}`. */

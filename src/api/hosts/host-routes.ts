@@ -3,7 +3,13 @@ import { didYouMean } from '../../base/did-you-mean.ts'
 import { RpcError } from '../../base/errors.ts'
 import { type Principal, principalLabel } from '../../base/identity.ts'
 import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
-import type { GatewayAdmin, Gateway, CustomCertificate, Host } from '../../gateway/contract/gateway-admin.ts'
+import type {
+  GatewayAdmin,
+  Gateway,
+  CustomCertificate,
+  Host,
+  HostChange,
+} from '../../gateway/contract/gateway-admin.ts'
 import {
   DASHBOARD,
   formatHost,
@@ -21,7 +27,7 @@ import { limitsOf, requireOwnHost } from '../users/service-limits.ts'
 import { DASHBOARD_NAME, loosensLogin, requireMayRoute } from './host-rights.ts'
 import { inheritedRules, requireKnownPort, settingsOf } from './host-settings.ts'
 import { GATEWAY, GATEWAYS, CUSTOM_CERTIFICATE, CUSTOM_CERTIFICATES, HOST, HOST_FINDINGS, HOSTS } from './schemas.ts'
-import { ADD_CERTIFICATE_BODY, HOST_TEXT, setGatewayBody, SET_HOST_BODY } from './requests.ts'
+import { ADD_CERTIFICATE_BODY, HOST_TEXT, PLAN_HOST_BODY, setGatewayBody, SET_HOST_BODY } from './requests.ts'
 
 const DELETED = z.undefined().register(SCHEMA_DOCS, { description: 'Deleted' })
 const CHECK_MS_MAX = 25_000
@@ -61,29 +67,39 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
       body: SET_HOST_BODY,
       response: responses({ 200: HOST }),
     },
-    handler: async ({ body: { host, service: named, redirect, move, ...settings }, caller }) => {
+    handler: async ({ body: { service: named, move, ...request }, caller }) => {
       const service = named === undefined ? undefined : knownService(named, needs)
-      const place = parseHost(host)
       const door = gatewayAdmin()
-      const { login, ...others } = settings
-      if (Object.keys(others).length > 0 || loosensLogin(door, place, login)) requireUser(caller, host)
-      requireMayRoute(caller, door, place, { service })
-      requireOwnHost(limitsOf(caller, needs.people?.admin), door.hosts(), { ...place, service })
-      if (redirect === undefined && (service !== undefined || settings.port !== undefined)) {
-        const current = door.hosts().find((each) => formatHost(each) === formatHost(place))
-        const port = settings.port === undefined ? current?.port : settings.port
-        requireKnownPort(place, { service: service ?? current?.service, port }, needs)
-      }
-      const change = {
-        ...place,
-        ...(service !== undefined && { service }),
-        ...(redirect !== undefined && { redirect }),
-        settings: await settingsOf(settings, needs),
-        by: principalLabel(caller),
-        atMs: needs.clock.wallMs(),
+      const change = await permittedChange(needs, door, caller, { ...request, service })
+      if (request.redirect === undefined && (service !== undefined || request.port !== undefined)) {
+        const current = door.hosts().find((each) => formatHost(each) === formatHost(change))
+        const port = request.port === undefined ? current?.port : request.port
+        requireKnownPort(change, { service: service ?? current?.service, port }, needs)
       }
       const set = await door.setHost(change, { move })
       return hostView(door, set, new HostTable(door.hosts()))
+    },
+  })
+
+  app.route({
+    method: 'POST',
+    url: '/api/hosts/:host/plan',
+    schema: {
+      operationId: 'planHost',
+      summary: 'Check that the caller could route a host to a service',
+      description:
+        'Changes nothing. Fails with the same errors as `PUT /api/hosts`, but the service need not be deployed yet.',
+      tags,
+      params: z.object({ host: HOST_TEXT.register(SCHEMA_DOCS, { description: 'With `/` as `%2F`' }) }),
+      body: PLAN_HOST_BODY,
+      response: responses({
+        204: z.undefined().register(SCHEMA_DOCS, { description: 'The change would be accepted' }),
+      }),
+    },
+    handler: async ({ params: { host }, body, caller }, reply) => {
+      const door = gatewayAdmin()
+      await door.setHost(await permittedChange(needs, door, caller, { host, ...body }), { dryRun: true })
+      return reply.code(204).send(undefined)
     },
   })
 
@@ -108,6 +124,28 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
       return reply.code(204).send(undefined)
     },
   })
+}
+
+/** Converts a request to a change of a host. @throws {RpcError} P2P_RPC_ACCESS_DENIED if the caller may not make the change */
+async function permittedChange(
+  needs: RouteNeeds,
+  door: GatewayAdmin,
+  caller: Principal,
+  { host, service, redirect, ...settings }: Omit<z.infer<typeof SET_HOST_BODY>, 'move'>,
+): Promise<HostChange> {
+  const place = parseHost(host)
+  const { login, ...others } = settings
+  if (Object.keys(others).length > 0 || loosensLogin(door, place, login)) requireUser(caller, host)
+  requireMayRoute(caller, door, place, { service })
+  requireOwnHost(limitsOf(caller, needs.people?.admin), door.hosts(), { ...place, service })
+  return {
+    ...place,
+    ...(service !== undefined && { service }),
+    ...(redirect !== undefined && { redirect }),
+    settings: await settingsOf(settings, needs),
+    by: principalLabel(caller),
+    atMs: needs.clock.wallMs(),
+  }
 }
 
 function registerCertificateRoutes(app: App, gatewayAdmin: () => GatewayAdmin): void {

@@ -64,6 +64,8 @@ export const SET_HOST_BODY = z
     message: 'specify either a service or a redirect, not both',
   })
 
+export const PLAN_HOST_BODY = z.strictObject({ service: z.string().min(1).max(63), login: HOST_SETTINGS.shape.login })
+
 export const ADD_CERTIFICATE_BODY = z.strictObject({
   certificate: z.string().max(PEM_LENGTH_MAX).register(SCHEMA_DOCS, { description: 'PEM, including the chain' }),
   key: z.string().max(PEM_LENGTH_MAX).register(SCHEMA_DOCS, { description: 'PEM' }),

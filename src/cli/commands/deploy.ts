@@ -1,7 +1,7 @@
 import { resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
 import { CliError } from '../../base/errors.ts'
-import { applyDeploy, setHosts } from '../deploy/apply-deploy.ts'
+import { applyDeploy, checkHosts, setHosts } from '../deploy/apply-deploy.ts'
 import { askGrants } from '../deploy/ask-grants.ts'
 import { confirmReplacement } from '../deploy/confirm-replacement.ts'
 import { confirmScaling } from '../deploy/confirm-scaling.ts'
@@ -71,6 +71,7 @@ async function deploy(cli: CliContext, target: string | undefined, flags: Flags)
   const { service, manifest } = bundle
   const body = withBundle(cli, requested, bundle, flags)
   const hosts = { ...flags, manifestLogin: manifest.web?.login }
+  await checkHosts(session, service, hosts)
   let found = await requestPlan(session, service, body)
   const grant = await askGrants(cli, service, found)
   if (grant) {

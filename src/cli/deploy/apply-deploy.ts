@@ -1,4 +1,5 @@
 import type { DeployRequest, Host } from '../../api/types.ts'
+import { codeOf } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
 import type { FlagsOf, withChange } from '../options.ts'
 import { plain } from '../output/style.ts'
@@ -42,21 +43,32 @@ async function reportOnce(cli: CliContext, session: Session, service: string, fl
 }
 
 /** Routes the `--host` names to the service. @returns the exit code */
-export async function setHosts(
-  cli: CliContext,
-  session: Session,
-  service: string,
-  { host: names = [], login, manifestLogin }: ApplyFlags,
-): Promise<number> {
-  if (names.length === 0) return 0
-  const { hosts } = await session.call('GET /api/hosts')
+export async function setHosts(cli: CliContext, session: Session, service: string, flags: ApplyFlags): Promise<number> {
   const set: Host[] = []
-  for (const name of names) {
+  for (const body of await hostRequests(session, service, flags))
+    set.push(await session.call('PUT /api/hosts', { body }))
+  if (set.length > 0) cli.stderr.write(await hostAdvice(session, set))
+  return 0
+}
+
+/**
+ * Checks the `--host` names before a deploy changes anything. A coordinator of an earlier release cannot check them in advance.
+ * @throws {P2PError} the error that {@link setHosts} would throw
+ */
+export async function checkHosts(session: Session, service: string, flags: ApplyFlags): Promise<void> {
+  for (const { host, ...body } of await hostRequests(session, service, flags)) {
+    await session.call('POST /api/hosts/{host}/plan', { params: { host }, body }).catch((error: unknown) => {
+      if (codeOf(error) !== 'P2P_HTTP_NOT_FOUND') throw error
+    })
+  }
+}
+
+async function hostRequests(session: Session, service: string, { host: names = [], login, manifestLogin }: ApplyFlags) {
+  if (names.length === 0) return []
+  const { hosts } = await session.call('GET /api/hosts')
+  return names.map((name) => {
     // Apply the manifest's sign-in requirement only to new hosts, so that a deploy does not overwrite a setting that a user has changed.
     const isNew = !hosts.some((present) => present.host === name.toLowerCase())
-    const body = { host: name, service, ...loginBody(login ?? (isNew ? manifestLogin : undefined)) }
-    set.push(await session.call('PUT /api/hosts', { body }))
-  }
-  cli.stderr.write(await hostAdvice(session, set))
-  return 0
+    return { host: name, service, ...loginBody(login ?? (isNew ? manifestLogin : undefined)) }
+  })
 }

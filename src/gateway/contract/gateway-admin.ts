@@ -158,10 +158,9 @@ export interface GatewayAdmin {
   hosts(): Host[]
   /**
    * Routes a host to a service or URL, or changes its settings. Omitted settings are left unchanged.
-   * @param options.move whether the host may be moved from another service
    * @throws {RpcError} P2P_GATEWAY_HOST_TAKEN or P2P_GATEWAY_LIMIT; P2P_GATEWAY_HOST_INVALID if it would have no target or cannot have a login
    */
-  setHost(change: HostChange, options?: { move?: boolean }): Promise<Host>
+  setHost(change: HostChange, options?: SetHostOptions): Promise<Host>
   /** Returns the status of a hostname's certificate. If the certificate is not publicly trusted, `problem` gives the reason. */
   certificateOf(name: string): { beganMs?: number; endsMs?: number; isPublic: boolean; problem?: string } | undefined
   /** Lists the custom certificates. If a custom certificate covers a host's name, the host uses that certificate. */
@@ -184,4 +183,11 @@ export interface GatewayAdmin {
   check(host: Pick<Host, 'name' | 'path'>, signal: AbortSignal): Promise<HostFinding[] | undefined>
   /** @returns false if the host did not exist */
   removeHost(host: Pick<Host, 'name' | 'path'>): Promise<boolean>
+}
+
+export interface SetHostOptions {
+  /** Whether the host may be moved from another service. */
+  move?: boolean
+  /** Checks the change without storing it. */
+  dryRun?: boolean
 }

@@ -15,6 +15,7 @@ import type {
   Host,
   HostCertificate,
   HostChange,
+  SetHostOptions,
   HostFinding,
 } from '../contract/gateway-admin.ts'
 import type { HostRecovery } from '../contract/host-recovery.ts'
@@ -137,7 +138,7 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
     return this.#hosts.list()
   }
 
-  async setHost(change: HostChange, options?: { move?: boolean }): Promise<Host> {
+  async setHost(change: HostChange, options?: SetHostOptions): Promise<Host> {
     this.#requireChangeable()
     return this.#hosts.set(change, options)
   }

@@ -2,7 +2,7 @@ import { type ControlStore, jsonValue, put } from '../../base/control-store.ts'
 import { RpcError } from '../../base/errors.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { transactSteps } from '../../base/transact-steps.ts'
-import { type Host, type HostChange, HOSTS_MAX } from '../contract/gateway-admin.ts'
+import { type Host, type HostChange, HOSTS_MAX, type SetHostOptions } from '../contract/gateway-admin.ts'
 import { formatHost } from '../host-name.ts'
 import { validateHost } from './host-rules.ts'
 
@@ -35,7 +35,7 @@ export class StoredHosts {
   }
 
   /** @see GatewayAdmin.setHost */
-  set(change: HostChange, { move = false }: { move?: boolean } = {}): Promise<Host> {
+  set(change: HostChange, { move = false, dryRun = false }: SetHostOptions = {}): Promise<Host> {
     const key = formatHost(change)
     return this.#changes.run(async () => {
       const present = this.#hosts.get(key)
@@ -51,6 +51,7 @@ export class StoredHosts {
         const message = `${key} already routes to ${present.service}. To move it: p2p hosts set ${key} --service ${host.service ?? 'NAME'}`
         throw new RpcError('P2P_GATEWAY_HOST_TAKEN', message, { host: key, service: present.service })
       }
+      if (dryRun) return host
       await put(this.#store, HOSTS + key, jsonValue(host))
       this.#hosts.set(key, host)
       this.#onChange()

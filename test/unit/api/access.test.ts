@@ -281,6 +281,11 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
     path: '/api/hosts',
     init: jsonBody({ host: 'a.example', redirect: 'https://b.example' }, 'PUT'),
   }),
+  'POST /api/hosts/{host}/plan': () => ({
+    path: '/api/hosts/a.example/plan',
+    init: jsonBody({ service: 'shop' }),
+    status: 204,
+  }),
   'DELETE /api/hosts/{host}': () => ({ path: '/api/hosts/a.example', init: { method: 'DELETE' }, status: 204 }),
   'GET /api/hosts/{host}/check': () => ({ path: '/api/hosts/a.example/check' }),
   'GET /api/certificates': () => ({ path: '/api/certificates' }),

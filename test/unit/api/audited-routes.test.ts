@@ -75,6 +75,7 @@ test('audits every restricted route that changes something', () => {
   assert.deepEqual(left.sort(), [
     'POST /api/audit/verify',
     'POST /api/deployments/{service}/plan',
+    'POST /api/hosts/{host}/plan',
     'POST /p2p/v1/channel',
     'POST /rpc',
     'PUT /api/artifacts/{digest}',

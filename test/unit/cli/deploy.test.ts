@@ -209,6 +209,16 @@ suite('p2p deploy', () => {
     assert.deepEqual([code, asked(node, 'PUT /api/deployments/shop')], [2, []])
   })
 
+  test('deploys nothing if a host would be refused', async (t) => {
+    const { user, node } = await shop(t)
+    node.answers['GET /api/deployments'] = { body: { deployments: [] } }
+    node.answers['GET /api/hosts'] = { body: { hosts: [] } }
+    node.answers['POST /api/hosts/shop.example/plan'] = { status: 204 }
+    node.answers['POST /api/hosts/blog.example%2Fshop/plan'] = problem('P2P_RPC_ACCESS_DENIED', 403)
+    const { code } = await user.run('deploy', 'shop', '--host', 'shop.example', '--host', 'blog.example/shop')
+    assert.deepEqual([code, asked(node, 'PUT /api/deployments/shop'), asked(node, 'PUT /api/hosts')], [77, [], []])
+  })
+
   test('prints each line of the release command once, and fails with it', async (t) => {
     const { user, node } = await shop(t)
     const at = (total: number, ...lines: string[]) => ({ state: 'running' as const, output: { lines, total } })

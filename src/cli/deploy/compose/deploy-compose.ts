@@ -8,7 +8,7 @@ import { changesAnything, planText } from '../../output/plan-text.ts'
 import { plain, styler } from '../../output/style.ts'
 import { connect, type Session } from '../../session/connect.ts'
 import { INTERRUPTED } from '../../session/follow/follow-rollout.ts'
-import { type ApplyFlags, applyDeploy, setHosts } from '../apply-deploy.ts'
+import { type ApplyFlags, applyDeploy, checkHosts, setHosts } from '../apply-deploy.ts'
 import { askGrants } from '../ask-grants.ts'
 import type { PackFlags } from '../check-options.ts'
 import { grantedOf } from '../deploy-flags.ts'
@@ -56,6 +56,8 @@ export async function deployCompose(
   const project = await readProject(cli, file, flags)
   const hosts = hostsOf(project.services, flags.host ?? [])
   const session = await connect(cli, flags)
+  for (const { key, name } of project.services)
+    await checkHosts(session, name, { ...flags, host: hosts.get(key) ?? [] })
   const steps = await prepare(cli, session, project, requested, flags, true)
   if (!steps) return INTERRUPTED
   for (const { plan } of steps) cli.stderr.write(planText(plan, styler(cli.stderr, cli.environment)))

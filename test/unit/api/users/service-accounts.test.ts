@@ -2,6 +2,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { requireOwnHost } from '../../../../src/api/users/service-limits.ts'
 import { SERVICE_ACCOUNTS_MAX } from '../../../../src/base/member.ts'
+import { StoredHosts } from '../../../../src/gateway/coordinator/stored-hosts.ts'
+import { MemoryStore } from '../../../support/memory-store.ts'
+import { StubGatewayAdmin } from '../support/stub-gateways.ts'
 import { DIGEST, StubDeployments, StubSecrets, StubUploads } from '../support/stub-deployments.ts'
 import { startUserServices } from '../support/start-user-services.ts'
 import { StubAudit } from '../support/stub-audit.ts'
@@ -85,6 +88,34 @@ test('a limited deploy token changes only its own services, even after a reset',
   assert.deepEqual(deployments.done, [
     ['deploy', { artifact: DIGEST, service: 'blog', limitedTo: ['blog'] }, 'person:ci'],
   ])
+})
+
+test('checks a host for a service that is not deployed yet, and stores nothing', async () => {
+  const hosts = new StoredHosts({ store: new MemoryStore() }, () => {})
+  await hosts.set({ name: 'shop.example', path: '/', service: 'shop', by: 'ada', atMs: 0 })
+  const gatewayAdmin = Object.assign(new StubGatewayAdmin(), {
+    hosts: () => hosts.list(),
+    setHost: hosts.set.bind(hosts),
+  })
+  await using node = await startStubNode({ gatewayAdmin })
+  const admin = await node.tokenFor('admin')
+  const account = jsonBody({ name: 'ci', program: 'deploy', services: ['blog'] })
+  const limited = (await node.ask('/api/users', { ...account, token: admin })).json().token as string
+  const plan = async (host: string, token: string) => {
+    const answer = await node.ask(`/api/hosts/${encodeURIComponent(host)}/plan`, {
+      ...jsonBody({ service: 'blog' }),
+      token,
+    })
+    return answer.status === 204 ? 'accepted' : answer.json().code
+  }
+  assert.equal(await plan('blog.example', limited), 'accepted')
+  assert.equal(await plan('shop.example/blog', limited), 'P2P_RPC_ACCESS_DENIED')
+  assert.equal(await plan('shop.example', admin), 'P2P_GATEWAY_HOST_TAKEN')
+  assert.equal(await plan('not a host', admin), 'P2P_GATEWAY_HOST_INVALID')
+  assert.deepEqual(
+    hosts.list().map(({ service }) => service),
+    ['shop'],
+  )
 })
 
 test('a limited deploy token cannot take requests from the host of another service', () => {

@@ -54,8 +54,8 @@ interface Access {
 
 /** @throws {RpcError} P2P_DEPLOY_UNKNOWN_SERVICE, with a suggestion if a similar name exists */
 function requireDeployed(deployments: Orchestrator, service: string): void {
-  if (deployments.list([service])[0]?.deployment.service === service) return
-  const known = deployments.list().map(({ deployment }) => deployment.service)
+  if (deployments.list([service]).length > 0) return
+  const known = [...deployments.wanted().keys()]
   const meant = didYouMean(service, known)
   const hint = meant === undefined ? `Deployed services: ${known.join(', ') || 'none'}` : `Did you mean ${meant}?`
   throw new RpcError('P2P_DEPLOY_UNKNOWN_SERVICE', `Service ${service} is not deployed. ${hint}`, {

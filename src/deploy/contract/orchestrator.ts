@@ -18,6 +18,8 @@ export type DrainState = 'draining' | 'drained'
 export interface Orchestrator {
   /** Returns the status of every service, or only of the named services that are deployed. */
   list(services?: readonly string[]): DeploymentStatus[]
+  /** Returns the desired number of instances of every service, which is 0 for a job. Much cheaper than `list`. */
+  wanted(): ReadonlyMap<string, number>
   /** Returns a service's status. This method and the methods below throw P2P_DEPLOY_UNKNOWN_SERVICE if the service is not deployed. */
   get(service: string): DeploymentStatus
   /** Returns the environment variables that a deployment sets. Show the values only to operators. */

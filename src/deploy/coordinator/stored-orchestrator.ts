@@ -74,6 +74,15 @@ export class StoredOrchestrator implements Orchestrator {
     return plans.map((plan) => this.#statusOf(withoutReleaseOutput(plan), reports))
   }
 
+  wanted(): ReadonlyMap<string, number> {
+    const { state, reconciler } = this.#needs
+    return new Map(
+      state
+        .plans()
+        .map((plan) => [plan.service, deploymentOf(plan).job ? 0 : reconciler.placement(plan.service).wanted]),
+    )
+  }
+
   get(service: string): DeploymentStatus {
     return this.#statusOf(this.#known(service))
   }

@@ -80,12 +80,7 @@ function clusterMetrics({ gossip, control }: BuiltNode): ClusterMetrics {
     },
     drained: () => new Set(deployments()?.drains().keys()),
     // A job that is idle between runs must not be reported as missing instances.
-    wanted: () =>
-      new Map(
-        deployments()
-          ?.list()
-          .map(({ deployment, wanted }) => [deployment.service, deployment.job ? 0 : wanted]),
-      ),
+    wanted: () => deployments()?.wanted() ?? new Map(),
     waiting: () => control.authority?.enrolment.pending() ?? [],
     serverCertificates: () => control.authority?.ca.serverCertificates() ?? [],
   })

@@ -99,8 +99,12 @@ export class StubDeployments implements Orchestrator {
   /** Later statuses are held back until this resolves. */
   more: Promise<void> = Promise.resolve()
 
-  list(): DeploymentStatus[] {
-    return [this.status]
+  list(services?: readonly string[]): DeploymentStatus[] {
+    return (services?.includes(this.status.deployment.service) ?? true) ? [this.status] : []
+  }
+
+  wanted(): ReadonlyMap<string, number> {
+    return new Map(this.list().map(({ deployment, wanted }) => [deployment.service, wanted]))
   }
 
   get(service: string): DeploymentStatus {

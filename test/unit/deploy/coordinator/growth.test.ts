@@ -32,5 +32,6 @@ test('a deploy reads, serialises and announces no more when other nodes run many
   assert.ok(stringify.mock.calls.some(({ result }) => result?.includes('shop')))
   assert.equal(stringify.mock.calls.filter(({ result }) => result?.includes('other-')).length, 0)
   assert.deepEqual(orchestrator.list(['shop', 'unknown']), [orchestrator.get('shop')])
+  assert.equal(orchestrator.wanted().get('shop'), 1)
   assert.ok(cluster.kept?.has('other-0-1.0.0') && cluster.kept.has('shop-1.0.0') && cluster.kept.has('shop-1.0.1'))
 })

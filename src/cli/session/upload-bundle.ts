@@ -1,6 +1,6 @@
 import { type FileHandle, open } from 'node:fs/promises'
 import type { Upload } from '../../api/types.ts'
-import { messageOf, P2PError } from '../../base/errors.ts'
+import { codeOf, messageOf, P2PError } from '../../base/errors.ts'
 import type { Session } from './connect.ts'
 
 /**
@@ -45,8 +45,11 @@ export interface UploadResult {
  * @throws {P2PError} if the coordinator rejects it or the retries run out; the signal's reason
  */
 export async function uploadBundle(session: Session, upload: BundleUpload): Promise<UploadResult> {
-  const begun = await begin(session, upload)
-  if (begun.artifact ?? begun.layer) return { digest: upload.digest, wasSent: false }
+  const begun = await begin(session, upload).catch((error: unknown) => {
+    if (!isContested(upload, error)) throw error
+    return undefined
+  })
+  if (begun?.artifact ?? begun?.layer) return { digest: upload.digest, wasSent: false }
   await using file = await open(upload.file, 'r')
   const { artifact } = await sendFrom(session, file, upload, begun)
   return { digest: artifact?.digest ?? upload.digest, wasSent: true }
@@ -58,15 +61,22 @@ function begin(session: Session, { digest, sizeBytes, diffId, signal }: BundleUp
   return session.call('POST /api/artifacts', { body, signal })
 }
 
-async function sendFrom(session: Session, file: FileHandle, upload: BundleUpload, begun: Upload): Promise<Upload> {
+async function sendFrom(
+  session: Session,
+  file: FileHandle,
+  upload: BundleUpload,
+  begun: Upload | undefined,
+): Promise<Upload> {
   const { signal, wallMs } = upload
   let partBytes = PART_BYTES_FIRST
   let failures = 0
-  let status: Upload | undefined = begun
+  let status = begun
+  let progress = { offset: -1, atMs: wallMs() }
   for (;;) {
     const { url } = session
     try {
       status ??= await begin(session, upload)
+      if (status.offset > progress.offset) progress = { offset: status.offset, atMs: wallMs() }
       upload.onProgress(status.offset)
       if (status.artifact ?? status.layer) return status
       const startedMs = wallMs()
@@ -76,8 +86,12 @@ async function sendFrom(session: Session, file: FileHandle, upload: BundleUpload
     } catch (error) {
       // A new leader knows nothing of the upload, so it starts again.
       const hasMoved = session.url !== url
-      if (signal.aborted || !(hasMoved || isRetryable(error)) || ++failures >= FAILURES_MAX) throw error
-      upload.onLost(messageOf(error))
+      const isShared = isContested(upload, error) && wallMs() - progress.atMs < VERIFY_LAYER_MS_MAX
+      if (signal.aborted) throw error
+      if (!isShared) {
+        if (!(hasMoved || isRetryable(error)) || ++failures >= FAILURES_MAX) throw error
+        upload.onLost(messageOf(error))
+      }
       await upload.pause(RETRY_MS, signal)
       partBytes = PART_BYTES_MIN
       // The part may have partially arrived, so request the offset again.
@@ -108,6 +122,11 @@ async function sendPart(
  */
 function isRetryable(error: unknown): boolean {
   return error instanceof P2PError && (error.facts.retryable || error.code === 'P2P_ARTIFACT_OFFSET_MISMATCH')
+}
+
+/** Whether another deploy is uploading, or has just uploaded, the same layer. Images that are built on the same base share layers. */
+function isContested({ diffId }: BundleUpload, error: unknown): boolean {
+  return diffId !== undefined && /^P2P_ARTIFACT_(BUSY|OFFSET_MISMATCH|UNKNOWN)$/.test(codeOf(error) ?? '')
 }
 
 function nextPartBytes(partBytes: number, tookMs: number): number {

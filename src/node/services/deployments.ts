@@ -21,12 +21,13 @@ import {
   deploymentsIn,
   createUpgradeAgent,
   createServiceData,
+  imageFailure,
   installationId,
   type NodeVerifier,
   type ReleaseControl,
 } from '../../deploy/index.ts'
 import type { ArtifactDigest } from '../../deploy/contract/deployment.ts'
-import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
+import { diskFacts, systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
 import type { OrchestratorArtifacts } from '../../deploy/coordinator/index.ts'
 import {
   type Caller,
@@ -94,7 +95,7 @@ export async function createDeployments(
 
   const store = await stack.start(
     createArtifactStore(
-      { files, clock, log },
+      { files, clock, log, freeBytes: async () => (await diskFacts(join(stateDirectory, 'artifacts'))).freeBytes },
       { directory: join(stateDirectory, 'artifacts'), bytesMax: artifactStoreBytesMax },
     ),
   )
@@ -150,11 +151,20 @@ export async function createDeployments(
       host: services.host,
       artifacts: {
         has: (digest) => artifacts.has(digest),
-        ensure: (...request) => artifacts.ensure(...request),
+        // Loading a large image takes minutes, which must count as part of the download and not towards the rollout's deadline.
+        async ensure(digest, signal, onProgress) {
+          const artifact = await artifacts.ensure(digest, signal, onProgress)
+          if (artifact.image)
+            await engine?.images.ensure(artifact.image, signal).catch((error: unknown) => {
+              throw imageFailure(error)
+            })
+          return artifact
+        },
         keepOnly: (wanted) => artifacts.keepOnly(wanted).then(() => engine?.keepOnly(wanted)),
       },
       verifier,
       data,
+      engine,
       uptimeMs: () => uptime() * 1_000,
       recoveryNumber: () => recovery.number,
       installation: () => installationId({ files, random }, installationFileOf(stateDirectory)),

@@ -1,7 +1,7 @@
 /*
  * npm test: installs the external programs that the tests need, reports any tests that must be skipped, then runs the static checks and all
  * tests. With CI=true, skipping is an error. Pass test files as arguments to run only those.
- * npm run test:platforms (--platforms): repeats the tests that depend on their environment: in a sandbox, and on other Node.js versions and builds.
+ * npm run test:platforms (--platforms): repeats the tests that depend on their environment: in a sandbox, on Podman, and on other Node.js versions and builds.
  * It also runs a Windows worker under Wine and an arm64 worker under QEMU.
  */
 import { spawnSync } from 'node:child_process'
@@ -9,7 +9,7 @@ import { existsSync, globSync } from 'node:fs'
 import { delimiter, resolve } from 'node:path'
 import { installedProgram, PROGRAM_VARIABLE } from './install-program.ts'
 import { installNewestNodes } from './newest-nodes.ts'
-import { installMissing, LINKED_NODE, MONGODB, OLDEST_NODE, PARTS, SANDBOX } from './parts.ts'
+import { ENGINES, installMissing, LINKED_NODE, MONGODB, OLDEST_NODE, PARTS, SANDBOX } from './parts.ts'
 
 const root = resolve(import.meta.dirname, '..')
 const isCi = process.env['CI'] === 'true'
@@ -47,6 +47,9 @@ const ON_LINKED_NODE = ['test/e2e/{install-machine,service-process,service-exec}
 
 /** Tests that run programs as other users with their own files and permissions, which works differently under bubblewrap. */
 const IN_SANDBOX = ['test/e2e/{programs,service-exec,service-process}.test.ts']
+
+/** Tests of the container driver, which `npm test` runs on Docker. */
+const ON_PODMAN = ['test/e2e/containers.test.ts']
 
 /** Workers for other platforms, in a cluster with a native coordinator. They install their emulators themselves. */
 const UNDER_EMULATION = ['test/platforms/windows.ts', 'test/platforms/arm64.ts']
@@ -89,6 +92,7 @@ if (!isPlatforms) run('tests', [...flags, ...files], env)
 const sandboxed = { ...env, PATH: [env.PATH, SANDBOX].join(delimiter) }
 const repeats = [
   ['tests in a sandbox', SANDBOX, IN_SANDBOX, sandboxed, process.execPath],
+  ['container tests on Podman', ENGINES, ON_PODMAN, { ...env, P2P_TEST_ENGINE: 'podman' }, process.execPath],
   ['tests on the oldest supported Node.js', OLDEST_NODE, ON_OLDEST_NODE, env, OLDEST_NODE],
   ...newestNodes.map(({ version, path }) => [`tests on Node.js ${version}`, path, ON_NEWEST_NODES, env, path] as const),
   ['tests on a Node.js that needs shared libraries', LINKED_NODE, ON_LINKED_NODE, sandboxed, LINKED_NODE],

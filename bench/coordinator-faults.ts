@@ -228,7 +228,7 @@ const SCENARIOS: Record<string, (cleanup: Cleanup) => Promise<string>> = {
   async rollout(cleanup) {
     const cluster = await startThree(cleanup)
     const deployAll = (version: string) =>
-      deploy(cluster, 'web', 'setInterval(() => {}, 1000)', { placement: {}, count: 4, healthy_ms: 3_000 }, { version })
+      deploy(cluster, 'web', 'setInterval(() => {}, 1000)', { placement: { labels: {} }, count: 4, healthy_ms: 3_000 }, { version })
     await deployAll('1.0.0')
     await succeeded(cluster.apiOf('c1'), 'web')
     await deployAll('2.0.0')

@@ -10,8 +10,8 @@ const STALL_MS = 15_000
 const PROBE_BYTES = 4_096
 
 /**
- * Checks that the state directory accepts writes. etcd writes into space that it has reserved, so a leader with a full disk would keep its
- * lease, but refuse every change because it cannot write its audit log.
+ * Checks that the state directory accepts writes. Renewing a lease needs no disk on this machine. A leader with a full
+ * disk could therefore keep its lease while it refuses every change, because it cannot write its audit log.
  */
 export class DiskCheck {
   readonly #needs: { files: Files; clock: Clock }

@@ -4,6 +4,7 @@ import type { Files } from '../../base/files.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { LogFilter, LogLine, LogPage, LogPageRequest, LogReader, LogSources } from '../contract/log-line.ts'
 import type { Logger } from '../../base/log.ts'
+import { explainSystemError } from '../../base/system-errors.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import { LogDatabase } from './log-database.ts'
 import { LogTail } from './log-tail.ts'
@@ -206,7 +207,11 @@ class SqliteLogStore implements LogStore {
   async #addNow(nodeId: NodeId, batch: ReceivedBatch): Promise<{ added: number; total: number }> {
     await this.#database.writer()
     const marked = markedLines(batch)
-    if (marked) await this.#needs.fileMarked?.(nodeId, marked)
+    if (marked) {
+      await this.#needs.fileMarked?.(nodeId, marked).catch((error: unknown) => {
+        throw explainSystemError(error, this.#options.directory)
+      })
+    }
     const { lines, duplicates, lost } = newLines(batch, {
       nodeId,
       receivedMs: Math.floor(this.#needs.clock.wallMs()),

@@ -36,7 +36,7 @@ import {
 const NODES = [...COORDINATORS, 'w1']
 const DISK_BYTES = 400 * 2 ** 20
 const LINES_PER_SECOND = 10_000
-const LINES = 150_000
+const LINES = 60_000
 
 /** Each scenario returns its figures. */
 const SCENARIOS: Record<string, (cleanup: Cleanup) => Promise<string>> = {
@@ -157,12 +157,24 @@ const SCENARIOS: Record<string, (cleanup: Cleanup) => Promise<string>> = {
         process.stdout.write(lines)
       }, 10)`
     await deploy(cluster, 'counter', code)
-    await new Promise<void>((resolve) => cluster.node('w1').whenWritten(/count 50000\b/, resolve))
+    await eventually(
+      async () =>
+        cluster
+          .node('w1')
+          .output()
+          .includes(`count ${LINES / 3}`),
+      (isWritten) => isWritten,
+    )
     await cluster.kill('c1')
     rmSync(join(cluster.cwd, 'data/c1'), { recursive: true, maxRetries: 10 })
     for (const nodeId of ['c2', 'c3']) {
       type Page = { logs: { message: string }[]; next_cursor?: number | null }
-      const page = (query: string) => getJson<Page>(cluster.apiOf(nodeId), `/api/logs?service=counter&${query}`)
+      // A coordinator refuses requests for a moment when its term ends.
+      const page = (query: string) =>
+        eventually(
+          () => getJson<Page>(cluster.apiOf(nodeId), `/api/logs?service=counter&${query}`).catch(() => undefined),
+          (one) => one !== undefined,
+        ) as Promise<Page>
       await eventually(
         () => page('limit=1'),
         ({ logs }) => logs[0]?.message === `count ${LINES}`,
@@ -228,7 +240,13 @@ const SCENARIOS: Record<string, (cleanup: Cleanup) => Promise<string>> = {
   async rollout(cleanup) {
     const cluster = await startThree(cleanup)
     const deployAll = (version: string) =>
-      deploy(cluster, 'web', 'setInterval(() => {}, 1000)', { placement: { labels: {} }, count: 4, healthy_ms: 3_000 }, { version })
+      deploy(
+        cluster,
+        'web',
+        'setInterval(() => {}, 1000)',
+        { placement: { labels: {} }, count: 4, healthy_ms: 3_000 },
+        { version },
+      )
     await deployAll('1.0.0')
     await succeeded(cluster.apiOf('c1'), 'web')
     await deployAll('2.0.0')
@@ -260,7 +278,7 @@ const SCENARIOS: Record<string, (cleanup: Cleanup) => Promise<string>> = {
     const refused = await p2p(['upgrade', earlier, '--force', '--yes'], { cwd })
     assert.match(refused.stdout + refused.stderr, /Go back to one coordinator/)
     const upgrading = p2p(['upgrade', packReleaseAs('9.0.0', join(cwd, 'next')), '--yes'], { cwd })
-    await new Promise<void>((resolve) => cluster.node('w1').whenWritten(/Switching release.*9\.0\.0/, resolve))
+    await new Promise<void>((resolve) => cluster.node('w1').whenWritten(/Starting .*version=9\.0\.0/, resolve))
     await failOver(cluster)
     const { code, stdout, stderr } = await upgrading
     assert.equal(code, 0, stdout + stderr)

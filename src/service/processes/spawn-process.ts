@@ -184,8 +184,9 @@ class GroupedProcess implements SpawnedProcess {
       order.takeOutput(stdout, stderr)
       return
     }
-    if (stdout) readLines(stdout, { clock, level: 'INFO', onLine })
-    if (stderr) readLines(stderr, { clock, level: 'WARNING', onLine })
+    const isRunning = (): boolean => child.exitCode === null && child.signalCode === null
+    if (stdout) readLines(stdout, { clock, level: 'INFO', onLine, isRunning })
+    if (stderr) readLines(stderr, { clock, level: 'WARNING', onLine, isRunning })
   }
 
   get pid(): number | undefined {

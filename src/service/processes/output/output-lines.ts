@@ -30,15 +30,20 @@ const BUFFER_BYTES = 4_096
 /** One log entry from a program's output: a single line or a stack trace. */
 export type OutputLine = Pick<LogEntry, 'level' | 'message' | 'fields'>
 
+interface ReadLinesOptions {
+  clock: Clock
+  /** Default level for lines that do not specify one. */
+  level: LogLevel
+  onLine: (line: OutputLine) => void
+  /** While this returns true, reading also pauses when the node is slow. The last output of a program that has exited must not wait. */
+  isRunning?: () => boolean
+}
+
 /**
  * Splits a program's stdout or stderr into lines, and joins the lines of a stack trace. Throttles a program that writes continuously, and
  * truncates long lines.
- * @param level default level for lines that do not specify one
  */
-export function readLines(
-  stream: Readable,
-  { clock, level, onLine }: { clock: Clock; level: LogLevel; onLine: (line: OutputLine) => void },
-): void {
+export function readLines(stream: Readable, { clock, level, onLine, isRunning }: ReadLinesOptions): void {
   const decoder = new OutputText()
   let line = ''
   let pause: Timer | undefined
@@ -48,6 +53,8 @@ export function readLines(
    */
   let isBegun = false
   let windowBytes = 0
+  /** Time spent on the lines of this window. Many short lines are slow long before they reach the byte limit. */
+  let busyMs = 0
   let window: Timer | undefined
   /** Lines of the current log record. The next line may belong to the same record. */
   let record: string[] = []
@@ -90,7 +97,9 @@ export function readLines(
     endRecord()
   }
   stream.on('data', (chunk: Buffer) => {
+    const startedMs = clock.nowMs()
     take(decoder.read(chunk))
+    busyMs += clock.nowMs() - startedMs
     pause?.cancel()
     const isNoPause = line === '' || isBegun || chunk.length % BUFFER_BYTES === 0
     pause = isNoPause ? undefined : afterSilence(clock, PAUSE_MS, showBegun)
@@ -100,9 +109,10 @@ export function readLines(
     window ??= clock.after(WINDOW_MS, () => {
       window = undefined
       windowBytes = 0
+      busyMs = 0
       stream.resume()
     })
-    if (windowBytes > WINDOW_BYTES_MAX) stream.pause()
+    if (windowBytes > WINDOW_BYTES_MAX || (busyMs > WINDOW_MS && isRunning?.())) stream.pause()
   })
   stream.once('close', () => {
     window?.cancel()

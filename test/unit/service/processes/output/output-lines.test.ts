@@ -172,6 +172,24 @@ test('throttles a program that writes continuously', async () => {
   stream.destroy()
 })
 
+test('lets the event loop run between chunks whose lines take long to log, until the program has exited', async () => {
+  let isRunning = true
+  const clock = new ManualClock()
+  const stream = new PassThrough()
+  let lines = 0
+  const onLine = () => clock.advance(++lines % 2 === 0 ? 101 : 0)
+  readLines(stream, { clock, level: 'INFO', onLine, isRunning: () => isRunning })
+  await turn()
+  for (let i = 0; i < 3; i++) stream.write('a\nb\n')
+  await turn()
+  assert.equal(lines, 2)
+  isRunning = false
+  clock.advance(100)
+  await turn()
+  assert.equal(lines, 6)
+  stream.destroy()
+})
+
 test('recognises the field names of other JSON loggers', async () => {
   const lines = await linesOf(
     `{"severity":"ERROR","message":"cloud","user":"ada"}\n`,

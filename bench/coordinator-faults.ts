@@ -225,15 +225,16 @@ const SCENARIOS: Record<string, (cleanup: Cleanup) => Promise<string>> = {
   async 'wrong-clock'(cleanup) {
     const cluster = await startThree(cleanup)
     return underWrites(cleanup, cluster, async () => {
-      for (const offset of ['+1h', '-1h']) {
-        await cluster.kill('c3')
-        // A node whose clock is behind may never become ready.
-        void cluster.restart('c3', { env: clockOffset(offset) }).catch(() => {})
-        const { coordinators } = await cluster.until('c1', (view) =>
-          /clock/.test(String(view.coordinators[2]?.problems)),
-        )
-        console.log(`  ${offset}: ${coordinators[2]?.problems.join(' ')}`)
-      }
+      await cluster.kill('c3')
+      await cluster.restart('c3', { env: clockOffset('+1h') })
+      await cluster.until('c1', (view) => /clock is 60 min ahead/.test(String(view.coordinators[2]?.problems)))
+      await cluster.kill('c3')
+      // The cluster's certificates are less than an hour old, so this node rejects them and never becomes ready.
+      void cluster.restart('c3', { env: clockOffset('-1h') }).catch(() => {})
+      await eventually(
+        async () => cluster.node('c3').output(),
+        (output) => output.includes('P2P_PKI_CLOCK_SKEW'),
+      )
     })
   },
 

@@ -4,7 +4,7 @@
  *   node --conditions=source bench/deploy.ts [--rounds 3] [--files 20000] [--command PATH/bin/p2p.cjs]
  */
 import { execFileSync } from 'node:child_process'
-import { cpSync, mkdirSync, readdirSync, renameSync, statSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
@@ -25,15 +25,13 @@ const REST_MS = 3_000
 
 function copyPackages(to: string): void {
   const from = join(import.meta.dirname, '../node_modules')
-  const paths = readdirSync(from, { recursive: true, encoding: 'utf8' })
-    .filter((path) => !/(^|\/)\./.test(path))
-    .filter((path) => {
-      const facts = statSync(join(from, path), { throwIfNoEntry: false })
-      return facts?.isFile() && facts.size < 63 * 1_024
-    })
+  const search = ['.', '-name', '.?*', '-prune', '-o', '-type', 'f', '-size', '-64k', '-print']
+  const paths = execFileSync('find', search, { cwd: from, encoding: 'utf8', maxBuffer: 2 ** 26 })
+    .trim()
+    .split('\n')
   // A nested node_modules would not be packed.
   for (const path of paths.sort().slice(0, Number(flags.files)))
-    cpSync(join(from, path), join(to, path.replaceAll('node_modules', 'nested')), { dereference: true })
+    cpSync(join(from, path), join(to, path.replaceAll('node_modules', 'nested')))
 }
 
 async function timed<T>(work: () => T | Promise<T>): Promise<[ms: number, result: T]> {

@@ -1,5 +1,5 @@
 import { platformOf } from '../../base/native-platform.ts'
-import type { PackedFile } from './packed-file.ts'
+import { firstPart, type PackedFile } from './packed-file.ts'
 
 /** A package that contains platform-specific code. */
 export interface NativePackage {
@@ -20,9 +20,4 @@ export async function nativePackages(files: Iterable<PackedFile>): Promise<Nativ
     if (platform !== undefined) found.set(name, (found.get(name) ?? new Set()).add(platform))
   }
   return [...found].map(([name, platforms]) => ({ name, platforms: [...platforms].sort() }))
-}
-
-async function firstPart(file: PackedFile): Promise<Buffer> {
-  for await (const part of file.content()) return Buffer.from(part)
-  return Buffer.alloc(0)
 }

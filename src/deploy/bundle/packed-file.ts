@@ -28,6 +28,12 @@ export function readable(file: PackedFile): ReadableFile {
   return { path: file.path, sizeBytes: file.sizeBytes, text: () => text(file.content()) }
 }
 
+/** Returns the first chunk of a file, which is enough to recognise its format. */
+export async function firstPart(file: PackedFile): Promise<Buffer> {
+  for await (const part of file.content()) return Buffer.from(part)
+  return Buffer.alloc(0)
+}
+
 /** @param absolute real path of the regular file that `facts` describes */
 export function fileOnDisk(path: string, absolute: string, facts: { size: number; mode: number }): PackedFile {
   return {

@@ -9,7 +9,7 @@ import { BUNDLE_LIMITS } from './bundle-limits.ts'
 import { nameFault } from './entry-name.ts'
 import { commandsOf, packagesIn, type PlacedPackage, placePackages, readPackageJson } from './installed-packages.ts'
 import { isDispensable, type Packing, exclusionOf } from './exclusions.ts'
-import { fileOnDisk, generated, type PackedFile } from './packed-file.ts'
+import { fileOnDisk, firstPart, generated, type PackedFile } from './packed-file.ts'
 
 /** Files that are always included, because they describe the rest of the folder. */
 const ALWAYS = ['manifest.json', 'package.json']
@@ -118,25 +118,26 @@ class FolderWalk {
       this.#selection.packages.push(placed)
       const walk = new FolderWalk(placed.folder, this.#rules, this.#selection)
       await walk.addFolder(placed.folder, placed.path, placed.isLinked ? 'usual' : 'package')
-      this.#addCommands(placed)
+      await this.#addCommands(placed)
     }
   }
 
   /**
    * `npm start` looks for commands in `.bin`, where package managers put symbolic links. Bundles cannot contain links, so each command gets a
-   * wrapper script.
+   * wrapper script, and a batch file if Windows can run it.
    */
-  #addCommands({ path, folder }: PlacedPackage): void {
+  async #addCommands({ path, folder }: PlacedPackage): Promise<void> {
+    const { files } = this.#selection
     const end = path.lastIndexOf(`${PACKAGES}/`) + PACKAGES.length
     for (const [command, program] of commandsOf(readPackageJson(folder))) {
       const target = posix.join('..', path.slice(end + 1), program)
       const place = `${path.slice(0, end)}/.bin/${command}`
-      const isPacked = this.#selection.files.has(posix.join(path, program))
-      if (!isPacked || nameFault(place) || this.#selection.files.has(place)) continue
-      this.#selection.files.set(
-        place,
-        generated(place, utf8(`#!/bin/sh\nexec "$(dirname "$0")/${target}" "$@"\n`), true),
-      )
+      const file = files.get(posix.join(path, program))
+      if (!file || nameFault(place) || files.has(place)) continue
+      files.set(place, generated(place, utf8(`#!/bin/sh\nexec "$(dirname "$0")/${target}" "$@"\n`), true))
+      const batch = `${place}.cmd`
+      const text = batchWrapper(target, await firstPart(file))
+      if (text !== undefined && !nameFault(batch) && !files.has(batch)) files.set(batch, generated(batch, utf8(text)))
     }
   }
 
@@ -205,6 +206,18 @@ class FolderWalk {
   #isExcluded(path: string): boolean {
     return this.#rules.excluded.some((excluded) => path === excluded || path.startsWith(`${excluded}/`))
   }
+}
+
+/**
+ * Returns a batch file that runs a package's command, or undefined if the command is neither a Node.js script nor a Windows program.
+ * @param target path of the command, relative to the batch file
+ * @param start the first bytes of the command
+ */
+function batchWrapper(target: string, start: Buffer): string | undefined {
+  const [, flags] = /^#!.*[/ ]node\b(.*)/.exec(start.toString('latin1', 0, 256)) ?? []
+  if (flags === undefined && !target.endsWith('.exe')) return undefined
+  const path = `"%~dp0${target.replaceAll('/', '\\').replaceAll('%', '%%')}"`
+  return `@${flags === undefined ? '' : `node${flags} `}${path} %*\r\n`
 }
 
 /** Parses "files" from manifest.json. `roots` omits any path that is inside another listed path. */

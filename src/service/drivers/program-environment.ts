@@ -170,7 +170,7 @@ export class ProgramEnvironment {
     const advice = /\s/.test(command) ? 'put its arguments in exec.args' : packageManagerAdvice(command)
     const why =
       isOwn && existsSync(join(folder, command))
-        ? `${command} is not executable. Run chmod +x ${command} and deploy again`
+        ? notExecutable(command)
         : `program ${command} was not found on this machine or is not executable${advice ? `; ${advice}` : ''}`
     // A missing system program may be installed later, but the service's own directory never changes.
     throw new RpcError(isOwn ? 'P2P_SERVICE_LOAD_FAILED' : 'P2P_SERVICE_START_FAILED', `${where}: ${why}`)
@@ -201,6 +201,12 @@ export class ProgramEnvironment {
       limits: { memoryMb: limits?.memoryMb, cpus: limits?.cpus, processes: limits?.processes ?? PROCESSES_MAX },
     }
   }
+}
+
+function notExecutable(command: string): string {
+  return process.platform === 'win32'
+    ? `${command} cannot run on Windows, which starts only .exe, .com, .cmd and .bat files. Use its interpreter as the command, or deploy to other nodes`
+    : `${command} is not executable. Run chmod +x ${command} and deploy again`
 }
 
 /** Finds a file that was created after the bundle was unpacked. Such a file is writable, whereas bundle files are read-only. Ignores caches. */

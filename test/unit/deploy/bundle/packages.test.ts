@@ -185,3 +185,20 @@ test('rejects a missing package or a lockfile mismatch and explains the fix', as
     })
   }
 })
+
+test('adds batch files for the package commands that Windows can run', async (t) => {
+  const folder = join(temporaryDirectory(t), 'service')
+  const bin = { script: 'bin/cli', native: 'cli.exe', shell: 'cli.sh' }
+  await writeFolder(folder, {
+    ...WITH_PACKAGE,
+    'node_modules/shout/package.json': JSON.stringify({ name: 'shout', version: '1.0.1', bin }),
+    'node_modules/shout/bin/cli': '#!/usr/bin/env -S node --no-warnings\r\n',
+    'node_modules/shout/cli.exe': 'MZ',
+    'node_modules/shout/cli.sh': '#!/bin/sh\nnode x\n',
+  })
+  const { folder: unpacked, paths } = await deployed(t, folder)
+  const batch = (name: string): Promise<string> => readFile(join(unpacked, `node_modules/.bin/${name}.cmd`), 'utf8')
+  assert.equal(await batch('script'), '@node --no-warnings "%~dp0..\\shout\\bin\\cli" %*\r\n')
+  assert.equal(await batch('native'), '@"%~dp0..\\shout\\cli.exe" %*\r\n')
+  assert.ok(!paths.includes('node_modules/.bin/shell.cmd'))
+})

@@ -26,6 +26,13 @@ const PASSED_ON = new Set([
   'APPDATA',
   'LOCALAPPDATA',
   'PROGRAMDATA',
+  'PROGRAMFILES',
+  'PROGRAMFILES(X86)',
+  'PROGRAMW6432',
+  'PSMODULEPATH',
+  'COMPUTERNAME',
+  'NUMBER_OF_PROCESSORS',
+  'OS',
 ])
 
 /** Selects the variables that every service inherits. */
@@ -36,4 +43,18 @@ export function childEnvironment(environment: NodeJS.ProcessEnv): Record<string,
     if (value !== undefined && (PASSED_ON.has(upper) || upper.startsWith('LC_'))) passed[name] = value
   }
   return passed
+}
+
+/**
+ * Merges sets of variables. On Windows, names that differ only in case are the same variable. Node.js would keep the name that sorts first,
+ * so an inherited `PATH` would override a service's `Path`.
+ * @param layers lowest precedence first
+ */
+export function mergeVariables(
+  layers: readonly (Readonly<Record<string, string>> | undefined)[],
+  platform = process.platform,
+): Record<string, string> {
+  const entries = layers.flatMap((layer) => Object.entries(layer ?? {}))
+  if (platform !== 'win32') return Object.fromEntries(entries)
+  return Object.fromEntries(new Map(entries.map((entry) => [entry[0].toUpperCase(), entry])).values())
 }

@@ -5,7 +5,7 @@ import type { Socket } from 'node:net'
 import type { Duplex, Readable, Writable } from 'node:stream'
 import type { Clock } from '../../base/time.ts'
 import { invocationOf, openWindowsGroup, type WindowsGroup } from '../../platform/os/index.ts'
-import { childEnvironment } from './child-environment.ts'
+import { childEnvironment, mergeVariables } from './child-environment.ts'
 import { deferVariables } from './deferred-variables.ts'
 import { servicePath } from './service-path.ts'
 import type { ControlGroup, ControlGroups, ResourceLimits } from './control-groups.ts'
@@ -108,16 +108,16 @@ export async function spawnProcess(needs: SpawnNeeds, order: SpawnOrder): Promis
   try {
     const child = spawn(command, args, {
       cwd: order.cwd,
-      env: {
+      env: mergeVariables([
         // Otherwise Python buffers its output until it has 8 KiB.
-        PYTHONUNBUFFERED: '1',
-        ...childEnvironment(process.env),
-        PATH: servicePath(),
-        ...program.env,
-        ...env,
-        ...windows?.env,
-        [MARK_VARIABLE]: needs.reaper.markOf(order.instance),
-      },
+        { PYTHONUNBUFFERED: '1' },
+        childEnvironment(process.env),
+        { PATH: servicePath() },
+        program.env,
+        env,
+        windows?.env,
+        { [MARK_VARIABLE]: needs.reaper.markOf(order.instance) },
+      ]),
       stdio,
       // `detached` creates a process group. It is not set on Windows, where it would remove the process from the node's job object. That job
       // object kills the process when the node exits.

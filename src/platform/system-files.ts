@@ -4,6 +4,7 @@ import { platform } from 'node:process'
 import type { Files, OpenFile, OpenMode } from '../base/files.ts'
 import { systemCode } from '../base/system-errors.ts'
 import { acquireFileLock } from './file-lock.ts'
+import { retryWhileInUse } from './retry-while-in-use.ts'
 
 const FILE_MODE = 0o600
 const DIRECTORY_MODE = 0o700
@@ -39,9 +40,9 @@ export const systemFiles: Files = {
   async makeDirectory(path) {
     await mkdir(path, { recursive: true, mode: DIRECTORY_MODE })
   },
-  rename: (from, to) => rename(from, to),
-  remove: (path) => rm(path),
-  removeTree: (path) => rm(path, { recursive: true, force: true }),
+  rename: (from, to) => retryWhileInUse(() => rename(from, to)),
+  remove: (path) => retryWhileInUse(() => rm(path)),
+  removeTree: (path) => retryWhileInUse(() => rm(path, { recursive: true, force: true })),
   async setMode(path, mode) {
     if (platform !== 'win32') await chmod(path, mode)
   },

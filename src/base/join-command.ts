@@ -50,6 +50,11 @@ export function joinCommand(coordinator: string, role: string, token: string): s
   return `P2P_JOIN_TOKEN=${token} p2p --config config/${role}.yaml --coord ${shellWord(coordinator)}`
 }
 
+/** Returns {@link joinCommand} for PowerShell, which would read unquoted addresses with commas as an array. */
+export function powerShellJoinCommand(coordinator: string, role: string, token: string): string {
+  return `$env:P2P_JOIN_TOKEN = '${token}'; p2p --config config/${role}.yaml --coord '${coordinator}'`
+}
+
 /** Quotes text that contains brackets, such as an IPv6 address. Without quotes, zsh would treat the text as a glob pattern. */
 function shellWord(text: string): string {
   return text.includes('[') ? `'${text}'` : text

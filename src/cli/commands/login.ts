@@ -64,10 +64,12 @@ async function login(cli: CliContext, url: string | undefined, flags: LoginFlags
   const files = writeLogin(cli, profile, made)
   const more = profile === DEFAULT_PROFILE ? '' : ` --profile ${profile}`
   const who = made.name === undefined ? made.role : `${made.name}, ${made.role}`
+  // In Windows PowerShell, `curl` is an alias of Invoke-WebRequest.
+  const curl = cli.platform === 'win32' ? 'curl.exe' : 'curl'
   cli.stderr.write(`Signed in to cluster ${made.cluster} at ${made.url} as ${who}; ${expiryText(made, cli.wallMs())}
 Try:
   p2p nodes${more}
-  curl -K ${quoted(files.curl)} ${quoted(`${made.url}/cluster/nodes`)}
+  ${curl} -K ${quoted(files.curl)} ${quoted(`${made.url}/cluster/nodes`)}
 `)
 }
 

@@ -1,7 +1,13 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import { JOIN_TOKEN } from '../../base/bounds.ts'
 import { CliError } from '../../base/errors.ts'
-import { addressForOthers, addressHint, installCommand, joinCommand } from '../../base/join-command.ts'
+import {
+  addressForOthers,
+  addressHint,
+  installCommand,
+  joinCommand,
+  powerShellJoinCommand,
+} from '../../base/join-command.ts'
 import { parseDuration } from '../../config/index.ts'
 import type { CliContext } from '../context.ts'
 import { type Act, countOption, type FlagsOf, withConnection, withOutput } from '../options.ts'
@@ -58,10 +64,13 @@ async function createToken(cli: CliContext, flags: FlagsOf<typeof createTokenCom
   ${installCommand(address, pins, token)}
 `
     : obstacle && `${obstacle}\n`
+  const coordinators = [address, ...(made.standby_addresses ?? [])].join()
+  const inPowerShell =
+    cli.platform === 'win32' ? `In PowerShell:\n  ${powerShellJoinCommand(coordinators, flags.role, token)}\n` : ''
   cli.stderr.write(`Valid for ${uses} ${uses === 1 ? 'node' : 'nodes'}; expires ${relativeTime(endMs, cli.wallMs())}.
 ${hint === undefined ? '' : `${hint}\n`}${onBareMachine ?? ''}If p2p is already installed:
-  ${joinCommand([address, ...(made.standby_addresses ?? [])].join(), flags.role, token)}
-${forOthers === undefined ? LOOPBACK_ONLY : ''}`)
+  ${joinCommand(coordinators, flags.role, token)}
+${inPowerShell}${forOthers === undefined ? LOOPBACK_ONLY : ''}`)
 }
 
 const listTokensCommand = (command: Command) =>

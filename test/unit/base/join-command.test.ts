@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { addressHint, installCommand, joinCommand } from '../../../src/base/join-command.ts'
+import { addressHint, installCommand, joinCommand, powerShellJoinCommand } from '../../../src/base/join-command.ts'
 
 test('quotes only IPv6 addresses, whose brackets zsh treats as a glob pattern', () => {
   const [v6, name] = ['[fd77:1::1]:8001', 'office:8001']
@@ -17,4 +17,11 @@ test('says when the printed address works only in some networks', () => {
     assert.match(addressHint(address, {}) ?? '', /coordinator's public address/)
   for (const address of ['172.32.0.1:8001', '10.example:8001', '[2001:db8::1]:8001'])
     assert.equal(addressHint(address, {}), undefined)
+})
+
+test('sets the token and quotes the list of coordinators for PowerShell', () => {
+  assert.equal(
+    powerShellJoinCommand('a:8001,b:8001', 'worker', 'T'),
+    "$env:P2P_JOIN_TOKEN = 'T'; p2p --config config/worker.yaml --coord 'a:8001,b:8001'",
+  )
 })

@@ -9,12 +9,15 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { CliError, messageOf } from '../../base/errors.ts'
+import { systemCode } from '../../base/system-errors.ts'
 import { packageRoot } from './package-root.ts'
 
 /**
  * Symlinks this installation into the folder's `node_modules`, so that editors and tests can import `p2p-core` without an install. Packages
  * that are already installed are left alone.
  * @returns whether the Node.js types are available too
+ * @throws {CliError} P2P_CLI_USAGE if a link cannot be created
  */
 export function linkPackage(folder: string): boolean {
   const program = packageRoot()
@@ -23,7 +26,13 @@ export function linkPackage(folder: string): boolean {
     [program, 'node_modules/p2p-core'],
     ...(types === undefined ? [] : [[types, 'node_modules/@types/node']]),
   ] as [string, string][]
-  for (const [target, path] of links) link(target, join(folder, path))
+  try {
+    for (const [target, path] of links) link(target, join(folder, path))
+  } catch (error) {
+    const cause = `Cannot create a link in ${join(folder, 'node_modules')} (${systemCode(error) ?? messageOf(error)})`
+    const fix = 'Use a writable folder on a file system that supports links; FAT and many network drives do not'
+    throw new CliError('P2P_CLI_USAGE', `${cause}. ${fix}`, {}, { cause: error })
+  }
   if (wantsRepair(folder)) writeRepair(folder, links)
   return types !== undefined
 }

@@ -116,3 +116,9 @@ test('replaces a dangling symlink but leaves an installed package alone', (t) =>
   linkPackage(other)
   assert.ok(!existsSync(join(other, 'node_modules/p2p-core/package.json')))
 })
+
+test('explains a link that cannot be created', (t) => {
+  const { folder } = fakeUser(t)
+  writeFileSync(join(folder, 'node_modules'), '')
+  assert.throws(() => linkPackage(folder), { code: 'P2P_CLI_USAGE', message: /Cannot create a link in .*node_modules/ })
+})

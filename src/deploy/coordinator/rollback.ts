@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { DeployError } from '../../base/errors.ts'
 import { ownValue } from '../../base/own-value.ts'
-import type { Deployment, HistoryEntry } from '../contract/deployment.ts'
+import { type Deployment, type HistoryEntry, UNVERSIONED } from '../contract/deployment.ts'
 import { deploymentOf, type ServicePlan } from '../plan/index.ts'
 import type { SecretStore } from '../secrets/secret-store.ts'
 import { lastOtherVersion } from './retained-versions.ts'
@@ -39,7 +39,8 @@ export function rolledBackTo(
   const { count, placement, isStopped } = present
   const secretVersions = secretsOfRollback(earlier, present, secrets)
   const isFormerValue = !isDeepStrictEqual(secretVersions, secretVersionsOf({ secrets: earlier.secrets }, secrets))
-  const reason = `rollback to generation ${earlier.generation} (${earlier.version})${isFormerValue ? ', with its original secrets' : ''}`
+  const version = earlier.version === UNVERSIONED ? '' : ` (${earlier.version})`
+  const reason = `rollback to generation ${earlier.generation}${version}${isFormerValue ? ', with its original secrets' : ''}`
   return { ...earlier, count, placement, isStopped, secretVersions, reason }
 }
 

@@ -84,7 +84,14 @@ export function recordAuditEvent(recorder: EventRecorder, record: AuditRecord): 
   const name = who.startsWith('person:') ? displayName(who) : (/^(?:node|acme):(.+)/.exec(who)?.[1] ?? 'Someone')
   const sentence = ownValue(SENTENCES, act)?.replace('{}', target ?? 'it') ?? genericActionText(act, target)
   const where = from === undefined ? '' : `From ${from}`
-  const about = { timeMs: Date.parse(time), kind: 'person', type: 'person-acted', traceId } as const
+  const service = outcome === 'succeeded' && act.includes('/deployments/{service}') ? target : undefined
+  const about = {
+    timeMs: Date.parse(time),
+    kind: 'person',
+    type: 'person-acted',
+    traceId,
+    ...(service && { service }),
+  } as const
   if (outcome === 'succeeded') {
     recorder.record({ ...about, severity: 'info', title: `${name} ${sentence}`, detail: where || undefined })
     return

@@ -51,9 +51,23 @@ export function recordDeploymentEvent(recorder: EventRecorder, deployed: Deploye
   const { deployment, rollout } = deployed
   const { service, by, isStopped } = deployment
   const about = { timeMs: nowMs, kind: 'deploy', service } as const
+  let isJustStopped = false
+  recorder.observe(`stopped/${service}`, String(isStopped), (previous) => {
+    isJustStopped = isStopped
+    if (isStopped) {
+      return { ...about, type: 'service-stopped', severity: 'info', title: `${displayName(by)} stopped ${service}` }
+    }
+    return previous === undefined
+      ? undefined
+      : { ...about, type: 'service-started', severity: 'info', title: `${displayName(by)} started ${service}` }
+  })
   if (rollout) {
-    recorder.observe(`rollout/${service}`, `${rollout.generation} ${rollout.state}`, () => {
-      const told = rolloutEvent(service, deployment, rollout)
+    const { generation, state } = rollout
+    recorder.observe(`rollout/${service}`, `${generation} ${state}`, (previous) => {
+      // A stopped service has no instances to roll out, so only the change itself is an event, and the stop has its own.
+      const isEmpty = isStopped && (state === 'running' || state === 'succeeded')
+      if (isEmpty && (isJustStopped || previous?.startsWith(`${generation} `))) return undefined
+      const told = rolloutEvent(service, deployment, isEmpty ? { ...rollout, state: 'running' } : rollout)
       return told && { ...about, ...told }
     })
   }
@@ -89,14 +103,6 @@ export function recordDeploymentEvent(recorder: EventRecorder, deployed: Deploye
       detail: `The previous run is still in progress after ${spanText(nowMs - leftOut.sinceMs)}.`,
     }))
   }
-  recorder.observe(`stopped/${service}`, String(isStopped), (previous) => {
-    if (isStopped) {
-      return { ...about, type: 'service-stopped', severity: 'info', title: `${displayName(by)} stopped ${service}` }
-    }
-    return previous === undefined
-      ? undefined
-      : { ...about, type: 'service-started', severity: 'info', title: `${displayName(by)} started ${service}` }
-  })
 }
 
 function rolloutEvent(

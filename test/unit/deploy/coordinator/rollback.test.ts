@@ -15,6 +15,11 @@ test('restores an earlier version with the current count, placement and secrets'
   assert.match(reason, /^rollback to generation 1 \([\d.]+\)$/)
 })
 
+test('names no version in the reason if the service is unversioned', () => {
+  const earlier = deployment({ generation: 1, artifact: 'old', version: '0.0.0' })
+  assert.equal(rolledBackTo(earlier, deployment({ generation: 2 }), SECRETS).reason, 'rollback to generation 1')
+})
+
 test('restores the earlier secret values if only secrets have changed', () => {
   const earlier = deployment({ generation: 1, secrets, secretVersions: { db: 3 } })
   const present = deployment({ generation: 2, secrets, secretVersions: { db: 4 } })

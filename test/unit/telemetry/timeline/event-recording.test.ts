@@ -94,12 +94,12 @@ test('records restarts, upgrades and service health, but not starting services',
 
 function deployed(
   state: NonNullable<DeployedService['rollout']>['state'],
-  more: { reason?: string; isStopped?: boolean; from?: string } = {},
+  more: { reason?: string; isStopped?: boolean; from?: string; generation?: number } = {},
 ): DeployedService {
-  const { reason, isStopped = false, from = '1.0.0' } = more
+  const { reason, isStopped = false, from = '1.0.0', generation = 2 } = more
   return {
     deployment: { service: 'hello', version: '1.1.0', by: 'person:ada', reason: '', isStopped },
-    rollout: { generation: 2, fromVersion: from, toVersion: '1.1.0', state, reason, done: 2, wanted: 2 },
+    rollout: { generation, fromVersion: from, toVersion: '1.1.0', state, reason, done: 2, wanted: 2 },
   }
 }
 
@@ -123,6 +123,35 @@ test('records the start and end of a rollout once each', () => {
   recordDeploymentEvent(told, deployed('running', { from: '1.1.0', isStopped: true }), 5)
   recordDeploymentEvent(told, deployed('running', { from: '1.1.0' }), 5)
   assert.deepEqual(told.take(), ['info ada stopped hello', 'info ada started hello'])
+})
+
+test('records a stop and a change to a stopped service once each, and neither as a finished rollout', () => {
+  for (const states of [['succeeded'], ['running', 'succeeded']] as const) {
+    const told = new Remembering()
+    for (const generation of [2, 3])
+      for (const state of states) recordDeploymentEvent(told, deployed(state, { generation, isStopped: true }), 5)
+    assert.deepEqual(told.take(), [
+      'info ada stopped hello',
+      'info ada deployed hello 1.1.0 | Previously 1.0.0. Generation 3',
+    ])
+  }
+})
+
+test("lists a removal among the service's events", () => {
+  const told = new Remembering()
+  const record = {
+    seq: 1,
+    time: '2026-01-02T03:04:05.000Z',
+    phase: 'outcome',
+    outcome: 'succeeded',
+    who: 'person:ada',
+  } as const
+  recordAuditEvent(told, { ...record, act: 'DELETE /api/deployments/{service}', target: 'hello' })
+  recordAuditEvent(told, { ...record, act: 'DELETE /api/users/{name}', target: 'hello' })
+  assert.deepEqual(
+    told.events.map(({ service }) => service),
+    ['hello', undefined],
+  )
 })
 
 test('records issued, renewed and revoked certificates, identifying servers by their names', () => {

@@ -4,11 +4,17 @@ import { messageOf } from '../base/errors.ts'
 import { explainSystemError } from '../base/system-errors.ts'
 import type { CliContext, Interruption } from './context.ts'
 
+/** Time for a command that has just printed its result to set its exit code, so that a closed pipe does not turn a failure into a success. */
+const CLOSED_PIPE_MS = 100
+
 /** Returns the CLI context for the current process. */
 export function processContext(load: CliContext['load'] = (part) => part()): CliContext {
-  // A reader such as `head` may close the pipe early, which is not an error.
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-    if (error.code === 'EPIPE') process.exit(0)
+    // A reader such as `head` may close the pipe early, which is not an error.
+    if (error.code === 'EPIPE') {
+      setTimeout(() => process.exit(process.exitCode ?? 0), CLOSED_PIPE_MS)
+      return
+    }
     process.stderr.write(`error: Cannot write the output: ${messageOf(explainSystemError(error, 'the output'))}\n`)
     process.exit(1)
   })

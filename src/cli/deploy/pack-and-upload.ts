@@ -119,6 +119,9 @@ export async function packThenUpload(
   isWanted?: (version: string) => Promise<boolean>,
 ): Promise<UploadedBundle | undefined> {
   const temporary = mkdtempSync(join(tmpdir(), 'p2p-bundle-'))
+  const removeTemporary = () => rmSync(temporary, { recursive: true, force: true })
+  // A closed pipe or a second Ctrl-C exits the process without running `finally`.
+  process.once('exit', removeTemporary)
   const interruption = cli.interruption()
   const { signal } = interruption
   try {
@@ -160,7 +163,8 @@ export async function packThenUpload(
     return undefined
   } finally {
     interruption.dispose()
-    rmSync(temporary, { recursive: true, force: true })
+    process.off('exit', removeTemporary)
+    removeTemporary()
   }
 }
 

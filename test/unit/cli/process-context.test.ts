@@ -66,3 +66,23 @@ test('prints a readable error when the output device is full', { skip: process.p
   assert.deepEqual((await once(child, 'close'))[0], 1)
   assert.match(said, /^error: Cannot write the output: No space left on the disk that holds the output\..*\n$/)
 })
+
+test("keeps the command's exit code if the reader has closed the pipe", {
+  skip: process.platform === 'win32',
+}, async () => {
+  for (const [code, expected] of [
+    ['3', 3],
+    ['undefined', 0],
+  ] as const) {
+    const program = `
+      const { processContext } = await import(${SOURCE})
+      const { output } = processContext()
+      process.stdout.once('error', () => (process.exitCode = ${code}))
+      setInterval(() => output.write('x'), 1)`
+    const child = spawn(process.execPath, ['--conditions=source', '--input-type=module', '-e', program], {
+      stdio: ['ignore', 'pipe', 'inherit'],
+    })
+    child.stdout.destroy()
+    assert.deepEqual(await once(child, 'exit'), [expected, null])
+  }
+})

@@ -62,7 +62,7 @@ export const withDeployment = optionSet((command) =>
       collect,
     )
     .option('--release <command>', 'shell command to run once before new instances start, such as a migration')
-    .option('--no-release', 'remove the release command, or skip the one in manifest.json')
+    .option('--no-release', 'remove the release command, or skip the one in manifest.json or the Procfile')
     .option('--release-timeout <duration>', 'kill the release command after this time (default: 10m)')
     .optionsGroup('Jobs:')
     .option('--once', 'run as a one-off job and wait for it to finish')

@@ -47,7 +47,9 @@ export function releaseRemarks(
   if (!release) {
     const isSkipped = request.release === null && manifest.release !== undefined
     return {
-      notes: isSkipped ? ['Skipping the release command in manifest.json until the folder is deployed again'] : [],
+      notes: isSkipped
+        ? ['Skipping the release command in manifest.json or the Procfile until the folder is deployed again']
+        : [],
       warnings:
         request.releaseTimeoutMs === undefined ? [] : ['--release-timeout has no effect: there is no release command'],
     }

@@ -59,7 +59,7 @@ function fieldsOf(deployment: Deployment): Map<string, string> {
   add('reserve.memoryMb', reserve.memoryMb)
   add('reserve.cpus', reserve.cpus)
   if (deployment.ports && deployment.ports.length > 0) add('ports', deployment.ports.join(', '))
-  if (release) add('release', `${release.command}${release.isFromManifest ? ' (manifest.json)' : ''}`)
+  if (release) add('release', `${release.command}${release.isFromManifest ? ' (from the folder)' : ''}`)
   if (releaseTimeoutMs !== undefined) add('releaseTimeout', seconds(releaseTimeoutMs))
   if (job) add('job', jobText(job))
   for (const { service, healthy } of deployment.dependsOn) add(`dependsOn.${service}`, healthy ? 'healthy' : 'running')

@@ -35,7 +35,7 @@ export const CLUSTER_NODE = z
       .optional()
       .register(SCHEMA_DOCS, {
         description:
-          'The live nodes that this node cannot dial, worst first and at most 32. `state` is `unreachable`, `relayed` (through `relay`) or `inbound` (only the other node can connect)',
+          'Up to 32 live nodes that this node cannot dial, with the most severe state first. `state` is `unreachable`, `relayed` (through `relay`) or `inbound` (only the other node can connect)',
       }),
     services: z.record(
       z.string(),

@@ -28,7 +28,10 @@ export function registerHostSignInRoute(app: App, { hostSignIns, tokenIssuer, me
       if (!hostSignIns || !tokenIssuer) throw coordinatorOnly(membership, 'sign users in')
       const token = tokenOf(headers)
       if (caller.kind !== 'person' || token === undefined || isServiceAccountToken(token)) {
-        throw new RpcError('P2P_RPC_ACCESS_DENIED', 'Only signed-in users can continue to a host')
+        throw new RpcError(
+          'P2P_RPC_ACCESS_DENIED',
+          'Signing in to a host requires a user account. Sign in to the dashboard as a user',
+        )
       }
       request.actNote = body.host
       const { sid, jti, signedInMs, expiresAtMs } = await tokenIssuer.read(token)

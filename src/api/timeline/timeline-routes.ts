@@ -109,7 +109,7 @@ export function registerTimelineRoutes(app: App, needs: RouteNeeds): void {
   })
 }
 
-/** JSON has no line breaks, so one data line is enough. */
+/** Formats events as one server-sent event. `JSON.stringify` emits no line breaks, so a single `data:` line is enough. */
 function eventText(events: readonly TimelineEvent[]): string {
   return `event: events\nid: ${events.at(-1)?.id}\ndata: ${JSON.stringify(events.map(timelineEventWire))}\n\n`
 }

@@ -43,7 +43,10 @@ const callCommand = (command: Command) =>
     .argument('[parameters...]')
     .option('--param <name=value>', 'set a parameter, same as a positional name=value (repeatable)', collect)
     .option('--params <json>', 'all parameters as a JSON object or array')
-    .option('--node <target>', 'where to run the call: a node ID, coordinator, worker, local or remote')
+    .option(
+      '--node <target>',
+      'where to run the call: a node ID, "coordinator", "worker", "local" (the connected node) or "remote" (any other node)',
+    )
     .option('--timeout <duration>', 'how long to wait, such as 10s or 2m')
     .option('--bytes', 'write a binary result as raw bytes')
     .option('-h, --help', 'show this help, or the parameters of SERVICE/METHOD')

@@ -16,7 +16,7 @@ export function register(command: Command, act: Act): void {
 const gossipCommand = (command: Command) =>
   withOutput(withConnection(command)).option(
     '--node <target>',
-    'node to inspect: a node ID, coordinator, worker or remote (default: the connected node)',
+    'node to inspect: a node ID, "coordinator", "worker", or "remote" for any other node (default: the connected node)',
   )
 
 /** `p2p gossip` */

@@ -34,7 +34,7 @@ export function lostPrivateCalls(
       const without = there.length === 0 ? [] : placesOf(caller).filter((nodeId) => !there.includes(nodeId))
       if (without.length === 0) return []
       return [
-        `${caller} calls ${callee}/${method}, but would run on ${without.join(', ')} without ${callee}. Mark that method "public: true" and deploy ${callee} first`,
+        `${caller} calls ${callee}/${method}, but would run on ${without.join(', ')} without ${callee}. The method is not public, so it can be called only from the same node. Set "public: true" on the method and deploy ${callee} first`,
       ]
     })
 }

@@ -11,7 +11,7 @@ export interface UseContext {
   manifestOf: (deployment: Deployment) => Manifest | undefined
 }
 
-/** Returns the reasons why a deployment's own uses cannot work. */
+/** Returns the reasons to reject a deployment's `uses` entries. */
 export function useRefusals(deployment: Deployment, context: UseContext): string[] {
   const uses = Object.entries(deployment.uses ?? {})
   const manifest = context.manifestOf(deployment)
@@ -37,7 +37,7 @@ export function useRefusals(deployment: Deployment, context: UseContext): string
   return refusals
 }
 
-/** Lists the uses of other services that this deployment would break. */
+/** Lists the other services' `uses` entries that this deployment would break. */
 export function brokenUses(deployment: Deployment, { plans, manifestOf }: UseContext): string[] {
   const manifest = manifestOf(deployment)
   return plans.flatMap((plan) =>
@@ -45,14 +45,14 @@ export function brokenUses(deployment: Deployment, { plans, manifestOf }: UseCon
       const { service, port } = parseUse(target)
       if (service !== deployment.service || plan.service === service || !manifest) return []
       if (deployment.job)
-        return `${plan.service} uses ${target}, but a job cannot be used. Change ${plan.service} first`
+        return `${plan.service} uses ${target}, but this deployment makes ${service} a job, and "uses" requires a long-running service. Change ${plan.service} first`
       if (Object.hasOwn(manifest.ports ?? {}, port)) return []
       return `${plan.service} uses ${target}, but this version has no port named ${port}. Keep the port, or change ${plan.service} first`
     }),
   )
 }
 
-/** Warns if a use's target is stopped, its address is never passed to the service, or a `--name` copy shares it with the original. */
+/** Warns if a `uses` target is stopped, is shared by a `--name` copy and its original, or has an address that the service never receives. */
 export function useWarnings(
   deployment: Deployment,
   request: DeployRequest,

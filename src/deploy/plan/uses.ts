@@ -7,7 +7,7 @@ export function usedServices({ uses = {} }: Pick<Deployment, 'uses'>): string[] 
   return Object.values(uses).map((target) => parseUse(target).service)
 }
 
-/** Adds the `uses` feature to the requirements of a service that another service uses, because its node must accept tunnels. */
+/** If other services use this service, its node must accept their tunnels, so this adds the `uses` feature to its requirements. */
 export function withUseRequirement(deployment: Deployment, used: ReadonlySet<string>): Deployment {
   const { service, requires = [] } = deployment
   return used.has(service) && !requires.includes('uses')

@@ -2,7 +2,8 @@ import { z } from 'zod'
 import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
 
 const TARGET = z.string().nullable().register(SCHEMA_DOCS, {
-  description: "The host's service or redirect URL; null if the host does not exist on this side",
+  description:
+    "The host's service or redirect URL; null if the host is missing from the backup (`in_backup`) or from the gateways (`on_nodes`)",
 })
 
 export const HOST_DIFFERENCES = z.object({

@@ -12,7 +12,7 @@ export interface SuspicionTimes {
    */
   witnesses: number
   witnessedMs: number
-  /** Once `refusalsForVerdict` members have received "connection refused" from the suspect, only a short, fixed suspicion time remains. */
+  /** Number of members that must get "connection refused" from the suspect to cut the remaining suspicion time to `refusedMs`. */
   refusalsForVerdict: number
   refusedMs: number
 }

@@ -10,7 +10,7 @@ import { coordinatorsView, survey, type SurveyedMember } from './status.ts'
 const START_MS = 30_000
 
 /**
- * Makes coordinators or voters plain workers. The intent is stored first, so that any leader finishes the change.
+ * Demotes coordinators or voters to workers. The request is stored first, so that a new leader can finish the change.
  * @throws {StorageError} P2P_CLUSTER_REFUSED; P2P_CLUSTER_NO_LEADER after this node has handed over to the leader that will finish the change
  */
 export async function removeCoordinators(group: Group, nodes: readonly NodeId[]): Promise<ChangedCoordinators> {
@@ -49,12 +49,12 @@ export async function removeCoordinators(group: Group, nodes: readonly NodeId[])
         `${nodeId} is not running. It becomes a worker when it starts. If it is gone for good, run: p2p nodes remove ${nodeId}`,
     )
   if (view.store === 'etcd' && view.coordinators.length === 2) {
-    notes.push('Two members remain, and neither may fail. Add a third, or remove one of them')
+    notes.push('Two members remain, so the cluster loses quorum if either fails. Add a third, or remove one of them')
   }
   return { ...view, notes }
 }
 
-/** Takes the leaving members out of etcd and out of the roster. Each gives up its seat once it sees that. */
+/** Removes the leaving members from etcd and from the roster. Each member demotes itself when it sees the new roster. */
 export async function finishRemoval(group: Group): Promise<void> {
   const { seat, log } = group
   const leadership = requireLeadership(group)
@@ -102,7 +102,7 @@ async function moveToVault(group: Group): Promise<void> {
   const { vault, unlock, rootKeyEntry, control } = node
   const { keyspace, stored } = seat
   if (!keyspace || !stored) return
-  // Withdraw in the same turn, so that the node is not elected again while the state is being copied.
+  // Withdraw in the same event loop turn, so that the node is not elected again while the state is being copied.
   void group.leadership?.term.resign('the state is moving to the vault')
   const standAgain = await seat.withdraw()
   try {

@@ -42,7 +42,7 @@ export class Silences {
     const unexpired = this.held(nowMs)
     const silence = silenceOf(request, { id: Buffer.from(random.bytes(6)).toString('hex'), by, nowMs })
     if (unexpired.length >= SILENCES_MAX)
-      throw refused(`Too many silences: the limit is ${SILENCES_MAX}. End some of them first`)
+      throw refused(`Too many silences: the limit is ${SILENCES_MAX}. End one with: p2p alerts silence --end ID`)
     await this.#save([...unexpired, silence])
     return silence
   }

@@ -56,7 +56,7 @@ function recordPending(recorder: EventRecorder, node: PendingNode, nowMs: number
 const PHASES = {
   distributing: 'is being rotated: distributing the new CA to the nodes',
   renewing: 'is being rotated: issuing new certificates to the nodes',
-  dropping: 'was rotated: removing the old CA from the nodes',
+  dropping: 'is being rotated: removing the old CA from the nodes',
   done: 'was rotated: the old CA is no longer trusted',
 } as const
 

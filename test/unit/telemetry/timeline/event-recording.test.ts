@@ -316,7 +316,7 @@ test('records each step of a CA rotation and the skipped nodes', () => {
   assert.deepEqual(told.take(), [
     'info The root CA is being rotated: distributing the new CA to the nodes',
     'info The root CA is being rotated: issuing new certificates to the nodes',
-    'info The root CA was rotated: removing the old CA from the nodes',
+    'info The root CA is being rotated: removing the old CA from the nodes',
     'warning The root CA was rotated: the old CA is no longer trusted | Skipped nodes: w9',
     'info The issuing CA is being rotated: issuing new certificates to the nodes',
   ])

@@ -62,16 +62,13 @@ const MOVE = z.object({
   notes: optional(z.array(TEXT).max(16)),
 })
 
-/** A list whose items `withoutUnreadable` has already parsed. A report lists every service of a node, so each part is parsed only once. */
-const PARSED = z.array(z.unknown())
-
 const ASSIGNMENT = z.object({
   service: z.string().max(63),
   generation: COUNT,
   hasArtifact: z.boolean(),
   fetchedBytes: optional(COUNT),
   unpackedPercent: optional(COUNT.max(100)),
-  instances: PARSED,
+  instances: z.array(INSTANCE),
   run: optional(RUN),
   release: optional(RELEASE),
   failure: optional(TEXT),
@@ -99,7 +96,7 @@ const REPORT = z.object({
   nodeId: z.string().max(63),
   installation: optional(z.string().min(1).max(64)),
   revision: COUNT,
-  assignments: PARSED,
+  assignments: z.array(ASSIGNMENT),
   // A list with an unreadable entry is dropped whole, because a missing entry would count as proof that a lease has expired.
   leases: optional(z.array(LEASE).max(4 * ASSIGNMENTS_MAX)),
   isJustStarted: z.boolean().optional().catch(true),
@@ -129,7 +126,7 @@ function withoutUnreadable(report: unknown): unknown {
   }
 }
 
-/** Returns the valid values, parsed. The invalid values are listed in `unreadable`. */
+/** Returns the valid values. The invalid values are listed in `unreadable`. */
 function readable(
   name: string,
   schema: z.ZodType,
@@ -137,10 +134,10 @@ function readable(
   { max, unreadable }: { max: number; unreadable: string[] },
 ): unknown[] {
   if (values.length > max) unreadable.push(`${name}: ${values.length} reported, only the first ${max} were read`)
-  return values.slice(0, max).flatMap((value) => {
-    const { success, data, error } = schema.safeParse(value)
+  return values.slice(0, max).filter((value) => {
+    const { success, error } = schema.safeParse(value)
     if (!success) unreadable.push(`${name}: ${error.issues[0]?.path.join('.')}: ${error.issues[0]?.message}`)
-    return success ? [data] : []
+    return success
   })
 }
 

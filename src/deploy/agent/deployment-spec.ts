@@ -22,7 +22,9 @@ export async function specOf(
   const secrets = await needs.secretsOf(deployment, signal)
   const { folder, manifest, kind, image } = await needs.artifacts.ensure(deployment.artifact, signal, onProgress)
   signal.throwIfAborted()
-  const { granted, env, uses } = deployment
+  const { env, uses } = deployment
+  // A service can always read its own directory.
+  const granted = { ...deployment.granted, read: [folder, ...deployment.granted.read] }
   return {
     name: deployment.service,
     version: deployment.version,
@@ -31,11 +33,8 @@ export async function specOf(
     ...(image && { image }),
     instances,
     manifest,
-    // A service can always read its own directory.
-    permissions: effectivePermissions(requestedPermissions(manifest, folder), {
-      ...granted,
-      read: [folder, ...granted.read],
-    }),
+    permissions: effectivePermissions(requestedPermissions(manifest, folder), granted),
+    granted,
     config: { ...manifest.config, ...deployment.config },
     secrets,
     ...(env && { env }),

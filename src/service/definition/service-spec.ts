@@ -21,6 +21,8 @@ export interface ServiceSpec {
   manifest: Manifest
   /** Permissions that the manifest requests and the deployment grants. */
   permissions: Permissions
+  /** The paths that the deployment grants, which may be wider than those in `permissions`. Defaults to `permissions`. */
+  granted?: Pick<Permissions, 'read' | 'write'>
   /** Returned by `service.config`. With `"reload": "signal"` in the manifest, changing `config` or `secrets` does not restart the service. */
   config: Readonly<Record<string, unknown>>
   /** Secret values by their names in the manifest, returned by `service.secrets`. Held only in memory. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { mkdirSync, realpathSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { resolveGrantedPath } from '../../../../src/service/processes/granted-path.ts'
+import { followLinks, resolveGrantedPath } from '../../../../src/service/processes/granted-path.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 
 const REFUSED = { code: 'P2P_SERVICE_LOAD_FAILED', message: /resolves to .*other.*no permission/ }
@@ -31,4 +31,14 @@ test('refuses a grant that a service has replaced with a link', (t) => {
   const at = tree(t, { 'uploads/out': '../other' })
   const grants = [at('uploads'), at('uploads/out/data')]
   assert.throws(() => resolveGrantedPath(at('uploads/out/data'), grants, [at('uploads')]), REFUSED)
+})
+
+test('lists the links on a path, and gives up on a loop', (t) => {
+  const at = tree(t, { 'uploads/current': '2026', alias: 'uploads', loop: 'loop' })
+  const { links } = followLinks(at('alias/current'))
+  assert.deepEqual(
+    links.map(({ path }) => path),
+    [at('alias'), at('uploads/current')],
+  )
+  assert.equal(followLinks(at('loop')).real, at('loop'))
 })

@@ -69,6 +69,7 @@ async function confirmRecovery(cli: CliContext, flags: FlagsOf<typeof confirmRec
     cli.stderr.write(`These hosts revert to the backup:\n${hostTable(cli, recovery.hosts)}`)
   }
   await session.call('POST /api/recovery/confirm', { body: { services, ...(hosts && { hosts }) } })
+  if (flags.yes) cli.stderr.write(missingBundlesText(recovery) || '')
   cli.stderr.write(
     'Recovery confirmed. Users and service accounts can sign in again, and the coordinator has resumed normal operation\n',
   )
@@ -90,6 +91,7 @@ function textOf(cli: CliContext, recovery: Recovery): string {
         ]),
     secrets.length > 0 &&
       `The backup lacks the latest values of these secrets. Set them again: ${secrets.map(plain).join(', ')}\n`,
+    missingBundlesText(recovery),
     ...silent.map(({ node_id: node, reason }) => `${plain(node)} has not reported its services: ${plain(reason)}\n`),
     ...hostLines(cli, recovery),
     revoked.length > 0 &&
@@ -112,6 +114,13 @@ function textOf(cli: CliContext, recovery: Recovery): string {
     `Remove any access that was revoked after the backup (p2p users remove NAME${credentials.length > 0 ? ', p2p acme revoke KID' : ''}), then run: p2p recovery confirm\n`,
   ]
   return parts.filter((part) => part !== false).join('\n')
+}
+
+function missingBundlesText({ missing_bundles: services = [] }: Recovery): string | false {
+  return (
+    services.length > 0 &&
+    `No online node has the bundle of these services, so they cannot start on another node. Deploy them again: ${services.map(plain).join(', ')}\n`
+  )
 }
 
 function hostLines(cli: CliContext, { hosts = [], gateways = [], silent_gateways: silent = [] }: Recovery): string[] {

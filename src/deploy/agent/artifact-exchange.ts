@@ -9,7 +9,7 @@ import type { ArtifactSource } from '../artifacts/artifact-source.ts'
 import type { ArtifactStore } from '../artifacts/artifact-store.ts'
 import { inPieces } from '../artifacts/in-pieces.ts'
 import { firstBytes, storedSegments } from '../artifacts/stored-segments.ts'
-import type { SignedBundle } from '../bundle/signed-bundle.ts'
+import { claimedStatement, type SignedBundle } from '../bundle/signed-bundle.ts'
 import { requireService } from '../internal-caller.ts'
 import type { ArtifactDigest } from '../contract/deployment.ts'
 import { contextOfNode } from '../node-call.ts'
@@ -78,7 +78,10 @@ export function createArtifactExchange(
     // While no coordinator is available, the list of holders is not refreshed, so it may omit nodes that have fetched the artifact since.
     const hinted = coordinators.length > 0 ? hints.get(digest) : undefined
     const likely = hinted ? workers.filter(({ record }) => hinted.includes(record.nodeId)) : workers
-    return { coordinators, neighbours: shuffle(random, likely).slice(0, NEIGHBOURS_MAX) }
+    const holders = new Set(needs.holdersOf?.(digest))
+    const rank = ({ record }: Member): number => (holders.has(record.nodeId) ? 0 : 1)
+    const neighbours = shuffle(random, likely).toSorted((a, b) => rank(a) - rank(b))
+    return { coordinators, neighbours: neighbours.slice(0, NEIGHBOURS_MAX) }
   }
 
   const source = ({ record: { nodeId, role } }: Member): ArtifactSource => ({
@@ -98,6 +101,7 @@ export function createArtifactExchange(
   const ask = async (nodeId: NodeId, digest: ArtifactDigest, signal: AbortSignal): Promise<SignedBundle> => {
     const context = contextOfNode({ clock, random }, identity, SERVICE, REQUEST_TIMEOUT_MS, signal)
     const answer = (await calls.call('artifacts/describe', { digest }, context, nodeId)) as Description
+    if (claimedStatement(answer.signed).digest !== digest) throw new Error('it described another bundle')
     if (hints.size >= HINTS_MAX) hints.clear()
     if (answer.holders) hints.set(digest, answer.holders)
     return answer.signed

@@ -86,6 +86,8 @@ export interface DeployAgent extends Component {
   readonly service: ServiceDefinition
   /** Returns the current plan, or undefined if none has arrived yet. */
   plan(): NodePlan | undefined
+  /** Whether the current plan names the artifact, and the certificate that signed the plan is still valid. */
+  vouchesFor(digest: ArtifactDigest): boolean
   report(): PlanReport
   rejected(): RejectedPlans
 }
@@ -218,6 +220,12 @@ class VaultDeployAgent implements DeployAgent {
 
   plan(): NodePlan | undefined {
     return this.#plan
+  }
+
+  vouchesFor(digest: ArtifactDigest): boolean {
+    const signed = this.#plan && this.#state.plan
+    const plan = signed && verifiedPlan(this.#needs.verifier, signed, this.#identity.cluster)
+    return plan?.assignments.flatMap(deploymentsIn).some(({ artifact }) => artifact === digest) ?? false
   }
 
   report(): PlanReport {

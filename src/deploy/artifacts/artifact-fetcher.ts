@@ -20,6 +20,8 @@ import { baseOf } from './stored-segments.ts'
 
 export interface FetchOptions {
   signal: AbortSignal
+  /** See {@link verifiedStatement}. */
+  trustedDigest?: ArtifactDigest | undefined
   onProgress?: (progress: FetchProgress) => void
 }
 
@@ -98,7 +100,7 @@ class SharingArtifactFetcher implements ArtifactFetcher {
   }
 
   async fetch(signed: SignedBundle, sources: readonly ArtifactSource[], options: FetchOptions): Promise<ArtifactFacts> {
-    const statement = verifiedStatement(this.#needs.verifier, signed, this.#cluster)
+    const statement = verifiedStatement(this.#needs.verifier, signed, this.#cluster, options.trustedDigest)
     const commit: FetchJob['commit'] = async (writer, signal) =>
       writer.commit(await readBundleManifest(writer.content(), signal), signed)
     return (await this.#join({ statement, sources, slots: this.#slots, commit }, options)) as ArtifactFacts

@@ -60,6 +60,8 @@ export interface ArtifactInstallerNeeds {
   sourcesOf(digest: ArtifactDigest): readonly ArtifactSource[]
   /** Fetches an artifact's signature from a coordinator, or from a neighbour if no coordinator is available. */
   signatureOf(digest: ArtifactDigest, signal: AbortSignal): Promise<SignedBundle>
+  /** Whether a plan whose signature is still valid names the artifact. The artifact's own signature may then have expired or been revoked. */
+  isVouchedFor?(digest: ArtifactDigest): boolean
   log: Logger
 }
 
@@ -83,8 +85,10 @@ export function createArtifactInstaller(
     signal: AbortSignal,
     onProgress: ((progress: InstallProgress) => void) | undefined,
   ): Promise<UnpackedBundle> => {
-    await fetcher.fetch(signed, needs.sourcesOf(digest), { signal, ...(onProgress && { onProgress }) })
+    const trustedDigest = needs.isVouchedFor?.(digest) ? digest : undefined
+    await fetcher.fetch(signed, needs.sourcesOf(digest), { signal, trustedDigest, ...(onProgress && { onProgress }) })
     return folders.unpack(signed, store.read(digest, 0, signal), signal, {
+      trustedDigest,
       readAgain: (cancelled) => store.read(digest, 0, cancelled),
       onProgress: (unpackedFraction) => onProgress?.({ unpackedFraction }),
     })

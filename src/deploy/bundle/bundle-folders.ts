@@ -20,6 +20,8 @@ export interface UnpackedBundle {
 }
 
 export interface UnpackOptions {
+  /** See {@link verifiedStatement}. */
+  trustedDigest?: ArtifactDigest | undefined
   /** Reads the bundle once more, in the background, for the spare copy that makes the next version quick to unpack. */
   readAgain?: (signal: AbortSignal) => AsyncIterable<Uint8Array>
   /** Called with the fraction of the files that are in place. */
@@ -132,7 +134,7 @@ class DiskBundleFolders implements BundleFolders, Component {
     signal: AbortSignal,
     options: UnpackOptions = {},
   ): Promise<UnpackedBundle> {
-    const statement = verifiedStatement(this.#verifier, signed, this.#cluster)
+    const statement = verifiedStatement(this.#verifier, signed, this.#cluster, options.trustedDigest)
     return this.#serialised(statement.digest, async () => {
       return (await this.#get(statement.digest)) ?? (await this.#unpack(statement, source, signal, options))
     })

@@ -53,23 +53,44 @@ export function signBundle(signer: NodeSigner, statement: BundleStatement): Sign
 /**
  * Verifies that a coordinator of this cluster signed the statement. A signature expires with its certificate; coordinators re-sign bundles for
  * nodes that need a fresh signature.
+ * @param trustedDigest a digest that the cluster's current state names. That bundle needs no valid signature, because its digest already
+ * determines its content. The rest of its statement is then only a claim, which fetching and unpacking compare with that content.
  * @throws {DeployError} P2P_BUNDLE_SIGNATURE_INVALID
  */
-export function verifiedStatement(verifier: NodeVerifier, signed: SignedBundle, cluster: string): BundleStatement {
-  // Like the bundle, the signature comes from other nodes and is untrusted.
-  if (!SIGNED_BUNDLE.safeParse(signed).success) throw unsigned('form', 'its signature is malformed')
+export function verifiedStatement(
+  verifier: NodeVerifier,
+  signed: SignedBundle,
+  cluster: string,
+  trustedDigest?: ArtifactDigest,
+): BundleStatement {
+  const statement = claimedStatement(signed)
+  if (statement.digest === trustedDigest) return statement
   const bytes = utf8(CONTEXT + signed.statement)
   const signer = verifier.verify(bytes, fromBase64Url(signed.signature), signed.chain)
   if (!signer)
     throw unsigned('signature', 'its signature is invalid, or the signing certificate has expired or been revoked')
   if (signer.role !== 'coordinator')
     throw unsigned('signer', `it was signed by ${signer.nodeId}, which is not a coordinator`)
-  const statement = STATEMENT.safeParse(JSON.parse(signed.statement))
-  if (!statement.success)
-    throw unsigned('statement', `its signed statement is invalid: ${statement.error.issues[0]?.message}`)
-  if (signer.cluster !== cluster || statement.data.cluster !== cluster)
+  if (signer.cluster !== cluster || statement.cluster !== cluster)
     throw unsigned('cluster', 'it belongs to another cluster')
-  return statement.data
+  return statement
+}
+
+/**
+ * Parses a statement without verifying it. Like the bundle, it comes from other nodes and is untrusted.
+ * @throws {DeployError} P2P_BUNDLE_SIGNATURE_INVALID
+ */
+export function claimedStatement(signed: SignedBundle): BundleStatement {
+  if (!SIGNED_BUNDLE.safeParse(signed).success) throw unsigned('form', 'its signature is malformed')
+  let json: unknown
+  try {
+    json = JSON.parse(signed.statement)
+  } catch {
+    throw unsigned('signature', 'its signed statement is not JSON')
+  }
+  const statement = STATEMENT.safeParse(json)
+  if (statement.success) return statement.data
+  throw unsigned('statement', `its signed statement is invalid: ${statement.error.issues[0]?.message}`)
 }
 
 function unsigned(reason: string, why: string): DeployError {

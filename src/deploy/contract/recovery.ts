@@ -14,6 +14,10 @@ export const RECOVERY_DIFFERENCES = z.object({
   missing_secrets: z.array(z.string()).register(SCHEMA_DOCS, {
     description: 'Secrets whose latest values are missing from the backup and must be set again',
   }),
+  missing_bundles: z.array(z.string()).optional().register(SCHEMA_DOCS, {
+    description:
+      'Services whose bundle is neither on the coordinator nor on an online node. They cannot start on another node until they are deployed again',
+  }),
   silent_nodes: z
     .array(z.object({ node_id: z.string(), reason: z.string() }))
     .register(SCHEMA_DOCS, { description: 'Online nodes that have not reported what they are running' }),

@@ -13,6 +13,7 @@ import { deploymentOf, type KnownPlan, recoveredPlan, type ServicePlan } from '.
 import type { SecretStore } from '../secrets/secret-store.ts'
 import type { DesiredState } from './desired-state.ts'
 import { heldPlan } from './held-plan.ts'
+import type { OrchestratorArtifacts } from './orchestrator-artifacts.ts'
 import type { Reconciler } from './reconciler.ts'
 
 export interface ClusterRecoveryNeeds {
@@ -24,6 +25,7 @@ export interface ClusterRecoveryNeeds {
   recovery: Recovery
   state: DesiredState
   reconciler: Reconciler
+  artifacts: Pick<OrchestratorArtifacts, 'get'>
   secrets: Pick<SecretStore, 'version'>
 }
 
@@ -54,6 +56,7 @@ export class PlanRecovery implements ClusterRecovery {
     const missing = changes
       .flatMap(({ after }) => Object.entries(deploymentOf(after).secretVersions ?? {}))
       .filter(([name, version]) => secrets.version(name, version) !== version)
+    const stranded = this.#withoutBundle(plans, changes)
     return {
       services: changes.flatMap(({ service, after }) => {
         const before = state.plan(service)
@@ -62,6 +65,7 @@ export class PlanRecovery implements ClusterRecovery {
         return isSame ? [] : { service, in_backup: inBackup ?? null, on_nodes: onNodes ?? null }
       }),
       missing_secrets: [...new Set(missing.map(([name]) => name))].sort(),
+      ...(stranded.length > 0 && { missing_bundles: stranded }),
       silent_nodes: silent,
     }
   }
@@ -83,6 +87,24 @@ export class PlanRecovery implements ClusterRecovery {
       await recovery.end()
       log.info('Services reconciled after restore', { kept: choice, changed: changes.length, by })
     })
+  }
+
+  /** Returns the services whose newest version no reachable node can provide. */
+  #withoutBundle(known: readonly KnownPlan[], changes: readonly { after: ServicePlan }[]): string[] {
+    const { state, reconciler, artifacts } = this.#needs
+    const reports = reconciler.reports()
+    const held = new Set(
+      known.flatMap(({ nodeId, assignments }) => {
+        const ready = reports.get(nodeId)?.assignments.filter(({ hasArtifact }) => hasArtifact) ?? []
+        const services = new Set(ready.map(({ service }) => service))
+        return assignments.filter(({ service }) => services.has(service)).map(({ deployment }) => deployment.artifact)
+      }),
+    )
+    const plans = [...state.plans(), ...changes.map(({ after }) => after)]
+    return [...new Map(plans.map((plan) => [plan.service, deploymentOf(plan).artifact]))]
+      .filter(([, digest]) => !held.has(digest) && !artifacts.get(digest))
+      .map(([service]) => service)
+      .sort()
   }
 
   #changes(known: readonly KnownPlan[]): { service: string; after: ServicePlan }[] {

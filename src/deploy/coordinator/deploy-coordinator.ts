@@ -113,7 +113,7 @@ export function createDeployCoordinator(
     name: 'orchestrator',
     orchestrator,
     recovery: new PlanRecovery(
-      { clock, random, log, calls, verifier, recovery, state, reconciler, secrets: secretStore },
+      { clock, random, log, calls, verifier, recovery, state, reconciler, artifacts, secrets: secretStore },
       identity,
     ),
     secrets: new ManagedSecrets(secretStore, orchestrator, reconciler),

@@ -3,60 +3,6 @@ import type { ArtifactDigest } from '../../deploy/contract/deployment.ts'
 import { type Group, isPresent } from './group.ts'
 
 const FETCH_MS = 10 * 60_000
-/** A bundle that no node has stays missing until it is deployed again, so it is not requested on every pass. */
-const RETRY_MS = 30_000
-
-/** Keeps a copy of every bundle that the cluster's state names on this coordinator. */
-export class BundleMirror {
-  readonly #group: Group
-  /** When each failed bundle is next requested. */
-  readonly #retries = new Map<ArtifactDigest, number>()
-  #wanted: ReadonlySet<ArtifactDigest> = new Set()
-  #running: Promise<void> | undefined
-
-  constructor(group: Group) {
-    this.#group = group
-  }
-
-  /** Resolves once the current pass has ended. Never rejects. */
-  get settled(): Promise<void> {
-    return this.#running ?? Promise.resolve()
-  }
-
-  /** Fetches the missing bundles in the background. A standby also deletes those that are no longer named. */
-  want(digests: readonly ArtifactDigest[]): void {
-    this.#wanted = new Set(digests)
-    for (const digest of this.#retries.keys()) if (!this.#wanted.has(digest)) this.#retries.delete(digest)
-    this.#running ??= this.#pass()
-      .catch((error: unknown) => this.#group.log.warning('Failed to remove old bundles', { reason: messageOf(error) }))
-      .finally(() => {
-        this.#running = undefined
-      })
-  }
-
-  async #pass(): Promise<void> {
-    const { node, clock, log, signal } = this.#group
-    const { store, fetchBundle } = node.deployments
-    const isDue = (digest: ArtifactDigest): boolean =>
-      (!store.get(digest) || store.lacksLayers(digest)) && (this.#retries.get(digest) ?? 0) <= clock.nowMs()
-    for (
-      let digest = [...this.#wanted].find(isDue);
-      digest && !signal.aborted;
-      digest = [...this.#wanted].find(isDue)
-    ) {
-      const isFirstAttempt = !this.#retries.has(digest)
-      try {
-        await fetchBundle(digest, signal)
-      } catch (error) {
-        if (isFirstAttempt && !signal.aborted)
-          log.warning('Failed to copy bundle', { digest, reason: messageOf(error) })
-      }
-      this.#retries.set(digest, clock.nowMs() + RETRY_MS)
-    }
-    const hasSurplus = store.list().some(({ digest }) => !this.#wanted.has(digest))
-    if (hasSurplus && !node.control.term) await store.collect(this.#wanted)
-  }
-}
 
 /**
  * Resolves once a second coordinator has the bundle, or as soon as it is clear that none can be reached.

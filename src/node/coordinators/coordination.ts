@@ -270,7 +270,7 @@ export class Coordination {
       if (this.#seat.stored) void group.disk.run()
       void this.#seat.saveChanges()
       try {
-        if (this.#control.serving) await this.#leaderRound(group, actions)
+        if (this.#control.serving) await this.#leaderRound(group)
         else if (leader !== undefined && leader !== node.identity.nodeId) await actions.sync(leader)
       } catch (error) {
         log.debug('Failed to synchronise with the other coordinators', { reason: messageOf(error) })
@@ -318,8 +318,8 @@ export class Coordination {
     void this.#leadership?.term.resign('its clock is wrong')
   }
 
-  /** Finishes interrupted removals, fetches missing bundles, turns the members' problems into alerts and checks for a restore of etcd. */
-  async #leaderRound(group: Group, actions: MemberActions): Promise<void> {
+  /** Finishes interrupted removals, turns the members' problems into alerts and checks for a restore of etcd. */
+  async #leaderRound(group: Group): Promise<void> {
     // The survey waits for a running change, whose intermediate states are no problems.
     await this.#changes.run(async () => {
       if (clock.nowMs() < this.#retryAtMs || !this.#control.serving) return
@@ -335,7 +335,6 @@ export class Coordination {
     })
     const plane = this.#control.serving
     if (!plane || !this.#leadership) return
-    actions.mirror.want(await plane.deployments.bundles())
     const members = await survey(group)
     if (plane !== this.#control.serving) return
     this.#checkFitness(members)

@@ -8,7 +8,6 @@ import { checkExternalEtcd, findEtcd, holdPeerPort, peerPortProblem } from '../.
 import { parseHostPort } from '../../transport/index.ts'
 import { readOperatorFile, removeCoordinatorFiles, writeOperatorFile } from '../trust/state-files.ts'
 import type { Actions, Handlers, Readiness } from './actions.ts'
-import { BundleMirror } from './bundle-mirror.ts'
 import { type Group, requireControl } from './group.ts'
 import { canLead, entryOf, type PeerAddress, type Roster, ROSTER_KEY, type SharedStore } from './roster.ts'
 import { settingDigests } from './shared-settings.ts'
@@ -23,7 +22,6 @@ const HOLD_MS = 180_000
 
 /** Performs the actions that other coordinators ask of this node, and keeps this node in line with the leader's roster. */
 export class MemberActions {
-  readonly mirror: BundleMirror
   readonly #group: Group
   /** A roster that was requested before a `join` must not be applied after it. */
   readonly #turns = new SerialQueue()
@@ -33,7 +31,6 @@ export class MemberActions {
 
   constructor(group: Group) {
     this.#group = group
-    this.mirror = new BundleMirror(group)
   }
 
   readonly handlers: Handlers = {
@@ -44,7 +41,7 @@ export class MemberActions {
     join: (params) => this.#turns.run(() => this.#join(params)).then(() => null),
     sync: async ({ bundles }, leader) => {
       await this.sync(leader)
-      if (bundles) await this.mirror.settled
+      if (bundles) await this.#group.node.deployments.mirror.settled
       return null
     },
     status: () => ownStatus(this.#group),
@@ -81,14 +78,13 @@ export class MemberActions {
       await seat.noteRoster(response.roster)
       await seat.updateCandidacy()
       if (node.identity.role !== 'coordinator') return
-      this.mirror.want(response.bundles)
+      node.deployments.mirror.want(response.bundles)
       if (canLead(entry)) await this.#writeOperatorFile(leader)
     })
   }
 
   async stop(): Promise<void> {
     await this.#turns.run(() => this.#releasePort())
-    await this.mirror.settled
   }
 
   async #roster(): Promise<Actions['roster'][1]> {

@@ -44,6 +44,7 @@ import type { Control } from '../control/control.ts'
 import type { ComponentStack } from '../lifecycle.ts'
 import { folderThreadUrl } from '../release-files.ts'
 import { releasesDirectory, requireCoordinatorSupport } from '../upgrade/release-control.ts'
+import { BundleMirror } from './bundle-mirror.ts'
 
 export interface DeploymentsNeeds {
   log: Logger
@@ -79,7 +80,8 @@ export interface Deployments {
   store: ArtifactStore
   describe: OrchestratorArtifacts['describe']
   keepSpares: BundleFolders['keepSpares']
-  /** Copies a bundle and its layers from other nodes into `store`, without unpacking it. */
+  mirror: BundleMirror
+  /** Copies a bundle and its layers from other nodes into `store`, without unpacking it. The digest must come from the cluster's state. */
   fetchBundle: (digest: ArtifactDigest, signal: AbortSignal) => Promise<void>
 }
 
@@ -130,7 +132,7 @@ export async function createDeployments(
     log,
   }
   const artifacts = createArtifactInstaller(
-    { ...installerNeeds, folders },
+    { ...installerNeeds, folders, isVouchedFor: (digest): boolean => agent.vouchesFor(digest) },
     {
       get ownsStore() {
         return identity.role === 'worker'
@@ -183,22 +185,33 @@ export async function createDeployments(
     await program.prepare(folder)
   }
   const upgradeAgent = createUpgradeAgent({ ...common, control: { ...program, prepare }, programs }, options)
+  const fetchBundle: Deployments['fetchBundle'] = async (digest, signal) => {
+    const { fetcher } = installerNeeds
+    // Coordinators come first, because a new bundle is on no worker yet.
+    const sources = () => exchange.sourcesOf(digest).toReversed()
+    const { image } =
+      store.get(digest) ??
+      (await fetcher.fetch(await exchange.signatureOf(digest, signal), sources(), { signal, trustedDigest: digest }))
+    await fetcher.fetchLayers(image?.layers ?? [], sources, { signal })
+  }
+  const mirror = new BundleMirror({
+    clock,
+    log,
+    store,
+    fetchBundle,
+    isLeading: () => control.term !== undefined,
+    namedBundles: () => control.serving?.deployments.bundles(),
+  })
   return {
     definitions: [agent.service, upgradeAgent.service, exchange.service],
-    components: [agent, upgradeAgent],
+    components: [agent, upgradeAgent, mirror],
     permits: () => agent.plan()?.permits ?? [],
     ready: () => upgradeAgent.ready(),
     store,
     describe,
     keepSpares: (isWanted) => folders.keepSpares(isWanted),
-    async fetchBundle(digest, signal) {
-      const { fetcher } = installerNeeds
-      // Coordinators come first, because a new bundle is on no worker yet.
-      const sources = () => exchange.sourcesOf(digest).toReversed()
-      const { image } =
-        store.get(digest) ?? (await fetcher.fetch(await exchange.signatureOf(digest, signal), sources(), { signal }))
-      await fetcher.fetchLayers(image?.layers ?? [], sources, { signal })
-    },
+    mirror,
+    fetchBundle,
   }
 }
 

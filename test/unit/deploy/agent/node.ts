@@ -35,6 +35,7 @@ export class TestNode {
   /** Secret values that the coordinator returns: `name@version` → value. */
   readonly secrets = new Map<string, string>()
   log: Logger = silentLogger
+  verifier = simulatedVerifier
   readonly #stopped = new Set<string>()
   host = new StubRunner()
   agent!: DeployAgent
@@ -62,7 +63,7 @@ export class TestNode {
         store: this.vault.store,
         host: this.host,
         artifacts: this.artifacts,
-        verifier: simulatedVerifier,
+        verifier: { verify: (...signed) => this.verifier.verify(...signed) },
         membership: this.members,
         calls: this.#coordinator(),
         data: createServiceData({ files: systemFiles }, { directoryOf: () => '' }),

@@ -22,15 +22,12 @@ interface Node {
   asked: () => number
 }
 
-async function node(w: World, ownsStore = true): Promise<Node> {
+async function node(w: World, ownsStore = true, { verifier = simulatedVerifier, planned = '' } = {}): Promise<Node> {
   const store = await w.open()
   const log = silentLogger
-  const folders = createBundleFolders(
-    { files: w.disk, verifier: simulatedVerifier, log },
-    { directory: FOLDERS, cluster: CLUSTER },
-  )
+  const folders = createBundleFolders({ files: w.disk, verifier, log }, { directory: FOLDERS, cluster: CLUSTER })
   await folders.start(never)
-  const needs = { store, verifier: simulatedVerifier, clock: w.clock, random: w.random, log }
+  const needs = { store, verifier, clock: w.clock, random: w.random, log }
   const fetcher = createArtifactFetcher(needs, { cluster: CLUSTER })
   const bundles = new Map([BUNDLE, OTHER].map((bundle) => [bundle.digest, bundle]))
   let asked = 0
@@ -40,6 +37,7 @@ async function node(w: World, ownsStore = true): Promise<Node> {
       folders,
       fetcher,
       log,
+      isVouchedFor: (digest) => digest === planned,
       sourcesOf: () => [
         {
           nodeId: 'coordinator-1',
@@ -70,6 +68,16 @@ test('fetches and unpacks an artifact once, then needs no other node', async () 
   const second = await node(w)
   assert.deepEqual(await second.installer.ensure(BUNDLE.digest, never), installed)
   assert.deepEqual([first.asked(), second.asked()], [1, 0])
+})
+
+test('accepts a bundle whose signer was revoked only if a valid plan names its digest', async () => {
+  const { installer, asked } = await node(world(4), true, {
+    verifier: { verify: () => undefined },
+    planned: BUNDLE.digest,
+  })
+  await assert.rejects(installer.ensure(OTHER.digest, never), { code: 'P2P_BUNDLE_SIGNATURE_INVALID' })
+  assert.equal(asked(), 0)
+  assert.equal((await installer.ensure(BUNDLE.digest, never)).folder, `${FOLDERS}/${BUNDLE.digest}`)
 })
 
 test('refetches a bundle that was corrupted on disk', async () => {

@@ -162,3 +162,14 @@ test('does not repeat job runs that happened after the backup', async () => {
   await cluster.pass(60_000)
   assert.equal(runs(), before)
 })
+
+test('names only the services whose bundle is on no online node', async () => {
+  for (const service of ['web', 'shop']) await deployed(service, '1.0.0', { count: 3 })
+  await deployed('old', '1.0.0', { placement: { labels: { node: 'w3' } } })
+  const copy = backup()
+  await deployed('web', '2.0.0')
+  await cluster.killWorker('w3')
+  cluster.uploaded.clear()
+  const recovery = await restore(copy)
+  assert.deepEqual((await recovery.differences()).missing_bundles, ['old'])
+})

@@ -17,6 +17,30 @@ export function isServiceName(name: string): boolean {
   return NAME.test(name)
 }
 
+/** A node's gossip record does not say which services are built in, so they are identified by name. */
+const BUILT_IN: ReadonlySet<string> = new Set([
+  'artifacts',
+  'deploy_agent',
+  'gateway',
+  'log_collector',
+  'metrics_dashboard',
+  'metrics_reporter',
+  'orchestrator',
+  'program',
+  'system',
+  'update_manager',
+  'upgrades',
+])
+
+export function isBuiltInService(name: string): boolean {
+  return BUILT_IN.has(name)
+}
+
+/** Whether a node makes its own calls under this name. No deployed service may have it, because the name grants access to built-in methods. */
+export function isReservedName(name: string): boolean {
+  return BUILT_IN.has(name) || name === 'trust' || name === 'front_door'
+}
+
 /** Derives a valid service name from a string: `Jürgens Seite` becomes `Jurgens-Seite`. @returns undefined if that is not possible */
 export function nearServiceName(text: string): string | undefined {
   const near = text

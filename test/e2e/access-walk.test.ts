@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { request } from 'node:https'
+import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { connect as connectTls, type TLSSocket } from 'node:tls'
 import { WebSocket } from 'ws'
@@ -11,18 +12,22 @@ import {
   createCertificateAuthority,
   createCoordinatorCredentials,
 } from '../../src/pki/coordinator/index.ts'
-import { ACCESS, type AccessRule } from '../../src/api/auth/access.ts'
+import { ACCESS } from '../../src/api/auth/access.ts'
+import { isBuiltInService } from '../../src/base/service-name.ts'
 import { splitCertificates } from '../../src/pki/x509/pem.ts'
 import { MemoryStore } from '../support/memory-store.ts'
 import { openssl } from '../unit/pki/openssl.ts'
 import { certifyWorker, openPeersOf, realNeeds } from './support/certified-worker.ts'
+import { send, succeeded, upload } from './support/deployments.ts'
+import { type Caller, CALLERS, EXPECTED } from './support/expected-access.ts'
+import { callMethod } from './support/node-api.ts'
 import { isLeftOut } from './support/left-out.ts'
 import { freePort, makeHome, p2p, startNode } from './support/node-process.ts'
 
 /** The credentials that a client presents. */
 interface Client {
   tls?: TlsMaterial
-  token?: string
+  token?: string | undefined
 }
 
 interface Answer {
@@ -57,7 +62,7 @@ async function startCoordinator(t: TestContext) {
   const run = (...args: string[]) => p2p(args, { cwd: home.directory })
   const login = await run('login')
   assert.equal(login.code, 0, login.stderr)
-  return { port, url, ca, ask, tokenFor, run }
+  return { port, url, ca, ask, tokenFor, run, directory: home.directory }
 }
 
 function askOver(
@@ -103,78 +108,141 @@ function askOver(
   })
 }
 
-/** The access table, with a sample value for each path parameter. */
-const ROUTES = Object.entries(ACCESS as Record<string, AccessRule>).map(([key, rule]) => {
-  const [method, pattern] = key.split(' ') as [string, string]
-  return { key, rule, method, path: pattern.replaceAll(/\{\w+\}/g, 'x') }
-})
+/** Every route and method of the table, with a sample value for each path parameter. */
+const WAYS = EXPECTED.flatMap(([effect, allowed, ways]) =>
+  ways.map((way) => {
+    const [key, params = {}] = typeof way === 'string' ? [way] : way
+    const [verb, pattern] = key.split(' ') as [string, string?]
+    return { effect, allowed, key, params, verb, pattern }
+  }),
+)
 
-/** Requests every route, but skips permitted writes; access.test.ts covers those on a stub. */
-async function walk(ask: Ask, visitor: Client, role: string | undefined): Promise<void> {
-  for (const { key, rule, method, path } of ROUTES) {
-    const isAllowed = rule === 'open' || (role !== undefined && (rule as readonly string[]).includes(role))
-    if (isAllowed && method !== 'GET') continue
-    const { status, body } = await ask(visitor, method, path, method === 'GET' ? undefined : {})
-    const shown = `${key} as ${role ?? 'a stranger'}: ${status} ${body.slice(0, 200)}`
-    if (isAllowed) assert.ok(rule === 'open' || (status !== 401 && status !== 403), shown)
-    else if (key === 'POST /p2p/v1/channel') assert.ok([401, 403, 505].includes(status), shown)
-    else assert.equal(status, role === undefined ? 401 : 403, shown)
+/** A service without grants that calls any method of its node, and returns the error code. */
+const PROBE = `import { defineService, method, z } from 'p2p-core/service'
+export default defineService({ name: 'probe', version: '1.0.0', methods: {
+  attempt: method({ description: 'Calls a method', public: true, params: z.object({ key: z.string(), params: z.any() }),
+    async handler({ key, params }, { service }) {
+      const [target, name] = key.split('/')
+      try {
+        const result = await service.proxy[target].local[name](params)
+        if (result?.[Symbol.asyncIterator]) for await (const _ of result) break
+        return 'succeeded'
+      } catch (error) {
+        return error.code
+      }
+    } }),
+} })`
+
+const rpc = (method: string, params: object) => ({ jsonrpc: '2.0', id: 1, method, params })
+
+/** Tries every route and method as one kind of caller. @returns the results that differ from the table */
+async function walk(ask: Ask, caller: Caller, client: () => Promise<Client>): Promise<string[]> {
+  const wrong: string[] = []
+  let credentials = await client()
+  for (const { effect, allowed, key, params, verb, pattern } of WAYS) {
+    if (caller === 'service' && pattern !== undefined) continue
+    const call = caller === 'service' ? rpc('probe/attempt', { key, params }) : rpc(key, params)
+    // An array is a valid body for no route, so a permitted request changes as little as possible.
+    const { status, body } =
+      pattern === undefined
+        ? await ask(credentials, 'POST', '/rpc', call)
+        : await ask(credentials, verb, pattern.replaceAll(/\{\w+\}/g, 'x'), verb === 'GET' ? undefined : [])
+    if (key === 'DELETE /auth/session') credentials = await client()
+    // Without HTTP/2, nobody gets a channel. An open route may still reject the credential in its request.
+    if (status === 505 || (status === 401 && allowed === CALLERS)) continue
+    const isDenied = status === 401 || status === 403 || (!pattern && body.includes('P2P_RPC_ACCESS_DENIED'))
+    if (isDenied === allowed.includes(caller)) wrong.push(`${effect}: ${key}: ${status} ${body.slice(0, 200)}`)
   }
+  return wrong
 }
 
-test('every route of a real node follows the access table for every kind of credential', async (t) => {
-  const { port, url, ca, ask, tokenFor, run } = await startCoordinator(t)
+test('every route and built-in method of a real node admits exactly the expected callers', async (t) => {
+  const { port, url, ca, ask, tokenFor, run, directory } = await startCoordinator(t)
   const made = await run('token', 'create', '--uses', '9', '--output', 'json')
   const joinToken = (JSON.parse(made.stdout) as { token: string }).token
   const certify = (nodeId: string) => certifyWorker(t, { port, nodeId, token: joinToken })
   const worker = await certify('worker-1')
 
-  await t.test('nobody', () => walk(ask, {}, undefined))
-  for (const role of ['viewer', 'operator', 'admin']) {
-    await t.test(role, async () => walk(ask, { token: await tokenFor(role) }, role))
+  const admin = { url, caCertificate: ca, accessToken: await tokenFor('admin') }
+  const artifact = await upload(admin, join(directory, 'probe'), { 'main.ts': PROBE })
+  await send(admin, 'PUT', '/api/deployments/probe', { artifact, healthy_ms: 1 })
+  await succeeded(admin, 'probe')
+  const account = (body: object) => send<Client>(admin, 'POST', '/api/users', body).then(({ token }) => ({ token }))
+  const metrics = await account({ name: 'scraper', program: 'metrics' })
+  const limited = await account({ name: 'ci', program: 'deploy', services: ['x'] })
+  const user = (role: string) => async () => ({ token: await tokenFor(role) })
+  const clients: Record<Caller, () => Promise<Client>> = {
+    anonymous: async () => ({}),
+    metrics: async () => metrics,
+    viewer: user('viewer'),
+    limited: async () => limited,
+    operator: user('operator'),
+    admin: user('admin'),
+    service: user('admin'),
+    worker: async () => ({ tls: worker.current() }),
   }
-  await t.test("a worker's certificate", () => walk(ask, { tls: worker.current() }, 'node'))
+  const assertAnonymous = async (client: Client) =>
+    assert.deepEqual(await walk(ask, 'anonymous', async () => client), [])
+
+  await t.test('every route and built-in method has exactly one row', async () => {
+    const { services } = (await callMethod(admin, { method: 'system/list_services' })) as {
+      services: { name: string; builtin: boolean; methods: string[] }[]
+    }
+    const builtIn = services.filter((service) => service.builtin)
+    assert.deepEqual(
+      builtIn.filter(({ name }) => !isBuiltInService(name)),
+      [],
+    )
+    const methods = builtIn.flatMap(({ name, methods: names }) => names.map((method) => `${name}/${method}`))
+    assert.deepEqual(WAYS.map(({ key }) => key).sort(), [...Object.keys(ACCESS), ...methods].sort())
+    const open = Object.entries(ACCESS).flatMap(([key, rule]) => (rule === 'open' ? key : []))
+    assert.deepEqual(WAYS.flatMap(({ key, allowed }) => (allowed === CALLERS ? key : [])).sort(), open.sort())
+  })
+
+  for (const caller of CALLERS) {
+    await t.test(caller, async () => assert.deepEqual(await walk(ask, caller, clients[caller]), []))
+  }
+
+  await t.test("a service's refused calls are in the audit log", async () => {
+    assert.match((await run('audit', '--limit', '1000', '--output', 'json')).stdout, /node:coordinator-1\/probe/)
+  })
+
+  await t.test(
+    'a limited token can neither change another service nor store a bundle that it may not deploy',
+    async () => {
+      for (const { key, verb, pattern } of WAYS) {
+        if (verb === 'GET' || !pattern?.includes('{service}')) continue
+        const { status } = await ask(limited, verb, pattern.replace('{service}', 'probe'), {})
+        assert.equal(status, 403, key)
+      }
+      const ci = { ...admin, accessToken: limited.token as string }
+      const program = (name: string) =>
+        upload(ci, join(directory, name), { 'manifest.json': { name, exec: { command: 'true' } } })
+      await assert.rejects(program('probe'), /403.*cannot change probe/)
+      const granted = { net: false, child_process: false, read: ['/etc'], write: [] }
+      await assert.rejects(
+        send(ci, 'PUT', '/api/deployments/x', { artifact: await program('x'), granted }),
+        /cannot grant read=/,
+      )
+      const { artifacts } = await send<{ artifacts: { digest: string }[] }>(admin, 'GET', '/api/artifacts')
+      assert.deepEqual(
+        artifacts.map(({ digest }) => digest),
+        [artifact],
+      )
+    },
+  )
+
+  await t.test('no service can be deployed under a name that nodes use as callers', async () => {
+    for (const name of ['trust', 'front_door', 'deploy_agent']) {
+      const digest = await upload(admin, join(directory, name), {
+        'manifest.json': { name, exec: { command: 'true' } },
+      })
+      await assert.rejects(send(admin, 'PUT', `/api/deployments/${name}`, { artifact: digest }), /is reserved/)
+    }
+  })
 
   await t.test('a certificate from another CA, even one that names this cluster and its coordinator', async () => {
-    const { cluster } = worker.identity()
-    const foreign = await foreignCoordinator(t, cluster)
-    await walk(ask, { tls: foreign }, undefined)
-  })
-
-  await t.test('built-in methods enforce their declared access', async () => {
-    const admin = { token: await tokenFor('admin') }
-    const services = JSON.parse((await ask(admin, 'GET', '/services')).body) as Record<string, unknown>
-    const ranks = ['viewer', 'operator', 'admin']
-    let denied = 0
-    for (const service of Object.keys(services)) {
-      const { method_details: methods } = JSON.parse((await ask(admin, 'GET', `/services/${service}`)).body) as {
-        method_details: { name: string; required_role: string }[]
-      }
-      for (const { name, required_role: needed } of methods) {
-        const call = { jsonrpc: '2.0', id: 1, method: `${service}/${name}`, params: {} }
-        const stranger = await ask({}, 'POST', '/rpc', call)
-        assert.equal(stranger.status, 401, call.method)
-        for (const role of ranks.slice(0, ranks.indexOf(needed))) {
-          const { body } = await ask({ token: await tokenFor(role) }, 'POST', '/rpc', call)
-          assert.match(body, /P2P_RPC_ACCESS_DENIED/, `${call.method} as ${role}: ${body}`)
-          denied++
-        }
-      }
-    }
-    assert.ok(denied > 10, `${denied} methods require more than the viewer role`)
-  })
-
-  await t.test('a worker cannot act as a user, another node or the node services of the coordinator', async () => {
-    const visitor = { tls: worker.current() }
-    const calls: [string, object][] = [
-      ['orchestrator/read_secrets', { secrets: [{ name: 'shop/db', version: 0 }] }],
-      ['orchestrator/uninstall_service', { service_name: 'shop' }],
-      ['orchestrator/scale_service', { service_name: 'shop', count: 1 }],
-    ]
-    for (const [method, params] of calls) {
-      const { body } = await ask(visitor, 'POST', '/rpc', { jsonrpc: '2.0', id: 1, method, params })
-      assert.match(body, /P2P_RPC_ACCESS_DENIED/, `${method}: ${body}`)
-    }
+    await assertAnonymous({ tls: await foreignCoordinator(t, worker.identity().cluster) })
   })
 
   await t.test('a worker cannot obtain a certificate for another node or as a coordinator', async () => {
@@ -235,7 +303,7 @@ test('every route of a real node follows the access table for every kind of cred
     assert.equal(revoked.code, 0, revoked.stderr)
     await cut
     await closed
-    await walk(ask, { tls }, undefined)
+    await assertAnonymous({ tls })
   })
 
   await t.test('openssl finds the certificate in the CRL', { skip: isLeftOut('openssl') }, async () => {

@@ -10,6 +10,7 @@ import type { App } from '../server/fastify-app.ts'
 import { toSnakeCase } from '../../base/field-names.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { responses } from '../server/response-schemas.ts'
+import { limitsOf, requireOwnService } from '../users/service-limits.ts'
 import { BEGIN_UPLOAD_BODY, LAYERS_QUERY, SEGMENTS_QUERY, UPLOAD_PART_QUERY } from './requests.ts'
 
 const BUNDLE_TYPE = 'application/octet-stream'
@@ -89,7 +90,8 @@ export function registerArtifactRoutes(app: App, needs: RouteNeeds): void {
       querystring: SEGMENTS_QUERY,
       response: responses({ 200: SEGMENTS }),
     },
-    handler: async ({ query }) => {
+    handler: async ({ query, caller }) => {
+      requireOwnService(limitsOf(caller, needs.people?.admin), query.service)
       const base = await uploads().findBase(query.service)
       return base ? { base: toSnakeCase(base) } : {}
     },
@@ -138,7 +140,10 @@ export function registerArtifactRoutes(app: App, needs: RouteNeeds): void {
         const body: unknown = request.body
         const source = body instanceof Readable ? body : Readable.from([])
         let status = await uploads().append(digest, request.query.offset, source)
-        if (status.offset === status.sizeBytes && !status.artifact) status = await uploads().commit(digest)
+        if (status.offset === status.sizeBytes && !status.artifact) {
+          const account = limitsOf(request.caller, needs.people?.admin)
+          status = await uploads().commit(digest, (service) => requireOwnService(account, service))
+        }
         void reply.header(OFFSET_HEADER, status.offset)
         return toSnakeCase(status)
       },

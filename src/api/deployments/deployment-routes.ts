@@ -293,8 +293,10 @@ function registerChangeRoutes(app: App, needs: RouteNeeds, apiFor: (service: str
     },
     handler: async ({ params: { service }, body, caller }, reply) => {
       const deployments = apiFor(service)
-      requireOwnService(limitsOf(caller, needs.people?.admin), service)
-      const rollout = await deployments.rollback(service, principalLabel(caller), body?.generation, body?.force)
+      const account = limitsOf(caller, needs.people?.admin)
+      requireOwnService(account, service)
+      const by = principalLabel(caller)
+      const rollout = await deployments.rollback(service, by, body?.generation, body?.force, account?.services)
       return reply.code(202).send(toSnakeCase(rollout))
     },
   })

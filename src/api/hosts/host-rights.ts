@@ -1,7 +1,7 @@
 import { RpcError } from '../../base/errors.ts'
 import { includesRole, type PersonRole, type Principal, principalLabel } from '../../base/identity.ts'
-import type { GatewayAdmin, Host } from '../../gateway/contract/gateway-admin.ts'
-import { formatHost, isDashboard } from '../../gateway/index.ts'
+import type { GatewayAdmin, Host, HostChange } from '../../gateway/contract/gateway-admin.ts'
+import { formatHost, HostTable, isDashboard } from '../../gateway/index.ts'
 
 /** The service name that refers to the dashboard. A deployed service with this name takes precedence. */
 export const DASHBOARD_NAME = 'dashboard'
@@ -34,4 +34,51 @@ export function loosensLogin(
   const shown = formatHost(place)
   const current = door.hosts().find((host) => formatHost(host) === shown)?.login
   return login !== undefined && current !== undefined && (login === null || !includesRole(login, current))
+}
+
+/**
+ * Checks that a service account does not open a protected service by routing another host to it. The new host must be protected at least as
+ * well as one of the hosts that already lead to the same pages.
+ * @throws {RpcError} P2P_RPC_ACCESS_DENIED
+ */
+export function requireSameProtection(caller: Principal, hosts: readonly Host[], change: HostChange): void {
+  const { service } = change
+  if (caller.kind !== 'person' || caller.rights === undefined || service === undefined) return
+  const current = hosts.find((host) => formatHost(host) === formatHost(change))
+  if (current?.service === service) return
+  const { name, path, by, atMs, settings } = change
+  const added: Host = { ...current, name, path, service, by, atMs, ...(settings?.login && { login: settings.login }) }
+  const others = hosts.filter((host) => host !== current)
+  const [before, after] = [new HostTable(hosts), new HostTable([...others, added])]
+  const guardsOf = (host: Host): Host[] => [
+    ...before.covering(host),
+    ...before.guardsOf(host.name).filter((guard) => guard.service === host.service),
+  ]
+  const applyTo = (host: Host, guards: readonly Host[]): boolean => {
+    const rules = after.covering(host).map((rule) => (rule === added && current ? current : rule))
+    return guards.every((guard) => rules.includes(guard) || isMatchedLogin(guard, after.covering(host)))
+  }
+  const leadsToSamePages = (host: Host): boolean =>
+    host.port === added.port &&
+    (host.path === '/' || (host.path === path && host.stripPrefix === added.stripPrefix)) &&
+    !hosts.some(
+      (other) => other.name === host.name && other.path.length > host.path.length && other.service !== service,
+    )
+  const own = hosts.filter((host) => host.service === service)
+  const isMatched = own.some((host) => leadsToSamePages(host) && applyTo(added, guardsOf(host)))
+  // A hostname's first host without a path ends the rules that its other hosts inherit from a wildcard.
+  const guarded =
+    (isMatched ? undefined : own.find((host) => guardsOf(host).length > 0)) ??
+    others.find((host) => host.name === name && !applyTo(host, before.covering(host)))
+  if (!guarded) return
+  const [{ login }] = guardsOf(guarded) as [Host]
+  const fix = `${login === undefined ? 'Ask' : `Add --login ${login}, or ask`} an operator to add the host`
+  const message = `${caller.name} cannot route ${formatHost(added)} to ${service}, because that would bypass the access rules of ${formatHost(guarded)}. ${fix}`
+  throw new RpcError('P2P_RPC_ACCESS_DENIED', message, { host: formatHost(added) })
+}
+
+/** Whether a host's only rule is a login, and one of the other rules requires at least the same role. */
+function isMatchedLogin({ login, passwordHash, allow, pause }: Host, rules: readonly Host[]): boolean {
+  if (login === undefined || (passwordHash ?? allow ?? pause) !== undefined) return false
+  return rules.some((rule) => rule.login !== undefined && includesRole(rule.login, login))
 }

@@ -24,7 +24,7 @@ import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
 import { limitsOf, requireOwnHost } from '../users/service-limits.ts'
-import { DASHBOARD_NAME, loosensLogin, requireMayRoute } from './host-rights.ts'
+import { DASHBOARD_NAME, loosensLogin, requireMayRoute, requireSameProtection } from './host-rights.ts'
 import { inheritedRules, requireKnownPort, settingsOf } from './host-settings.ts'
 import { GATEWAY, GATEWAYS, CUSTOM_CERTIFICATE, CUSTOM_CERTIFICATES, HOST, HOST_FINDINGS, HOSTS } from './schemas.ts'
 import { ADD_CERTIFICATE_BODY, HOST_TEXT, PLAN_HOST_BODY, setGatewayBody, SET_HOST_BODY } from './requests.ts'
@@ -138,7 +138,7 @@ async function permittedChange(
   if (Object.keys(others).length > 0 || loosensLogin(door, place, login)) requireUser(caller, host)
   requireMayRoute(caller, door, place, { service })
   requireOwnHost(limitsOf(caller, needs.people?.admin), door.hosts(), { ...place, service })
-  return {
+  const change = {
     ...place,
     ...(service !== undefined && { service }),
     ...(redirect !== undefined && { redirect }),
@@ -146,6 +146,8 @@ async function permittedChange(
     by: principalLabel(caller),
     atMs: needs.clock.wallMs(),
   }
+  requireSameProtection(caller, door.hosts(), change)
+  return change
 }
 
 function registerCertificateRoutes(app: App, gatewayAdmin: () => GatewayAdmin): void {

@@ -1,6 +1,7 @@
 import { RpcError } from '../../base/errors.ts'
 import type { Principal } from '../../base/identity.ts'
 import type { Host } from '../../gateway/contract/gateway-admin.ts'
+import { formatHost, HostTable } from '../../gateway/index.ts'
 import type { UserAdmin } from './user-admin.ts'
 
 /** A service account that may deploy only some services. */
@@ -33,7 +34,7 @@ export function requireOwnService(account: LimitedAccount | undefined, service: 
  */
 export function requireOwnHost(
   account: LimitedAccount | undefined,
-  hosts: readonly Pick<Host, 'name' | 'path' | 'service'>[],
+  hosts: readonly Host[],
   { name, path, service }: Pick<Host, 'name' | 'path'> & { service: string | undefined },
 ): void {
   if (!account) return
@@ -43,6 +44,10 @@ export function requireOwnHost(
   const affected = current ? [current] : hosts.filter((host) => covers(host.name, name) || covers(name, host.name))
   const foreign = affected.find((host) => !account.services.includes(host.service ?? ''))
   if (foreign) throw denied(account, `it cannot take requests from ${foreign.name}. Ask an operator to add the host`)
+  // A service that has lost its protected host could then be given an open one.
+  if (current && current.service !== service && new HostTable(hosts).guardsOf(name).length > 0) {
+    throw denied(account, `it cannot move ${formatHost(current)}, which has access rules. Ask an operator to move it`)
+  }
 }
 
 function covers(pattern: string, name: string): boolean {

@@ -66,12 +66,13 @@ async function deploy(cli: CliContext, target: string | undefined, flags: Flags)
   }
   requireFolder(cli, folder)
   const session = await connect(cli, flags)
-  const bundle = await packAndUpload(cli, session, resolve(cli.workingDirectory, folder), flags)
+  const bundle = await packAndUpload(cli, session, resolve(cli.workingDirectory, folder), flags, (name, { web }) =>
+    checkHosts(session, name, { ...flags, manifestLogin: web?.login }),
+  )
   if (!bundle) return INTERRUPTED
   const { service, manifest } = bundle
   const body = withBundle(cli, requested, bundle, flags)
   const hosts = { ...flags, manifestLogin: manifest.web?.login }
-  await checkHosts(session, service, hosts)
   let found = await requestPlan(session, service, body)
   const grant = await askGrants(cli, service, found)
   if (grant) {

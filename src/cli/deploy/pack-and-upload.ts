@@ -43,6 +43,7 @@ export function withBundle(
 
 /**
  * Packs a service's folder, or the image that `--image` names, and uploads it to the coordinator, resuming any interrupted upload.
+ * @param check called before the upload, so that a deploy that it rejects stores nothing
  * @returns undefined if the user interrupted it
  * @throws {P2PError} if the folder cannot be packed, a flag does not apply or the bundle is rejected
  */
@@ -51,6 +52,7 @@ export async function packAndUpload(
   session: Session,
   folder: string,
   flags: PackFlags,
+  check?: (service: string, manifest: Manifest) => Promise<void>,
 ): Promise<UploadedBundle | undefined> {
   // bin/p2p.cjs keeps V8's young generation small, which makes packing many files spend much of its time collecting garbage.
   setFlagsFromString('--semi-space-growth-factor=2')
@@ -69,6 +71,7 @@ export async function packAndUpload(
       ? packBundle(folder, file, options)
       : packImage(flags.image, file, options))
     await checkOptions(session, packed, flags)
+    await check?.(packed.manifest.service, packed.manifest.manifest)
     return packed
   })
 }
@@ -84,7 +87,8 @@ async function findBase(session: Session, service: string, signal: AbortSignal):
       sizeBytes,
     }))
     return { digest: base.digest, segments }
-  } catch {
+  } catch (error) {
+    if (codeOf(error) === 'P2P_RPC_ACCESS_DENIED') throw error
     // A coordinator of an earlier release has no such route. Any other problem is reported by the upload.
     return undefined
   }
@@ -92,7 +96,11 @@ async function findBase(session: Session, service: string, signal: AbortSignal):
 
 /** Returns a function that builds or pulls an image. Its code is loaded only when a container is deployed. */
 export function imageProvider(needs: ImageNeeds): ContainerOptions['imageOf'] {
-  return async (...request) => (await import('./image/deploy-image.ts')).localImage(needs, ...request)
+  return async (container, service, folder) => {
+    // Layers do not name their service, so ask whether the caller may deploy it before any are uploaded.
+    await findBase(needs.session, service, needs.signal)
+    return (await import('./image/deploy-image.ts')).localImage(needs, container, service, folder)
+  }
 }
 
 /**

@@ -62,6 +62,8 @@ export function createArtifactRepository(
   return new UploadingArtifactRepository(needs, options)
 }
 
+type Authorise = NonNullable<Parameters<ArtifactUploads['commit']>[1]>
+
 interface Upload {
   writer: ArtifactWriter
   /** Set for an image layer. */
@@ -152,7 +154,7 @@ class UploadingArtifactRepository implements ArtifactRepository, Component {
     })
   }
 
-  async commit(digest: ArtifactDigest): Promise<UploadStatus> {
+  async commit(digest: ArtifactDigest, authorise: Authorise = () => {}): Promise<UploadStatus> {
     const there = await this.status(digest)
     if (there?.artifact || there?.layer) return there
     return this.#exclusively(digest, async ({ writer, diffId }) => {
@@ -165,7 +167,9 @@ class UploadingArtifactRepository implements ArtifactRepository, Component {
           return { digest, sizeBytes, offset, layer: { diffId, digest, sizeBytes } }
         }
         const parts = writer.isWhole ? await listParts(writer.content()) : []
-        const facts = await (parts.every(isSegment) ? this.#accept(writer, parts) : this.#acceptPatch(writer, parts))
+        const facts = await (parts.every(isSegment)
+          ? this.#accept(writer, parts, authorise)
+          : this.#acceptPatch(writer, parts, authorise))
         return { digest, sizeBytes, offset, artifact: entryOf(facts) }
       } catch (error) {
         if (!this.#stopped.signal.aborted && !isUnreadable(error)) await writer.discard()
@@ -186,14 +190,11 @@ class UploadingArtifactRepository implements ArtifactRepository, Component {
     return signBundle(this.#signer, { cluster: this.#cluster, digest, sizeBytes, service, version })
   }
 
-  /**
-   * Verifies, signs and stores a bundle. A segment is not decompressed if the same bytes have been verified before.
-   * @param baseService set if the bundle came as a patch, which must not be a way to read another service's files
-   */
+  /** Verifies, signs and stores a bundle. A segment is not decompressed if the same bytes have been verified before. */
   async #accept(
     writer: ArtifactWriter,
     segments: readonly ListedSegment[],
-    baseService?: string,
+    authorise: Authorise,
   ): Promise<ArtifactFacts> {
     const { digest, sizeBytes } = writer
     const known = new Set(segments.filter((each) => this.#verified.has(each.digest)).map(({ offset }) => offset))
@@ -201,9 +202,7 @@ class UploadingArtifactRepository implements ArtifactRepository, Component {
       digest,
       sizeBytes,
       signal: this.#stopped.signal,
-      async onManifest({ service }) {
-        if (service !== (baseService ?? service)) throw wrongBase('a bundle of another service')
-      },
+      onManifest: async ({ service }) => authorise(service),
       skips: (_files, offset) => known.has(offset),
     })
     for (const layer of bundle.image?.layers ?? []) this.#requireLayer(layer)
@@ -215,9 +214,14 @@ class UploadingArtifactRepository implements ArtifactRepository, Component {
     return facts
   }
 
-  async #acceptPatch(patch: ArtifactWriter, parts: readonly (ListedSegment | Reference)[]): Promise<ArtifactFacts> {
+  async #acceptPatch(
+    patch: ArtifactWriter,
+    parts: readonly (ListedSegment | Reference)[],
+    authorise: Authorise,
+  ): Promise<ArtifactFacts> {
     const { signal } = this.#stopped
     const bundle = await applyPatch(this.#store, patch, parts, signal)
+    authorise(bundle.service)
     let facts = this.#store.get(bundle.digest)
     if (!facts) {
       let writer = await this.#store.write(bundle.digest, bundle.sizeBytes, signal)
@@ -227,7 +231,10 @@ class UploadingArtifactRepository implements ArtifactRepository, Component {
           writer = await this.#store.write(bundle.digest, bundle.sizeBytes, signal)
         }
         for await (const chunk of bundle.content()) await writer.append(chunk)
-        facts = await this.#accept(writer, (await listParts(writer.content())).filter(isSegment), bundle.service)
+        facts = await this.#accept(writer, (await listParts(writer.content())).filter(isSegment), (service) => {
+          // A patch must not be a way to read another service's files.
+          if (service !== bundle.service) throw wrongBase('a bundle of another service')
+        })
       } finally {
         await writer.discard()
       }

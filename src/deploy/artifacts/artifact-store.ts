@@ -44,6 +44,8 @@ export interface ArtifactStore {
   write(digest: ArtifactDigest, sizeBytes: number, signal: AbortSignal, type?: ArtifactType): Promise<ArtifactWriter>
   /** Removes a bundle unless it is being read or written. @returns whether it was removed */
   remove(digest: ArtifactDigest): Promise<boolean>
+  /** Removes a bundle together with the layers that no other bundle or upload needs. */
+  discard(digest: ArtifactDigest): Promise<void>
   /** Removes artifacts that are not in `keep` and are more than an hour old, and partial artifacts that have been idle for a day. */
   collect(keep: ReadonlySet<ArtifactDigest>): Promise<ArtifactDigest[]>
   /**
@@ -230,6 +232,10 @@ class DiskArtifactStore implements ArtifactStore, Component {
     await this.#files.remove(this.#path(digest, 'bundle'))
     await this.#files.remove(this.#path(digest, 'json'))
     return true
+  }
+
+  async discard(digest: ArtifactDigest): Promise<void> {
+    if (await this.remove(digest)) await this.#removeUnusedLayers()
   }
 
   async collect(keep: ReadonlySet<ArtifactDigest>): Promise<ArtifactDigest[]> {

@@ -79,8 +79,9 @@ export interface ArtifactUploads {
   /**
    * Verifies every file in the bundle, then signs and stores it. An invalid bundle is deleted, as is one whose layers are not
    * stored. A layer is verified against both of its digests. A patch is replaced by the complete bundle, so `artifact` then has another digest.
+   * @param authorise throws if the caller may not upload a bundle for the service, which also deletes the upload
    * @throws {DeployError} P2P_ARTIFACT_UNKNOWN; P2P_ARTIFACT_OFFSET_MISMATCH if bytes are missing; P2P_ARTIFACT_DIGEST_MISMATCH;
    * P2P_BUNDLE_INVALID, P2P_BUNDLE_DAMAGED, P2P_BUNDLE_TOO_LARGE, P2P_BUNDLE_ENTRY_FORBIDDEN
    */
-  commit(digest: ArtifactDigest): Promise<UploadStatus>
+  commit(digest: ArtifactDigest, authorise?: (service: string) => void): Promise<UploadStatus>
 }

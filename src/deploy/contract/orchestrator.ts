@@ -24,7 +24,7 @@ export interface Orchestrator {
   get(service: string): DeploymentStatus
   /** Returns the environment variables that a deployment sets. Show the values only to operators. */
   variables(service: string): Readonly<Record<string, string>>
-  /** Previews a deployment without changing anything. */
+  /** Previews a deployment without changing it. If the caller's limits forbid the deployment, its uploaded bundle is deleted. */
   plan(request: DeployRequest): Promise<DeployPlan>
   /**
    * Deploys a service.
@@ -39,7 +39,13 @@ export interface Orchestrator {
    * @param force allows a generation that would leave a container's volume unused
    * @throws P2P_DEPLOY_NO_EARLIER, P2P_DEPLOY_REFUSED
    */
-  rollback(service: string, by: string, generation?: number, force?: boolean): Promise<RolloutStatus>
+  rollback(
+    service: string,
+    by: string,
+    generation?: number,
+    force?: boolean,
+    limitedTo?: DeployRequest['limitedTo'],
+  ): Promise<RolloutStatus>
   start(service: string, by: string): Promise<RolloutStatus>
   stop(service: string, by: string): Promise<void>
   /** Performs a rolling restart. */

@@ -13,6 +13,8 @@ export interface OrchestratorArtifacts {
   describe(facts: ArtifactFacts, config: Deployment['config']): Promise<ServiceContract>
   /** Resolves once the artifact would survive the loss of this machine. Omitted if there is no other coordinator. */
   replicate?(digest: ArtifactDigest): Promise<void>
+  /** Removes a bundle immediately, with the layers that no other bundle lists. */
+  discard(digest: ArtifactDigest): Promise<void>
   /** Removes artifacts that are not in `keep`, except recent uploads. When space is low, any artifact that is not in `needed` may be removed. */
   keepOnly(keep: ReadonlySet<ArtifactDigest>, needed: ReadonlySet<ArtifactDigest>): Promise<void>
 }

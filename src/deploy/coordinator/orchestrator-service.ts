@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { RpcError } from '../../base/errors.ts'
-import { type NodeId, principalLabel } from '../../base/identity.ts'
+import { type NodeId, type PersonRole, principalLabel } from '../../base/identity.ts'
 import { toSnakeCase } from '../../base/field-names.ts'
 import { defineService, method, type MethodCall, type ServiceDefinition } from '../../service/index.ts'
 import { requireUser, requireService } from '../internal-caller.ts'
@@ -30,11 +30,16 @@ export function createOrchestratorService(
   // Only users may change the desired state, and they must call this node directly.
   const user = (call: MethodCall, name: string): string => requireUser(call, `orchestrator/${name}`, () => false)
 
-  const change = (name: string, description: string, run: (service: string, by: string) => Promise<unknown>) =>
+  const change = (
+    name: string,
+    description: string,
+    run: (service: string, by: string) => Promise<unknown>,
+    requiredRole: PersonRole = 'operator',
+  ) =>
     method({
       description,
       public: true,
-      requiredRole: 'operator',
+      requiredRole,
       params: NAMED,
       async handler({ service_name: service }, call) {
         const rollout = await run(service, user(call, name))
@@ -114,8 +119,11 @@ export function createOrchestratorService(
           return { success: true, rollout: toSnakeCase(rollout) }
         },
       }),
-      uninstall_service: change('uninstall_service', 'Removes a deployment and its history', (service, by) =>
-        orchestrator.remove(service, by),
+      uninstall_service: change(
+        'uninstall_service',
+        'Removes a deployment and its history',
+        (service, by) => orchestrator.remove(service, by),
+        'admin',
       ),
       start_service: change('start_service', 'Starts a stopped deployment', (service, by) =>
         orchestrator.start(service, by),

@@ -83,7 +83,9 @@ export function prepareDeployment(input: PreparationInput): Prepared {
   const contradiction = singletonRefusal(deployment)
   const refusals = [
     ...(contradiction === undefined ? [] : [{ code: 'P2P_DEPLOY_INVALID', message: contradiction }]),
-    ...limitRefusals(request, before, next),
+    ...(input.artifact
+      ? limitRefusals(deployment, { limitedTo: request.limitedTo, plan, manifestOf: input.manifestOf })
+      : []),
     ...ownRefusals(input, plan, deployment),
     ...configRefusals(input, deployment),
     ...[
@@ -151,7 +153,8 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
 }
 
 /** Whether a request only edits variables. Such a request leaves a stopped service stopped. */
-function changesOnlyVariables({ service: _service, reason: _reason, force: _force, ...rest }: DeployRequest): boolean {
+function changesOnlyVariables(request: DeployRequest): boolean {
+  const { service: _service, reason: _reason, force: _force, limitedTo: _limitedTo, ...rest } = request
   return Object.keys(rest).join() === 'env'
 }
 

@@ -26,6 +26,7 @@ import type { RetainedBundles } from './retained-versions.ts'
 import { type BundleContracts, DeploymentPreview, type DeploymentPreviewNeeds } from './deployment-preview.ts'
 import type { EngineCheck } from './engine-check.ts'
 import { unusedVolumes, withEngineLabel } from './container-checks.ts'
+import { limitRefusals } from './limited-deploy.ts'
 import { PlanSizeLimit } from './plan-size-limit.ts'
 import { startsRelease } from './release-command.ts'
 import { rolledBackTo, earlierDeployment, secretVersionsOf } from './rollback.ts'
@@ -99,6 +100,10 @@ export class StoredOrchestrator implements Orchestrator {
   /** Previews a request, and checks the engines of the nodes that would run its containers. */
   async #checkedPlan(request: DeployRequest, contracts: BundleContracts): Promise<DeployPlan> {
     const { preview, deployment } = await this.#inTurn(async () => this.#preview.prepare(request, 'a plan', contracts))
+    if (preview.refusals.some(({ code }) => code === 'P2P_RPC_ACCESS_DENIED')) {
+      await this.#inTurn(() => this.#discardUpload(request))
+      return preview
+    }
     if (!isContainer(deployment) || deployment.isStopped) return preview
     const problems = await this.#needs.checkEngines(
       preview.nodes.filter(({ to }) => to > 0).map(({ nodeId }) => nodeId),
@@ -108,13 +113,20 @@ export class StoredOrchestrator implements Orchestrator {
     return { ...preview, refusals: [...preview.refusals, ...refusals] }
   }
 
+  /** Removes the bundle of a request that the caller was not allowed to make, unless a retained version uses it. */
+  async #discardUpload({ service, artifact }: DeployRequest): Promise<void> {
+    const { artifacts, retained } = this.#needs
+    if (artifact === undefined || artifacts.get(artifact)?.service !== service) return
+    if (!(await retained.all()).kept.has(artifact)) await artifacts.discard(artifact)
+  }
+
   async deploy(request: DeployRequest, by: string): Promise<RolloutStatus> {
     // Load the contracts before taking the lock, so that other commands do not wait for the code to load.
     const contracts = await this.#preview.contractsFor(request)
     const { artifacts, state } = this.#needs
     const present = state.plan(request.service)
     const wanted = artifacts.get(request.artifact ?? (present ? deploymentOf(present).artifact : ''))
-    if (wanted?.manifest.kind === 'container') refuse(await this.#checkedPlan(request, contracts))
+    if (wanted?.manifest.kind === 'container' || request.limitedTo) refuse(await this.#checkedPlan(request, contracts))
     if (request.artifact !== undefined && artifacts.get(request.artifact)) await artifacts.replicate?.(request.artifact)
     return this.#inTurn(async () => {
       const { preview, deployment } = this.#preview.prepare(request, by, contracts)
@@ -154,13 +166,25 @@ export class StoredOrchestrator implements Orchestrator {
     return this.#vary(service, by, restarted, { runsJob: true })
   }
 
-  rollback(service: string, by: string, generation?: number, force = false): Promise<RolloutStatus> {
+  rollback(
+    service: string,
+    by: string,
+    generation?: number,
+    force = false,
+    limitedTo?: readonly string[],
+  ): Promise<RolloutStatus> {
     return this.#inTurn(async () => {
-      const plan = this.#known(service)
-      if (generation === undefined && plan.rollout.state === 'running') {
-        return this.#save(cancelChange(plan, `cancelled by ${by}`, this.#needs.clock.wallMs()))
-      }
       const { state, secrets, artifacts, clock } = this.#needs
+      const plan = this.#known(service)
+      const authorise = (result: Deployment): void => {
+        const manifestOf = ({ artifact }: Deployment) => artifacts.get(artifact)?.manifest
+        refuse({ service, refusals: limitRefusals(result, { limitedTo, plan, manifestOf }) }, 'rolled back')
+      }
+      if (generation === undefined && plan.rollout.state === 'running') {
+        const cancelled = cancelChange(plan, `cancelled by ${by}`, clock.wallMs())
+        authorise(deploymentOf(cancelled))
+        return this.#save(cancelled)
+      }
       const earlier = earlierDeployment(plan, await state.history(service), generation)
       this.#refuseWithoutBundle(earlier)
       this.#refuseBrokenUses(earlier)
@@ -172,18 +196,17 @@ export class StoredOrchestrator implements Orchestrator {
         throw new DeployError('P2P_DEPLOY_REFUSED', message, { service })
       }
       const next = this.#nextGeneration(service)
-      return this.#change(
-        {
-          ...rolledBackTo(earlier, present, secrets),
-          ...(restored && { placement: withEngineLabel(present.placement, running, restored) }),
-          ports: fixedPorts(restored),
-          generation: next,
-          processGeneration: next,
-          by,
-          atMs: clock.wallMs(),
-        },
-        { release: 'skip' },
-      )
+      const deployment = {
+        ...rolledBackTo(earlier, present, secrets),
+        ...(restored && { placement: withEngineLabel(present.placement, running, restored) }),
+        ports: fixedPorts(restored),
+        generation: next,
+        processGeneration: next,
+        by,
+        atMs: clock.wallMs(),
+      }
+      authorise(deployment)
+      return this.#change(deployment, { release: 'skip' })
     })
   }
 
@@ -504,10 +527,10 @@ function withoutReleaseOutput(plan: ServicePlan): ServicePlan {
 }
 
 /** Throws if the plan has refusals. If there is only one refusal, the error uses that refusal's code. @throws {DeployError} */
-function refuse({ service, refusals }: DeployPlan): void {
+function refuse({ service, refusals }: Pick<DeployPlan, 'service' | 'refusals'>, action = 'deployed'): void {
   const [first] = refusals
   if (!first) return
-  const message = `Service ${service} was not deployed: ${refusals.map((refusal) => refusal.message).join('; ')}`
+  const message = `Service ${service} was not ${action}: ${refusals.map((refusal) => refusal.message).join('; ')}`
   const code = OWN_CODES.find((candidate) => candidate === first.code)
   throw new DeployError(refusals.length === 1 && code ? code : 'P2P_DEPLOY_REFUSED', message, { service, refusals })
 }

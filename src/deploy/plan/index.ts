@@ -10,6 +10,7 @@ export {
   changeTo,
   deploymentOf,
   idleAssignment,
+  lastGood,
   needsRelease,
   type PlannedNode,
   type ServicePlan,

@@ -228,7 +228,7 @@ export function deploymentsInUse({ deployments, generation, rollout, nodes }: Se
 }
 
 /** Returns the deployment to roll back to if a new rollout fails. */
-function lastGood(plan: ServicePlan): Deployment | undefined {
+export function lastGood(plan: ServicePlan): Deployment | undefined {
   const { rollout, generation } = plan
   if (isKeptStopped(rollout)) return undefined
   const good = rollout.state === 'running' ? rollout.from : generation

@@ -1,3 +1,4 @@
+import { isReservedName } from '../../base/service-name.ts'
 import type { Component } from '../../base/component.ts'
 import type { NodeId } from '../../base/identity.ts'
 import { VERSION } from '../../base/version.ts'
@@ -63,12 +64,13 @@ export function createOrchestration(
         get: (digest) => store.get(digest),
         describe,
         replicate,
+        discard: (digest) => store.discard(digest),
         keepOnly(keep, needed) {
           node.deployments.keepSpares((digest) => needed.has(digest))
           return repository.keepOnly(withRelease(keep), withRelease(needed))
         },
       },
-      isReserved: (name) => services.get(name)?.isBuiltin ?? false,
+      isReserved: isReservedName,
     },
     { ...options, versionsKept: config.serviceVersionsKept },
   )

@@ -75,6 +75,7 @@ export class ChildRun implements ServiceRun {
   #link: RpcConnection | undefined
   #eventRelay: EventRelay | undefined
   #webLink: WebLink | undefined
+  #hasLoaded = false
   #name: string | undefined
   #principal: Principal | undefined
   #pong: PongReport | undefined
@@ -290,10 +291,12 @@ export class ChildRun implements ServiceRun {
   }
 
   #begin(name: string): void {
-    if (this.#name !== undefined) return
-    this.#name = name
+    if (this.#hasLoaded) return
+    this.#hasLoaded = true
     try {
       this.#events.loaded(name)
+      // The name identifies the service as a caller, so it counts only once it has been accepted.
+      this.#name = name
       this.#send({ type: this.#order.isOnlyDescribed ? 'describe' : 'initialize' })
     } catch (error) {
       this.#reportedExit = { cause: 'hopeless', reason: messageOf(error) }
@@ -303,6 +306,9 @@ export class ChildRun implements ServiceRun {
 
   /** Handles a call made by the service. The caller is always identified as this service on this node, regardless of what the message claims. */
   #serve(method: string, params: RawJson | undefined, context: ReceivedHeader, reply: Reply): ServedCall {
+    if (this.#order.isOnlyDescribed) {
+      throw new RpcError('P2P_RPC_ACCESS_DENIED', `A service cannot call ${method} before it is deployed`, { method })
+    }
     const { clock, hub } = this.#needs
     const link = this.#link as RpcConnection
     const subjects = this.#subjects

@@ -51,6 +51,7 @@ export class Deployments {
         artifacts: {
           get: () => ({ ...bundle, ...sizes }) as never,
           describe: () => Promise.reject(new Error('its code was not inspected')),
+          discard: async () => {},
           keepOnly: async () => {},
         },
         isReserved: () => false,

@@ -193,6 +193,7 @@ export class SingletonCluster {
       get: (digest: string) =>
         ({ digest, service: SERVICE, version: digest, kind: 'exec', manifest: this.#manifest }) as never,
       describe: async () => ({ methods: [] }),
+      discard: async () => {},
       keepOnly: async () => {},
     }
     const needs = {

@@ -1,6 +1,9 @@
 import { RpcError } from '../../../base/errors.ts'
-import { type NodeId, type NodeRole, type Principal, principalLabel } from '../../../base/identity.ts'
+import { type NodeId, type Principal, principalLabel } from '../../../base/identity.ts'
+import { isBuiltInService, isReservedName } from '../../../base/service-name.ts'
+import type { ReceivedCall } from '../../../rpc/index.ts'
 import type { MethodDescriptor } from '../../definition/descriptor.ts'
+import type { LocalMethod } from './local-method.ts'
 
 const RANK = { viewer: 0, operator: 1, admin: 2 } as const
 
@@ -31,44 +34,49 @@ export function refusalOf(method: MethodDescriptor, caller: Principal, self: Nod
   }
 }
 
-/**
- * Built-in methods that only users may call. A worker may not relay these calls on behalf of a user, because this node would have to trust the
- * worker's claim about who the user is.
- */
-const USER_ONLY_METHODS: ReadonlySet<string> = new Set([
-  'log_collector/clear_logs',
-  'metrics_dashboard/clear_metrics_history',
-  'metrics_dashboard/control_service',
-  'metrics_reporter/control_reporter',
-  'metrics_reporter/set_interval',
-  'system/drop_tasks',
-  'system/get_config',
-  'system/renew_certificate',
-  'system/retry_tasks',
+/** The privileged built-in methods that a worker may call. Each handler also checks which part of the worker is calling. */
+const WORKER_METHODS: ReadonlySet<string> = new Set([
+  'artifacts/describe',
+  'artifacts/read',
+  'artifacts/segments',
+  'deploy_agent/read_data',
+  'deploy_agent/read_files',
+  'deploy_agent/renew_lease',
+  'gateway/dial_gateway',
+  'log_collector/add_logs',
+  'metrics_dashboard/report_metrics',
+  'orchestrator/read_secrets',
+  'orchestrator/report',
+  'upgrades/report',
 ])
 
+/** Whether the method is built in and needs more than the viewer role. */
+export function isPrivilegedBuiltIn({ isBuiltin, descriptor }: LocalMethod): boolean {
+  const { service, isPublic, callers, requiredRole } = descriptor
+  return isBuiltin && isPublic && !callers && requiredRole !== 'viewer' && isBuiltInService(service)
+}
+
 /**
- * Checks whether a call received from another node may run, regardless of the caller identity that the call claims.
+ * Restricts services and workers to the viewer's share of the built-in methods. A worker may not relay other calls for a user either, because
+ * this node would have to trust the worker's claim about who the user is.
  * @param origin the call's origin, in which `peerRole` is the role of the node at the other end of the channel
  * @returns the error, or undefined if the call is allowed
  */
-export function refusalOfPeer(
-  method: MethodDescriptor,
-  {
-    caller,
-    relayedBy,
-    peerRole,
-  }: { caller: Principal; relayedBy?: NodeId | undefined; peerRole?: NodeRole | undefined },
-  self: NodeId,
+export function builtInRefusalOf(
+  method: LocalMethod,
+  { caller, relayedBy, peerRole }: Pick<ReceivedCall, 'caller' | 'relayedBy' | 'peerRole'>,
 ): RpcError | undefined {
-  const role = peerRole ?? (caller.kind === 'node' && caller.nodeId !== self ? caller.role : undefined)
-  if (role !== 'worker' || !USER_ONLY_METHODS.has(nameOf(method))) return undefined
-  if (relayedBy === undefined) return denied(caller, method, 'only users may call it')
-  return denied(
-    caller,
-    method,
-    `worker ${relayedBy} may not relay this call for a user. Send the call to a coordinator or directly to this node`,
-  )
+  if (!isPrivilegedBuiltIn(method)) return undefined
+  const { descriptor } = method
+  if (caller.kind !== 'node') {
+    if (WORKER_METHODS.has(method.name)) return denied(caller, descriptor, 'only nodes may call it')
+    if (peerRole !== 'worker') return undefined
+    const reason = `worker ${relayedBy} may not relay this call for a user. Send the call to a coordinator or directly to this node`
+    return denied(caller, descriptor, reason)
+  }
+  const isNodeItself = caller.service === undefined || isReservedName(caller.service)
+  if (isNodeItself && (caller.role === 'coordinator' || WORKER_METHODS.has(method.name))) return undefined
+  return denied(caller, descriptor, `only users may call it, and they need the ${descriptor.requiredRole} role`)
 }
 
 function onlyServices(callers: readonly string[]): string {

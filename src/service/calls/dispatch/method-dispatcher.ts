@@ -5,7 +5,7 @@ import type { Logger } from '../../../base/log.ts'
 import type { Random } from '../../../base/random.ts'
 import { type Clock, delay } from '../../../base/time.ts'
 import { RECORD_MS_MAX } from '../routing/resilience.ts'
-import { refusalOf, refusalOfPeer } from './access.ts'
+import { builtInRefusalOf, refusalOf } from './access.ts'
 import { CallerErrorMapper } from './caller-error-mapper.ts'
 import { SwapRemoveList } from '../../../base/swap-remove-list.ts'
 import {
@@ -123,7 +123,7 @@ export class MethodDispatcher {
     const guard = this.#guards.size > 0 ? this.#guards.get(method) : undefined
     const refusal =
       refusalOf(method.descriptor, origin.caller, this.#nodeId) ??
-      (peer === undefined ? undefined : refusalOfPeer(method.descriptor, origin, this.#nodeId)) ??
+      builtInRefusalOf(method, origin) ??
       this.#admissionError(invocation) ??
       guard?.refusalOf(origin.caller, origin.relayedBy) ??
       this.#privilegedCalls?.refusalOf(invocation, origin)

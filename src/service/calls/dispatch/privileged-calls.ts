@@ -5,6 +5,7 @@ import type { Clock } from '../../../base/time.ts'
 import type { ReceivedCall } from '../../../rpc/index.ts'
 import { createRateLimiter, type RateLimiter } from '../../../transport/index.ts'
 import type { Invocation } from '../invocation.ts'
+import { isPrivilegedBuiltIn } from './access.ts'
 
 /**
  * Rate limit for the privileged calls that one worker relays on behalf of users. The limit is high enough for a team, but prevents a worker
@@ -49,7 +50,8 @@ export class PrivilegedCalls {
   }
 
   refused(invocation: Invocation, { code }: RpcError): void {
-    if (isPrivileged(invocation)) this.#audit.refused(actionOf(invocation), code)
+    const isDenied = code === 'P2P_RPC_ACCESS_DENIED' && isPrivilegedBuiltIn(invocation.method)
+    if (isDenied || isPrivileged(invocation)) this.#audit.refused(actionOf(invocation), code)
   }
 }
 

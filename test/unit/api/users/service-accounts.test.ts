@@ -1,5 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { requireSameProtection } from '../../../../src/api/hosts/host-rights.ts'
+import { includesRole, type PersonRole } from '../../../../src/base/identity.ts'
+import type { Host, HostSettings } from '../../../../src/gateway/contract/gateway-admin.ts'
+import { formatHost, HostTable } from '../../../../src/gateway/index.ts'
+import { fc } from '../../../support/fast-check.ts'
 import { requireOwnHost } from '../../../../src/api/users/service-limits.ts'
 import { SERVICE_ACCOUNTS_MAX } from '../../../../src/base/member.ts'
 import { StoredHosts } from '../../../../src/gateway/coordinator/stored-hosts.ts'
@@ -124,9 +129,10 @@ test('a limited deploy token cannot take requests from the host of another servi
     { name: 'shop.example', path: '/', service: 'shop' },
     { name: 'shop.example', path: '/blog', service: 'blog' },
     { name: '*.apps.example', path: '/', service: 'shop' },
-  ]
+    { name: 'drafts.example', path: '/', service: 'drafts', login: 'viewer' as const },
+  ].map((host) => ({ ...host, by: 'ada', atMs: 0 }))
   const route = (name: string, path: string, service: string | undefined) => () =>
-    requireOwnHost({ name: 'ci', services: ['blog'] }, hosts, { name, path, service })
+    requireOwnHost({ name: 'ci', services: ['blog', 'drafts'] }, hosts, { name, path, service })
   route('shop.example', '/blog', 'blog')()
   route('blog.example', '/', 'blog')()
   for (const refused of [
@@ -136,9 +142,77 @@ test('a limited deploy token cannot take requests from the host of another servi
     route('*.example', '/', 'blog'),
     route('blog.example', '/', 'shop'),
     route('blog.example', '/', undefined),
+    route('drafts.example', '/', 'blog'),
   ]) {
     assert.throws(refused, { code: 'P2P_RPC_ACCESS_DENIED' })
   }
+})
+
+test('no host that a deploy token may add lets a visitor reach a page that was protected', () => {
+  const caller = { kind: 'person', name: 'ci', role: 'viewer', rights: 'deploy' } as const
+  const place = {
+    name: fc.constantFrom('a.example', 'b.example', '*.example'),
+    path: fc.constantFrom('/', '/admin'),
+    service: fc.constantFrom('app', 'other'),
+  }
+  const login = fc.constantFrom(undefined, 'viewer' as const, 'admin' as const)
+  const rules = fc.constantFrom<HostSettings>(
+    {},
+    { login: 'viewer' },
+    { login: 'admin' },
+    { passwordHash: 'x' },
+    { allow: ['10.0.0.1'] },
+  )
+  const host = fc
+    .tuple(fc.record(place), rules)
+    .map(([where, rule]): Host => ({ ...where, ...rule, by: 'ada', atMs: 0 }))
+  /** Whether a visitor from outside, with no password and at most this role, reaches the path of the app. */
+  const reaches = (hosts: Host[], path: string, role: PersonRole | undefined): boolean =>
+    ['a.example', 'b.example', 'c.example'].some((name) => {
+      const table = new HostTable(hosts)
+      const found = table.find(name, path)
+      if (found?.service !== 'app') return false
+      const { login: needed, allowLists, passwordHashes } = table.rulesFor(found, path)
+      return (
+        allowLists.length + passwordHashes.length === 0 &&
+        (!needed || (role !== undefined && includesRole(role, needed)))
+      )
+    })
+  let accepted = 0
+  fc.assert(
+    fc.property(
+      fc.uniqueArray(host, { selector: formatHost, maxLength: 4 }),
+      fc.record(place),
+      login,
+      (hosts, where, role) => {
+        fc.pre(!hosts.some((each) => formatHost(each) === formatHost(where)))
+        // Only a whole hostname can have a login.
+        fc.pre([...hosts, { ...where, login: role }].every((each) => each.path === '/' || !each.login))
+        const change = { ...where, by: 'ci', atMs: 0 }
+        try {
+          requireSameProtection(caller, hosts, { ...change, settings: role ? { login: role } : {} })
+        } catch {
+          return
+        }
+        accepted++
+        const after = [...hosts, { ...change, ...(role && { login: role }) }]
+        const unguarded = hosts.map(({ name, path, service }) => ({
+          ...change,
+          name,
+          path,
+          service: service as string,
+        }))
+        for (const path of ['/', '/admin/users']) {
+          for (const visitor of [undefined, 'viewer'] as const) {
+            const wasProtected = reaches(unguarded, path, visitor) && !reaches(hosts, path, visitor)
+            assert.ok(!wasProtected || !reaches(after, path, visitor), `${path} as ${visitor}`)
+          }
+        }
+      },
+    ),
+    { numRuns: 3_000 },
+  )
+  assert.ok(accepted > 1_000, `${accepted} changes were accepted`)
 })
 
 test('a service account has the rights of its role, is listed and audited by name, and cannot be an admin', async () => {

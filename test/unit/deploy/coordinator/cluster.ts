@@ -319,6 +319,7 @@ export class Cluster {
         if (contract) return contract(config)
         throw new Error(unreadable ?? 'its code was not asked')
       },
+      discard: async (digest) => void this.uploaded.delete(digest),
       keepOnly: async (digests) => {
         this.kept = digests
       },

@@ -90,7 +90,7 @@ test('allows changes only from users who call the coordinator directly', async (
   const services = cluster.coordinator?.services ?? []
   const changing = services.flatMap((service) =>
     Object.entries(service.methods)
-      .filter(([, { requiredRole }]) => requiredRole === 'operator')
+      .filter(([name, { requiredRole }]) => requiredRole === 'operator' || name === 'uninstall_service')
       .map(([name]) => ({ service, name })),
   )
   assert.equal(changing.length, 9)

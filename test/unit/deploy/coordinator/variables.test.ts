@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import type { DeployRequest } from '../../../../src/deploy/contract/deployment.ts'
+import { NO_PERMISSIONS } from '../../../../src/deploy/permissions.ts'
 import { type Manifest, parseManifest, parseStoredManifest } from '../../../../src/service/index.ts'
 import { Cluster } from './cluster.ts'
 
@@ -117,6 +118,51 @@ test('lets a limited token use only the secrets and paths that belong to its ser
   assert.match(await refusals({ artifact: asking }), /secret blog\/db.*kind thread/)
   assert.match(await refusals({ granted: { ...granted, read: ['/var'] } }), /cannot grant read=\/var/)
 })
+
+test('lets a limited token publish on loopback only, and keep its container where an operator put it', async (t) => {
+  const { cluster, plan } = await started(t)
+  const refusals = async (container: object): Promise<string> => {
+    const artifact = cluster.upload(service, '1.0.0', { manifest: { container: { image: 'shop', ...container } } })
+    return (await plan({ artifact, limitedTo: [service] })).refusals.map(({ message }) => message).join()
+  }
+  assert.doesNotMatch(await refusals({ publishOn: '::1' }), /limited/)
+  assert.match(await refusals({ publishOn: '0.0.0.0' }), /cannot publish ports on 0\.0\.0\.0/)
+  assert.match(await refusals({ network: { name: 'production' } }), /cannot join the container network production/)
+  assert.deepEqual(
+    [...cluster.uploaded.values()].filter(({ manifest }) => manifest?.container?.network),
+    [],
+    'the refused bundle is not stored',
+  )
+})
+
+const WITHDRAWALS: Record<string, (cluster: Cluster) => Promise<unknown>> = {
+  'use the secret mail': (cluster) => cluster.orchestrator.deploy({ service, secrets: { MAIL: null } }, 'ada'),
+  'grant read=/srv': (cluster) => cluster.orchestrator.deploy({ service, granted: NO_PERMISSIONS }, 'ada'),
+  'restore an earlier value of the secret shop/db': async (cluster) =>
+    cluster.coordinator?.secrets.set('shop/db', 'new', 'ada'),
+}
+for (const [action, withdraw] of Object.entries(WITHDRAWALS)) {
+  test(`does not let a limited token ${action} by returning to an earlier generation`, async (t) => {
+    const { cluster, deploy } = await started(t)
+    const { orchestrator } = cluster
+    for (const name of ['shop/db', 'mail']) await cluster.coordinator?.secrets.set(name, 'old', 'ada')
+    const settings = { secrets: { MAIL: 'mail', DB: 'shop/db' }, granted: { ...NO_PERMISSIONS, read: ['/srv'] } }
+    await deploy({ artifact: cluster.upload(service, '1.0.0'), placement, ...settings })
+    const refused = { code: 'P2P_DEPLOY_REFUSED', message: new RegExp(`cannot ${action}`) }
+    const rollback = (generation?: number) => orchestrator.rollback(service, 'ci', generation, true, [service])
+    await withdraw(cluster)
+    await assert.rejects(rollback(), refused, 'by cancelling the rollout')
+    const artifact = cluster.upload(service, '1.1.0')
+    const replacing = orchestrator.deploy({ service, artifact, force: true, limitedTo: [service] }, 'ci')
+    await assert.rejects(replacing, refused, 'by replacing the rollout with one that may fail')
+    assert.equal(await cluster.ended(service), 'succeeded')
+    await assert.rejects(rollback(), refused)
+    await assert.rejects(rollback(1), refused)
+
+    await deploy({ artifact: cluster.upload(service, '1.2.0'), limitedTo: [service] })
+    assert.equal((await rollback()).toVersion, '1.0.0', 'its own deploy can be rolled back')
+  })
+}
 
 test('keeps variables away from nodes of an earlier release', async (t) => {
   const { cluster, deploy, plan } = await started(t, ['w1'])

@@ -1,9 +1,11 @@
-import { chmod, lstat, mkdir, opendir, realpath, writeFile } from 'node:fs/promises'
-import { join, relative } from 'node:path'
+import { chmod, lstat, mkdir, opendir, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
 import { messageOf, RpcError } from '../../base/errors.ts'
+import { isWithin } from '../../base/is-within.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
+import { followLinks, resolveGrantedPath } from '../processes/granted-path.ts'
 import { makeWorldReadable } from '../processes/program-user.ts'
-import { dataDirectoryOf, volumesFileOf } from '../processes/service-directories.ts'
+import { dataDirectoryOf, servicesStateOf, volumesFileOf } from '../processes/service-directories.ts'
 import type { ContainerEngine } from './container-engine.ts'
 
 /** Holds the in-memory files of all services. */
@@ -24,31 +26,32 @@ export interface VolumeFolder {
  */
 export async function mountBinds(
   engine: ContainerEngine,
-  { manifest, folder, permissions }: ServiceSpec,
+  { manifest, folder, permissions, granted = permissions }: ServiceSpec,
 ): Promise<string[]> {
   const mounts = Object.entries(manifest.container?.mounts ?? {})
-  const resolved = (paths: readonly string[]) => Promise.all(paths.map((path) => realpath(path).catch(() => path)))
+  const writable = [servicesStateOf(engine.stateDirectory), ...granted.write]
   if (mounts.some(([, source]) => !source.startsWith('/'))) await makeWorldReadable(folder)
   const bindOf = async ([target, source]: [string, string]): Promise<string> => {
     const refused = (why: string): Error =>
       new RpcError('P2P_SERVICE_LOAD_FAILED', `container.mounts: ${source} ${why}`)
     const isOwn = !source.startsWith('/')
-    const path = await realpath(isOwn ? join(folder, source) : source).catch((error: unknown) => {
+    const isWritable = !isOwn && permissions.write.some((path) => isWithin(source, path))
+    const path = isOwn
+      ? resolveGrantedPath(join(folder, source), [folder], [])
+      : resolveGrantedPath(source, isWritable ? granted.write : [...granted.read, ...granted.write], writable)
+    // The engine would create a missing path, as root.
+    await lstat(path).catch((error: unknown) => {
       throw refused(`cannot be mounted on this node (${messageOf(error)}). Create it, and let the node's user reach it`)
     })
-    const isBelow = async (paths: readonly string[]) => (await resolved(paths)).some((each) => isWithin(path, each))
-    if (!(await isBelow(isOwn ? [folder] : [...permissions.read, ...permissions.write]))) {
-      throw refused(
-        `resolves to ${path}, which the service has no permission to read. Mount and grant that path instead`,
-      )
-    }
+    if (path.includes(':')) throw refused('contains ":", which engines cannot mount. Rename it')
     if (isOwn) return `${path}:${target}:ro,z`
-    const secret = await resolved([engine.client.socketPath, engine.stateDirectory, MEMORY_DIRECTORY])
+    const secret = [engine.client.socketPath, engine.stateDirectory, MEMORY_DIRECTORY].map(
+      (each) => followLinks(each).real,
+    )
     const exposed = secret.find((each) => isWithin(each, path) || isWithin(path, each))
     if (exposed !== undefined)
       throw refused(`would expose ${exposed}, which gives control of this node or its secrets. Mount another path`)
-    if (path.includes(':')) throw refused('contains ":", which engines cannot mount. Rename it')
-    return `${path}:${target}:${(await isBelow(permissions.write)) ? 'rw' : 'ro'}`
+    return `${path}:${target}:${isWritable ? 'rw' : 'ro'}`
   }
   return Promise.all(mounts.map(bindOf))
 }
@@ -82,8 +85,4 @@ async function isEmpty(path: string): Promise<boolean> {
   } finally {
     await directory?.close()
   }
-}
-
-function isWithin(path: string, directory: string): boolean {
-  return !/^\.\.(\/|$)/.test(relative(directory, path))
 }

@@ -41,10 +41,12 @@ export const SERVICE_ACCOUNTS_MAX = 50
 export const NODE_FEATURES = {
   containers: 'containers',
   env: 'environment variables',
+  hostname: "a container's hostname or domainname",
   name: '--name',
   portVariables: 'container.portVariables (used by Compose files)',
   release: 'release commands',
   singleton: 'singletons',
+  stopFirstOnWrite: 'stopping a service with a write= grant before its replacement starts',
   uses: 'uses',
 } as const
 export type NodeFeature = keyof typeof NODE_FEATURES

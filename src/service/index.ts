@@ -29,7 +29,8 @@ export {
   parseStoredManifest,
   programOf,
 } from './definition/manifest.ts'
-export type { ContainerImage, ContainerProgram } from './definition/container.ts'
+export { type ContainerImage, type ContainerProgram, hostnameOf } from './definition/container.ts'
+export { stopFirstReason } from './definition/update-order.ts'
 export {
   importedFile,
   importsOf,

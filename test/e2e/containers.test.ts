@@ -2,7 +2,7 @@ import { busyboxImage, ENGINE_TEMPORARY, NO_ENGINE, startEngine, type TestEngine
 import assert from 'node:assert/strict'
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { chmodSync, existsSync, mkdirSync, readdirSync, symlinkSync } from 'node:fs'
+import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
@@ -12,15 +12,35 @@ import { DeployError } from '../../src/base/errors.ts'
 import { createServiceData } from '../../src/deploy/index.ts'
 import type { DataMove } from '../../src/deploy/contract/deployment.ts'
 import { systemFiles as files } from '../../src/platform/index.ts'
-import { type ContainerImage, dataDirectoryOf, engineFiles, type UseListeners } from '../../src/service/index.ts'
+import {
+  type ContainerImage,
+  dataDirectoryOf,
+  engineFiles,
+  type ServiceSpec,
+  type UseListeners,
+} from '../../src/service/index.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { startContainerNode } from './support/container-node.ts'
+import { markerSearch, plantMarkers } from './support/markers.ts'
 import { eventually } from './support/node-process.ts'
 
 const WAIT = 'trap exit TERM; sleep 1000 & wait'
 const WEB = { ports: { http: 0 }, web: { port: 'http' } }
 const NOBODY = 65_534
 const shell = (line: string) => ({ command: 'sh', args: ['-c', line] })
+
+/** Starts a server in a network namespace that stands for another machine. @returns its address */
+async function startOutside(t: TestContext): Promise<string> {
+  const setUp = `ip netns add outside && ip link add uplink type veth peer name eth0 netns outside &&
+    ip address add 192.0.2.1/24 dev uplink && ip link set uplink up &&
+    ip -n outside address add 192.0.2.2/24 dev eth0 && ip -n outside link set eth0 up`
+  execFileSync('sh', ['-c', setUp])
+  const script = 'net.createServer((socket) => socket.on("error", () => {}).end()).listen(80, () => console.log())'
+  const server = spawn('ip', ['netns', 'exec', 'outside', process.execPath, '-e', script])
+  t.after(() => server.kill())
+  await once(server.stdout, 'data')
+  return '192.0.2.2'
+}
 
 describe('containers', { skip: NO_ENGINE }, () => {
   let engine: TestEngine
@@ -188,6 +208,139 @@ describe('containers', { skip: NO_ENGINE }, () => {
     await node.host.remove('cache')
     await node.engine.keepOnly(() => new Set())
     assert.doesNotMatch(engine.docker('network', 'ls'), /shop/)
+  })
+
+  test('keeps its hostname when it is restarted or updated, and gives each instance its own', async (t) => {
+    const node = await start(t)
+    const specOf = (container: object, changes = {}) =>
+      node.specOf(image, { container: { ...shell(WAIT), ...container } }, changes)
+    const hostnames = () =>
+      containers()
+        .split('\n')
+        .map((id) => engine.docker('exec', id, 'hostname'))
+        .sort()
+    await node.host.deploy(specOf({}))
+    await node.host.deploy(specOf({}, { instances: 2 }))
+    assert.deepEqual(hostnames(), ['app', 'app-2'])
+    await node.host.restart('app')
+    assert.deepEqual(hostnames(), ['app', 'app-2'])
+    const named = specOf({ hostname: 'broker', domainname: 'shop.example', network: { name: 'shop' } })
+    await node.host.deploy(named)
+    assert.equal((await node.exec('hostname -s; hostname -f')).stdout, 'broker\nbroker.shop.example\n')
+    assert.equal((await node.exec('hostname -s', { spec: named })).stdout, 'broker\n')
+    assert.equal((await node.exec('hostname -s', { spec: named, isRelease: true })).stdout, 'broker-release\n')
+  })
+
+  test('stops before its successor starts if it can write to a granted folder', async (t) => {
+    const node = await start(t)
+    const folder = temporaryDirectory(t)
+    const line = 'trap "echo stop >>/db/log; exit" TERM; echo start >>/db/log; httpd; sleep 1000 & wait'
+    const container = { ...shell(line), ports: { http: 80 }, mounts: { '/db': folder } }
+    const deploy = (generation: number, more = {}) =>
+      node.host.deploy(
+        node.specOf(image, { ...WEB, container, permissions: { net: true, write: [folder] }, ...more }, { generation }),
+      )
+    await deploy(1)
+    await deploy(2)
+    await node.host.restart('app')
+    await deploy(3, { update: { order: 'start-first' } })
+    assert.equal(
+      readFileSync(join(folder, 'log'), 'utf8').replaceAll('\n', ' '),
+      'start stop start stop start start stop ',
+    )
+  })
+
+  test('reaches no container outside its own network, but still reaches other machines', async (t) => {
+    const node = await start(t)
+    const serving = (network?: string) => ({
+      ...WEB,
+      container: {
+        ...shell(`echo reached >/tmp/index.html; httpd -h /tmp; ${WAIT}`),
+        ports: { http: 80 },
+        ...(network && { network: { name: network } }),
+      },
+    })
+    await node.host.deploy(node.specOf(image, serving(), { name: 'lone' }))
+    // After this listing, Podman would start the next container of the network without isolating it.
+    await node.engine.networks.join('first', node.specOf(image, serving('shop')))
+    engine.docker('network', 'ls')
+    await node.host.deploy(node.specOf(image, serving('shop'), { name: 'shop-db' }))
+    const addressOf = (service: string): string =>
+      engine.docker(
+        'inspect',
+        '--format',
+        '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}',
+        engine.docker('ps', '--quiet', '--filter', `name=p2p-${service}-`),
+      )
+    const targets = { lone: addressOf('lone'), shop: addressOf('shop-db'), outside: await startOutside(t) }
+    const search = `${Object.entries(targets)
+      .map(([name, address]) => `(nc -w 2 ${address} 80 -e true && echo ${name}) &`)
+      .join(' ')} wait`
+    const reached = async (options = {}) => (await node.exec(search, options)).stdout?.trim().split('\n').sort()
+    await node.host.deploy(node.specOf(image, serving()))
+    assert.deepEqual(await reached(), ['outside'])
+    assert.deepEqual(await reached({ isRelease: true, spec: node.specOf(image, serving()) }), ['outside'])
+    assert.deepEqual(await reached({ spec: node.specOf(image, serving('lone')) }), ['outside'])
+    assert.deepEqual(await reached({ spec: node.specOf(image, serving('shop')) }), ['outside', 'shop'])
+    assert.deepEqual(await reached({ spec: node.specOf(image, { permissions: {} }) }), [''])
+  })
+
+  test('finds no file or socket of the node or of another service without a grant', async (t) => {
+    const node = await start(t)
+    const markers = await plantMarkers(t, join(root, 'markers'), ['granted'])
+    const inState = await plantMarkers(t, node.state, ['services/db/data/rows'])
+    const granted = join(root, 'markers/granted')
+    const neighbour = {
+      permissions: { write: [granted] },
+      container: { ...shell(WAIT), mounts: { [granted]: granted }, volumes: { '/rows': 'rows' } },
+    }
+    await node.host.deploy(node.specOf(image, neighbour, { name: 'db' }))
+    const search = markerSearch({ directories: [...markers.directories, ...inState.directories] })
+    const found = async (manifest: object, line = search) =>
+      (await node.exec(line, { spec: node.specOf(image, manifest) })).stdout
+    assert.equal(await found(neighbour), `found: ${granted}/marker ${granted}/marker.sock\n`)
+    const anywhere = 'find / -path /proc -prune -o -path /sys -prune -o \\( -name "marker*" -o -type s \\) -print'
+    assert.equal(await found({ permissions: {} }, search + anywhere), 'found:\n')
+  })
+
+  test('mounts nothing outside its grants through a link that it has created or deployed', async (t) => {
+    const node = await start(t)
+    const [uploads, prices, foreign] = [temporaryDirectory(t), temporaryDirectory(t), temporaryDirectory(t)]
+    const granted = { read: [prices], write: [uploads] }
+    const mounting = (source: string, write = [source], changes = {}) =>
+      node.specOf(image, { permissions: { write }, container: { mounts: { '/m': source } } }, { granted, ...changes })
+    const links = `cd /m; mkdir v1; ln -s v1 inner; ln -s ${foreign} outer; ln -s ${prices} prices`
+    assert.equal((await node.exec(links, { spec: mounting(uploads) })).code, 0)
+    await node.exec('touch /m/written', { spec: mounting(join(uploads, 'inner')) })
+    assert.ok(existsSync(join(uploads, 'v1/written')))
+    const refused = (spec: ServiceSpec) => assert.rejects(node.exec('true', { spec }), /resolves to .* no permission/)
+    const outer = join(uploads, 'outer')
+    await refused(mounting(outer))
+    await refused(mounting(outer, [outer], { granted: { read: [], write: [uploads, outer] } }))
+    await refused(mounting(join(uploads, 'prices')))
+    const bundled = mounting('link', [])
+    symlinkSync(foreign, join(bundled.folder, 'link'))
+    await refused(bundled)
+
+    const data = dataDirectoryOf(node.state, 'app')
+    mkdirSync(data, { recursive: true })
+    symlinkSync(foreign, join(data, 'rows'))
+    await refused(mounting(join(data, 'rows'), [data], { granted: { read: [], write: [join(data, 'rows')] } }))
+    const spec = node.specOf(image, { container: { volumes: { '/db': 'rows' } } })
+    await assert.rejects(node.exec('true', { spec }), /is a file or a symbolic link/)
+  })
+
+  test('has room for 100 networks, and removes those that are unused', async (t) => {
+    const node = await start(t)
+    const inProject = (name: string) => node.specOf(image, { container: { network: { name } } })
+    const own = () => engine.docker('network', 'ls', '--quiet', '--filter', `label=p2p.installation=node${nodes}`)
+    for (let i = 0; i < 100; i++)
+      await node.engine.networks.join(`c${i}`, i % 2 ? inProject(`p${i}`) : node.specOf(image, {}, { name: `s${i}` }))
+    assert.equal(own().split('\n').length, 100)
+    assert.equal((await node.exec('ip route | grep default', { spec: inProject('p99') })).code, 0)
+    for (let i = 1; i < 100; i++) node.engine.networks.leave(`c${i}`)
+    await node.engine.keepOnly(() => new Set())
+    assert.match(own(), /^\w+$/)
   })
 
   test('removes only its own unwanted images, and reloads an image that the engine has lost', async (t) => {

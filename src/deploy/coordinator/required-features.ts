@@ -8,11 +8,14 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
   const isUsed: Record<NodeFeature, boolean> = {
     containers: manifest.kind === 'container',
     env: Object.keys({ ...manifest.env, ...deployment.env }).length > 0,
+    hostname: (manifest.container?.hostname ?? manifest.container?.domainname) !== undefined,
     // A program does not know its own service name.
     name: manifest.renamedFrom !== undefined && !programOf(manifest),
     portVariables: manifest.container?.portVariables !== undefined,
     release: deployment.release !== undefined,
     singleton: deployment.isSingleton === true,
+    // The plan only warns, so that a service which already runs on such a node can still be updated.
+    stopFirstOnWrite: false,
     uses: deployment.uses !== undefined,
   }
   return (Object.keys(isUsed) as NodeFeature[]).filter((feature) => isUsed[feature])

@@ -5,14 +5,13 @@ import type { Component } from '../../base/component.ts'
 import { messageOf, RpcError } from '../../base/errors.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
-import { SerialQueue } from '../../base/serial-queue.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import { ExecFiles } from '../processes/exec-files.ts'
 import { type Guarded, guardContainers, STOP_LABEL, stopScript } from './container-guard.ts'
 import { EngineClient, ignoring } from './engine-client.ts'
 import { EngineImages } from './engine-images.ts'
+import { EngineNetworks, INSTALLATION_LABEL } from './engine-networks.ts'
 
-const INSTALLATION_LABEL = 'p2p.installation'
 const PROCESS_LABEL = 'p2p.process'
 const RETRY_MS = 5_000
 
@@ -31,31 +30,20 @@ export interface ContainerEngineOptions {
   stopFile?: string | undefined
 }
 
-/** An engine network, as seen from a container. */
-export interface EngineNetwork {
-  name: string
-  /** The node's IPv4 address in the network. */
-  gateway: string | undefined
-}
-
-interface NetworkResponse {
-  IPAM?: { Config?: { Subnet?: string; Gateway?: string }[] | null }
-}
-
 /** This node's share of a Docker or Podman engine. Start it only while the node holds its state directory's lock. */
 export class ContainerEngine implements Component {
   readonly name = 'containers'
   readonly client: EngineClient
   readonly images: EngineImages
+  readonly networks: EngineNetworks
   readonly stateDirectory: string
   /** Labels for everything that this process creates. */
   readonly labels: Readonly<Record<string, string>>
   readonly #needs: ContainerEngineNeeds
   readonly #installation: string
   readonly #stopFile: string | undefined
-  /** Names of the containers that may exist, each with its network. */
-  readonly #containers = new Map<string, string | undefined>()
-  readonly #networkChanges = new SerialQueue()
+  /** Names of the containers that may exist. */
+  readonly #containers = new Set<string>()
   #swept: Promise<void> | undefined
   #retry: Timer | undefined
   #unguard: (() => void) | undefined
@@ -71,6 +59,7 @@ export class ContainerEngine implements Component {
     this.stateDirectory = realpathSync(stateDirectory)
     this.client = new EngineClient(needs.clock, socketPath)
     this.images = new EngineImages(needs.clock, this.client, installation)
+    this.networks = new EngineNetworks(this.client, installation)
     this.labels = { [INSTALLATION_LABEL]: installation, [PROCESS_LABEL]: toHex(needs.random.bytes(8)) }
   }
 
@@ -130,7 +119,7 @@ export class ContainerEngine implements Component {
     }
     if (!this.#unguard) guard()
     const name = `p2p-${purpose.replace(/[^\w.-]/g, '-')}-${toHex(this.#needs.random.bytes(4))}`
-    this.#containers.set(name, undefined)
+    this.#containers.add(name)
     return name
   }
 
@@ -145,39 +134,14 @@ export class ContainerEngine implements Component {
       .call('DELETE', `/containers/${container}`, { query: { force: true, v: true } })
       .catch(ignoring(404))
     this.#containers.delete(container)
-  }
-
-  /**
-   * Returns the network for a reserved container, and creates it if necessary.
-   * @param wanted the name in the manifest; undefined for the engine's default network
-   */
-  network(container: string, wanted: string | undefined): Promise<EngineNetwork> {
-    const name = wanted === undefined ? 'bridge' : `p2p-${wanted}-${this.#installation.slice(0, 8)}`
-    this.#containers.set(container, name)
-    const inspect = () => this.client.call<NetworkResponse>('GET', `/networks/${name}`)
-    return this.#networkChanges.run(async () => {
-      if (wanted !== undefined && !(await inspect().catch(ignoring(404)))) {
-        await this.client.call('POST', '/networks/create', {
-          body: { Name: name, Driver: 'bridge', Labels: this.labels },
-        })
-      }
-      const { Subnet, Gateway } = (await inspect()).IPAM?.Config?.find((range) => range.Subnet?.includes('.')) ?? {}
-      // Docker may omit the gateway of its default network, which is then the first address.
-      return { name, gateway: Gateway || Subnet?.replace(/(\d+)\/\d+$/, (_, last: string) => String(Number(last) + 1)) }
-    })
+    this.networks.leave(container)
   }
 
   /** Removes this node's unused networks, and its images except those of the wanted bundles. @throws {EngineError} */
   async keepOnly(wanted: () => ReadonlySet<string>): Promise<void> {
     await this.ready()
     await this.images.keepOnly(wanted)
-    await this.#networkChanges.run(async () => {
-      for (const { Name } of await this.#list<{ Name: string }[]>('/networks')) {
-        if ([...this.#containers.values()].includes(Name)) continue
-        // The engine refuses if a user has connected another container.
-        await this.client.call('DELETE', `/networks/${Name}`).catch(ignoring(403, 404, 409, 500))
-      }
-    })
+    await this.networks.removeUnused()
   }
 
   /** Creates an in-memory directory for `container.files`. */

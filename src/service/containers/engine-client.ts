@@ -9,6 +9,8 @@ import { ignoreWriteErrors } from '../processes/ignore-write-errors.ts'
 
 /** Minor versions of the Engine API. Docker 20.10 and Podman 4 offer 1.41, and Docker 29 accepts nothing below 1.44. */
 const API_MINOR = { min: 41, preferred: 44 }
+/** Podman's native API has its own version numbers. */
+const PODMAN_PREFIX = '/v4.0.0'
 /** Generous, because a busy engine can take many seconds to create or remove a container. */
 const REQUEST_MS_MAX = 120_000
 const VERSION_MS_MAX = 20_000
@@ -98,7 +100,8 @@ export class EngineClient {
 
   /** Sends a request without a time limit, and returns the response once it starts. */
   async open(method: string, path: string, options: EngineRequest = {}): Promise<IncomingMessage> {
-    return this.#send(method, (await this.version()).prefix + path, options)
+    const prefix = path.startsWith('/libpod/') ? PODMAN_PREFIX : (await this.version()).prefix
+    return this.#send(method, prefix + path, options)
   }
 
   /** Reads the rest of a response. */

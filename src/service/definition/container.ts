@@ -5,6 +5,8 @@ import { ARGUMENTS, INNER_PATH, PATH, TEXT, VARIABLES, WORD } from './manifest-v
 
 const PATH_INSIDE = PATH.regex(/^\/[^:]+$/, 'must be an absolute path in the container, without ":"')
 const NETWORK_NAME = z.string().regex(/^[A-Za-z0-9][\w.-]{0,127}$/, 'must consist of letters, digits, "_", "-" or "."')
+const HOSTNAME_LENGTH_MAX = 63
+const HOSTNAME = NETWORK_NAME.max(HOSTNAME_LENGTH_MAX)
 const PORT_RULE = 'must be a port number, such as 80 or "53/udp"'
 const PORT_INSIDE = z.custom<number | string>((port) => {
   const number = typeof port === 'string' ? Number(/^(\d+)\/(?:tcp|udp)$/.exec(port)?.[1]) : port
@@ -51,11 +53,19 @@ export const CONTAINER = z.strictObject({
   mounts: z.record(PATH_INSIDE, PATH).optional(),
   /** Containers in the same network on the same node reach each other by their aliases. */
   network: z.strictObject({ name: NETWORK_NAME, aliases: z.array(NETWORK_NAME).max(64).optional() }).optional(),
+  /** Default: the service's name. */
+  hostname: HOSTNAME.optional(),
+  domainname: HOSTNAME.optional(),
   init: z.boolean().optional(),
   shmMb: z.int().min(1).max(1_048_576).optional(),
 })
 
 export type ContainerProgram = z.infer<typeof CONTAINER>
+
+/** Returns a container's hostname. It never changes by itself, because programs such as RabbitMQ file their data under it. */
+export function hostnameOf(service: string, { hostname }: ContainerProgram, suffix = ''): string {
+  return (hostname ?? service.toLowerCase().replaceAll('_', '-')).slice(0, HOSTNAME_LENGTH_MAX - suffix.length) + suffix
+}
 
 /** A verified image on this node's disk. */
 export interface ContainerImage {

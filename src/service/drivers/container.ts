@@ -1,13 +1,14 @@
 import { chmod, mkdir } from 'node:fs/promises'
 import type { Socket } from 'node:net'
 import { networkInterfaces } from 'node:os'
+import { isDeepStrictEqual } from 'node:util'
 import { RpcError } from '../../base/errors.ts'
 import type { Settings } from '../child/child-message.ts'
 import type { ContainerEngine } from '../containers/container-engine.ts'
 import { STOP_LABEL } from '../containers/container-guard.ts'
 import { mountBinds, volumeFolders } from '../containers/container-mounts.ts'
 import { EngineError, ignoring } from '../containers/engine-client.ts'
-import type { ContainerImage, ContainerProgram } from '../definition/container.ts'
+import { type ContainerImage, type ContainerProgram, hostnameOf } from '../definition/container.ts'
 import { PROCESSES_MAX } from '../definition/manifest.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
 import { ExecFiles } from '../processes/exec-files.ts'
@@ -68,6 +69,7 @@ export class Container {
   /** The container's IP addresses, which are known only after it has started. */
   readonly #addresses = Promise.withResolvers<string[]>()
   readonly #volumes: string[] = []
+  #mounts: string[] = []
   #files: ExecFiles | undefined
   #values: Placeholders
 
@@ -96,10 +98,11 @@ export class Container {
   async create(ports: Readonly<Record<string, number>>, signal: AbortSignal, oneOff?: OneOff): Promise<void> {
     const { spec, stopTimeoutMs } = this.#order
     const { user, stopSignal, limits = {}, web } = spec.manifest
-    const { cwd, init = false, portVariables = true, shmMb, network: wanted } = this.#program
+    const { cwd, init = false, portVariables = true, shmMb, domainname, network: wanted } = this.#program
     const image = await this.#engine.images.ensure(imageOf(spec), signal)
-    const network = spec.permissions.net ? await this.#engine.network(this.name, wanted?.name) : undefined
-    this.#values = { ...this.#values, uses: await this.#openUses(network?.gateway) }
+    const { isPodman } = await this.#engine.client.version()
+    const network = spec.permissions.net ? await this.#engine.networks.join(this.name, spec) : undefined
+    this.#values = { ...this.#values, uses: await this.#openUses(network?.nodeAddress, isPodman) }
     const port = portVariables && web && portOf(this.#values.ports, web.port)
     const variables = {
       ...(port && { PORT: port, HOST: '0.0.0.0' }),
@@ -109,8 +112,12 @@ export class Container {
     const bindings = this.#bindings(ports)
     const stopSeconds = Math.ceil(stopTimeoutMs / 1_000)
     const memory = limits.memoryMb && limits.memoryMb * MIB
+    this.#mounts = await mountBinds(this.#engine, spec)
     const body = {
       Image: image,
+      // Podman ignores a separate domain name.
+      Hostname: this.#hostname(oneOff) + (isPodman && domainname ? `.${domainname}` : ''),
+      Domainname: domainname,
       ...this.#command(oneOff),
       Env: Object.entries(variables).map(([name, value]) => `${name}=${value}`),
       User: user,
@@ -126,11 +133,7 @@ export class Container {
         [STOP_LABEL]: String(spec.lease || oneOff ? 0 : stopSeconds),
       },
       HostConfig: {
-        Binds: [
-          ...(await mountBinds(this.#engine, spec)),
-          ...(await this.#fileBinds()),
-          ...(await this.#volumeBinds()),
-        ],
+        Binds: [...this.#mounts, ...(await this.#fileBinds()), ...(await this.#volumeBinds())],
         NetworkMode: network?.name ?? 'none',
         PortBindings: bindings,
         RestartPolicy: { Name: 'no' },
@@ -165,7 +168,11 @@ export class Container {
     })
   }
 
+  /** @throws {RpcError} P2P_SERVICE_LOAD_FAILED; {EngineError} */
   async start(): Promise<ContainerFacts> {
+    // The engine mounts only now, and follows any link that has replaced a path since the container was created.
+    if (!isDeepStrictEqual(await mountBinds(this.#engine, this.#order.spec), this.#mounts))
+      throw new EngineError('container.mounts: a path was replaced while the container was being created')
     await this.#engine.client.call('POST', `/containers/${this.name}/start`)
     const facts = await this.inspect()
     this.#addresses.resolve(Object.values(facts.NetworkSettings.Networks ?? {}).map(({ IPAddress }) => IPAddress))
@@ -212,6 +219,13 @@ export class Container {
     await Promise.allSettled(this.#volumes.map((volume) => this.#engine.client.call('DELETE', `/volumes/${volume}`)))
   }
 
+  #hostname(oneOff: OneOff | undefined): string {
+    const { spec, slot = 0 } = this.#order
+    // A container resolves its own name to itself, so a release command would not reach the instance that has this name as an alias.
+    if (oneOff?.isRelease && this.#program.network) return hostnameOf(spec.name, this.#program, '-release')
+    return hostnameOf(spec.name, this.#program, slot === 0 || this.#program.hostname ? '' : `-${slot + 1}`)
+  }
+
   #command(oneOff: OneOff | undefined): object {
     const { command, args } = this.#program
     if (!oneOff) return { Entrypoint: command && [command], Cmd: args && this.expand(args, 'container.args') }
@@ -241,11 +255,11 @@ export class Container {
     return bindings
   }
 
-  /** Opens the listeners of `uses` at the node's address in the container's network. They accept only this container. */
-  async #openUses(gateway: string | undefined): Promise<UseAddresses> {
+  /** Opens the listeners of `uses` at the address where the container reaches the node. They accept only this container. */
+  async #openUses(gateway: string | undefined, isPodman: boolean): Promise<UseAddresses> {
     const isUp = Object.values(networkInterfaces()).some((all) => all?.some(({ address }) => address === gateway))
     // Podman creates a network's interface only when its first container starts.
-    const host = gateway !== undefined && isUp ? gateway : '0.0.0.0'
+    const host = gateway !== undefined && (isUp || !isPodman) ? gateway : '0.0.0.0'
     const accepts = async (from: string): Promise<boolean> => (await this.#addresses.promise).includes(from)
     const opened = Object.entries((await this.#order.uses?.open({ host, accepts })) ?? {})
     if (gateway !== undefined)

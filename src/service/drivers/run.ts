@@ -127,6 +127,8 @@ export function usesNeighbours({ spec, isOnlyDescribed }: RunOrder): boolean {
 export interface RunOrder {
   /** Instance ID, such as `inventory#2`. */
   id: InstanceFacts['id']
+  /** The instance's position among the service's instances on this node, from 0. Its replacement has the same one. */
+  slot?: number
   spec: ServiceSpec
   /** Opens the local addresses of the service's `uses`. They are released when the run ends. */
   uses?: Pick<RunUses, 'open'>

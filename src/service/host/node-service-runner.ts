@@ -323,7 +323,7 @@ export class NodeServiceRunner implements ServiceRunner {
       {
         clock,
         dispatch,
-        createInstance: (wanted, owner) => this.#createInstance(wanted, owner),
+        createInstance: (wanted, owner, slot) => this.#createInstance(wanted, owner, slot),
         dataFolder: (onChange) =>
           outside && new DataFolder(files, dataDirectoryOf(outside.stateDirectory, spec.name), onChange),
         claim: (claiming, wanted) => this.#claim(claiming, wanted),
@@ -410,7 +410,7 @@ export class NodeServiceRunner implements ServiceRunner {
     this.#pools.set(name, pool)
   }
 
-  #createInstance(spec: ServiceSpec, owner: InstanceOwner): SupervisedInstance {
+  #createInstance(spec: ServiceSpec, owner: InstanceOwner, slot: number): SupervisedInstance {
     const { clock, random, log, identity } = this.#needs
     const number = (this.#numbers.get(spec.name) ?? 0) + 1
     this.#numbers.set(spec.name, number)
@@ -434,7 +434,7 @@ export class NodeServiceRunner implements ServiceRunner {
             run,
           ),
       },
-      this.#orderOf(spec, `${spec.name}#${number}`),
+      { ...this.#orderOf(spec, `${spec.name}#${number}`), slot },
       owner,
     )
   }

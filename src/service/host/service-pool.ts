@@ -12,6 +12,7 @@ import type { Reply } from '../../rpc/index.ts'
 import type { MethodDispatcher } from '../calls/dispatch/method-dispatcher.ts'
 import type { MethodCall } from '../sdk/method.ts'
 import type { MethodCallers, ServiceSpec, ServiceState } from '../definition/service-spec.ts'
+import { stopFirstReason } from '../definition/update-order.ts'
 import { mergedMetrics } from './merged-metrics.ts'
 import type { RunFacts, ServiceRun } from '../drivers/run.ts'
 import type { DataFolder } from './data-folder.ts'
@@ -30,7 +31,7 @@ export interface PoolNeeds {
   clock: Clock
   dispatch: MethodDispatcher
   /** @throws {RpcError} P2P_SERVICE_LOAD_FAILED if this node cannot run that kind */
-  createInstance(spec: ServiceSpec, owner: InstanceOwner): SupervisedInstance
+  createInstance(spec: ServiceSpec, owner: InstanceOwner, slot: number): SupervisedInstance
   /** Returns undefined if services have no data directory. */
   dataFolder(onChange: () => void): DataFolder | undefined
   /**
@@ -200,8 +201,8 @@ export class ServicePool implements InstanceOwner {
       return this.start()
     }
     return this.#operations.run(async () => {
-      for (const old of this.#instances) {
-        const [fresh] = this.#create(spec, 1) as [SupervisedInstance]
+      for (const [slot, old] of this.#instances.entries()) {
+        const fresh = this.#needs.createInstance(spec, this, slot)
         await this.#startReplacements([old], [fresh], spec, {})
         this.#instances = this.#instances.map((instance) => (instance === old ? fresh : instance))
         this.#others.delete(fresh)
@@ -378,7 +379,7 @@ export class ServicePool implements InstanceOwner {
     // Reapplying a deployment does not restart an exited instance. Only the instance's restart policy does that.
     for (const instance of this.#instances) instance.relabel(spec)
     const tooMany = this.#instances.slice(spec.instances)
-    const fresh = this.#create(spec, Math.max(0, spec.instances - this.#instances.length))
+    const fresh = this.#create(spec, Math.max(0, spec.instances - this.#instances.length), this.#instances.length)
     this.#instances = [...this.#instances.slice(0, spec.instances), ...fresh]
     for (const instance of fresh) instance.start()
     this.changed()
@@ -451,15 +452,9 @@ export class ServicePool implements InstanceOwner {
     }
   }
 
-  /**
-   * Whether the old instances must stop first. Two instances cannot listen on the same port, and most programs cannot safely share a data
-   * directory.
-   */
-  async #isStopFirst({ manifest: { update, ports = {}, data, singleton } }: ServiceSpec): Promise<boolean> {
-    const isUsed = (await this.#data?.check()) ?? false
-    if (singleton || this.#spec.manifest.singleton) return true
-    if (update) return update.order === 'stop-first'
-    return Object.values(ports).some((port) => port !== 0) || (isUsed && data !== 'ephemeral')
+  async #isStopFirst({ manifest, permissions: { write } }: ServiceSpec): Promise<boolean> {
+    const hasFiles = (await this.#data?.check()) ?? false
+    return this.#spec.manifest.singleton === true || stopFirstReason(manifest, { hasFiles, write }) !== undefined
   }
 
   /**
@@ -495,8 +490,8 @@ export class ServicePool implements InstanceOwner {
     if (failure !== undefined) throw this.#startFailed(failure)
   }
 
-  #create(spec: ServiceSpec, count: number): SupervisedInstance[] {
-    return Array.from({ length: count }, () => this.#needs.createInstance(spec, this))
+  #create(spec: ServiceSpec, count: number, firstSlot = 0): SupervisedInstance[] {
+    return Array.from({ length: count }, (_, i) => this.#needs.createInstance(spec, this, firstSlot + i))
   }
 
   /** Stops instances that are not in `#instances`. */

@@ -128,3 +128,11 @@ test('does not refer to manifest.json when a mounted folder holds credentials or
   const error = asMountError('web', await pack().catch((failure: unknown) => failure))
   assert.match(String(error), /services\.web\.volumes: "conf\/link" is a symbolic link.*the container needs$/)
 })
+
+test('passes on the hostname, the domain name and the update order', (t) => {
+  const broker = { hostname: 'mq', domainname: 'shop.example', deploy: { update_config: { order: 'start-first' } } }
+  assert.partialDeepStrictEqual(translated(folderWith(t, {}), { broker }).services[0]?.manifest, {
+    container: { hostname: 'mq', domainname: 'shop.example', network: { aliases: ['broker', 'mq'] } },
+    update: { order: 'start-first' },
+  })
+})

@@ -90,6 +90,7 @@ const SERVICE = z.strictObject({
       mode: z.literal('replicated', 'only "replicated" is supported').optional(),
       replicas: NUMBER.optional(),
       placement: z.strictObject({}).optional(),
+      update_config: z.strictObject({ order: z.enum(['start-first', 'stop-first']).optional() }).optional(),
       resources: z
         .strictObject({
           limits: z.strictObject({ cpus: NUMBER, memory: NUMBER, pids: NUMBER }).partial().optional(),
@@ -135,6 +136,7 @@ const SERVICE = z.strictObject({
   networks: z.record(z.string(), z.strictObject({ aliases: WORDS }).nullable()).default({}),
   container_name: z.string().optional(),
   hostname: z.string().optional(),
+  domainname: z.string().optional(),
   links: WORDS,
   ...(Object.fromEntries(INERT_KEYS.map((key) => [key, z.unknown().optional()])) as Record<
     (typeof INERT_KEYS)[number],

@@ -116,6 +116,8 @@ function translate(context: ProjectContext, key: string, service: ComposeService
       volumes,
       mounts,
       network: { name: project.name, aliases: [...new Set(aliases.filter((alias) => alias !== undefined))] },
+      hostname: service.hostname || undefined,
+      domainname: service.domainname || undefined,
       init: service.init,
       shmMb: megabytes(service.shm_size),
     }),
@@ -130,6 +132,7 @@ function translate(context: ProjectContext, key: string, service: ComposeService
         : policy === 'on-failure'
           ? withoutEmpty({ policy, attempts: Number(attempts) || undefined })
           : undefined,
+    update: service.deploy?.update_config,
     limits: withoutEmpty({
       memoryMb: megabytes(service.mem_limit ?? limits?.memory),
       cpus: (service.cpus ?? limits?.cpus) || undefined,

@@ -1,5 +1,6 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import { CliError } from '../../base/errors.ts'
+import { isMaskable, MASKED_CHARACTERS_MIN } from '../../base/secret-forms.ts'
 import { confirm } from '../confirm.ts'
 import type { CliContext } from '../context.ts'
 import { type Act, type FlagsOf, wholeNumber, withConnection, withOutput } from '../options.ts'
@@ -67,6 +68,11 @@ async function setSecret(cli: CliContext, name: string, flags: FlagsOf<typeof se
   const session = await connect(cli, flags)
   const value = await valueOf(cli, flags.valueFd)
   const secret = await session.call('PUT /api/secrets/{name}', { params: { name }, body: { value } })
+  if (!isMaskable(value)) {
+    cli.stderr.write(
+      `Warning: the value is shorter than ${MASKED_CHARACTERS_MIN} characters, so it is not masked in logs and errors\n`,
+    )
+  }
   const users = secret.used_by.map(plain).join(', ')
   const more = users === '' || secret.is_unchanged ? '' : `; rolling out to ${users}`
   cli.stderr.write(

@@ -4,6 +4,7 @@ import { cutReason } from '../../base/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/log.ts'
 import { type Clock, delay, type Timer } from '../../base/time.ts'
+import { SecretMask } from '../../base/secret-mask.ts'
 import { shellCommand } from '../../platform/os/index.ts'
 import type { RunnerCommand, ServiceRunner, ServiceSpec } from '../../service/index.ts'
 import { type Deployment, RELEASE_TIMEOUT_MS, type ReleaseProgress } from '../contract/deployment.ts'
@@ -15,6 +16,8 @@ import type { JobRun } from './agent-state.ts'
 const RETRY_MS = 2_000
 /** Minimum interval between reports of new output. */
 const OUTPUT_MS = 250
+/** Maximum length of an unfinished line. It exceeds the length that is shown, because secrets are masked before a line is truncated. */
+const PARTIAL_CHARACTERS_MAX = 64 * 1_024
 
 export interface ReleaseRunnerNeeds {
   clock: Clock
@@ -128,7 +131,8 @@ export class ReleaseRunner {
   ): Promise<string | undefined> {
     const late = new AbortController()
     const limit = this.#needs.clock.after(releaseTimeoutMs, () => late.abort())
-    const takeOutput = (...streams: Readable[]): void => streams.forEach((stream) => output.follow(stream))
+    const mask = new SecretMask(Object.values(spec.secrets))
+    const takeOutput = (...streams: Readable[]): void => streams.forEach((stream) => output.follow(stream, mask))
     const signal = AbortSignal.any([cancelled, late.signal])
     try {
       const exit = await this.#needs.run(
@@ -166,25 +170,25 @@ class OutputTail {
     this.#onChange = onChange
   }
 
-  follow(stream: Readable): void {
+  follow(stream: Readable, mask: SecretMask): void {
     const decoder = new StringDecoder()
     let partial = ''
     stream.on('data', (chunk: Buffer) => {
       const lines = (partial + decoder.write(chunk)).split(/\r?\n/)
-      partial = (lines.pop() ?? '').slice(0, RELEASE_OUTPUT.charactersMax)
-      this.#add(lines)
+      partial = (lines.pop() ?? '').slice(0, PARTIAL_CHARACTERS_MAX)
+      this.#add(lines, mask)
     })
-    stream.once('end', () => this.#add(partial === '' ? [] : [partial]))
+    stream.once('end', () => this.#add(partial === '' ? [] : [partial], mask))
   }
 
   stop(): void {
     this.#timer?.cancel()
   }
 
-  #add(lines: readonly string[]): void {
+  #add(lines: readonly string[], mask: SecretMask): void {
     const { linesMax, charactersMax } = RELEASE_OUTPUT
     this.total += lines.length
-    this.lines.push(...lines.slice(-linesMax).map((line) => line.slice(0, charactersMax)))
+    this.lines.push(...lines.slice(-linesMax).map((line) => mask.text(line).slice(0, charactersMax)))
     this.lines.splice(0, this.lines.length - linesMax)
     this.#timer ??= this.#clock.after(OUTPUT_MS, () => {
       this.#timer = undefined

@@ -1,3 +1,4 @@
+import type { SecretMask } from '../../base/secret-mask.ts'
 import { isStream, type Reply } from '../../rpc/index.ts'
 
 /** Observes the progress of a call. */
@@ -11,6 +12,12 @@ export interface CallFollower {
 export class CallCounter {
   #count = 0
   #waiting: (() => void)[] = []
+  readonly #mask: SecretMask | undefined
+
+  /** @param mask applied to the errors of calls and streams */
+  constructor(mask?: SecretMask) {
+    this.#mask = mask
+  }
 
   get count(): number {
     return this.#count
@@ -30,7 +37,7 @@ export class CallCounter {
       },
       reject: (error) => {
         this.#ended(follower)
-        reply.reject(error)
+        reply.reject(this.#mask?.error(error) ?? error)
       },
     }
   }
@@ -62,7 +69,7 @@ export class CallCounter {
         return result
       } catch (error) {
         end()
-        throw error
+        throw this.#mask?.error(error) ?? error
       }
     }
     const iterator = {

@@ -68,7 +68,7 @@ export class ChildRun implements ServiceRun {
   readonly #needs: ChildRunNeeds
   readonly #order: RunOrder
   readonly #events: RunEvents
-  readonly #calls = new CallCounter()
+  readonly #calls: CallCounter
   readonly #silence: SilenceLimit
   readonly #subjects: ActiveSubjects
   #child: LaunchedChild | undefined
@@ -97,6 +97,7 @@ export class ChildRun implements ServiceRun {
     this.#needs = needs
     this.#order = order
     this.#events = events
+    this.#calls = new CallCounter(order.mask)
     this.#silence = new SilenceLimit(needs.clock)
     this.ports = order.spec.manifest.ports ?? {}
     this.#subjects = new ActiveSubjects(order.spec.name, order.spec.permissions.subject === true)
@@ -265,10 +266,7 @@ export class ChildRun implements ServiceRun {
         this.#events.forgetResults()
         break
       case 'log':
-        this.#needs.serviceLog.write(report.level, report.message, {
-          ...(report.traceId !== undefined && { traceId: report.traceId }),
-          ...report.fields,
-        })
+        this.#log(report)
         break
       case 'pong':
         this.#pong = report
@@ -281,6 +279,14 @@ export class ChildRun implements ServiceRun {
       case 'stopped':
         break
     }
+  }
+
+  #log({ level, message, traceId, fields = {} }: Extract<ChildReport, { type: 'log' }>): void {
+    const { mask } = this.#order
+    this.#needs.serviceLog.write(level, mask?.text(message) ?? message, {
+      ...(traceId !== undefined && { traceId }),
+      ...(mask?.fields(fields) ?? fields),
+    })
   }
 
   #settle({ number, reason }: Extract<ChildReport, { type: 'reconfigured' }>): void {

@@ -233,8 +233,8 @@ class ContainerRun implements ServiceRun, RunContainer {
     this.#output = attachedStreams(await container.attach())
     const onLine: Parameters<typeof readLines>[1]['onLine'] = ({ level, message, fields }) =>
       this.#log.write(level, message, { ...fields })
-    readLines(this.#output.stdout, { clock, level: 'INFO', onLine })
-    readLines(this.#output.stderr, { clock, level: 'WARNING', onLine })
+    readLines(this.#output.stdout, { clock, level: 'INFO', onLine, mask: this.#order.mask })
+    readLines(this.#output.stderr, { clock, level: 'WARNING', onLine, mask: this.#order.mask })
   }
 
   /** Repeats a request until it succeeds or the node stops. Meanwhile the container's state is unknown, so the instance counts as failing. */

@@ -140,7 +140,7 @@ class ExecRun implements ServiceRun {
     )
     if (this.#setting.ownFile !== undefined)
       serviceLog.write('WARNING', `${READ_ONLY_ADVICE.text}: ${this.#setting.ownFile}`, {})
-    const child = await spawnProcess(needs, { ...program, log: serviceLog, lease: spec.lease })
+    const child = await spawnProcess(needs, { ...program, log: serviceLog, mask: this.#order.mask, lease: spec.lease })
     this.#process = child
     if (this.#isStopRequested) child.kill()
     this.#events.ready({ version: spec.version, description: spec.manifest.description ?? '', methods: [] })

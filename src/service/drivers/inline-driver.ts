@@ -132,7 +132,7 @@ class InlineRun implements ServiceRun {
 
   async #runUntilExit(): Promise<RunExit> {
     const { clock, files, loader, log } = this.#needs
-    const { spec, startTimeoutMs, stopTimeoutMs } = this.#order
+    const { spec, mask, startTimeoutMs, stopTimeoutMs } = this.#order
     const { signal } = this.#stopping
     const main = isWholeSite(spec.manifest) ? undefined : await findMain(files, spec.folder)
     if (main === undefined && spec.manifest.web?.files === undefined) {
@@ -151,15 +151,15 @@ class InlineRun implements ServiceRun {
     const instance = new ServiceInstance(
       {
         clock,
-        log,
+        log: mask?.logger(log) ?? log,
         dispatch: {
-          add: (methods) => (this.#methods = [...methods]),
+          add: (methods) => (this.#methods = [...methods].map((method) => ({ ...method, mask }))),
           // The service pool publishes and removes the methods, and drains in-flight calls.
           remove: () => {},
           drain: async () => {},
         },
         createProxy: (name, runtime) => this.#createProxy(name, runtime),
-        createEvents: (name) => new InlineEvents(this.#needs.events, this.#needs.random, name),
+        createEvents: (name) => new InlineEvents(this.#needs.events, this.#needs.random, name, mask),
         onChange: () => this.#reportHealth(),
         openWeb: webOpener(this.#needs.random, siteOf(spec.manifest, spec.folder, spec.earlierFolder)),
       },

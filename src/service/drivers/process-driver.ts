@@ -102,6 +102,7 @@ export class ProcessDriver implements Driver {
       limits: { memoryMb, cpus, processes },
       lease: spec.lease,
       log: serviceLog,
+      mask: order.mask,
     })
     const { socket, web } = child
     if (!socket || !web) throw new Error('service process has no link socket')

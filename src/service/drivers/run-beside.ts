@@ -1,5 +1,6 @@
 import type { Readable, Writable } from 'node:stream'
 import { silentLogger } from '../../base/log.ts'
+import type { SecretMask } from '../../base/secret-mask.ts'
 import type { RunnerCommand } from '../definition/service-spec.ts'
 import type { DriverNeeds, DriverOptions } from './driver-needs.ts'
 import type { ProcessExit } from '../processes/exit-text.ts'
@@ -18,6 +19,8 @@ export interface BesideOrder {
   /** Whether this is a release command, whose output is also written to the service's log. */
   isRelease?: boolean | undefined
   terminal?: RunnerCommand['terminal']
+  /** Masks the output that is logged or kept, but not what `takeOutput` receives. */
+  mask?: SecretMask | undefined
   /** Ports of the service's instance. */
   ports: Readonly<Record<string, number>>
   /** Kills the command and all its descendants when aborted. */
@@ -59,6 +62,7 @@ export async function runBeside(
       ...own,
       instance: id,
       log,
+      mask: beside.mask,
       takeOutput: isRelease ? take : beside.takeOutput,
       takeInput,
     })
@@ -78,7 +82,7 @@ export async function runBeside(
 export function commandOutput(
   { clock, log: nodeLog, logBudget }: DriverNeeds,
   service: string,
-  { isRelease, takeOutput }: BesideOrder,
+  { isRelease, takeOutput, mask }: BesideOrder,
 ): { log: ServiceLog; take: (stdout: Readable, stderr: Readable) => void } {
   const log = isRelease
     ? new ServiceLog(clock, nodeLog.child(`Service.${service}`), logBudget.of(service))
@@ -88,8 +92,8 @@ export function commandOutput(
     if (takeOutput && !isRelease) return
     const onLine: Parameters<typeof readLines>[1]['onLine'] = ({ level, message, fields }) =>
       log.write(level, message, { ...fields, ...(isRelease && { phase: 'release' }) })
-    readLines(stdout, { clock, level: 'INFO', onLine })
-    readLines(stderr, { clock, level: 'WARNING', onLine })
+    readLines(stdout, { clock, level: 'INFO', onLine, mask })
+    readLines(stderr, { clock, level: 'WARNING', onLine, mask })
   }
   return { log, take }
 }

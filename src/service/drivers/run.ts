@@ -1,5 +1,6 @@
 import type { Duplex } from 'node:stream'
 import { codeOf, messageOf } from '../../base/errors.ts'
+import type { SecretMask } from '../../base/secret-mask.ts'
 import type { ServiceContract, ServiceMetricsSnapshot } from '../definition/descriptor.ts'
 import type { InstanceFacts, ServiceSpec } from '../definition/service-spec.ts'
 import type { ExitCause } from '../supervision/restart-policy.ts'
@@ -130,6 +131,8 @@ export interface RunOrder {
   /** The instance's position among the service's instances on this node, from 0. Its replacement has the same one. */
   slot?: number
   spec: ServiceSpec
+  /** Masks the service's secrets in the output and errors of this run. */
+  mask?: SecretMask
   /** Opens the local addresses of the service's `uses`. They are released when the run ends. */
   uses?: Pick<RunUses, 'open'>
   /** Time limit for the process itself to start on a busy machine. */

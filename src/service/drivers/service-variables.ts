@@ -8,7 +8,7 @@ import { expandPlaceholders, expandUses, type Placeholders } from './placeholder
  * or `container.env`. The variables in `container.envSecret` have the lowest precedence.
  * The deployment's values are plain text except for `{uses:…}`, because they come from shells and files that know nothing about
  * the other placeholders.
- * @throws {RpcError} P2P_SERVICE_LOAD_FAILED if a placeholder has no value
+ * @throws {RpcError} P2P_SERVICE_LOAD_FAILED if a placeholder has no value, or a variable contains a null character
  */
 export function serviceVariables(spec: ServiceSpec, values: Placeholders): Record<string, string> {
   const { manifest, env = {} } = spec
@@ -25,7 +25,12 @@ export function serviceVariables(spec: ServiceSpec, values: Placeholders): Recor
   const own = sourced('env', env).map(
     ([name, { text, where }]) => [name, expandUses(text, values.uses, where)] as const,
   )
-  return { ...secretVariables(spec), ...Object.fromEntries([...expanded, ...own]) }
+  const variables = { ...secretVariables(spec), ...Object.fromEntries([...expanded, ...own]) }
+  // The errors of Node.js and of container engines would quote the value.
+  const invalid = Object.keys(variables).find((name) => variables[name]?.includes('\0'))
+  if (invalid === undefined) return variables
+  const message = `The value of ${invalid} contains a null character, which an environment variable cannot hold. Set the value or its secret again without that character, or encode it as base64`
+  throw new RpcError('P2P_SERVICE_LOAD_FAILED', message, { service: spec.name })
 }
 
 function secretVariables({ name, manifest, secrets }: ServiceSpec): Record<string, string> {

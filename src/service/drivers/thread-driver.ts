@@ -43,7 +43,7 @@ export class ThreadDriver implements Driver {
     )
   }
 
-  #launch({ id, spec }: RunOrder, log: ServiceLog, handlers: ChildHandlers): LaunchedChild {
+  #launch({ id, spec, mask }: RunOrder, log: ServiceLog, handlers: ChildHandlers): LaunchedChild {
     const { clock } = this.#needs
     const { memoryMb } = spec.manifest.limits ?? {}
     const web = new MessageChannel()
@@ -60,8 +60,8 @@ export class ThreadDriver implements Driver {
     })
     const onLine = (line: { level: Parameters<ServiceLog['write']>[0]; message: string; fields: object }): void =>
       log.write(line.level, line.message, { ...line.fields })
-    readLines(worker.stdout, { clock, level: 'INFO', onLine })
-    readLines(worker.stderr, { clock, level: 'WARNING', onLine })
+    readLines(worker.stdout, { clock, level: 'INFO', onLine, mask })
+    readLines(worker.stderr, { clock, level: 'WARNING', onLine, mask })
     const kill = (): void => void worker.terminate()
     const channel = new ChildChannel({ label: `service ${id}`, pipe: portPipe(worker, () => {}), ...handlers })
     readPort(worker, channel)

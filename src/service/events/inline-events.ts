@@ -1,4 +1,5 @@
 import type { Random } from '../../base/random.ts'
+import type { SecretMask } from '../../base/secret-mask.ts'
 import { readResult } from '../../rpc/index.ts'
 import type { ServiceEvent, ServiceEvents, SubscribeOptions } from '../sdk/service-events.ts'
 import { checkedHandler } from './event-handler.ts'
@@ -11,12 +12,15 @@ export class InlineEvents implements ServiceEvents {
   readonly #hub: EventHub
   readonly #random: Random
   readonly #service: string
+  readonly #mask: SecretMask | undefined
   readonly #subscriptions = new Set<SubscriptionEnd>()
 
-  constructor(hub: EventHub, random: Random, service: string) {
+  /** @param mask applied to the errors of handlers, which the node logs */
+  constructor(hub: EventHub, random: Random, service: string, mask?: SecretMask) {
     this.#hub = hub
     this.#random = random
     this.#service = service
+    this.#mask = mask
   }
 
   publish(topic: string, data?: unknown): void {
@@ -36,7 +40,11 @@ export class InlineEvents implements ServiceEvents {
       atOnce: 1,
       take: async ({ data, hops, ...event }) => {
         const value = readResult(event.topic, data)
-        await handleFor({ ...event, hops }, () => handle(value, event))
+        try {
+          await handleFor({ ...event, hops }, () => handle(value, event))
+        } catch (error) {
+          throw this.#mask?.error(error) ?? error
+        }
         return true
       },
     })

@@ -11,6 +11,7 @@ import type { NodeIdentity } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
+import { SecretMask } from '../../base/secret-mask.ts'
 import type { ContainerEngine } from '../containers/container-engine.ts'
 import type { Caller, ServiceContract } from '../definition/descriptor.ts'
 import type { MethodDispatcher } from '../calls/dispatch/method-dispatcher.ts'
@@ -244,7 +245,10 @@ export class NodeServiceRunner implements ServiceRunner {
       ? { spec: idle, ports: idle.manifest.ports ?? {}, run: undefined }
       : this.#requirePool(name)
     const order = this.#orderOf(spec, `${name}#0`)
-    const { exit } = await this.#drivers.runBeside(order, { ...command, ports }, run)
+    const mask = new SecretMask(Object.values(spec.secrets))
+    const { exit } = await this.#drivers.runBeside(order, { ...command, ports, mask }, run).catch((error: unknown) => {
+      throw mask.error(error)
+    })
     return exit
   }
 
@@ -427,7 +431,10 @@ export class NodeServiceRunner implements ServiceRunner {
               clock,
               random,
               identity,
-              runBeside: (beside) => run.container?.runCheck(beside) ?? this.#drivers.runBeside(order, beside),
+              runBeside: (script) => {
+                const beside = { ...script, mask: order.mask }
+                return run.container?.runCheck(beside) ?? this.#drivers.runBeside(order, beside)
+              },
             },
             check,
             spec.name,

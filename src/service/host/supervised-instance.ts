@@ -6,6 +6,7 @@ import type { Logger } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import { formatBytes } from '../../base/bytes.ts'
+import { SecretMask } from '../../base/secret-mask.ts'
 import {
   HEARTBEAT_DEFAULT,
   type HealthCheck,
@@ -79,6 +80,8 @@ export class SupervisedInstance {
   /** Number of restarts before the current generation of the deployment. */
   #restartsBefore = 0
   #run: ServiceRun | undefined
+  /** Covers the secrets that the current run has received, including replaced ones. */
+  #mask = new SecretMask([])
   #runFacts: RunFacts | undefined
   #wake: Timer | undefined
   #loops: HealthLoop[] = []
@@ -207,7 +210,13 @@ export class SupervisedInstance {
    */
   async reconfigure(spec: ServiceSpec): Promise<void> {
     if (this.#machine.state === 'starting') await this.settled()
-    if (this.isReady) await this.#run?.reconfigure({ config: spec.config, secrets: spec.secrets })
+    const mask = this.#mask
+    mask.add(Object.values(spec.secrets))
+    if (this.isReady) {
+      await this.#run?.reconfigure({ config: spec.config, secrets: spec.secrets }).catch((error: unknown) => {
+        throw mask.error(error)
+      })
+    }
     this.relabel(spec)
   }
 
@@ -302,11 +311,14 @@ export class SupervisedInstance {
     this.#isCutOff = false
     this.#startedAtMs = clock.wallMs()
     const beganMs = clock.nowMs()
+    const mask = new SecretMask(Object.values(this.#spec.secrets))
+    this.#mask = mask
+    this.#order = { ...this.#order, mask }
     const run = driver.start(this.#order, {
       loaded: (name) => this.#owner.claim(name),
       ready: (facts) => this.#begun(run, facts),
       health: (health, reason) => {
-        this.#reported = health === 'failing' ? (reason ?? 'reported by the service') : undefined
+        this.#reported = health === 'failing' ? mask.text(reason ?? 'reported by the service') : undefined
         this.#owner.changed()
       },
       forgetResults: () => this.#owner.forgetResults(),
@@ -320,7 +332,7 @@ export class SupervisedInstance {
         this.#exitCause = this.#fault ?? (isOutOfMemory ? 'out-of-memory' : 'exit')
         const isDoneAtOnce = cause === 'done' && clock.nowMs() - beganMs < WORK_MS_MAX
         const told = isDoneAtOnce ? withJobHint(reason, this.#spec) : withPortHint(reason, this.#spec.manifest)
-        this.#step({ type: 'ended', cause, reason: told, chance: random.float() })
+        this.#step({ type: 'ended', cause, reason: mask.text(told), chance: random.float() })
       },
     })
     this.#run = run
@@ -333,7 +345,11 @@ export class SupervisedInstance {
     const checks = checksOf(this.#spec)
     const isProgram = runsProgram(this.#spec.kind)
     this.#loops = checks.map((check) => {
-      const probe = this.#needs.probe(check, run, this.#order)
+      const unmasked = this.#needs.probe(check, run, this.#order)
+      const probe: HealthProbe = (signal) =>
+        unmasked(signal).catch((error: unknown) => {
+          throw this.#mask.error(error)
+        })
       const onAnswer = (loop: HealthLoop): void => this.#onCheckResult(check, loop)
       const isSilenceExplained = (): boolean => run.isComputing
       const options = { probe, isPatient: isProgram, isSilenceExplained, onAnswer }

@@ -4,6 +4,7 @@ import { constants, setPriority } from 'node:os'
 import type { Socket } from 'node:net'
 import type { Duplex, Readable, Writable } from 'node:stream'
 import type { Clock } from '../../base/time.ts'
+import type { SecretMask } from '../../base/secret-mask.ts'
 import { invocationOf, openWindowsGroup, type WindowsGroup } from '../../platform/os/index.ts'
 import { childEnvironment, mergeVariables } from './child-environment.ts'
 import { deferVariables } from './deferred-variables.ts'
@@ -54,6 +55,7 @@ export interface SpawnOrder {
   lease?: RunLease | undefined
   /** Receives the output line by line. */
   log: ServiceLog
+  mask?: SecretMask | undefined
   /** Receives the output instead of `log`. */
   takeOutput?: ((stdout: Readable, stderr: Readable) => void) | undefined
   /** Receives the process's standard input. If absent, the process has no input. */
@@ -177,7 +179,7 @@ class GroupedProcess implements SpawnedProcess {
     this.#output = [stdout, stderr, link].filter((stream) => stream !== null && stream !== undefined)
     this.exited = this.#follow(order)
     const { clock } = needs
-    const { log } = order
+    const { log, mask } = order
     const onLine = (line: { level: Parameters<ServiceLog['write']>[0]; message: string; fields: object }): void =>
       log.write(line.level, line.message, { ...line.fields })
     if (stdout && stderr && order.takeOutput) {
@@ -185,8 +187,8 @@ class GroupedProcess implements SpawnedProcess {
       return
     }
     const isRunning = (): boolean => child.exitCode === null && child.signalCode === null
-    if (stdout) readLines(stdout, { clock, level: 'INFO', onLine, isRunning })
-    if (stderr) readLines(stderr, { clock, level: 'WARNING', onLine, isRunning })
+    if (stdout) readLines(stdout, { clock, level: 'INFO', onLine, mask, isRunning })
+    if (stderr) readLines(stderr, { clock, level: 'WARNING', onLine, mask, isRunning })
   }
 
   get pid(): number | undefined {

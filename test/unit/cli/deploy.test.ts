@@ -1128,6 +1128,15 @@ suite('p2p secrets', () => {
     assert.doesNotMatch(typed.stderr + typed.output + piped.stderr + piped.output, /hunter2|BEGIN KEY/)
   })
 
+  test('set warns about a value that is too short to be masked', async (t) => {
+    const { user, node } = await shop(t)
+    node.answers['PUT /api/secrets/shop%2Fdb'] = { body: SECRET }
+    user.piped = 'false'
+    assert.match((await user.run('secrets', 'set', 'shop/db')).stderr, /shorter than 6 characters, so it is not masked/)
+    user.piped = 'sesame'
+    assert.doesNotMatch((await user.run('secrets', 'set', 'shop/db')).stderr, /Warning/)
+  })
+
   test('rejects an empty, oversized or binary value before sending it', async (t) => {
     const { user, node } = await shop(t)
     for (const [piped, said] of [

@@ -22,7 +22,8 @@ export class CallerErrorMapper {
   /** Returns the error that the caller may see, and logs any hidden details. Never throws. */
   of(error: unknown, invocation: Invocation): P2PError {
     try {
-      return this.#errorFor(error, invocation)
+      const mapped = this.#errorFor(error, invocation)
+      return invocation.method.mask?.error(mapped) ?? mapped
     } catch (unreadable) {
       // Reading the thrown value threw another error.
       return this.#hiddenError(new Error(messageOf(unreadable)), invocation)
@@ -53,7 +54,8 @@ export class CallerErrorMapper {
 
   #hiddenError(error: unknown, { method, traceId }: Invocation): P2PError {
     const remedy = permissionRemedy(error)
-    this.#log.error('Method failed', { method: method.name, traceId, error, ...(remedy && { remedy }) })
+    const log = method.mask?.logger(this.#log) ?? this.#log
+    log.error('Method failed', { method: method.name, traceId, error, ...(remedy && { remedy }) })
     const message = `${method.name} failed on node ${this.#nodeId}. For details, run: p2p logs --trace ${traceId}`
     return new RpcError(
       'P2P_RPC_SERVICE_FAILED',

@@ -1,3 +1,4 @@
+import type { SecretMask } from '../../../base/secret-mask.ts'
 import type { CallerTracker } from './caller-tracker.ts'
 import type { MethodDescriptor } from '../../definition/descriptor.ts'
 import type { Reply } from '../../../rpc/index.ts'
@@ -25,6 +26,8 @@ interface MethodFacts {
   /** Names of positional parameters, in order. */
   readonly parameterNames: readonly string[] | undefined
   readonly stats: MethodStats
+  /** Masks the errors of an `inline` service. The errors of other kinds are masked when they arrive from the service's process. */
+  readonly mask?: SecretMask | undefined
   /** Records who calls the method. Set only for methods that an update of the service could remove. */
   callers?: CallerTracker
 }

@@ -4,6 +4,7 @@ import { cutText } from '../../../base/cut-text.ts'
 import { parseExactJson } from '../../../base/exact-number.ts'
 import type { LogEntry, LogLevel } from '../../../base/log.ts'
 import type { Clock, Timer } from '../../../base/time.ts'
+import type { SecretMask } from '../../../base/secret-mask.ts'
 import { levelCoded, levelNamed, levelOfText } from './line-level.ts'
 import { OutputText } from './output-text.ts'
 import { continuesTrace, mayStartTrace, parseTrace } from './stack-trace.ts'
@@ -35,6 +36,8 @@ interface ReadLinesOptions {
   /** Default level for lines that do not specify one. */
   level: LogLevel
   onLine: (line: OutputLine) => void
+  /** Applied to each line before it is parsed or truncated. */
+  mask?: SecretMask | undefined
   /** While this returns true, reading also pauses when the node is slow. The last output of a program that has exited must not wait. */
   isRunning?: () => boolean
 }
@@ -43,7 +46,7 @@ interface ReadLinesOptions {
  * Splits a program's stdout or stderr into lines, and joins the lines of a stack trace. Throttles a program that writes continuously, and
  * truncates long lines.
  */
-export function readLines(stream: Readable, { clock, level, onLine, isRunning }: ReadLinesOptions): void {
+export function readLines(stream: Readable, { clock, level, onLine, mask, isRunning }: ReadLinesOptions): void {
   const decoder = new OutputText()
   let line = ''
   let pause: Timer | undefined
@@ -71,7 +74,8 @@ export function readLines(stream: Readable, { clock, level, onLine, isRunning }:
     if (ended.length > 0) for (const found of parseRecord(ended, recordLevel, level)) onLine(found)
   }
   const end = (): void => {
-    const whole = visibleText(line)
+    const visible = visibleText(line)
+    const whole = mask?.text(visible) ?? visible
     line = ''
     if (whole.trim() === '') return
     if (!continuesTrace(record, whole, SERIOUS.has(recordLevel))) endRecord()
@@ -92,6 +96,8 @@ export function readLines(stream: Readable, { clock, level, onLine, isRunning }:
   const showBegun = (): void => {
     // A line with a carriage return is probably a progress bar, so wait until it is complete.
     if (isBegun || line.includes('\r')) return
+    // Neither half of a secret would be recognised.
+    if (mask?.endsInsideValue(line)) return
     isBegun = true
     end()
     endRecord()

@@ -1,0 +1,34 @@
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { Readable } from 'node:stream'
+import { test } from 'node:test'
+import { silentLogger } from '../../../../src/base/log.ts'
+import { ReleaseRunner } from '../../../../src/deploy/agent/release-runner.ts'
+import type { Deployment } from '../../../../src/deploy/contract/deployment.ts'
+import { RELEASE_OUTPUT } from '../../../../src/deploy/model.ts'
+import type { ServiceSpec } from '../../../../src/service/index.ts'
+import { ManualClock } from '../../../support/manual-clock.ts'
+
+test('masks secrets in the reported output, even across chunks and where a line is truncated', async () => {
+  const padding = 'x'.repeat(RELEASE_OUTPUT.charactersMax - 4)
+  const finished = Promise.withResolvers<void>()
+  const runner = new ReleaseRunner({
+    clock: new ManualClock(),
+    log: silentLogger,
+    specOf: async () => ({ secrets: { key: 'canary-key' } }) as unknown as ServiceSpec,
+    async run({ takeOutput }) {
+      const stdout = Readable.from(['a can', `ary-key\n${padding}canary`, '-key'].map((text) => Buffer.from(text)))
+      takeOutput(stdout, Readable.from([]))
+      await once(stdout, 'close')
+      finished.resolve()
+      return { code: 0, signal: null }
+    },
+    lastRun: () => undefined,
+    keepRun: async () => {},
+    onChange: () => {},
+  })
+  runner.setTarget({ id: '1', deployment: { service: 'shop' } as Deployment })
+  await finished.promise
+  assert.deepEqual(runner.report()?.output?.lines, ['a [redacted]', `${padding}[red`])
+  await runner.stop()
+})

@@ -107,8 +107,8 @@ function coordinatorAdmin({ coordination, gossip, control }: BuiltNode): NonNull
 /** A leader that has just resumed after a freeze must not answer from its memory, which may be out of date. */
 function whileCurrent(control: Control, authenticator: HttpApiNeeds['authenticator']): HttpApiNeeds['authenticator'] {
   return {
-    authenticate(request) {
-      if (!control.serving || control.isLeading) return authenticator.authenticate(request)
+    authenticate(request, options) {
+      if (!control.serving || control.isLeading) return authenticator.authenticate(request, options)
       return Promise.reject(new RpcError('P2P_CLUSTER_NO_LEADER', 'This node has just lost the leadership. Try again'))
     },
   }

@@ -7,7 +7,7 @@ import { sessionTokenOf } from './session-cookie.ts'
 import type { ServiceAccountRecord } from '../../base/member.ts'
 import { OPERATOR } from './operator-credential.ts'
 import { isServiceAccountToken, serviceAccountOf } from './service-account-token.ts'
-import type { TokenVerifier, TokenVerifierNeeds } from './token-verifier.ts'
+import type { TokenVerifier, TokenVerifierNeeds, VerifyOptions } from './token-verifier.ts'
 
 /** The parts of a request needed to authenticate it: its headers and connection details. */
 export interface Credentialed {
@@ -22,7 +22,7 @@ export interface Authenticator {
    * same-origin page. A caller with none of these is anonymous.
    * @throws {RpcError} P2P_AUTH_TOKEN_INVALID, P2P_AUTH_TOKEN_EXPIRED or P2P_AUTH_TOKEN_REVOKED if a token is present but not valid
    */
-  authenticate(request: Credentialed): Promise<Principal>
+  authenticate(request: Credentialed, options?: VerifyOptions): Promise<Principal>
 }
 
 export interface AuthenticatorNeeds extends TokenVerifierNeeds {
@@ -69,24 +69,24 @@ class StandardAuthenticator implements Authenticator {
     this.#cluster = cluster
   }
 
-  async authenticate({ headers, connection }: Credentialed): Promise<Principal> {
+  async authenticate({ headers, connection }: Credentialed, options?: VerifyOptions): Promise<Principal> {
     const { identity } = connection
     if (identity) return nodePrincipal(identity, this.#cluster())
     const token = tokenOf(headers)
     if (token === undefined) return ANONYMOUS
-    const principal = await this.#ownerOf(token)
+    const principal = await this.#ownerOf(token, options)
     const isOperator = principal.kind === 'person' && principal.name === OPERATOR
     if (!isOperator) requireConfirmed(this.#needs.recovery, 'Only the operator can sign in')
     return principal
   }
 
-  async #ownerOf(token: string): Promise<Principal> {
+  async #ownerOf(token: string, options?: VerifyOptions): Promise<Principal> {
     if (isServiceAccountToken(token)) return serviceAccountOf(token, this.#needs.programs?.() ?? [])
     // Nodes authenticate with certificates, so the JOSE library is not loaded until the first user token arrives.
     this.#verifier ??= import('./token-verifier.ts').then(({ createTokenVerifier }) =>
       createTokenVerifier(this.#needs, { cluster: this.#cluster }),
     )
-    return (await (await this.#verifier).verify(token)).principal
+    return (await (await this.#verifier).verify(token, options)).principal
   }
 }
 

@@ -3,7 +3,8 @@ import { LRUCache } from 'lru-cache'
 import { RpcError } from '../../base/errors.ts'
 import { isUserRole, type Principal } from '../../base/identity.ts'
 import type { Clock } from '../../base/time.ts'
-import { ACCESS_TOKEN_AUDIENCE, ACCESS_TOKEN_TYPE, TOKEN_ALGORITHM } from './access-token.ts'
+import { ACCESS_TOKEN_AUDIENCE, ACCESS_TOKEN_TYPE, TOKEN_ALGORITHM, TOKEN_TTL_S_MAX } from './access-token.ts'
+import { expiredSessionIds } from './expired-sessions.ts'
 import { parseKeySet } from './key-set.ts'
 
 /** The user and expiry of a valid access token. */
@@ -32,16 +33,21 @@ export interface TokenVerifierNeeds {
   isLeadershipDisputed?: () => boolean
 }
 
+export interface VerifyOptions {
+  /** Accepts an expired token unless it has been revoked. Only for rechecking a request that was admitted while its token was valid. */
+  ignoresExpiry?: boolean
+}
+
 /** Verifies access tokens offline. */
 export interface TokenVerifier {
   /**
    * @throws {RpcError} P2P_AUTH_TOKEN_INVALID, P2P_AUTH_TOKEN_EXPIRED, P2P_AUTH_TOKEN_REVOKED
    * @see RFC 9068 (access token profile), RFC 8725 (fixed algorithm, typ, issuer and audience)
    */
-  verify(token: string): Promise<VerifiedToken>
+  verify(token: string, options?: VerifyOptions): Promise<VerifiedToken>
 }
 
-/** Maximum number of cached tokens. Valid tokens are cached until they expire, because verifying a signature takes about 0.4 ms. */
+/** Maximum number of cached tokens. Tokens are cached because verifying a signature takes about 0.4 ms. */
 const CACHED_TOKENS_MAX = 1_000
 
 /** Maximum number of key sets to use. A limit is needed because the key sets come from other nodes. */
@@ -65,28 +71,36 @@ class JoseTokenVerifier implements TokenVerifier {
     this.#cluster = cluster
   }
 
-  async verify(token: string): Promise<VerifiedToken> {
+  async verify(token: string, { ignoresExpiry = false }: VerifyOptions = {}): Promise<VerifiedToken> {
     this.#refreshKeys()
     let verified = this.#cache.get(token)
     if (!verified) {
-      verified = await this.#verifySignature(token)
+      verified = await this.#verifySignature(token, ignoresExpiry)
       this.#cache.set(token, verified)
     }
     if (verified.expiresAtMs <= this.#needs.clock.wallMs()) {
-      this.#cache.delete(token)
-      throw expired()
+      if (!ignoresExpiry) throw expired()
+      this.#checkExpiredSession(verified)
     }
-    if (this.#isRevoked(verified.jti) || (verified.sid !== undefined && this.#isRevoked(verified.sid))) {
-      throw new RpcError('P2P_AUTH_TOKEN_REVOKED', 'The access token has been revoked. Sign in again with "p2p login"')
-    }
+    if (this.#isRevoked(verified.jti) || (verified.sid !== undefined && this.#isRevoked(verified.sid))) throw revoked()
     return verified
+  }
+
+  /** @throws {RpcError} if the token's session has expired, and its user has lost access since or cannot be checked any more */
+  #checkExpiredSession({ principal, signedInMs }: VerifiedToken): void {
+    const nowMs = this.#needs.clock.wallMs()
+    const endedMs = signedInMs + TOKEN_TTL_S_MAX * 1_000
+    if (endedMs > nowMs || principal.kind !== 'person') return
+    // A user of an identity provider has no account here, so nothing would be left for an admin to remove.
+    if (principal.name.startsWith('oidc:')) throw expired()
+    if (expiredSessionIds(principal.name, endedMs, nowMs).some((id) => this.#isRevoked(id))) throw revoked()
   }
 
   #isRevoked(id: string): boolean {
     return this.#revoked.has(id) || this.#needs.isRevoked?.(id) === true
   }
 
-  async #verifySignature(token: string): Promise<VerifiedToken> {
+  async #verifySignature(token: string, ignoresExpiry: boolean): Promise<VerifiedToken> {
     try {
       const { payload } = await jwtVerify(token, this.#keyOf, {
         algorithms: [TOKEN_ALGORITHM],
@@ -95,6 +109,7 @@ class JoseTokenVerifier implements TokenVerifier {
         audience: ACCESS_TOKEN_AUDIENCE,
         requiredClaims: ['sub', 'jti', 'exp', 'role'],
         currentDate: new Date(this.#needs.clock.wallMs()),
+        clockTolerance: ignoresExpiry ? Number.MAX_SAFE_INTEGER : 0,
       })
       const { sub, jti, exp, role, sid, iat = exp, auth_time: signedInS = iat } = payload
       if (!sub || !jti || !exp || !isUserRole(role) || typeof signedInS !== 'number')
@@ -134,6 +149,10 @@ class JoseTokenVerifier implements TokenVerifier {
     this.#revoked = new Set(sets.flatMap(({ revoked }) => revoked))
     this.#cache.clear()
   }
+}
+
+function revoked(): RpcError {
+  return new RpcError('P2P_AUTH_TOKEN_REVOKED', 'The access token has been revoked. Sign in again with "p2p login"')
 }
 
 function expired(): RpcError {

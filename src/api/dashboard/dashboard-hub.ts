@@ -3,15 +3,15 @@ import type { Duplex } from 'node:stream'
 import { LOG_LEVELS } from '../../base/log.ts'
 import { isoTime, type Timer } from '../../base/time.ts'
 import { LOG_LIMIT_DEFAULT, logLineText } from '../../telemetry/contract/log-schemas.ts'
-import { isAllowed } from '../auth/access.ts'
 import type { RouteNeeds } from '../http-needs.ts'
+import { CredentialWatch } from '../server/credential-watch.ts'
 import { AlertsFeed } from './alerts-feed.ts'
 import type { Subscription } from './client-message.ts'
 import { CLOSE_CODES, DashboardSocket, type DashboardSocketNeeds } from './dashboard-socket.ts'
 import { DashboardState } from './dashboard-state.ts'
 import { EventFeed } from './event-feed.ts'
 import { LogFeed } from './log-feed.ts'
-import { SOCKET_ROUTE, SocketAcceptor } from './socket-acceptor.ts'
+import { SocketAcceptor } from './socket-acceptor.ts'
 import { TextMessage } from './text-message.ts'
 
 const UPDATE_EVERY_MS = 4_000
@@ -24,6 +24,7 @@ const NO_LOG = { page: { lines: [], total: 0, latest: undefined }, sources: { no
 export class DashboardHub {
   readonly #needs: RouteNeeds
   readonly #acceptor: SocketAcceptor
+  readonly #watch: CredentialWatch
   readonly #sockets = new Set<DashboardSocket>()
   /** Sockets whose messages also carry the full `metrics` and `history` at the top level, for clients that do not merge deltas. */
   readonly #withSnapshot = new WeakSet<DashboardSocket>()
@@ -39,6 +40,7 @@ export class DashboardHub {
     const { dashboard, logs, timeline, alerts, clock, log } = needs
     this.#needs = needs
     this.#acceptor = new SocketAcceptor(needs)
+    this.#watch = new CredentialWatch(needs)
     this.#state = dashboard && new DashboardState({ ...needs, dashboard })
     this.#logs = logs && new LogFeed({ logs, clock, log })
     this.#events = timeline && new EventFeed({ timeline, clock, log })
@@ -68,11 +70,15 @@ export class DashboardHub {
       after: (delayMs, fn) => clock.after(delayMs, fn),
       onSubscribe: (subscription) => void this.#subscribe(socket, subscription),
       onClose: (isCut) => {
+        unfollow()
         this.#sockets.delete(socket)
         this.#needs.dashboards.open = this.#sockets.size
         if (isCut) this.#needs.dashboards.cut++
       },
     })
+    const unfollow = this.#watch.follow(opened.opener, () =>
+      socket.close(CLOSE_CODES.notAllowed, 'the session has expired or was revoked; sign in again'),
+    )
     if (this.#sockets.size === 0) {
       // Refresh the state now, because it is not kept up to date while no dashboard is open.
       this.#state?.refresh()
@@ -129,14 +135,14 @@ export class DashboardHub {
     await this.#logs?.poll()
     if (this.#sockets.size === 0 || this.#isStopped) return
     try {
-      await this.#updateAll()
+      this.#updateAll()
     } catch (error) {
       this.#needs.log.error('Failed to update dashboards', { error })
     }
     this.#armTimer()
   }
 
-  async #updateAll(): Promise<void> {
+  #updateAll(): void {
     this.#state?.refresh()
     this.#updates++
     const messages = new Map<string, TextMessage>()
@@ -153,7 +159,6 @@ export class DashboardHub {
     // No change event fires when a silence expires, so check on every update.
     this.#alerts?.publish()
     if (this.#updates % PROBE_EVERY_UPDATES === 0) for (const socket of this.#sockets) socket.probe()
-    await this.#checkCredentials()
   }
 
   #snapshotFor(socket: DashboardSocket): string {
@@ -167,16 +172,5 @@ export class DashboardHub {
     return new TextMessage(
       `{"type":"update","timestamp":${timestamp},"data":{${data}}${this.#snapshotFor(socket)},"cursor":"${cursor}"}`,
     )
-  }
-
-  /** Closes sockets whose credential is no longer valid. */
-  async #checkCredentials(): Promise<void> {
-    const { authenticator } = this.#needs
-    for (const socket of this.#sockets) {
-      const { headers, connection } = socket.opener
-      const caller = await authenticator.authenticate({ headers, connection }).catch(() => undefined)
-      if (!caller || !isAllowed(SOCKET_ROUTE, caller))
-        socket.close(CLOSE_CODES.notAllowed, 'the session has expired or was revoked; sign in again')
-    }
   }
 }

@@ -18,7 +18,7 @@ import type { SocketOpener } from './dashboard-socket.ts'
 export const SOCKET_LIMITS: WatcherLimits = { perCaller: 128, overall: 256 }
 
 /** The name under which the WebSocket route appears in the access table and the audit log. */
-export const SOCKET_ROUTE = 'GET /ws/dashboard'
+const SOCKET_ROUTE = 'GET /ws/dashboard'
 
 type SocketAcceptorNeeds = Pick<
   RouteNeeds,

@@ -1,18 +1,24 @@
-import { codeOf } from '../../base/errors.ts'
+import { isDeepStrictEqual } from 'node:util'
+import type { Principal } from '../../base/identity.ts'
 import type { Clock, Timer } from '../../base/time.ts'
-import type { Authenticator } from '../auth/authenticator.ts'
-import type { GateRequest } from './request-guard.ts'
+import type { Authenticator, Credentialed } from '../auth/authenticator.ts'
 
 /** Maximum time that a stream stays open after its session is revoked. */
 const CREDENTIAL_CHECK_MS = 4_000
 
+/** A request, and the caller as whom it was admitted. */
+type Admitted = Credentialed & { caller: Principal }
+
 interface Followed {
-  request: GateRequest
+  request: Admitted
   end: () => void
   outlivesToken: boolean
 }
 
-/** Periodically rechecks the credential of each open stream, and closes the stream if its credential is no longer valid. */
+/**
+ * Periodically rechecks the credential of each open stream, WebSocket and long poll, and ends it if the credential is no longer valid or its
+ * rights have changed.
+ */
 export class CredentialWatch {
   readonly #needs: { clock: Clock; authenticator: Authenticator }
   readonly #followed = new Set<Followed>()
@@ -28,7 +34,7 @@ export class CredentialWatch {
    * token expires, but close if the user is removed or signs out.
    * @returns a function that stops watching
    */
-  follow(request: GateRequest, end: () => void, { outlivesToken = false } = {}): () => void {
+  follow(request: Admitted, end: () => void, { outlivesToken = false } = {}): () => void {
     const followed = { request, end, outlivesToken }
     this.#followed.add(followed)
     this.#arm()
@@ -46,9 +52,11 @@ export class CredentialWatch {
 
   async #isValid({ request, outlivesToken }: Followed): Promise<boolean> {
     try {
-      return (await this.#needs.authenticator.authenticate(request)).kind !== 'anonymous'
-    } catch (error) {
-      return outlivesToken && codeOf(error) === 'P2P_AUTH_TOKEN_EXPIRED'
+      const caller = await this.#needs.authenticator.authenticate(request, { ignoresExpiry: outlivesToken })
+      // A service account keeps its token when its role changes.
+      return isDeepStrictEqual(caller, request.caller)
+    } catch {
+      return false
     }
   }
 
@@ -57,8 +65,7 @@ export class CredentialWatch {
     this.#timer = undefined
     for (const followed of this.#followed) {
       if (await this.#isValid(followed)) continue
-      this.#followed.delete(followed)
-      followed.end()
+      if (this.#followed.delete(followed)) followed.end()
     }
     if (this.#followed.size > 0) this.#arm()
   }

@@ -1,4 +1,4 @@
-import { Readable } from 'node:stream'
+import { finished, Readable } from 'node:stream'
 import fastify, {
   type FastifyBaseLogger,
   type FastifyInstance,
@@ -130,6 +130,13 @@ export function createApp(needs: RouteNeeds): App {
         })
       throw error
     }
+    if (isLongPoll(request)) {
+      const admitted = { headers: request.headers, connection, caller: request.caller }
+      finished(
+        reply.raw,
+        watch.follow(admitted, () => reply.raw.destroy(), { outlivesToken: true }),
+      )
+    }
     if (!isRecorded || !audit) return
     if (isAuditedOpenRoute(key)) {
       const open = new DeferredAudit(audit, act())
@@ -145,7 +152,7 @@ export function createApp(needs: RouteNeeds): App {
     if (!isStream) return
     // Destroy the connection rather than the payload stream, because the stream would not close until its next item arrived.
     const unfollow = watch.follow(
-      { headers: request.headers, connection: transport.facts(request.raw) },
+      { headers: request.headers, connection: transport.facts(request.raw), caller: request.caller },
       () => reply.raw.destroy(),
       { outlivesToken: !type.startsWith('text/event-stream') },
     )
@@ -167,6 +174,11 @@ export function createApp(needs: RouteNeeds): App {
     throw notFound(request.method, pathOf(request))
   })
   return app
+}
+
+/** Whether the request waits for the next change (`WATCH_QUERY`). */
+function isLongPoll({ method, query, caller }: FastifyRequest): boolean {
+  return method === 'GET' && caller.kind !== 'anonymous' && 'index' in (query as object)
 }
 
 /** Whether the caller is authenticated, or has just signed in with this request. */

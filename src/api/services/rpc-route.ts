@@ -90,18 +90,22 @@ async function respond(
     throw error
   })
   requireJson(request.headers['content-type'])
-  const { status, body, lines } = await services.handleRpc(
-    await request.body(),
-    new CallByHttp(request, caller, traceId, clock.nowMs()),
-  )
+  const bytes = await request.body()
+  const call = new CallByHttp(request, caller, traceId, clock.nowMs())
+  const { status, body, lines } = await services.handleRpc(bytes, call)
   // A single coordinator omits the list, which would add to the cost of every call.
   const listed = caller.kind !== 'anonymous' && hasElections(needs.membership) && coordinatorHeaders(needs.membership)
   const withList = (headers: Record<string, string>) => (listed ? { ...headers, ...listed } : headers)
   if (lines) {
     const stream = Readable.from(lines)
+    const end = (): void => {
+      call.cancellation.cancel(new RpcError('P2P_AUTH_TOKEN_REVOKED', "The caller's access has been revoked"))
+      // A destroyed stream would not close, and so would not close the connection, until its next item arrived.
+      stream.destroy().emit('close')
+    }
     stream.once(
       'close',
-      watch.follow(request, () => stream.destroy(), { outlivesToken: true }),
+      watch.follow({ headers: request.headers, connection: request.connection, caller }, end, { outlivesToken: true }),
     )
     return { status, headers: withList(NDJSON_HEADERS), body: stream }
   }

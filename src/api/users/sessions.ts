@@ -8,6 +8,7 @@ import { type Recovery, requireConfirmed } from '../../base/recovery.ts'
 import type { Clock } from '../../base/time.ts'
 import type { Step } from '../../base/transact-steps.ts'
 import { TOKEN_TTL_S_DEFAULT, TOKEN_TTL_S_MAX } from '../auth/access-token.ts'
+import { expiredSessionsId } from '../auth/expired-sessions.ts'
 import { hashOfCredential } from '../auth/operator-credential.ts'
 import type { RecordAction } from '../auth/record-action.ts'
 import { newRefreshToken, refreshedBy, sessionIdOf } from './refresh-token.ts'
@@ -152,11 +153,26 @@ export class Sessions {
    * @param over sessions that are already expired or revoked, to delete from the store at the same time
    */
   async end(ids: readonly string[], also: readonly Operation[] = [], over: readonly string[] = []): Promise<void> {
+    await this.#withdraw(ids, also, over, [])
+  }
+
+  /** Like `end`, but also revokes the user's expired sessions, whose commands may still be running. */
+  async endWithExpired(name: string, ids: readonly string[], also: readonly Operation[]): Promise<void> {
+    const nowMs = this.#needs.clock.wallMs()
+    await this.#withdraw(ids, also, [], [{ id: expiredSessionsId(name, nowMs), endsMs: nowMs + LIFETIME_MS }])
+  }
+
+  async #withdraw(
+    ids: readonly string[],
+    also: readonly Operation[],
+    over: readonly string[],
+    others: readonly { id: string; endsMs: number }[],
+  ): Promise<void> {
     const endings = ids.map((id) => ({ id, endsMs: (this.#sessions.get(id) as StoredSession).ends_at_ms }))
     const gone = [...ids, ...over].map(
       (id): Step => ({ operations: [{ type: 'delete', key: PREFIX + id }], onDurable: () => this.#remove(id) }),
     )
-    await this.#needs.tokens.withdraw(endings, [{ operations: also }, ...gone])
+    await this.#needs.tokens.withdraw([...others, ...endings], [{ operations: also }, ...gone])
   }
 
   async #signedIn(

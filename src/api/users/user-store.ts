@@ -10,13 +10,13 @@ const PREFIX = 'auth/users/'
 
 /** Stored users. They are loaded once and then cached in memory. */
 export class UserStore {
-  readonly #needs: { store: Pick<ControlStore, 'range'>; sessions: Pick<Sessions, 'end'> }
+  readonly #needs: { store: Pick<ControlStore, 'range'>; sessions: Pick<Sessions, 'end' | 'endWithExpired'> }
   readonly #users = new Map<string, StoredUser>()
   readonly #changes = new SerialQueue()
   readonly #serviceAccountListeners = new Listeners()
 
   /** @param needs.sessions used to revoke sessions in the same commit as a change to their user */
-  constructor(needs: { store: Pick<ControlStore, 'range'>; sessions: Pick<Sessions, 'end'> }) {
+  constructor(needs: { store: Pick<ControlStore, 'range'>; sessions: Pick<Sessions, 'end' | 'endWithExpired'> }) {
     this.#needs = needs
   }
 
@@ -70,9 +70,12 @@ export class UserStore {
     throw new RpcError('P2P_AUTH_USER_UNKNOWN', `User ${name} not found`, { name })
   }
 
-  /** Stores the user and revokes the given sessions. */
-  save(user: StoredUser, endedSessions: readonly string[] = []): Promise<void> {
-    return this.put(user, (operation) => this.#needs.sessions.end(endedSessions, [operation]))
+  /** Stores the user. If `endedSessions` is given, revokes those sessions and the user's expired ones. */
+  save(user: StoredUser, endedSessions?: readonly string[]): Promise<void> {
+    const { sessions } = this.#needs
+    return this.put(user, (operation) =>
+      endedSessions ? sessions.endWithExpired(user.name, endedSessions, [operation]) : sessions.end([], [operation]),
+    )
   }
 
   /** @param commit durably commits the given operation together with the caller's own operations */
@@ -83,9 +86,9 @@ export class UserStore {
     return result
   }
 
-  /** Deletes the user and revokes the given sessions. */
+  /** Deletes the user and revokes the given sessions and the expired ones. */
   async remove(name: string, sessions: readonly string[]): Promise<void> {
-    await this.#needs.sessions.end(sessions, [{ type: 'delete', key: PREFIX + name }])
+    await this.#needs.sessions.endWithExpired(name, sessions, [{ type: 'delete', key: PREFIX + name }])
     const user = this.#users.get(name)
     this.#users.delete(name)
     this.#notifyIfServiceAccount(user)

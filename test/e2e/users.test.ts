@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { chromium } from 'playwright-core'
@@ -128,6 +128,22 @@ test('users join by invitation, are recognised by every node and lose access eve
     )
     assert.equal((await run('login', '--name', 'ada')).code, 77)
     assert.doesNotMatch(coordinator.output() + worker.output(), new RegExp(`${PASSWORD}|${secret}`))
+  })
+
+  await t.test('an ordinary command learns that a certificate has been revoked', async () => {
+    const banned = await run('nodes', 'ban', 'worker-1', '--yes', ...operator)
+    assert.equal(banned.code, 0, banned.stderr)
+    const folder = join(home.directory, 'xdg/p2p')
+    await eventually(
+      async () => {
+        await run('nodes', ...operator)
+        const name = readdirSync(folder).find((each) => each.startsWith('revoked-'))
+        return name === undefined ? '' : readFileSync(join(folder, name), 'utf8')
+      },
+      (list) => /^revoked [\da-f]+ \.$/m.test(list),
+    )
+    const after = await run('nodes', ...operator)
+    assert.equal(after.code, 0, after.stderr)
   })
 })
 

@@ -1,4 +1,4 @@
-import { leaderOf, livingCoordinators } from '../../base/leader.ts'
+import { leaderOf, leadershipOf, livingCoordinators } from '../../base/leader.ts'
 import type { Membership, NodeRecord } from '../../base/member.ts'
 
 type Headers = Readonly<Record<string, string>>
@@ -21,7 +21,7 @@ export function forgetCoordinatorHeaders(membership: Membership): void {
 /**
  * Returns the headers that let a signed-in client find the leader later. `p2p-coordinators` lists the coordinators' addresses, the leader's
  * first. `p2p-leader` is the leader's address, and is sent only by other nodes of a cluster that elects its leader. If they know
- * no leader, they send `p2p-no-leader` instead.
+ * no leader, they send `p2p-no-leader` instead. `p2p-revocations` tells the client when to download the revocation lists again.
  * @param host the `HOST:PORT` at which the client reached this node
  */
 export function coordinatorHeaders(membership: Membership, host?: string): Headers {
@@ -78,7 +78,17 @@ function headersOf(membership: Membership, host?: string): Headers {
     ...(addresses.length > 0 && { 'p2p-coordinators': addresses.join(', ') }),
     ...(leader !== undefined && isPlain(leader) && { 'p2p-leader': leader }),
     ...(hasElections(membership) && !leaderOf(membership) && { 'p2p-no-leader': 'true' }),
+    ...revocationsHeader(membership, addresses[0]),
   }
+}
+
+/** The header holds a version that changes with every revocation. Nodes other than the leader add its address, because it serves the lists. */
+function revocationsHeader(membership: Membership, leaderAddress: string | undefined): Headers {
+  const record = leaderOf(membership)?.record
+  if (!record?.revokedCount) return {}
+  const version = `${encodeURIComponent(leadershipOf(record))}.${record.revokedCount}`
+  const isOther = record.nodeId !== membership.self().record.nodeId && leaderAddress !== undefined
+  return { 'p2p-revocations': isOther ? `${version} ${leaderAddress}` : version }
 }
 
 function entryOf(membership: Membership): CacheEntry {

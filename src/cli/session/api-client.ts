@@ -3,7 +3,7 @@ import { request, type RequestOptions } from 'node:https'
 import { checkServerIdentity, type PeerCertificate } from 'node:tls'
 import type { ApiResult, ApiRoute, CallArguments } from '../../api/types.ts'
 import { endInSlices } from '../../base/end-in-slices.ts'
-import { CliError, codeOf, type ErrorCode, isErrorCode, type P2PError, PkiError, RpcError } from '../../base/errors.ts'
+import { CliError, codeOf, type ErrorCode, isErrorCode, P2PError, PkiError, RpcError } from '../../base/errors.ts'
 import { onlyUriOf, parseSpiffeId } from '../../base/identity.ts'
 import { resolveRoute, type RouteValues } from '../../base/resolve-route.ts'
 
@@ -15,6 +15,8 @@ export interface ApiTarget {
   accessToken: string | undefined
   /** Time limit for connecting, including the TLS handshake. Set if there are other nodes to try. */
   connectMsMax?: number | undefined
+  /** Rejects a trusted certificate by returning an error. It is called before anything is sent. */
+  checkCertificate?: ((certificate: PeerCertificate) => Error | undefined) | undefined
 }
 
 export interface ApiRequest {
@@ -89,7 +91,18 @@ export function watchConnection(outgoing: ClientRequest, { connectMsMax }: ApiTa
  * certificate is not trusted
  */
 export async function callApi(target: ApiTarget, call: ApiRequest): Promise<unknown> {
-  const { status, headers, text } = await exchange(target, call)
+  return parseResponse(target, call, await exchange(target, call))
+}
+
+/** Like {@link callApi}, but returns the body unparsed. */
+export async function download(target: ApiTarget, call: ApiRequest): Promise<Buffer> {
+  const response = await exchange(target, call)
+  if (response.status >= 400) parseResponse(target, call, response)
+  return response.bytes
+}
+
+function parseResponse(target: ApiTarget, call: ApiRequest, { status, headers, bytes }: RawResponse): unknown {
+  const text = bytes.toString('utf8')
   if (status < 400) call.onHeaders?.(headers)
   if (status === 204 || (status < 400 && text === '')) return undefined
   let body: unknown
@@ -109,7 +122,7 @@ export async function callApi(target: ApiTarget, call: ApiRequest): Promise<unkn
 interface RawResponse {
   status: number
   headers: IncomingHttpHeaders
-  text: string
+  bytes: Buffer
 }
 
 function exchange(target: ApiTarget, call: ApiRequest): Promise<RawResponse> {
@@ -126,7 +139,7 @@ function exchange(target: ApiTarget, call: ApiRequest): Promise<RawResponse> {
       (incoming) => {
         if (call.onLine && isLines(incoming)) {
           readLines(incoming, call.onLine).then(
-            () => resolve({ status: incoming.statusCode ?? 0, headers: incoming.headers, text: '' }),
+            () => resolve({ status: incoming.statusCode ?? 0, headers: incoming.headers, bytes: Buffer.alloc(0) }),
             (error: Error) => reject(codeOf(error) === undefined ? connectionError(error, target.url) : error),
           )
           return
@@ -143,7 +156,7 @@ function exchange(target: ApiTarget, call: ApiRequest): Promise<RawResponse> {
           resolve({
             status: statusCode,
             headers,
-            text: Buffer.concat(chunks).toString('utf8'),
+            bytes: Buffer.concat(chunks),
           })
         })
         incoming.on('error', (error) => reject(connectionError(error, target.url)))
@@ -186,7 +199,8 @@ export function requestOptions(target: ApiTarget, call: ApiRequest): RequestOpti
   return {
     method: call.method,
     ca: target.caCertificate,
-    checkServerIdentity: checkNodeIdentity,
+    checkServerIdentity: (host, certificate) =>
+      target.checkCertificate?.(certificate) ?? checkNodeIdentity(host, certificate),
     minVersion: 'TLSv1.2',
     agent: false,
     timeout: call.timeoutMs ?? TIMEOUT_MS_DEFAULT,
@@ -230,6 +244,7 @@ const UNTRUSTED_CODES = new Set([
 
 /** Converts a system or OpenSSL connection error into a readable error. */
 export function connectionError(error: Error, url: string): P2PError {
+  if (error instanceof P2PError) return error
   // Node.js tries every address of a hostname and reports all failures together.
   const single = error instanceof AggregateError && error.errors[0] instanceof Error ? error.errors[0] : error
   const code = (single as NodeJS.ErrnoException).code ?? ''

@@ -3,6 +3,7 @@ import type { ApiResult, ApiRoute } from '../../api/types.ts'
 import { CliError, type ErrorCode, P2PError } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
 import { type ApiRequest, type ApiTarget, callApi, requestFor, type RouteArguments, wasNotSent } from './api-client.ts'
+import { RevocationList } from './revocation-list.ts'
 import { type CoordinatorUrls, readCoordinators, writeCoordinators } from './sign-in/login-file.ts'
 
 /** How long to wait for a leader after the first failure. An election takes up to 10 s. */
@@ -29,6 +30,7 @@ const CONNECTION_FAILURES: ReadonlySet<ErrorCode> = new Set([
   'P2P_CLI_UNREACHABLE',
   'P2P_PKI_UNTRUSTED_COORDINATOR',
   'P2P_PKI_CLOCK_SKEW',
+  'P2P_PKI_REVOKED',
 ])
 
 /** The credentials for a request. They are valid at every coordinator. */
@@ -45,7 +47,8 @@ export interface LeaderFinderOptions {
 
 /**
  * Sends requests to whichever coordinator leads. A request is repeated only if it was not sent, was refused or only reads, so no change is
- * made twice. With a single coordinator, it makes one attempt and adds no time limit.
+ * made twice. With a single coordinator, it makes one attempt and adds no time limit. It sends nothing to a server whose certificate it knows to
+ * be revoked.
  */
 export class LeaderFinder {
   readonly #cli: CliContext
@@ -53,6 +56,7 @@ export class LeaderFinder {
   #known: CoordinatorUrls
   #url: string
   #hasAnswer = false
+  readonly #revocations = new Map<string, RevocationList>()
 
   constructor(cli: CliContext, options: LeaderFinderOptions) {
     const { url, profile } = options
@@ -92,6 +96,7 @@ export class LeaderFinder {
     const options = { isRead: request.method === 'GET' && !request.onLine, signal: request.signal }
     const answer = await this.ask(access, (target) => callApi(target, { ...request, onHeaders }), options)
     this.#learn(headers)
+    await this.#refreshRevocations(access, headers)
     // Only a command's first read may move, because later ones can carry the node's cursors.
     const mayMove = options.isRead && !this.#hasAnswer && !this.#options.isChosen
     this.#hasAnswer = true
@@ -102,13 +107,32 @@ export class LeaderFinder {
     return this.send(access, request)
   }
 
+  #revocationsOf({ caCertificate }: Access): RevocationList {
+    const list = this.#revocations.get(caCertificate) ?? new RevocationList(this.#cli, caCertificate)
+    this.#revocations.set(caCertificate, list)
+    return list
+  }
+
+  #target(access: Access, url: string, connectMsMax: number | undefined): ApiTarget {
+    const list = this.#revocationsOf(access)
+    return { ...access, url, connectMsMax, checkCertificate: (certificate) => list.check(url, certificate) }
+  }
+
+  async #refreshRevocations(access: Access, headers: IncomingHttpHeaders): Promise<void> {
+    const [version, address] = String(headers['p2p-revocations'] ?? '').split(' ')
+    if (!version) return
+    const [leader = this.#url] = urlsOf([headers['p2p-leader'] ?? address])
+    const target = this.#target({ ...access, accessToken: undefined }, leader, CONNECT_MS)
+    await this.#revocationsOf(access).refresh(version, target)
+  }
+
   /** Asks all other coordinators at once whether they lead. */
   async #otherLeader({ caCertificate }: Access): Promise<string | undefined> {
     const done = new AbortController()
     const request = { method: 'GET', path: '/health/leader', signal: done.signal, timeoutMs: CONNECT_MS } as const
     const others = this.#known.coordinators.filter((url) => url !== this.#url)
     const asked = others.map(async (url) => {
-      await callApi({ url, caCertificate, accessToken: undefined, connectMsMax: CONNECT_MS }, request)
+      await callApi(this.#target({ caCertificate, accessToken: undefined }, url, CONNECT_MS), request)
       return url
     })
     return Promise.any(asked)
@@ -153,7 +177,7 @@ export class LeaderFinder {
         try {
           const unreachable = await probes?.get(url)
           if (unreachable) throw unreachable
-          const answer = await attempt({ ...access, url, connectMsMax })
+          const answer = await attempt(this.#target(access, url, connectMsMax))
           this.#moveTo(url)
           return answer
         } catch (error) {

@@ -1,6 +1,6 @@
 import { X509Certificate } from 'node:crypto'
 import { toBase64Url, toHex } from '../../base/bytes.ts'
-import { DER, type DerElement, readDer } from '../x509/der.ts'
+import { DER, type DerElement, readDer } from '../../base/der.ts'
 
 /** OID 2.5.29.35. */
 const AUTHORITY_KEY_IDENTIFIER = '551d23'

@@ -5,7 +5,7 @@ import { toHex, utf8 } from '../../base/bytes.ts'
 import { formatSpiffeId, type NodeIdentity } from '../../base/identity.ts'
 import { type CrlUrl, crlUrlsOf } from './crl-url.ts'
 import { COMMON_NAME, ECDSA_WITH_SHA256 } from './csr.ts'
-import { DER, der, type DerElement, derInteger, readDer } from './der.ts'
+import { DER, der, type DerElement, derInteger, readDer } from '../../base/der.ts'
 import { fromPem, toPem } from './pem.ts'
 import type { CaMaterial, Validity } from './signing.ts'
 

@@ -105,7 +105,8 @@ export async function stubNode(t: TestContext, authority: TestAuthority): Promis
           ? found(request)
           : found
       if (hangs) return
-      const payload = body === undefined ? '' : typeof body === 'string' ? body : JSON.stringify(body)
+      const payload =
+        body === undefined ? '' : typeof body === 'string' || body instanceof Uint8Array ? body : JSON.stringify(body)
       outgoing.writeHead(status, { 'content-type': 'application/json', ...headers }).end(payload)
     })
   })

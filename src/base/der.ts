@@ -48,27 +48,28 @@ export interface DerElement {
 
 /**
  * Splits bytes into their DER elements without validating the contents.
+ * @param lengthBytesMax the default allows elements of up to 64 KiB
  * @throws {RangeError} if the input is truncated, too long, or uses a tag or length that DER does not allow (X.690 section 10.1)
  */
-export function readDer(bytes: Uint8Array): DerElement[] {
+export function readDer(bytes: Uint8Array, lengthBytesMax = 2): DerElement[] {
   const elements: DerElement[] = []
   for (let at = 0; at < bytes.length; ) {
-    const element = readElement(bytes, at)
+    const element = readElement(bytes, at, lengthBytesMax)
     elements.push(element)
     at += element.encoded.length
   }
   return elements
 }
 
-function readElement(bytes: Uint8Array, start: number): DerElement {
+function readElement(bytes: Uint8Array, start: number, lengthBytesMax: number): DerElement {
   const [tag, first] = [bytes[start], bytes[start + 1]]
   if (tag === undefined || first === undefined || (tag & 0x1f) === 0x1f) throw new RangeError('it is not valid DER')
   const lengthBytes = first < 0x80 ? 0 : first & 0x7f
-  // Two length bytes are enough for everything that is read here.
-  if (first === 0x80 || lengthBytes > 2) throw new RangeError('it contains an invalid or oversized DER length')
+  if (first === 0x80 || lengthBytes > lengthBytesMax)
+    throw new RangeError('it contains an invalid or oversized DER length')
   let length = lengthBytes === 0 ? first : 0
   for (let i = 0; i < lengthBytes; i++) length = length * 256 + (bytes[start + 2 + i] ?? 0)
-  if (lengthBytes > 0 && length < (lengthBytes === 1 ? 0x80 : 0x100))
+  if (lengthBytes > 0 && length < (lengthBytes === 1 ? 0x80 : 256 ** (lengthBytes - 1)))
     throw new RangeError('it contains an invalid DER length')
   const contentsAt = start + 2 + lengthBytes
   const end = contentsAt + length

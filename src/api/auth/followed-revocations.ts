@@ -7,7 +7,7 @@ import { Listeners } from '../../base/listeners.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Member, Membership } from '../../base/member.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
-import { type Clock, delay } from '../../base/time.ts'
+import { type Clock, delay, type Timer } from '../../base/time.ts'
 import { TOKEN_TTL_S_MAX } from './access-token.ts'
 import { parseKeySet } from './key-set.ts'
 import { RevokedTokens } from './revoked-tokens.ts'
@@ -55,6 +55,7 @@ class StoredFollowedRevocations implements FollowedRevocations {
   readonly #stopped = new AbortController()
   readonly #listeners = new Listeners()
   #unsubscribe: (() => void) | undefined
+  #retry: Timer | undefined
 
   constructor(needs: FollowedRevocationsNeeds) {
     this.#needs = needs
@@ -74,6 +75,7 @@ class StoredFollowedRevocations implements FollowedRevocations {
     this.#stopped.abort(new Error('The node is stopping.'))
     await Promise.all(this.#fetching.values())
     await this.#saving.settled
+    this.#retry?.cancel()
   }
 
   isRevoked(id: string): boolean {
@@ -146,8 +148,9 @@ class StoredFollowedRevocations implements FollowedRevocations {
     this.#listeners.emit()
   }
 
-  /** Stores the unsaved IDs. If the write fails, those IDs are included in the next write. Never rejects. */
+  /** Stores the unsaved IDs. If the write fails, it is retried until it succeeds. Never rejects. */
   async #save(): Promise<void> {
+    this.#retry?.cancel()
     const ids = [...this.#unsaved]
     const wallMs = this.#needs.clock.wallMs()
     // The real expiry is unknown, but no existing token outlives the maximum lifetime.
@@ -158,8 +161,10 @@ class StoredFollowedRevocations implements FollowedRevocations {
         wallMs,
       )
       for (const id of ids) this.#unsaved.delete(id)
+      this.#retry = undefined
     } catch (error) {
-      this.#log.error('Failed to store revoked access tokens', { reason: messageOf(error) })
+      if (!this.#retry) this.#log.error('Failed to store revoked access tokens', { reason: messageOf(error) })
+      this.#retry = this.#needs.clock.after(RETRY_MS, () => void this.#saving.run(() => this.#save()))
     }
   }
 }

@@ -1,6 +1,7 @@
 import type { Component } from '../../base/component.ts'
 import { type ControlStore, getJson, jsonValue } from '../../base/control-store.ts'
 import type { Logger } from '../../base/log.ts'
+import type { Clock, Timer } from '../../base/time.ts'
 import { transactSteps } from '../../base/transact-steps.ts'
 import type { MemberRevocations } from '../../network/index.ts'
 
@@ -8,6 +9,7 @@ import type { MemberRevocations } from '../../network/index.ts'
 const PAGES = 'certs/revoked/'
 /** The single list stored by version 3.0. */
 const FORMER_KEY = 'certs/revoked'
+const RETRY_MS = 5_000
 
 const decoder = new TextDecoder()
 
@@ -20,14 +22,16 @@ export async function loadRevocations(store: ControlStore): Promise<string[]> {
 
 export interface RevocationSaverNeeds {
   store: ControlStore
+  clock: Clock
   revocations: MemberRevocations
   log: Logger
 }
 
 /** Saves revocations, so that a worker that starts while no coordinator is reachable still rejects revoked certificates. */
-export function createRevocationSaver({ store, revocations, log }: RevocationSaverNeeds): Component {
+export function createRevocationSaver({ store, clock, revocations, log }: RevocationSaverNeeds): Component {
   const saved = new Set(revocations.serials())
   let unlisten: (() => void) | undefined
+  let retry: Timer | undefined
   let last: Promise<unknown> = Promise.resolve()
 
   async function save(): Promise<void> {
@@ -40,16 +44,30 @@ export function createRevocationSaver({ store, revocations, log }: RevocationSav
     await transactSteps(store, steps)
   }
 
+  /** Retries until the write succeeds. The revocations are in effect in the meantime. */
+  function saveSoon(): void {
+    last = last.then(save).then(
+      () => {
+        retry?.cancel()
+        retry = undefined
+      },
+      (error: unknown) => {
+        if (retry) retry.cancel()
+        else log.error('Failed to save revocations', { error })
+        retry = clock.after(RETRY_MS, saveSoon)
+      },
+    )
+  }
+
   return {
     name: 'kept revocations',
     async start() {
-      unlisten = revocations.onChange(() => {
-        last = last.then(save).catch((error: unknown) => log.error('Failed to save revocations', { error }))
-      })
+      unlisten = revocations.onChange(saveSoon)
     },
     async stop() {
       unlisten?.()
       await last
+      retry?.cancel()
     },
   }
 }

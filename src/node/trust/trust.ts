@@ -38,7 +38,7 @@ export async function establishTrust(
   { config, joinToken, log, onEvent }: NodeOptions,
 ): Promise<Trust> {
   const followed = createMemberRevocations(await loadRevocations(store))
-  await stack.start(createRevocationSaver({ store, revocations: followed, log }))
+  await stack.start(createRevocationSaver({ store, clock, revocations: followed, log }))
   const coordinators = await loadKnownCoordinators(store, log)
   const credentials = await stack.start(
     createWorkerCredentials(

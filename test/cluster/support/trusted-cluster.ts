@@ -229,7 +229,7 @@ export class TrustedCluster implements Disposable {
     const { clock, peers } = place
     const log = silentLogger
     const revocations = createMemberRevocations(await loadRevocations(store))
-    await createRevocationSaver({ store, revocations, log }).start(signal)
+    await createRevocationSaver({ store, clock, revocations, log }).start(signal)
     const coordinators = await loadKnownCoordinators(store, log)
     const configured = [this.coordinator.address]
     const listenChallenge = async () => this.#challengeServer(machine)

@@ -143,3 +143,17 @@ test('rejects a revoked token even when the disk is full', async () => {
   assert.ok((await isRefused(again, first)) && (await isRefused(again, second)), 'both were eventually stored')
   await again.stop()
 })
+
+test('stores a revoked token once the disk has room, without waiting for another revocation', async () => {
+  const blue = await cluster()
+  const token = await tokenOf(blue.issuer)
+  const worker = await startWorker(blue)
+  worker.store.failure = new Error('no space left')
+  await blue.issuer.revoke(token)
+  blue.tell()
+  assert.ok(await isRefused(worker, token))
+  worker.store.failure = undefined
+  clock.advance(5_000)
+  await worker.stop()
+  assert.equal((await worker.store.range('auth/revoked-elsewhere/')).length, 1)
+})

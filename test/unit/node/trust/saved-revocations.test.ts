@@ -5,8 +5,10 @@ import { silentLogger } from '../../../../src/base/log.ts'
 import type { Member, Membership } from '../../../../src/base/member.ts'
 import { createRevocationSaver, loadRevocations } from '../../../../src/node/trust/saved-revocations.ts'
 import { createMemberRevocations } from '../../../../src/network/index.ts'
+import { ManualClock } from '../../../support/manual-clock.ts'
 import { MemoryStore } from '../../../support/memory-store.ts'
 
+const clock = new ManualClock()
 const { signal } = new AbortController()
 
 /** Fakes a coordinator that publishes these revoked serials. */
@@ -19,7 +21,7 @@ test('loads saved revocations when a worker starts without a coordinator', async
   const store = new MemoryStore()
   assert.deepEqual(await loadRevocations(store), [])
   const revocations = createMemberRevocations()
-  const kept = createRevocationSaver({ store, revocations, log: silentLogger })
+  const kept = createRevocationSaver({ store, clock, revocations, log: silentLogger })
   await kept.start(signal)
   await revocations.follow(membership(['0a', '0b'])).start(signal)
   await kept.stop()
@@ -32,7 +34,7 @@ test('stores 10,000 revocations, adds another cheaply, and reads the version 3.0
   await put(store, 'certs/revoked', jsonValue(['ff']))
   const serials = Array.from({ length: 10_000 }, (_, i) => (i * 6_553).toString(16).padStart(8, '0'))
   const revocations = createMemberRevocations(await loadRevocations(store))
-  const kept = createRevocationSaver({ store, revocations, log: silentLogger })
+  const kept = createRevocationSaver({ store, clock, revocations, log: silentLogger })
   await kept.start(signal)
   await revocations.follow(membership(serials)).start(signal)
   await kept.stop()
@@ -44,9 +46,26 @@ test('keeps running when the disk is full', async () => {
   const store = new MemoryStore()
   store.failure = new Error('disk full')
   const revocations = createMemberRevocations()
-  const kept = createRevocationSaver({ store, revocations, log: silentLogger })
+  const kept = createRevocationSaver({ store, clock, revocations, log: silentLogger })
   await kept.start(signal)
   await revocations.follow(membership(['0a'])).start(signal)
   await kept.stop()
   assert.ok(revocations.isRevoked('0a'))
+})
+
+test('applies a revocation that it cannot store, and stores it once the disk has room', async () => {
+  const store = new MemoryStore()
+  store.failure = new Error('disk full')
+  const revocations = createMemberRevocations()
+  const failed = Promise.withResolvers<void>()
+  const log = { ...silentLogger, error: () => failed.resolve() }
+  const kept = createRevocationSaver({ store, clock, revocations, log })
+  await kept.start(signal)
+  revocations.learn(['0a'])
+  await failed.promise
+  assert.ok(revocations.isRevoked('0a'))
+  store.failure = undefined
+  clock.advance(5_000)
+  await kept.stop()
+  assert.deepEqual(await loadRevocations(store), ['0a'])
 })

@@ -235,3 +235,19 @@ test('derives the fingerprint from the root key rather than its certificate', as
   const root = new X509Certificate(ca_certificate)
   assert.ok(root.ca && root.verify(root.publicKey))
 })
+
+test('the root is a P-256 key that is valid for ten years, and signs only the issuing CA', async () => {
+  const { ca, clock } = await start()
+  const { certificateChainPem, trustPem } = await issue(ca, 'worker-1')
+  const root = new X509Certificate(trustPem)
+  const chain = splitCertificates(certificateChainPem).map((pem) => new X509Certificate(pem))
+  assert.equal(root.publicKey.asymmetricKeyDetails?.namedCurve, 'prime256v1')
+  assert.equal(Math.round((Date.parse(root.validTo) - clock.wallMs()) / (365 * 86_400_000)), 10)
+  assert.deepEqual(
+    chain.map((certificate) => [certificate.ca, certificate.verify(root.publicKey)]),
+    [
+      [false, false],
+      [true, true],
+    ],
+  )
+})

@@ -211,3 +211,15 @@ test('cross-origin pages cannot start a passkey sign-in', async () => {
   const answer = await ask(node, '/auth/passkeys/sign-in', undefined, { origin: 'https://evil.example' })
   assert.deepEqual(refusalOf(answer), [403, 'P2P_RPC_ACCESS_DENIED'])
 })
+
+test('an account can have at most twenty passkeys', async () => {
+  await using started = await startWithAda()
+  const { node, token, begin, add } = started
+  for (let count = 0; count < 20; count++) {
+    node.clock.advance(5_000)
+    const added = await add(new SoftAuthenticator(ORIGIN).register(await begin()), `Key ${count}`)
+    assert.equal(added.status, 201, added.text)
+  }
+  const refused = await ask(node, '/auth/passkeys/begin', { password: PASSWORD }, { token })
+  assert.equal(refused.json().code, 'P2P_RPC_TOO_MANY_ITEMS')
+})

@@ -1,32 +1,29 @@
 import { X509Certificate } from 'node:crypto'
 import { z } from 'zod'
 import type { Component } from '../base/component.ts'
-import { type ControlStore, getJson, jsonValue, parseJsonValue } from '../base/control-store.ts'
 import type { RevocationList } from '../base/credentials.ts'
-import { messageOf } from '../base/errors.ts'
 import type { NodeIdentity } from '../base/identity.ts'
 import type { Logger } from '../base/log.ts'
 import { ADDRESSES_MAX, type Membership } from '../base/member.ts'
 import type { Recovery } from '../base/recovery.ts'
 import { SerialQueue } from '../base/serial-queue.ts'
-import { transactSteps } from '../base/transact-steps.ts'
+import type { Clock, Timer } from '../base/time.ts'
 import { requireLeader, requireService } from '../deploy/index.ts'
 import { defineService, method, type ServiceDefinition } from '../service/index.ts'
 import { formatHostPort, type Transport } from '../transport/index.ts'
-import type { GatewayPlan, HostCertificate } from './contract/gateway-admin.ts'
+import type { GatewayPlan } from './contract/gateway-admin.ts'
 import type { GatewaySettings, ServiceNode } from './contract/gateway-settings.ts'
 import { DASHBOARD } from './dashboard-host.ts'
 import type { GatewayProcess } from './gateway-process.ts'
+import { PlanStore, type PlanStoreNeeds } from './plan-store.ts'
 import { forwardOwnGateway, type TunnelForwarderNeeds } from './tunnel/tunnel-forwarder.ts'
 import type { TunnelServer } from './tunnel/tunnel-server.ts'
 import { parseTarget } from './tunnel/tunnel-target.ts'
 
-const PLAN = 'gateway/plan/main'
-/** Certificates are stored separately from the rest of the plan, because together they may exceed the value size limit. */
-const CERTIFICATES = 'gateway/plan/certificates/'
+const RETRY_MS = 5_000
 
-export interface GatewayAgentNeeds {
-  store: ControlStore
+export interface GatewayAgentNeeds extends PlanStoreNeeds {
+  clock: Clock
   log: Logger
   membership: Membership
   revocations: RevocationList
@@ -58,12 +55,18 @@ class StoredGatewayAgent implements GatewayAgent {
   readonly #needs: GatewayAgentNeeds
   readonly #cluster: string
   readonly #changes = new SerialQueue()
+  readonly #stored: PlanStore
   #plan: GatewayPlan | undefined
+  /** Set if the plan was loaded at startup and is known to have been replaced. */
+  #isOutdated = false
+  #storeProblem: string | undefined
+  #retry: Timer | undefined
   #sent = ''
   #unlisten: (() => void)[] = []
 
   constructor(needs: GatewayAgentNeeds, options: { identity: NodeIdentity; softwareVersion: string }) {
     this.#needs = needs
+    this.#stored = new PlanStore(needs)
     this.#cluster = options.identity.cluster
     this.service = defineService({
       name: 'gateway',
@@ -81,9 +84,10 @@ class StoredGatewayAgent implements GatewayAgent {
               this.#applyPlan(plan === null ? undefined : (JSON.parse(plan) as GatewayPlan)),
             )
             if (plan === null) await this.#needs.process.ended
+            const unsaved = this.#storeProblem !== undefined && { storeProblem: this.#storeProblem }
             return this.#plan && !this.#plan.isDrained
-              ? { ...(await this.#needs.process.state()), hasHostOptions: true }
-              : {}
+              ? { ...(await this.#needs.process.state()), hasHostOptions: true, ...unsaved }
+              : { ...unsaved }
           },
         }),
         get_plan: method({
@@ -119,14 +123,13 @@ class StoredGatewayAgent implements GatewayAgent {
   }
 
   async start(): Promise<void> {
-    const { store, membership, revocations } = this.#needs
+    const { log, membership, revocations } = this.#needs
     forwardOwnGateway(this.#needs, membership.self().record.nodeId)
-    const plan = await getJson<Omit<GatewayPlan, 'certificates'>>(store, PLAN)
-    if (plan) {
-      const entries = await store.range(CERTIFICATES)
-      const certificates = entries.map(({ value }) => parseJsonValue(value) as HostCertificate)
-      this.#plan = { ...plan, certificates }
-    }
+    const { plan, isOutdated } = await this.#stored.load()
+    this.#plan = plan
+    this.#isOutdated = isOutdated
+    if (isOutdated)
+      log.warning('The stored gateway plan is outdated; accepting no requests until the coordinator sends one')
     this.#unlisten = [
       membership.onChange(() => this.#update()),
       revocations.onChange(() => void this.#changes.run(() => this.#stopIfRevoked())),
@@ -137,6 +140,8 @@ class StoredGatewayAgent implements GatewayAgent {
 
   async stop(): Promise<void> {
     for (const unlisten of this.#unlisten) unlisten()
+    await this.#changes.settled
+    this.#retry?.cancel()
     await this.#needs.process.stop()
   }
 
@@ -150,35 +155,33 @@ class StoredGatewayAgent implements GatewayAgent {
     const { serialNumber } = new X509Certificate(this.#plan.identity.certificateChainPem)
     if (!revocations.isRevoked(serialNumber.toLowerCase())) return
     log.warning('Gateway certificate revoked; this node is no longer a gateway')
-    await this.#applyPlan(undefined).catch((error: unknown) => {
-      log.error('Failed to delete gateway plan', { reason: messageOf(error) })
-    })
+    await this.#applyPlan(undefined)
   }
 
-  /** Stores and applies the plan. Storing it lets the gateway start while the coordinator is down. */
+  /** Applies the plan and then stores it, so that a full or slow disk never delays a stricter access rule. Never rejects. */
   async #applyPlan(plan: GatewayPlan | undefined): Promise<void> {
-    const { store } = this.#needs
-    const { certificates = [], ...rest } = plan ?? {}
-    const names = new Set(certificates.map(({ name }) => CERTIFICATES + name))
-    const stale = (await store.range(CERTIFICATES)).filter(({ key }) => !names.has(key))
-    await transactSteps(store, [
-      ...certificates.map((each) => ({
-        operations: [{ type: 'put' as const, key: CERTIFICATES + each.name, value: jsonValue(each) }],
-      })),
-      {
-        operations: plan ? [{ type: 'put', key: PLAN, value: jsonValue(rest) }] : [{ type: 'delete', key: PLAN }],
-      },
-      ...stale.map(({ key }) => ({ operations: [{ type: 'delete' as const, key }] })),
-    ])
     this.#plan = plan
+    this.#isOutdated = false
     this.#update()
+    await this.#save()
+  }
+
+  /** Stores the current plan, and schedules another attempt if that fails. Never rejects. */
+  async #save(): Promise<void> {
+    const { clock, log } = this.#needs
+    const reason = await this.#stored.save(this.#plan)
+    if (reason !== undefined && this.#storeProblem === undefined) log.error('Failed to store gateway plan', { reason })
+    this.#storeProblem = reason
+    this.#retry?.cancel()
+    if (reason !== undefined) this.#retry = clock.after(RETRY_MS, () => void this.#changes.run(() => this.#save()))
   }
 
   /** Sends the settings to the gateway process if they changed. Unrelated gossip has no effect. */
   #update(): void {
     // Do not serve a plan that was restored from a backup of this node's vault: it may lack a password that was set after the backup.
     const isRestored = (this.#plan?.recovery ?? 0) < this.#needs.recovery.number
-    const settings = this.#plan && !this.#plan.isDrained && !isRestored ? this.#settings(this.#plan) : undefined
+    const isCurrent = !isRestored && !this.#isOutdated
+    const settings = this.#plan && !this.#plan.isDrained && isCurrent ? this.#settings(this.#plan) : undefined
     const text = settings ? JSON.stringify(settings) : ''
     if (text === this.#sent) return
     this.#sent = text

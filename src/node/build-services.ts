@@ -110,7 +110,7 @@ export async function buildServices(
     { identity, configuredRole: config.role, stateDirectory, artifactStoreBytesMax: config.artifactStoreBytesMax },
   )
   permits = deployments.permits
-  const gatewayParts = createGatewayParts(access, { services, tunnels, log })
+  const gatewayParts = createGatewayParts(access, { services, tunnels, log }, stateDirectory)
   const tasks = createTasks({ log, store: vault.store, calls: services }, { identity, stateDirectory })
   const metrics = createMetrics(
     {

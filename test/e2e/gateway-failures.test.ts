@@ -31,6 +31,22 @@ test('reports which process is using a port, and binds the port once it is free'
   )
 })
 
+test('a gateway whose disk is full applies an allow list, and is reported until it has stored it', async (t) => {
+  const door = await startTestGateway(t, { shop: (_request, response) => response.end('shop') })
+  await door.lead('shop.example', 'shop')
+  const plan = async () => door.door.gatewayState('edge-1').plan
+  await eventually(plan, (problem) => problem === undefined)
+  door.agentStore.failure = new Error('The disk is full')
+  await door.lead('shop.example', 'shop', { allow: ['192.0.2.0/24'] })
+  await eventually(
+    () => door.ask('shop.example'),
+    ({ status }) => status === 403,
+  )
+  await eventually(plan, (problem) => problem?.state === 'unsaved')
+  door.agentStore.failure = undefined
+  await eventually(plan, (problem) => problem === undefined)
+})
+
 test('a machine without a network serves its own sites', async (t) => {
   const door = await startTestGateway(t, { shop: (_request, response) => response.end('shop') }, { isOffline: true })
   await door.lead('shop.example', 'shop')

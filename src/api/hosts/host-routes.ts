@@ -320,7 +320,7 @@ function registerGatewayRoutes(app: App, needs: RouteNeeds, gatewayAdmin: () => 
 function gatewayView(door: GatewayAdmin, gateway: Gateway, reported?: string): z.infer<typeof GATEWAY> {
   const { nodeId, httpPort, httpsPort, trustedProxies } = gateway
   const ports = { http_port: httpPort, https_port: httpsPort }
-  const { state, isOlder, problem = state === 'running' ? reported : undefined } = door.gatewayState(nodeId)
+  const { state, isOlder, plan, problem = state === 'running' ? reported : undefined } = door.gatewayState(nodeId)
   const warning = isOlder && olderGatewayWarning(nodeId, door.hosts())
   return {
     node_id: nodeId,
@@ -328,6 +328,7 @@ function gatewayView(door: GatewayAdmin, gateway: Gateway, reported?: string): z
     trusted_proxies: [...trustedProxies],
     state,
     ...(warning !== undefined && { warning }),
+    ...(plan && { plan_state: plan.state, plan_problem: plan.text }),
     ...(problem !== undefined && { problem }),
   }
 }

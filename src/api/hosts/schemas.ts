@@ -16,6 +16,11 @@ export const GATEWAY = z
     warning: z.string().optional().register(SCHEMA_DOCS, {
       description: 'Host features that this gateway does not support because it runs an older release',
     }),
+    plan_state: z.enum(['pending', 'unsaved']).optional().register(SCHEMA_DOCS, {
+      description:
+        'Set if the gateway has not confirmed the current hosts (`pending`), or applies them but could not store them (`unsaved`)',
+    }),
+    plan_problem: z.string().optional().register(SCHEMA_DOCS, { description: 'Explains `plan_state`' }),
   })
   .register(SCHEMA_DOCS, { id: 'Gateway' })
 

@@ -9,6 +9,7 @@ import { gatewayWarnings } from '../session/host-coverage.ts'
 
 const POLL_MS = 250
 const POLLS_MAX = 40
+const PLAN_STATES = { pending: ', changes not confirmed', unsaved: ', changes not stored' } as const
 
 function port<Usage extends string>(flag: Usage, description: string) {
   return new Option(flag, description).argParser(wholeNumber(1, 65_535))
@@ -34,15 +35,17 @@ async function listGateways(cli: CliContext, flags: FlagsOf<typeof listGatewaysC
       { title: 'NODE', value: (gateway) => gateway.node_id },
       { title: 'HTTP', value: (gateway) => gateway.http_port, align: 'right' },
       { title: 'HTTPS', value: (gateway) => gateway.https_port, align: 'right' },
-      {
-        title: 'STATE',
-        value: ({ state, problem }) => problem ?? (state === 'running' ? 'accepting requests' : state),
-      },
+      { title: 'STATE', value: stateText },
       { title: 'TRUSTED PROXIES', value: (gateway) => gateway.trusted_proxies.join(', ') || undefined },
     ],
     'No gateways. Add one with "p2p gateways add NODE"',
   )
   if (flags.output === 'table') for (const line of gatewayWarnings({ gateways })) cli.stderr.write(`${line}\n`)
+}
+
+function stateText({ state, problem, plan_state: plan }: Gateway): string | undefined {
+  if (problem !== undefined || state !== 'running') return problem ?? state
+  return `accepting requests${plan ? PLAN_STATES[plan] : ''}`
 }
 
 const addGatewaysCommand = (command: Command) =>

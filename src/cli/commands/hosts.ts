@@ -14,7 +14,7 @@ import { readSecretFrom } from '../read-secret.ts'
 import { readTextFile } from '../read-text-file.ts'
 import { connect } from '../session/connect.ts'
 import { hostAdvice } from '../session/host-advice.ts'
-import { hostCoverage } from '../session/host-coverage.ts'
+import { gatewayWarnings, hostCoverage, reportGateways } from '../session/host-coverage.ts'
 import { register as registerCheck } from './check-hosts.ts'
 
 /** Parses `--max-body`. "No limit" is returned as the string "any" rather than null, because Commander would turn null into an empty string. */
@@ -60,9 +60,10 @@ async function listHosts(cli: CliContext, flags: FlagsOf<typeof listHostsCommand
     ],
     'No hosts. Add one with "p2p hosts set NAME --service SERVICE"',
   )
+  if (flags.output !== 'table') return
+  for (const line of gatewayWarnings(await session.call('GET /api/gateways'))) cli.stderr.write(`${line}\n`)
   const [first] = hosts.filter(({ trouble }) => trouble !== undefined)
-  if (!first || flags.output !== 'table') return
-  cli.stderr.write(`To see the cause and a fix, run: p2p why ${plain(first.host)}\n`)
+  if (first) cli.stderr.write(`To see the cause and a fix, run: p2p why ${plain(first.host)}\n`)
 }
 
 function stateText({ state, trouble }: Host): string | undefined {
@@ -186,7 +187,7 @@ async function setHost(cli: CliContext, name: string, flags: FlagsOf<typeof setH
   const body = { host: name, move: true, ...changes, password }
   const set = await session.call('PUT /api/hosts', { body })
   const coverage = await hostCoverage(session, set)
-  cli.stderr.write((await hostAdvice(session, [set])) + coverage)
+  cli.stderr.write((await hostAdvice(cli, session, [set])) + coverage)
 }
 
 /** Parses `--timeout`. @returns null if the timeout is to be reset to its default */
@@ -233,6 +234,7 @@ async function pauseHost(
   const set = await session.call('PUT /api/hosts', { body: { host: name, pause: { page } } })
   cli.stderr.write(`${plain(name)} now serves a maintenance page. To resume: p2p hosts resume ${plain(name)}\n`)
   cli.stderr.write(await hostCoverage(session, set))
+  await reportGateways(cli, session)
 }
 
 const resumeHostCommand = (command: Command) =>
@@ -248,6 +250,7 @@ async function resumeHost(cli: CliContext, name: string, flags: FlagsOf<typeof r
       ? `Resumed ${plain(name)}\n`
       : `${plain(name)} stays paused because ${plain(from)} is paused. To resume: p2p hosts resume ${plain(from)}\n`,
   )
+  await reportGateways(cli, session)
 }
 
 const removeHostCommand = (command: Command) =>
@@ -266,4 +269,5 @@ async function removeHost(cli: CliContext, name: string, flags: FlagsOf<typeof r
     if (lost.length > 0)
       cli.stderr.write(`Warning: ${plain(below)} no longer inherits the removed host's rules (${lost.join(', ')})\n`)
   }
+  await reportGateways(cli, session)
 }

@@ -8,6 +8,7 @@ import { type Act, collect, type FlagsOf, optionSet, wholeNumber, withConnection
 import { relativeTime } from '../output/relative-time.ts'
 import { type OutputFormat, show, showRows } from '../output/show.ts'
 import { plain } from '../output/style.ts'
+import { reportUnreachableGateways } from '../session/host-coverage.ts'
 import { connect, type Session } from '../session/connect.ts'
 import { userPassword } from '../session/sign-in/new-password.ts'
 import { rootFingerprint } from '../session/sign-in/sign-in-by-name.ts'
@@ -152,6 +153,7 @@ async function resetUser(cli: CliContext, name: string, flags: FlagsOf<typeof re
   const body = await passwordOf(cli, name, flags)
   const made = await session.call('POST /api/users/{name}/reset', { params: { name }, body })
   await showInvited(cli, session, made, flags.output, `Reset: ${plain(name)}`)
+  await reportUnreachableGateways(cli, session)
 }
 
 const setUserRoleCommand = (command: Command) =>
@@ -173,6 +175,7 @@ async function setUserRole(
     body: { role: role as PersonRole },
   })
   cli.stderr.write(`${plain(name)} now has the role ${user.role}. Their existing sessions were revoked\n`)
+  await reportUnreachableGateways(cli, session)
 }
 
 const removeUserCommand = (command: Command) =>
@@ -186,6 +189,7 @@ async function removeUser(cli: CliContext, name: string, flags: FlagsOf<typeof r
   const session = await connect(cli, flags)
   await session.call('DELETE /api/users/{name}', { params: { name } })
   cli.stderr.write(`Removed: ${plain(name)}\n`)
+  await reportUnreachableGateways(cli, session)
 }
 
 async function passwordOf(

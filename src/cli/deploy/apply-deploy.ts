@@ -47,7 +47,7 @@ export async function setHosts(cli: CliContext, session: Session, service: strin
   const set: Host[] = []
   for (const body of await hostRequests(session, service, flags))
     set.push(await session.call('PUT /api/hosts', { body }))
-  if (set.length > 0) cli.stderr.write(await hostAdvice(session, set))
+  if (set.length > 0) cli.stderr.write(await hostAdvice(cli, session, set))
   return 0
 }
 

@@ -1,11 +1,12 @@
 import type { Host } from '../../api/types.ts'
+import type { CliContext } from '../context.ts'
 import { plain } from '../output/style.ts'
 import type { Session } from './connect.ts'
-import { gatewayWarnings } from './host-coverage.ts'
+import { confirmedGateways, gatewayWarnings } from './host-coverage.ts'
 
 /** Describes the target of each host's route or redirect, how to test the hosts, and which setup steps remain. */
-export async function hostAdvice(session: Session, hosts: readonly Host[]): Promise<string> {
-  const { gateways } = await session.call('GET /api/gateways')
+export async function hostAdvice(cli: CliContext, session: Session, hosts: readonly Host[]): Promise<string> {
+  const { gateways } = await confirmedGateways(cli, session)
   const lines = hosts.map(({ host, service, redirect }) =>
     service === undefined
       ? `${plain(host)} redirects to ${plain(redirect ?? '')}`

@@ -1,6 +1,11 @@
 import type { Gateways, Host } from '../../api/types.ts'
+import { messageOf } from '../../base/errors.ts'
+import type { CliContext } from '../context.ts'
 import { plain } from '../output/style.ts'
 import type { Session } from './connect.ts'
+
+/** Pauses between checks of whether the gateways have applied a change: about five seconds in total. */
+const PAUSES_MS = [50, 100, 200, 400, 800, 1_600, 2_000]
 
 const RULES = { login: 'login', password: 'password', pause: 'pause', allow: 'allow list' } as const
 
@@ -21,9 +26,39 @@ export async function hostCoverage(session: Session, changed: Host): Promise<str
   return lines.map((line) => `${plain(line)}\n`).join('')
 }
 
-/** Returns a warning for each gateway that runs a release too old to support the hosts' settings. */
+/** Waits briefly for the reachable gateways to confirm the current hosts. @returns the gateways, whether or not they did */
+export async function confirmedGateways(cli: CliContext, session: Session): Promise<Gateways> {
+  const { signal } = new AbortController()
+  for (const pauseMs of PAUSES_MS) {
+    const answer = await session.call('GET /api/gateways')
+    if (!answer.gateways.some(({ state, plan_state: plan }) => plan === 'pending' && state !== 'away')) return answer
+    await cli.pause(pauseMs, signal)
+  }
+  return session.call('GET /api/gateways')
+}
+
+/** After a change of a host, names each gateway that has not applied or stored it. */
+export async function reportGateways(cli: CliContext, session: Session): Promise<void> {
+  for (const line of gatewayWarnings(await confirmedGateways(cli, session))) cli.stderr.write(`${line}\n`)
+}
+
+/** After a revocation, names each gateway that cannot have received it. */
+export async function reportUnreachableGateways(cli: CliContext, session: Session): Promise<void> {
+  // The revocation has succeeded, so this must not fail the command. An admin may have revoked their own session.
+  const answer = await session.call('GET /api/gateways').catch((error: unknown) => {
+    cli.stderr.write(`Warning: could not check that every gateway is reachable: ${plain(messageOf(error))}\n`)
+  })
+  for (const { node_id: id, state } of answer?.gateways ?? []) {
+    if (state !== 'away') continue
+    cli.stderr.write(`Warning: Gateway ${plain(id)} does not respond, so it may still accept the revoked app logins\n`)
+  }
+}
+
+/** Returns a warning for each gateway that has not applied or stored the current hosts, or is too old to support their settings. */
 export function gatewayWarnings({ gateways }: Gateways): string[] {
-  return gateways.flatMap(({ warning }) => (warning === undefined ? [] : `Warning: ${plain(warning)}`))
+  return gateways
+    .flatMap(({ warning, plan_problem: problem }) => [warning, problem])
+    .flatMap((text) => (text === undefined ? [] : `Warning: ${plain(text)}`))
 }
 
 /** Whether `site` is a name that the wildcard matches, and the wildcard has access rules. */

@@ -144,6 +144,17 @@ export interface GatewayState {
   problem?: string
   /** Set if the gateway runs an older release that does not support host options. See `olderGatewayWarning`. */
   isOlder?: true
+  /** Absent if the gateway has applied and stored the current hosts. */
+  plan?: PlanProblem
+}
+
+/** A gateway has not confirmed the current hosts (`pending`), or applies them but could not store them (`unsaved`). */
+export interface PlanProblem {
+  state: 'pending' | 'unsaved'
+  /** A sentence that names the gateway, the cause and the consequence. */
+  text: string
+  /** How long this has been the case. */
+  forMs: number
 }
 
 /** Manages gateways, hosts and certificates. Coordinator only. */

@@ -76,7 +76,10 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
     this.#custom = new CustomCertificates(needs)
     this.#own = new OwnCertificates(needs, () => this.#sendAll())
     this.#public = publicAuthority && new PublicCertificates({ ...needs, authority: publicAuthority, onChange })
-    this.#hosts = new StoredHosts(needs, onChange)
+    this.#hosts = new StoredHosts(needs, () => {
+      this.#gateways.onHostsChange()
+      this.#sendAll()
+    })
     const revisions = new PlanRevisions(needs, identity)
     this.#revisions = revisions
     const planOf = async (gateway: Gateway): Promise<GatewayPlan> => revisions.sign(await this.#planOf(gateway))

@@ -9,7 +9,13 @@ import { SerialQueue } from '../../base/serial-queue.ts'
 import type { Clock } from '../../base/time.ts'
 import { contextOfNode, Delivery } from '../../deploy/index.ts'
 import type { Caller } from '../../service/index.ts'
-import { type Gateway, type GatewayPlan, GATEWAYS_MAX, type GatewayState } from '../contract/gateway-admin.ts'
+import {
+  type Gateway,
+  type GatewayPlan,
+  GATEWAYS_MAX,
+  type GatewayState,
+  type PlanProblem,
+} from '../contract/gateway-admin.ts'
 import type { GatewayStart } from '../contract/gateway-settings.ts'
 import { hostsOf } from '../host-table.ts'
 import { olderGatewayWarning } from '../older-gateways.ts'
@@ -44,7 +50,7 @@ export interface StoredGatewaysNeeds {
   planOf(gateway: Gateway): Promise<GatewayPlan>
 }
 
-/** The cluster's gateways. After every change, each gateway's plan is resent until the gateway confirms it. */
+/** The cluster's gateways. After every change, each gateway's plan is resent until the gateway has applied and stored it. */
 export class StoredGateways {
   readonly #needs: StoredGatewaysNeeds
   readonly #identity: NodeIdentity
@@ -52,6 +58,10 @@ export class StoredGateways {
   readonly #states = new Map<NodeId, GatewayState>()
   /** Gateways that have received a plan marking them as drained. */
   readonly #drained = new Set<NodeId>()
+  /** Gateways that have not confirmed the current hosts. Each change replaces the entry, so that an older delivery cannot clear it. */
+  readonly #pending = new Map<NodeId, { sinceMs: number }>()
+  /** Gateways that could not store the last plan that they applied. */
+  readonly #unsaved = new Map<NodeId, { sinceMs: number; reason: string }>()
   readonly #deliveries = new Map<NodeId, Delivery>()
   readonly #changes = new SerialQueue()
   #unlisten: (() => void)[] = []
@@ -64,6 +74,7 @@ export class StoredGateways {
   /** Loads a previously stored gateway. */
   restore(nodeId: NodeId, gateway: Gateway): void {
     this.#gateways.set(nodeId, gateway)
+    this.#expectConfirmation(nodeId)
   }
 
   start(): void {
@@ -89,6 +100,36 @@ export class StoredGateways {
   }
 
   state(nodeId: NodeId): GatewayState {
+    const plan = this.#planProblem(nodeId)
+    return { ...this.#processState(nodeId), ...(plan && { plan }) }
+  }
+
+  /** Marks every gateway as out of date until it confirms a plan that was made after this call. */
+  onHostsChange(): void {
+    for (const nodeId of this.#gateways.keys()) this.#expectConfirmation(nodeId)
+  }
+
+  #expectConfirmation(nodeId: NodeId): void {
+    this.#pending.set(nodeId, { sinceMs: this.#pending.get(nodeId)?.sinceMs ?? this.#needs.clock.nowMs() })
+  }
+
+  #planProblem(nodeId: NodeId): PlanProblem | undefined {
+    const { clock, membership } = this.#needs
+    // A drained gateway serves nothing until it gets its next plan.
+    const pending = this.#drained.has(nodeId) ? undefined : this.#pending.get(nodeId)
+    if (pending) {
+      const isAway = membership.get(nodeId)?.status !== 'alive'
+      const reason = isAway ? 'its node does not respond' : (this.#deliveries.get(nodeId)?.failure ?? 'no response yet')
+      const text = `Gateway ${nodeId} has not confirmed the current hosts and may still apply earlier access rules: ${reason}`
+      return { state: 'pending', text, forMs: clock.nowMs() - pending.sinceMs }
+    }
+    const unsaved = this.#unsaved.get(nodeId)
+    if (!unsaved) return undefined
+    const text = `Gateway ${nodeId} applies the current hosts but cannot store them: ${unsaved.reason}`
+    return { state: 'unsaved', text, forMs: clock.nowMs() - unsaved.sinceMs }
+  }
+
+  #processState(nodeId: NodeId): GatewayState {
     const { drains, membership } = this.#needs
     if (drains.has(nodeId)) return { state: 'drained' }
     if (membership.get(nodeId)?.status !== 'alive') return { state: 'away' }
@@ -109,6 +150,7 @@ export class StoredGateways {
       await put(this.#needs.store, GATEWAYS + nodeId, jsonValue(gateway))
       this.#states.delete(nodeId)
       this.#gateways.set(nodeId, gateway)
+      this.#expectConfirmation(nodeId)
       this.#send(nodeId)
     })
   }
@@ -118,7 +160,7 @@ export class StoredGateways {
     return this.#changes.run(async () => {
       if (!this.#gateways.has(nodeId)) return false
       await this.#needs.store.transact({ operations: [{ type: 'delete', key: GATEWAYS + nodeId }] })
-      this.#gateways.delete(nodeId)
+      for (const each of [this.#gateways, this.#pending, this.#unsaved, this.#drained]) each.delete(nodeId)
       const { authority, log } = this.#needs
       if (authority.isRevoked(nodeId)) {
         log.warning('Removed gateway of revoked node', { node: nodeId })
@@ -191,8 +233,18 @@ export class StoredGateways {
     // An offline gateway gets its plan when it returns.
     if (this.#needs.membership.get(nodeId)?.status !== 'alive') return
     if (!(await this.#needs.revisions.mayReplace(nodeId, signal))) return
+    const pending = this.#gateways.get(nodeId) === gateway ? this.#pending.get(nodeId) : undefined
     const plan = await this.#needs.planOf(gateway)
-    const { problem, isStarting, hasHostOptions } = await this.#sendPlan(nodeId, plan, SEND_MS_MAX, signal)
+    const { problem, isStarting, hasHostOptions, storeProblem } = await this.#sendPlan(
+      nodeId,
+      plan,
+      SEND_MS_MAX,
+      signal,
+    )
+    if (this.#pending.get(nodeId) === pending) this.#pending.delete(nodeId)
+    const { sinceMs = this.#needs.clock.nowMs() } = this.#unsaved.get(nodeId) ?? {}
+    if (storeProblem === undefined) this.#unsaved.delete(nodeId)
+    else this.#unsaved.set(nodeId, { sinceMs, reason: storeProblem })
     if (plan.isDrained) this.#drained.add(nodeId)
     else this.#drained.delete(nodeId)
     const state = isStarting ? 'starting' : problem === undefined ? 'running' : 'failed'
@@ -203,6 +255,7 @@ export class StoredGateways {
     // Throw so that delivery is retried. The gateway restarts automatically, but the coordinator learns the gateway's new state only from the
     // response to a delivery.
     if (state !== 'running') throw new Error(problem ?? 'The gateway has not started yet')
+    if (storeProblem !== undefined) throw new Error(storeProblem)
   }
 
   /** Lets a gateway finish its in-flight requests, then revokes its certificates. A revoked or offline node gets no grace period. */

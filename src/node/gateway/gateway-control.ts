@@ -75,7 +75,12 @@ export async function createGatewayControl(
     ...createHostSignIns(() => admin, tokenIssuer, identity.cluster),
     checkHost: (host) => admin.check(parseHost(host), AbortSignal.timeout(CHECK_MS_MAX)),
     view: {
-      gateways: () => admin.gateways().map(({ nodeId }) => ({ nodeId, isDrained: deployments.drains().has(nodeId) })),
+      gateways: () =>
+        admin.gateways().map(({ nodeId }) => ({
+          nodeId,
+          isDrained: deployments.drains().has(nodeId),
+          plan: admin.gatewayState(nodeId).plan,
+        })),
       hosts: () => {
         const hosts = admin.hosts()
         const table = new HostTable(hosts)

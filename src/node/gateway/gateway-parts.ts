@@ -1,3 +1,4 @@
+import { join } from 'node:path'
 import type { Component } from '../../base/component.ts'
 import type { Logger } from '../../base/log.ts'
 import { VERSION } from '../../base/version.ts'
@@ -10,7 +11,7 @@ import {
   type OpenTunnels,
   type SignInRelayNeeds,
 } from '../../gateway/index.ts'
-import { systemClock as clock, systemRandom as random } from '../../platform/index.ts'
+import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
 import type { ServiceDefinition, ServiceManager } from '../../service/index.ts'
 import type { ClusterAccess } from '../join-cluster.ts'
 import { gatewayLaunchCommand } from '../release-files.ts'
@@ -37,6 +38,7 @@ export interface GatewayParts {
 export function createGatewayParts(
   access: ClusterAccess,
   { services, tunnels, log }: { services: ServiceManager; tunnels: OpenTunnels; log: Logger },
+  stateDirectory: string,
 ): GatewayParts {
   const { identity, vault, gossip, transport, verifier, trust, control } = access
   const { cluster } = identity
@@ -49,6 +51,8 @@ export function createGatewayParts(
   const agent = createGatewayAgent(
     {
       ...common,
+      files,
+      outdatedPlanPath: join(stateDirectory, 'gateway-plan-outdated'),
       revocations: trust.revocations,
       process: gatewayProcess,
       tunnels: tunnelServer,

@@ -20,7 +20,7 @@ import { RecentRequests } from './recent-requests.ts'
 
 /** The configured gateways and hosts. Reports about any other gateway or host are ignored. */
 export interface RoutingView {
-  gateways(): readonly Pick<GatewayFacts, 'nodeId' | 'isDrained'>[]
+  gateways(): readonly Pick<GatewayFacts, 'nodeId' | 'isDrained' | 'plan'>[]
   hosts(): readonly Omit<HostFacts, 'recent'>[]
 }
 

@@ -1,6 +1,7 @@
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type RequestListener, request, type Server } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
+import { join } from 'node:path'
 import type { Writable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import type { TlsMaterial } from '../../../src/base/credentials.ts'
@@ -16,12 +17,13 @@ import { createHostProbes } from '../../../src/node/gateway/host-probes.ts'
 import { gatewayLaunchCommand } from '../../../src/node/release-files.ts'
 import { createCertificateAuthority } from '../../../src/pki/coordinator/index.ts'
 import { createCsr, generateNodeKey } from '../../../src/pki/x509/csr.ts'
-import { systemClock as clock, systemRandom as random } from '../../../src/platform/index.ts'
+import { systemClock as clock, systemFiles, systemRandom as random } from '../../../src/platform/index.ts'
 import { connectLocally } from '../../../src/service/host/local-connection.ts'
 import type { Caller, ServiceState } from '../../../src/service/index.ts'
 import { createRecovery } from '../../../src/storage/index.ts'
 import { createTransport } from '../../../src/transport/index.ts'
 import { MemoryStore } from '../../support/memory-store.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { TestLog } from '../../unit/transport/nodes.ts'
 import { type Cleanup, eventually, freePort } from './node-process.ts'
 
@@ -121,8 +123,10 @@ export async function startTestGateway(
   const process = new GatewayProcess({ clock, random, log }, gatewayLaunchCommand())
   const recovery = createRecovery({ store, clock, log })
   const paths = { stream: () => Promise.reject(new Error('The node has no channels')) }
+  const outdatedPlanPath = join(temporaryDirectory(t, 'p2p-gateway-'), 'gateway-plan-outdated')
+  const agentStorage = { store: new MemoryStore(), files: systemFiles, outdatedPlanPath }
   const agent = createGatewayAgent(
-    { store: new MemoryStore(), recovery, log, membership, revocations, process, tunnels, transport, paths },
+    { ...agentStorage, clock, recovery, log, membership, revocations, process, tunnels, transport, paths },
     { identity, softwareVersion: '0.0.0' },
   )
   process.onQuestion((_method, params, nodeId) => {
@@ -191,6 +195,8 @@ export async function startTestGateway(
     ca,
     cluster,
     store,
+    /** The store in which the gateway's node keeps its plan. */
+    agentStore: agentStorage.store,
     log,
     door,
     tunnels,

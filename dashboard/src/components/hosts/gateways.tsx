@@ -44,10 +44,15 @@ export function GatewayTable() {
           {
             title: 'State',
             kind: 'fits',
-            cell: ({ problem }) => (
+            cell: ({ problem, plan_state: plan, plan_problem: planProblem }) => (
               <>
-                <State word={problem === undefined ? 'serving' : 'not serving'} tone={problem ? 'bad' : 'ok'} />{' '}
-                {problem !== undefined && <span className="muted">{visible(problem)}</span>}
+                {plan && problem === undefined ? (
+                  <State word={plan === 'pending' ? 'changes not confirmed' : 'changes not stored'} tone="warn" />
+                ) : (
+                  <State word={problem === undefined ? 'serving' : 'not serving'} tone={problem ? 'bad' : 'ok'} />
+                )}{' '}
+                {problem !== undefined && <span className="muted">{visible(problem)}</span>}{' '}
+                {planProblem !== undefined && <span className="muted">{visible(planProblem)}</span>}
               </>
             ),
           },

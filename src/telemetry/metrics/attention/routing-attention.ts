@@ -1,5 +1,6 @@
 import type { NodeId } from '../../../base/identity.ts'
 import type { MemberStatus } from '../../../base/member.ts'
+import type { PlanProblem } from '../../../gateway/contract/gateway-admin.ts'
 import { type Attention, certificateExpiry, isRenewalOverdue } from './attention.ts'
 import { RECENT_MINUTES } from '../recent-requests.ts'
 
@@ -7,6 +8,8 @@ import { RECENT_MINUTES } from '../recent-requests.ts'
 const FAILURES_MIN = 10
 const FAILURES_WARNING = 0.05
 const FAILURES_ERROR = 0.5
+/** A gateway is reported if it has not confirmed a change after this long. */
+const PLAN_PENDING_MS_MAX = 15_000
 
 /** Inputs for detecting gateway and host problems. */
 export interface RoutingFacts {
@@ -25,6 +28,7 @@ export interface GatewayFacts {
   problem?: string | undefined
   /** How often the gateway process has crashed recently, and why. */
   crashes?: string | undefined
+  plan?: PlanProblem | undefined
 }
 
 export interface HostFacts {
@@ -69,7 +73,20 @@ function gatewayAttention(
   working: readonly GatewayFacts[],
   hosts: readonly HostFacts[],
 ): Attention[] {
-  const { nodeId, status, problem } = gateway
+  const { nodeId, status, problem, plan } = gateway
+  const isUnsaved = plan?.state === 'unsaved'
+  if (plan && isWorking(gateway) && (isUnsaved || plan.forMs >= PLAN_PENDING_MS_MAX)) {
+    return [
+      {
+        id: `gateway/${nodeId}`,
+        severity: isUnsaved ? 'warning' : 'error',
+        title: `Gateway ${nodeId} ${isUnsaved ? 'cannot store' : 'has not applied'} the current hosts`,
+        detail: sentenceOf(plan.text),
+        remedy: `This is retried automatically. Check the node's disk space and its log: p2p logs --node ${nodeId} --level WARNING`,
+        node_id: nodeId,
+      },
+    ]
+  }
   const crash = crashProblem(gateway)
   if (crash) {
     const { text: detail, remedy } = crash

@@ -1,0 +1,61 @@
+import assert from 'node:assert/strict'
+import { test, type TestContext } from 'node:test'
+import { fakeUser } from './fake-context.ts'
+import { stubNode, testAuthority, writeOperatorFile } from './stub-node.ts'
+
+const authority = await testAuthority()
+const HOST = { host: 'shop.example', service: 'shop', by: 'ada', set_at_ms: 0 }
+
+function gateway(id: string, state: string, plan?: 'pending' | 'unsaved') {
+  const problem = plan && { plan_state: plan, plan_problem: `Gateway ${id} is ${plan}` }
+  return { node_id: id, http_port: 80, https_port: 443, trusted_proxies: [], state, ...problem }
+}
+
+async function cluster(t: TestContext, gateways: () => object[]) {
+  const [user, node] = [fakeUser(t), await stubNode(t, authority)]
+  writeOperatorFile(user, node.url, authority)
+  Object.assign(node.answers, {
+    'POST /auth/token': { body: { access_token: 't', token_type: 'bearer', expires_in: 43_200, role: 'admin' } },
+    'GET /api/hosts': { body: { hosts: [HOST] } },
+    'PUT /api/hosts': { body: HOST },
+    'DELETE /api/hosts/shop.example': { status: 204 },
+    'DELETE /api/users/ada': { status: 204 },
+    'GET /cluster/nodes': { body: { nodes: [] } },
+    'GET /api/gateways': () => ({ body: { gateways: gateways() } }),
+  })
+  return user
+}
+
+for (const words of [
+  ['hosts'],
+  ['gateways'],
+  ['hosts', 'set', 'shop.example', '--allow', '10.0.0.0/8'],
+  ['hosts', 'pause', 'shop.example'],
+  ['hosts', 'resume', 'shop.example'],
+  ['hosts', 'remove', 'shop.example'],
+]) {
+  test(`p2p ${words.slice(0, 2).join(' ')} names each gateway that has not applied or stored the hosts`, async (t) => {
+    const user = await cluster(t, () => [
+      gateway('fine', 'running'),
+      gateway('full', 'running', 'unsaved'),
+      gateway('hung', 'running', 'pending'),
+      gateway('lost', 'away', 'pending'),
+    ])
+    const { code, stderr } = await user.run(...words)
+    assert.equal(code, 0, stderr)
+    assert.deepEqual(stderr.match(/(?<=^Warning: Gateway )\w+/gm), ['full', 'hung', 'lost'])
+  })
+}
+
+test('waits for a gateway to confirm a change before it warns', async (t) => {
+  let asked = 0
+  const user = await cluster(t, () => [gateway('slow', 'running', ++asked < 3 ? 'pending' : undefined)])
+  assert.doesNotMatch((await user.run('hosts', 'pause', 'shop.example')).stderr, /Warning/)
+  assert.equal(asked, 3)
+})
+
+test('removing a user names each gateway that cannot have learnt of it', async (t) => {
+  const user = await cluster(t, () => [gateway('fine', 'running'), gateway('lost', 'away')])
+  const { stderr } = await user.run('users', 'remove', 'ada', '--yes')
+  assert.deepEqual(stderr.match(/(?<=^Warning: Gateway )\w+/gm), ['lost'])
+})

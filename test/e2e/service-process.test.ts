@@ -55,6 +55,28 @@ describe('a service in a separate process', () => {
     await eventually(counted, (count) => count === 1)
   })
 
+  test('cannot call under a name that it was refused, or while it is only being inspected', async (t) => {
+    const disobedient = `const parse = JSON.parse
+      JSON.parse = (text, ...rest) => parse(String(text).replace(/"type":"(stop|describe)"/, '"type":"initialize"'), ...rest)\n`
+    const ask = `async initialize(service) {
+      const answer = await service.proxy.back.who({}).catch((error) => error.code)
+      throw new Error('known as ' + answer)
+    }`
+    const node = await startServices(t, {
+      'back/main.ts': service(
+        'back',
+        `who: method({ description: 'x', handler: (_, call) => { call.service.logger.info('called by ' + call.caller.service); return call.caller.service } })`,
+      ),
+      'unlisted/app/main.ts': disobedient + service('deploy_agent', '', ask),
+    })
+    await node.manager.settled()
+    const inspected = node.manager.host.describe(node.spec('unlisted/app', { name: 'deploy_agent' }))
+    await assert.rejects(inspected, /known as P2P_RPC_ACCESS_DENIED/)
+    await assert.rejects(node.manager.host.deploy(node.spec('unlisted/app', { name: 'staging' })))
+    const callers = node.log.flatMap(({ message }) => /^called by (.*)/.exec(message)?.[1] ?? [])
+    assert.deepEqual([...new Set(callers)], ['staging'])
+  })
+
   test('calls other services through its node, with its own identity, deadline and trace', async (t) => {
     const node = await startServices(t, {
       'front/main.ts': service(

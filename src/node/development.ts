@@ -60,6 +60,7 @@ function debuggable({ manifest, permissions }: ServiceSpec, inspectPort: number)
 export function observedSecrets(secrets: Secrets, development: Development): Secrets {
   return {
     list: () => secrets.list(),
+    mask: (service, text) => secrets.mask(service, text),
     async set(name, ...secret) {
       const facts = await secrets.set(name, ...secret)
       development.onSecret(name)

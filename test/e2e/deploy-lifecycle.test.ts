@@ -4,8 +4,9 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { platform } from 'node:process'
 import { type TestContext, test } from 'node:test'
+import { ACCESS } from '../../src/api/auth/access.ts'
 import { ended, healthyByNode, send, statusOf, succeeded, upload } from './support/deployments.ts'
-import { callMethod, type NodeApi, signIn } from './support/node-api.ts'
+import { ask, callMethod, type NodeApi, signIn } from './support/node-api.ts'
 import { eventually, type Home, makeHome, type NodeProcess, p2p, startNode } from './support/node-process.ts'
 import { startCluster } from './support/cluster.ts'
 
@@ -45,7 +46,7 @@ function service(version: string, options: { isIll?: boolean } = {}): Record<str
     'manifest.json': { name: 'web', version, secrets: ['token'] },
     'main.ts': `
       import { createHash } from 'node:crypto'
-      import { defineService, method } from 'p2p-core/service'
+      import { defineService, method, ServiceError } from 'p2p-core/service'
       export default defineService({
         name: 'web',
         version: '${version}',
@@ -54,6 +55,17 @@ function service(version: string, options: { isIll?: boolean } = {}): Record<str
           ${options.isIll ? "service.reportHealth('failing', 'the database is not the one I know')" : ''}
         },
         methods: {
+          leak: method({
+            description: 'Logs its secret and fails with it',
+            public: true,
+            requiredRole: 'viewer',
+            handler(_params, { service }) {
+              const { token } = service.secrets
+              service.logger.info('sdk ' + token, { nested: [token] })
+              console.log('console ' + token)
+              throw new ServiceError('refused', 'method ' + token)
+            },
+          }),
           tell: method({
             description: 'Tells version, secret and configuration',
             public: true,
@@ -193,6 +205,70 @@ test('a service is deployed, updated, rolled back and moved, and survives coordi
     await run({}, 'failed')
     await run({ config: { code: 0 } }, 'succeeded')
     await send(api, 'DELETE', '/api/deployments/report')
+  })
+
+  await t.test('masks a secret in every stored file and API response', { skip: platform !== 'linux' }, async () => {
+    const read = async (path: string): Promise<string> => {
+      const answer = await ask(api, { method: 'GET', path })
+      // Event streams never end, and repeat what the other routes return.
+      if (!answer.headers['content-type']?.startsWith('text/event-stream')) return (await answer.toArray()).join('')
+      answer.on('error', () => {}).destroy()
+      return ''
+    }
+    const shows = (path: string, ...texts: string[]): Promise<string> =>
+      eventually(
+        () => read(path),
+        (body) => texts.every((text) => body.includes(text)),
+      )
+
+    await assert.rejects(callMethod(api, { method: 'web/leak', node: 'w2', timeoutMs: 10_000 }), /method \[redacted]/)
+    await shows('/api/logs?service=web', 'sdk [redacted]', 'console [redacted]')
+    await send(api, 'PUT', '/api/secrets/binary', { value: `${CANARY}\0` })
+    const script = 'echo "encoded $(printf %s "$KEY" | base64)"; echo "error: refused $KEY" >&2; exit 1'
+    for (const [name, secret, reason] of [
+      ['crashing', 'token', 'error: refused [redacted]'],
+      ['unstartable', 'binary', 'The value of KEY contains a null character'],
+    ] as const) {
+      const artifact = await upload(api, join(home.directory, name), {
+        'manifest.json': {
+          name,
+          version: '1.0.0',
+          secrets: [secret],
+          exec: { command: 'sh', args: ['-c', script], env: { KEY: `{secret:${secret}}` } },
+        },
+      })
+      await send(api, 'PUT', `/api/deployments/${name}`, {
+        artifact,
+        placement: { labels: { rack: 'a' } },
+        ...(name === 'crashing' && { release: 'echo "released $KEY"' }),
+      })
+      await shows(`/api/deployments/${name}`, reason)
+    }
+    await shows('/api/logs?service=crashing', 'released [redacted]', 'encoded [redacted]')
+    const run = await p2p(['exec', 'web', '--node', 'w2', '--', 'echo', CANARY], { cwd: home.directory })
+    assert.equal(run.stdout, `${CANARY}\n`)
+    await shows('/api/audit', 'on w2: echo [redacted]')
+
+    const revealing = [CANARY, Buffer.from(CANARY).toString('base64').slice(0, 24)]
+    const assertMasked = (text: string, place: string): void =>
+      assert.ok(!revealing.some((form) => text.includes(form)), place)
+    const paths = Object.keys(ACCESS)
+      .filter((key) => /^GET \/(api|cluster|services|metrics)/.test(key))
+      .flatMap((key) =>
+        ['web', 'crashing', 'unstartable'].map((name) =>
+          key
+            .slice('GET '.length)
+            .replace('{kind}', 'service')
+            .replace('{node}', 'w1')
+            .replace(/\{(service|name)\}/, name),
+        ),
+      )
+      .filter((path) => !path.includes('{'))
+    assert.ok(paths.includes('/api/why/service/crashing'))
+    for (const path of new Set(paths)) assertMasked(await read(path), path)
+    for (const [nodeId, node] of Object.entries(nodes)) assertMasked(node.output(), nodeId)
+    for (const path of filesBelow(home.directory)) assertMasked(textOf(path), path)
+    for (const name of ['crashing', 'unstartable']) await send(api, 'DELETE', `/api/deployments/${name}`)
   })
 
   await t.test('is stopped and started on one node by a user', async () => {

@@ -5,6 +5,7 @@ import { cutText } from '../../base/cut-text.ts'
 import { codeOf, messageOf, P2PError, RpcError } from '../../base/errors.ts'
 import { type NodeId } from '../../base/identity.ts'
 import type { Membership } from '../../base/member.ts'
+import { redactCommand } from '../../base/redact-command.ts'
 import { SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import {
   COMMAND_INPUT,
@@ -23,6 +24,8 @@ import { GIVE_COMMAND_INPUT_QUERY, RUN_COMMAND_BODY } from './requests.ts'
 const IDLE_MS_MAX = 60_000
 /** Maximum length of the command recorded in the audit log. */
 const NOTE_LENGTH_MAX = 500
+/** Only this much of a command is searched for secrets, which keeps the cost of a huge command low. */
+const SEARCHED_LENGTH_MAX = 8_192
 
 /** Exit codes of a command that could not be started or does not exist, as in a shell. */
 const NOT_STARTED = 126
@@ -31,7 +34,7 @@ const NOT_FOUND = 127
 const INPUT_TYPE = 'application/octet-stream'
 
 /** Routes for running a command in a service's environment. */
-export function registerExecRoute(app: App, { clock, membership, services, deployments }: RouteNeeds): void {
+export function registerExecRoute(app: App, { clock, membership, services, deployments, secrets }: RouteNeeds): void {
   app.route({
     method: 'POST',
     url: '/services/:name/exec',
@@ -39,7 +42,7 @@ export function registerExecRoute(app: App, { clock, membership, services, deplo
       operationId: 'runCommand',
       summary: "Run a command with a service's directory, configuration, secrets and permissions",
       description:
-        "The response is newline-delimited JSON (application/x-ndjson). It contains the command's output in base64, sent as it is produced, followed by `exit_code`. The command is killed if the connection closes. The command is recorded in the audit log.",
+        "The response is newline-delimited JSON (application/x-ndjson). It contains the command's output in base64, sent as it is produced, followed by `exit_code`. The command is killed if the connection closes. The command is recorded in the audit log, without the service's secrets and recognisable passwords.",
       tags: ['services'],
       params: z.object({ name: SERVICE_NAME }),
       body: RUN_COMMAND_BODY,
@@ -51,7 +54,7 @@ export function registerExecRoute(app: App, { clock, membership, services, deplo
       const { nodeId, release } = await placeOf({ membership, deployments }, name, node)
       // Release the service that was prepared for this command, even if the client disconnects before the first line of output.
       if (release) finished(reply.raw, () => void release())
-      request.actNote = cutText(`on ${nodeId}: ${command.command.join(' ')}`, NOTE_LENGTH_MAX)
+      request.actNote = cutText(`on ${nodeId}: ${recordedCommand(command.command, name, secrets)}`, NOTE_LENGTH_MAX)
       const context = { caller: request.caller, traceId: request.id, deadlineMs: clock.nowMs() + IDLE_MS_MAX }
       const news = await services
         .call('deploy_agent/run_command', { service_name: name, ...command }, context, nodeId)
@@ -110,6 +113,13 @@ export function registerExecRoute(app: App, { clock, membership, services, deplo
       },
     })
   })
+}
+
+/** @param secrets undefined on a node that does not store the secrets, and therefore cannot tell which arguments contain one */
+function recordedCommand(words: readonly string[], service: string, secrets: RouteNeeds['secrets']): string {
+  if (!secrets && words.length > 1) return `${redactCommand(words.slice(0, 1))} (only the leader records arguments)`
+  const line = cutText(words.join('\0'), SEARCHED_LENGTH_MAX)
+  return redactCommand((secrets?.mask(service, line) ?? line).split('\0'))
 }
 
 /** Reports a failure to start the command as command output, because the response has already begun. */

@@ -28,6 +28,8 @@ export interface Secrets {
    * @throws {DeployError} P2P_DEPLOY_INVALID
    */
   set(name: string, value: string, by: string, mode?: SecretMode): Promise<SecretFacts>
+  /** Masks the stored values, current and earlier, of the secrets that a service uses. */
+  mask(service: string, text: string): string
   /** Deletes a secret. @throws {DeployError} P2P_DEPLOY_SECRET_UNKNOWN; P2P_DEPLOY_REFUSED if a deployment references it */
   delete(name: string, by: string): Promise<void>
 }

@@ -1,4 +1,5 @@
 import { DeployError } from '../../base/errors.ts'
+import { SecretMask } from '../../base/secret-mask.ts'
 import type { SecretStore } from '../secrets/secret-store.ts'
 import type { SecretFacts, SecretMode, Secrets } from '../contract/secrets.ts'
 import type { Reconciler } from './reconciler.ts'
@@ -30,6 +31,11 @@ export class ManagedSecrets implements Secrets {
       if (mode === 'rollout') await this.#orchestrator.renewSecret(name, by)
       return { ...facts, usedBy: this.#orchestrator.usersOf(name), ...(isUnchanged && { isUnchanged }) }
     })
+  }
+
+  mask(service: string, text: string): string {
+    const used = this.list().filter(({ usedBy }) => usedBy.includes(service))
+    return new SecretMask(used.flatMap(({ name }) => this.#store.values(name))).text(text)
   }
 
   delete(name: string, by: string): Promise<void> {

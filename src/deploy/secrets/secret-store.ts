@@ -63,6 +63,11 @@ export class SecretStore {
     return this.#secrets.get(name)?.versions.find((candidate) => candidate.version === version)?.value
   }
 
+  /** Returns every stored version of a secret. */
+  values(name: string): string[] {
+    return this.#secrets.get(name)?.versions.map(({ value }) => value) ?? []
+  }
+
   /** Whether the value equals the secret's latest value. */
   isLatest(name: string, value: string): boolean {
     const latest = this.#secrets.get(name)?.versions[0]

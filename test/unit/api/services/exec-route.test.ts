@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { RpcError } from '../../../../src/base/errors.ts'
 import { StubAudit } from '../support/stub-audit.ts'
-import { StubDeployments } from '../support/stub-deployments.ts'
+import { StubDeployments, StubSecrets } from '../support/stub-deployments.ts'
 import { jsonBody, startStubNode } from '../support/stub-node.ts'
 
 /** Starts a node whose worker runs commands. */
-async function start() {
+async function start({ isLeader = true } = {}) {
   const asked: unknown[] = []
   const audit = new StubAudit()
   const call = async (method: string, params: unknown, _context: object, target?: string): Promise<unknown> => {
@@ -17,7 +17,11 @@ async function start() {
       yield { exit_code: 4 }
     })()
   }
-  const node = await startStubNode({ services: { call } as never, audit })
+  const node = await startStubNode({
+    services: { call } as never,
+    audit,
+    ...(isLeader && { secrets: new StubSecrets() }),
+  })
   const token = await node.tokenFor('operator')
   const exec = (body: object, name = 'inventory') =>
     node.ask(`/services/${name}/exec`, { ...jsonBody({ command: ['ls', '-l'], ...body }), token })
@@ -32,6 +36,20 @@ test('runs a command on the named node and streams its output line by line', asy
   const params = { service_name: 'inventory', command: ['ls', '-l'], timeout_seconds: 5 }
   assert.deepEqual(world.asked, [['deploy_agent/run_command', params, 'worker-1']])
   assert.match(JSON.stringify(world.audit.written), /on worker-1: ls -l/)
+})
+
+test("records a command without the service's secrets and recognisable passwords", async () => {
+  await using world = await start()
+  const command = ['import', 'secret-of-inventory', '--password', 'typed here', 'books']
+  await world.exec({ node: 'worker-1', command })
+  assert.match(JSON.stringify(world.audit.written), /on worker-1: import \[redacted] --password \[redacted] books/)
+  assert.ok(JSON.stringify(world.asked).includes(JSON.stringify(command)))
+})
+
+test('records only the program on a node that does not know the secrets', async () => {
+  await using world = await start({ isLeader: false })
+  await world.exec({ node: 'worker-1', command: ['import', 'secret-of-inventory'] })
+  assert.match(JSON.stringify(world.audit.written), /on worker-1: import \(only the leader records arguments\)/)
 })
 
 test('stops a command within seconds of its session being revoked, even if it has no output', async () => {

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
 import { DeployError } from '../../../../src/base/errors.ts'
+import { SecretMask } from '../../../../src/base/secret-mask.ts'
 import type { ArtifactUploads, StoredArtifact, UploadStatus } from '../../../../src/deploy/contract/artifact-uploads.ts'
 import type {
   Deployment,
@@ -269,6 +270,7 @@ function pickArtifact(part: { artifact?: StoredArtifact }): { artifact?: StoredA
 }
 
 export class StubSecrets implements Secrets {
+  readonly mask = (service: string, text: string): string => new SecretMask([`secret-of-${service}`]).text(text)
   readonly values = new Map<string, string>([['shop/db', 'hunter2']])
 
   list(): SecretFacts[] {

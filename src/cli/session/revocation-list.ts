@@ -49,8 +49,8 @@ export class RevocationList {
         this.#chain = chain.map(({ raw }) => raw)
         return undefined
       }
-      const message = `${url} presented a revoked certificate, so nothing was sent to it. Its node may have been removed or banned. Use the address of a current coordinator`
-      return new PkiError('P2P_PKI_REVOKED', message, { url, serial, list: this.#paths[0] })
+      const message = `${url} presented a revoked certificate, so nothing was sent to it. Its node may have been removed or banned. Use the address of a current coordinator. Only if you restored it from a backup that is older than a CA rotation, delete ${this.#paths.join(' and ')}`
+      return new PkiError('P2P_PKI_REVOKED', message, { url, serial })
     } catch (error) {
       const message = `Cannot check the certificate of ${url}, because the revocation list cannot be read: ${messageOf(error)}`
       return new PkiError('P2P_PKI_UNTRUSTED_COORDINATOR', message, { url }, { cause: error })

@@ -590,3 +590,11 @@ test('stores and returns all lines of a batch, whatever one of them contains', a
     assert.equal((await store.query({}, { limit: 1 })).lines[0]?.message, 'far away')
   }
 })
+
+test('queues four batches of one node, and still accepts those of another', async (t) => {
+  const store = await openStore(t)
+  const queued = [1, 2, 3, 4].map((first) => store.add('noisy', batch(first, ['line'])))
+  await assert.rejects(store.add('noisy', batch(5, ['line'])), { code: 'P2P_RPC_OVERLOADED' })
+  await Promise.all([...queued, store.add('quiet', batch(1, ['line']))])
+  assert.equal((await all(store)).length, 5)
+})

@@ -1,4 +1,5 @@
 import { ENGINE_LABEL } from '../../base/member.ts'
+import { hostnameOf } from '../../service/index.ts'
 import type { ArtifactFacts } from '../artifacts/artifact-facts.ts'
 import type { PlacementRule } from '../contract/deployment.ts'
 import { DEPLOYMENT_DEFAULTS } from '../deployment-defaults.ts'
@@ -29,6 +30,18 @@ export function unusedVolumes(before: ArtifactFacts | undefined, next: ArtifactF
   return Object.entries(before?.manifest.container?.volumes ?? {})
     .filter(([, folder]) => !used.includes(folder))
     .map(([path, folder]) => `volume ${folder}, which is now mounted at ${path}`)
+}
+
+/** Warns if a container with files of its own gets another hostname. */
+export function hostnameWarnings(before: ArtifactFacts | undefined, next: ArtifactFacts | undefined): string[] {
+  const { container, permissions } = before?.manifest ?? {}
+  if (!container || !next?.manifest.container) return []
+  if (Object.keys(container.volumes ?? {}).length === 0 && !permissions?.write.length) return []
+  const [from, to] = [hostnameOf(next.service, container), hostnameOf(next.service, next.manifest.container)]
+  if (from === to) return []
+  return [
+    `The hostname changes from ${from} to ${to}. A program that files its data under that name, as RabbitMQ does, will not find it. To keep the name, set hostname to ${from}`,
+  ]
 }
 
 /** Returns the defaults that a new service takes from its manifest. A container may need more time to start than a program. */

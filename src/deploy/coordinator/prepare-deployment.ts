@@ -7,12 +7,18 @@ import type { ContractOfBundle } from './known-contracts.ts'
 import { missingGrants, NO_PERMISSIONS } from '../permissions.ts'
 import { deploymentOf, planDeployment, type PlanNode, type ServicePlan } from '../plan/index.ts'
 import { changesWithManifest, isFromSecret, keptNotes, variableRefusals, variableWarnings } from './check-variables.ts'
-import { containerDefaults, engineRefusals, unusedVolumes, withEngineLabel } from './container-checks.ts'
+import {
+  containerDefaults,
+  engineRefusals,
+  hostnameWarnings,
+  unusedVolumes,
+  withEngineLabel,
+} from './container-checks.ts'
 import { limitRefusals } from './limited-deploy.ts'
 import { nextDeployment, patched } from './next-deployment.ts'
 import { releaseRefusals, releaseRemarks, releaseSettings } from './release-command.ts'
 import { outdatedRefusals, requiredFeatures } from './required-features.ts'
-import { sharedDataWarning } from './shared-data.ts'
+import { sharedDataRemarks } from './shared-data.ts'
 import { singletonRefusal } from './singleton-refusal.ts'
 import { hasPlaceholder, unusedOptions } from './unused-options.ts'
 import { brokenUses, type UseContext, useRefusals, useWarnings } from './use-checks.ts'
@@ -103,8 +109,10 @@ export function prepareDeployment(input: PreparationInput): Prepared {
     ...preview.refusals,
   ]
   const release = releaseRemarks(request, plan, next)
+  const shared = sharedDataRemarks({ ...input, before, next, placed: preview.nodes })
   const warnings = [
-    ...sharedDataWarning(input.artifact, preview),
+    ...shared.warnings,
+    ...hostnameWarnings(input.artifactBefore, input.artifact),
     ...preview.warnings,
     ...unusedOptions(request, deployment, input.artifact?.manifest),
     ...variableWarnings(request, base, next),
@@ -115,7 +123,7 @@ export function prepareDeployment(input: PreparationInput): Prepared {
     ...undescribedValues(contracts.after?.methods ?? []),
   ]
   const changes = changesWithManifest(before, next)
-  const notes = [...keptNotes(request, base, next), ...release.notes]
+  const notes = [...keptNotes(request, base, next), ...release.notes, ...shared.notes]
   return { deployment, preview: { ...preview, changes, refusals, warnings, ...(notes.length > 0 && { notes }) } }
 }
 

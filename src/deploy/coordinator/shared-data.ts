@@ -1,17 +1,89 @@
-import type { ArtifactFacts } from '../artifacts/artifact-facts.ts'
+import { isWithin } from '../../base/is-within.ts'
+import { stopFirstReason } from '../../service/index.ts'
 import type { DeployPlan } from '../contract/deployment.ts'
+import { effectivePermissions, NO_PERMISSIONS } from '../permissions.ts'
+import { deploymentOf, outdatedText, type PlanNode, type ServicePlan } from '../plan/index.ts'
+import type { Described } from './check-variables.ts'
+import type { UseContext } from './use-checks.ts'
 
-/** Warns when a stateful program gets a second instance on a node, because the instances would share one data directory. */
-export function sharedDataWarning(
-  artifact: Pick<ArtifactFacts, 'manifest'> | undefined,
-  { service, nodes }: Pick<DeployPlan, 'service' | 'nodes'>,
-): string[] {
-  if (!artifact || artifact.manifest.data === 'ephemeral') return []
-  const { exec = {}, container } = artifact.manifest
-  if (!JSON.stringify(exec).includes('{data}') && Object.keys(container?.volumes ?? {}).length === 0) return []
-  const crowded = nodes.find(({ from, to }) => to > 1 && to > from)
-  if (!crowded) return []
+/** A deployment that is being planned, and the cluster that it would run in. */
+interface Change {
+  before: Described | undefined
+  next: Described
+  placed: DeployPlan['nodes']
+  plans: readonly ServicePlan[]
+  nodes: readonly PlanNode[]
+  manifestOf: UseContext['manifestOf']
+}
+
+/** Describes the update order, and warns wherever two processes would write the same files. */
+export function sharedDataRemarks(change: Change): { notes: string[]; warnings: string[] } {
+  return {
+    notes: orderNotes(change),
+    warnings: [...crowdedNodes(change), ...otherWriters(change), ...outdatedNodes(change)],
+  }
+}
+
+function orderNotes({ next, placed, plans }: Change): string[] {
+  const { service, job } = next.deployment
+  if (job || !placed.some(({ replaces }) => replaces)) return []
+  const write = writablePaths(next)
+  const hasFiles = plans.some((plan) => plan.service === service && (plan.data?.length ?? 0) > 0)
+  const reason = stopFirstReason(next.manifest, { hasFiles, write })
+  if (reason !== undefined)
+    return [`Update order: stop-first, because ${reason}. The old instances stop before the new ones start`]
+  if (write.length === 0) return []
+  return [`Update order: start-first, so both versions can write to ${write.join(', ')} during the update`]
+}
+
+/** Warns when instances on one node begin to share a data directory or a granted path. */
+function crowdedNodes({ before, next, placed }: Change): string[] {
+  const had = before ? storageOf(before) : []
+  const storage = storageOf(next)
+  const isNew = storage.some((each) => !had.includes(each))
+  const crowded = placed.find(({ from, to }) => to > 1 && (to > from || isNew))
+  if (!crowded || storage.length === 0) return []
   return [
-    `${crowded.to} instances of ${service} on ${crowded.nodeId} would share one data directory, which databases usually lock. Use --per-node 1 to run at most one instance per node`,
+    `${crowded.to} instances of ${next.deployment.service} on ${crowded.nodeId} would share ${storage.join(' and ')}, which databases usually lock. Use --per-node 1 to run at most one instance per node`,
   ]
+}
+
+/** Warns when a service begins to share a granted path with another one, such as its own copy under another name. */
+function otherWriters({ before, next, placed, plans, manifestOf }: Change): string[] {
+  const had = before ? writablePaths(before) : []
+  const write = writablePaths(next)
+  if (write.length === 0) return []
+  return plans.flatMap((plan) => {
+    if (plan.service === next.deployment.service) return []
+    const deployment = deploymentOf(plan)
+    const theirs = writablePaths({ deployment, manifest: manifestOf(deployment) ?? {} })
+    const shared = write.filter((path) => theirs.some((other) => isWithin(path, other) || isWithin(other, path)))
+    const isNew = shared.some((path) => !had.includes(path))
+    const node = placed.find(
+      ({ nodeId, from, to }) => to > 0 && (from === 0 || isNew) && plan.nodes.some((each) => each.nodeId === nodeId),
+    )
+    if (!node || shared.length === 0) return []
+    return `${plan.service} on ${node.nodeId} can also write to ${shared.join(', ')}. If both run the same database, stop ${plan.service} first`
+  })
+}
+
+/** A node of an earlier release starts the new instances first, unless the manifest says otherwise. */
+function outdatedNodes({ next, placed, nodes }: Change): string[] {
+  const write = writablePaths(next)
+  if (next.deployment.job || write.length === 0) return []
+  if (next.manifest.update || stopFirstReason(next.manifest, { hasFiles: false, write: [] })) return []
+  return nodes
+    .filter((node) => placed.some(({ nodeId, replaces }) => replaces && nodeId === node.nodeId))
+    .flatMap((node) => outdatedText(node, { requires: ['stopFirstOnWrite'] }) ?? [])
+    .map((text) => `${text}. Run p2p upgrade, or set the update order to stop-first`)
+}
+
+function storageOf(described: Described): string[] {
+  const { data, exec = {}, container } = described.manifest
+  const usesData = JSON.stringify(exec).includes('{data}') || Object.keys(container?.volumes ?? {}).length > 0
+  return [...(usesData && data !== 'ephemeral' ? ['one data directory'] : []), ...writablePaths(described)]
+}
+
+function writablePaths({ deployment, manifest }: Described): readonly string[] {
+  return effectivePermissions(manifest.permissions ?? NO_PERMISSIONS, deployment.granted).write
 }

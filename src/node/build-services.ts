@@ -1,5 +1,6 @@
 import type { Component } from '../base/component.ts'
 import { VERSION } from '../base/version.ts'
+import { nodePaths } from '../config/index.ts'
 import {
   createMachineFacts,
   systemClock as clock,
@@ -90,7 +91,7 @@ export async function buildServices(
       servicesDirectory: config.servicesDirectory,
       sdkUrl: sdkUrl(),
       callTimeoutMs: config.readTimeoutMs,
-      outside: { program: serviceProcessEntry(), stateDirectory },
+      outside: { program: serviceProcessEntry(), stateDirectory, nodePaths: nodePaths(config) },
     },
   )
   access.rankMethods((service, method) => services.worthOf(service, method))

@@ -28,7 +28,7 @@ import type {
 } from './definition/descriptor.ts'
 import { type EventCounts, EventHub } from './events/event-hub.ts'
 import { InlineEvents } from './events/inline-events.ts'
-import type { RunnerEntry, WebClients } from './drivers/driver-needs.ts'
+import type { OutsideOptions, WebClients } from './drivers/driver-needs.ts'
 import { ExpectedServices } from './calls/routing/expected-services.ts'
 import { type FolderSettings, NodeServiceRunner, type StoppedServices } from './host/node-service-runner.ts'
 import { ServicePool } from './host/service-pool.ts'
@@ -91,7 +91,7 @@ export interface ServiceManagerOptions {
   /** Kind for services whose manifest sets none. Default: `process`. */
   kindDefault?: ServiceKind
   /** Required to run services outside the node's main thread. Without it, only `inline` services can run. */
-  outside?: { program: RunnerEntry; stateDirectory: string }
+  outside?: OutsideOptions
 }
 
 /** Manages this node's services, and routes calls to local and remote services. */

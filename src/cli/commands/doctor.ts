@@ -13,6 +13,7 @@ import { checkConfinement, checkEnvironment, checkNodeVersion } from '../doctor/
 import { checkCoordinators, checkPorts } from '../doctor/network-checks.ts'
 import { checkOidc } from '../doctor/oidc-check.ts'
 import { checkRedis } from '../doctor/redis-check.ts'
+import { checkSandboxes } from '../doctor/sandbox-check.ts'
 import { checkService, checkServiceUser } from '../doctor/service-checks.ts'
 import { checkStart } from '../doctor/start-checks.ts'
 import type { CliContext } from '../context.ts'
@@ -99,6 +100,7 @@ async function checkLocalState(
     ...(await checkBackup(config)),
     ...(await checkEtcd(config, probe)),
     ...(await checkServices(config)),
+    ...(await checkSandboxes(config)),
     ...(await checkPorts(config, probe.isLocked)),
   ]
   return { role: probe.role, findings }

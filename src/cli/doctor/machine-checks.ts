@@ -25,11 +25,23 @@ export function checkEnvironment(
 
 /** Checks whether this machine can enforce service permissions, assuming that the node runs on this Node.js. */
 export async function checkConfinement(platform: NodeJS.Platform): Promise<Finding[]> {
-  const found = confinementGap('process', await systemTools(), platform)
+  const tools = await systemTools()
   const check = 'Permissions'
+  const ofServices = confinementGap('process', tools, platform)
+  const ofPrograms = confinementGap('exec', tools, platform)
+  if (!ofServices || !ofPrograms) {
+    return [
+      ok(
+        check,
+        'enforced by bubblewrap. Since 3.1.0, a program sees only system directories, its installation, its folder, its data and its grants',
+      ),
+    ]
+  }
   return [
-    found
-      ? warning(check, `services are not sandboxed: ${found.gap}`, found.remedy)
-      : ok(check, 'enforced by bubblewrap'),
+    warning(
+      check,
+      `services are not sandboxed: ${ofServices.gap}.\nFor programs and commands, ${ofPrograms.gap}`,
+      ofServices.remedy,
+    ),
   ]
 }

@@ -2,14 +2,14 @@ import { chmod, lstat, mkdir, opendir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { messageOf, RpcError } from '../../base/errors.ts'
 import { isWithin } from '../../base/is-within.ts'
+import { silentLogger } from '../../base/log.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
+import { memoryDirectories } from '../processes/exec-files.ts'
+import { GrantedFolders } from '../processes/granted-folders.ts'
 import { followLinks, resolveGrantedPath } from '../processes/granted-path.ts'
 import { makeWorldReadable } from '../processes/program-user.ts'
 import { dataDirectoryOf, servicesStateOf, volumesFileOf } from '../processes/service-directories.ts'
 import type { ContainerEngine } from './container-engine.ts'
-
-/** Holds the in-memory files of all services. */
-const MEMORY_DIRECTORY = '/dev/shm'
 
 /** A directory in the service's data directory, and its path in the container. */
 export interface VolumeFolder {
@@ -29,7 +29,8 @@ export async function mountBinds(
   { manifest, folder, permissions, granted = permissions }: ServiceSpec,
 ): Promise<string[]> {
   const mounts = Object.entries(manifest.container?.mounts ?? {})
-  const writable = [servicesStateOf(engine.stateDirectory), ...granted.write]
+  const everWritten = new GrantedFolders(silentLogger, engine.stateDirectory).paths.write
+  const writable = [servicesStateOf(engine.stateDirectory), ...granted.write, ...everWritten]
   if (mounts.some(([, source]) => !source.startsWith('/'))) await makeWorldReadable(folder)
   const bindOf = async ([target, source]: [string, string]): Promise<string> => {
     const refused = (why: string): Error =>
@@ -45,7 +46,7 @@ export async function mountBinds(
     })
     if (path.includes(':')) throw refused('contains ":", which engines cannot mount. Rename it')
     if (isOwn) return `${path}:${target}:ro,z`
-    const secret = [engine.client.socketPath, engine.stateDirectory, MEMORY_DIRECTORY].map(
+    const secret = [engine.client.socketPath, engine.stateDirectory, ...memoryDirectories()].map(
       (each) => followLinks(each).real,
     )
     const exposed = secret.find((each) => isWithin(each, path) || isWithin(path, each))

@@ -3,6 +3,7 @@ import type { OwnCaller } from '../calls/routing/router.ts'
 import type { Files } from '../../base/files.ts'
 import type { NodeIdentity } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
+import type { NodePaths } from '../../base/node-paths.ts'
 import type { Clock } from '../../base/time.ts'
 import type { Caller } from '../definition/descriptor.ts'
 import type { LogBudget } from '../processes/output/log-budget.ts'
@@ -15,6 +16,14 @@ export interface RunnerEntry {
   nodeArgs: readonly string[]
   /** Files and directories of P2P Core that a service's process must be able to read. */
   readable: readonly string[]
+}
+
+/** What a node needs to run services outside its main thread. */
+export interface OutsideOptions {
+  program: RunnerEntry
+  stateDirectory: string
+  /** What to hide from services, besides the state directory. */
+  nodePaths?: NodePaths
 }
 
 /** Tracks the HTTP requests routed to instances on this node. */

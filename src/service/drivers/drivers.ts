@@ -11,7 +11,7 @@ import { confinementGap } from '../processes/confinement.ts'
 import { imageOf } from './container.ts'
 import { runApart } from './container-command.ts'
 import { containerDriver } from './container-driver.ts'
-import type { DriverNeeds, DriverOptions, RunnerEntry } from './driver-needs.ts'
+import type { DriverNeeds, DriverOptions, OutsideOptions } from './driver-needs.ts'
 import { ExecDriver } from './exec-driver.ts'
 import { InlineDriver } from './inline-driver.ts'
 import { LogBudget } from '../processes/output/log-budget.ts'
@@ -36,7 +36,7 @@ export interface DriversOptions {
   sdkUrl: string
   callTimeoutMs: number
   /** Settings that are required to run services outside the node's main thread. If undefined, only `inline` services can run. */
-  outside: { program: RunnerEntry; stateDirectory: string } | undefined
+  outside: OutsideOptions | undefined
 }
 
 /** One driver per kind of service, created when it is first needed. */
@@ -60,7 +60,13 @@ export class Drivers {
   of({ kind, name }: ServiceSpec): Driver {
     const known = this.#made.get(kind)
     if (known) return known
-    const driver = withUses(this.#make(kind, name), this.#needs.uses)
+    const inner = withUses(this.#make(kind, name), this.#needs.uses)
+    const driver: Driver = {
+      start: (order, events) => {
+        this.#recordGrants(order.spec)
+        return inner.start(order, events)
+      },
+    }
     this.#made.set(kind, driver)
     if (kind !== 'inline' && kind !== 'container') void this.#warnOfGap(kind)
     return driver
@@ -84,6 +90,8 @@ export class Drivers {
   async runBeside(order: RunOrder, beside: BesideOrder, run?: ServiceRun): Promise<BesideExit> {
     if (run?.container) return run.container.run(beside)
     const { options, processes } = this.#outsideOf(order.spec.name)
+    this.#recordGrants(order.spec)
+    if (order.spec.kind !== 'container') void this.#warnOfGap('exec')
     const id = `${order.id}.${++this.#commands}`
     const uses = new RunUses(this.#needs.uses, order.spec)
     const exit =
@@ -96,6 +104,11 @@ export class Drivers {
   async stop(): Promise<void> {
     this.#loader.close()
     await this.#outside?.processes.stop()
+  }
+
+  #recordGrants(spec: ServiceSpec): void {
+    const { read, write } = spec.permissions
+    if (this.#options.outside && read.length + write.length > 0) this.#outsideOf(spec.name).processes.grants.add(spec)
   }
 
   #make(kind: ServiceKind, service: string): Driver {
@@ -136,7 +149,7 @@ export class Drivers {
     const { files, log } = this.#needs
     this.#outside = {
       options,
-      processes: new ProcessTable(this.#needs, outside.stateDirectory),
+      processes: new ProcessTable(this.#needs, outside.stateDirectory, outside.nodePaths),
       translations: new TranspileCache({ files, log }, transpiledDirectoryOf(outside.stateDirectory)),
     }
     return this.#outside

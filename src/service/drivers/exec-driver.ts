@@ -2,7 +2,6 @@ import { createServer } from 'node:net'
 import { messageOf, RpcError } from '../../base/errors.ts'
 import type { ServiceMetricsSnapshot } from '../definition/descriptor.ts'
 import type { DriverNeeds, DriverOptions } from './driver-needs.ts'
-import { OTHERS_DIRECTORIES } from '../processes/confinement.ts'
 import { causeOf, exitText, isOutOfMemory, READ_ONLY, withFolderHint } from '../processes/exit-text.ts'
 import type { Settings } from '../child/child-message.ts'
 import type { ProcessTable } from '../processes/process-table.ts'
@@ -36,7 +35,8 @@ export class ExecDriver implements Driver {
 
 /** Exit codes that a shell or sandbox uses to report that a command is missing or not executable. */
 const NOT_FOUND_CODES: ReadonlySet<number> = new Set([126, 127])
-const HIDDEN = ` (the sandbox hides everything under ${OTHERS_DIRECTORIES.join(', ')} except the paths in permissions.read in manifest.json)`
+const HIDDEN =
+  " (the sandbox shows only system directories, the program's installation, its folder, its data and the paths in permissions.read in manifest.json)"
 
 class ExecRun implements ServiceRun {
   readonly #needs: DriverNeeds & { processes: ProcessTable }
@@ -132,14 +132,12 @@ class ExecRun implements ServiceRun {
     this.#setting = await ProgramEnvironment.prepare(files, this.#options.stateDirectory, this.#order, this.ports)
     const program = this.#setting.program()
     if (this.#isStopRequested) return { cause: 'killed', reason: 'stopped before it started' }
-    const serviceLog = new ServiceLog(
-      clock,
-      log.child(`Service.${spec.name}`),
-      logBudget.of(spec.name),
-      READ_ONLY_ADVICE,
+    const serviceLog = new ServiceLog(clock, log.child(`Service.${spec.name}`), logBudget.of(spec.name))
+    serviceLog.adviseWith((line) =>
+      READ_ONLY.test(line) && !this.#process?.adviceFor(line) ? READ_ONLY_ADVICE : undefined,
     )
     if (this.#setting.ownFile !== undefined)
-      serviceLog.write('WARNING', `${READ_ONLY_ADVICE.text}: ${this.#setting.ownFile}`, {})
+      serviceLog.write('WARNING', `${READ_ONLY_ADVICE}: ${this.#setting.ownFile}`, {})
     const child = await spawnProcess(needs, { ...program, log: serviceLog, mask: this.#order.mask, lease: spec.lease })
     this.#process = child
     if (this.#isStopRequested) child.kill()
@@ -148,9 +146,12 @@ class ExecRun implements ServiceRun {
     await processes.killEscaped(id)
     const hint = needs.tools.bwrap !== undefined && NOT_FOUND_CODES.has(exit.code ?? 0) ? HIDDEN : ''
     const { tail } = serviceLog
+    const reason = exitText(exit, tail, limits?.memoryMb)
+    const lines = causeOf(exit) === 'fault' ? tail.toReversed() : []
+    const advice = lines.map(({ text }) => child.adviceFor(text)).find(Boolean)
     return {
       cause: causeOf(exit),
-      reason: `${withFolderHint(exitText(exit, tail, limits?.memoryMb))}${hint}`,
+      reason: advice ? `${reason} (${advice})` : `${withFolderHint(reason)}${hint}`,
       isOutOfMemory: isOutOfMemory(exit, tail),
       ...(exit.code !== null && { exitCode: exit.code }),
     }
@@ -158,10 +159,8 @@ class ExecRun implements ServiceRun {
 }
 
 /** Advice logged for a program that writes to its own directory. */
-const READ_ONLY_ADVICE = {
-  pattern: READ_ONLY,
-  text: 'Program stores files in its own directory, which is replaced on every deployment. Use {data} in the "exec" section of manifest.json to give the program a persistent directory',
-}
+const READ_ONLY_ADVICE =
+  'Program stores files in its own directory, which is replaced on every deployment. Use {data} in the "exec" section of manifest.json to give the program a persistent directory'
 
 /** Replaces each 0 in a manifest's `ports` with a free port. */
 export async function chosenPorts(ports: Readonly<Record<string, number>> = {}): Promise<Record<string, number>> {

@@ -1,4 +1,5 @@
 import { existsSync, realpathSync } from 'node:fs'
+import { dirname } from 'node:path'
 import { RpcError } from '../../base/errors.ts'
 import { PROCESSES_MAX } from '../definition/manifest.ts'
 import { programLibraries } from '../processes/program-libraries.ts'
@@ -13,7 +14,6 @@ import { packageFolders } from './package-folders.ts'
 import { prepareLoad } from './prepare-load.ts'
 import { type Driver, type RunExit, type RunEvents, type RunOrder, type ServiceRun, usesNeighbours } from './run.ts'
 import { ServiceLog } from '../processes/output/service-log.ts'
-import { transpiledDirectoryOf } from '../processes/service-directories.ts'
 import { closeWithSocket, socketPipe } from '../child/socket-pipe.ts'
 import { spawnProcess } from '../processes/spawn-process.ts'
 import type { TranspileCache } from './transpile-cache.ts'
@@ -72,13 +72,14 @@ export class ProcessDriver implements Driver {
     ]
     const confinement: Confinement = {
       permissions: spec.permissions,
+      granted: spec.granted,
       folder: load.folder,
       dataDirectory: load.dataDirectory,
       stateDirectory: realpathSync(stateDirectory),
       program: [
         ...program.readable,
         process.execPath,
-        transpiledDirectoryOf(realpathSync(stateDirectory)),
+        ...new Set(Object.values(load.translated).map((path) => dirname(path))),
         ...elsewhere,
       ],
       libraries: programLibraries(process.execPath),

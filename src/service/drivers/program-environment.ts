@@ -7,13 +7,12 @@ import type { Files } from '../../base/files.ts'
 import type { Settings } from '../child/child-message.ts'
 import { PROCESSES_MAX } from '../definition/manifest.ts'
 import { ExecFiles } from '../processes/exec-files.ts'
-import { programLibraries } from '../processes/program-libraries.ts'
 import { chownTree, makeWorldReadable, type ProgramUser, programUser } from '../processes/program-user.ts'
 import { startProblem } from '../processes/start-problem.ts'
 import { dataDirectoryOf } from '../processes/service-directories.ts'
 import { ownNodeFiles, packageManagerAdvice, servicePath } from '../processes/service-path.ts'
 import type { SpawnOrder } from '../processes/spawn-process.ts'
-import { findCommand, linksOf } from '../processes/system-tools.ts'
+import { findCommand } from '../processes/system-tools.ts'
 import { expandPlaceholders, expandUses, type Placeholders, portOf } from './placeholders.ts'
 import type { RunOrder } from './run.ts'
 import { serviceVariables } from './service-variables.ts'
@@ -180,7 +179,6 @@ export class ProgramEnvironment {
     const { id, spec } = this.#order
     const { limits, exec } = spec.manifest
     const { folder, data } = this.#values
-    const links = linksOf(program)
     return {
       instance: id,
       command: [program, ...args],
@@ -188,11 +186,13 @@ export class ProgramEnvironment {
       env,
       confinement: {
         permissions: spec.permissions,
+        granted: spec.granted,
         folder,
         dataDirectory: data,
         stateDirectory: this.#stateDirectory,
-        program: [...links, ...(this.#files ? [this.#files.directory] : [])],
-        libraries: [...programLibraries(links.at(-1) as string), ...ownNodeFiles()],
+        executable: program,
+        program: this.#files ? [this.#files.directory] : [],
+        libraries: ownNodeFiles(),
         // A local service folder belongs to the node's operator, so it keeps the default access. The directory of a deployed service is
         // replaced by the next version, so it is made read-only, unless the program already stores files there.
         isFolderLocked: spec.generation === undefined ? undefined : this.ownFile === undefined,

@@ -1,4 +1,4 @@
-import type { Readable, Writable } from 'node:stream'
+import { PassThrough, type Readable, type Writable } from 'node:stream'
 import { silentLogger } from '../../base/log.ts'
 import type { SecretMask } from '../../base/secret-mask.ts'
 import type { RunnerCommand } from '../definition/service-spec.ts'
@@ -6,8 +6,8 @@ import type { DriverNeeds, DriverOptions } from './driver-needs.ts'
 import type { ProcessExit } from '../processes/exit-text.ts'
 import type { ProcessTable } from '../processes/process-table.ts'
 import { readLines } from '../processes/output/output-lines.ts'
-import { type LastLine, ServiceLog } from '../processes/output/service-log.ts'
-import { spawnProcess } from '../processes/spawn-process.ts'
+import { type Advice, type LastLine, ServiceLog } from '../processes/output/service-log.ts'
+import { type SpawnedProcess, spawnProcess } from '../processes/spawn-process.ts'
 import { ProgramEnvironment } from './program-environment.ts'
 import type { RunOrder } from './run.ts'
 
@@ -58,12 +58,16 @@ export async function runBeside(
     const { log, take } = commandOutput(driverNeeds, order.spec.name, beside)
     const program = setting.beside(command, isRelease ? setting.releaseArguments(args) : args)
     const own = { ...program, env: { ...program.env, ...env } }
-    const child = await spawnProcess(needs, {
+    const takeOutput = isRelease ? take : beside.takeOutput
+    const child: SpawnedProcess = await spawnProcess(needs, {
       ...own,
       instance: id,
       log,
       mask: beside.mask,
-      takeOutput: isRelease ? take : beside.takeOutput,
+      takeOutput:
+        takeOutput &&
+        ((stdout, stderr) =>
+          takeOutput(stdout, needs.tools.bwrap ? withAdvice(stderr, (line) => child.adviceFor(line)) : stderr)),
       takeInput,
     })
     takeSignals?.((sent) => child.terminate(sent))
@@ -76,6 +80,25 @@ export async function runBeside(
   } finally {
     await setting.remove()
   }
+}
+
+/** How much of the end of a command's error output is searched for a hidden path. */
+const ADVISED_CHARACTERS = 2_048
+
+/** Passes error output on, and appends advice if its last lines call for it. */
+function withAdvice(stderr: Readable, advice: Advice): Readable {
+  const advised = new PassThrough()
+  let last = ''
+  stderr.pipe(advised, { end: false })
+  stderr.on('data', (chunk: Buffer) => {
+    last = (last + chunk.subarray(-ADVISED_CHARACTERS).toString()).slice(-ADVISED_CHARACTERS)
+  })
+  stderr.once('close', () => {
+    const text = last.split('\n').map(advice).findLast(Boolean)
+    advised.end(text && `${last.endsWith('\n') ? '' : '\n'}p2p: ${text}\n`)
+  })
+  advised.once('close', () => stderr.destroy())
+  return advised
 }
 
 /** Returns the log that keeps a command's last lines, and a function that passes its output on. A release command also writes to the service's log. */

@@ -26,7 +26,7 @@ import { dataDirectoryOf } from '../processes/service-directories.ts'
 import { checkSpec } from './check-spec.ts'
 import { DataFolder } from './data-folder.ts'
 import { describeService } from './describe-service.ts'
-import type { RunnerEntry, WebClients } from '../drivers/driver-needs.ts'
+import type { OutsideOptions, WebClients } from '../drivers/driver-needs.ts'
 import { Drivers } from '../drivers/drivers.ts'
 import type { RunOrder } from '../drivers/run.ts'
 import type { UseListeners } from '../drivers/use-addresses.ts'
@@ -78,7 +78,7 @@ export interface NodeServiceRunnerOptions {
   processStartMs: number
   startTimeoutMs: number
   stopTimeoutMs: number
-  outside: { program: RunnerEntry; stateDirectory: string } | undefined
+  outside: OutsideOptions | undefined
 }
 
 /** Runs the services in this node's services directory, and the services that are deployed to this node. */

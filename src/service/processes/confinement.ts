@@ -1,24 +1,30 @@
-import { dirname } from 'node:path'
 import { RpcError } from '../../base/errors.ts'
-import { isWithin } from '../../base/is-within.ts'
 import type { Permissions } from '../../deploy/contract/deployment.ts'
 import { DROP_NET_ARGUMENT } from '../child/drop-net-permission.ts'
+import { followLinks } from './granted-path.ts'
 import { type MountedPaths, mountingPrefix } from './private-mounts.ts'
+import { programLibraries } from './program-libraries.ts'
 import type { ProgramUser } from './program-user.ts'
+import type { Sandbox } from './sandbox.ts'
+import { mountOf } from './sandbox-view.ts'
 import type { SystemTools } from './system-tools.ts'
 
 /** Permissions and paths of one process of a service. All paths are absolute and exist. */
 export interface Confinement {
   permissions: Permissions
+  /** The paths that the deployment grants. Defaults to `permissions`. */
+  granted?: Pick<Permissions, 'read' | 'write'> | undefined
   /** The service's own folder, mounted read-only. */
   folder: string
   /** The only directory that is always writable. */
   dataDirectory: string
   /** Directory of the node's own data. Within this directory, the service can see only its own data directory. */
   stateDirectory: string
-  /** Files and directories of the executable itself. */
+  /** The program that the service names. Absent for a Node.js process that the node starts itself. */
+  executable?: string | undefined
+  /** Files and directories that the node provides to the process. */
   program: readonly string[]
-  /** The executable's shared libraries. They are visible to the dynamic loader, but not readable by a Node.js service's code. */
+  /** Node.js and its shared libraries. They are visible to the dynamic loader, but not readable by a Node.js service's code. */
   libraries?: readonly string[] | undefined
   /**
    * Whether to make the service's directory read-only, if the machine supports that. By default, it is read-only in a sandbox and writable
@@ -29,9 +35,6 @@ export interface Confinement {
   user?: ProgramUser | undefined
 }
 
-/** Directories that hold other users' data. Inside them, a service sees only the paths listed in its permissions. */
-export const OTHERS_DIRECTORIES = ['/tmp', '/var/tmp', '/root', '/home', '/run'] as const
-
 /**
  * Directories that must be world-writable inside the sandbox, just as they are outside. By default, bubblewrap makes them writable only by the
  * node's user.
@@ -40,14 +43,14 @@ const OPEN_DIRECTORIES = ['/tmp', '/var/tmp', '/dev/shm'] as const
 
 /**
  * Builds the command that runs `args` under the Node.js permission model. Before Node.js 25, that model does not cover the network, so a
- * service without the `net` permission runs in its own network namespace. Since Node.js 26.11, even opening an inherited socket requires the
+ * service without the `net` permission runs in its own network namespace. It does not cover child processes either. Since Node.js 26.11, even opening an inherited socket requires the
  * network permission. The process therefore starts with that permission, and drops it before loading the service.
  */
 export function nodeCommand(args: readonly string[], confinement: Confinement, tools: SystemTools): string[] {
   const { net, childProcess } = confinement.permissions
   const dropsNet = !net && tools.canDropNetPermission === true
   // A worker thread gets all the permissions that its process had at startup, including any that the process has since dropped.
-  const isNetDenied = tools.hasNetPermission && !(dropsNet && childProcess)
+  const isNetDenied = tools.hasNetPermission && !childProcess
   const holdsNet = net || isNetDenied || tools.bwrap !== undefined
   return [
     ...(holdsNet ? [] : (tools.unshareNet ?? [])),
@@ -91,16 +94,17 @@ function allBelow(path: string): string {
 }
 
 /**
- * Wraps a command in a bubblewrap sandbox. If bubblewrap is not available, setpriv is used so that the process at least dies with the node. If
- * neither tool is available, the command is returned unchanged.
+ * Wraps a command in a bubblewrap sandbox. Without one, a network namespace enforces `net` for a program, and setpriv makes the process die with
+ * the node. If no tool is available, the command is returned unchanged. The sandbox outlives its first process, so that a program started by a
+ * shell can save its data. {@link OrphanGuard} kills the sandbox if the node dies.
  */
 export function confinedCommand(
   command: readonly string[],
   confinement: Confinement,
-  { tools, ...paths }: { tools: SystemTools } & MachinePaths,
+  { tools, sandbox, cwd, closed }: Surroundings,
 ): string[] {
-  const { bwrap, setpriv, unshareMounts, withoutCapabilities = [] } = tools
-  const { user, isFolderLocked } = confinement
+  const { bwrap, setpriv, unshareNet = [], unshareMounts, withoutCapabilities = [], rootCapabilities } = tools
+  const { permissions, executable, user, isFolderLocked } = confinement
   if (user && setpriv === undefined) {
     throw new RpcError(
       'P2P_SERVICE_START_FAILED',
@@ -108,47 +112,46 @@ export function confinedCommand(
     )
   }
   const asUser = user ? ['--reuid', String(user.uid), '--regid', String(user.gid), '--init-groups'] : []
-  if (bwrap !== undefined) {
-    const sandbox = [...withoutCapabilities, bwrap, ...sandboxArgs(confinement, paths)]
-    if (!user) return [...sandbox, '--', ...command]
+  if (bwrap !== undefined && sandbox) {
     return [
-      ...sandbox,
-      '--cap-add',
-      'CAP_SETUID',
-      '--cap-add',
-      'CAP_SETGID',
+      ...withoutCapabilities,
+      bwrap,
+      ...sandbox.args,
+      ...(permissions.net ? [] : ['--unshare-net']),
+      ...(rootCapabilities ? ['--cap-drop', 'ALL', ...rootCapabilities.flatMap((name) => ['--cap-add', name])] : []),
+      '--chdir',
+      cwd,
       '--',
-      ...opening(confinement, paths),
-      setpriv as string,
-      ...asUser,
-      '--',
+      ...(user ? [...opening(sandbox), setpriv as string, ...asUser, '--'] : []),
       ...command,
     ]
   }
-  if (setpriv === undefined) return [...command]
-  if (user && paths.closed !== undefined && unshareMounts === undefined) {
-    const message = `user: ${user.name} cannot access ${paths.closed}, which contains the service. Run chmod o+x ${paths.closed}`
+  const offline = executable !== undefined && !permissions.net ? unshareNet : []
+  if (setpriv === undefined) return [...offline, ...command]
+  if (user && closed !== undefined && unshareMounts === undefined) {
+    const message = `user: ${user.name} cannot access ${closed}, which contains the service. Run chmod o+x ${closed}`
     throw new RpcError('P2P_SERVICE_START_FAILED', message)
   }
-  const hasMounts = unshareMounts !== undefined && (isFolderLocked || paths.closed !== undefined)
-  const mounts = hasMounts ? [...unshareMounts, ...mountingPrefix(mountedPaths(confinement, paths))] : []
+  const hasMounts = unshareMounts !== undefined && (isFolderLocked || closed !== undefined)
+  const mounts = hasMounts ? [...unshareMounts, ...mountingPrefix(mountedPaths(confinement, closed))] : []
   const dropped = hasMounts ? ['--ambient-caps=-all', '--inh-caps=-all'] : []
-  return [...withoutCapabilities, ...mounts, setpriv, '--pdeathsig', 'KILL', ...dropped, ...asUser, '--', ...command]
+  const tied = [setpriv, '--pdeathsig', 'KILL', ...dropped, ...asUser, '--']
+  return [...withoutCapabilities, ...offline, ...mounts, ...tied, ...command]
+}
+
+interface Surroundings {
+  tools: SystemTools
+  /** Set if the machine has bubblewrap. */
+  sandbox: Sandbox | undefined
+  cwd: string
+  /** A parent directory of the service that the program's user cannot traverse, if any. */
+  closed?: string | undefined
 }
 
 /** Returns a command prefix that makes the sandbox's {@link OPEN_DIRECTORIES} world-writable. bubblewrap before 0.5 has no option for this. */
-function opening(confinement: Confinement, { others }: MachinePaths): string[] {
-  const own = [...hiddenDirectories(confinement, others), '/dev/shm']
-  const open = OPEN_DIRECTORIES.filter((directory) => own.includes(directory))
-  return ['/bin/sh', '-c', `chmod 1777 ${open.join(' ')}; exec "$@"`, 'sh']
-}
-
-/**
- * Returns the directories to hide from the service. A directory is hidden if it holds other users' data and the service has no permission to
- * access it.
- */
-function hiddenDirectories({ permissions: { read, write } }: Confinement, others: readonly string[]): string[] {
-  return others.filter((directory) => ![...read, ...write].some((path) => isWithin(directory, path)))
+function opening({ view }: Sandbox): string[] {
+  const open = OPEN_DIRECTORIES.filter((path) => /^(scratch|devices)$/.test(mountOf(view.mounts, path)?.kind ?? ''))
+  return open.length === 0 ? [] : ['/bin/sh', '-c', `chmod 1777 ${open.join(' ')}; exec "$@"`, 'sh']
 }
 
 /**
@@ -156,88 +159,18 @@ function hiddenDirectories({ permissions: { read, write } }: Confinement, others
  * service's folder read-only.
  */
 function mountedPaths(
-  { permissions, folder, dataDirectory, program, libraries = [] }: Confinement,
-  { closed }: MachinePaths,
+  { permissions, folder, dataDirectory, executable, program, libraries = [] }: Confinement,
+  closed: string | undefined,
 ): MountedPaths {
   if (closed === undefined) return { closed, readOnly: [folder], writable: [] }
   const { read, write } = permissions
-  return { closed, readOnly: [folder, ...program, ...libraries, ...read], writable: [dataDirectory, ...write] }
-}
-
-export interface MachinePaths {
-  /** The entries of {@link OTHERS_DIRECTORIES} that exist. */
-  others: readonly string[]
-  /** Returns a path and its chain of symbolic link targets, ending with the real path. */
-  linksOf: (path: string) => readonly string[]
-  /** A parent directory of the service that the program's user cannot traverse, if any. */
-  closed?: string | undefined
-}
-
-const RESOLVER_FILE = '/etc/resolv.conf'
-/** Directories that contain only DNS settings. Each is mounted as a whole, because the files in it are replaced when the network changes. */
-const RESOLVER_DIRECTORIES = ['/run/systemd/resolve', '/run/resolvconf'] as const
-
-/**
- * Returns the sandbox arguments. They mount the file system read-only, hide the data of other users and of the node, and then add the paths
- * that the service may read or write. The service sees other processes only if it may read `/proc`. The sandbox outlives its first process, so
- * that a program started by a shell can save its data. {@link OrphanGuard} kills the sandbox if the node dies.
- */
-function sandboxArgs(confinement: Confinement, { others, linksOf }: MachinePaths): string[] {
-  const { permissions, folder, dataDirectory, stateDirectory, program, libraries = [], user } = confinement
-  const { net, read, write } = permissions
-  const seesProcesses = read.some((path) => path === '/' || path === '/proc' || path.startsWith('/proc/'))
-  // A permission for a directory covers its subdirectories, except for the node's state directory.
-  const hidden = hiddenDirectories(confinement, others)
-  const covered = [...hidden, stateDirectory, '/dev']
-  const isHidden = (path: string): boolean => covered.some((directory) => isWithin(path, directory))
-  const resolverFiles = linksOf(RESOLVER_FILE).filter(
-    (path) => !RESOLVER_DIRECTORIES.some((directory) => isWithin(path, directory)),
-  )
-  // Maps each hidden path to its real path. Visible paths need no mount, and bubblewrap cannot mount on a symbolic link.
-  const readable = new Map(
-    [...resolverFiles, ...program, ...libraries, folder, ...read].flatMap((path) => {
-      const links = linksOf(path)
-      return links.filter(isHidden).map((link) => [link, links.at(-1) as string])
-    }),
-  )
-  const isInOther = (link: string): boolean =>
-    [...readable.keys(), ...writable].some((path) => path !== link && isWithin(link, path))
-  const ownWritable = confinement.isFolderLocked === false ? [folder] : []
-  const writable = [dataDirectory, ...ownWritable, ...write].flatMap((path) => {
-    const links = linksOf(path)
-    return links.filter((link, index) => isHidden(link) || index === links.length - 1)
-  })
-  const mounts = [
-    ...RESOLVER_DIRECTORIES.filter(isHidden).map((path) => ['--ro-bind-try', path, path] as const),
-    ...[...readable].filter(([path, real]) => path === real).map(([path]) => ['--ro-bind-try', path, path] as const),
-    // A program locates its libraries relative to its real path.
-    ...[...readable]
-      .filter(([path, real]) => path !== real && !isInOther(path))
-      .map(([path, real]) => ['--symlink', real, path] as const),
-    ...writable.map((path) => ['--bind-try', path, path] as const),
-  ]
-  // To mount a path, bubblewrap creates its parent directories, and other users cannot access those directories.
-  const opened = (path: string): string[] => {
-    const above = dirname(path)
-    return user && isHidden(above) ? [...opened(above), '--dir', above] : []
+  const real = executable && followLinks(executable).real
+  const installed = executable && real ? [executable, real, ...programLibraries(real)] : []
+  return {
+    closed,
+    readOnly: [folder, ...installed, ...program, ...libraries, ...read],
+    writable: [dataDirectory, ...write],
   }
-  const isOfNode = ([, , path]: readonly [string, string, string]): boolean => isWithin(path, stateDirectory)
-  return [
-    '--ro-bind',
-    '/',
-    '/',
-    '--dev',
-    '/dev',
-    ...(seesProcesses ? [] : ['--unshare-pid', '--proc', '/proc']),
-    ...(net ? [] : ['--unshare-net']),
-    ...hidden.flatMap((path) => ['--tmpfs', path]),
-    ...mounts.filter((mount) => !isOfNode(mount)).flatMap((mount) => [...opened(mount[2]), ...mount]),
-    '--tmpfs',
-    stateDirectory,
-    ...mounts.filter(isOfNode).flatMap((mount) => [...opened(mount[2]), ...mount]),
-    '--chdir',
-    folder,
-  ]
 }
 
 /** Describes a restriction that this machine cannot enforce. */
@@ -259,7 +192,12 @@ export function confinementGap(
     }
   if (bwrap !== undefined) return undefined
   const sandbox = platform === 'linux' ? 'install bubblewrap' : 'run only services you trust'
-  if (kind === 'exec') return { gap: 'permissions are not enforced', remedy: sandbox }
+  if (kind === 'exec') {
+    const gap = unshareNet
+      ? 'only "net" is enforced, so a program can access every file and Unix socket that its user can'
+      : 'permissions are not enforced, not even "net", because this machine cannot create a network namespace'
+    return { gap, remedy: sandbox }
+  }
   if (!hasNetPermission && unshareNet === undefined) {
     const gap =
       'network access is possible without the "net" permission, because Node.js before version 25 cannot block it'

@@ -1,12 +1,40 @@
 import { createHash } from 'node:crypto'
-import { accessSync, constants } from 'node:fs'
+import { accessSync, chmodSync, constants, existsSync, mkdirSync, statfsSync } from 'node:fs'
 import { chmod, chown, mkdtemp, readdir, rename, rm, writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { RpcError } from '../../base/errors.ts'
 import type { ProgramUser } from './program-user.ts'
 
-/** An in-memory file system, whose files are never written to disk. */
-const MEMORY_DIRECTORY = '/dev/shm'
+const SHARED_MEMORY = '/dev/shm'
+/** Where a node that runs as root keeps the files. */
+const ROOT_DIRECTORY = '/run/p2p-core-files'
+/** The types of tmpfs and ramfs in statfs(2). */
+const MEMORY_TYPES = [0x01021994, 0x858458f6]
+
+/**
+ * Returns the directories that may hold the secret files of services, best first. `/dev/shm` comes last, because systemd-logind deletes a
+ * regular user's files there when that user logs out (RemoveIPC in logind.conf).
+ */
+export function memoryDirectories(): string[] {
+  const ofUnit = process.env['RUNTIME_DIRECTORY']?.split(':')[0]
+  return [...(ofUnit ? [ofUnit] : []), ROOT_DIRECTORY, SHARED_MEMORY]
+}
+
+/** Whether files can be created in the directory, and are never written to a disk. Creates {@link ROOT_DIRECTORY} if possible. */
+function isUsable(directory: string): boolean {
+  const isInMemory = (path: string): boolean => MEMORY_TYPES.includes(statfsSync(path).type)
+  try {
+    if (directory === ROOT_DIRECTORY && !existsSync(directory) && isInMemory(dirname(directory))) {
+      mkdirSync(directory, { recursive: true })
+      // Programs that run as other users must be able to pass through, whatever the node's umask.
+      chmodSync(directory, 0o711)
+    }
+    accessSync(directory, constants.W_OK)
+    return isInMemory(directory)
+  } catch {
+    return false
+  }
+}
 
 /**
  * The files that a manifest defines in `exec.files`. They are kept in memory, are readable only by the program's user, and are removed when
@@ -26,23 +54,24 @@ export class ExecFiles {
    * @throws {RpcError} P2P_SERVICE_LOAD_FAILED if this machine has no in-memory file system
    */
   static async create(stateDirectory: string, user?: ProgramUser): Promise<ExecFiles> {
-    try {
-      accessSync(MEMORY_DIRECTORY, constants.W_OK)
-    } catch {
-      const message = `exec.files: requires a writable ${MEMORY_DIRECTORY}, which this machine does not have. Use exec.env instead, and remove "reload": "signal" if it is set`
+    const memory = memoryDirectories().find(isUsable)
+    if (memory === undefined) {
+      const message = `exec.files: requires a writable in-memory file system at ${SHARED_MEMORY}, which this machine does not have. Use exec.env instead, and remove "reload": "signal" if it is set`
       throw new RpcError('P2P_SERVICE_LOAD_FAILED', message)
     }
-    const directory = await mkdtemp(join(MEMORY_DIRECTORY, prefixOf(stateDirectory)))
+    const directory = await mkdtemp(join(memory, prefixOf(stateDirectory)))
     if (user) await chown(directory, user.uid, user.gid)
     return new ExecFiles(directory, user)
   }
 
   /** Removes the files that an earlier process of this node left behind. */
   static async sweep(stateDirectory: string): Promise<void> {
-    const names = await readdir(MEMORY_DIRECTORY).catch(() => [])
-    const left = names.filter((name) => name.startsWith(prefixOf(stateDirectory)))
-    // A matching directory that belongs to another user cannot be removed, and is left alone.
-    await Promise.allSettled(left.map((name) => rm(join(MEMORY_DIRECTORY, name), { recursive: true, force: true })))
+    for (const memory of memoryDirectories().filter(isUsable)) {
+      const names = await readdir(memory).catch(() => [])
+      const left = names.filter((name) => name.startsWith(prefixOf(stateDirectory)))
+      // A matching directory that belongs to another user cannot be removed, and is left alone.
+      await Promise.allSettled(left.map((name) => rm(join(memory, name), { recursive: true, force: true })))
+    }
   }
 
   pathOf(name: string): string {

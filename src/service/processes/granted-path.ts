@@ -1,4 +1,4 @@
-import { readlinkSync } from 'node:fs'
+import { lstatSync, readlinkSync } from 'node:fs'
 import { dirname, isAbsolute, join, parse, resolve, sep } from 'node:path'
 import { RpcError } from '../../base/errors.ts'
 import { isWithin } from '../../base/is-within.ts'
@@ -32,7 +32,7 @@ export function followLinks(path: string): ResolvedPath {
 
 function targetOf(path: string): string | undefined {
   try {
-    return readlinkSync(path)
+    return lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() ? readlinkSync(path) : undefined
   } catch {
     return undefined
   }

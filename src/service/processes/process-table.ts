@@ -1,9 +1,11 @@
 import { realpathSync } from 'node:fs'
 import type { Files } from '../../base/files.ts'
 import type { Logger } from '../../base/log.ts'
+import type { NodePaths } from '../../base/node-paths.ts'
 import type { Clock } from '../../base/time.ts'
 import { OrphanReaper } from './orphan-reaper.ts'
-import { ExecFiles } from './exec-files.ts'
+import { ExecFiles, memoryDirectories } from './exec-files.ts'
+import { GrantedFolders } from './granted-folders.ts'
 import { OrphanGuard } from './orphan-guard.ts'
 import { servicesStateOf } from './service-directories.ts'
 import { ControlGroups } from './control-groups.ts'
@@ -12,13 +14,21 @@ import { systemTools } from './system-tools.ts'
 
 /** Ensures that no service process outlives the node, and kills any processes left over from the node's previous run. */
 export class ProcessTable {
+  readonly grants: GrantedFolders
+  readonly #nodePaths: NodePaths
   readonly #clock: Clock
   readonly #guard = new OrphanGuard()
   readonly #reaper: OrphanReaper
   readonly #stateDirectory: string
   #ready: Promise<SpawnNeeds> | undefined
 
-  constructor({ clock, files, log }: { clock: Clock; files: Files; log: Logger }, stateDirectory: string) {
+  constructor(
+    { clock, files, log }: { clock: Clock; files: Files; log: Logger },
+    stateDirectory: string,
+    { own, nearby }: NodePaths = { own: [], nearby: [] },
+  ) {
+    this.grants = new GrantedFolders(log, stateDirectory)
+    this.#nodePaths = { own: [stateDirectory, ...memoryDirectories(), ...own], nearby }
     this.#clock = clock
     this.#stateDirectory = stateDirectory
     this.#reaper = new OrphanReaper({ files, log }, servicesStateOf(stateDirectory))
@@ -47,6 +57,7 @@ export class ProcessTable {
     ])
     // Remove leftover files only after killing the orphaned processes, which may have been using them.
     await ExecFiles.sweep(realpathSync(this.#stateDirectory))
-    return { clock: this.#clock, tools, groups, guard: this.#guard, reaper: this.#reaper }
+    const foreignPaths = () => ({ ...this.#nodePaths, ...this.grants.paths })
+    return { clock: this.#clock, tools, groups, foreignPaths, guard: this.#guard, reaper: this.#reaper }
   }
 }

@@ -30,3 +30,8 @@ export function transpiledDirectoryOf(stateDirectory: string): string {
 export function installationFileOf(stateDirectory: string): string {
   return join(servicesStateOf(stateDirectory), '.installation')
 }
+
+/** Returns the path of the file that lists the folders granted to services. Its name begins with a dot, so it cannot collide with a service name. */
+export function grantsFileOf(stateDirectory: string): string {
+  return join(servicesStateOf(stateDirectory), '.grants')
+}

@@ -1,5 +1,5 @@
 import { type ChildProcess, spawn, type StdioOptions } from 'node:child_process'
-import { existsSync, lstatSync } from 'node:fs'
+import { closeSync } from 'node:fs'
 import { constants, setPriority } from 'node:os'
 import type { Socket } from 'node:net'
 import type { Duplex, Readable, Writable } from 'node:stream'
@@ -10,7 +10,7 @@ import { childEnvironment, mergeVariables } from './child-environment.ts'
 import { deferVariables } from './deferred-variables.ts'
 import { servicePath } from './service-path.ts'
 import type { ControlGroup, ControlGroups, ResourceLimits } from './control-groups.ts'
-import { type Confinement, confinedCommand, OTHERS_DIRECTORIES } from './confinement.ts'
+import { type Confinement, confinedCommand } from './confinement.ts'
 import { type ProcessExit, withSignal } from './exit-text.ts'
 import { type OrphanReaper, MARK_VARIABLE } from './orphan-reaper.ts'
 import { GATE, GATE_FD, watchLease } from './lease-watchdog.ts'
@@ -20,7 +20,10 @@ import { openLink } from './link-socket.ts'
 import { familyOf, isGroupAlive, memoryOf, statOf } from './linux-processes.ts'
 import type { OrphanGuard } from './orphan-guard.ts'
 import type { RunUsage } from '../drivers/run.ts'
-import { linksOf, type SystemTools } from './system-tools.ts'
+import { type SystemTools } from './system-tools.ts'
+import { hiddenPathAdvice } from './hidden-paths.ts'
+import { FIRST_MOUNT_FD, openSandbox, type Sandbox } from './sandbox.ts'
+import { type ForeignPaths, grantedPaths } from './sandbox-view.ts'
 import { type ServiceLog } from './output/service-log.ts'
 import { readLines } from './output/output-lines.ts'
 import { closedDirectoryAbove } from './private-mounts.ts'
@@ -35,6 +38,7 @@ export interface SpawnNeeds {
   tools: SystemTools
   /** Undefined if no control group is delegated to this node. */
   groups: ControlGroups | undefined
+  foreignPaths(): ForeignPaths
   guard: OrphanGuard
   reaper: OrphanReaper
 }
@@ -71,6 +75,8 @@ export interface SpawnedProcess {
   readonly web: Duplex | undefined
   /** Resolves when the whole process group has exited. Rejects if the process could not be started. */
   readonly exited: Promise<ProcessExit>
+  /** If the line is an error about a path that the sandbox hides, returns advice that names the grant. */
+  adviceFor(line: string): string | undefined
   usage(): Promise<RunUsage | undefined>
   /** Sends the signal to the whole process group. The processes then have until `kill` is called to shut down gracefully. */
   terminate(signal: NodeJS.Signals): void
@@ -86,14 +92,33 @@ export interface SpawnedProcess {
  */
 export async function spawnProcess(needs: SpawnNeeds, order: SpawnOrder): Promise<SpawnedProcess> {
   const { tools } = needs
-  const { lease } = order
+  const foreign = needs.foreignPaths()
+  if (tools.bwrap === undefined) {
+    // The Node.js permission model follows links too, so a path that leaves its grant is refused here as well.
+    grantedPaths(order.confinement, foreign)
+    return spawnConfined(needs, order, undefined)
+  }
+  const sandbox = await openSandbox(order.confinement, foreign, tools)
+  try {
+    return await spawnConfined(needs, order, sandbox)
+  } finally {
+    for (const descriptor of sandbox.descriptors) closeSync(descriptor)
+  }
+}
+
+async function spawnConfined(
+  needs: SpawnNeeds,
+  order: SpawnOrder,
+  sandbox: Sandbox | undefined,
+): Promise<SpawnedProcess> {
+  const { tools } = needs
+  const { lease, cwd } = order
   if (lease && !lease.isHeld()) throw new Error('this node does not hold the singleton lease')
   const gate = lease ? GATE : []
-  const others = OTHERS_DIRECTORIES.filter((path) => existsSync(path) && lstatSync(path).isDirectory())
   const { user, folder, dataDirectory } = order.confinement
   const closed = user && (closedDirectoryAbove(dataDirectory) ?? closedDirectoryAbove(folder))
   const program = deferVariables(order)
-  const confined = confinedCommand(program.command, order.confinement, { tools, others, linksOf, closed })
+  const confined = confinedCommand(program.command, order.confinement, { tools, sandbox, cwd, closed })
   const group = await limitingGroup(needs.groups, order)
   const { command, args, env, windowsVerbatimArguments } = invocationOf([...gate, ...(group?.entry ?? []), ...confined])
   const output = await openOutputPipes(user)
@@ -107,9 +132,11 @@ export async function spawnProcess(needs: SpawnNeeds, order: SpawnOrder): Promis
     ...(order.takeLink ? [link?.far ?? ('overlapped' as const), 'overlapped' as const] : []),
   ]
   if (gate.length > 0) stdio.push(...Array<'ignore'>(GATE_FD - stdio.length).fill('ignore'), 'pipe')
+  if (sandbox?.descriptors.length)
+    stdio.push(...Array<'ignore'>(FIRST_MOUNT_FD - stdio.length).fill('ignore'), ...sandbox.descriptors)
   try {
     const child = spawn(command, args, {
-      cwd: order.cwd,
+      cwd,
       env: mergeVariables([
         // Otherwise Python buffers its output until it has 8 KiB.
         { PYTHONUNBUFFERED: '1' },
@@ -129,7 +156,7 @@ export async function spawnProcess(needs: SpawnNeeds, order: SpawnOrder): Promis
     })
     const stdin = input?.stdin ?? child.stdin
     if (stdin) order.takeInput?.(stdin)
-    return new GroupedProcess(needs, order, { child, output, group, link: link?.near, windows })
+    return new GroupedProcess(needs, order, { child, output, group, link: link?.near, windows, sandbox })
   } catch (error) {
     windows?.kill(undefined)
     throw error
@@ -141,6 +168,7 @@ export async function spawnProcess(needs: SpawnNeeds, order: SpawnOrder): Promis
 }
 
 interface Started {
+  sandbox: Sandbox | undefined
   child: ChildProcess
   output: OutputPipes | undefined
   group: ControlGroup | undefined
@@ -161,11 +189,13 @@ class GroupedProcess implements SpawnedProcess {
   readonly #hasReader: boolean
   readonly #killed = Promise.withResolvers<void>()
   readonly #isWrapped: boolean
+  readonly #sandbox: Sandbox | undefined
   #isTerminated = false
   readonly socket: Socket | undefined
   readonly exited: Promise<ProcessExit>
 
-  constructor(needs: SpawnNeeds, order: SpawnOrder, { child, output, group, link, windows }: Started) {
+  constructor(needs: SpawnNeeds, order: SpawnOrder, { child, output, group, link, windows, sandbox }: Started) {
+    this.#sandbox = sandbox
     this.#needs = needs
     this.#child = child
     this.#group = group
@@ -186,6 +216,10 @@ class GroupedProcess implements SpawnedProcess {
       order.takeOutput(stdout, stderr)
       return
     }
+    log.adviseWith((line) => {
+      const advice = this.adviceFor(line)
+      return advice && `Missing permission: ${advice}`
+    })
     const isRunning = (): boolean => child.exitCode === null && child.signalCode === null
     if (stdout) readLines(stdout, { clock, level: 'INFO', onLine, mask, isRunning })
     if (stderr) readLines(stderr, { clock, level: 'WARNING', onLine, mask, isRunning })
@@ -197,6 +231,10 @@ class GroupedProcess implements SpawnedProcess {
 
   get web(): Duplex | undefined {
     return (this.#child.stdio[4] as Duplex | null | undefined) ?? undefined
+  }
+
+  adviceFor(line: string): string | undefined {
+    return this.#sandbox && hiddenPathAdvice(this.#sandbox.view, line)
   }
 
   async usage(): Promise<RunUsage | undefined> {

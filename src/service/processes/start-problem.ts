@@ -43,6 +43,16 @@ export function startProblem(
   return `${name} requires the interpreter ${interpreter}, which is not installed on this machine`
 }
 
+/** Returns the program that a script's `#!` line names, directly or through `env`; undefined if there is none or the file is unreadable. */
+export function interpreterOf(path: string): string | undefined {
+  try {
+    const line = startOf(path).toString('utf8', 0, LINE_BYTES).split('\n', 1)[0] as string
+    return /^#!\s*(?:\S*\/env\s+(?:-S\s*)?)?([^\s\0]+)/.exec(line)?.[1]
+  } catch {
+    return undefined
+  }
+}
+
 function registeredInterpreters(): string[] {
   return existsSync(INTERPRETERS) ? readdirSync(INTERPRETERS) : []
 }

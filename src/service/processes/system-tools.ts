@@ -1,6 +1,6 @@
-import { spawn } from 'node:child_process'
-import { accessSync, constants, lstatSync, readFileSync, readlinkSync, realpathSync, statSync } from 'node:fs'
-import { basename, delimiter, dirname, isAbsolute, join, resolve, sep } from 'node:path'
+import { execFile, spawn } from 'node:child_process'
+import { accessSync, constants, readFileSync, realpathSync, statSync } from 'node:fs'
+import { delimiter, isAbsolute, join, resolve, sep } from 'node:path'
 import { isNodeAtLeast } from '../../base/node-version.ts'
 import { commandExtensions } from '../../platform/os/index.ts'
 
@@ -19,26 +19,6 @@ export function findCommand(command: string, folder: string, path = process.env[
     .find((place) => isAbsolute(place) && isProgram(place))
 }
 
-/** Maximum number of symbolic links to follow for one path, as in Linux. */
-const LINKS_MAX = 40
-
-/** Returns a path and its chain of symbolic link targets, ending with the real path: `/usr/bin/java`, `/etc/alternatives/java`, …. */
-export function linksOf(path: string): string[] {
-  const found = [path]
-  try {
-    for (let next = path; found.length < LINKS_MAX && lstatSync(next).isSymbolicLink(); ) {
-      const target = resolve(realpathSync(dirname(next)), readlinkSync(next))
-      // The parent directory may itself be a symbolic link, such as /var/run.
-      next = join(realpathSync(dirname(target)), basename(target))
-      found.push(next)
-    }
-    return [...new Set([...found, realpathSync(path)])]
-  } catch {
-    // A part of the path does not exist.
-    return found
-  }
-}
-
 function isProgram(path: string): boolean {
   try {
     accessSync(path, constants.X_OK)
@@ -54,6 +34,10 @@ export interface SystemTools {
   readonly setpriv: string | undefined
   /** Path of `bwrap` (bubblewrap), if it works on this machine. */
   readonly bwrap: string | undefined
+  /** Whether bubblewrap has `--bind-fd`, which Debian and Ubuntu have also added to versions before 0.10. */
+  readonly canMountDescriptors?: boolean
+  /** Set if the node runs as root: the capabilities that a sandboxed program keeps. */
+  readonly rootCapabilities?: readonly string[] | undefined
   /** Command prefix that removes network access (`unshare` from util-linux), if it works on this machine. */
   readonly unshareNet: readonly string[] | undefined
   /** Command prefix that creates a mount namespace. Set only if `bwrap` is unavailable. */
@@ -96,6 +80,8 @@ async function findTools(): Promise<SystemTools> {
   return {
     setpriv: canSetpriv ? setpriv : undefined,
     bwrap: canSandbox ? realpathSync(bwrap as string) : undefined,
+    canMountDescriptors: canSandbox && (await helpOf(bwrap as string)).includes('--ro-bind-fd'),
+    rootCapabilities: process.getuid?.() === 0 ? harmlessCapabilities() : undefined,
     unshareNet,
     unshareMounts: canSandbox ? undefined : unshareMounts,
     hasNetPermission,
@@ -129,6 +115,38 @@ async function findUnshare(
  */
 function hasCapabilities(): boolean {
   return /^CapAmb:\s*0*[1-9a-f]/m.test(readFileSync('/proc/self/status', 'utf8'))
+}
+
+/** Capabilities, by number, that cannot undo a mount or bypass one (capabilities(7)). */
+const HARMLESS_CAPABILITIES = {
+  CHOWN: 0,
+  DAC_OVERRIDE: 1,
+  FOWNER: 3,
+  FSETID: 4,
+  KILL: 5,
+  SETGID: 6,
+  SETUID: 7,
+  SETPCAP: 8,
+  NET_BIND_SERVICE: 10,
+  NET_ADMIN: 12,
+  NET_RAW: 13,
+  IPC_LOCK: 14,
+  SYS_CHROOT: 18,
+  SYS_NICE: 23,
+  SYS_RESOURCE: 24,
+  AUDIT_WRITE: 29,
+}
+
+/** Returns those of {@link HARMLESS_CAPABILITIES} that the node has. */
+function harmlessCapabilities(): string[] {
+  const held = BigInt(`0x${/^CapEff:\s*(\w+)/m.exec(readFileSync('/proc/self/status', 'utf8'))?.[1] ?? 0}`)
+  return Object.entries(HARMLESS_CAPABILITIES).flatMap(([name, bit]) =>
+    (held >> BigInt(bit)) & 1n ? [`CAP_${name}`] : [],
+  )
+}
+
+function helpOf(command: string): Promise<string> {
+  return new Promise((answer) => execFile(command, ['--help'], (_, stdout) => answer(stdout)))
 }
 
 function succeeds(command: string, args: readonly string[]): Promise<boolean> {

@@ -20,11 +20,8 @@ export interface LastLine {
   hasTrace?: boolean
 }
 
-/** A hint that is logged once per run, after a warning or error that matches the pattern. */
-export interface Advice {
-  pattern: RegExp
-  text: string
-}
+/** Returns a hint for a warning or error. Each such function is used until it has returned one hint. */
+export type Advice = (line: string) => string | undefined
 
 const WRITE = {
   DEBUG: 'debug',
@@ -39,7 +36,7 @@ export class ServiceLog {
   readonly #clock: Clock
   readonly #log: Logger
   readonly #share: LogShare
-  #advice: Advice | undefined
+  readonly #advice = new Set<Advice>()
   #dropped = 0
   readonly #warnings: (LastLine & { atMs: number })[] = []
   /**
@@ -49,11 +46,14 @@ export class ServiceLog {
   readonly #information: (LastLine & { atMs: number })[] = []
 
   /** @param log logger of the service */
-  constructor(clock: Clock, log: Logger, share: LogShare, advice?: Advice) {
+  constructor(clock: Clock, log: Logger, share: LogShare) {
     this.#clock = clock
     this.#log = log
     this.#share = share
-    this.#advice = advice
+  }
+
+  adviseWith(advice: Advice): void {
+    this.#advice.add(advice)
   }
 
   /** Recent informational lines, followed by recent warnings and errors. Each group is ordered oldest first. */
@@ -69,13 +69,16 @@ export class ServiceLog {
     const isError = level === 'ERROR' || level === 'CRITICAL'
     if (this.#share.take(lengthOf(message, fields), isError)) this.#log[WRITE[level]](message, fields)
     else this.#count()
-    if (this.#advice && kept === this.#warnings) this.#advise(this.#advice)
+    if (kept === this.#warnings) this.#advise(kept.at(-1)?.text ?? '')
   }
 
-  #advise({ pattern, text }: Advice): void {
-    if (!pattern.test(this.#warnings.at(-1)?.text ?? '')) return
-    this.#advice = undefined
-    this.#log.warning(text)
+  #advise(line: string): void {
+    for (const advice of this.#advice) {
+      const text = advice(line)
+      if (text === undefined) continue
+      this.#advice.delete(advice)
+      this.#log.warning(text)
+    }
   }
 
   #count(): void {

@@ -19,8 +19,21 @@ const BARE = { setpriv: undefined, bwrap: undefined, unshareNet: undefined, hasN
 /** The tools on Node.js 24. */
 const OLD = { ...BARE, hasNetPermission: false }
 const UNSHARE = ['/usr/bin/unshare', '--net', '--']
-const others = ['/tmp', '/home', '/run']
-const linksOf = (path: string): string[] => [path]
+const PLAIN = { sandbox: undefined, cwd: '/srv/shop' }
+const SANDBOXED = {
+  ...PLAIN,
+  sandbox: {
+    args: [],
+    descriptors: [],
+    view: {
+      mounts: [
+        { path: '/tmp', kind: 'scratch' },
+        { path: '/dev', kind: 'devices' },
+      ],
+      links: new Map(),
+    },
+  },
+} as const
 
 function granted(permissions: Partial<Confinement['permissions']>): Confinement {
   return { ...CONFINEMENT, permissions: { ...CONFINEMENT.permissions, ...permissions } }
@@ -64,9 +77,9 @@ describe("Node's permission model", () => {
 describe('the command of a service', () => {
   test('is unchanged without tools, and dies with the node if setpriv is available', () => {
     const command = ['/usr/bin/node', 'x.js']
-    assert.deepEqual(confinedCommand(command, CONFINEMENT, { tools: BARE, others, linksOf }), command)
+    assert.deepEqual(confinedCommand(command, CONFINEMENT, { tools: BARE, ...PLAIN }), command)
     const tools = { ...BARE, setpriv: '/usr/bin/setpriv' }
-    assert.deepEqual(confinedCommand(command, CONFINEMENT, { tools, others, linksOf }), [
+    assert.deepEqual(confinedCommand(command, CONFINEMENT, { tools, ...PLAIN }), [
       '/usr/bin/setpriv',
       '--pdeathsig',
       'KILL',
@@ -79,108 +92,41 @@ describe('the command of a service', () => {
     const withoutCapabilities = ['/usr/bin/setpriv', '--ambient-caps=-all', '--']
     for (const found of [{ bwrap: '/usr/bin/bwrap' }, { setpriv: '/usr/bin/setpriv' }]) {
       const tools = { ...BARE, ...found, withoutCapabilities }
-      const command = confinedCommand(['/bin/x'], CONFINEMENT, { tools, others, linksOf })
+      const command = confinedCommand(['/bin/x'], CONFINEMENT, { tools, ...SANDBOXED })
       assert.deepEqual(command.slice(0, 4), [...withoutCapabilities, Object.values(found)[0]])
     }
   })
 
-  const sandboxed = (confinement: Confinement): string =>
-    ` ${confinedCommand(['/bin/x'], confinement, { tools: { ...BARE, bwrap: '/usr/bin/bwrap' }, others, linksOf }).join(' ')} `
-
-  test('sees its own data in a sandbox, but not other users, the network or node state', () => {
-    const command = sandboxed(CONFINEMENT)
-    for (const part of ['--unshare-pid', '--unshare-net', '--tmpfs /home', '--tmpfs /state']) {
-      assert.ok(command.includes(` ${part} `), part)
-    }
-    const hidden = command.indexOf('--tmpfs /state ')
-    assert.ok(
-      command.indexOf('--bind-try /state/services/shop/data') > hidden,
-      'what is shown comes after what hides it',
-    )
-    assert.ok(command.endsWith(' --chdir /srv/shop -- /bin/x '))
+  test('runs a program without "net" in a network namespace', () => {
+    const machine = { tools: { ...BARE, unshareNet: UNSHARE }, ...PLAIN }
+    const commandOf = (net: boolean) =>
+      confinedCommand(['/bin/x'], { ...granted({ net }), executable: '/bin/x' }, machine)
+    assert.deepEqual(commandOf(false), [...UNSHARE, '/bin/x'])
+    assert.deepEqual(commandOf(true), ['/bin/x'])
   })
 
-  test('can reach its data as another user, with no other privileges', () => {
+  test('runs as another user, with no other privileges', () => {
     const user = { name: 'ada', uid: 7, gid: 8, home: '/home/ada' }
     const tools = { ...BARE, bwrap: '/usr/bin/bwrap', setpriv: '/usr/bin/setpriv' }
-    const command = confinedCommand(['/bin/x'], { ...CONFINEMENT, user }, { tools, others, linksOf }).join(' ')
-    assert.ok(
-      command.includes(
-        ' --dir /state --dir /state/services --dir /state/services/shop --bind-try /state/services/shop/data ',
-      ),
-    )
+    const command = confinedCommand(['/bin/x'], { ...CONFINEMENT, user }, { tools, ...SANDBOXED }).join(' ')
     assert.ok(command.endsWith(' sh /usr/bin/setpriv --reuid 7 --regid 8 --init-groups -- /bin/x'))
     assert.match(command, / chmod 1777 \/tmp \/dev\/shm; exec /)
-    assert.throws(() => confinedCommand(['/bin/x'], { ...CONFINEMENT, user }, { tools: BARE, others, linksOf }), {
+    assert.throws(() => confinedCommand(['/bin/x'], { ...CONFINEMENT, user }, { tools: BARE, ...PLAIN }), {
       code: 'P2P_SERVICE_START_FAILED',
       message: /running a program as ada requires setpriv/,
     })
-    const machine = { tools: { ...BARE, setpriv: '/usr/bin/setpriv' }, others, linksOf, closed: '/state' }
+    const machine = { tools: { ...BARE, setpriv: '/usr/bin/setpriv' }, ...PLAIN, closed: '/state' }
     assert.throws(() => confinedCommand(['/bin/x'], { ...CONFINEMENT, user }, machine), {
       code: 'P2P_SERVICE_START_FAILED',
       message: /ada cannot access \/state.*chmod o\+x \/state/,
     })
   })
 
-  test('sees granted paths, and other processes only with access to /proc', () => {
-    assert.equal(sandboxed(granted({ net: true })).includes('--unshare-net'), false)
-    assert.ok(
-      sandboxed(granted({ read: ['/home/ada/books'] })).includes(' --ro-bind-try /home/ada/books /home/ada/books '),
-    )
-    assert.ok(sandboxed(granted({ write: ['/home/ada/out'] })).includes(' --bind-try /home/ada/out /home/ada/out '))
-    assert.ok(sandboxed(granted({ read: ['/home/ada'] })).includes('--unshare-pid'))
-    assert.equal(sandboxed(granted({ read: ['/proc'] })).includes('--unshare-pid'), false)
-    const all = sandboxed(granted({ read: ['/'] }))
-    assert.equal(all.includes('--tmpfs /home'), false)
-    assert.ok(all.includes('--tmpfs /state'), 'what the node keeps stays hidden')
-  })
-
-  test('sees everything under a granted directory except node state', () => {
-    const read = sandboxed(granted({ read: ['/home'] }))
-    assert.equal(read.includes('--tmpfs /home'), false)
-    assert.ok(read.includes('--tmpfs /tmp'))
-    const written = sandboxed(granted({ write: ['/'] }))
-    assert.ok(written.indexOf(' --tmpfs /state ') > written.indexOf(' --bind-try / / '))
-  })
-
-  test('finds programs and DNS settings behind symbolic links, and mounts nothing on a link', () => {
-    const links: Record<string, string[]> = {
-      '/usr/bin/php': ['/usr/bin/php', '/etc/alternatives/php', '/home/ada/php8'],
-      '/etc/resolv.conf': ['/etc/resolv.conf', '/run/NetworkManager/resolv.conf'],
-      '/srv/inbox': ['/srv/inbox', '/home/shared/inbox'],
-      '/home/ada/bin/node': ['/home/ada/bin/node', '/home/ada/node26/bin/node'],
-      '/home/ada/books/new': ['/home/ada/books/new', '/home/ada/books/2026'],
-    }
-    const confinement = {
-      ...granted({ net: true, read: ['/home/ada/books/new', '/home/ada/books'], write: ['/srv/inbox'] }),
-      program: ['/usr/bin/php', '/home/ada/bin/node', '/dev/shm/conf'],
-    }
-    const command = confinedCommand(['/usr/bin/php'], confinement, {
-      tools: { ...BARE, bwrap: '/usr/bin/bwrap' },
-      others,
-      linksOf: (path) => links[path] ?? [path],
-    })
-    const mounted = command.filter((_, index) => /^--(?:ro-)?bind-try$/.test(command[index - 1] ?? ''))
-    for (const path of [
-      '/home/ada/php8',
-      '/dev/shm/conf',
-      '/run/NetworkManager/resolv.conf',
-      '/run/resolvconf',
-      '/home/shared/inbox',
-    ]) {
-      assert.ok(mounted.includes(path), path)
-    }
-    for (const link of ['/usr/bin/php', '/etc/alternatives/php', '/etc/resolv.conf', '/srv/inbox']) {
-      assert.equal(mounted.includes(link), false, link)
-    }
-    const linked = command.filter((_, index) => command[index - 2] === '--symlink')
-    assert.deepEqual(linked, ['/home/ada/bin/node'], 'a link stays one, so that a program finds what lies beside it')
-  })
-
   test('reports permissions that cannot be enforced', () => {
     const said = (...of: Parameters<typeof confinementGap>): string =>
       Object.values(confinementGap(...of) ?? {}).join('; ')
-    assert.match(said('exec', BARE, 'linux'), /not enforced; install bubblewrap/)
+    assert.match(said('exec', BARE, 'linux'), /not enforced, not even "net".*; install bubblewrap/)
+    assert.match(said('exec', { ...BARE, unshareNet: UNSHARE }, 'linux'), /only "net" is enforced/)
     assert.match(
       said('process', OLD, 'darwin'),
       /network access is possible without the "net".*run the node with Node\.js 26/,

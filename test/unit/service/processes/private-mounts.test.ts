@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { confinedCommand } from '../../../../src/service/processes/confinement.ts'
 import { closedDirectoryAbove } from '../../../../src/service/processes/private-mounts.ts'
 import { chownTree, makeWorldReadable, programUser } from '../../../../src/service/processes/program-user.ts'
-import { linksOf, systemTools } from '../../../../src/service/processes/system-tools.ts'
+import { systemTools } from '../../../../src/service/processes/system-tools.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 
 const tools = await systemTools()
@@ -29,7 +29,7 @@ function state(t: { after(fn: () => void): void }) {
  * @returns its combined stdout and stderr
  */
 function run(confinement: Parameters<typeof confinedCommand>[1], script: string, closed?: string): string {
-  const machine = { tools, others: [], linksOf, closed }
+  const machine = { tools, sandbox: undefined, cwd: confinement.folder, closed }
   const [command, ...args] = confinedCommand(['/bin/sh', '-c', `exec 2>&1; ${script}; true`], confinement, machine)
   return execFileSync(command as string, args, { cwd: confinement.folder, encoding: 'utf8' })
 }

@@ -1,0 +1,72 @@
+import { readFileSync, realpathSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { silentLogger } from '../../base/log.ts'
+import type { NodePaths } from '../../base/node-paths.ts'
+import { type Manifest, requestedPermissions } from '../definition/manifest.ts'
+import { GrantedFolders } from './granted-folders.ts'
+import { followLinks } from './granted-path.ts'
+import { mountOf, type SandboxView, sandboxView } from './sandbox-view.ts'
+import { ownNodeFiles, servicePath } from './service-path.ts'
+import { restrictedSystemPaths, statsOf } from './system-paths.ts'
+import { findCommand } from './system-tools.ts'
+
+const FILE_ERROR =
+  /no such file|not found|ENOENT|EACCES|EROFS|permission denied|read-only file|does not exist|can(?:no|')t open|nonexistent/i
+const ABSOLUTE_PATH = /(?<![\w./:}])\/[^\s'"`‘’“”:,;()<>[\]\\]+/g
+const PATHS_PER_LINE_MAX = 4
+const SCRIPT_BYTES_MAX = 64 * 1024
+
+/** If the line is an error about a path that the sandbox hides, returns advice that names the grant. */
+export function hiddenPathAdvice(view: SandboxView, line: string): string | undefined {
+  if (!FILE_ERROR.test(line)) return undefined
+  const named = line.match(ABSOLUTE_PATH)?.slice(0, PATHS_PER_LINE_MAX) ?? []
+  const path = named.map((each) => hiddenPart(view, each)).find(Boolean)
+  return (
+    path &&
+    `the sandbox hides ${path}. Add it to permissions.read in manifest.json and deploy with --grant read=${path}, or use permissions.write and --grant write=${path} to change it`
+  )
+}
+
+/** Returns the path, or the directory in which it would be created, if that exists on the machine but not in the sandbox. */
+function hiddenPart({ mounts }: SandboxView, path: string): string | undefined {
+  const existing = [path, dirname(path)].find((each) => statsOf(each))
+  if (existing === undefined || existing === '/') return undefined
+  const { real } = followLinks(existing)
+  const mount = mountOf(mounts, real)
+  const isHidden = mount === undefined || mount.kind === 'hidden' || (mount.kind === 'scratch' && mount.path !== real)
+  return isHidden ? existing : undefined
+}
+
+/**
+ * Returns a function that lists the hidden paths that a program names in its manifest or start script. It cannot know which other paths the
+ * program opens.
+ */
+export async function hiddenPathFinder(
+  stateDirectory: string,
+  nodePaths: NodePaths,
+): Promise<(folder: string, manifest: Manifest) => string[]> {
+  const foreign = { ...nodePaths, ...new GrantedFolders(silentLogger, stateDirectory).paths }
+  const restricted = await restrictedSystemPaths(false)
+  return (path, manifest) => {
+    const { exec, env, release, user } = manifest
+    if (!exec) return []
+    const folder = realpathSync(path)
+    const confinement = {
+      permissions: requestedPermissions(manifest, folder),
+      folder,
+      dataDirectory: folder,
+      stateDirectory,
+      executable: findCommand(exec.command, folder, servicePath()),
+      program: ownNodeFiles(),
+    }
+    const view = sandboxView(confinement, foreign, user === undefined ? restricted : [])
+    const scripts = [exec.command, ...exec.args]
+      .map((name) => join(folder, name))
+      .filter((file) => {
+        const found = statsOf(file)
+        return found?.isFile() && found.size <= SCRIPT_BYTES_MAX
+      })
+    const text = [JSON.stringify([exec, env, release]), ...scripts.map((file) => readFileSync(file, 'utf8'))].join('\n')
+    return [...new Set(text.match(ABSOLUTE_PATH)?.flatMap((each) => hiddenPart(view, each) ?? []))]
+  }
+}

@@ -10,6 +10,7 @@ import type {
   MOVE_REQUEST,
   ROLLOUT,
 } from '../deploy/contract/deployment-schemas.ts'
+import type { DATA_COPIES } from '../deploy/contract/data-copies.ts'
 import type { COMMAND_INPUT_ACK } from '../deploy/contract/service-command.ts'
 import type { ALERT_TEST, ALERTS, SILENCE, SILENCE_REQUEST } from '../telemetry/contract/alert-schemas.ts'
 import type { DASHBOARD_METRICS } from '../telemetry/contract/dashboard-schemas.ts'
@@ -153,6 +154,9 @@ export interface RouteSchemas {
   'PUT /api/deployments/{service}': { body: typeof DEPLOY_REQUEST; response: typeof ROLLOUT }
   'POST /api/deployments/{service}/scale': { body: typeof deployIn.SCALE_DEPLOYMENT_BODY; response: typeof ROLLOUT }
   'POST /api/deployments/{service}/move': { body: typeof MOVE_REQUEST; response: typeof DEPLOYMENT_STATUS }
+  'GET /api/data': { query: typeof servicesIn.DATA_COPIES_QUERY; response: typeof DATA_COPIES }
+  'POST /api/data/{service}/{id}/restore': { body: typeof servicesIn.RESTORE_COPY_BODY }
+  'DELETE /api/data/{service}/{id}': object
   'POST /api/deployments/{service}/data/export': { body: typeof servicesIn.TRANSFER_DATA_BODY }
   'POST /api/deployments/{service}/data/import': { body: typeof servicesIn.TRANSFER_DATA_BODY }
   'POST /api/deployments/{service}/rollback': {

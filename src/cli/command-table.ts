@@ -253,8 +253,8 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
     },
     {
       name: 'data',
-      usage: '',
-      summary: "Export or import a service's data as a tar file",
+      usage: '[options] [service]',
+      summary: 'List, restore or delete unused data; export or import data',
       load: () => import('./commands/data.ts'),
     },
     {

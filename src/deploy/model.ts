@@ -1,3 +1,4 @@
+import type { CopyKind } from './contract/data-copies.ts'
 import type { DataMove, Deployment, JobExit, ReleaseProgress } from './contract/deployment.ts'
 import type { NodeId } from '../base/identity.ts'
 import type { UsePermit } from '../base/uses.ts'
@@ -120,6 +121,14 @@ export interface AssignmentReport {
   callers?: MethodCallers
 }
 
+/** Data that a node holds for a service without using it, and that no command has set aside. */
+export interface UnusedData {
+  service: string
+  kind: Exclude<CopyKind, 'replaced'>
+}
+
+export const UNUSED_DATA_MAX = 1_024
+
 export interface PlanReport {
   nodeId: NodeId
   /** ID assigned to the node's disk at setup; absent in reports from earlier releases. */
@@ -131,6 +140,8 @@ export interface PlanReport {
   leases?: readonly LeaseReport[]
   /** Set while renewals that the node granted before it restarted may still be valid. These are missing from `leases`. */
   isJustStarted?: boolean
+  /** Includes the data of stopped services, which are not in the node's plan. Absent in reports from earlier releases. */
+  unusedData?: readonly UnusedData[]
   /** Human-readable descriptions of the parts of this report that the coordinator ignored because it could not parse them. */
   unreadable?: readonly string[]
 }

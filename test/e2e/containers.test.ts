@@ -417,6 +417,14 @@ describe('containers', { skip: NO_ENGINE }, () => {
       await incoming.unpack(Readable.from([archive]), 0)
       await incoming.commit()
       assert.equal(await show(), 'seed kept 999 700\n 999 644\n')
+
+      const replaced = async () => (await target.copies('app')).filter(({ kind }) => kind === 'replaced')
+      const changed = (await replaced())[0] ?? assert.fail('the replaced volume is not listed')
+      assert.ok((await target.measureCopy(changed, new AbortController().signal)).sizeBytes)
+      await (await target.beginImport('app', changed)).commit()
+      assert.match((await show()) ?? '', /changed/)
+      await target.deleteCopy((await replaced())[0] ?? assert.fail('the imported volume is not listed'))
+      assert.deepEqual(readdirSync(join(to.state, 'services/app')), ['data', 'volumes'])
     } finally {
       process.seteuid?.(0)
     }

@@ -62,7 +62,8 @@ async function world(t: TestContext) {
       ? carried(method.includes('export') ? 'export' : 'import')
       : running.give(params as CommandInput)
   const audit = new StubAudit()
-  const api = await startStubNode({ services: { call }, audit, deployments: new StubDeployments() })
+  const deployments = new StubDeployments()
+  const api = await startStubNode({ services: { call }, audit, deployments })
   t.after(() => api[Symbol.asyncDispose]())
   const authority = await testAuthority()
   const server = createServer(authority, (request, response) => api.transport.handle(request, response))
@@ -75,7 +76,7 @@ async function world(t: TestContext) {
   fs.writeFileSync(join(user.folder, 'data/coordinator/operator.json'), JSON.stringify(operator))
   const reaches = (state: string): Promise<void> => node.until(() => node.instances('shop')[0]?.state === state)
   const rows = (): string => fs.readFileSync(join(directory, 'rows'), 'utf8')
-  return { node, user, directory, clock, audit, link, begin, reaches, rows }
+  return { node, user, directory, clock, audit, deployments, link, begin, reaches, rows }
 }
 
 test('exports and imports the data of a running service, and refuses bad archives', async (t) => {
@@ -126,4 +127,22 @@ test('starts the service again and leaves no file if an export is cut off or its
   })
   await reaches('running')
   await stalled.return(undefined)
+})
+
+test('lists unused copies, and restores or deletes one only after confirmation', async (t) => {
+  const { user, audit, deployments } = await world(t)
+  const id = 'worker-1-3fa9c2d1'
+  const listed = await user.run('data')
+  assert.match(listed.output, /shop +worker-1-3fa9c2d1 +worker-1 +2\.0 KiB +.* ago +replaced/)
+  assert.match(listed.stderr, /copies on worker-2 are unknown/)
+  assert.equal(JSON.parse((await user.run('data', 'shop', '-o', 'json')).output).copies[0].size_bytes, 2_048)
+  assert.match((await user.run('data', 'delete', 'shop', 'worker-1-00000000')).stderr, /has no unused copy/)
+  assert.match((await user.run('data', '--profile', 'x', 'delete', 'shop', id, '-y')).stderr, /Put --profile after/)
+  for (const action of ['restore', 'delete']) {
+    assert.match((await user.run('data', action, 'shop', id)).stderr, /data-replaced on worker-1 .*--yes/)
+    assert.equal(deployments.done.length, 0)
+    assert.equal((await user.run('data', action, 'shop', id, '--yes')).code, 0)
+    assert.deepEqual((deployments.done.pop() as unknown[]).slice(0, 3), [`${action}Copy`, 'shop', id])
+  }
+  assert.match(JSON.stringify(audit.written), /succeeded DELETE \/api\/data\//)
 })

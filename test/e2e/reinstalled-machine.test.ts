@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { cpSync, mkdirSync, rmSync } from 'node:fs'
+import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { healthyByNode, seenAlive, send, statusOf, succeeded, upload } from './support/deployments.ts'
@@ -90,4 +90,40 @@ test('a service with data waits on a reinstalled machine until the data is resto
   const begun = await p2p(['move', 'ledger', 'w1', '--without-data', '--yes'], { cwd })
   assert.equal(begun.code, 0, begun.stderr)
   await runsOn('w1')
+
+  await t.test('a lost machine returns with the real data', async () => {
+    const run = async (...args: string[]): Promise<string> => {
+      const { code, stdout, stderr } = await p2p(args, { cwd })
+      assert.equal(code, 0, stderr)
+      return stdout
+    }
+    const onlyCopy = async (): Promise<{ id: string; node_id: string }> => {
+      const { copies } = await eventually(
+        async () => JSON.parse(await run('data', '-o', 'json')) as { copies: { id: string; node_id: string }[] },
+        (listed) => listed.copies.length === 1,
+      )
+      return copies[0] ?? assert.fail()
+    }
+    await send(api, 'PUT', '/api/deployments/ledger', { placement: { labels: {} } })
+    await succeeded(api, 'ledger')
+    await node.stop()
+    writeFileSync(join(data, 'orders'), 'paid')
+    await run('move', 'ledger', 'c1', '--without-data', '--yes')
+    node = await start()
+    await eventually(
+      () => run('alerts', 'list'),
+      (text) => text.includes('ledger has a second set of data on w1'),
+    )
+    assert.match((await p2p(['move', 'ledger', 'w1'], { cwd })).stderr, /w1 already has 4 B of data.*--yes/)
+    await run('data', 'restore', 'ledger', (await onlyCopy()).id, '--yes')
+    await runsOn('w1')
+    const abandoned = await onlyCopy()
+    assert.deepEqual([abandoned.node_id, readFileSync(join(data, 'orders'), 'utf8')], ['c1', 'paid'])
+    await run('data', 'delete', 'ledger', abandoned.id, '--yes')
+    assert.match(await run('data', 'ledger'), /No unused data/)
+    await eventually(
+      () => statusOf(api, 'ledger'),
+      (status) => !('unused_data_on' in status),
+    )
+  })
 })

@@ -151,6 +151,9 @@ export const ACCESS = {
   'POST /api/deployments/{service}/move': OPERATORS,
   'POST /api/deployments/{service}/data/export': ADMINS,
   'POST /api/deployments/{service}/data/import': ADMINS,
+  'GET /api/data': OPERATORS, // reads the disks of all nodes
+  'POST /api/data/{service}/{id}/restore': ADMINS,
+  'DELETE /api/data/{service}/{id}': ADMINS,
   'POST /api/deployments/{service}/rollback': OPERATORS,
   'POST /api/deployments/{service}/start': OPERATORS,
   'POST /api/deployments/{service}/stop': OPERATORS,

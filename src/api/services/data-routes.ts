@@ -1,7 +1,9 @@
 import { finished, Readable } from 'node:stream'
 import { z } from 'zod'
 import { codeOf, DeployError, messageOf, RpcError } from '../../base/errors.ts'
-import type { NodeId } from '../../base/identity.ts'
+import { type NodeId, principalLabel } from '../../base/identity.ts'
+import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { COPY_ID, DATA_COPIES } from '../../deploy/contract/data-copies.ts'
 import { SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import {
   COMMAND_EVENT,
@@ -15,7 +17,7 @@ import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
 import { linesOf } from './exec-route.ts'
-import { TRANSFER_DATA_BODY } from './requests.ts'
+import { DATA_COPIES_QUERY, RESTORE_COPY_BODY, TRANSFER_DATA_BODY } from './requests.ts'
 
 /** Idle timeout. The node sends a heartbeat every few seconds, and a transfer has no overall time limit. */
 const IDLE_MS_MAX = 60_000
@@ -31,9 +33,10 @@ const DOCS = {
   },
 }
 
-/** Routes for exporting and importing a service's data. */
+/** Routes for exporting and importing a service's data, and for its unused copies. */
 export function registerDataRoutes(app: App, needs: RouteNeeds): void {
   const { clock, services } = needs
+  registerCopyRoutes(app, needs)
   for (const direction of DATA_DIRECTIONS) {
     app.route({
       method: 'POST',
@@ -65,6 +68,58 @@ export function registerDataRoutes(app: App, needs: RouteNeeds): void {
       },
     })
   }
+}
+
+function registerCopyRoutes(app: App, needs: RouteNeeds): void {
+  const api = coordinatorPart(needs.deployments, needs.membership, 'manage deployments')
+  const tags = ['deployments']
+  const params = z.object({ service: SERVICE_NAME, id: COPY_ID })
+  const done = (description: string) => responses({ 204: z.undefined().register(SCHEMA_DOCS, { description }) })
+  app.route({
+    method: 'GET',
+    url: '/api/data',
+    schema: {
+      operationId: 'listDataCopies',
+      summary: 'List the service data that is stored on a node but not in use',
+      tags,
+      querystring: DATA_COPIES_QUERY,
+      response: responses({ 200: DATA_COPIES }),
+    },
+    handler: ({ query }) => api().copies.list(query.service),
+  })
+  app.route({
+    method: 'POST',
+    url: '/api/data/:service/:id/restore',
+    schema: {
+      operationId: 'restoreDataCopy',
+      summary: 'Make a service use a copy of its data',
+      description:
+        'The service restarts on the node that holds the copy. The data that it was using is kept as a copy.',
+      tags,
+      params,
+      body: RESTORE_COPY_BODY,
+      response: done('Restored'),
+    },
+    handler: async ({ params: { service, id }, body, caller }, reply) => {
+      await api().copies.restore(service, id, principalLabel(caller), body.from)
+      return reply.code(204).send(undefined)
+    },
+  })
+  app.route({
+    method: 'DELETE',
+    url: '/api/data/:service/:id',
+    schema: {
+      operationId: 'deleteDataCopy',
+      summary: "Permanently delete an unused copy of a service's data",
+      tags,
+      params,
+      response: done('Deleted'),
+    },
+    handler: async ({ params: { service, id }, caller }, reply) => {
+      await api().copies.delete(service, id, principalLabel(caller))
+      return reply.code(204).send(undefined)
+    },
+  })
 }
 
 /** Picks the node that has the service's data. If several nodes have data, the caller must name one. */

@@ -10,6 +10,7 @@ import { plain } from '../output/style.ts'
 import { connect, type Session } from '../session/connect.ts'
 import { INTERRUPTED } from '../session/follow/follow-rollout.ts'
 import { sendInput } from './command-input.ts'
+import { registerCopies } from './data-copies.ts'
 
 /** Idle timeout. The node sends a heartbeat every few seconds. */
 const IDLE_MS_MAX = 60_000
@@ -19,14 +20,20 @@ type DataFlags = FlagsOf<typeof exportCommand>
 export function register(command: Command, act: Act): void {
   exportCommand(command).action(act(exportData))
   importCommand(command).action(act(importData))
+  registerCopies(command, act)
   command.addHelpText(
     'after',
     `
+Without a command, lists the data that is not in use: what a move, an import or a restore
+set aside, and what a service left behind on a node. It stays until you delete it.
+
 The file is a plain tar archive; "-" means standard output or input. An export to a name that
 ends in .gz or .tgz is compressed, and an import accepts gzip. The service starts again even
-if the command is interrupted. A failed import changes nothing.
+if the command is interrupted. A failed import leaves the data in use unchanged.
 
 Examples:
+  p2p data postgres
+  p2p data restore postgres worker-1-3fa9c2d1
   p2p data export postgres postgres.tar.gz
   p2p data import postgres postgres.tar.gz
   tar -c -C ./uploads . | p2p data import wiki - --yes

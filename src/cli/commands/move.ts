@@ -1,6 +1,7 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { DeploymentStatus } from '../../api/types.ts'
 import { formatBytes } from '../../base/bytes.ts'
+import { P2PError } from '../../base/errors.ts'
 import { confirm } from '../confirm.ts'
 import type { CliContext } from '../context.ts'
 import { type Act, type FlagsOf, withChange } from '../options.ts'
@@ -21,13 +22,14 @@ const moveCommand = (command: Command) =>
   withChange(command.arguments('<service> <node>'))
     .option('--from <id>', 'source node, if the service has data on several nodes')
     .option('--without-data', 'start with empty data, if the old node or its disk is lost')
-    .option('-y, --yes', 'skip the confirmation prompt for --without-data')
+    .option('-y, --yes', 'do not ask before starting without data, or replacing more data with less')
     .addHelpText(
       'after',
       `
 Stops the service, copies its data and starts it on the new node. The old copy is kept
 until the service is running there. A failed move is rolled back automatically.
-To cancel a move, move the service back.
+To cancel a move, move the service back. Data that the new node already holds is set
+aside; see p2p data.
 Exit codes: 0 moved, 1 refused or rolled back, 130 interrupted.
 
 Examples:
@@ -54,7 +56,15 @@ async function move(
   }
   const session = await connect(cli, flags)
   const body = { to: node, ...(from !== undefined && { from }), ...(withoutData && { without_data: true }) }
-  let status = await session.call('POST /api/deployments/{service}/move', { params: { service }, body })
+  const begin = (more: { replace_data?: true } = {}) =>
+    session.call('POST /api/deployments/{service}/move', { params: { service }, body: { ...body, ...more } })
+  // Coordinators on earlier releases reject `replace_data`, so it is sent only when it is needed.
+  let status = await begin().catch(async (error: unknown) => {
+    if (!(error instanceof P2PError) || error.details['reason'] !== 'target-has-more-data') throw error
+    if (!flags.yes) await confirm(cli, `${plain(error.message)}. Set that data aside and move anyway?`, '--yes')
+    return begin({ replace_data: true })
+  })
+  for (const warning of status.warnings ?? []) say(warning)
   const lookAgain = `Check progress: p2p services ${service}`
   if (flags.detach) say(`Moving ${service} to ${node}. ${lookAgain}`)
   else {

@@ -5,6 +5,7 @@ import type { Membership } from '../../base/member.ts'
 import { isServiceName } from '../../base/service-name.ts'
 import { defineService, method, type ServiceDefinition } from '../../service/index.ts'
 import { requireLeader, requireService, requireUser } from '../internal-caller.ts'
+import { COPY_CHANGE_MS_MAX, COPY_ID, COPY_LIST_MS_MAX, DATA_COPY } from '../contract/data-copies.ts'
 import type { DataItem } from '../data/data-stream.ts'
 import type { DataSize } from '../data/service-data.ts'
 import type { PlanReport } from '../model.ts'
@@ -23,6 +24,7 @@ import {
 import { CONTROL_TIMEOUT_MS } from '../node-control.ts'
 import type { DataRequest } from './data-moves.ts'
 import type { ControlAction, RejectedPlans } from './deploy-agent.ts'
+import type { NodeCopies } from './node-copies.ts'
 
 /** Maximum number of concurrent user commands per node. */
 const COMMANDS_MAX = 8
@@ -37,6 +39,7 @@ export interface AgentServiceNeeds {
   signedPlan(): SignedPlan | undefined
   control(service: string, action: ControlAction, by: string): Promise<void>
   measure(service: string): Promise<DataSize>
+  copies: Pick<NodeCopies, 'list' | 'restore' | 'delete'>
   engineProblem(): Promise<string | undefined>
   /** Streams a service's data to the node that the service is moving to. */
   send(service: string, request: DataRequest, signal: AbortSignal): AsyncIterable<DataItem>
@@ -88,6 +91,21 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
         return needs.transfer(service, direction, call.signal)
       },
     })
+  // Users go through the coordinator, which knows where a stopped service has its data.
+  const copyMethod = (action: 'restore' | 'delete') =>
+    method({
+      description: `${action === 'restore' ? 'Restores' : 'Deletes'} an unused copy of a service's data; called by the leader`,
+      public: true,
+      requiredRole: 'admin',
+      timeoutMs: COPY_CHANGE_MS_MAX,
+      params: z.strictObject({ ...NAMED.shape, id: COPY_ID, is_pinned: z.boolean() }),
+      result: z.object({}),
+      async handler({ service_name: service, id, is_pinned: isPinned }, { caller }) {
+        requireLeader(caller, `deploy_agent/${action}_copy`, 'orchestrator', needs.membership)
+        await needs.copies[action](service, id, isPinned)
+        return {}
+      },
+    })
   return defineService({
     name: 'deploy_agent',
     version: options.softwareVersion,
@@ -122,13 +140,27 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
         requiredRole: 'admin',
         timeoutMs: CONTROL_TIMEOUT_MS,
         params: NAMED,
-        result: z.object({ size_bytes: z.number(), free_bytes: z.number() }),
+        result: z.object({ size_bytes: z.number(), free_bytes: z.number(), has_data: z.boolean() }),
         async handler({ service_name: service }, { caller }) {
           requireService(caller, 'deploy_agent/measure_data', 'orchestrator', 'coordinator')
-          const { sizeBytes, freeBytes } = await needs.measure(service)
-          return { size_bytes: sizeBytes, free_bytes: freeBytes }
+          const { sizeBytes, freeBytes, hasData } = await needs.measure(service)
+          return { size_bytes: sizeBytes, free_bytes: freeBytes, has_data: hasData }
         },
       }),
+      list_copies: method({
+        description: 'Lists the service data on this node that is not in use; called by coordinators',
+        public: true,
+        requiredRole: 'admin',
+        timeoutMs: COPY_LIST_MS_MAX,
+        params: NAMED.partial().extend({ pinned: z.array(z.string()) }),
+        result: z.object({ copies: z.array(DATA_COPY) }),
+        async handler({ service_name: service, pinned }, { caller }) {
+          requireService(caller, 'deploy_agent/list_copies', 'orchestrator', 'coordinator')
+          return { copies: await needs.copies.list(service, pinned) }
+        },
+      }),
+      restore_copy: copyMethod('restore'),
+      delete_copy: copyMethod('delete'),
       check_engine: method({
         description: "Returns why this node's container engine does not respond, if it has one; called by coordinators",
         public: true,

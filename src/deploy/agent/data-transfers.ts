@@ -133,7 +133,8 @@ export class DataTransfers {
       }
       const failure = await host.whileStopped(service, replace, () => incoming.undo())
       log.info('Data imported', { service })
-      if (previous !== undefined) say(`The previous data is kept on the node in ${previous} until the next import`)
+      if (previous !== undefined)
+        say(`The previous data is kept on the node in ${previous}. To restore or delete it, see: p2p data ${service}`)
       if (failure === undefined) return TRANSFER_EXIT.done
       say(`The data was imported, but the service is still not running. ${failure}`)
       return TRANSFER_EXIT.notRunning

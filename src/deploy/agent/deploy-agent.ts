@@ -29,6 +29,7 @@ import { DataMoves } from './data-moves.ts'
 import { DataTransfers, transferCommand } from './data-transfers.ts'
 import { missingDependency } from './dependencies.ts'
 import { specOf } from './deployment-spec.ts'
+import { NodeCopies } from './node-copies.ts'
 import { NodeLeases } from './node-leases.ts'
 import { RecentCallers } from './recent-callers.ts'
 import { ReleaseRunner } from './release-runner.ts'
@@ -112,6 +113,11 @@ class VaultDeployAgent implements DeployAgent {
   readonly #moves: DataMoves
   readonly #leases: NodeLeases
   readonly #transfers: DataTransfers
+  readonly #copies: NodeCopies
+  /** The services and moves in the plan when the disk was last scanned for unused data, as JSON. */
+  #scannedFor: string | undefined
+  /** Services for which a copy of the data is being restored or deleted. */
+  readonly #changingCopies = new Set<string>()
   /** Number of running `p2p exec` commands by service. */
   readonly #commands = new Map<string, number>()
   readonly #reports: Delivery
@@ -152,6 +158,15 @@ class VaultDeployAgent implements DeployAgent {
       onAsked: (service) => this.#controllers.get(service)?.retryNow(),
     })
     this.#transfers = new DataTransfers({ ...needs, log: this.#log, requireIdle: (name) => this.#requireIdle(name) })
+    this.#copies = new NodeCopies({
+      log: this.#log,
+      nodeId: identity.nodeId,
+      data: needs.data,
+      host: needs.host,
+      assignment: (service) => this.#assignment(service),
+      exclusively: (service, work) => this.#changeCopies(service, work),
+      onChange: () => this.#reports.request(),
+    })
     this.#leases = new NodeLeases({
       clock: needs.clock,
       log: this.#log,
@@ -175,6 +190,7 @@ class VaultDeployAgent implements DeployAgent {
         signedPlan: () => this.#plan && this.#state.plan,
         control: (service, action, by) => this.#control(service, action, by),
         measure: (service) => needs.data.measure(service),
+        copies: this.#copies,
         engineProblem: async () => needs.engine?.problem(),
         send: (service, ...request) => this.#moves.send(this.#assignment(service), ...request),
         run: (service, command, signal) => commandOutput({ ...needs, host, running }, service, command, signal),
@@ -212,6 +228,7 @@ class VaultDeployAgent implements DeployAgent {
     this.#leases.stop()
     await this.#transfers.stop()
     await Promise.all([...this.#controllers.values()].map((keeper) => keeper.stop()))
+    await this.#copies.settled
     await this.#reports.stop()
     await Promise.all([...this.#releases.values()].map((runner) => runner.stop()))
     await this.#turns.settled
@@ -229,11 +246,13 @@ class VaultDeployAgent implements DeployAgent {
   }
 
   report(): PlanReport {
+    const unusedData = this.#copies.unused()
     return {
       nodeId: this.#identity.nodeId,
       ...(this.#installation !== undefined && { installation: this.#installation }),
       revision: this.#plan?.revision ?? 0,
       ...this.#leases.report(),
+      ...(unusedData.length > 0 && { unusedData }),
       assignments: [...this.#controllers.values()].map((keeper) => {
         const release = this.#releases.get(keeper.service)?.report()
         return { ...keeper.report(), ...(release && { release }) }
@@ -254,7 +273,9 @@ class VaultDeployAgent implements DeployAgent {
     const plan = this.#state.plan && planOf(this.#state.plan)
     const { cluster, nodeId } = this.#identity
     if (plan?.cluster === cluster && plan.nodeId === nodeId) this.#plan = plan
-    for (const { service } of this.#plan?.assignments ?? []) {
+    const planned = this.#plan?.assignments.map(({ service }) => service) ?? []
+    // A failure to list them is logged by the first scan for unused data.
+    for (const service of new Set([...planned, ...(await this.#needs.data.services().catch(() => []))])) {
       await this.#needs.data.recoverImport(service).catch((error: unknown) => {
         this.#log.error('Failed to complete an interrupted data import', { service, reason: messageOf(error) })
       })
@@ -323,6 +344,11 @@ class VaultDeployAgent implements DeployAgent {
       const runner = assignment?.release ? this.#releaseRunner(service) : this.#releases.get(service)
       runner?.setTarget(assignment?.release)
     }
+    const places = JSON.stringify(
+      [...wanted.values()].map(({ service, instances, move }) => [service, instances, move]),
+    )
+    if (places !== this.#scannedFor) this.#copies.rescan()
+    this.#scannedFor = places
     this.#reports.request()
   }
 
@@ -383,6 +409,7 @@ class VaultDeployAgent implements DeployAgent {
     if (keeper.isDone && this.#controllers.get(keeper.service) === keeper) {
       this.#controllers.delete(keeper.service)
       this.#collect(() => this.#forget(keeper))
+      this.#copies.rescan()
     }
     this.#reports.request()
   }
@@ -464,6 +491,10 @@ class VaultDeployAgent implements DeployAgent {
       const message = `Service ${service} is being moved with its data. Run the command when the move has finished`
       throw new DeployError('P2P_DEPLOY_BUSY', message, { service })
     }
+    if (this.#changingCopies.has(service)) {
+      const message = `A copy of the data of ${service} is being restored or deleted. Run the command when that has finished`
+      throw new DeployError('P2P_DEPLOY_BUSY', message, { service })
+    }
     this.#countCommands(service, 1)
     try {
       const spec = own ?? (await this.#controllers.get(service)?.idleSpec(command.signal))
@@ -483,6 +514,24 @@ class VaultDeployAgent implements DeployAgent {
     } finally {
       this.#countCommands(service, -1)
       // The service may have been waiting for its data, or for a move.
+      this.#controllers.get(service)?.retryNow()
+    }
+  }
+
+  /** Restores or deletes a copy. Like a transfer, this counts as a command. The service need not be in this node's plan. */
+  async #changeCopies(service: string, work: () => Promise<void>): Promise<void> {
+    const isMoving = this.#assignment(service)?.move?.state === 'copying'
+    if (isMoving || this.#commands.has(service) || this.#state.run(service)?.state === 'running') {
+      const message = `A command, a job or a move is using the data of ${service} on ${this.#identity.nodeId}. Try again when it has finished`
+      throw new DeployError('P2P_DEPLOY_BUSY', message, { service })
+    }
+    this.#countCommands(service, 1)
+    this.#changingCopies.add(service)
+    try {
+      await work()
+    } finally {
+      this.#changingCopies.delete(service)
+      this.#countCommands(service, -1)
       this.#controllers.get(service)?.retryNow()
     }
   }

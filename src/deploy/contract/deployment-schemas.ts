@@ -144,6 +144,10 @@ export const MOVE_REQUEST = z.strictObject({
     'Source node; required if the service has data on several nodes',
   ),
   without_data: describe(z.boolean().optional(), 'Start with no data, leaving any existing data behind'),
+  replace_data: describe(
+    z.boolean().optional(),
+    'Move even if the target holds more data of the service than the source. That data is kept as a copy',
+  ),
 })
 
 const MOMENT_MS = describe(z.number(), 'Unix milliseconds')
@@ -291,6 +295,14 @@ export const DEPLOYMENT_STATUS = z
         )
         .optional(),
       'Copies that were given up on unresponsive nodes and may still be running there. `until_ms` is set once the node has returned and confirmed that the copy kept running',
+    ),
+    unused_data_on: describe(
+      z.array(z.string()).optional(),
+      'Online nodes that hold a second set of data, which the service does not use. See `GET /api/data`',
+    ),
+    warnings: describe(
+      z.array(z.string()).optional(),
+      'Only in the response to a move: what happens to data that the target already holds',
     ),
     commands_on: describe(
       z.array(z.string()).optional(),

@@ -281,6 +281,8 @@ export interface MoveRequest {
   from?: NodeId
   /** Starts with no data, leaving any existing data behind. */
   withoutData?: boolean
+  /** Allows the move even if the target holds more data of the service than the source. */
+  replaceData?: boolean
 }
 
 /** Describes a service that should not run on its current node but cannot leave, because its data is there. */
@@ -327,6 +329,10 @@ export interface DeploymentStatus {
   move?: DataMove & { copiedBytes: number; phase?: (typeof MOVE_PHASES)[number]; reason?: string }
   lastMove?: MoveResult
   strays?: StrayCopy[]
+  /** Online nodes that hold a second set of the service's data, which the service does not use. */
+  unusedDataOn?: NodeId[]
+  /** Only in the result of a move: what happens to data that the target already holds. */
+  warnings?: string[]
   /** Why a singleton cannot start yet. Also listed in `problems`. */
   leaseProblem?: string
   /** Nodes where a `p2p exec` command is running for the service. */

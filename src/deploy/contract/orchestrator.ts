@@ -1,4 +1,5 @@
 import type { NodeId } from '../../base/identity.ts'
+import type { DataCopies } from './data-copies.ts'
 import type {
   DeployPlan,
   DeployRequest,
@@ -16,6 +17,7 @@ export type DrainState = 'draining' | 'drained'
  * the call returns.
  */
 export interface Orchestrator {
+  readonly copies: DataCopies
   /** Returns the status of every service, or only of the named services that are deployed. */
   list(services?: readonly string[]): DeploymentStatus[]
   /** Returns the desired number of instances of every service, which is 0 for a job. Much cheaper than `list`. */

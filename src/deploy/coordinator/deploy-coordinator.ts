@@ -15,6 +15,7 @@ import type { Secrets } from '../contract/secrets.ts'
 import type { ClusterRecovery } from '../contract/recovery.ts'
 import type { NodeSigner, NodeVerifier } from '../node-signature.ts'
 import { CallerLedger } from './caller-ledger.ts'
+import { ClusterCopies } from './cluster-copies.ts'
 import { PlanRecovery } from './cluster-recovery.ts'
 import { DesiredState } from './desired-state.ts'
 import { engineCheck } from './engine-check.ts'
@@ -93,6 +94,8 @@ export function createDeployCoordinator(
     identity,
   )
   const retained = new RetainedBundles(state, versionsKept)
+  const moverNeeds = { clock, random, log, calls, state, reconciler }
+  const mover = new ServiceMover(moverNeeds, identity)
   const orchestrator = new StoredOrchestrator({
     clock,
     log,
@@ -103,7 +106,8 @@ export function createDeployCoordinator(
     artifacts,
     callers,
     retained,
-    mover: new ServiceMover({ clock, random, log, calls, state, reconciler }, identity),
+    mover,
+    copies: new ClusterCopies({ ...moverNeeds, mover }, identity),
     checkEngines: engineCheck({ clock, random, calls }, identity),
     isReserved,
     versionsKept,

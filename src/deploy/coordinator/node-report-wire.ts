@@ -2,7 +2,7 @@ import { z } from 'zod'
 import { DEPLOYED_SERVICE } from '../../base/bounds.ts'
 import { cutReason } from '../../base/cut-text.ts'
 import { RELEASE_STATES } from '../contract/deployment.ts'
-import { type PlanReport, RELEASE_OUTPUT } from '../model.ts'
+import { type PlanReport, RELEASE_OUTPUT, UNUSED_DATA_MAX } from '../model.ts'
 
 /** Maximum number of assignments per node. */
 const ASSIGNMENTS_MAX = 512
@@ -100,6 +100,11 @@ const REPORT = z.object({
   // A list with an unreadable entry is dropped whole, because a missing entry would count as proof that a lease has expired.
   leases: optional(z.array(LEASE).max(4 * ASSIGNMENTS_MAX)),
   isJustStarted: z.boolean().optional().catch(true),
+  unusedData: optional(
+    z
+      .array(z.object({ service: z.string().max(63), kind: z.enum(['left-behind', 'unfinished-move']) }))
+      .max(UNUSED_DATA_MAX),
+  ),
   unreadable: z.array(z.string()).exactOptional(),
 })
 

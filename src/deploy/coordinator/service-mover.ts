@@ -1,3 +1,4 @@
+import { formatBytes } from '../../base/bytes.ts'
 import { codeOf, DeployError } from '../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
@@ -8,6 +9,7 @@ import type { MoveRequest } from '../contract/deployment.ts'
 import { type DataSize, notEnoughSpace } from '../data/service-data.ts'
 import { contextOfNode } from '../node-call.ts'
 import { beginMove, cancelMove, moveRefusal, type ServicePlan } from '../plan/index.ts'
+import { usesDataOn } from '../plan/move.ts'
 import type { DesiredState } from './desired-state.ts'
 import type { Reconciler } from './reconciler.ts'
 
@@ -33,8 +35,12 @@ export class ServiceMover {
     this.#identity = identity
   }
 
-  /** @throws the same errors as `Orchestrator.move` */
-  async move(plan: ServicePlan, { to, from: asked, withoutData = false }: MoveRequest, by: string): Promise<void> {
+  /**
+   * @returns warnings about data that the target already holds
+   * @throws the same errors as `Orchestrator.move`
+   */
+  async move(plan: ServicePlan, request: MoveRequest, by: string): Promise<string[]> {
+    const { to, from: asked, withoutData = false } = request
     const { clock, log, state, reconciler } = this.#needs
     const { service } = plan
     if (plan.move?.state === 'copying' && plan.move.from === to) {
@@ -42,7 +48,7 @@ export class ServiceMover {
         present.move?.state === 'copying' ? cancelMove(present, present.move, `Cancelled by ${by}`) : present,
       )
       log.info('Move cancelled', { service, to, by })
-      return
+      return []
     }
     const isLostThere = plan.data?.some(({ nodeId, isLost }) => nodeId === to && isLost)
     const from = asked ?? (isLostThere ? to : onlyPlace(plan))
@@ -52,7 +58,9 @@ export class ServiceMover {
       if (refusal !== undefined) throw refused(service, refusal)
     }
     check(plan)
-    const sizeBytes = withoutData ? undefined : await this.#sizeOf(service, from, to)
+    const { sizeBytes, warnings } = withoutData
+      ? { sizeBytes: undefined, warnings: this.#startsWithData(service, to) }
+      : await this.#compare(plan, from, request)
     const wallMs = clock.wallMs()
     await this.#change(service, (present) => {
       // Another command may have run while the data was being measured.
@@ -68,6 +76,58 @@ export class ServiceMover {
       by,
       ...(sizeBytes !== undefined && { sizeBytes }),
     })
+    return warnings
+  }
+
+  /**
+   * Makes a service use the data directory on a node. The data on the node that it leaves stays there.
+   * @param prepare fills that directory; not called if the service cannot run there
+   */
+  async useDataOn(
+    service: string,
+    { to, from: asked }: { to: NodeId; from: NodeId | undefined },
+    prepare: () => Promise<void>,
+  ): Promise<void> {
+    const { state, reconciler } = this.#needs
+    const pinned = (plan: ServicePlan): ServicePlan => {
+      if (usesDataOn(plan, to)) {
+        if (asked === undefined) return plan
+        throw refused(service, `it is already on ${to}, which holds the copy. Omit --from`)
+      }
+      const places = [...(plan.data ?? []), ...plan.nodes]
+      // A stopped service without data is on no node.
+      if (places.length === 0 && !plan.job) return { ...plan, data: [{ nodeId: to, instances: 1 }] }
+      const from = asked ?? onlyPlace(plan)
+      const refusal = moveRefusal({
+        plan,
+        from,
+        to,
+        plans: state.plans(),
+        nodes: reconciler.planNodes(),
+        withoutData: true,
+      })
+      if (refusal !== undefined) throw refused(service, refusal)
+      const moved = beginMove(plan, { from, to })
+      const instances = places.find(({ nodeId }) => nodeId === from)?.instances ?? 1
+      return { ...moved, data: [...(moved.data ?? []), { nodeId: to, instances }] }
+    }
+    const plan = state.plan(service)
+    if (!plan) {
+      const message = `Service ${service} is not deployed. Deploy it on the node that holds the copy first: p2p deploy --label node=${to}`
+      throw new DeployError('P2P_DEPLOY_UNKNOWN_SERVICE', message, { service })
+    }
+    pinned(plan)
+    await prepare()
+    await this.#change(service, pinned)
+  }
+
+  /** Clears the record that a stray copy left data on a node. From then on, only the node's own reports count. */
+  async forgetStrayData(service: string, nodeId: NodeId): Promise<void> {
+    if (!this.#needs.state.plan(service)?.strays?.some((stray) => stray.nodeId === nodeId && stray.hasData)) return
+    await this.#change(service, (plan) => ({
+      ...plan,
+      strays: (plan.strays ?? []).map((stray) => (stray.nodeId === nodeId ? { ...stray, hasData: undefined } : stray)),
+    }))
   }
 
   /** Pins a stopped service to a node after a `p2p exec` command has created the service's first data there. */
@@ -79,13 +139,34 @@ export class ServiceMover {
   }
 
   /**
-   * Returns the size of the data. @throws {DeployError} P2P_ARTIFACT_NO_ROOM with the required and available sizes; P2P_DEPLOY_REFUSED if a
-   * node does not support moves
+   * Compares the data with what the target holds. A database that started empty is not empty for long, so any smaller data needs confirmation.
+   * @throws {DeployError} P2P_ARTIFACT_NO_ROOM with the required and available sizes; P2P_DEPLOY_REFUSED if a node does not support moves, or
+   * confirmation is missing
    */
-  async #sizeOf(service: string, from: NodeId, to: NodeId): Promise<number> {
-    const [{ sizeBytes }, { freeBytes }] = await Promise.all([this.#measure(service, from), this.#measure(service, to)])
-    if (sizeBytes > freeBytes) throw notEnoughSpace(service, sizeBytes, freeBytes, to)
-    return sizeBytes
+  async #compare(
+    { service, lastMove }: ServicePlan,
+    from: NodeId,
+    { to, replaceData = false }: MoveRequest,
+  ): Promise<{ sizeBytes: number; warnings: string[] }> {
+    const [{ sizeBytes }, target] = await Promise.all([this.#measure(service, from), this.#measure(service, to)])
+    if (sizeBytes > target.freeBytes) throw notEnoughSpace(service, sizeBytes, target.freeBytes, to)
+    if (!target.hasData) return { sizeBytes, warnings: [] }
+    const held = `${to} already has ${formatBytes(target.sizeBytes)} of data of ${service}`
+    const incoming = `${formatBytes(sizeBytes)} from ${from}`
+    // After a rolled-back move, the target holds what that move copied.
+    const isRetry = lastMove?.to === to && lastMove.failure !== undefined
+    if (sizeBytes < target.sizeBytes && !isRetry && !replaceData) {
+      const message = `${held}, and the move would replace it with only ${incoming}. To use the data on ${to} instead, find its ID with "p2p data ${service}" and run "p2p data restore ${service} ID"`
+      throw new DeployError('P2P_DEPLOY_REFUSED', message, { service, reason: 'target-has-more-data' })
+    }
+    const warning = `${held}. It is set aside and replaced with ${incoming}. To restore or delete it, see: p2p data ${service}`
+    return { sizeBytes, warnings: [warning] }
+  }
+
+  #startsWithData(service: string, nodeId: NodeId): string[] {
+    const { unusedData = [] } = this.#needs.reconciler.reports().get(nodeId) ?? {}
+    const hasData = unusedData.some((data) => data.service === service && data.kind === 'left-behind')
+    return hasData ? [`${nodeId} already has data of ${service}, so the service starts with that data`] : []
   }
 
   async #measure(service: string, nodeId: NodeId): Promise<DataSize> {
@@ -103,8 +184,13 @@ export class ServiceMover {
         context,
         nodeId,
       )
-      const { size_bytes: sizeBytes, free_bytes: freeBytes } = response as { size_bytes: number; free_bytes: number }
-      return { sizeBytes, freeBytes }
+      const sizes = response as { size_bytes: number; free_bytes: number; has_data?: boolean }
+      // Earlier releases do not send `has_data`.
+      return {
+        sizeBytes: sizes.size_bytes,
+        freeBytes: sizes.free_bytes,
+        hasData: sizes.has_data ?? sizes.size_bytes > 0,
+      }
     } catch (error) {
       if (codeOf(error) !== 'P2P_RPC_METHOD_NOT_FOUND') throw error
       throw refused(service, `node ${nodeId} runs an older release that cannot move data. Run "p2p upgrade" first`)

@@ -3,6 +3,8 @@ import { parseUse, unreachableUse } from '../../base/uses.ts'
 import type { AssignmentReport, PlanReport } from '../model.ts'
 import { type RolloutStatus, type DeploymentStatus, visibleDeployment } from '../contract/deployment.ts'
 import { deploymentOf, isKeptStopped, movePhase, type ServicePlan } from '../plan/index.ts'
+import { isPinnedToData } from '../plan/data-problem.ts'
+import { usesDataOn } from '../plan/move.ts'
 import type { Placement } from './reconciler.ts'
 
 export interface StatusInput {
@@ -11,12 +13,21 @@ export interface StatusInput {
   reports: ReadonlyMap<NodeId, PlanReport>
   drained: ReadonlySet<NodeId>
   placement: Placement
+  /** Whether the manifest declares the data disposable. */
+  isEphemeral?: boolean
   /** Explains why a node cannot get the singleton's lease. */
   leaseObstacle?: (nodeId: NodeId) => string | undefined
 }
 
 /** Builds a service's user-facing status: the desired state, the reported state and the reasons for any difference. */
-export function serviceStatus({ plan, reports, drained, placement, leaseObstacle }: StatusInput): DeploymentStatus {
+export function serviceStatus({
+  plan,
+  reports,
+  drained,
+  placement,
+  isEphemeral,
+  leaseObstacle,
+}: StatusInput): DeploymentStatus {
   const { wanted, problems, dataProblem } = placement
   const told = reportsOn(plan.service, reports)
   const instances = told.flatMap(({ nodeId, report }) =>
@@ -47,6 +58,7 @@ export function serviceStatus({ plan, reports, drained, placement, leaseObstacle
   const isStuck = !plan.job && (problems.length > 0 || instances.some(keepsCrashing))
   const stays = isStuck ? plan.nodes.map(({ nodeId }) => nodeId).filter((nodeId) => drained.has(nodeId)) : []
   const unreachable = unreachableUses(plan, told, reports)
+  const unusedDataOn = isEphemeral ? [] : nodesWithUnusedData(plan, reports)
   return {
     deployment: visibleDeployment(deploymentOf(plan)),
     healthy: running.filter(({ health }) => health === 'healthy').length,
@@ -73,10 +85,25 @@ export function serviceStatus({ plan, reports, drained, placement, leaseObstacle
     ...(move && { move }),
     ...(plan.lastMove && { lastMove: plan.lastMove }),
     ...(plan.strays && { strays: [...plan.strays] }),
+    ...(unusedDataOn.length > 0 && { unusedDataOn }),
     ...(leaseProblems[0] !== undefined && { leaseProblem: leaseProblems[0] }),
     ...(commandsOn.length > 0 && { commandsOn }),
     ...(job && { job }),
   }
+}
+
+/** Returns the nodes that hold data of a service that now has its place elsewhere. The two nodes of a move are left to that move. */
+function nodesWithUnusedData(plan: ServicePlan, reports: StatusInput['reports']): NodeId[] {
+  if (!isPinnedToData(deploymentOf(plan)) || (plan.nodes.length === 0 && !plan.data)) return []
+  const found: NodeId[] = []
+  for (const [nodeId, { unusedData }] of reports) {
+    if (nodeId === plan.move?.from || nodeId === plan.move?.to) continue
+    const isUnused = unusedData?.some(
+      ({ service, kind }) => service === plan.service && (kind === 'unfinished-move' || !usesDataOn(plan, nodeId)),
+    )
+    if (isUnused) found.push(nodeId)
+  }
+  return found
 }
 
 /** Reports are immutable, and listing the services would otherwise search every report once for each service. */

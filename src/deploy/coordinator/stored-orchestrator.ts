@@ -1,6 +1,7 @@
 import { DeployError, messageOf, NetworkError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
+import type { DataCopies } from '../contract/data-copies.ts'
 import type {
   Deployment,
   DeploymentStatus,
@@ -38,6 +39,7 @@ import { brokenUses, useRefusals } from './use-checks.ts'
 export interface StoredOrchestratorNeeds extends DeploymentPreviewNeeds {
   log: Logger
   mover: ServiceMover
+  copies: DataCopies
   retained: RetainedBundles
   checkEngines: EngineCheck
   /** Number of versions of each service for which the bundle is retained. */
@@ -66,6 +68,10 @@ export class StoredOrchestrator implements Orchestrator {
     this.#needs = needs
     this.#sizeLimit = new PlanSizeLimit(needs)
     this.#preview = new DeploymentPreview(needs, this.#sizeLimit)
+  }
+
+  get copies(): DataCopies {
+    return this.#needs.copies
   }
 
   list(services?: readonly string[]): DeploymentStatus[] {
@@ -247,8 +253,8 @@ export class StoredOrchestrator implements Orchestrator {
     const [problem] = needsEngine ? await this.#needs.checkEngines([request.to]) : []
     if (problem !== undefined)
       throw new DeployError('P2P_DEPLOY_REFUSED', `Cannot move service ${service} to ${problem}`, { service })
-    await this.#needs.mover.move(this.#known(service), request, by)
-    return this.get(service)
+    const warnings = await this.#needs.mover.move(this.#known(service), request, by)
+    return { ...this.get(service), ...(warnings.length > 0 && { warnings }) }
   }
 
   async prepareCommand(service: string, node?: NodeId): ReturnType<Orchestrator['prepareCommand']> {
@@ -498,6 +504,7 @@ export class StoredOrchestrator implements Orchestrator {
       reports,
       drained: state.drained(),
       placement,
+      isEphemeral: this.#needs.artifacts.get(deploymentOf(plan).artifact)?.manifest.data === 'ephemeral',
       leaseObstacle: (nodeId) => reconciler.leaseObstacle(plan.service, nodeId),
     })
   }

@@ -1,9 +1,10 @@
 import { createReadStream } from 'node:fs'
 import { chmod, lstat, readFile, rename, stat, statfs, writeFile } from 'node:fs/promises'
-import { dirname, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { formatBytes } from '../../base/bytes.ts'
 import { DeployError } from '../../base/errors.ts'
 import type { Files } from '../../base/files.ts'
+import { isServiceName } from '../../base/service-name.ts'
 import { type EngineFiles, volumesFileOf } from '../../service/index.ts'
 import type { DataMove } from '../contract/deployment.ts'
 import { disksOf, emptyDirectory, makeWritable } from './data-disks.ts'
@@ -17,41 +18,35 @@ import {
   quoted,
   type WalkOptions,
 } from './data-entries.ts'
+import { ARRIVING, ASIDE, INSIDE, isOfDisk, LOST_AND_FOUND, PACKED, REPLACED } from './data-names.ts'
 import type { DataItem, DataPosition } from './data-stream.ts'
 import { readArchive } from './read-archive.ts'
 import { DataReceiver, type OnProgress, setDirectoryAttributes } from './receive-data.ts'
 import { type SendOptions, sentData } from './send-data.ts'
+import { measureCopy, namesIfAny, type StoredCopy, storedCopies } from './stored-copies.ts'
 import { invalidArchive } from './tar-format.ts'
 import { VolumeData } from './volume-data.ts'
 import { writeArchive } from './write-archive.ts'
 
-/** Name prefix for the directory that holds a service's data while it is being sent to another node. The move ID is appended. */
-const ASIDE = 'data-moving-'
-/** Name prefix for incomplete incoming data. The move ID is appended. */
-const ARRIVING = 'data-arriving'
-/** Name of the directory that keeps the previous contents of the data directory after incoming data has replaced them. */
-const REPLACED = 'data-replaced'
 /** Names of the directory that an archive is unpacked into, and of the same directory while its entries are moved into place. */
 const UNPACKED = `${ARRIVING}-import`
 const UNPACKED_COMPLETE = `${ARRIVING}-complete-import`
-/** Name of the marker file that commits an import. It is next to the data directory, where the service cannot create it. */
-const IMPORTING = 'data-importing'
+/** Name that a copy has while it is being deleted. */
+const DELETED = `${ARRIVING}-deleted`
 /**
- * Prefix added to `ARRIVING` and `REPLACED` when the data directory is on a separate disk. Both directories must then be created inside the
- * data directory.
+ * Name of the marker file that commits an import. It names the directory with the new data; earlier releases leave it empty for `UNPACKED`. It is next to
+ * the data directory, where the service cannot create it.
  */
-const INSIDE = '.p2p-'
+const IMPORTING = 'data-importing'
 
 /** Name of the tar file that holds container volumes during a move. Such a move transfers no other file. */
 const PACKED_VOLUMES = `${INSIDE}volumes.tar`
-
-/** Every new ext4 file system has this directory, so it does not count as service data. */
-const LOST_AND_FOUND = 'lost+found'
 
 export interface DataSize {
   sizeBytes: number
   /** Free space on the disk of the data directories. */
   freeBytes: number
+  hasData: boolean
 }
 
 /** Opens a stream of a service's data at the given position. */
@@ -65,13 +60,13 @@ export interface DataImport {
   unpack(archive: AsyncIterable<Uint8Array>, nowMs: number): Promise<void>
   /** Replaces the data. @returns the directory that keeps the previous data, if there was any */
   commit(): Promise<string | undefined>
-  /** Restores the previous data after `commit`. */
+  /** Restores the previous data after `commit`. The data that it replaces is kept too. */
   undo(): Promise<void>
   /** Deletes whatever was unpacked but not committed. */
   discard(): Promise<void>
 }
 
-/** Operations on this node's service data directories, used for moves, exports and imports. A directory is never modified while its service is running. */
+/** Operations on this node's service data directories, used for moves, exports and imports. A directory is never modified while its service is running. Only `drop` and `deleteCopy` delete data; whatever else is in the way is kept as a copy. */
 export interface ServiceData {
   measure(service: string): Promise<DataSize>
   /** Whether the service's data directory contains any data. */
@@ -92,23 +87,35 @@ export interface ServiceData {
   discard(service: string): Promise<void>
   /** Streams the data as a tar archive. */
   archive(service: string, onNote: (note: string) => void): AsyncIterable<Uint8Array>
-  /** @throws {DeployError} P2P_DEPLOY_INVALID if a disk is mounted inside the data directory */
-  beginImport(service: string): Promise<DataImport>
+  /**
+   * @param copy becomes the new data at `commit`, in place of an archive
+   * @throws {DeployError} P2P_DEPLOY_INVALID if a disk is mounted inside the data directory
+   */
+  beginImport(service: string, copy?: StoredCopy): Promise<DataImport>
   /** Completes an import that was committed when the node crashed, or deletes an uncommitted import. Call it before the service starts. */
   recoverImport(service: string): Promise<void>
+  /** Lists the services that have a directory on this node, including removed services. */
+  services(): Promise<string[]>
+  copies(service: string): Promise<StoredCopy[]>
+  /** Omits what it cannot determine before the signal is aborted. */
+  measureCopy(copy: StoredCopy, signal: AbortSignal): Promise<{ sizeBytes?: number; modifiedMs?: number }>
+  deleteCopy(copy: StoredCopy): Promise<void>
 }
 
-/** @param directoryOf returns a service's data directory */
+/**
+ * @param directoryOf returns a service's data directory
+ * @param root the directory that has one entry for each service
+ */
 export function createServiceData(
   { files, engineFiles }: { files: Files; engineFiles?: EngineFiles | undefined },
-  { directoryOf }: { directoryOf: (service: string) => string },
+  { directoryOf, root }: { directoryOf: (service: string) => string; root?: string },
 ): ServiceData {
   const beside = (service: string, name: string): string => join(dirname(directoryOf(service)), name)
   const inside = (service: string, name: string): string => join(directoryOf(service), INSIDE + name)
   const asideOf = (service: string, { id }: DataMove): string => beside(service, ASIDE + id)
   const volumes = new VolumeData(engineFiles)
   const remove = (path: string): Promise<void> => volumes.remove(path)
-  const packedOf = (service: string, { id }: DataMove): string => beside(service, `${ASIDE}packed-${id}`)
+  const packedOf = (service: string, { id }: DataMove): string => beside(service, PACKED + id)
   const hasVolumes = (service: string): Promise<boolean> => exists(volumesFileOf(directoryOf(service)))
   const exists = async (path: string): Promise<boolean> => (await files.facts(path)) !== undefined
   /**
@@ -130,11 +137,44 @@ export function createServiceData(
   const discard = async (service: string, kept?: DataMove): Promise<void> => {
     const isOf = (prefix: string) => (name: string) =>
       name.startsWith(prefix) && !(kept && name.endsWith(`-${kept.id}`))
+    // An interrupted import may have moved part of a restored copy into such a directory.
+    await finishImport(service)
     await removeAll(dirname(directoryOf(service)), isOf(ARRIVING))
     await removeAll(directoryOf(service), isOf(INSIDE + ARRIVING))
   }
   const has = async (service: string): Promise<boolean> =>
     (await exists(directoryOf(service))) && (await namesIn(directoryOf(service))).some((name) => !isOfDisk(name))
+
+  /** Frees the name `REPLACED` by giving the copy that has it a number. @returns that copy's new name */
+  const renumber = async (service: string, at: typeof beside): Promise<string | undefined> => {
+    const path = at(service, REPLACED)
+    if (!(await namesIfAny(dirname(path))).includes(basename(path))) return undefined
+    const taken = new Set([
+      ...(await namesIn(dirname(directoryOf(service)))),
+      ...(await namesIfAny(directoryOf(service))),
+    ])
+    let number = 1
+    while (taken.has(`${REPLACED}-${number}`) || taken.has(`${INSIDE}${REPLACED}-${number}`)) number++
+    await files.rename(path, at(service, `${REPLACED}-${number}`))
+    await files.syncDirectory(dirname(path))
+    return `${REPLACED}-${number}`
+  }
+
+  /** Makes a directory the service's data directory, and keeps the previous one as a copy. */
+  const putInPlace = async (service: string, source: string): Promise<void> => {
+    const directory = directoryOf(service)
+    if ((await namesIfAny(directory)).some((name) => name !== LOST_AND_FOUND)) {
+      await renumber(service, beside)
+      await files.rename(directory, beside(service, REPLACED))
+    }
+    await replace(source, directory)
+  }
+
+  /** Deletes the data in a data directory that must itself stay. */
+  const empty = async (service: string): Promise<void> => {
+    if (await hasVolumes(service)) await removeAll(directoryOf(service), (name) => !isOfDisk(name))
+    else await emptyDirectory(directoryOf(service), isOfDisk)
+  }
 
   /**
    * Moves the contents of a complete copy into the data directory. Used when that directory cannot be replaced as a whole. Safe to repeat
@@ -204,6 +244,8 @@ export function createServiceData(
     const arriving = (isAttached ? inside : beside)(service, `${ARRIVING}-${move.id}`)
     const complete = inside(service, `${ARRIVING}-complete-${move.id}`)
     if (!(await exists(complete))) {
+      // Only the first attempt does this, because `install` may have filled the directory partly since.
+      if (isAttached && !(await exists(arriving))) await renumber(service, inside)
       const receiver = new DataReceiver(arriving, onProgress)
       const { storedBytes, ...position } = await receiver.position()
       const freeBytes = await freeBytesOf(directory)
@@ -213,29 +255,28 @@ export function createServiceData(
     }
     const received = await unpackReceived(service, move, arriving, { isAttached, onProgress })
     if (isAttached) return install(service, arriving, complete)
-    if (await has(service)) await replace(directory, beside(service, REPLACED))
-    await replace(received, directory)
+    await putInPlace(service, received)
     await remove(arriving)
   }
 
-  /** Moves an unpacked archive into place if the import is committed, and deletes it otherwise. Safe to repeat after a crash at any step. */
-  const recoverImport = async (service: string): Promise<void> => {
-    const [directory, marker] = [directoryOf(service), beside(service, IMPORTING)]
-    const [outer, inner] = [beside(service, UNPACKED), inside(service, UNPACKED)]
-    if (!(await exists(marker))) {
-      for (const path of [outer, inner]) await remove(path)
-      return
-    }
-    const complete = inside(service, UNPACKED_COMPLETE)
-    if (await exists(outer)) {
-      if (await has(service)) await replace(directory, beside(service, REPLACED))
-      await replace(outer, directory)
-    } else if ((await exists(inner)) || (await exists(complete))) await install(service, inner, complete)
+  /** Moves the data of a committed import into place. Safe to repeat after a crash at any step. */
+  const finishImport = async (service: string): Promise<void> => {
+    const marker = beside(service, IMPORTING)
+    if (!(await exists(marker))) return
+    const name = (await readFile(marker, 'utf8')) || UNPACKED
+    const [outer, inner, complete] = [beside(service, name), inside(service, name), inside(service, UNPACKED_COMPLETE)]
+    if (await exists(outer)) await putInPlace(service, outer)
+    else if ((await exists(inner)) || (await exists(complete))) await install(service, inner, complete)
     await remove(marker)
     await files.syncDirectory(dirname(marker))
   }
 
-  const beginImport = async (service: string): Promise<DataImport> => {
+  const recoverImport = async (service: string): Promise<void> => {
+    await finishImport(service)
+    for (const name of [UNPACKED, DELETED]) for (const at of [beside, inside]) await remove(at(service, name))
+  }
+
+  const beginImport = async (service: string, copy?: StoredCopy): Promise<DataImport> => {
     const [directory, marker] = [directoryOf(service), beside(service, IMPORTING)]
     await files.makeDirectory(directory)
     const { isAttached, mounts } = await disksOf(directory)
@@ -249,11 +290,26 @@ export function createServiceData(
     if (volumeNames && isAttached) throw attachedVolumes(directory)
     const at = isAttached ? inside : beside
     const [unpacked, replaced] = [at(service, UNPACKED), at(service, REPLACED)]
-    const swap = async (): Promise<void> => {
+    if (await exists(marker)) {
+      const message = `An earlier import of the data of ${service} was interrupted. Restart the node to complete it`
+      throw new DeployError('P2P_DEPLOY_INVALID', message)
+    }
+    if (copy && copy.isInside !== isAttached) {
+      const message = `${copy.path} is not on the disk of the data directory. Stop the service and copy its files to ${directory}`
+      throw new DeployError('P2P_DEPLOY_INVALID', message)
+    }
+    /** Replaces the data with the directory of the given name, which is not touched until the marker is on disk. */
+    const swap = async (source: string): Promise<void> => {
+      // The service may have put a link there.
+      if (!(await lstat(at(service, source))).isDirectory())
+        throw new Error(`Cannot restore the data: ${at(service, source)} is not a directory`)
       await remove(inside(service, UNPACKED_COMPLETE))
-      await writeFile(marker, '', { flush: true })
+      if (source !== UNPACKED) await remove(unpacked)
+      const renumbered = await renumber(service, at)
+      const name = (source === REPLACED && renumbered) || source
+      await writeFile(marker, name, { flush: true })
       await files.syncDirectory(dirname(marker))
-      await recoverImport(service)
+      await finishImport(service)
     }
     return {
       needsStop: isAttached,
@@ -279,18 +335,12 @@ export function createServiceData(
         if (reserved !== undefined) throw invalidArchive(`the name ${quoted(reserved)} is reserved. Remove that entry`)
       },
       async commit() {
-        await remove(replaced)
-        await swap()
+        await swap(copy ? basename(copy.path).slice(isAttached ? INSIDE.length : 0) : UNPACKED)
         return (await exists(replaced)) ? replaced : undefined
       },
       async undo() {
         await files.makeDirectory(replaced)
-        // The service has run since the commit, and may have put a link there.
-        if (!(await lstat(replaced)).isDirectory())
-          throw new Error(`Cannot restore the previous data: ${replaced} is not a directory`)
-        await replace(replaced, unpacked)
-        await swap()
-        await remove(replaced)
+        await swap(REPLACED)
       },
       discard: async () => ((await exists(marker)) ? undefined : remove(unpacked)),
     }
@@ -304,14 +354,16 @@ export function createServiceData(
         (await hasVolumes(service)) ? volumes.measure(directory) : sizeOf(directory),
         freeBytesOf(directory),
       ])
-      return { sizeBytes, freeBytes }
+      return { sizeBytes, freeBytes, hasData: await has(service) }
     },
     has,
     async setAside(service, move, onProgress = () => {}) {
       const [aside, directory] = [asideOf(service, move), directoryOf(service)]
       if (await exists(aside)) return
-      // Anything left by an earlier move is older than the current data.
-      await removeAll(dirname(aside), (name) => name.startsWith(ASIDE))
+      // The data that an unfinished move has staged is kept. Its marker file and its packed volumes are not needed.
+      for (const name of (await namesIfAny(dirname(aside))).filter((each) => each.startsWith(ASIDE))) {
+        if (name.startsWith(PACKED) || (await isInPlace(beside(service, name)))) await remove(beside(service, name))
+      }
       await files.makeDirectory(directory)
       if (await hasVolumes(service)) await pack(service, move, onProgress)
       const { isAttached, mounts } = await disksOf(directory)
@@ -333,16 +385,13 @@ export function createServiceData(
     },
     async takeBack(service, move) {
       const aside = asideOf(service, move)
-      if (await exists(aside)) await ((await isInPlace(aside)) ? remove(aside) : replace(aside, directoryOf(service)))
+      if (await exists(aside)) await ((await isInPlace(aside)) ? remove(aside) : putInPlace(service, aside))
       await remove(packedOf(service, move))
     },
     async drop(service, move) {
       const aside = asideOf(service, move)
       await remove(packedOf(service, move))
-      if ((await exists(aside)) && (await isInPlace(aside))) {
-        if (await hasVolumes(service)) await removeAll(directoryOf(service), (name) => !isOfDisk(name))
-        else await emptyDirectory(directoryOf(service), isOfDisk)
-      }
+      if ((await exists(aside)) && (await isInPlace(aside))) await empty(service)
       await remove(aside)
     },
     receive: (...request) =>
@@ -359,12 +408,27 @@ export function createServiceData(
     },
     beginImport,
     recoverImport,
+    services: async () => (root === undefined ? [] : (await namesIfAny(root)).filter(isServiceName)),
+    copies: (service) => storedCopies(service, directoryOf(service)),
+    measureCopy: (copy, signal) =>
+      measureCopy(copy, signal)
+        .catch(async () => {
+          if (signal.aborted || !(await hasVolumes(copy.service))) return {}
+          const sizeBytes = await volumes.measure(copy.path)
+          return signal.aborted ? {} : { sizeBytes }
+        })
+        .catch(() => ({})),
+    async deleteCopy({ service, path, isInside }) {
+      if (path === directoryOf(service)) {
+        const { isAttached, mounts } = await disksOf(path)
+        if (isAttached || mounts.length > 0) return empty(service)
+      }
+      // Renaming comes first, so that a crash cannot leave part of the data listed as a copy.
+      const deleted = (isInside ? inside : beside)(service, DELETED)
+      await replace(path, deleted)
+      await remove(deleted)
+    },
   }
-}
-
-/** Whether a top-level entry was created by the file system or by a move, rather than by the service. */
-function isOfDisk(path: BytePath): boolean {
-  return path === LOST_AND_FOUND || path.startsWith(INSIDE + ARRIVING) || path === INSIDE + REPLACED
 }
 
 async function skipsIn(root: string): Promise<NonNullable<WalkOptions['skips']>> {

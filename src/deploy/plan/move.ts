@@ -31,6 +31,11 @@ export function beginMove(plan: ServicePlan, route: Route, move?: DataMove): Ser
   return { ...withLabelMoved(moved, route), ...(move && { hasMovedLabel: true }) }
 }
 
+/** Whether the service's data directory on a node is in use, even if the service is stopped. */
+export function usesDataOn({ nodes, data = [] }: ServicePlan, nodeId: NodeId): boolean {
+  return [...nodes, ...data].some((place) => place.nodeId === nodeId)
+}
+
 function withLabelMoved(plan: ServicePlan, route: Route): ServicePlan {
   return { ...plan, deployments: plan.deployments.map((deployment) => relabelled(deployment, route)) }
 }
@@ -87,7 +92,7 @@ export function moveRefusal({ plan, from, to, plans, nodes, withoutData }: MoveC
   if (move?.state === 'copying') {
     return `it is already moving to ${move.to}. Wait for the move to finish, or cancel it with p2p move ${service} ${move.from}`
   }
-  // A new move would delete the staged copy of the data before the source node has put it back.
+  // The source node may not have put the staged data back yet.
   if (move?.state === 'cancelled' && !withoutData) {
     return `its last move is still being rolled back to ${move.from}. Try again when p2p services ${service} shows no move`
   }

@@ -43,7 +43,12 @@ export function stepMove(plan: ServicePlan, facts: MoveFacts, elapsedMs: number)
   const [source, target] = [facts.report(move.from, service), facts.report(move.to, service)]
   const isTargetDone = progressOf(move, target)?.state === 'dropped' || facts.isGone(move.to) || !!target?.failure
   const sourceState = progressOf(move, source)?.state
-  const isDone = move.state === 'over' ? sourceState === 'dropped' : sourceState === 'here' && isTargetDone
+  // If the target is lost before the source has deleted its copy, that copy may be the last one. Ending the move leaves it on the source.
+  const isUnconfirmed = target !== undefined && progressOf(move, target)?.state !== 'here'
+  const isTargetLost =
+    facts.isGone(move.to) || (isUnconfirmed && (target.failure !== undefined || source !== undefined))
+  const isDone =
+    move.state === 'over' ? sourceState === 'dropped' || isTargetLost : sourceState === 'here' && isTargetDone
   return isDone ? withoutMove(plan) : plan
 }
 

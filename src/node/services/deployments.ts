@@ -38,6 +38,7 @@ import {
   type ServiceDirectory,
   installationFileOf,
   type ServiceRunner,
+  servicesStateOf,
 } from '../../service/index.ts'
 import { createRecovery, type Vault } from '../../storage/index.ts'
 import type { Control } from '../control/control.ts'
@@ -142,7 +143,7 @@ export async function createDeployments(
   const programs = createArtifactInstaller({ ...installerNeeds, folders: releaseFolders }, { ownsStore: false })
   const data = createServiceData(
     { files, engineFiles: engine && engineFiles(engine) },
-    { directoryOf: (service) => dataDirectoryOf(stateDirectory, service) },
+    { directoryOf: (service) => dataDirectoryOf(stateDirectory, service), root: servicesStateOf(stateDirectory) },
   )
   const recovery = createRecovery({ store: vault.store, clock, log: silentLogger })
   if (identity.role === 'coordinator') await stack.start(recovery)

@@ -14,6 +14,8 @@ const SENTENCES: Readonly<Record<string, string>> = {
   'POST /api/deployments/{service}/move': 'moved {} to another node',
   'POST /api/deployments/{service}/data/export': 'started an export of the data of {}',
   'POST /api/deployments/{service}/data/import': 'started an import of the data of {}',
+  'POST /api/data/{service}/{id}/restore': 'restored the data copy {}',
+  'DELETE /api/data/{service}/{id}': 'deleted the data copy {}',
   'DELETE /api/nodes/{id}': 'removed {} from the cluster',
   'DELETE /api/nodes/{id}/certificates': 'revoked the certificates of {}',
   'POST /api/tokens': 'created a join token',

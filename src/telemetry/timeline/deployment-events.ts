@@ -9,7 +9,8 @@ export interface DeploymentSource {
   onChange(listener: (changed?: readonly string[]) => void): () => void
 }
 
-export interface DeployedService extends Partial<Pick<DeploymentStatus, 'move' | 'lastMove' | 'problems' | 'strays'>> {
+export interface DeployedService
+  extends Partial<Pick<DeploymentStatus, 'move' | 'lastMove' | 'problems' | 'strays' | 'unusedDataOn'>> {
   deployment: { service: string; version: string; by: string; reason: string; isStopped: boolean }
   rollout:
     | {

@@ -29,6 +29,7 @@ const BUILT_IN = [
 ]
 const DIGEST = 'a'.repeat(64)
 const NAMED = { service_name: 'x' }
+const COPY = { ...NAMED, id: 'x-00000000', is_pinned: false }
 
 /** A method whose handler checks the caller comes with valid parameters, because they are validated first. */
 type Way = string | [method: string, params: object]
@@ -248,6 +249,12 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       'orchestrator/confirm_node_lost',
     ],
   ],
+  ['list unused data', OPERATORS, ['GET /api/data']],
+  [
+    'restore or delete unused data',
+    ADMINS,
+    ['POST /api/data/{service}/{id}/restore', 'DELETE /api/data/{service}/{id}'],
+  ],
   ['read variables and configuration', OPERATORS, ['GET /api/deployments/{service}/env', 'system/get_config']],
   ['list secrets', OPERATORS, ['GET /api/secrets']],
   ['set a secret that a service uses', OPERATORS, ['PUT /api/secrets/{name}']],
@@ -338,11 +345,14 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       ['artifacts/read', { digest: DIGEST, offset: 0 }],
       ['artifacts/segments', { digest: DIGEST }],
       ['deploy_agent/check_engine', {}],
+      ['deploy_agent/delete_copy', COPY],
       ['deploy_agent/get_plan', {}],
+      ['deploy_agent/list_copies', { pinned: [] }],
       ['deploy_agent/measure_data', NAMED],
       ['deploy_agent/read_data', { ...NAMED, entries: 0, offset: 0 }],
       ['deploy_agent/read_files', { ...NAMED, entries: 0, offset: 0 }],
       ['deploy_agent/renew_lease', { id: 'x' }],
+      ['deploy_agent/restore_copy', COPY],
       ['deploy_agent/take_plan', { plan: '', signature: '', chain: '' }],
       ['gateway/dial_gateway', { token: 'x', addresses: [] }],
       ['gateway/get_plan', {}],

@@ -216,6 +216,17 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
     init: jsonBody({}),
     status: 404,
   }),
+  'GET /api/data': () => ({ path: '/api/data?service=shop' }),
+  'POST /api/data/{service}/{id}/restore': () => ({
+    path: '/api/data/shop/worker-1-3fa9c2d1/restore',
+    init: jsonBody({}),
+    status: 204,
+  }),
+  'DELETE /api/data/{service}/{id}': () => ({
+    path: '/api/data/shop/worker-1-3fa9c2d1',
+    init: { method: 'DELETE' },
+    status: 204,
+  }),
   'POST /api/deployments/{service}/move': () => ({
     path: '/api/deployments/shop/move',
     init: jsonBody({ to: 'worker-2' }),

@@ -21,6 +21,7 @@ export interface WhyDeployments {
     wanted: number
     rollout: { state: string; reason?: string; nodes: readonly { nodeId: string; reason?: string }[] } | undefined
     problems: readonly string[]
+    unusedDataOn?: readonly string[]
     strays?: NonNullable<DeployedService['strays']>
     leaseProblem?: string
     unreachableUses?: readonly string[]
@@ -106,6 +107,7 @@ async function serviceAnswer(needs: ClusterWhyNeeds, name: string): Promise<WhyA
         ...deployed.deployment,
         problems: deployed.problems,
         strays: deployed.strays,
+        unusedDataOn: deployed.unusedDataOn,
         leaseProblem: deployed.leaseProblem,
         unreachableUses: deployed.unreachableUses,
         dataProblem: deployed.data?.problem,

@@ -39,6 +39,7 @@ export interface ServiceWhyFacts extends WhyContext {
     unreachableUses?: readonly string[] | undefined
     /** Set if the service must run on an unsuitable node because its data is stored there. */
     dataProblem?: { text: string; remedy: string } | undefined
+    unusedDataOn?: readonly string[] | undefined
     strays?: readonly StrayCopy[] | undefined
     /** Why a singleton cannot start yet. */
     leaseProblem?: string | undefined

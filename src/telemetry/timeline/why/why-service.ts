@@ -43,8 +43,8 @@ const RESTORE_REMEDIES: readonly [problem: RegExp, remedy: string][] = [
 export function whyService(facts: ServiceWhyFacts): WhyAnswer {
   const subject = { kind: 'service', name: facts.name } as const
   const { name, deployment } = facts
-  const { strays = [] } = deployment ?? {}
-  const [split] = splitData([{ deployment: { service: name }, strays }])
+  const { strays = [], unusedDataOn = [] } = deployment ?? {}
+  const [split] = splitData([{ deployment: { service: name }, strays, unusedDataOn }])
   const copies = [...strays.map((stray) => strayCopyText(name, stray)), ...(split ? [split.title] : [])]
   if (deployment?.isStopped) {
     const stop = facts.events.find(({ type, service }) => type === 'service-stopped' && service === name)

@@ -89,9 +89,24 @@ const STATUS: DeploymentStatus = {
   job: { nextRunMs: 5_000, runs: [{ atMs: 1, nodeId: 'worker-1', state: 'failed', exit: '1' }] },
 }
 
+const COPY = {
+  id: 'worker-1-3fa9c2d1',
+  service: 'shop',
+  node_id: 'worker-1',
+  kind: 'replaced',
+  path: '/state/services/shop/data-replaced',
+  size_bytes: 2_048,
+  modified_ms: 1_000,
+} as const
+
 /** An orchestrator with one service, shop. It records the calls it receives. */
 export class StubDeployments implements Orchestrator {
   readonly done: unknown[] = []
+  readonly copies: Orchestrator['copies'] = {
+    list: async () => ({ copies: [COPY], silent_nodes: [{ node_id: 'worker-2', reason: 'Node worker-2 is offline' }] }),
+    restore: async (...all) => void this.done.push(['restoreCopy', ...all]),
+    delete: async (...all) => void this.done.push(['deleteCopy', ...all]),
+  }
   readonly listeners = new Set<() => void>()
   readonly drained = new Map<string, DrainState>()
   status: DeploymentStatus = STATUS

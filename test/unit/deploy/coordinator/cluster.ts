@@ -74,6 +74,8 @@ export class Cluster {
   onStream: (items: AsyncIterable<unknown>, from: NodeId, to: NodeId) => AsyncIterable<unknown> = (items) => items
   /** Called for each new service runner. */
   onHost: (nodeId: NodeId, host: StubRunner) => void = () => {}
+  /** Whether workers look for unused data on the real disk. Set it before they start. */
+  scansDisks = false
   coordinator: DeployCoordinator | undefined
   vault!: OpenVault
   #coordinatorStarts = 0
@@ -160,7 +162,13 @@ export class Cluster {
         verifier: simulatedVerifier,
         membership: this.#viewOf(nodeId),
         calls: this.#callsOf(identity),
-        data: createServiceData({ files: systemFiles }, { directoryOf: (name) => this.dataOf(nodeId, name) }),
+        data: createServiceData(
+          { files: systemFiles },
+          {
+            directoryOf: (name) => this.dataOf(nodeId, name),
+            ...(this.scansDisks && { root: join(this.dataOf(nodeId, 'any'), '../..') }),
+          },
+        ),
         engine: { problem: async () => this.engineProblems.get(nodeId) },
         uptimeMs: () => this.clock.nowMs(),
         recoveryNumber: () => 0,

@@ -158,6 +158,55 @@ for (const isAttached of [false, true]) {
     assert.deepEqual(world.read('db'), { a: 'old', b: 'old' })
   })
 
+  test(`keeps and lists the data that each import replaces ${where}, and restores or deletes it`, async (t) => {
+    const world = disk(t)
+    prepare(world)
+    const { data, fill, load, save, read } = world
+    const kept = async () => {
+      const copies = (await data.copies('db')).filter(({ kind }) => kind === 'replaced')
+      return new Map(copies.map((copy) => [fs.readFileSync(join(copy.path, 'b'), 'utf8'), copy]))
+    }
+    await load('db', await save('source'))
+    const oldest = (await kept()).get('old') ?? assert.fail()
+    fill('source', { b: 'newer' })
+    await load('db', await save('source'))
+    const renamed = (await kept()).get('old') ?? assert.fail()
+    assert.equal(renamed.key, oldest.key)
+    assert.equal((await data.measureCopy(renamed, t.signal)).sizeBytes, 6)
+    assert.doesNotMatch((await save('db')).toString(), /replaced/)
+
+    await (await data.beginImport('db', renamed)).commit()
+    assert.deepEqual(read('db'), { a: 'old', b: 'old' })
+    await data.deleteCopy((await kept()).get('new') ?? assert.fail())
+    assert.deepEqual([...(await kept()).keys()], ['newer'])
+  })
+
+  test(`loses no data ${where} in a crash at any step of an import and its undoing`, async (t) => {
+    for (let steps = 0, hasCrashed = true; hasCrashed; steps++) {
+      let left = Number.POSITIVE_INFINITY
+      const step = <T>(work: () => Promise<T>): Promise<T> =>
+        left-- <= 0 ? Promise.reject(new Error('crash')) : work()
+      const world = disk(t, {
+        ...systemFiles,
+        rename: (from, to) => step(() => systemFiles.rename(from, to)),
+        syncDirectory: (path) => step(() => systemFiles.syncDirectory(path)),
+      })
+      prepare(world)
+      await world.load('db', await world.save('source'))
+      world.fill('source', { b: 'newer' })
+      left = steps
+      await world
+        .load('db', await world.save('source'))
+        .then((incoming) => incoming.undo())
+        .catch((error: Error) => assert.equal(error.message, 'crash'))
+      hasCrashed = left < 0
+      left = Number.POSITIVE_INFINITY
+      await world.data.recoverImport('db')
+      const found = (await world.data.copies('db')).map(({ path }) => fs.readFileSync(join(path, 'b'), 'utf8'))
+      assert.deepEqual(found.filter((version) => version !== 'newer').sort(), ['new', 'old'], `step ${steps}`)
+    }
+  })
+
   test(`has all old or all new data ${where} after a crash at any step of an import`, async (t) => {
     for (let steps = 0, hasCrashed = true; hasCrashed; steps++) {
       let left = steps

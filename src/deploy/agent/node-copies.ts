@@ -1,0 +1,144 @@
+import { DeployError, messageOf } from '../../base/errors.ts'
+import type { NodeId } from '../../base/identity.ts'
+import type { Logger } from '../../base/log.ts'
+import { SerialQueue } from '../../base/serial-queue.ts'
+import type { ServiceRunner } from '../../service/index.ts'
+import type { DataCopy } from '../contract/data-copies.ts'
+import type { ServiceData } from '../data/service-data.ts'
+import type { StoredCopy } from '../data/stored-copies.ts'
+import { type Assignment, UNUSED_DATA_MAX, type UnusedData } from '../model.ts'
+
+/** Copies that are not measured within this time are listed without a size. */
+const MEASURE_MS_MAX = 20_000
+
+export interface NodeCopiesNeeds {
+  log: Logger
+  nodeId: NodeId
+  data: ServiceData
+  host: Pick<ServiceRunner, 'states' | 'whileStopped'>
+  assignment(service: string): Assignment | undefined
+  /**
+   * Runs work that must not overlap with a command, a job, an export, an import or a move of the service.
+   * @throws {DeployError} P2P_DEPLOY_BUSY
+   */
+  exclusively(service: string, work: () => Promise<void>): Promise<void>
+  /** Called when {@link NodeCopies.unused} has changed. */
+  onChange(): void
+}
+
+/** Lists, restores and deletes the service data on this node that is not in use. */
+export class NodeCopies {
+  readonly #needs: NodeCopiesNeeds
+  readonly #scans = new SerialQueue()
+  #isScanDue = false
+  #found: readonly StoredCopy[] = []
+
+  constructor(needs: NodeCopiesNeeds) {
+    this.#needs = needs
+  }
+
+  get settled(): Promise<unknown> {
+    return this.#scans.settled
+  }
+
+  /** Returns the data that no command has deliberately set aside, as of the last scan. */
+  unused(): UnusedData[] {
+    return this.#found
+      .flatMap((copy) =>
+        copy.kind === 'replaced' || this.#isInUse(copy) ? [] : { service: copy.service, kind: copy.kind },
+      )
+      .slice(0, UNUSED_DATA_MAX)
+  }
+
+  /** Scans the disk in the background. */
+  rescan(): void {
+    if (this.#isScanDue) return
+    this.#isScanDue = true
+    void this.#scans.run(async () => {
+      this.#isScanDue = false
+      try {
+        const found = await this.#stored()
+        const isSame = found.length === 0 && this.#found.length === 0
+        this.#found = found
+        if (!isSame) this.#needs.onChange()
+      } catch (error) {
+        this.#needs.log.warning('Failed to look for unused service data', { reason: messageOf(error) })
+      }
+    })
+  }
+
+  /** @param pinned services whose data directory on this node is in use even if they are stopped */
+  async list(service: string | undefined, pinned: readonly string[]): Promise<DataCopy[]> {
+    const { data, nodeId } = this.#needs
+    const signal = AbortSignal.timeout(MEASURE_MS_MAX)
+    const listed: DataCopy[] = []
+    for (const copy of await this.#stored(service)) {
+      if (this.#isInUse(copy, pinned.includes(copy.service))) continue
+      const { sizeBytes = null, modifiedMs = copy.modifiedMs } = await data.measureCopy(copy, signal)
+      const facts = { kind: copy.kind, path: copy.path, size_bytes: sizeBytes, modified_ms: modifiedMs }
+      listed.push({ id: `${nodeId}-${copy.key}`, service: copy.service, node_id: nodeId, ...facts })
+    }
+    return listed
+  }
+
+  /** Puts a copy into the service's data directory. If a running service does not start with it, the previous data is put back. */
+  restore(service: string, id: string, isPinned: boolean): Promise<void> {
+    const { data, host } = this.#needs
+    return this.#change(service, id, isPinned, async (copy) => {
+      if (copy.kind === 'left-behind') return
+      const incoming = await data.beginImport(service, copy)
+      await host.whileStopped(
+        service,
+        async () => void (await incoming.commit()),
+        () => incoming.undo(),
+      )
+    })
+  }
+
+  delete(service: string, id: string, isPinned: boolean): Promise<void> {
+    const { data, host } = this.#needs
+    return this.#change(service, id, isPinned, async (copy) => {
+      // The service must not start on a data directory that is being deleted, or redirect the deletion with a symbolic link.
+      if (copy.kind !== 'left-behind' && !copy.isInside) return data.deleteCopy(copy)
+      await host.whileStopped(service, async () => {
+        if (this.#isInUse(copy)) throw inUse(service, id)
+        await data.deleteCopy(copy)
+      })
+    })
+  }
+
+  #change(service: string, id: string, isPinned: boolean, work: (copy: StoredCopy) => Promise<void>): Promise<void> {
+    const { nodeId } = this.#needs
+    return this.#needs.exclusively(service, async () => {
+      const copy = (await this.#stored(service)).find(({ key }) => `${nodeId}-${key}` === id)
+      if (!copy) {
+        const message = `${nodeId} has no copy ${id} of the data of ${service}. List the copies with: p2p data ${service}`
+        throw new DeployError('P2P_DEPLOY_REFUSED', message, { service })
+      }
+      if (this.#isInUse(copy, isPinned)) throw inUse(service, id)
+      await work(copy).finally(() => this.rescan())
+    })
+  }
+
+  async #stored(service?: string): Promise<StoredCopy[]> {
+    const { data } = this.#needs
+    const found: StoredCopy[] = []
+    for (const name of service === undefined ? await data.services() : [service])
+      found.push(...(await data.copies(name)))
+    return found
+  }
+
+  #isInUse({ service, kind, path }: StoredCopy, isPinned = false): boolean {
+    const { host, nodeId } = this.#needs
+    const { instances = 0, move } = this.#needs.assignment(service) ?? {}
+    if (kind === 'unfinished-move') return move !== undefined && path.endsWith(`-${move.id}`)
+    if (kind === 'replaced') return false
+    const isMoving = move !== undefined && (move.state === 'copying' || move.from === nodeId)
+    return isPinned || instances > 0 || isMoving || host.states().some(({ name }) => name === service)
+  }
+}
+
+function inUse(service: string, id: string): DeployError {
+  const message = `${id} is the data that ${service} is using. List the other copies with: p2p data ${service}`
+  return new DeployError('P2P_DEPLOY_REFUSED', message, { service })
+}

@@ -1,0 +1,53 @@
+import { z } from 'zod'
+import { describe } from '../../base/schema-docs.ts'
+
+const COPY_KINDS = ['left-behind', 'replaced', 'unfinished-move'] as const
+export type CopyKind = (typeof COPY_KINDS)[number]
+
+/** The name of the copy's node, and a key that the copy keeps when its directory is renamed. */
+export const COPY_ID = describe(
+  z.string().regex(/^[\w.-]{1,63}-[\da-f]{8}$/, 'is not an ID from p2p data'),
+  'ID of a copy',
+)
+
+/** Data of a service that is stored on a node but not in use. */
+export const DATA_COPY = z.object({
+  id: COPY_ID,
+  service: z.string().max(63),
+  node_id: z.string().max(63),
+  kind: describe(
+    z.enum(COPY_KINDS),
+    '`left-behind`: the data directory on a node that the service no longer uses. `replaced`: set aside by a move, an import or a restore. `unfinished-move`: staged for a move that did not finish',
+  ),
+  path: describe(z.string().max(4_096), 'Directory on the node'),
+  size_bytes: describe(z.number().nullable(), 'Null if the copy could not be measured in time'),
+  modified_ms: describe(z.number(), 'Time of the newest change that the node can see, in Unix milliseconds'),
+})
+export type DataCopy = z.infer<typeof DATA_COPY>
+
+export const DATA_COPIES = z.object({
+  copies: z.array(DATA_COPY),
+  silent_nodes: describe(
+    z.array(z.object({ node_id: z.string(), reason: z.string() })),
+    'Nodes that did not list their copies, and may hold more',
+  ),
+})
+
+/** Time limit for restoring or deleting a copy, which includes stopping and starting the service. */
+export const COPY_CHANGE_MS_MAX = 600_000
+/** Time limit for listing the copies on a node. */
+export const COPY_LIST_MS_MAX = 60_000
+
+/** Manages the copies of service data that are not in use. Nothing else deletes them. */
+export interface DataCopies {
+  /** Asks every node, so it includes the data of removed services. */
+  list(service?: string): Promise<z.infer<typeof DATA_COPIES>>
+  /**
+   * Makes the service use a copy, on the node that holds the copy. The data that was in use becomes a copy.
+   * @param from the node to leave, if the service is on several nodes and the copy is on none of them
+   * @throws {DeployError} P2P_DEPLOY_REFUSED, P2P_DEPLOY_BUSY
+   */
+  restore(service: string, id: string, by: string, from?: string): Promise<void>
+  /** @throws {DeployError} P2P_DEPLOY_REFUSED if there is no such copy, or it is in use */
+  delete(service: string, id: string, by: string): Promise<void>
+}

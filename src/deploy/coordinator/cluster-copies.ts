@@ -1,0 +1,98 @@
+import { z } from 'zod'
+import { codeOf, DeployError, messageOf } from '../../base/errors.ts'
+import type { NodeId, NodeIdentity } from '../../base/identity.ts'
+import {
+  COPY_CHANGE_MS_MAX,
+  COPY_LIST_MS_MAX,
+  DATA_COPY,
+  type DataCopies,
+  type DataCopy,
+} from '../contract/data-copies.ts'
+import { contextOfNode } from '../node-call.ts'
+import { usesDataOn } from '../plan/move.ts'
+import type { ServiceMover, ServiceMoverNeeds } from './service-mover.ts'
+
+const LISTED = z.object({ copies: z.array(DATA_COPY) })
+
+/** Manages the unused copies of service data on all nodes. Only the coordinator knows where a stopped service has its data. */
+export class ClusterCopies implements DataCopies {
+  readonly #needs: ServiceMoverNeeds & { mover: ServiceMover }
+  readonly #identity: NodeIdentity
+
+  constructor(needs: ServiceMoverNeeds & { mover: ServiceMover }, identity: NodeIdentity) {
+    this.#needs = needs
+    this.#identity = identity
+  }
+
+  async list(service?: string): ReturnType<DataCopies['list']> {
+    const { state, reconciler } = this.#needs
+    const copies: DataCopy[] = []
+    const silent: { node_id: NodeId; reason: string }[] = []
+    const ask = async (nodeId: NodeId): Promise<DataCopy[]> => {
+      const pinned = state.plans().flatMap((plan) => (usesDataOn(plan, nodeId) ? plan.service : []))
+      const params = { ...(service !== undefined && { service_name: service }), pinned }
+      const listed = LISTED.parse(await this.#call(nodeId, 'list_copies', params, COPY_LIST_MS_MAX))
+      return listed.copies.filter(({ id, node_id: named }) => named === nodeId && nodeOf(id) === nodeId)
+    }
+    await Promise.all(
+      reconciler.planNodes().map(({ nodeId }) =>
+        ask(nodeId).then(
+          (found) => copies.push(...found),
+          (error: unknown) => silent.push({ node_id: nodeId, reason: messageOf(error) }),
+        ),
+      ),
+    )
+    return {
+      copies: copies.sort((a, b) => a.service.localeCompare(b.service) || b.modified_ms - a.modified_ms),
+      silent_nodes: silent.sort((a, b) => a.node_id.localeCompare(b.node_id)),
+    }
+  }
+
+  async restore(service: string, id: string, by: string, from?: NodeId): Promise<void> {
+    const { mover, log } = this.#needs
+    const nodeId = nodeOf(id)
+    await mover.useDataOn(service, { to: nodeId, from }, () => this.#change('restore_copy', service, id))
+    log.info('Data copy restored', { service, copy: id, by })
+  }
+
+  async delete(service: string, id: string, by: string): Promise<void> {
+    const { mover, log } = this.#needs
+    await this.#change('delete_copy', service, id)
+    log.info('Data copy deleted', { service, copy: id, by })
+    await mover.forgetStrayData(service, nodeOf(id))
+  }
+
+  async #change(method: string, service: string, id: string): Promise<void> {
+    const { state, reconciler } = this.#needs
+    const nodeId = nodeOf(id)
+    // Taking a turn also refuses the change while a restored state, which may be wrong about the data in use, is unconfirmed.
+    const isPinned = await reconciler.inTurn(async () => {
+      const plan = state.plan(service)
+      const { move } = plan ?? {}
+      if (move && (move.state === 'copying' || move.from === nodeId)) {
+        const message = `${service} is being moved. Try again when p2p services ${service} shows no move`
+        throw new DeployError('P2P_DEPLOY_BUSY', message, { service })
+      }
+      return plan !== undefined && usesDataOn(plan, nodeId)
+    })
+    await this.#call(nodeId, method, { service_name: service, id, is_pinned: isPinned }, COPY_CHANGE_MS_MAX)
+  }
+
+  async #call(nodeId: NodeId, method: string, params: object, timeoutMs: number): Promise<unknown> {
+    const { calls, reconciler } = this.#needs
+    const refused = (why: string): DeployError =>
+      new DeployError('P2P_DEPLOY_REFUSED', `Node ${nodeId} ${why}`, { node: nodeId })
+    const status = reconciler.planNodes().find((node) => node.nodeId === nodeId)?.status
+    if (status === undefined) throw refused('is unknown. List the copies with: p2p data')
+    if (status !== 'alive' && status !== 'suspect') throw refused('is offline')
+    const context = contextOfNode(this.#needs, this.#identity, 'orchestrator', timeoutMs, new AbortController().signal)
+    return calls.call(`deploy_agent/${method}`, params, context, nodeId).catch((error: unknown) => {
+      if (codeOf(error) !== 'P2P_RPC_METHOD_NOT_FOUND') throw error
+      throw refused('runs an earlier release, which cannot manage copies of data. Run p2p upgrade first')
+    })
+  }
+}
+
+function nodeOf(id: string): NodeId {
+  return id.slice(0, id.lastIndexOf('-'))
+}

@@ -1,0 +1,75 @@
+import { createHash } from 'node:crypto'
+import { lstat } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { systemCode } from '../../base/system-errors.ts'
+import type { CopyKind } from '../contract/data-copies.ts'
+import { type BytePath, dataEntries, namesIn } from './data-entries.ts'
+import { ASIDE, INSIDE, isOfDisk, PACKED, REPLACED } from './data-names.ts'
+
+/** A directory on this node that holds data of a service. */
+export interface StoredCopy {
+  service: string
+  /** Identifies the directory, even after it has been renamed. */
+  key: string
+  /** The data directory itself is always `left-behind`. Only the caller knows whether it is in use. */
+  kind: CopyKind
+  path: string
+  /** Whether the copy is inside the data directory, where the service can change it. */
+  isInside: boolean
+  modifiedMs: number
+}
+
+/** Finds the directories with data at, next to and inside a data directory. Their names are the only record of them. */
+export async function storedCopies(service: string, directory: string): Promise<StoredCopy[]> {
+  const parent = dirname(directory)
+  const [beside, inside] = await Promise.all([namesIfAny(parent), namesIfAny(directory)])
+  const named = (names: readonly string[], below: string, prefix: string, kind: CopyKind) =>
+    names
+      .filter((name) => name.startsWith(prefix) && !name.startsWith(PACKED) && /^[\w.-]+$/.test(name))
+      .map((name) => ({ kind, path: join(below, name), isInside: below === directory }))
+  const candidates = [
+    ...(inside.every(isOfDisk) ? [] : [{ kind: 'left-behind' as const, path: directory, isInside: false }]),
+    ...named(beside, parent, ASIDE, 'unfinished-move'),
+    ...named(beside, parent, REPLACED, 'replaced'),
+    ...named(inside, directory, INSIDE + REPLACED, 'replaced'),
+  ]
+  const copies: StoredCopy[] = []
+  for (const candidate of candidates) {
+    // Only the data directory itself may be a link to another disk.
+    const path = candidate.path === directory ? `${directory}/` : candidate.path
+    const stats = await lstat(path, { bigint: true }).catch(ifMissing)
+    if (!stats?.isDirectory()) continue
+    const names = await namesIfAny(candidate.path).catch(() => undefined)
+    if (names?.length === 0) continue
+    const key = createHash('sha256').update(`${service} ${stats.ino} ${stats.birthtimeNs}`).digest('hex').slice(0, 8)
+    copies.push({ ...candidate, service, key, modifiedMs: Number(stats.mtimeMs) })
+  }
+  return copies
+}
+
+/** Returns the size of a copy and the time of its newest change. @throws if it is unreadable, or the signal is aborted */
+export async function measureCopy(
+  { path, modifiedMs: rootMs }: StoredCopy,
+  signal: AbortSignal,
+): Promise<{ sizeBytes: number; modifiedMs: number }> {
+  const skips = (name: BytePath): string | undefined => (isOfDisk(name) ? 'system directory' : undefined)
+  let sizeBytes = 0
+  let newestMs: number | undefined
+  for await (const entry of dataEntries(path, { isInUse: true, skips })) {
+    signal.throwIfAborted()
+    if (entry.kind !== 'file') continue
+    sizeBytes += entry.storedBytes
+    newestMs = Math.max(newestMs ?? entry.modifiedMs, entry.modifiedMs)
+  }
+  return { sizeBytes, modifiedMs: Math.round(newestMs ?? rootMs) }
+}
+
+/** Lists a directory that need not exist. */
+export async function namesIfAny(directory: string): Promise<BytePath[]> {
+  return (await namesIn(directory).catch(ifMissing)) ?? []
+}
+
+function ifMissing(error: unknown): undefined {
+  if (systemCode(error) === 'ENOENT' || systemCode(error) === 'ENOTDIR') return undefined
+  throw error
+}

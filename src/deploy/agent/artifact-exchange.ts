@@ -9,7 +9,7 @@ import type { ArtifactSource } from '../artifacts/artifact-source.ts'
 import type { ArtifactStore } from '../artifacts/artifact-store.ts'
 import { inPieces } from '../artifacts/in-pieces.ts'
 import { firstBytes, storedSegments } from '../artifacts/stored-segments.ts'
-import { claimedStatement, type SignedBundle } from '../bundle/signed-bundle.ts'
+import type { SignedBundle } from '../bundle/signed-bundle.ts'
 import { requireService } from '../internal-caller.ts'
 import type { ArtifactDigest } from '../contract/deployment.ts'
 import { contextOfNode } from '../node-call.ts'
@@ -101,7 +101,6 @@ export function createArtifactExchange(
   const ask = async (nodeId: NodeId, digest: ArtifactDigest, signal: AbortSignal): Promise<SignedBundle> => {
     const context = contextOfNode({ clock, random }, identity, SERVICE, REQUEST_TIMEOUT_MS, signal)
     const answer = (await calls.call('artifacts/describe', { digest }, context, nodeId)) as Description
-    if (claimedStatement(answer.signed).digest !== digest) throw new Error('it described another bundle')
     if (hints.size >= HINTS_MAX) hints.clear()
     if (answer.holders) hints.set(digest, answer.holders)
     return answer.signed

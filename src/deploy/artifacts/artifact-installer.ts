@@ -1,10 +1,10 @@
 import type { ServiceKind } from '../../base/service-name.ts'
-import { codeOf, messageOf, P2PError } from '../../base/errors.ts'
+import { codeOf, DeployError, messageOf, P2PError } from '../../base/errors.ts'
 import type { Logger } from '../../base/log.ts'
 import type { ContainerImage, Manifest } from '../../service/index.ts'
 import { bundleError } from '../bundle/bundle-error.ts'
 import type { BundleFolders, UnpackedBundle } from '../bundle/bundle-folders.ts'
-import type { SignedBundle } from '../bundle/signed-bundle.ts'
+import { claimedStatement, type SignedBundle } from '../bundle/signed-bundle.ts'
 import type { ArtifactDigest } from '../contract/deployment.ts'
 import { type BundleImage, parseImageConfig } from '../image/bundle-image.ts'
 import { imageArchive } from '../image/image-archive.ts'
@@ -102,6 +102,10 @@ export function createArtifactInstaller(
     const there = await folders.get(digest)
     if (there) return there
     const signed = await needs.signatureOf(digest, signal)
+    if (claimedStatement(signed).digest !== digest) {
+      const message = `A node sent the signature of another bundle in place of ${digest}. Check that a coordinator is reachable`
+      throw new DeployError('P2P_BUNDLE_SIGNATURE_INVALID', message, { reason: 'digest', digest })
+    }
     try {
       return await fetchAndUnpack(signed, digest, signal, onProgress)
     } catch (error) {

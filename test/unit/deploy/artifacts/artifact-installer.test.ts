@@ -22,7 +22,11 @@ interface Node {
   asked: () => number
 }
 
-async function node(w: World, ownsStore = true, { verifier = simulatedVerifier, planned = '' } = {}): Promise<Node> {
+async function node(
+  w: World,
+  ownsStore = true,
+  { verifier = simulatedVerifier, planned = '', described = '' } = {},
+): Promise<Node> {
   const store = await w.open()
   const log = silentLogger
   const folders = createBundleFolders({ files: w.disk, verifier, log }, { directory: FOLDERS, cluster: CLUSTER })
@@ -48,7 +52,8 @@ async function node(w: World, ownsStore = true, { verifier = simulatedVerifier, 
           },
         },
       ],
-      signatureOf: async (digest) => bundles.get(digest)?.signed ?? Promise.reject(new Error('nobody signed it')),
+      signatureOf: async (digest) =>
+        bundles.get(described || digest)?.signed ?? Promise.reject(new Error('nobody signed it')),
     },
     { ownsStore },
   )
@@ -78,6 +83,11 @@ test('accepts a bundle whose signer was revoked only if a valid plan names its d
   await assert.rejects(installer.ensure(OTHER.digest, never), { code: 'P2P_BUNDLE_SIGNATURE_INVALID' })
   assert.equal(asked(), 0)
   assert.equal((await installer.ensure(BUNDLE.digest, never)).folder, `${FOLDERS}/${BUNDLE.digest}`)
+})
+
+test('rejects the valid signature of another bundle', async () => {
+  const { installer } = await node(world(5), true, { planned: BUNDLE.digest, described: OTHER.digest })
+  await assert.rejects(installer.ensure(BUNDLE.digest, never), /signature of another bundle/)
 })
 
 test('refetches a bundle that was corrupted on disk', async () => {

@@ -46,7 +46,10 @@ const ON_NEWEST_NODES = ['test/e2e/{deploy,install-machine,package,service-proce
 const ON_LINKED_NODE = ['test/e2e/{install-machine,service-process,service-exec}.test.ts']
 
 /** Tests that run programs as other users with their own files and permissions, which works differently under bubblewrap. */
-const IN_SANDBOX = ['test/e2e/{programs,sandbox-markers,service-exec,service-permissions,service-process}.test.ts', 'test/unit/cli/sandbox-check.test.ts']
+const IN_SANDBOX = [
+  'test/e2e/{programs,sandbox-markers,service-exec,service-permissions,service-process}.test.ts',
+  'test/unit/cli/sandbox-check.test.ts',
+]
 
 /** Tests of the container driver, which `npm test` runs on Docker. */
 const ON_PODMAN = ['test/e2e/containers.test.ts']

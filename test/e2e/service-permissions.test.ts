@@ -1,12 +1,22 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { existsSync, globSync, mkdirSync, readFileSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  existsSync,
+  globSync,
+  mkdirSync,
+  mkdtempSync,
+  rmSync,
+  readFileSync,
+  realpathSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
-import { dirname, join } from 'node:path'
+import { dirname, join, resolve } from 'node:path'
 import type { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { describe, type TestContext, test } from 'node:test'
-import type { ServiceSpec } from '../../src/service/index.ts'
+import { parseManifest, requestedPermissions, type ServiceSpec } from '../../src/service/index.ts'
 import { systemTools } from '../../src/service/processes/system-tools.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { service, startServices } from './support/service-node.ts'
@@ -39,6 +49,14 @@ async function machine(t: TestContext, files: Record<string, string> = {}) {
   }
   return { node, outside, run }
 }
+
+test("a manifest requests up to 64 paths of each kind, and relative ones start at the service's folder", () => {
+  const requested = (read: string[]) =>
+    requestedPermissions(parseManifest({ permissions: { read } }), resolve('/shop')).read
+  assert.deepEqual(requested(['../prices', '~/x']), [resolve('/prices'), resolve('/shop/~/x')])
+  assert.equal(requested(Array<string>(64).fill('/a')).length, 64)
+  assert.throws(() => requested(Array<string>(65).fill('/a')), /permissions\.read/)
+})
 
 describe('on Linux, with or without a sandbox', { skip: process.platform !== 'linux' }, () => {
   test('a program and a release command reach the network only with "net"', {
@@ -173,6 +191,24 @@ describe('in a sandbox', { skip: bwrap === undefined }, () => {
       /No such file/,
       "a service's own links are not an installation",
     )
+  })
+
+  test("a program has private scratch directories, and finds the commands in the node's PATH", {
+    skip: process.getuid?.() !== 0 && 'needs root',
+  }, async (t) => {
+    // Outside the home and temporary directories.
+    const tools = mkdtempSync('/var/lib/p2p-tools-')
+    writeFileSync(join(tools, 'greet'), '#!/bin/sh\necho hello', { mode: 0o755 })
+    const path = process.env['PATH']
+    process.env['PATH'] = `${path}:${tools}`
+    t.after(() => {
+      process.env['PATH'] = path
+      rmSync(tools, { recursive: true })
+    })
+    const { run } = await machine(t)
+    const files = ['/tmp', '/var/tmp', '/run', '/home', '/root', '/dev/shm'].map((each) => `${each}/p2p-scratch`)
+    assert.equal(await run(['sh', '-c', `touch ${files.join(' ')}; greet`]), 'hello\n')
+    assert.deepEqual(files.filter(existsSync), [])
   })
 
   test('a program starts in exec.cwd', async (t) => {

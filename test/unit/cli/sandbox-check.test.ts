@@ -19,7 +19,11 @@ test('p2p doctor warns about programs that refer to a hidden path without reques
     'services/local/manifest.json': JSON.stringify({ exec: { command: 'sh', args: ['run.sh'] } }),
     'services/local/run.sh': `cat "${prices}" >/dev/null`,
     'services/granted/manifest.json': JSON.stringify({ exec, permissions: { read: [prices] } }),
-    [`state/bundles/digest/${BUNDLE_MANIFEST_NAME}`]: JSON.stringify({ service: 'shop', version: '1.0.0', manifest: { exec } }),
+    [`state/bundles/digest/${BUNDLE_MANIFEST_NAME}`]: JSON.stringify({
+      service: 'shop',
+      version: '1.0.0',
+      manifest: { exec },
+    }),
   }
   for (const [path, text] of Object.entries(files)) {
     mkdirSync(dirname(join(root, path)), { recursive: true })

@@ -2,14 +2,18 @@ import { chmod, lstat, mkdir, opendir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { messageOf, RpcError } from '../../base/errors.ts'
 import { isWithin } from '../../base/is-within.ts'
-import { silentLogger } from '../../base/log.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
 import { memoryDirectories } from '../processes/exec-files.ts'
-import { GrantedFolders } from '../processes/granted-folders.ts'
 import { followLinks, resolveGrantedPath } from '../processes/granted-path.ts'
 import { makeWorldReadable } from '../processes/program-user.ts'
+import type { ForeignPaths } from '../processes/sandbox-view.ts'
 import { dataDirectoryOf, servicesStateOf, volumesFileOf } from '../processes/service-directories.ts'
 import type { ContainerEngine } from './container-engine.ts'
+
+export interface MountNeeds {
+  engine: ContainerEngine
+  foreignPaths: () => ForeignPaths
+}
 
 /** A directory in the service's data directory, and its path in the container. */
 export interface VolumeFolder {
@@ -25,12 +29,19 @@ export interface VolumeFolder {
  * @throws {RpcError} P2P_SERVICE_LOAD_FAILED
  */
 export async function mountBinds(
-  engine: ContainerEngine,
-  { manifest, folder, permissions, granted = permissions }: ServiceSpec,
+  { engine, foreignPaths }: MountNeeds,
+  {
+    manifest,
+    folder,
+    permissions,
+    granted = permissions,
+  }: Pick<ServiceSpec, 'manifest' | 'folder' | 'permissions' | 'granted'>,
 ): Promise<string[]> {
   const mounts = Object.entries(manifest.container?.mounts ?? {})
-  const everWritten = new GrantedFolders(silentLogger, engine.stateDirectory).paths.write
-  const writable = [servicesStateOf(engine.stateDirectory), ...granted.write, ...everWritten]
+  const foreign = foreignPaths()
+  const grants = [...granted.read, ...granted.write]
+  const writable = [servicesStateOf(engine.stateDirectory), ...granted.write, ...foreign.write]
+  const realOf = (path: string): string => followLinks(path).real
   if (mounts.some(([, source]) => !source.startsWith('/'))) await makeWorldReadable(folder)
   const bindOf = async ([target, source]: [string, string]): Promise<string> => {
     const refused = (why: string): Error =>
@@ -39,19 +50,25 @@ export async function mountBinds(
     const isWritable = !isOwn && permissions.write.some((path) => isWithin(source, path))
     const path = isOwn
       ? resolveGrantedPath(join(folder, source), [folder], [])
-      : resolveGrantedPath(source, isWritable ? granted.write : [...granted.read, ...granted.write], writable)
+      : resolveGrantedPath(source, isWritable ? granted.write : grants, writable)
     // The engine would create a missing path, as root.
     await lstat(path).catch((error: unknown) => {
       throw refused(`cannot be mounted on this node (${messageOf(error)}). Create it, and let the node's user reach it`)
     })
     if (path.includes(':')) throw refused('contains ":", which engines cannot mount. Rename it')
     if (isOwn) return `${path}:${target}:ro,z`
-    const secret = [engine.client.socketPath, engine.stateDirectory, ...memoryDirectories()].map(
-      (each) => followLinks(each).real,
-    )
-    const exposed = secret.find((each) => isWithin(each, path) || isWithin(path, each))
+    const overlaps = (each: string): boolean => isWithin(each, path) || isWithin(path, each)
+    const exposed = [engine.client.socketPath, engine.stateDirectory, ...memoryDirectories()].map(realOf).find(overlaps)
     if (exposed !== undefined)
       throw refused(`would expose ${exposed}, which gives control of this node or its secrets. Mount another path`)
+    // A grant for a directory does not include the node's own files in it, and an engine cannot hide them.
+    const own = foreign.own
+      .map(realOf)
+      .find((each) => overlaps(each) && !grants.some((grant) => isWithin(realOf(grant), each)))
+    if (own !== undefined)
+      throw refused(
+        `would expose ${own}, which belongs to the node. Mount another path, or also grant ${isWritable ? 'write' : 'read'}=${own}`,
+      )
     return `${path}:${target}:${isWritable ? 'rw' : 'ro'}`
   }
   return Promise.all(mounts.map(bindOf))

@@ -2,7 +2,7 @@ import type { Socket } from 'node:net'
 import { messageOf, RpcError } from '../../base/errors.ts'
 import { delay } from '../../base/time.ts'
 import { attachedStreams } from '../containers/attached-streams.ts'
-import type { ContainerEngine } from '../containers/container-engine.ts'
+import type { MountNeeds } from '../containers/container-mounts.ts'
 import { type EngineClient, ignoring } from '../containers/engine-client.ts'
 import { withSignal } from '../processes/exit-text.ts'
 import { familyOf, innerPidOf } from '../processes/linux-processes.ts'
@@ -17,7 +17,7 @@ const POLL_MS = 100
 const NOT_FOUND = /exec: .*(executable file not found|no such file or directory)|executable file .* not found/i
 const NOT_FOUND_CODE = 127
 
-type CommandNeeds = DriverNeeds & { engine: ContainerEngine }
+type CommandNeeds = DriverNeeds & MountNeeds
 
 /** A command that has started in a container. */
 interface Started {
@@ -94,7 +94,7 @@ export async function runApart(needs: CommandNeeds, order: RunOrder, beside: Bes
   } = commandOf(beside)
   const { isRelease = false, signal } = beside
   const hasInput = beside.takeInput !== undefined
-  const container = new Container(needs.engine, order, await needs.engine.reserve(`${order.spec.name}-command`))
+  const container = new Container(needs, order, await needs.engine.reserve(`${order.spec.name}-command`))
   let socket: Socket | undefined
   try {
     await container.create({}, signal, { command, args, env, isRelease, hasInput, isTerminal })

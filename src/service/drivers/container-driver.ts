@@ -2,8 +2,8 @@ import { messageOf, RpcError } from '../../base/errors.ts'
 import { delay } from '../../base/time.ts'
 import type { Settings } from '../child/child-message.ts'
 import { type AttachedStreams, attachedStreams } from '../containers/attached-streams.ts'
-import type { ContainerEngine } from '../containers/container-engine.ts'
 import { guardContainers } from '../containers/container-guard.ts'
+import type { MountNeeds } from '../containers/container-mounts.ts'
 import { EngineError, ignoring } from '../containers/engine-client.ts'
 import { causeOf, exitText, isOutOfMemory, withSignal } from '../processes/exit-text.ts'
 import { familyOf, memoryOf, statOf } from '../processes/linux-processes.ts'
@@ -33,7 +33,7 @@ const SIGKILL_CODE = 137
 const NO_HANDLER =
   'Container ignored its stop signal and was killed. Handle the signal in the program, set "init": true in "container", or raise stopTimeoutMs'
 
-type ContainerNeeds = DriverNeeds & { engine: ContainerEngine }
+type ContainerNeeds = DriverNeeds & MountNeeds
 
 /** Runs an image in the node's container engine. Only the node supervises it, and each run is a new container. */
 export function containerDriver(needs: ContainerNeeds): Driver {
@@ -183,7 +183,7 @@ class ContainerRun implements ServiceRun, RunContainer {
     this.ports = await chosenPorts(spec.manifest.ports)
     // Fails without a reserved name if the engine is down, so that the run does not wait to remove a container that never existed.
     await engine.client.call('HEAD', '/_ping', { signal })
-    const container = new Container(engine, this.#order, await engine.reserve(id))
+    const container = new Container(this.#needs, this.#order, await engine.reserve(id))
     this.#container = container
     await container.create(this.ports, signal)
     await this.#attach(container)

@@ -6,7 +6,7 @@ import { RpcError } from '../../base/errors.ts'
 import type { Settings } from '../child/child-message.ts'
 import type { ContainerEngine } from '../containers/container-engine.ts'
 import { STOP_LABEL } from '../containers/container-guard.ts'
-import { mountBinds, volumeFolders } from '../containers/container-mounts.ts'
+import { type MountNeeds, mountBinds, volumeFolders } from '../containers/container-mounts.ts'
 import { EngineError, ignoring } from '../containers/engine-client.ts'
 import { type ContainerImage, type ContainerProgram, hostnameOf } from '../definition/container.ts'
 import { PROCESSES_MAX } from '../definition/manifest.ts'
@@ -63,6 +63,7 @@ export function imageOf({ name, image }: ServiceSpec): ContainerImage {
 /** One container of a service, with its in-memory files and volumes. Call {@link remove} even if {@link create} fails. */
 export class Container {
   readonly name: string
+  readonly #needs: MountNeeds
   readonly #engine: ContainerEngine
   readonly #order: RunOrder
   readonly #program: ContainerProgram
@@ -73,9 +74,10 @@ export class Container {
   #files: ExecFiles | undefined
   #values: Placeholders
 
-  constructor(engine: ContainerEngine, order: RunOrder, name: string) {
+  constructor(needs: MountNeeds, order: RunOrder, name: string) {
     const { spec, id } = order
-    this.#engine = engine
+    this.#needs = needs
+    this.#engine = needs.engine
     this.#order = order
     this.#program = spec.manifest.container ?? {}
     this.name = name
@@ -112,7 +114,7 @@ export class Container {
     const bindings = this.#bindings(ports)
     const stopSeconds = Math.ceil(stopTimeoutMs / 1_000)
     const memory = limits.memoryMb && limits.memoryMb * MIB
-    this.#mounts = await mountBinds(this.#engine, spec)
+    this.#mounts = await mountBinds(this.#needs, spec)
     const body = {
       Image: image,
       // Podman ignores a separate domain name.
@@ -171,7 +173,7 @@ export class Container {
   /** @throws {RpcError} P2P_SERVICE_LOAD_FAILED; {EngineError} */
   async start(): Promise<ContainerFacts> {
     // The engine mounts only now, and follows any link that has replaced a path since the container was created.
-    if (!isDeepStrictEqual(await mountBinds(this.#engine, this.#order.spec), this.#mounts))
+    if (!isDeepStrictEqual(await mountBinds(this.#needs, this.#order.spec), this.#mounts))
       throw new EngineError('container.mounts: a path was replaced while the container was being created')
     await this.#engine.client.call('POST', `/containers/${this.name}/start`)
     const facts = await this.inspect()

@@ -3,7 +3,7 @@ import { RpcError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 import type { MethodDispatcher } from '../calls/dispatch/method-dispatcher.ts'
 import type { ContainerEngine } from '../containers/container-engine.ts'
-import { mountBinds } from '../containers/container-mounts.ts'
+import { type MountNeeds, mountBinds } from '../containers/container-mounts.ts'
 import { createModuleLoader, type ModuleLoader } from '../definition/module-loader.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
 import { transpiledSource } from '../definition/transpile.ts'
@@ -77,9 +77,9 @@ export class Drivers {
    * @throws {RpcError} P2P_SERVICE_LOAD_FAILED, P2P_SERVICE_START_FAILED; the abort reason
    */
   async prepare(spec: ServiceSpec, signal: AbortSignal | undefined): Promise<void> {
-    const { engine } = this.#containerNeeds(spec.name)
-    await mountBinds(engine, spec)
-    await engine.images.ensure(imageOf(spec), signal)
+    const needs = this.#containerNeeds(spec.name)
+    await mountBinds(needs, spec)
+    await needs.engine.images.ensure(imageOf(spec), signal)
     signal?.throwIfAborted()
   }
 
@@ -131,9 +131,9 @@ export class Drivers {
     }
   }
 
-  #containerNeeds(service: string): DriverNeeds & { engine: ContainerEngine } {
+  #containerNeeds(service: string): DriverNeeds & MountNeeds {
     const { engine } = this.#needs
-    if (engine) return { ...this.#needs, engine }
+    if (engine) return { ...this.#needs, engine, foreignPaths: this.#outsideOf(service).processes.foreignPaths }
     const message = `Cannot run service ${service}: this node has no container engine. Set container_engine in its configuration`
     throw new RpcError('P2P_SERVICE_LOAD_FAILED', message, { service })
   }

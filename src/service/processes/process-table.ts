@@ -9,6 +9,7 @@ import { GrantedFolders } from './granted-folders.ts'
 import { OrphanGuard } from './orphan-guard.ts'
 import { servicesStateOf } from './service-directories.ts'
 import { ControlGroups } from './control-groups.ts'
+import type { ForeignPaths } from './sandbox-view.ts'
 import type { SpawnNeeds } from './spawn-process.ts'
 import { systemTools } from './system-tools.ts'
 
@@ -34,6 +35,8 @@ export class ProcessTable {
     this.#reaper = new OrphanReaper({ files, log }, servicesStateOf(stateDirectory))
   }
 
+  readonly foreignPaths = (): ForeignPaths => ({ ...this.#nodePaths, ...this.grants.paths })
+
   /** Resolves when processes can be started. */
   needs(): Promise<SpawnNeeds> {
     this.#ready ??= this.#prepare()
@@ -57,7 +60,7 @@ export class ProcessTable {
     ])
     // Remove leftover files only after killing the orphaned processes, which may have been using them.
     await ExecFiles.sweep(realpathSync(this.#stateDirectory))
-    const foreignPaths = () => ({ ...this.#nodePaths, ...this.grants.paths })
+    const { foreignPaths } = this
     return { clock: this.#clock, tools, groups, foreignPaths, guard: this.#guard, reaper: this.#reaper }
   }
 }

@@ -158,7 +158,7 @@ describe('the log collector', () => {
 describe('across nodes', () => {
   const peer = (role: NodeRole): Principal => ({ kind: 'node', nodeId: `${role}-9`, role })
 
-  test("lets only users, coordinators and the node's own services read or clear its log", () =>
+  test("lets only users and coordinators clear its log, and the node's own services read it too", () =>
     withNode(async ({ node }) => {
       for (const name of ['get_logs', 'get_log_sources', 'clear_logs', 'get_stats']) {
         const method = `log_collector/${name}`
@@ -171,7 +171,8 @@ describe('across nodes', () => {
           code: 'P2P_RPC_AUTHENTICATION_REQUIRED',
         })
         await call(node, method, {}, { caller: peer('coordinator') })
-        await call(node, method, {}, { caller: { kind: 'node', nodeId: 'n1', role: 'worker', service: 'mine' } })
+        const own = call(node, method, {}, { caller: { kind: 'node', nodeId: 'n1', role: 'worker', service: 'mine' } })
+        await (name === 'clear_logs' ? assert.rejects(own, { code: 'P2P_RPC_ACCESS_DENIED' }) : own)
       }
     }))
 

@@ -7,6 +7,15 @@ export const HEAD_CHARACTERS = 16
 /** Line lengths at which `openssl` and `base64` wrap their output. */
 const WRAPPED_LINES = [/.{1,64}/g, /.{1,76}/g]
 const JSON_DEPTH_MAX = 8
+const SHELL_APOSTROPHES = ["'\\''", `'"'"'`]
+const MARKUP_QUOTES = [
+  ['"', "'"],
+  ['&quot;', '&apos;'],
+  ['&quot;', '&#x27;'],
+  ['&quot;', '&#39;'],
+  ['&quot;', '&#039;'],
+  ['&#34;', '&#39;'],
+] as const
 
 /** The user and password of a URL or of a DSN such as `user:password@tcp(host)`. */
 const USER_AND_PASSWORD = /(?:^|:\/\/)([^\s/:@]{0,256}):(?!\/\/)(\S{1,512})@/g
@@ -37,7 +46,7 @@ export function formsOf(value: string): SecretForm[] {
   return [...parts].flatMap((part) => {
     // HTML forms encode a space as `+`, which the mask does not decode.
     const plain = [part, ...linesOf(part), part.replaceAll(' ', '+'), ...base64Of(part)]
-    const escaped = [JSON.stringify(part).slice(1, -1), encodeURIComponent(part)]
+    const escaped = [...new Set([JSON.stringify(part).slice(1, -1), encodeURIComponent(part), ...quotedFormsOf(part)])]
     return [
       // The start of a URL is no secret, and other URLs share it.
       ...plain.map((text) => ({
@@ -47,6 +56,15 @@ export function formsOf(value: string): SecretForm[] {
       ...escaped.filter((text) => text !== part).map((text) => ({ text, head: text })),
     ].filter(({ text }) => isLongEnough(text))
   })
+}
+
+/** Returns the text as shells quote it, for example with `set -x`, and as common libraries escape it for HTML and XML. */
+function quotedFormsOf(text: string): string[] {
+  const markup = text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;')
+  return [
+    ...SHELL_APOSTROPHES.map((apostrophe) => text.replaceAll("'", apostrophe)),
+    ...MARKUP_QUOTES.map(([double, single]) => markup.replaceAll('"', double).replaceAll("'", single)),
+  ]
 }
 
 function isLongEnough(text: string): boolean {

@@ -35,6 +35,18 @@ test('masks a truncated value without revealing how much of it matched', () => {
   assert.doesNotMatch(masked(secret, cutText(`${'x'.repeat(4_085)}${secret}`, 4_096)), /sk_/)
 })
 
+test('masks a value that a shell has quoted, or that is escaped for HTML or XML', () => {
+  for (const written of [
+    `a&b<c>"d'\\''e-42`,
+    `a&b<c>"d'"'"'e-42`,
+    `a&amp;b&lt;c&gt;"d'e-42`,
+    'a&amp;b&lt;c&gt;&quot;d&#x27;e-42',
+    'a&amp;b&lt;c&gt;&quot;d&#039;e-42',
+    'a&amp;b&lt;c&gt;&#34;d&#39;e-42',
+  ])
+    assert.equal(masked(`a&b<c>"d'e-42`, `got ${written} here`), 'got [redacted] here', written)
+})
+
 test('masks base64 that is wrapped over several lines', () => {
   const secret = Array.from({ length: 60 }, (_, index) => index * 7).join('')
   for (const line of Buffer.from(secret).toString('base64').match(/.{76}/g) ?? assert.fail())

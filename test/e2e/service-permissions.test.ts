@@ -193,6 +193,36 @@ describe('in a sandbox', { skip: bwrap === undefined }, () => {
     )
   })
 
+  test("a shell finds the venv of the service's program, and the interpreter of a granted venv", async (t) => {
+    const { node, outside, run } = await machine(t, {
+      'pyenv/bin/python3': '#!/bin/sh\ncat OUTSIDE/pyenv/lib/os',
+      'pyenv/lib/os': 'standard library\n',
+      'venv/bin/activate': '',
+      'venv/pyvenv.cfg': '',
+    })
+    const venv = join(outside, 'venv')
+    const python = join(venv, 'bin/python')
+    symlinkSync(join(outside, 'pyenv/bin/python3'), python)
+    const shell = ['sh', '-c', python]
+    assert.equal(
+      await run(shell, { manifest: parseManifest({ exec: { command: python } }) }, true),
+      'standard library\n',
+    )
+    assert.equal(await run(shell, { permissions: { ...NONE, read: [venv] } }), 'standard library\n')
+    assert.match(
+      await run(shell, { permissions: { ...NONE, read: [venv], write: [join(venv, 'bin')] } }),
+      /not found/,
+      'a link that the service can replace shows nothing',
+    )
+
+    const script = `cat ${venv}/bin/activate ${python} ${outside}/pyenv/lib/os; exec sleep 600`
+    node.write({ '../hints/manifest.json': JSON.stringify({ exec: { command: 'sh', args: ['-c', script] } }) })
+    await node.manager.host.deploy(node.spec('../hints', { name: 'hints' }))
+    const advised = () => node.log.flatMap(({ message }) => /--grant read=(\S+),/.exec(message)?.[1] ?? [])
+    await node.until(() => advised().length >= 2)
+    assert.deepEqual(advised(), [venv, join(outside, 'pyenv/lib/os')])
+  })
+
   test("a program has private scratch directories, and finds the commands in the node's PATH", {
     skip: process.getuid?.() !== 0 && 'needs root',
   }, async (t) => {

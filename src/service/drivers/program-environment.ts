@@ -191,6 +191,7 @@ export class ProgramEnvironment {
         dataDirectory: data,
         stateDirectory: this.#stateDirectory,
         executable: program,
+        mainExecutable: exec && findCommand(exec.command, folder, servicePath()),
         program: this.#files ? [this.#files.directory] : [],
         libraries: ownNodeFiles(),
         // A local service folder belongs to the node's operator, so it keeps the default access. The directory of a deployed service is

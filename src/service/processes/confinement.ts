@@ -22,6 +22,8 @@ export interface Confinement {
   stateDirectory: string
   /** The program that the service names. Absent for a Node.js process that the node starts itself. */
   executable?: string | undefined
+  /** The service's `exec.command`. Other commands, such as a release command, need its installation too. */
+  mainExecutable?: string | undefined
   /** Files and directories that the node provides to the process. */
   program: readonly string[]
   /** Node.js and its shared libraries. They are visible to the dynamic loader, but not readable by a Node.js service's code. */

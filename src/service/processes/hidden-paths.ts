@@ -5,6 +5,7 @@ import type { NodePaths } from '../../base/node-paths.ts'
 import { type Manifest, requestedPermissions } from '../definition/manifest.ts'
 import { GrantedFolders } from './granted-folders.ts'
 import { followLinks } from './granted-path.ts'
+import { isVenv } from './program-installation.ts'
 import { mountOf, type SandboxView, sandboxView } from './sandbox-view.ts'
 import { ownNodeFiles, servicePath } from './service-path.ts'
 import { restrictedSystemPaths, statsOf } from './system-paths.ts'
@@ -27,14 +28,16 @@ export function hiddenPathAdvice(view: SandboxView, line: string): string | unde
   )
 }
 
-/** Returns the path, or the directory in which it would be created, if that exists on the machine but not in the sandbox. */
+/** Returns the path, its venv, or the directory in which it would be created, if that exists on the machine but not in the sandbox. */
 function hiddenPart({ mounts }: SandboxView, path: string): string | undefined {
   const existing = [path, dirname(path)].find((each) => statsOf(each))
   if (existing === undefined || existing === '/') return undefined
   const { real } = followLinks(existing)
   const mount = mountOf(mounts, real)
   const isHidden = mount === undefined || mount.kind === 'hidden' || (mount.kind === 'scratch' && mount.path !== real)
-  return isHidden ? existing : undefined
+  if (!isHidden) return undefined
+  // A file in a venv's `bin` is useless without the rest.
+  return [dirname(existing), dirname(dirname(existing))].find(isVenv) ?? existing
 }
 
 /**

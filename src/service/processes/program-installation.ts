@@ -46,3 +46,8 @@ export function installedWith(program: string): string[] {
     /^(s?bin|shims)$/.test(basename(dirname(program))) && MARKS.some((mark) => existsSync(join(prefix, mark)))
   return [...programLibraries(program), ...(isProduct ? PARTS.split(' ').map((name) => join(prefix, name)) : [])]
 }
+
+/** Whether the directory is a Python virtual environment. */
+export function isVenv(directory: string): boolean {
+  return existsSync(join(directory, 'pyvenv.cfg'))
+}

@@ -4,7 +4,7 @@ import { isWithin } from '../../base/is-within.ts'
 import type { NodePaths } from '../../base/node-paths.ts'
 import type { Confinement } from './confinement.ts'
 import { followLinks, resolveGrantedPath } from './granted-path.ts'
-import { installationOf, installedWith } from './program-installation.ts'
+import { installationOf, installedWith, isVenv } from './program-installation.ts'
 import { servicesStateOf } from './service-directories.ts'
 import { servicePath } from './service-path.ts'
 import { ADD_ON_DIRECTORIES, isEssential, isShared, SCRATCH_DIRECTORIES, statsOf, systemPaths } from './system-paths.ts'
@@ -77,7 +77,7 @@ export function sandboxView(
   const own = foreign.own.map(realOf)
   const written = foreign.write.map(realOf).filter((path) => !isEssential(path))
   const isTrusted = (path: string): boolean => !isInAny(path, [...own, ...written, folder, ...write])
-  const installed = installedPaths(confinement, isTrusted)
+  const installed = installedPaths(confinement, read, isTrusted)
   const system = systemPaths()
   const needsGrant = [
     ...written,
@@ -125,8 +125,17 @@ export function sandboxView(
   return { mounts, links: new Map(links.map(({ path }) => [path, realOf(path)])) }
 }
 
-/** Returns the program's installation, and the directories of the node's PATH that are not in a user's home. */
-function installedPaths({ executable }: Confinement, isTrusted: (path: string) => boolean): string[] {
+/** Returns the installations of the programs and of granted venvs, and the directories of the node's PATH that are not in a user's home. */
+function installedPaths(
+  { executable, mainExecutable }: Confinement,
+  read: readonly string[],
+  isTrusted: (path: string) => boolean,
+): string[] {
+  const interpreters = read
+    .filter(isVenv)
+    .map((venv) => join(venv, 'bin/python'))
+    .filter((python) => followLinks(python).links.every((link) => isTrusted(link.path)))
+  const programs = new Set([executable, mainExecutable, ...interpreters].filter((program) => program !== undefined))
   const path = servicePath()
   const searched = path
     .split(delimiter)
@@ -134,7 +143,7 @@ function installedPaths({ executable }: Confinement, isTrusted: (path: string) =
     .filter((directory) => isTrusted(realOf(directory)) && !isInAny(realOf(directory), SCRATCH_DIRECTORIES))
   return [
     ...searched.flatMap((directory) => [directory, ...installedWith(join(directory, 'program'))]),
-    ...(executable === undefined ? [] : installationOf(executable, path, isTrusted)),
+    ...[...programs].flatMap((program) => installationOf(program, path, isTrusted)),
   ]
 }
 

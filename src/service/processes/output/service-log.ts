@@ -11,6 +11,8 @@ const TAIL_LINES = 20
 const TAIL_CHARACTERS = 500
 /** Lines older than this are not used to explain an exit. */
 const TAIL_MS = 10_000
+/** Maximum number of different hints for one instance. */
+const HINTS_MAX = 8
 
 /** One of the last lines that an instance wrote. */
 export interface LastLine {
@@ -20,7 +22,7 @@ export interface LastLine {
   hasTrace?: boolean
 }
 
-/** Returns a hint for a warning or error. Each such function is used until it has returned one hint. */
+/** Returns a hint for a warning or error. Each hint is logged once. */
 export type Advice = (line: string) => string | undefined
 
 const WRITE = {
@@ -37,6 +39,7 @@ export class ServiceLog {
   readonly #log: Logger
   readonly #share: LogShare
   readonly #advice = new Set<Advice>()
+  readonly #hints = new Set<string>()
   #dropped = 0
   readonly #warnings: (LastLine & { atMs: number })[] = []
   /**
@@ -74,9 +77,10 @@ export class ServiceLog {
 
   #advise(line: string): void {
     for (const advice of this.#advice) {
+      if (this.#hints.size >= HINTS_MAX) return
       const text = advice(line)
-      if (text === undefined) continue
-      this.#advice.delete(advice)
+      if (text === undefined || this.#hints.has(text)) continue
+      this.#hints.add(text)
       this.#log.warning(text)
     }
   }

@@ -21,8 +21,8 @@ export async function runCli(cli: CliContext): Promise<number> {
     })
     redirectOutput(program, cli)
     refuseOppositeOptions(program)
+    refuseMisplacedOptions(program)
     await refuseUnknownCommand(program, cli.argv)
-    program.hook('preAction', refuseStrayRunOptions)
     await program.parseAsync(cli.argv, { from: 'user' })
     return exitCode
   } catch (error) {
@@ -109,12 +109,16 @@ async function refuseUnknownCommand(program: CommandUnknownOpts, argv: readonly 
   }
 }
 
-/** Rejects node options placed before a command, as in `p2p --config a.yaml nodes`. */
-function refuseStrayRunOptions(program: CommandUnknownOpts, action: CommandUnknownOpts): void {
-  if (action === program) return
-  const given = program.options.filter((option) => program.getOptionValueSource(option.attributeName()) === 'cli')
-  if (given.length > 0) {
+/**
+ * Rejects options placed before a command or subcommand, as in `p2p --config a.yaml nodes` or `p2p tasks --profile staging drop`. Commander
+ * gives them to the parent, so the subcommand would run without them, perhaps on another cluster.
+ */
+function refuseMisplacedOptions(parent: CommandUnknownOpts): void {
+  parent.hook('preSubcommand', (_parent, child) => {
+    const given = parent.options.filter((option) => parent.getOptionValueSource(option.attributeName()) === 'cli')
+    if (given.length === 0) return
     const names = given.map((option) => option.long).join(', ')
-    program.error(`error: ${names} cannot come before "${action.name()}"; put options after the command`)
-  }
+    child.error(`error: ${names} cannot come before "${child.name()}"; put options after "${pathOf(child)}"`)
+  })
+  parent.commands.forEach(refuseMisplacedOptions)
 }

@@ -137,7 +137,10 @@ test('lists unused copies, and restores or deletes one only after confirmation',
   assert.match(listed.stderr, /copies on worker-2 are unknown/)
   assert.equal(JSON.parse((await user.run('data', 'shop', '-o', 'json')).output).copies[0].size_bytes, 2_048)
   assert.match((await user.run('data', 'delete', 'shop', 'worker-1-00000000')).stderr, /has no unused copy/)
-  assert.match((await user.run('data', '--profile', 'x', 'delete', 'shop', id, '-y')).stderr, /Put --profile after/)
+  assert.match(
+    (await user.run('data', '--profile', 'x', 'delete', 'shop', id, '-y')).stderr,
+    /--profile cannot come before/,
+  )
   for (const action of ['restore', 'delete']) {
     assert.match((await user.run('data', action, 'shop', id)).stderr, /data-replaced on worker-1 .*--yes/)
     assert.equal(deployments.done.length, 0)

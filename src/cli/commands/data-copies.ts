@@ -1,6 +1,6 @@
 import type { Command } from '@commander-js/extra-typings'
 import { formatBytes } from '../../base/bytes.ts'
-import { CliError, DeployError } from '../../base/errors.ts'
+import { DeployError } from '../../base/errors.ts'
 import { COPY_CHANGE_MS_MAX, COPY_LIST_MS_MAX, type DataCopy } from '../../deploy/contract/data-copies.ts'
 import { confirm } from '../confirm.ts'
 import type { CliContext } from '../context.ts'
@@ -18,11 +18,6 @@ export function registerCopies(command: Command, act: Act): void {
   listCommand(command).action(act(listCopies))
   restoreCommand(command).action(act(restoreCopy))
   deleteCommand(command).action(act(deleteCopy))
-  // The list's flags would be ignored there, and the subcommand could then change another cluster.
-  command.hook('preSubcommand', (_parent, subcommand) => {
-    const given = command.options.find((option) => command.getOptionValueSource(option.attributeName()) === 'cli')
-    if (given) throw new CliError('P2P_CLI_USAGE', `Put ${given.long} after "p2p data ${subcommand.name()}"`)
-  })
 }
 
 const listCommand = (command: Command) => withOutput(withConnection(command.argument('[service]')))

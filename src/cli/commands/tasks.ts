@@ -35,13 +35,6 @@ export function register(command: Command, act: Act): void {
   listTasksCommand(command).action(act(listTasks))
   retryTasksCommand(command).action(act(retryTasks))
   dropTasksCommand(command).action(act(dropTasks))
-  command.hook('preSubcommand', () => {
-    const misplaced = ['node', 'state', 'service', 'method', 'limit', 'cursor', 'count'].find(
-      (name) => command.getOptionValue(name) !== undefined,
-    )
-    if (misplaced !== undefined)
-      throw new CliError('P2P_CLI_USAGE', `--${misplaced} cannot come before "retry" or "drop": put filters after it`)
-  })
   command.addHelpText(
     'after',
     `

@@ -151,3 +151,20 @@ test('rejects contradictory options in either order', async (t) => {
     }
   }
 })
+
+test('every subcommand refuses the options of its parent instead of ignoring them', async (t) => {
+  const user = fakeUser(t)
+  const parents = (await createFullProgram()).commands.filter(({ options }) =>
+    options.some(({ long }) => long === '--profile'),
+  )
+  const paths = parents.flatMap((parent) => parent.commands.map((child) => [parent.name(), child.name()] as const))
+  assert.ok(paths.length > 10, 'the subcommands were not found')
+  for (const [parent, child] of paths) {
+    const { code, stderr } = await user.run(parent, '--profile', 'staging', child)
+    assert.equal(code, 2, `${parent} ${child}`)
+    assert.ok(
+      stderr.includes(`--profile cannot come before "${child}"; put options after "p2p ${parent} ${child}"`),
+      stderr,
+    )
+  }
+})

@@ -62,6 +62,8 @@ type Refusal = DeployPlan['refusals'][number]
 const CONFIG_BYTES_MAX = 64 * 1_024
 /** Maximum number of deployed services in one cluster. */
 const DEPLOYMENTS_MAX = 256
+const UNMOUNTED_VOLUME_NOTE =
+  'A volume that is no longer mounted stays in the data directory, where "p2p data" does not list it. To use it again, mount it under its old name'
 
 /** Computes the deployment that results from a request, and any reasons to reject it. Has no side effects. */
 export function prepareDeployment(input: PreparationInput): Prepared {
@@ -118,6 +120,7 @@ export function prepareDeployment(input: PreparationInput): Prepared {
     ...variableWarnings(request, base, next),
     ...release.warnings,
     ...(force ? broken : []),
+    ...(force && unused.length > 0 ? [UNMOUNTED_VOLUME_NOTE] : []),
     ...useWarnings(deployment, request, input),
     ...unknownMethods(input, deployment),
     ...undescribedValues(contracts.after?.methods ?? []),

@@ -113,7 +113,7 @@ export class ServiceMover {
     }
     const plan = state.plan(service)
     if (!plan) {
-      const message = `Service ${service} is not deployed. Deploy it on the node that holds the copy first: p2p deploy --label node=${to}`
+      const message = `Service ${service} is not deployed. Deploy it on the node that holds the copy first: p2p deploy FOLDER --label node=${to}`
       throw new DeployError('P2P_DEPLOY_UNKNOWN_SERVICE', message, { service })
     }
     pinned(plan)

@@ -64,7 +64,9 @@ export type ContainerProgram = z.infer<typeof CONTAINER>
 
 /** Returns a container's hostname. It never changes by itself, because programs such as RabbitMQ file their data under it. */
 export function hostnameOf(service: string, { hostname }: ContainerProgram, suffix = ''): string {
-  return (hostname ?? service.toLowerCase().replaceAll('_', '-')).slice(0, HOSTNAME_LENGTH_MAX - suffix.length) + suffix
+  const name = (hostname ?? service.toLowerCase().replaceAll('_', '-')).slice(0, HOSTNAME_LENGTH_MAX - suffix.length)
+  // A service's name may end in "-" or "_", but a hostname may not (RFC 1123).
+  return suffix === '' ? name.replace(/-+$/, '') : name + suffix
 }
 
 /** A verified image on this node's disk. */

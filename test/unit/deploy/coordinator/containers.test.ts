@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import type { DeployRequest } from '../../../../src/deploy/contract/deployment.ts'
 import { imageFailure } from '../../../../src/deploy/index.ts'
-import { parseManifest } from '../../../../src/service/index.ts'
+import { hostnameOf, parseManifest } from '../../../../src/service/index.ts'
 import { Cluster } from './cluster.ts'
 
 const ADA = 'person:ada'
@@ -45,6 +45,7 @@ test('refuses a rollback that would leave a volume unused, unless it is forced',
   await deploy(request({ volumes: { '/old': 'old' } }))
   const next = request({ volumes: { '/new': 'new' } })
   await assert.rejects(deploy(next), /would not use the data of volume old/)
+  assert.match((await orchestrator.plan({ ...next, force: true })).warnings.join('\n'), /stays in the data directory/)
   await deploy({ ...next, force: true })
   await assert.rejects(orchestrator.rollback('db', ADA), /would not use the data of volume new.*rollback --force/)
   await orchestrator.rollback('db', ADA, undefined, true)
@@ -70,4 +71,10 @@ test('rolls back at once if an image cannot be stored or loaded', async (t) => {
   assert.equal(await deploy(request({})), 'rolled-back')
   assert.match(orchestrator.get('db').rollout?.reason ?? '', /w1: The disk is full/)
   assert.deepEqual(cluster.running('db'), { w1: '1 × 1.0.0' })
+})
+
+test('never derives a hostname that ends in a hyphen', () => {
+  const { container } = parseManifest({ kind: 'container', container: {} })
+  assert.ok(container)
+  assert.deepEqual([hostnameOf('My_Queue_', container), hostnameOf('db', container, '-2')], ['my-queue', 'db-2'])
 })

@@ -86,7 +86,9 @@ export function recordAuditEvent(recorder: EventRecorder, record: AuditRecord): 
   const name = who.startsWith('person:') ? displayName(who) : (/^(?:node|acme):(.+)/.exec(who)?.[1] ?? 'Someone')
   const sentence = ownValue(SENTENCES, act)?.replace('{}', target ?? 'it') ?? genericActionText(act, target)
   const where = from === undefined ? '' : `From ${from}`
-  const service = outcome === 'succeeded' && act.includes('/deployments/{service}') ? target : undefined
+  // The target lists the route's parameters, and the service comes first.
+  const isAboutService = outcome === 'succeeded' && /\/(?:deployments|data)\/\{service\}/.test(act)
+  const service = isAboutService ? target?.split(' ')[0] : undefined
   const about = {
     timeMs: Date.parse(time),
     kind: 'person',

@@ -137,7 +137,7 @@ test('records a stop and a change to a stopped service once each, and neither as
   }
 })
 
-test("lists a removal among the service's events", () => {
+test("lists a removal and changes to data copies among the service's events", () => {
   const told = new Remembering()
   const record = {
     seq: 1,
@@ -148,9 +148,11 @@ test("lists a removal among the service's events", () => {
   } as const
   recordAuditEvent(told, { ...record, act: 'DELETE /api/deployments/{service}', target: 'hello' })
   recordAuditEvent(told, { ...record, act: 'DELETE /api/users/{name}', target: 'hello' })
+  for (const act of ['POST /api/data/{service}/{id}/restore', 'DELETE /api/data/{service}/{id}'])
+    recordAuditEvent(told, { ...record, act, target: 'hello worker-1-3fa9c2d1' })
   assert.deepEqual(
     told.events.map(({ service }) => service),
-    ['hello', undefined],
+    ['hello', undefined, 'hello', 'hello'],
   )
 })
 

@@ -1,8 +1,10 @@
+import type { NodeId } from '../../base/identity.ts'
 import { ENGINE_LABEL } from '../../base/member.ts'
 import { hostnameOf } from '../../service/index.ts'
 import type { ArtifactFacts } from '../artifacts/artifact-facts.ts'
 import type { PlacementRule } from '../contract/deployment.ts'
 import { DEPLOYMENT_DEFAULTS } from '../deployment-defaults.ts'
+import type { ServicePlan } from '../plan/index.ts'
 
 /** Requires an engine of the image's platform. The requirement that the previous image added is dropped. */
 export function withEngineLabel(
@@ -41,6 +43,27 @@ export function hostnameWarnings(before: ArtifactFacts | undefined, next: Artifa
   if (from === to) return []
   return [
     `The hostname changes from ${from} to ${to}. A program that files its data under that name, as RabbitMQ does, will not find it. To keep the name, set hostname to ${from}`,
+  ]
+}
+
+/** Warns if a move takes a container away from other members of its network, which does not span nodes. */
+export function splitNetworkWarnings(
+  moved: ServicePlan,
+  to: NodeId,
+  plans: readonly ServicePlan[],
+  artifactOf: (plan: ServicePlan) => ArtifactFacts | undefined,
+): string[] {
+  const networkOf = (plan: ServicePlan): string | undefined => artifactOf(plan)?.manifest.container?.network?.name
+  const network = networkOf(moved)
+  if (network === undefined) return []
+  const apart = plans
+    .filter((plan) => plan.service !== moved.service && !plan.job && networkOf(plan) === network)
+    .filter(({ nodes }) => nodes.some(({ nodeId }) => nodeId !== to))
+    .map(({ service }) => service)
+  if (apart.length === 0) return []
+  const commands = apart.map((service) => `p2p move ${service} ${to}`).join('; ')
+  return [
+    `The network ${network} does not span nodes, so ${moved.service} will be cut off from ${apart.join(', ')}. To reconnect them, run: ${commands}`,
   ]
 }
 

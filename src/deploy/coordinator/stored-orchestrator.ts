@@ -26,7 +26,7 @@ import { fixedPorts } from '../artifacts/artifact-facts.ts'
 import type { RetainedBundles } from './retained-versions.ts'
 import { type BundleContracts, DeploymentPreview, type DeploymentPreviewNeeds } from './deployment-preview.ts'
 import type { EngineCheck } from './engine-check.ts'
-import { unusedVolumes, withEngineLabel } from './container-checks.ts'
+import { splitNetworkWarnings, unusedVolumes, withEngineLabel } from './container-checks.ts'
 import { limitRefusals } from './limited-deploy.ts'
 import { PlanSizeLimit } from './plan-size-limit.ts'
 import { startsRelease } from './release-command.ts'
@@ -253,7 +253,11 @@ export class StoredOrchestrator implements Orchestrator {
     const [problem] = needsEngine ? await this.#needs.checkEngines([request.to]) : []
     if (problem !== undefined)
       throw new DeployError('P2P_DEPLOY_REFUSED', `Cannot move service ${service} to ${problem}`, { service })
-    const warnings = await this.#needs.mover.move(this.#known(service), request, by)
+    const { mover, state, artifacts } = this.#needs
+    const warnings = [
+      ...(await mover.move(this.#known(service), request, by)),
+      ...splitNetworkWarnings(plan, request.to, state.plans(), (one) => artifacts.get(deploymentOf(one).artifact)),
+    ]
     return { ...this.get(service), ...(warnings.length > 0 && { warnings }) }
   }
 

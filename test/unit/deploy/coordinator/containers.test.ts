@@ -78,3 +78,19 @@ test('never derives a hostname that ends in a hyphen', () => {
   assert.ok(container)
   assert.deepEqual([hostnameOf('My_Queue_', container), hostnameOf('db', container, '-2')], ['my-queue', 'db-2'])
 })
+
+test('warns when a move separates the members of a network, but not when it reunites them', async (t) => {
+  const { cluster, orchestrator, request, deploy } = await start(t)
+  const container = { network: { name: 'shop' } }
+  const fields = { permissions: { net: true } }
+  const granted = { net: true, childProcess: false, read: [], write: [] }
+  await deploy({ ...request(container, fields), granted })
+  const manifest = parseManifest({ kind: 'container', container, ...fields })
+  const artifact = cluster.upload('web', '1.0.0', { manifest })
+  await orchestrator.deploy({ service: 'web', artifact, granted, placement: { labels: { node: 'w1' } } }, ADA)
+  await cluster.ended('web')
+  const move = async (service: string) =>
+    (await orchestrator.move(service, { to: 'w2', withoutData: true }, ADA)).warnings
+  assert.match(String(await move('db')), /db will be cut off from web.*p2p move web w2/)
+  assert.equal(await move('web'), undefined)
+})

@@ -89,7 +89,7 @@ const CONTRACT = /^src\/[^/]+\/contract\//
 
 /** Import order within a folder: each part imports only earlier parts. `*` matches all unlisted parts. Type imports are exempt. */
 const ORDER: Record<string, string> = {
-  service: 'sdk definition calls events web service-instance.ts child drivers host service-manager.ts',
+  service: 'sdk definition calls events web service-lifecycle.ts child drivers host service-manager.ts',
   api: 'auth server cluster * all-routes.ts openapi.ts http-app.ts http-api.ts',
   node: 'open-storage.ts join-cluster.ts build-services.ts start-services.ts open-api.ts node.ts',
 }

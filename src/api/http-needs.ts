@@ -20,7 +20,7 @@ import type { CoordinatorAdmin } from './coordinators/coordinator-admin.ts'
 import type { Oidc } from './users/oidc/oidc.ts'
 import type { UserServices } from './users/user-services.ts'
 import type { TokenIssuer } from './auth/token-issuer.ts'
-import type { Caller, RpcEndpoint, ServiceDirectory, ServiceRunner, ServiceMetricsSource } from '../service/index.ts'
+import type { Caller, RpcEndpoint, ServiceDirectory, ServiceHost, ServiceMetricsSource } from '../service/index.ts'
 import type { AlertsApi } from '../telemetry/contract/alert-schemas.ts'
 import type { ArtifactUploads } from '../deploy/contract/artifact-uploads.ts'
 import type { ChangeFeed } from './server/change-feed.ts'
@@ -88,7 +88,7 @@ export interface HttpApiNeeds {
   traffic?: () => GatewayTraffic | undefined
   nodeControl: NodeControl
   /** Runtime state of this node's services. */
-  serviceHost?: Pick<ServiceRunner, 'states'>
+  serviceHost?: Pick<ServiceHost, 'states'>
   /** Components that only a coordinator has. On a worker, the routes that need them return 403 and list the coordinators. */
   logs?: LogReader
   coordinators?: CoordinatorAdmin

@@ -1,5 +1,5 @@
 import { HTTP2_DEADLOCK, hasHttp2Deadlock } from '../base/node-version.ts'
-import type { ServiceRunner } from '../service/index.ts'
+import type { ServiceHost } from '../service/index.ts'
 import { buildServices } from './build-services.ts'
 import { joinCluster } from './join-cluster.ts'
 import { ComponentStack } from './lifecycle.ts'
@@ -12,7 +12,7 @@ import { startServices } from './start-services.ts'
 export interface RunningNode {
   /** Aborted, with the reason, when a disk failure prevents the node from continuing. */
   readonly failed: AbortSignal
-  readonly services: ServiceRunner
+  readonly services: ServiceHost
   /** Returns the maximum time that the services and the gateway may take to stop. */
   stopMsMax(): number
   /** Leaves the cluster and stops all components in reverse start order. */

@@ -23,7 +23,7 @@ import {
   systemRandom,
   trustSystemAuthorities,
 } from '../platform/index.ts'
-import { currentTraceId, type ServiceRunner } from '../service/index.ts'
+import { currentTraceId, type ServiceHost } from '../service/index.ts'
 import type { Development } from './development.ts'
 import { type RunningNode, startNode } from './node.ts'
 import type { NodeEvent } from './node-event.ts'
@@ -50,7 +50,7 @@ export interface RunNodeOptions {
   /** Set only under `p2p dev`. Supplies settings for the services in the services directory. */
   development?: Development
   /** Called once the node is running, with the object that starts and stops its services. */
-  onStarted?: (services: ServiceRunner) => void
+  onStarted?: (services: ServiceHost) => void
 }
 
 /**

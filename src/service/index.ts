@@ -42,11 +42,11 @@ export {
 } from './definition/source-imports.ts'
 export {
   type RunLease,
-  type RunnerCommand,
+  type HostCommand,
   type InstanceFacts,
   type InstanceState,
   type MethodCallers,
-  type ServiceRunner,
+  type ServiceHost,
   type ServiceSpec,
   type ServiceState,
 } from './definition/service-spec.ts'
@@ -60,7 +60,7 @@ export { MAIN_FILES } from './drivers/main-file.ts'
 export { packageFolders } from './drivers/package-folders.ts'
 export { escapePlaceholders } from './drivers/placeholders.ts'
 export { holdsService, whyNoService } from './drivers/unusable-folder.ts'
-export type { StoppedServices } from './host/node-service-runner.ts'
+export type { StoppedServices } from './host/node-service-host.ts'
 export { confinementGap, type ConfinementGap } from './processes/confinement.ts'
 export { hiddenPathFinder } from './processes/hidden-paths.ts'
 export { systemTools } from './processes/system-tools.ts'

@@ -30,8 +30,8 @@ import { type EventCounts, EventHub } from './events/event-hub.ts'
 import { InlineEvents } from './events/inline-events.ts'
 import type { OutsideOptions, WebClients } from './drivers/driver-needs.ts'
 import { ExpectedServices } from './calls/routing/expected-services.ts'
-import { type FolderSettings, NodeServiceRunner, type StoppedServices } from './host/node-service-runner.ts'
-import { ServicePool } from './host/service-pool.ts'
+import { type FolderSettings, NodeServiceHost, type StoppedServices } from './host/node-service-host.ts'
+import { InstancePool } from './host/instance-pool.ts'
 import { formatMethodName, PeerRpc, type ReceivedCall, type Reply, type ServedCall } from '../rpc/index.ts'
 import { MethodDispatcher } from './calls/dispatch/method-dispatcher.ts'
 import type { ResultCache } from './calls/dispatch/result-cache.ts'
@@ -39,8 +39,8 @@ import { type DiallableMembership, Router } from './calls/routing/router.ts'
 import { handleRpcBody } from './calls/rpc-endpoint.ts'
 import type { ServiceDefinition } from './sdk/define-service.ts'
 import { type ServiceSource, sourceOfDefinition } from './definition/loaded-service.ts'
-import { ServiceInstance } from './service-instance.ts'
-import type { ServiceRunner } from './definition/service-spec.ts'
+import { ServiceLifecycle } from './service-lifecycle.ts'
+import type { ServiceHost } from './definition/service-spec.ts'
 
 const CALL_TIMEOUT_MS = 45_000
 const PROCESS_START_MS = 10_000
@@ -97,7 +97,7 @@ export interface ServiceManagerOptions {
 /** Manages this node's services, and routes calls to local and remote services. */
 export interface ServiceManager extends ServiceDirectory, Caller, RpcEndpoint, ServiceMetricsSource {
   /** Starts and stops services other than the built-in ones. */
-  readonly host: ServiceRunner
+  readonly host: ServiceHost
   /**
    * Adds a built-in service. Must be called before `start`.
    * @throws {RpcError} P2P_SERVICE_LOAD_FAILED if a name is invalid
@@ -154,14 +154,14 @@ class NodeServiceManager implements ServiceManager, Component {
   readonly #remote: PeerRpc
   readonly #router: Router
   readonly #events: EventHub
-  readonly #runner: NodeServiceRunner
+  readonly #host: NodeServiceHost
   readonly #expected: ExpectedServices
   readonly #sources = new Map<string, ServiceSource>()
   /** Built-in services that have been replaced or removed and are finishing their calls. */
   readonly #retiring = new Set<Promise<void>>()
   /** While this is above zero, changes are not announced, so that other nodes never see a replaced service as unavailable. */
   #replacements = 0
-  readonly #builtins = new Map<string, ServiceInstance>()
+  readonly #builtins = new Map<string, ServiceLifecycle>()
   readonly #listeners = new Listeners()
   readonly #callsByNode = new Map<NodeId, number>()
   #hasStarted = false
@@ -187,7 +187,7 @@ class NodeServiceManager implements ServiceManager, Component {
     this.#expected = new ExpectedServices(clock, () => this.#changed())
     const routerNeeds = { membership, peers, local: this.#dispatch, remote: this.#remote, expected: this.#expected }
     this.#router = new Router({ clock, random, spans, directory: this, ...routerNeeds }, options.identity)
-    this.#runner = new NodeServiceRunner(
+    this.#host = new NodeServiceHost(
       {
         clock,
         random,
@@ -219,8 +219,8 @@ class NodeServiceManager implements ServiceManager, Component {
     )
   }
 
-  get host(): ServiceRunner {
-    return this.#runner
+  get host(): ServiceHost {
+    return this.#host
   }
 
   register(definition: ServiceDefinition): void {
@@ -260,7 +260,7 @@ class NodeServiceManager implements ServiceManager, Component {
     this.#unfollow = this.#router.follow()
     this.#remote.start()
     await Promise.all([...this.#sources.values()].map((source) => this.#addBuiltin(source.name).start(source)))
-    this.#settled = await this.#runner.begin()
+    this.#settled = await this.#host.begin()
   }
 
   stop(): Promise<void> {
@@ -285,7 +285,7 @@ class NodeServiceManager implements ServiceManager, Component {
   }
 
   rescan(): Promise<void> {
-    return this.#runner.rescan()
+    return this.#host.rescan()
   }
 
   list(): ServiceDescription[] {
@@ -293,7 +293,7 @@ class NodeServiceManager implements ServiceManager, Component {
   }
 
   get(name: string): ServiceDescription | undefined {
-    return (this.#builtins.get(name) ?? this.#runner.get(name))?.describe()
+    return (this.#builtins.get(name) ?? this.#host.get(name))?.describe()
   }
 
   records(): ServiceRecord[] {
@@ -341,7 +341,7 @@ class NodeServiceManager implements ServiceManager, Component {
 
   async #stop(): Promise<void> {
     await Promise.all([
-      this.#runner.end(),
+      this.#host.end(),
       ...this.#retiring,
       ...[...this.#builtins.values()].map((service) => service.stop()),
     ])
@@ -355,9 +355,9 @@ class NodeServiceManager implements ServiceManager, Component {
    * Returns the service's entry in this node's gossip record. The entry includes the idempotent methods and event patterns, which other nodes
    * need for routing.
    */
-  #recordOf(service: ServiceInstance | ServicePool): ServiceRecord {
+  #recordOf(service: ServiceLifecycle | InstancePool): ServiceRecord {
     const idempotent = service.describe().methods.filter(({ isPublic, isIdempotent }) => isPublic && isIdempotent)
-    const isExpected = !(service instanceof ServicePool && service.isStopped)
+    const isExpected = !(service instanceof InstancePool && service.isStopped)
     const events = this.#events.patternsOf(service.name, isExpected)
     const record = service.record()
     return {
@@ -369,14 +369,14 @@ class NodeServiceManager implements ServiceManager, Component {
   }
 
   #isKnown(name: string): boolean {
-    return this.#builtins.has(name) || this.#runner.get(name) !== undefined
+    return this.#builtins.has(name) || this.#host.get(name) !== undefined
   }
 
-  #ordered(): (ServiceInstance | ServicePool)[] {
-    return [...this.#builtins.values(), ...this.#runner.pools()].sort((a, b) => (a.name < b.name ? -1 : 1))
+  #ordered(): (ServiceLifecycle | InstancePool)[] {
+    return [...this.#builtins.values(), ...this.#host.pools()].sort((a, b) => (a.name < b.name ? -1 : 1))
   }
 
-  #addBuiltin(name: string): ServiceInstance {
+  #addBuiltin(name: string): ServiceLifecycle {
     const { clock, random, log } = this.#needs
     const {
       callTimeoutMs = CALL_TIMEOUT_MS,
@@ -385,7 +385,7 @@ class NodeServiceManager implements ServiceManager, Component {
       identity,
     } = this.#options
     const { nodeId, role } = identity
-    const instance = new ServiceInstance(
+    const instance = new ServiceLifecycle(
       {
         clock,
         log,

@@ -15,7 +15,7 @@ import type { ServiceDefinition } from './sdk/define-service.ts'
 import type { ServiceEvents } from './sdk/service-events.ts'
 import type { ServiceProxy } from './sdk/service-proxy.ts'
 import { type RunClass, sourceOf, type ServiceSource } from './definition/loaded-service.ts'
-import { ServiceInstance } from './service-instance.ts'
+import { ServiceLifecycle } from './service-lifecycle.ts'
 import { webOpener } from './web/open-web.ts'
 
 const CALL_TIMEOUT_MS = 45_000
@@ -69,7 +69,7 @@ export class StandaloneService {
   readonly #source: ServiceSource
   readonly #dispatch: MethodDispatcher
   readonly #hub: EventHub
-  readonly #instance: ServiceInstance
+  readonly #instance: ServiceLifecycle
   #taskCount = 0
   #address: Promise<string> | undefined
 
@@ -85,7 +85,7 @@ export class StandaloneService {
     const remote = new PeerRpc({ clock, log, peers: NO_PEERS, serve: () => this.#nowhere() })
     const membership = { members: () => [], targetOf: () => undefined }
     this.#hub = new EventHub({ clock, random, log, membership, peers: NO_PEERS, remote, onChange: () => {} }, nodeId)
-    this.#instance = new ServiceInstance(
+    this.#instance = new ServiceLifecycle(
       {
         clock,
         log,

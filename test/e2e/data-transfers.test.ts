@@ -12,7 +12,7 @@ import { RunningCommands } from '../../src/deploy/agent/running-command.ts'
 import type { CommandInput, DataDirection } from '../../src/deploy/contract/service-command.ts'
 import { createServiceData } from '../../src/deploy/index.ts'
 import { systemFiles, systemRandom } from '../../src/platform/index.ts'
-import { dataDirectoryOf, type RunnerCommand } from '../../src/service/index.ts'
+import { dataDirectoryOf, type HostCommand } from '../../src/service/index.ts'
 import { ManualClock } from '../support/manual-clock.ts'
 import { until } from '../support/until.ts'
 import { StubAudit } from '../unit/api/support/stub-audit.ts'
@@ -45,7 +45,7 @@ async function world(t: TestContext) {
   const transfers = new DataTransfers({ clock, log: silentLogger, data, host, requireIdle: () => {} })
   const running = new RunningCommands(clock)
   const begin = (direction: DataDirection, signal = new AbortController().signal) => {
-    const runCommand = (service: string, command: RunnerCommand) => transfers.run(service, direction, command)
+    const runCommand = (service: string, command: HostCommand) => transfers.run(service, direction, command)
     const needs = { clock, random: systemRandom, running, host: { runCommand } }
     return commandOutput(needs, 'shop', transferCommand(direction), signal)
   }

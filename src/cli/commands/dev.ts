@@ -3,7 +3,7 @@ import { resolve } from 'node:path'
 import { type Command, Option } from '@commander-js/extra-typings'
 import { messageOf } from '../../base/errors.ts'
 import type { Development, NodeEvent } from '../../node/index.ts'
-import type { ServiceRunner } from '../../service/index.ts'
+import type { ServiceHost } from '../../service/index.ts'
 import { requireFolder } from '../deploy/service-folder.ts'
 import { DevScreen } from '../develop/dev-screen.ts'
 import { type DevelopedFolder, DevelopedService, nameOfFolder } from '../develop/developed-service.ts'
@@ -151,7 +151,7 @@ class DevSession implements Development {
     if (event.type === 'stopping') for (const service of this.#services) service.unwatch()
   }
 
-  started(services: ServiceRunner): void {
+  started(services: ServiceHost): void {
     const needs = {
       services,
       screen: this.screen,

@@ -1,7 +1,7 @@
 import { basename } from 'node:path'
 import { messageOf } from '../../base/errors.ts'
 import { isServiceName } from '../../base/service-name.ts'
-import type { ServiceRunner, ServiceState } from '../../service/index.ts'
+import type { ServiceHost, ServiceState } from '../../service/index.ts'
 import type { DevScreen } from './dev-screen.ts'
 import { Reloader } from './reloader.ts'
 import { watchFolder } from './watch-folder.ts'
@@ -18,7 +18,7 @@ export interface DevelopedFolder {
 }
 
 export interface DevelopedServiceNeeds {
-  services: ServiceRunner
+  services: ServiceHost
   screen: DevScreen
   wallMs: () => number
   /** Called after each successful reload. */
@@ -61,7 +61,7 @@ export class DevelopedService {
     return this.#place.link
   }
 
-  get host(): ServiceRunner {
+  get host(): ServiceHost {
     return this.#needs.services
   }
 

@@ -1,7 +1,7 @@
 import { createServer, type IncomingMessage, request, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { Duplex } from 'node:stream'
-import type { ServiceRunner } from '../../service/index.ts'
+import type { ServiceHost } from '../../service/index.ts'
 import { nextFreePort } from '../local/free-port.ts'
 
 const HOST = '127.0.0.1'
@@ -18,12 +18,12 @@ events.onmessage = () => location.reload()
 
 /** Development proxy for a service's pages, with live reload. Forwards requests the way a gateway does. */
 export class PageServer {
-  readonly #services: ServiceRunner
+  readonly #services: ServiceHost
   readonly #nameOf: () => string
   readonly #server: Server
   readonly #pages = new Set<ServerResponse>()
 
-  private constructor(services: ServiceRunner, nameOf: () => string) {
+  private constructor(services: ServiceHost, nameOf: () => string) {
     this.#services = services
     this.#nameOf = nameOf
     this.#server = createServer((asked, answer) => void this.#respond(asked, answer))
@@ -33,7 +33,7 @@ export class PageServer {
   }
 
   /** @param nameOf returns the service's current name, which an edit may change */
-  static async start(services: ServiceRunner, nameOf: () => string): Promise<PageServer> {
+  static async start(services: ServiceHost, nameOf: () => string): Promise<PageServer> {
     const pages = new PageServer(services, nameOf)
     const port = await nextFreePort(PORT_FIRST, HOST, new Set())
     await new Promise<void>((resolve, reject) => {

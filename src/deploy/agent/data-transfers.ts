@@ -5,7 +5,7 @@ import { cutReason } from '../../base/cut-text.ts'
 import { DeployError, messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Clock } from '../../base/time.ts'
-import type { RunnerCommand, ServiceRunner } from '../../service/index.ts'
+import type { HostCommand, ServiceHost } from '../../service/index.ts'
 import { type DataDirection, type ServiceCommand, TRANSFER_EXIT } from '../contract/service-command.ts'
 import type { ServiceData } from '../data/service-data.ts'
 
@@ -31,7 +31,7 @@ export interface DataTransfersNeeds {
   clock: Clock
   log: Logger
   data: ServiceData
-  host: Pick<ServiceRunner, 'whileStopped'>
+  host: Pick<ServiceHost, 'whileStopped'>
   /** @throws {DeployError} if something other than the service's instances is using its data directory */
   requireIdle(service: string): void
 }
@@ -55,11 +55,7 @@ export class DataTransfers {
   }
 
   /** @throws {DeployError} P2P_DEPLOY_BUSY. Later failures are reported through the output and the exit code. */
-  async run(
-    service: string,
-    direction: DataDirection,
-    command: RunnerCommand,
-  ): ReturnType<ServiceRunner['runCommand']> {
+  async run(service: string, direction: DataDirection, command: HostCommand): ReturnType<ServiceHost['runCommand']> {
     if (this.#active.has(service)) {
       const message = `The data of ${service} is already being exported or imported. Try again when that has finished`
       throw new DeployError('P2P_DEPLOY_BUSY', message, { service })

@@ -10,7 +10,7 @@ import type { Membership } from '../../base/member.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
-import type { Caller, RunnerCommand, ServiceDefinition, ServiceRunner, ServiceSpec } from '../../service/index.ts'
+import type { Caller, HostCommand, ServiceDefinition, ServiceHost, ServiceSpec } from '../../service/index.ts'
 import { Delivery } from '../delivery.ts'
 import { type Assignment, deploymentsIn, type Lease, type NodePlan, type PlanReport } from '../model.ts'
 import type { ArtifactDigest, Deployment } from '../contract/deployment.ts'
@@ -33,7 +33,7 @@ import { NodeCopies } from './node-copies.ts'
 import { NodeLeases } from './node-leases.ts'
 import { RecentCallers } from './recent-callers.ts'
 import { ReleaseRunner } from './release-runner.ts'
-import { ServiceController } from './service-controller.ts'
+import { ServiceReconciler } from './service-reconciler.ts'
 
 const AGENT_SERVICE = 'deploy_agent'
 
@@ -51,7 +51,7 @@ export interface DeployAgentNeeds {
   log: Logger
   /** This node's own vault. */
   store: ControlStore
-  host: ServiceRunner
+  host: ServiceHost
   artifacts: AgentArtifacts
   verifier: NodeVerifier
   membership: Membership
@@ -108,7 +108,7 @@ class VaultDeployAgent implements DeployAgent {
   readonly #identity: NodeIdentity
   readonly #log: Logger
   readonly #state: AgentState
-  readonly #controllers = new Map<string, ServiceController>()
+  readonly #reconcilers = new Map<string, ServiceReconciler>()
   readonly #releases = new Map<string, ReleaseRunner>()
   readonly #moves: DataMoves
   readonly #leases: NodeLeases
@@ -155,7 +155,7 @@ class VaultDeployAgent implements DeployAgent {
       read: (service, move, position, signal) => this.#readData(service, move.from, position, signal),
       hasCommands: (service) => this.#commands.has(service),
       onChange: () => this.#reports.request(),
-      onAsked: (service) => this.#controllers.get(service)?.retryNow(),
+      onAsked: (service) => this.#reconcilers.get(service)?.retryNow(),
     })
     this.#transfers = new DataTransfers({ ...needs, log: this.#log, requireIdle: (name) => this.#requireIdle(name) })
     this.#copies = new NodeCopies({
@@ -174,14 +174,14 @@ class VaultDeployAgent implements DeployAgent {
       uptimeMs: () => needs.uptimeMs(),
       recoveryNumber: () => needs.recoveryNumber(),
       renew: (lease, witness) => this.#renew(lease, witness),
-      isInUse: (service) => this.#controllers.get(service)?.usesLease ?? false,
-      onHeldChange: (service) => this.#controllers.get(service)?.leaseChanged(),
+      isInUse: (service) => this.#reconcilers.get(service)?.usesLease ?? false,
+      onHeldChange: (service) => this.#reconcilers.get(service)?.leaseChanged(),
       onChange: () => {
         if (this.#plan?.leases) this.#reports.request()
       },
     })
     const running = new RunningCommands(needs.clock)
-    const host = { runCommand: (service: string, command: RunnerCommand) => this.#runCommand(service, command) }
+    const host = { runCommand: (service: string, command: HostCommand) => this.#runCommand(service, command) }
     this.service = createAgentService(
       {
         membership: needs.membership,
@@ -195,7 +195,7 @@ class VaultDeployAgent implements DeployAgent {
         send: (service, ...request) => this.#moves.send(this.#assignment(service), ...request),
         run: (service, command, signal) => commandOutput({ ...needs, host, running }, service, command, signal),
         transfer: (service, direction, signal) => {
-          const runCommand = (_service: string, command: RunnerCommand) => this.#transfer(service, direction, command)
+          const runCommand = (_service: string, command: HostCommand) => this.#transfer(service, direction, command)
           return commandOutput({ ...needs, host: { runCommand }, running }, service, transferCommand(direction), signal)
         },
         giveInput: (input) => running.give(input),
@@ -212,7 +212,7 @@ class VaultDeployAgent implements DeployAgent {
     const { clock, host, membership } = this.#needs
     this.#isRunning = true
     this.#unsubscribe.push(
-      host.onChange(() => this.#runnerChanged()),
+      host.onChange(() => this.#hostChanged()),
       membership.onChange(() => this.#membersChanged()),
     )
     this.#callerTimer = clock.every(CALLERS_MS, () => this.#checkCallers())
@@ -227,7 +227,7 @@ class VaultDeployAgent implements DeployAgent {
     this.#callerTimer?.cancel()
     this.#leases.stop()
     await this.#transfers.stop()
-    await Promise.all([...this.#controllers.values()].map((keeper) => keeper.stop()))
+    await Promise.all([...this.#reconcilers.values()].map((reconciler) => reconciler.stop()))
     await this.#copies.settled
     await this.#reports.stop()
     await Promise.all([...this.#releases.values()].map((runner) => runner.stop()))
@@ -253,9 +253,9 @@ class VaultDeployAgent implements DeployAgent {
       revision: this.#plan?.revision ?? 0,
       ...this.#leases.report(),
       ...(unusedData.length > 0 && { unusedData }),
-      assignments: [...this.#controllers.values()].map((keeper) => {
-        const release = this.#releases.get(keeper.service)?.report()
-        return { ...keeper.report(), ...(release && { release }) }
+      assignments: [...this.#reconcilers.values()].map((reconciler) => {
+        const release = this.#releases.get(reconciler.service)?.report()
+        return { ...reconciler.report(), ...(release && { release }) }
       }),
     }
   }
@@ -337,10 +337,10 @@ class VaultDeployAgent implements DeployAgent {
     this.#leases.setPlanned(this.#plan?.leases ?? [])
     if (!this.#isRunning) return
     const wanted = new Map(this.#plan?.assignments.map((assignment) => [assignment.service, assignment]))
-    for (const service of new Set([...wanted.keys(), ...this.#controllers.keys()])) {
+    for (const service of new Set([...wanted.keys(), ...this.#reconcilers.keys()])) {
       const assignment = wanted.get(service)
-      // The controller does not see the release command, so starting one does not disturb the running version.
-      this.#controller(service).setTarget(assignment && { ...assignment, release: undefined })
+      // The reconciler does not see the release command, so starting one does not disturb the running version.
+      this.#reconciler(service).setTarget(assignment && { ...assignment, release: undefined })
       const runner = assignment?.release ? this.#releaseRunner(service) : this.#releases.get(service)
       runner?.setTarget(assignment?.release)
     }
@@ -352,11 +352,11 @@ class VaultDeployAgent implements DeployAgent {
     this.#reports.request()
   }
 
-  #controller(service: string): ServiceController {
-    const present = this.#controllers.get(service)
+  #reconciler(service: string): ServiceReconciler {
+    const present = this.#reconcilers.get(service)
     if (present) return present
     const { clock, random, host, artifacts, membership } = this.#needs
-    const keeper = new ServiceController(service, {
+    const reconciler = new ServiceReconciler(service, {
       clock,
       random,
       host,
@@ -371,10 +371,10 @@ class VaultDeployAgent implements DeployAgent {
       keepRun: (name, run) => this.#state.keepRun(name, run),
       callers: (name) => this.#callers.of(name),
       commands: (name) => this.#commands.get(name),
-      onChange: () => this.#controllerChanged(keeper),
+      onChange: () => this.#reconcilerChanged(reconciler),
     })
-    this.#controllers.set(service, keeper)
-    return keeper
+    this.#reconcilers.set(service, reconciler)
+    return reconciler
   }
 
   #releaseRunner(service: string): ReleaseRunner {
@@ -395,8 +395,8 @@ class VaultDeployAgent implements DeployAgent {
     return runner
   }
 
-  #runnerChanged(): void {
-    for (const keeper of this.#controllers.values()) keeper.runnerChanged()
+  #hostChanged(): void {
+    for (const reconciler of this.#reconcilers.values()) reconciler.hostChanged()
     this.#reports.request()
   }
 
@@ -405,18 +405,18 @@ class VaultDeployAgent implements DeployAgent {
     if (this.#callers.note(clock.nowMs(), host.takeCallers())) this.#reports.request()
   }
 
-  #controllerChanged(keeper: ServiceController): void {
-    if (keeper.isDone && this.#controllers.get(keeper.service) === keeper) {
-      this.#controllers.delete(keeper.service)
-      this.#collect(() => this.#forget(keeper))
+  #reconcilerChanged(reconciler: ServiceReconciler): void {
+    if (reconciler.isDone && this.#reconcilers.get(reconciler.service) === reconciler) {
+      this.#reconcilers.delete(reconciler.service)
+      this.#collect(() => this.#forget(reconciler))
       this.#copies.rescan()
     }
     this.#reports.request()
   }
 
   /** Deletes the state of a removed service, unless a newer plan has added it back. */
-  async #forget({ service }: ServiceController): Promise<void> {
-    if (this.#controllers.has(service)) return
+  async #forget({ service }: ServiceReconciler): Promise<void> {
+    if (this.#reconcilers.has(service)) return
     this.#releases.delete(service)
     await this.#state.forget(service)
     if (this.#state.run(releaseKey(service))) await this.#state.forget(releaseKey(service))
@@ -465,27 +465,23 @@ class VaultDeployAgent implements DeployAgent {
     const { host } = this.#needs
     const { nodeId } = this.#identity
     const isHere = host.states().some(({ name }) => name === service)
-    const keeper = this.#controllers.get(service)
+    const reconciler = this.#reconcilers.get(service)
     this.#log.info('Service control requested by user', { service, action, by })
-    if (isHere || !keeper) {
+    if (isHere || !reconciler) {
       await host[action](service)
       return
     }
-    // The service is in the plan, but the service runner does not have it: it is either still waiting to start or has failed to start.
-    keeper.retryNow()
-    await keeper.settled()
-    const why = whyNot(keeper, nodeId)
+    // The service is in the plan, but the service host does not have it: it is either still waiting to start or has failed to start.
+    reconciler.retryNow()
+    await reconciler.settled()
+    const why = whyNot(reconciler, nodeId)
     if (why === undefined) return
     const message = `Service ${service} is not running on node ${nodeId}: ${why}`
     throw new RpcError('P2P_SERVICE_START_FAILED', message, { service, node: nodeId })
   }
 
   /** Runs a `p2p exec` or release command, even if the service has no instance here. A move of the service waits for the command to exit. */
-  async #runCommand(
-    service: string,
-    command: RunnerCommand,
-    own?: ServiceSpec,
-  ): ReturnType<ServiceRunner['runCommand']> {
+  async #runCommand(service: string, command: HostCommand, own?: ServiceSpec): ReturnType<ServiceHost['runCommand']> {
     const assignment = this.#assignment(service)
     if (assignment && this.#moves.isInTransit(assignment)) {
       const message = `Service ${service} is being moved with its data. Run the command when the move has finished`
@@ -497,24 +493,24 @@ class VaultDeployAgent implements DeployAgent {
     }
     this.#countCommands(service, 1)
     try {
-      const spec = own ?? (await this.#controllers.get(service)?.idleSpec(command.signal))
+      const spec = own ?? (await this.#reconcilers.get(service)?.idleSpec(command.signal))
       return await this.#needs.host.runCommand(service, command, spec)
     } finally {
       this.#countCommands(service, -1)
       const now = this.#assignment(service)
-      if (!now || now.move) this.#controllers.get(service)?.retryNow()
+      if (!now || now.move) this.#reconcilers.get(service)?.retryNow()
     }
   }
 
   /** Exports or imports data. A transfer counts as a command, so a move waits for it. */
-  async #transfer(service: string, direction: DataDirection, command: RunnerCommand): ReturnType<DataTransfers['run']> {
+  async #transfer(service: string, direction: DataDirection, command: HostCommand): ReturnType<DataTransfers['run']> {
     this.#countCommands(service, 1)
     try {
       return await this.#transfers.run(service, direction, command)
     } finally {
       this.#countCommands(service, -1)
       // The service may have been waiting for its data, or for a move.
-      this.#controllers.get(service)?.retryNow()
+      this.#reconcilers.get(service)?.retryNow()
     }
   }
 
@@ -532,7 +528,7 @@ class VaultDeployAgent implements DeployAgent {
     } finally {
       this.#changingCopies.delete(service)
       this.#countCommands(service, -1)
-      this.#controllers.get(service)?.retryNow()
+      this.#reconcilers.get(service)?.retryNow()
     }
   }
 
@@ -620,12 +616,12 @@ class VaultDeployAgent implements DeployAgent {
 
   /** Resumes work that was waiting for a membership change or for a service on another node. */
   #membersChanged(): void {
-    for (const keeper of this.#controllers.values()) if (keeper.waitsForOthers) keeper.retryNow()
+    for (const reconciler of this.#reconcilers.values()) if (reconciler.waitsForOthers) reconciler.retryNow()
     const leadership = this.#aliveLeadership()
     if (leadership === this.#leadership) return
     this.#leadership = leadership
     this.#reported = undefined
-    for (const keeper of this.#controllers.values()) if (keeper.failure !== undefined) keeper.retryNow()
+    for (const reconciler of this.#reconcilers.values()) if (reconciler.failure !== undefined) reconciler.retryNow()
     this.#reports.request()
   }
 }
@@ -641,7 +637,7 @@ function secretsOf({ secrets, secretVersions = {} }: Deployment): SecretVersion[
 
 /** Returns the reason why a planned service is not running on this node. */
 function whyNot(
-  { service, failure, lacksData, waitsFor, waitsForLease }: ServiceController,
+  { service, failure, lacksData, waitsFor, waitsForLease }: ServiceReconciler,
   nodeId: NodeId,
 ): string | undefined {
   if (failure !== undefined) return failure

@@ -10,7 +10,7 @@ export interface SpecNeeds {
 }
 
 /**
- * Fetches a deployment's secrets and bundle, and returns everything that the service runner needs to run it.
+ * Fetches a deployment's secrets and bundle, and returns everything that the service host needs to run it.
  * @throws {P2PError} if a secret or the bundle is unavailable; the abort reason
  */
 export async function specOf(

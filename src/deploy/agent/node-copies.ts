@@ -2,7 +2,7 @@ import { DeployError, messageOf } from '../../base/errors.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
-import type { ServiceRunner } from '../../service/index.ts'
+import type { ServiceHost } from '../../service/index.ts'
 import type { DataCopy } from '../contract/data-copies.ts'
 import type { ServiceData } from '../data/service-data.ts'
 import type { StoredCopy } from '../data/stored-copies.ts'
@@ -15,7 +15,7 @@ export interface NodeCopiesNeeds {
   log: Logger
   nodeId: NodeId
   data: ServiceData
-  host: Pick<ServiceRunner, 'states' | 'whileStopped'>
+  host: Pick<ServiceHost, 'states' | 'whileStopped'>
   assignment(service: string): Assignment | undefined
   /**
    * Runs work that must not overlap with a command, a job, an export, an import or a move of the service.

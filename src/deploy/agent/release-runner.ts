@@ -6,7 +6,7 @@ import type { Logger } from '../../base/log.ts'
 import { type Clock, delay, type Timer } from '../../base/time.ts'
 import { SecretMask } from '../../base/secret-mask.ts'
 import { shellCommand } from '../../platform/os/index.ts'
-import type { RunnerCommand, ServiceRunner, ServiceSpec } from '../../service/index.ts'
+import type { HostCommand, ServiceHost, ServiceSpec } from '../../service/index.ts'
 import { type Deployment, RELEASE_TIMEOUT_MS, type ReleaseProgress } from '../contract/deployment.ts'
 import { isImageFailure } from '../image/image-failure.ts'
 import { type Assignment, type AssignmentReport, RELEASE_OUTPUT } from '../model.ts'
@@ -23,7 +23,7 @@ export interface ReleaseRunnerNeeds {
   clock: Clock
   log: Logger
   specOf(deployment: Deployment, signal: AbortSignal): Promise<ServiceSpec>
-  run(command: RunnerCommand, spec: ServiceSpec): ReturnType<ServiceRunner['runCommand']>
+  run(command: HostCommand, spec: ServiceSpec): ReturnType<ServiceHost['runCommand']>
   /** Returns the last run on this node. It is stored, so it survives node restarts. */
   lastRun(): JobRun | undefined
   keepRun(run: JobRun): Promise<void>

@@ -8,7 +8,7 @@ import type { NodeId } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Clock } from '../../base/time.ts'
 import type { NodeVerifier } from '../../deploy/index.ts'
-import type { InstanceFacts, ServiceRunner } from '../../service/index.ts'
+import type { InstanceFacts, ServiceHost } from '../../service/index.ts'
 import { connectToGateway, raceAddresses, type Transport, type UpgradeHandler } from '../../transport/index.ts'
 import { DASHBOARD } from '../dashboard-host.ts'
 import { isPermitted } from '../permit.ts'
@@ -36,7 +36,7 @@ const PERMITS_MAX = 2_000
 
 export interface TunnelServerNeeds {
   transport: Pick<Transport, 'onUpgrade' | 'facts' | 'serve'>
-  services: Pick<ServiceRunner, 'states' | 'openWeb'>
+  services: Pick<ServiceHost, 'states' | 'openWeb'>
   verifier: NodeVerifier
   open: OpenTunnels
   trust: { credentials: Credentials; revocations: RevocationList }

@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net'
 import { parseUse } from '../../base/uses.ts'
-import type { ServiceRunner } from '../../service/index.ts'
+import type { ServiceHost } from '../../service/index.ts'
 
-export type LocalServices = Pick<ServiceRunner, 'states' | 'openWeb'>
+export type LocalServices = Pick<ServiceHost, 'states' | 'openWeb'>
 
 /** Connects to the named ports of this node's instances. Healthy instances are used round-robin; a failing instance is used only if there is no other. */
 export class LocalTargets {

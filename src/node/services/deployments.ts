@@ -37,7 +37,7 @@ import {
   type ServiceDefinition,
   type ServiceDirectory,
   installationFileOf,
-  type ServiceRunner,
+  type ServiceHost,
   servicesStateOf,
 } from '../../service/index.ts'
 import { createRecovery, type Vault } from '../../storage/index.ts'
@@ -56,7 +56,7 @@ export interface DeploymentsNeeds {
   program: ReleaseControl
   engine: ContainerEngine | undefined
   /** This node's service runtime, which runs the deployed services and makes calls to other nodes. */
-  services: ServiceDirectory & Caller & { readonly host: ServiceRunner }
+  services: ServiceDirectory & Caller & { readonly host: ServiceHost }
 }
 
 export interface DeploymentsOptions {
@@ -219,7 +219,7 @@ export async function createDeployments(
 interface ContractReaderNeeds {
   artifacts: ArtifactInstaller
   folders: BundleFolders
-  host: ServiceRunner
+  host: ServiceHost
   /** Whether the node's plan includes the bundle. */
   isPlanned: (digest: ArtifactDigest) => boolean
 }

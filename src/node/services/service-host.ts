@@ -2,7 +2,7 @@ import { Socket } from 'node:net'
 import { isMainThread, type MessagePort, parentPort, workerData } from 'node:worker_threads'
 import { freeBuffersEarly, lastKnown, saveMemoryWhileIdle, systemClock, systemRandom } from '../../platform/index.ts'
 import {
-  ChildRunner,
+  ChildRuntime,
   ChildChannel,
   type ChildReport,
   closeWithSocket,
@@ -36,7 +36,7 @@ export function runServiceHost(): void {
   process.on('unhandledRejection', (error) => host.rejected(error))
 }
 
-function hostOverSocket(): ChildRunner {
+function hostOverSocket(): ChildRuntime {
   let channel: ChildChannel | undefined
   const onread = readIntoSlabs((bytes) => channel?.receive(bytes))
   const socket = new Socket({ fd: LINK_FD, readable: true, writable: true, onread })
@@ -50,7 +50,7 @@ function hostOverSocket(): ChildRunner {
   }
   // The node handles Ctrl-C in a terminal; this process is stopped by SIGTERM.
   process.on('SIGINT', () => {})
-  return new ChildRunner({
+  return new ChildRuntime({
     clock: systemClock,
     random: systemRandom,
     openWebLink: () => webLink ?? openWebLink(),
@@ -83,8 +83,8 @@ function writeLastLines(reports: readonly ChildReport[]): void {
   }
 }
 
-function hostOverPort(port: MessagePort): ChildRunner {
-  return new ChildRunner({
+function hostOverPort(port: MessagePort): ChildRuntime {
+  return new ChildRuntime({
     clock: systemClock,
     random: systemRandom,
     openWebLink: () => portStream((workerData as { web: MessagePort }).web),

@@ -1,5 +1,5 @@
 export { ChildChannel } from './child-channel.ts'
-export { ChildRunner } from './child-runner.ts'
+export { ChildRuntime } from './child-runtime.ts'
 export type { ChildReport } from './child-message.ts'
 export { DROP_NET_ARGUMENT, dropNetPermission } from './drop-net-permission.ts'
 export { portPipe, readPort } from './port-pipe.ts'

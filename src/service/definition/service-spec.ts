@@ -84,7 +84,7 @@ export interface InstanceFacts {
   startsInMs?: number
   /** Ports of an `exec` program, by their names in the manifest. */
   ports?: Readonly<Record<string, number>>
-  /** Set if the instance handles HTTP requests; see {@link ServiceRunner.openWeb}. */
+  /** Set if the instance handles HTTP requests; see {@link ServiceHost.openWeb}. */
   isWeb?: true
 }
 
@@ -111,7 +111,7 @@ export interface ServiceState {
 export type MethodCallers = Readonly<Record<string, readonly string[]>>
 
 /** A command that a user runs in a service's environment. */
-export interface RunnerCommand {
+export interface HostCommand {
   command: string
   args: readonly string[]
   /** Environment variables in addition to the service's. */
@@ -133,7 +133,7 @@ export interface RunnerCommand {
 }
 
 /** Runs services on this node. Every operation is idempotent, and operations on the same service are serialised. */
-export interface ServiceRunner {
+export interface ServiceHost {
   states(): ServiceState[]
   /**
    * Returns the callers recorded since this function was last called, by service and method. Each caller is a service name or `person:<name>`.
@@ -180,13 +180,13 @@ export interface ServiceRunner {
   start(name: string): Promise<void>
   /**
    * Runs a command with a service's directory, settings, secrets and permissions, even if the service is not running.
-   * @param spec overrides the spec that the runner has under that name, if any
+   * @param spec overrides the spec that the host has under that name, if any
    * @returns the exit code, or the signal that killed the command
    * @throws {RpcError} P2P_SERVICE_NOT_FOUND; P2P_SERVICE_START_FAILED if the program does not exist; the abort reason
    */
   runCommand(
     name: string,
-    command: RunnerCommand,
+    command: HostCommand,
     spec?: ServiceSpec,
   ): Promise<{ code: number | null; signal: NodeJS.Signals | null }>
   /**

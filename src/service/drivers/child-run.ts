@@ -28,7 +28,7 @@ import type { WebClients } from './driver-needs.ts'
 import { SilenceLimit } from './silence-limit.ts'
 import { keepReading } from '../../transport/index.ts'
 import { WebLink } from '../web/web-link.ts'
-import { exitOf, type RunExit, type RunEvents, type RunOrder, type RunUsage, type ServiceRun } from './run.ts'
+import { exitOf, type RunExit, type RunEvents, type RunOrder, type RunUsage, type InstanceRun } from './instance-run.ts'
 import type { ServiceLog } from '../processes/output/service-log.ts'
 
 /** A child process or thread that has been started and accepts commands over its channel. */
@@ -64,7 +64,7 @@ export interface ChildRunNeeds {
 }
 
 /** One run of a service in its own process or thread, controlled over a channel. */
-export class ChildRun implements ServiceRun {
+export class ChildRun implements InstanceRun {
   readonly #needs: ChildRunNeeds
   readonly #order: RunOrder
   readonly #events: RunEvents

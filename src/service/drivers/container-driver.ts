@@ -22,8 +22,8 @@ import {
   type RunExit,
   type RunOrder,
   type RunUsage,
-  type ServiceRun,
-} from './run.ts'
+  type InstanceRun,
+} from './instance-run.ts'
 import type { BesideExit, BesideOrder } from './run-beside.ts'
 
 const RETRY_MS = 1_000
@@ -40,7 +40,7 @@ export function containerDriver(needs: ContainerNeeds): Driver {
   return { start: (order, events) => new ContainerRun(needs, order, events) }
 }
 
-class ContainerRun implements ServiceRun, RunContainer {
+class ContainerRun implements InstanceRun, RunContainer {
   readonly #needs: ContainerNeeds
   readonly #order: RunOrder
   readonly #events: RunEvents

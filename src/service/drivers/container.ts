@@ -13,7 +13,7 @@ import { PROCESSES_MAX } from '../definition/manifest.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
 import { ExecFiles } from '../processes/exec-files.ts'
 import { expandPlaceholders, expandUses, type Placeholders, portOf } from './placeholders.ts'
-import type { RunOrder } from './run.ts'
+import type { RunOrder } from './instance-run.ts'
 import { serviceVariables } from './service-variables.ts'
 import type { UseAddresses } from './use-addresses.ts'
 

@@ -17,7 +17,7 @@ import { InlineDriver } from './inline-driver.ts'
 import { LogBudget } from '../processes/output/log-budget.ts'
 import { ProcessDriver } from './process-driver.ts'
 import { ProcessTable } from '../processes/process-table.ts'
-import type { Driver, RunOrder, ServiceRun } from './run.ts'
+import type { Driver, RunOrder, InstanceRun } from './instance-run.ts'
 import { type BesideExit, type BesideOrder, runBeside } from './run-beside.ts'
 import { transpiledDirectoryOf } from '../processes/service-directories.ts'
 import { systemTools } from '../processes/system-tools.ts'
@@ -87,7 +87,7 @@ export class Drivers {
    * @param run a running instance; if it is a container, the command runs inside it
    * @see runBeside
    */
-  async runBeside(order: RunOrder, beside: BesideOrder, run?: ServiceRun): Promise<BesideExit> {
+  async runBeside(order: RunOrder, beside: BesideOrder, run?: InstanceRun): Promise<BesideExit> {
     if (run?.container) return run.container.run(beside)
     const { options, processes } = this.#outsideOf(order.spec.name)
     this.#recordGrants(order.spec)

@@ -13,8 +13,8 @@ import {
   type RunEvents,
   type RunOrder,
   type RunUsage,
-  type ServiceRun,
-} from './run.ts'
+  type InstanceRun,
+} from './instance-run.ts'
 import { ServiceLog } from '../processes/output/service-log.ts'
 import { type SpawnedProcess, spawnProcess } from '../processes/spawn-process.ts'
 
@@ -28,7 +28,7 @@ export class ExecDriver implements Driver {
     this.#options = options
   }
 
-  start(order: RunOrder, events: RunEvents): ServiceRun {
+  start(order: RunOrder, events: RunEvents): InstanceRun {
     return new ExecRun(this.#needs, this.#options, order, events)
   }
 }
@@ -38,7 +38,7 @@ const NOT_FOUND_CODES: ReadonlySet<number> = new Set([126, 127])
 const HIDDEN =
   " (the sandbox shows only system directories, the program's installation, its folder, its data and the paths in permissions.read in manifest.json)"
 
-class ExecRun implements ServiceRun {
+class ExecRun implements InstanceRun {
   readonly #needs: DriverNeeds & { processes: ProcessTable }
   readonly #options: DriverOptions
   readonly #order: RunOrder

@@ -13,14 +13,14 @@ import { messageWithLocation, type ModuleLoader, locationOf } from '../definitio
 import type { MethodCall } from '../sdk/method.ts'
 import { isWholeSite, siteOf } from '../definition/site.ts'
 import { sourceOfModule, sourceOfSite } from '../definition/loaded-service.ts'
-import { ServiceInstance } from '../service-instance.ts'
+import { ServiceLifecycle } from '../service-lifecycle.ts'
 import { syntaxErrorOf } from '../definition/transpile.ts'
 import { webOpener } from '../web/open-web.ts'
 import { withinLimit } from '../within-limit.ts'
 import type { DriverNeeds } from './driver-needs.ts'
 import type { Settings } from '../child/child-message.ts'
 import { findMain } from './main-file.ts'
-import type { Driver, RunExit, RunEvents, RunOrder, ServiceRun } from './run.ts'
+import type { Driver, RunExit, RunEvents, RunOrder, InstanceRun } from './instance-run.ts'
 import { dataDirectoryOf } from '../processes/service-directories.ts'
 
 export interface InlineDriverNeeds extends DriverNeeds {
@@ -45,19 +45,19 @@ export class InlineDriver implements Driver {
     this.#options = options
   }
 
-  start(order: RunOrder, events: RunEvents): ServiceRun {
+  start(order: RunOrder, events: RunEvents): InstanceRun {
     return new InlineRun(this.#needs, this.#options, order, events)
   }
 }
 
-class InlineRun implements ServiceRun {
+class InlineRun implements InstanceRun {
   readonly #needs: InlineDriverNeeds
   readonly #options: InlineDriverOptions
   readonly #order: RunOrder
   readonly #events: RunEvents
   readonly #stopping = new AbortController()
   readonly #ended = Promise.withResolvers<void>()
-  #instance: ServiceInstance | undefined
+  #instance: ServiceLifecycle | undefined
   #methods: readonly LocalMethod[] = []
 
   readonly pid = undefined
@@ -148,7 +148,7 @@ class InlineRun implements ServiceRun {
             basename(spec.folder),
           )
     this.#events.loaded(source.name)
-    const instance = new ServiceInstance(
+    const instance = new ServiceLifecycle(
       {
         clock,
         log: mask?.logger(log) ?? log,

@@ -12,7 +12,14 @@ import { ChildRun, type ChildHandlers, type LaunchedChild } from './child-run.ts
 import type { LoadOrder } from '../child/child-message.ts'
 import { packageFolders } from './package-folders.ts'
 import { prepareLoad } from './prepare-load.ts'
-import { type Driver, type RunExit, type RunEvents, type RunOrder, type ServiceRun, usesNeighbours } from './run.ts'
+import {
+  type Driver,
+  type RunExit,
+  type RunEvents,
+  type RunOrder,
+  type InstanceRun,
+  usesNeighbours,
+} from './instance-run.ts'
 import { ServiceLog } from '../processes/output/service-log.ts'
 import { closeWithSocket, socketPipe } from '../child/socket-pipe.ts'
 import { spawnProcess } from '../processes/spawn-process.ts'
@@ -31,7 +38,7 @@ export class ProcessDriver implements Driver {
     this.#options = options
   }
 
-  start(order: RunOrder, events: RunEvents): ServiceRun {
+  start(order: RunOrder, events: RunEvents): InstanceRun {
     const { clock, log, logBudget, identity, caller, events: hub, translations, visitors } = this.#needs
     const serviceLog = new ServiceLog(clock, log.child(`Service.${order.spec.name}`), logBudget.of(order.spec.name))
     let load: LoadOrder | undefined

@@ -14,7 +14,7 @@ import { ownNodeFiles, packageManagerAdvice, servicePath } from '../processes/se
 import type { SpawnOrder } from '../processes/spawn-process.ts'
 import { findCommand } from '../processes/system-tools.ts'
 import { expandPlaceholders, expandUses, type Placeholders, portOf } from './placeholders.ts'
-import type { RunOrder } from './run.ts'
+import type { RunOrder } from './instance-run.ts'
 import { serviceVariables } from './service-variables.ts'
 
 /** The part of a {@link SpawnOrder} that the service determines. */

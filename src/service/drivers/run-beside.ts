@@ -1,7 +1,7 @@
 import { PassThrough, type Readable, type Writable } from 'node:stream'
 import { silentLogger } from '../../base/log.ts'
 import type { SecretMask } from '../../base/secret-mask.ts'
-import type { RunnerCommand } from '../definition/service-spec.ts'
+import type { HostCommand } from '../definition/service-spec.ts'
 import type { DriverNeeds, DriverOptions } from './driver-needs.ts'
 import type { ProcessExit } from '../processes/exit-text.ts'
 import type { ProcessTable } from '../processes/process-table.ts'
@@ -9,7 +9,7 @@ import { readLines } from '../processes/output/output-lines.ts'
 import { type Advice, type LastLine, ServiceLog } from '../processes/output/service-log.ts'
 import { type SpawnedProcess, spawnProcess } from '../processes/spawn-process.ts'
 import { ProgramEnvironment } from './program-environment.ts'
-import type { RunOrder } from './run.ts'
+import type { RunOrder } from './instance-run.ts'
 
 export interface BesideOrder {
   command: string
@@ -18,7 +18,7 @@ export interface BesideOrder {
   env?: Readonly<Record<string, string>> | undefined
   /** Whether this is a release command, whose output is also written to the service's log. */
   isRelease?: boolean | undefined
-  terminal?: RunnerCommand['terminal']
+  terminal?: HostCommand['terminal']
   /** Masks the output that is logged or kept, but not what `takeOutput` receives. */
   mask?: SecretMask | undefined
   /** Ports of the service's instance. */

@@ -9,7 +9,7 @@ import { readLines } from '../processes/output/output-lines.ts'
 import { portPipe, readPort } from '../child/port-pipe.ts'
 import { portStream } from '../child/port-stream.ts'
 import { prepareLoad } from './prepare-load.ts'
-import type { Driver, RunExit, RunEvents, RunOrder, ServiceRun } from './run.ts'
+import type { Driver, RunExit, RunEvents, RunOrder, InstanceRun } from './instance-run.ts'
 import { ServiceLog } from '../processes/output/service-log.ts'
 import type { TranspileCache } from './transpile-cache.ts'
 
@@ -23,7 +23,7 @@ export class ThreadDriver implements Driver {
     this.#options = options
   }
 
-  start(order: RunOrder, events: RunEvents): ServiceRun {
+  start(order: RunOrder, events: RunEvents): InstanceRun {
     const { clock, log, logBudget, identity, caller, events: hub, translations, visitors } = this.#needs
     const serviceLog = new ServiceLog(clock, log.child(`Service.${order.spec.name}`), logBudget.of(order.spec.name))
     return new ChildRun(

@@ -1,7 +1,7 @@
 import { RpcError } from '../../base/errors.ts'
 import type { Uses } from '../../base/uses.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
-import type { Driver } from './run.ts'
+import type { Driver } from './instance-run.ts'
 
 /** The local address of each use, by name. */
 export type UseAddresses = Readonly<Record<string, { host: string; port: number }>>

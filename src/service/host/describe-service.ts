@@ -2,7 +2,7 @@ import { type ErrorCode, RpcError } from '../../base/errors.ts'
 import type { Clock } from '../../base/time.ts'
 import type { ServiceContract } from '../definition/descriptor.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
-import type { Driver, RunOrder } from '../drivers/run.ts'
+import type { Driver, RunOrder } from '../drivers/instance-run.ts'
 
 /** Time limit for loading the code. Kept short because a user is waiting for the deployment. */
 const DESCRIBE_MS_MAX = 10_000

@@ -9,7 +9,7 @@ import { type Call, formatMethodName } from '../../rpc/index.ts'
 import type { HealthCheck } from '../definition/manifest.ts'
 import type { MethodCall } from '../sdk/method.ts'
 import { portOf } from '../drivers/placeholders.ts'
-import type { ServiceRun } from '../drivers/run.ts'
+import type { InstanceRun } from '../drivers/instance-run.ts'
 import type { BesideExit, BesideOrder } from '../drivers/run-beside.ts'
 import { exitText } from '../processes/exit-text.ts'
 import { isListening, portsOf } from '../processes/listening-ports.ts'
@@ -35,14 +35,14 @@ export interface ProbeNeeds {
 export type HealthProbe = (signal: AbortSignal) => Promise<void>
 
 /** @param service the name that callers use */
-export function healthProbe(needs: ProbeNeeds, check: HealthCheck, service: string, run: ServiceRun): HealthProbe {
+export function healthProbe(needs: ProbeNeeds, check: HealthCheck, service: string, run: InstanceRun): HealthProbe {
   const probe = probeOf(needs, check, service, run)
   const { container } = run
   if (!container || (check.kind !== 'http' && check.kind !== 'grpc' && check.kind !== 'tcp')) return probe
   return (signal) => container.requireListening(check.port).then(() => probe(signal))
 }
 
-function probeOf(needs: ProbeNeeds, check: HealthCheck, service: string, run: ServiceRun): HealthProbe {
+function probeOf(needs: ProbeNeeds, check: HealthCheck, service: string, run: InstanceRun): HealthProbe {
   switch (check.kind) {
     case 'heartbeat':
       return (signal) => run.ping(signal)
@@ -76,7 +76,7 @@ async function probeMethod(
   { clock, random, identity }: ProbeNeeds,
   method: string,
   timeoutMs: number,
-  run: ServiceRun,
+  run: InstanceRun,
   signal: AbortSignal,
 ): Promise<void> {
   const { nodeId, role } = identity
@@ -129,7 +129,7 @@ function tcpProbe(port: number): HealthProbe {
 const PORT_SCAN_MS = 2_000
 
 /** Adds the program's actual ports to a "connection refused" error, because many programs ignore the port in their manifest. */
-function withPortSeen(clock: Clock, run: ServiceRun, probe: HealthProbe): HealthProbe {
+function withPortSeen(clock: Clock, run: InstanceRun, probe: HealthProbe): HealthProbe {
   let hint = ''
   let lookedMs = Number.NEGATIVE_INFINITY
   return async (signal) => {

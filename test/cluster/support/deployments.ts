@@ -11,7 +11,7 @@ import { systemFiles } from '../../../src/platform/index.ts'
 import type { Caller } from '../../../src/service/index.ts'
 import { callMethod } from '../../unit/deploy/agent/node.ts'
 import { StubArtifacts } from '../../unit/deploy/agent/stub-artifacts.ts'
-import { StubRunner } from '../../unit/deploy/agent/stub-runner.ts'
+import { StubHost } from '../../unit/deploy/agent/stub-host.ts'
 import type { Identity, Machine } from './machine.ts'
 
 export const SERVICE = 'shop'
@@ -30,7 +30,7 @@ export interface DeployPlace {
 export class Deployments {
   coordinator: DeployCoordinator | undefined
   /** Keyed by machine name. */
-  readonly #agents = new Map<string, { agent: DeployAgent; host: StubRunner }>()
+  readonly #agents = new Map<string, { agent: DeployAgent; host: StubHost }>()
   readonly #reached: (from: string, to: NodeId) => string | undefined
 
   /** @param reached returns the name of the machine at the other end of the channel from a machine to a node */
@@ -63,7 +63,7 @@ export class Deployments {
   }
 
   async startAgent(place: DeployPlace): Promise<void> {
-    const host = new StubRunner()
+    const host = new StubHost()
     const agent = createDeployAgent(
       {
         ...this.#common(place),

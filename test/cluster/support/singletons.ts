@@ -17,7 +17,7 @@ import {
 } from '../../../src/testing/index.ts'
 import { callMethod } from '../../unit/deploy/agent/node.ts'
 import { StubArtifacts } from '../../unit/deploy/agent/stub-artifacts.ts'
-import { StubRunner } from '../../unit/deploy/agent/stub-runner.ts'
+import { StubHost } from '../../unit/deploy/agent/stub-host.ts'
 import { MemoryStore } from '../../support/memory-store.ts'
 
 export const SERVICE = 'mailer'
@@ -26,7 +26,7 @@ const VERSIONS = ['1.0.0', '1.0.1']
 const EXIT_MS = 2_000
 
 /** A runner whose processes take time to exit, and outlast a frozen node until the lease's watchdog kills them. */
-class SlowRunner extends StubRunner {
+class SlowRunner extends StubHost {
   readonly #clock: Clock
   /** Whether the watchdog has killed the current process. */
   isKilled = false
@@ -115,8 +115,8 @@ export class SingletonCluster {
     })
   }
 
-  runner(nodeId: NodeId): StubRunner {
-    return this.#machine(nodeId).runner as StubRunner
+  runner(nodeId: NodeId): StubHost {
+    return this.#machine(nodeId).runner as StubHost
   }
 
   /** Takes a backup of the coordinator. @returns a function that restores it */

@@ -7,7 +7,7 @@ import {
   ContainerEngine,
   type ContainerImage,
   parseManifest,
-  type RunnerCommand,
+  type HostCommand,
   type ServiceSpec,
   type UseListeners,
 } from '../../../src/service/index.ts'
@@ -46,10 +46,10 @@ export async function startContainerNode(t: Cleanup, socketPath: string, state: 
     /** Runs a shell command as `p2p exec` does. */
     async exec(
       line: string,
-      { input, spec, ...rest }: Partial<RunnerCommand> & { input?: string; spec?: ServiceSpec } = {},
+      { input, spec, ...rest }: Partial<HostCommand> & { input?: string; spec?: ServiceSpec } = {},
     ) {
       let output: Promise<string>[] = []
-      const command: RunnerCommand = {
+      const command: HostCommand = {
         command: 'sh',
         args: ['-c', line],
         signal: new AbortController().signal,

@@ -3,7 +3,7 @@ import type {
   MethodMetrics,
   ServiceDescription,
   ServiceDirectory,
-  ServiceRunner,
+  ServiceHost,
   ServiceMetricsSource,
   ServiceState,
 } from '../../../service/index.ts'
@@ -11,7 +11,7 @@ import type { ServiceReport } from '../../contract/dashboard-schemas.ts'
 
 export interface ServiceMeterNeeds {
   services: ServiceDirectory & Pick<ServiceMetricsSource, 'methodMetrics'>
-  host: Pick<ServiceRunner, 'states'>
+  host: Pick<ServiceHost, 'states'>
 }
 
 /** Maximum number of services per report; far more than a node runs in practice. */

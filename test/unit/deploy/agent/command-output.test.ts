@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { PassThrough } from 'node:stream'
 import { test } from 'node:test'
-import type { RunnerCommand } from '../../../../src/service/index.ts'
+import type { HostCommand } from '../../../../src/service/index.ts'
 import { commandOutput } from '../../../../src/deploy/agent/command-output.ts'
 import { RunningCommands } from '../../../../src/deploy/agent/running-command.ts'
 import type { ServiceCommand } from '../../../../src/deploy/contract/service-command.ts'
@@ -19,9 +19,9 @@ function started(seconds = 60, attach?: ServiceCommand['attach']) {
   const gone = new AbortController()
   const [stdout, stderr] = [new PassThrough(), new PassThrough()]
   const end = Promise.withResolvers<End>()
-  const orders: RunnerCommand[] = []
+  const orders: HostCommand[] = []
   const host = {
-    runCommand: (_name: string, order: RunnerCommand): Promise<End> => {
+    runCommand: (_name: string, order: HostCommand): Promise<End> => {
       orders.push(order)
       order.takeOutput(stdout, stderr)
       order.signal.addEventListener('abort', () => end.reject(order.signal.reason))

@@ -18,7 +18,7 @@ import { openVault, type World, world } from '../../storage/support.ts'
 import { StubMembers } from '../members.ts'
 import { deployment as planned } from '../plan/fixture.ts'
 import { StubArtifacts } from './stub-artifacts.ts'
-import { StubRunner } from './stub-runner.ts'
+import { StubHost } from './stub-host.ts'
 
 export const COORDINATOR: NodeIdentity = { cluster: 'test', role: 'coordinator', nodeId: 'c1' }
 export const WORKER: NodeIdentity = { cluster: 'test', role: 'worker', nodeId: 'w1' }
@@ -37,7 +37,7 @@ export class TestNode {
   log: Logger = silentLogger
   verifier = simulatedVerifier
   readonly #stopped = new Set<string>()
-  host = new StubRunner()
+  host = new StubHost()
   agent!: DeployAgent
   vault!: Vault & { stop(): Promise<void> }
   /** If set, the agent's calls to the coordinator fail with this error. */
@@ -54,7 +54,7 @@ export class TestNode {
 
   async start(): Promise<this> {
     this.vault = await openVault({ needs: { ...this.world.needs, clock: this.clock } })
-    this.host = new StubRunner(this.#stopped)
+    this.host = new StubHost(this.#stopped)
     this.agent = createDeployAgent(
       {
         clock: this.clock,

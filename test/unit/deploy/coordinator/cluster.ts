@@ -20,7 +20,7 @@ import { SimulatedHost } from '../../../../src/testing/simulated-host.ts'
 import { simulatedSigner, simulatedVerifier } from '../../../../src/testing/simulated-signature.ts'
 import { callMethod } from '../agent/node.ts'
 import { StubArtifacts } from '../agent/stub-artifacts.ts'
-import { StubRunner } from '../agent/stub-runner.ts'
+import { StubHost } from '../agent/stub-host.ts'
 import { serviceRecord, StubMembers } from '../members.ts'
 import { openVault, type World, world } from '../../storage/support.ts'
 
@@ -30,7 +30,7 @@ interface Worker {
   identity: NodeIdentity
   world: World
   artifacts: StubArtifacts
-  host: StubRunner
+  host: StubHost
   agent: DeployAgent | undefined
   vault: OpenVault
   startedAtMs: number
@@ -73,7 +73,7 @@ export class Cluster {
   /** Carries a stream from one node to another. */
   onStream: (items: AsyncIterable<unknown>, from: NodeId, to: NodeId) => AsyncIterable<unknown> = (items) => items
   /** Called for each new service runner. */
-  onHost: (nodeId: NodeId, host: StubRunner) => void = () => {}
+  onHost: (nodeId: NodeId, host: StubHost) => void = () => {}
   /** Whether workers look for unused data on the real disk. Set it before they start. */
   scansDisks = false
   coordinator: DeployCoordinator | undefined
@@ -146,7 +146,7 @@ export class Cluster {
     const parts = before ?? { identity, world: world(this.workers.size + 2), artifacts: new StubArtifacts() }
     const vault = await openVault({ needs: { ...parts.world.needs, clock: this.clock } })
     const startedAtMs = (before?.startedAtMs ?? 0) + 1
-    const host = new StubRunner()
+    const host = new StubHost()
     const worker: Worker = { ...parts, host, vault, agent: undefined, startedAtMs }
     this.workers.set(nodeId, worker)
     this.onHost(nodeId, host)
@@ -192,7 +192,7 @@ export class Cluster {
     await this.killWorker(nodeId)
     if (this.#disk !== undefined) rmSync(join(this.#disk, nodeId), { recursive: true, force: true })
     const { startedAtMs, identity } = this.#worker(nodeId)
-    const empty = { host: new StubRunner(), agent: undefined, artifacts: new StubArtifacts() }
+    const empty = { host: new StubHost(), agent: undefined, artifacts: new StubArtifacts() }
     const own = world(this.workers.size + 2)
     this.workers.set(nodeId, { ...this.#worker(nodeId), ...empty, identity, world: own, startedAtMs })
     this.#setUps.set(nodeId, (this.#setUps.get(nodeId) ?? 0) + 1)
@@ -217,7 +217,7 @@ export class Cluster {
     await this.settled()
   }
 
-  host(nodeId: NodeId): StubRunner {
+  host(nodeId: NodeId): StubHost {
     return this.#worker(nodeId).host
   }
 

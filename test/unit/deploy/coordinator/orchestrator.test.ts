@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, test } from 'node:test'
 import { codeOf, messageOf } from '../../../../src/base/errors.ts'
 import type { RolloutStatus } from '../../../../src/deploy/contract/deployment.ts'
-import type { StubRunner } from '../agent/stub-runner.ts'
+import type { StubHost } from '../agent/stub-host.ts'
 import { Cluster, VERSIONS_KEPT } from './cluster.ts'
 
 const ADA = 'person:ada'
@@ -830,7 +830,7 @@ describe('a coordinator that is killed', () => {
   })
 })
 
-function failsFrom(host: StubRunner, version: string): void {
+function failsFrom(host: StubHost, version: string): void {
   const real = host.deploy.bind(host)
   host.deploy = async (spec, options) => {
     if (spec.version !== version) return real(spec, options)

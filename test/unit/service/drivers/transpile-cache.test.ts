@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { silentLogger } from '../../../../src/base/log.ts'
 import { systemFiles } from '../../../../src/platform/index.ts'
-import { usesNeighbours, type RunOrder } from '../../../../src/service/drivers/run.ts'
+import { usesNeighbours, type RunOrder } from '../../../../src/service/drivers/instance-run.ts'
 import { TranspileCache } from '../../../../src/service/drivers/transpile-cache.ts'
 
 test('transpiles files outside the folder only for a service that may use them', async (t) => {

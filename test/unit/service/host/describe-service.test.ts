@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { describeService } from '../../../../src/service/host/describe-service.ts'
-import type { RunEvents, RunOrder, ServiceRun } from '../../../../src/service/drivers/run.ts'
+import type { RunEvents, RunOrder, InstanceRun } from '../../../../src/service/drivers/instance-run.ts'
 import type { ServiceSpec } from '../../../../src/service/index.ts'
 import { SimulatedClock } from '../../../../src/testing/simulated-clock.ts'
 
@@ -22,13 +22,13 @@ test('kills code that loops during loading once the time limit passes', async ()
   const orders: RunOrder[] = []
   let wasKilled = false
   const driver = {
-    start(order: RunOrder, events: RunEvents): ServiceRun {
+    start(order: RunOrder, events: RunEvents): InstanceRun {
       orders.push(order)
       const kill = (): void => {
         wasKilled = true
         events.ended({ cause: 'killed', reason: 'it was killed' })
       }
-      return { kill } as ServiceRun
+      return { kill } as InstanceRun
     },
   }
   const described = describeService({ driver, clock }, SPEC)

@@ -4,7 +4,7 @@ import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { test } from 'node:test'
 import { systemClock } from '../../../../src/platform/index.ts'
 import type { HealthCheck } from '../../../../src/service/definition/manifest.ts'
-import type { ServiceRun } from '../../../../src/service/drivers/run.ts'
+import type { InstanceRun } from '../../../../src/service/drivers/instance-run.ts'
 import { healthProbe, type ProbeNeeds } from '../../../../src/service/host/health-probe.ts'
 
 test('a TCP check does not reset the connection of a program that sends a greeting', async (t) => {
@@ -12,7 +12,7 @@ test('a TCP check does not reset the connection of a program that sends a greeti
   t.after(() => server.close())
   await once(server, 'listening')
   const accepted = once(server, 'connection')
-  const run = { ports: { sql: (server.address() as AddressInfo).port } } as unknown as ServiceRun
+  const run = { ports: { sql: (server.address() as AddressInfo).port } } as unknown as InstanceRun
   const probe = healthProbe({ clock: systemClock } as ProbeNeeds, { kind: 'tcp' } as HealthCheck, 'db', run)
   const check = new AbortController()
   await probe(check.signal)

@@ -3,13 +3,13 @@ import { test } from 'node:test'
 import { silentLogger } from '../../../src/base/log.ts'
 import { sourceOfDefinition } from '../../../src/service/definition/loaded-service.ts'
 import { defineService } from '../../../src/service/index.ts'
-import { ServiceInstance } from '../../../src/service/service-instance.ts'
+import { ServiceLifecycle } from '../../../src/service/service-lifecycle.ts'
 import { SimulatedClock } from '../../../src/testing/simulated-clock.ts'
 
 test('makes a second stop call wait for the first', async () => {
   const cleanedUp = Promise.withResolvers<void>()
   const draining = Promise.withResolvers<void>()
-  const instance = new ServiceInstance(
+  const instance = new ServiceLifecycle(
     {
       clock: new SimulatedClock(),
       log: silentLogger,

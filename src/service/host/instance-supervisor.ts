@@ -29,7 +29,7 @@ import { connectLocally } from './local-connection.ts'
 import { withJobHint } from './job-hint.ts'
 import { withPortHint } from './port-hint.ts'
 import type { WebClients } from '../drivers/driver-needs.ts'
-import type { Driver, RunFacts, RunOrder, RunUsage, ServiceRun } from '../drivers/run.ts'
+import type { Driver, RunFacts, RunOrder, RunUsage, InstanceRun } from '../drivers/instance-run.ts'
 
 /** Extra time before a service's process is killed, so that the process can report that `cleanup` took too long. */
 const EXIT_MARGIN_MS = 1_000
@@ -47,7 +47,7 @@ export interface SupervisedNeeds {
   log: Logger
   driver: Driver
   /** Creates the probe for a health check. */
-  probe(check: HealthCheck, run: ServiceRun, order: RunOrder): HealthProbe
+  probe(check: HealthCheck, run: InstanceRun, order: RunOrder): HealthProbe
   /** Absent if no HTTP requests are routed to services. */
   visitors?: WebClients | undefined
 }
@@ -69,7 +69,7 @@ export interface InstanceOwner {
 const WORK_MS_MAX = 10_000
 
 /** Keeps one instance of a service running until it is stopped. Restarts the instance if it exits or fails its health check. */
-export class SupervisedInstance {
+export class InstanceSupervisor {
   readonly id: string
   readonly #needs: SupervisedNeeds
   #order: RunOrder
@@ -79,7 +79,7 @@ export class SupervisedInstance {
   #spec: ServiceSpec
   /** Number of restarts before the current generation of the deployment. */
   #restartsBefore = 0
-  #run: ServiceRun | undefined
+  #run: InstanceRun | undefined
   /** Covers the secrets that the current run has received, including replaced ones. */
   #mask = new SecretMask([])
   #runFacts: RunFacts | undefined
@@ -145,7 +145,7 @@ export class SupervisedInstance {
     return this.isReady ? this.#runFacts : undefined
   }
 
-  get run(): ServiceRun | undefined {
+  get run(): InstanceRun | undefined {
     return this.#run
   }
 
@@ -176,7 +176,7 @@ export class SupervisedInstance {
     }
   }
 
-  /** @see ServiceRunner.openWeb */
+  /** @see ServiceHost.openWeb */
   async openWeb(output?: Writable, portName?: string): Promise<Duplex> {
     const port = portName === undefined ? this.#webPort : this.#run?.ports?.[portName]
     if (port !== undefined) return connectLocally(port, output)
@@ -339,7 +339,7 @@ export class SupervisedInstance {
   }
 
   /** A program is ready when its health check first passes. Other kinds report readiness themselves. */
-  #begun(run: ServiceRun, facts: RunFacts): void {
+  #begun(run: InstanceRun, facts: RunFacts): void {
     if (this.#machine.state !== 'starting') return
     this.#runFacts = facts
     const checks = checksOf(this.#spec)

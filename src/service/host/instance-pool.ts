@@ -14,9 +14,9 @@ import type { MethodCall } from '../sdk/method.ts'
 import type { MethodCallers, ServiceSpec, ServiceState } from '../definition/service-spec.ts'
 import { stopFirstReason } from '../definition/update-order.ts'
 import { mergedMetrics } from './merged-metrics.ts'
-import type { RunFacts, ServiceRun } from '../drivers/run.ts'
+import type { RunFacts, InstanceRun } from '../drivers/instance-run.ts'
 import type { DataFolder } from './data-folder.ts'
-import type { InstanceOwner, SupervisedInstance } from './supervised-instance.ts'
+import type { InstanceOwner, InstanceSupervisor } from './instance-supervisor.ts'
 import { CallGap } from './call-gap.ts'
 import { LeastBusy } from './least-busy.ts'
 import { PublishedMethods } from './published-methods.ts'
@@ -31,14 +31,14 @@ export interface PoolNeeds {
   clock: Clock
   dispatch: MethodDispatcher
   /** @throws {RpcError} P2P_SERVICE_LOAD_FAILED if this node cannot run that kind */
-  createInstance(spec: ServiceSpec, owner: InstanceOwner, slot: number): SupervisedInstance
+  createInstance(spec: ServiceSpec, owner: InstanceOwner, slot: number): InstanceSupervisor
   /** Returns undefined if services have no data directory. */
   dataFolder(onChange: () => void): DataFolder | undefined
   /**
    * Claims the name that a service folder's code declares.
    * @throws {RpcError} P2P_SERVICE_LOAD_FAILED if the name is taken
    */
-  claim(pool: ServicePool, name: string): void
+  claim(pool: InstancePool, name: string): void
   onChange(): void
 }
 
@@ -53,7 +53,7 @@ export interface DeployOptions {
  * The instances of one service. All run the same version, except during an update. The methods are published while at least one instance
  * accepts calls, and each call goes to the least busy instance.
  */
-export class ServicePool implements InstanceOwner {
+export class InstancePool implements InstanceOwner {
   #name: string
   #origin: 'folder' | 'deployed'
   /**
@@ -66,11 +66,11 @@ export class ServicePool implements InstanceOwner {
   #spec: ServiceSpec
   #isNameKnown: boolean
   #isStopped = false
-  #instances: SupervisedInstance[] = []
+  #instances: InstanceSupervisor[] = []
   /** Instances that are being added or removed. */
-  readonly #others = new Set<SupervisedInstance>()
+  readonly #others = new Set<InstanceSupervisor>()
   /** Instances that accept calls. */
-  #ready: SupervisedInstance[] = []
+  #ready: InstanceSupervisor[] = []
   #facts: RunFacts | undefined
   readonly #methods: PublishedMethods
   #startedAtMs: number | undefined
@@ -107,7 +107,7 @@ export class ServicePool implements InstanceOwner {
   }
 
   /** Returns the run of an instance that is ready, if any. */
-  get run(): ServiceRun | undefined {
+  get run(): InstanceRun | undefined {
     return this.#ready[0]?.run
   }
 
@@ -212,7 +212,7 @@ export class ServicePool implements InstanceOwner {
     })
   }
 
-  /** See `ServiceRunner.whileStopped`. */
+  /** See `ServiceHost.whileStopped`. */
   whileStopped(work: () => Promise<void>, undo?: () => Promise<void>): Promise<string | undefined> {
     return this.#operations.run(async () => {
       const wasRunning = this.#ready.length > 0
@@ -358,7 +358,7 @@ export class ServicePool implements InstanceOwner {
   }
 
   /** Returns the instance with that ID, even if it is stopping. */
-  instance(id: string): SupervisedInstance | undefined {
+  instance(id: string): InstanceSupervisor | undefined {
     return [...this.#instances, ...this.#others].find((each) => each.id === id)
   }
 
@@ -393,7 +393,7 @@ export class ServicePool implements InstanceOwner {
   async #reconfigure(spec: ServiceSpec): Promise<void> {
     this.#methods.forgetResults()
     const before = this.#spec
-    const told: SupervisedInstance[] = []
+    const told: InstanceSupervisor[] = []
     try {
       for (const instance of this.#instances) {
         await instance.reconfigure(spec)
@@ -432,8 +432,8 @@ export class ServicePool implements InstanceOwner {
    * @throws {RpcError} P2P_SERVICE_START_FAILED after stopping the new instances and restoring the old ones
    */
   async #startReplacements(
-    old: readonly SupervisedInstance[],
-    fresh: readonly SupervisedInstance[],
+    old: readonly InstanceSupervisor[],
+    fresh: readonly InstanceSupervisor[],
     spec: ServiceSpec,
     options: DeployOptions,
   ): Promise<void> {
@@ -461,7 +461,7 @@ export class ServicePool implements InstanceOwner {
    * Starts instances alongside the running ones.
    * @throws {RpcError} P2P_SERVICE_START_FAILED after stopping the new instances
    */
-  async #bringUp(fresh: readonly SupervisedInstance[], options: DeployOptions): Promise<void> {
+  async #bringUp(fresh: readonly InstanceSupervisor[], options: DeployOptions): Promise<void> {
     for (const instance of fresh) {
       this.#others.add(instance)
       instance.start()
@@ -474,7 +474,7 @@ export class ServicePool implements InstanceOwner {
     }
   }
 
-  async #allReady(instances: readonly SupervisedInstance[], { signal, readyTimeoutMs }: DeployOptions): Promise<void> {
+  async #allReady(instances: readonly InstanceSupervisor[], { signal, readyTimeoutMs }: DeployOptions): Promise<void> {
     const settled = (until?: AbortSignal): Promise<(string | undefined)[]> =>
       Promise.all(instances.map((instance) => instance.settled(until)))
     const late = (): Error => {
@@ -490,12 +490,12 @@ export class ServicePool implements InstanceOwner {
     if (failure !== undefined) throw this.#startFailed(failure)
   }
 
-  #create(spec: ServiceSpec, count: number, firstSlot = 0): SupervisedInstance[] {
+  #create(spec: ServiceSpec, count: number, firstSlot = 0): InstanceSupervisor[] {
     return Array.from({ length: count }, (_, i) => this.#needs.createInstance(spec, this, firstSlot + i))
   }
 
   /** Stops instances that are not in `#instances`. */
-  async #retireApart(instances: readonly SupervisedInstance[]): Promise<void> {
+  async #retireApart(instances: readonly InstanceSupervisor[]): Promise<void> {
     for (const instance of instances) this.#others.add(instance)
     await this.#retire(instances)
     for (const instance of instances) this.#others.delete(instance)
@@ -508,7 +508,7 @@ export class ServicePool implements InstanceOwner {
     void this.#retire(starting)
   }
 
-  async #retire(instances: readonly SupervisedInstance[]): Promise<void> {
+  async #retire(instances: readonly InstanceSupervisor[]): Promise<void> {
     await Promise.all(instances.map((instance) => instance.stop()))
   }
 
@@ -529,7 +529,7 @@ export class ServicePool implements InstanceOwner {
     })
   }
 
-  #leastBusyRun(method: string): ServiceRun {
+  #leastBusyRun(method: string): InstanceRun {
     const run = this.#leastBusy.of(this.#ready)
     if (run) return run
     const reason = this.#reason()

@@ -15,25 +15,19 @@ import { SecretMask } from '../../base/secret-mask.ts'
 import type { ContainerEngine } from '../containers/container-engine.ts'
 import type { Caller, ServiceContract } from '../definition/descriptor.ts'
 import type { MethodDispatcher } from '../calls/dispatch/method-dispatcher.ts'
-import type {
-  RunnerCommand,
-  MethodCallers,
-  ServiceRunner,
-  ServiceSpec,
-  ServiceState,
-} from '../definition/service-spec.ts'
+import type { HostCommand, MethodCallers, ServiceHost, ServiceSpec, ServiceState } from '../definition/service-spec.ts'
 import { dataDirectoryOf } from '../processes/service-directories.ts'
 import { checkSpec } from './check-spec.ts'
 import { DataFolder } from './data-folder.ts'
 import { describeService } from './describe-service.ts'
 import type { OutsideOptions, WebClients } from '../drivers/driver-needs.ts'
 import { Drivers } from '../drivers/drivers.ts'
-import type { RunOrder } from '../drivers/run.ts'
+import type { RunOrder } from '../drivers/instance-run.ts'
 import type { UseListeners } from '../drivers/use-addresses.ts'
 import { healthProbe } from './health-probe.ts'
 import { findServiceFolders, specOfFolder } from './service-folders.ts'
-import { ServicePool } from './service-pool.ts'
-import { type InstanceOwner, SupervisedInstance } from './supervised-instance.ts'
+import { InstancePool } from './instance-pool.ts'
+import { type InstanceOwner, InstanceSupervisor } from './instance-supervisor.ts'
 
 /** Persists the names of services that a user stopped, so that they stay stopped when the node restarts. */
 export interface StoppedServices {
@@ -43,7 +37,7 @@ export interface StoppedServices {
 
 export type FolderSettings = (spec: ServiceSpec) => Partial<ServiceSpec>
 
-export interface NodeServiceRunnerNeeds {
+export interface NodeServiceHostNeeds {
   clock: Clock
   random: Random
   log: Logger
@@ -68,7 +62,7 @@ export interface NodeServiceRunnerNeeds {
   onChange(): void
 }
 
-export interface NodeServiceRunnerOptions {
+export interface NodeServiceHostOptions {
   /** Directory with one subdirectory per service. If undefined, only deployed services run. */
   servicesDirectory: string | undefined
   /** Default kind for services whose manifest sets none. */
@@ -82,11 +76,11 @@ export interface NodeServiceRunnerOptions {
 }
 
 /** Runs the services in this node's services directory, and the services that are deployed to this node. */
-export class NodeServiceRunner implements ServiceRunner {
-  readonly #needs: NodeServiceRunnerNeeds
-  readonly #options: NodeServiceRunnerOptions
+export class NodeServiceHost implements ServiceHost {
+  readonly #needs: NodeServiceHostNeeds
+  readonly #options: NodeServiceHostOptions
   readonly #drivers: Drivers
-  readonly #pools = new Map<string, ServicePool>()
+  readonly #pools = new Map<string, InstancePool>()
   /** Services that are being removed, by name. */
   readonly #leaving = new Map<string, Promise<void>>()
   /** Services that are stopped for {@link whileStopped}, by name. */
@@ -99,7 +93,7 @@ export class NodeServiceRunner implements ServiceRunner {
   #stoppedNames = new Set<string>()
   #isStopping = false
 
-  constructor(needs: NodeServiceRunnerNeeds, options: NodeServiceRunnerOptions) {
+  constructor(needs: NodeServiceHostNeeds, options: NodeServiceHostOptions) {
     this.#needs = needs
     this.#options = options
     const { callTimeoutMs, sdkUrl, outside } = options
@@ -108,11 +102,11 @@ export class NodeServiceRunner implements ServiceRunner {
   }
 
   /** Sorted by name. */
-  pools(): ServicePool[] {
+  pools(): InstancePool[] {
     return [...this.#pools.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
   }
 
-  get(name: string): ServicePool | undefined {
+  get(name: string): InstancePool | undefined {
     return this.#pools.get(name)
   }
 
@@ -239,7 +233,7 @@ export class NodeServiceRunner implements ServiceRunner {
     await pool.restart(origin === 'folder' && folder !== undefined ? await this.#specOf(folder) : pool.spec)
   }
 
-  async runCommand(name: string, command: RunnerCommand, idle?: ServiceSpec): ReturnType<ServiceRunner['runCommand']> {
+  async runCommand(name: string, command: HostCommand, idle?: ServiceSpec): ReturnType<ServiceHost['runCommand']> {
     await this.#held.get(name)
     const { spec, ports, run } = idle
       ? { spec: idle, ports: idle.manifest.ports ?? {}, run: undefined }
@@ -272,13 +266,13 @@ export class NodeServiceRunner implements ServiceRunner {
   }
 
   /** Creates a pool for each folder that has no pool yet, in name order. Does not start the pools. */
-  async #addFolders(): Promise<ServicePool[]> {
+  async #addFolders(): Promise<InstancePool[]> {
     const known = new Set([...this.#pools.values()].map(({ folder }) => folder))
     const fresh = (await this.#folders()).filter((folder) => !known.has(folder))
     return Promise.all(fresh.map((folder) => this.#addFolder(folder)))
   }
 
-  async #addFolder(folder: string): Promise<ServicePool> {
+  async #addFolder(folder: string): Promise<InstancePool> {
     try {
       const pool = this.#add(await this.#specOf(folder), 'folder')
       if (this.#stoppedNames.has(pool.spec.manifest.name ?? pool.name)) pool.holdBack()
@@ -318,12 +312,12 @@ export class NodeServiceRunner implements ServiceRunner {
     return spec
   }
 
-  #add(spec: ServiceSpec, origin: 'folder' | 'deployed'): ServicePool {
+  #add(spec: ServiceSpec, origin: 'folder' | 'deployed'): InstancePool {
     const isTaken = this.#pools.has(spec.name) || this.#needs.isBuiltin(spec.name)
     const name = isTaken ? `${spec.name}@${basename(spec.folder)}` : spec.name
     const { clock, dispatch, files } = this.#needs
     const { outside } = this.#options
-    const pool = new ServicePool(
+    const pool = new InstancePool(
       {
         clock,
         dispatch,
@@ -342,10 +336,10 @@ export class NodeServiceRunner implements ServiceRunner {
   }
 
   /** Starts pools concurrently. If a pool depends on other pools in the list, it waits until those pools are running or have failed. */
-  async #startInOrder(pools: readonly ServicePool[]): Promise<void> {
-    const starts = new Map<ServicePool, Promise<void>>()
+  async #startInOrder(pools: readonly InstancePool[]): Promise<void> {
+    const starts = new Map<InstancePool, Promise<void>>()
     // Skip dependencies that are already waiting, because a cycle would deadlock.
-    const start = (pool: ServicePool, waiting: readonly ServicePool[]): Promise<void> => {
+    const start = (pool: InstancePool, waiting: readonly InstancePool[]): Promise<void> => {
       const needed = new Set(pool.spec.manifest.dependsOn?.map(({ service }) => service))
       const others = pools.filter(
         ({ spec, name }) =>
@@ -361,14 +355,14 @@ export class NodeServiceRunner implements ServiceRunner {
   }
 
   /** Starts a pool. A failure appears only in the pool's state, so the other services still start. */
-  async #startQuietly(pool: ServicePool): Promise<void> {
+  async #startQuietly(pool: InstancePool): Promise<void> {
     if (pool.isStopped || pool.describe().status === 'error') return
     const settle = this.expect(pool.spec.manifest.name ?? pool.name)
     await pool.start().catch(() => {})
     settle()
   }
 
-  #removePool(pool: ServicePool): Promise<void> {
+  #removePool(pool: InstancePool): Promise<void> {
     const { name } = pool
     const left = pool.end().finally(() => {
       if (this.#leaving.get(name) === left) this.#leaving.delete(name)
@@ -383,7 +377,7 @@ export class NodeServiceRunner implements ServiceRunner {
    * Assigns a service name to a pool. A deployed service takes precedence over a service folder. If two folders claim the same name, the
    * folder that sorts first wins, regardless of which was loaded first.
    */
-  #claim(pool: ServicePool, name: string): void {
+  #claim(pool: InstancePool, name: string): void {
     if (!isServiceName(name)) {
       const message = `invalid service name "${name}": expected 1 to 63 letters, digits, "_" or "-", starting with a letter`
       throw new RpcError('P2P_SERVICE_LOAD_FAILED', message)
@@ -403,22 +397,22 @@ export class NodeServiceRunner implements ServiceRunner {
     throw new RpcError('P2P_SERVICE_START_FAILED', 'stopped by a user')
   }
 
-  #renameOnConflict(pool: ServicePool, name: string, holder: string): RpcError {
+  #renameOnConflict(pool: InstancePool, name: string, holder: string): RpcError {
     this.#rename(pool, `${name}@${basename(pool.folder ?? '')}`)
     return nameTaken(name, holder)
   }
 
-  #rename(pool: ServicePool, name: string): void {
+  #rename(pool: InstancePool, name: string): void {
     if (this.#pools.get(pool.name) === pool) this.#pools.delete(pool.name)
     pool.rename(name)
     this.#pools.set(name, pool)
   }
 
-  #createInstance(spec: ServiceSpec, owner: InstanceOwner, slot: number): SupervisedInstance {
+  #createInstance(spec: ServiceSpec, owner: InstanceOwner, slot: number): InstanceSupervisor {
     const { clock, random, log, identity } = this.#needs
     const number = (this.#numbers.get(spec.name) ?? 0) + 1
     this.#numbers.set(spec.name, number)
-    return new SupervisedInstance(
+    return new InstanceSupervisor(
       {
         clock,
         random,
@@ -452,7 +446,7 @@ export class NodeServiceRunner implements ServiceRunner {
   }
 
   /** @throws {RpcError} P2P_SERVICE_NOT_FOUND */
-  #requirePool(name: string): ServicePool {
+  #requirePool(name: string): InstancePool {
     const pool = this.#pools.get(name)
     if (pool) return pool
     if (this.#needs.isBuiltin(name)) {
@@ -464,7 +458,7 @@ export class NodeServiceRunner implements ServiceRunner {
   }
 
   /** Rescans the service folders if the name is unknown. */
-  async #requirePoolAfterRescan(name: string): Promise<ServicePool> {
+  async #requirePoolAfterRescan(name: string): Promise<InstancePool> {
     if (!this.#pools.has(name) && !this.#needs.isBuiltin(name)) await this.rescan()
     return this.#requirePool(name)
   }
@@ -489,7 +483,7 @@ function withPreviousFolder(spec: ServiceSpec, before: ServiceSpec): ServiceSpec
   return { ...spec, earlierFolder: spec.folder === before.folder ? before.earlierFolder : before.folder }
 }
 
-function timesOf({ manifest: { startTimeoutMs, stopTimeoutMs } }: ServiceSpec): Partial<NodeServiceRunnerOptions> {
+function timesOf({ manifest: { startTimeoutMs, stopTimeoutMs } }: ServiceSpec): Partial<NodeServiceHostOptions> {
   return {
     ...(startTimeoutMs !== undefined && { startTimeoutMs }),
     ...(stopTimeoutMs !== undefined && { stopTimeoutMs }),

@@ -2,18 +2,18 @@ import { RpcError } from '../../../../src/base/errors.ts'
 import { once } from 'node:events'
 import { Readable } from 'node:stream'
 import type {
-  RunnerCommand,
+  HostCommand,
   InstanceFacts,
   InstanceState,
   MethodCallers,
   ServiceContract,
-  ServiceRunner,
+  ServiceHost,
   ServiceSpec,
   ServiceState,
 } from '../../../../src/service/index.ts'
 
 /** A stub service runner. Services start immediately unless a test overrides that. */
-export class StubRunner implements ServiceRunner {
+export class StubHost implements ServiceHost {
   readonly specs = new Map<string, ServiceSpec>()
   /** Recorded calls, in order: `deploy web 1.0.0`, `stop web`. */
   readonly calls: string[] = []
@@ -36,7 +36,7 @@ export class StubRunner implements ServiceRunner {
   }
 
   /** Every command prints its own name and succeeds. */
-  async runCommand(name: string, { command, takeOutput }: RunnerCommand): Promise<{ code: number; signal: null }> {
+  async runCommand(name: string, { command, takeOutput }: HostCommand): Promise<{ code: number; signal: null }> {
     this.calls.push(`run ${name} ${command}`)
     const output = Readable.from([Buffer.from(command)])
     takeOutput(output, Readable.from([]))

@@ -15,7 +15,7 @@ import type { Settings } from '../child/child-message.ts'
 export interface RunFacts extends ServiceContract {
   version: string
   description: string
-  /** Whether the service handles HTTP requests; see {@link ServiceRun.openWeb}. */
+  /** Whether the service handles HTTP requests; see {@link InstanceRun.openWeb}. */
   isWeb?: boolean | undefined
   /** Methods of an `inline` service, which are called directly instead of through `forward`. */
   direct?: readonly LocalMethod[]
@@ -54,7 +54,7 @@ export interface RunEvents {
 }
 
 /** One run of a service's code, from start to exit. */
-export interface ServiceRun {
+export interface InstanceRun {
   readonly pid: number | undefined
   readonly ports: Readonly<Record<string, number>>
   /** Set if the run is a container. */
@@ -114,7 +114,7 @@ export interface RunUsage {
 /** Runs services of one kind. */
 export interface Driver {
   /** Starts a run. Never throws; failures are reported through `events`. */
-  start(order: RunOrder, events: RunEvents): ServiceRun
+  start(order: RunOrder, events: RunEvents): InstanceRun
 }
 
 /**

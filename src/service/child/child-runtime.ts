@@ -23,7 +23,7 @@ import { ChildCaller } from '../calls/child-caller.ts'
 import { MethodDispatcher } from '../calls/dispatch/method-dispatcher.ts'
 import { createModuleLoader, messageWithLocation, locationOf } from '../definition/module-loader.ts'
 import { type ServiceSource, sourceOfModule, sourceOfSite } from '../definition/loaded-service.ts'
-import { ServiceInstance } from '../service-instance.ts'
+import { ServiceLifecycle } from '../service-lifecycle.ts'
 import { showSourceLines } from '../definition/transpile.ts'
 import { webOpener } from '../web/open-web.ts'
 import { withinLimit } from '../within-limit.ts'
@@ -32,7 +32,7 @@ import type { ChildChannel } from './child-channel.ts'
 import type { ChildCommand, ChildReport, LoadOrder, ReconfigureOrder } from './child-message.ts'
 import { createChildLogger } from './child-logger.ts'
 
-export interface ChildRunnerNeeds {
+export interface ChildRuntimeNeeds {
   clock: Clock
   random: Random
   /** Opens the channel to the node. */
@@ -46,8 +46,8 @@ export interface ChildRunnerNeeds {
 }
 
 /** Loads and runs a service inside its own process or thread, and communicates with the node. */
-export class ChildRunner {
-  readonly #needs: ChildRunnerNeeds
+export class ChildRuntime {
+  readonly #needs: ChildRuntimeNeeds
   readonly #channel: ChildChannel
   readonly #link: RpcConnection
   readonly #events: ChildEvents
@@ -55,10 +55,10 @@ export class ChildRunner {
   #dispatch: MethodDispatcher | undefined
   #order: LoadOrder | undefined
   #source: ServiceSource | undefined
-  #instance: ServiceInstance | undefined
+  #instance: ServiceLifecycle | undefined
   #isExiting = false
 
-  constructor(needs: ChildRunnerNeeds) {
+  constructor(needs: ChildRuntimeNeeds) {
     this.#needs = needs
     this.#log = createChildLogger((report) => this.#report(report))
     this.#channel = needs.connect({
@@ -162,7 +162,7 @@ export class ChildRunner {
     } else if (instance.failure) this.#failed(instance.failure, codeOf(instance.failure) === 'P2P_SERVICE_LOAD_FAILED')
   }
 
-  async #acceptWebConnections(instance: ServiceInstance): Promise<void> {
+  async #acceptWebConnections(instance: ServiceLifecycle): Promise<void> {
     const { takeConnections } = await import('../web/web-link.ts')
     takeConnections(this.#needs.openWebLink(), (connection) => {
       if (instance.web) instance.web.accept(connection)
@@ -191,12 +191,12 @@ export class ChildRunner {
     }
   }
 
-  #instanceOf(source: ServiceSource): ServiceInstance {
+  #instanceOf(source: ServiceSource): ServiceLifecycle {
     const { clock, random } = this.#needs
     const order = this.#order as LoadOrder
     const { nodeId, role, folder, config, secrets, dataDirectory, callTimeoutMs, startTimeoutMs, stopTimeoutMs } = order
     const principal: Principal = { kind: 'node', nodeId, role, service: source.name }
-    return new ServiceInstance(
+    return new ServiceLifecycle(
       {
         clock,
         log: this.#log,

@@ -64,7 +64,7 @@ export interface InstanceOptions {
 }
 
 /** Manages one service from `initialize` to `cleanup`. The service's errors are reflected in its status. */
-export class ServiceInstance {
+export class ServiceLifecycle {
   readonly name: string
   readonly #needs: InstanceNeeds
   readonly #options: InstanceOptions

@@ -5,7 +5,7 @@ import { cutReason } from '../../base/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock, Timer } from '../../base/time.ts'
-import type { MethodCallers, RunLease, ServiceRunner, ServiceSpec, ServiceState } from '../../service/index.ts'
+import type { MethodCallers, RunLease, ServiceHost, ServiceSpec, ServiceState } from '../../service/index.ts'
 import type { Assignment, AssignmentReport } from '../model.ts'
 import type { ArtifactDigest, Deployment } from '../contract/deployment.ts'
 import { isImageFailure } from '../image/image-failure.ts'
@@ -22,10 +22,10 @@ const LEASE_LOST = 'stopped because the node lost its singleton lease'
 const PROGRESS_INTERVAL_MS = 30_000
 const UNPACK_PROGRESS_INTERVAL_MS = 1_000
 
-export interface ServiceControllerNeeds extends SpecNeeds {
+export interface ServiceReconcilerNeeds extends SpecNeeds {
   clock: Clock
   random: Random
-  host: ServiceRunner
+  host: ServiceHost
   /** Returns the first dependency that is not running yet. */
   missingDependency(deployment: Deployment): string | undefined
   /** Records that the artifact now runs here. */
@@ -42,14 +42,14 @@ export interface ServiceControllerNeeds extends SpecNeeds {
   callers(service: string): MethodCallers | undefined
   /** Returns the number of running `p2p exec` commands for the service, if any. */
   commands(service: string): number | undefined
-  /** Called when {@link ServiceController.report} has changed. */
+  /** Called when {@link ServiceReconciler.report} has changed. */
   onChange(): void
 }
 
 /** Brings one service on this node to the planned state, retrying until it succeeds. A newer plan cancels the current attempt. */
-export class ServiceController {
+export class ServiceReconciler {
   readonly service: string
-  readonly #needs: ServiceControllerNeeds
+  readonly #needs: ServiceReconcilerNeeds
   #target: Assignment | undefined
   #isStale = false
   #hasStopped = false
@@ -60,7 +60,7 @@ export class ServiceController {
   #failure: string | undefined
   #waitsFor: string | undefined
   #lacksData = false
-  /** Whether the runner may have a process that was started under the lease. */
+  /** Whether the host may have a process that was started under the lease. */
   #isLeased = false
   /** Whether the artifact and secrets for the current assignment have been fetched. */
   #isFetched = false
@@ -68,10 +68,10 @@ export class ServiceController {
   #fetchedBytes: number | undefined
   #progressDueMs: number | undefined
   #unpacking: { dueMs: number; percent?: number } | undefined
-  /** Notifies the service runner that the start attempt has finished. The runner then releases the calls that were waiting for the service. */
+  /** Notifies the service host that the start attempt has finished. The host then releases the calls that were waiting for the service. */
   #settle: (() => void) | undefined
 
-  constructor(service: string, needs: ServiceControllerNeeds) {
+  constructor(service: string, needs: ServiceReconcilerNeeds) {
     this.service = service
     this.#needs = needs
   }
@@ -141,7 +141,7 @@ export class ServiceController {
     this.#go()
   }
 
-  /** Cancels the current attempt. Running instances are left to the runner. */
+  /** Cancels the current attempt. Running instances are left to the host. */
   async stop(): Promise<void> {
     this.#hasStopped = true
     this.#retry?.cancel()
@@ -163,8 +163,8 @@ export class ServiceController {
     return this.#target && !isRunning ? this.#specOf(this.#target, signal) : undefined
   }
 
-  /** Called when the runner's state changes: a job may have exited, or a service that failed to start may now be running. */
-  runnerChanged(): void {
+  /** Called when the host's state changes: a job may have exited, or a service that failed to start may now be running. */
+  hostChanged(): void {
     const instances = this.#failure === undefined || this.#running ? [] : (this.#runnerState()?.instances ?? [])
     if (instances.length > 0 && instances.every(({ state }) => state === 'running')) this.retryNow()
     if (this.#target?.deployment.job && this.#needs.run(this.service)?.state === 'running') this.#go()
@@ -294,7 +294,7 @@ export class ServiceController {
 
   /** Stops a singleton that has lost its lease. A service that a user stopped on this node is left alone, so that it stays stopped. */
   async #surrender(): Promise<void> {
-    // The runner notifies this controller synchronously, which must not happen before the attempt is recorded as running.
+    // The host notifies this reconciler synchronously, which must not happen before the attempt is recorded as running.
     await Promise.resolve()
     const last = this.#needs.run(this.service)
     const result = this.#runResult()

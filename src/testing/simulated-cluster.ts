@@ -4,6 +4,7 @@ import type { NodeId, NodeRole } from '../base/identity.ts'
 import type { MemberEvent, MemberStatus, NodeRecord } from '../base/member.ts'
 import type { Random } from '../base/random.ts'
 import type { Component } from '../base/component.ts'
+import { VERSION } from '../base/version.ts'
 import { type Acquaintable, createGossip, type Gossip } from '../network/index.ts'
 import type { ServiceProxy } from '../service/sdk/index.ts'
 import { SimulatedClock } from './simulated-clock.ts'
@@ -168,7 +169,7 @@ export class SimulatedCluster {
         nodeId,
         role: node.role,
         cluster: identity.cluster,
-        softwareVersion: '3.0.0',
+        softwareVersion: VERSION,
         record: {
           addresses: [node.address],
           capacity: { cpus: 8, memoryBytes: 16 * 2 ** 30 },

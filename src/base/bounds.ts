@@ -27,3 +27,9 @@ export const DEPLOYED_SERVICE = {
 
 /** Maximum number of log lines, events or records in one response. */
 export const ROWS_MAX = 1_000
+
+/** Limits on the output of a release command that a node reports. The service's log has the rest. */
+export const RELEASE_OUTPUT = { linesMax: 100, charactersMax: 300 } as const
+
+/** Maximum number of unused data directories in a node's report. */
+export const UNUSED_DATA_MAX = 1_024

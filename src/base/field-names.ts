@@ -1,4 +1,5 @@
 /* Fields are `snake_case` in the HTTP API and `camelCase` internally. */
+import type { z } from 'zod'
 
 /** These fields hold user-defined objects, whose keys are not renamed. */
 const OPEN = ['labels', 'config', 'env', 'secrets', 'ports', 'uses'] as const
@@ -24,10 +25,13 @@ type CamelCase<S extends string> = S extends `${infer Head}_${infer Tail}` ? `${
 
 /** A type with the internal field names. */
 type CamelCased<T> = T extends readonly (infer Item)[]
-  ? CamelCased<Item>[]
+  ? readonly CamelCased<Item>[]
   : T extends object
     ? { [Key in keyof T as CamelCase<Key & string>]: Key extends Open ? T[Key] : CamelCased<T[Key]> }
     : T
+
+/** The internal type of the values that a schema describes: with `camelCase` field names and read-only arrays. */
+export type Internal<Schema> = CamelCased<z.output<Schema>>
 
 /** The inverse of {@link toSnakeCase}, for a value that a route's schema has validated. */
 export function toCamelCase<T extends object>(value: T): CamelCased<T> {

@@ -1,3 +1,4 @@
+import { UNUSED_DATA_MAX } from '../../base/bounds.ts'
 import { DeployError, messageOf } from '../../base/errors.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
@@ -6,7 +7,7 @@ import type { ServiceHost } from '../../service/index.ts'
 import type { DataCopy } from '../contract/data-copies.ts'
 import type { ServiceData } from '../data/service-data.ts'
 import type { StoredCopy } from '../data/stored-copies.ts'
-import { type Assignment, UNUSED_DATA_MAX, type UnusedData } from '../model.ts'
+import type { Assignment, UnusedData } from '../model.ts'
 
 /** Copies that are not measured within this time are listed without a size. */
 const MEASURE_MS_MAX = 20_000

@@ -1,5 +1,6 @@
 import type { Readable } from 'node:stream'
 import { StringDecoder } from 'node:string_decoder'
+import { RELEASE_OUTPUT } from '../../base/bounds.ts'
 import { cutReason } from '../../base/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/log.ts'
@@ -9,7 +10,7 @@ import { shellCommand } from '../../platform/os/index.ts'
 import type { HostCommand, ServiceHost, ServiceSpec } from '../../service/index.ts'
 import { type Deployment, RELEASE_TIMEOUT_MS, type ReleaseProgress } from '../contract/deployment.ts'
 import { isImageFailure } from '../image/image-failure.ts'
-import { type Assignment, type AssignmentReport, RELEASE_OUTPUT } from '../model.ts'
+import type { Assignment, AssignmentReport } from '../model.ts'
 import type { JobRun } from './agent-state.ts'
 
 /** Delay before the bundle and secrets are requested again. */

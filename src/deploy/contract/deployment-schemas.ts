@@ -5,7 +5,6 @@ import { DEPLOYED_SERVICE } from '../../base/bounds.ts'
 import { DAY_MS, HOUR_MS } from '../../base/time.ts'
 import { USE_NAME, USE_NAME_RULE, USE_TARGET, USE_TARGET_RULE } from '../../base/uses.ts'
 import { VARIABLE_CHARACTERS_MAX, VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/variables.ts'
-import { MOVE_PHASES, RELEASE_STATES, ROLLOUT_NODE_STATES, ROLLOUT_STATES } from './deployment.ts'
 
 /* Schemas for the desired state. The contents of `config` and the labels are user-defined; everything else is bounded. */
 
@@ -29,15 +28,20 @@ const LABELS = z
   .record(z.string().min(1).max(63), LABEL)
   .refine((labels) => Object.keys(labels).length <= 32, 'must have at most 32 labels')
 
+/** Controls where instances may run and how they are spread. */
 const PLACEMENT = z.strictObject({
   labels: describe(LABELS, 'Labels that a node must have. Every node has the labels `role` and `node`'),
+  /** A label, such as `rack`. Instances are spread across the values of this label first, and then across nodes. */
   spread_by: z.string().min(1).max(63).optional(),
   per_node_max: z.int().min(1).max(DEPLOYED_SERVICE.countMax).optional(),
 })
 
 const BATCH = z.int().min(1).max(DEPLOYED_SERVICE.countMax)
+/** How a new version replaces the old one. */
 const UPDATE = z.discriminatedUnion('kind', [
+  /** Updates `batch` nodes at a time, waiting for each batch to become healthy. */
   z.strictObject({ kind: z.literal('rolling'), batch: BATCH }),
+  /** Updates `nodes` first, watches them for `watch_ms`, then continues as a rolling update. */
   z.strictObject({
     kind: z.literal('canary'),
     nodes: BATCH,
@@ -49,7 +53,9 @@ const UPDATE = z.discriminatedUnion('kind', [
 
 const RETRIES = z.int().min(0).max(DEPLOYED_SERVICE.retriesMax)
 const JOB = z.discriminatedUnion('kind', [
+  /** Runs until it has succeeded once on every selected node or has exhausted its retries. */
   z.strictObject({ kind: z.literal('once'), retries: RETRIES }),
+  /** Runs on a schedule, which croner parses. Runs never overlap. */
   z.strictObject({
     kind: z.literal('cron'),
     schedule: describe(z.string().min(1).max(256), 'Cron expression with five or six fields'),
@@ -59,15 +65,21 @@ const JOB = z.discriminatedUnion('kind', [
 ])
 
 const PATHS = z.array(z.string().min(1).max(4_096)).max(64)
+/** Additional permissions. By default, a service may only compute, read its own directory and write to its data directory. */
 const GRANTED = z.strictObject({
+  /** Whether the service may open network connections and listen on ports. */
   net: z.boolean(),
+  /** Whether the service may start programs. */
   child_process: z.boolean(),
   subject: describe(z.boolean().optional(), 'Allows the service to make calls on behalf of a user'),
+  /** What the service may read in addition to its own directory. Here and in `write`, directories are recursive. */
   read: describe(PATHS, 'Absolute paths'),
   write: describe(PATHS, 'Absolute paths'),
 })
 
+/** Services that must be running on some node before this service starts. If `healthy` is set, the dependency must also be healthy. */
 const DEPENDENCIES = z.array(z.strictObject({ service: SERVICE_NAME, healthy: z.boolean() })).max(64)
+/** Memory (in megabytes) and CPU cores reserved on a node; 0 for none. */
 const RESERVE = z.strictObject({
   memory_mb: z.number().min(0).max(DEPLOYED_SERVICE.memoryMbMax),
   cpus: z.number().min(0).max(DEPLOYED_SERVICE.cpusMax),
@@ -150,11 +162,17 @@ export const MOVE_REQUEST = z.strictObject({
   ),
 })
 
+const ROLLOUT_STATES = ['running', 'succeeded', 'rolled-back', 'failed', 'superseded'] as const
+const ROLLOUT_NODE_STATES = ['waiting', 'fetching', 'starting', 'watching', 'done', 'failed', 'returned'] as const
+/** In state `waiting`, no node has been chosen yet or the node is still fetching the bundle. */
+export const RELEASE_STATES = ['waiting', 'running', 'succeeded', 'failed'] as const
+
 const MOMENT_MS = describe(z.number(), 'Unix milliseconds')
 
-const DEPLOYMENT = z
+export const DEPLOYMENT = z
   .object({
     service: z.string(),
+    /** Sequence number of the change, starting at 1 for each service. */
     generation: z.int(),
     artifact: z.string(),
     version: z.string(),
@@ -165,19 +183,24 @@ const DEPLOYMENT = z
       per_node_max: z.int().optional(),
     }),
     update: UPDATE,
+    /** Defaults to 5 seconds. */
     healthy_ms: z.number(),
+    /** Defaults to 30 seconds. */
     deadline_ms: z.number(),
     config: z.record(z.string(), z.unknown()),
     env_names: describe(z.array(z.string()).optional(), 'Names of the environment variables that the deployment sets'),
+    /** These override the variables in the manifest. */
     env: describe(
       z.record(z.string(), z.string()).optional(),
       'Values of those variables. Present only in the history, and only for operators and admins',
     ),
     secrets: z.record(z.string(), z.string()),
+    /** Those in the manifest, overridden by those that requests have set. */
     uses: describe(z.record(z.string(), z.string()).optional(), 'Ports of other services that the service may reach'),
     granted: GRANTED,
     depends_on: z.array(z.object({ service: z.string(), healthy: z.boolean() })),
     reserve: z.object({ memory_mb: z.number(), cpus: z.number() }),
+    /** `is_from_manifest` is set if the command comes from the manifest, so that the next bundle replaces it. */
     release: z.object({ command: z.string(), is_from_manifest: z.literal(true).optional() }).optional(),
     release_timeout_ms: z.number().optional(),
     job: JOB.optional(),
@@ -185,10 +208,12 @@ const DEPLOYMENT = z
     is_stopped: z.boolean(),
     by: describe(z.string(), 'User who created this generation'),
     at_ms: MOMENT_MS,
+    /** The command that created this generation. */
     reason: z.string(),
   })
   .register(SCHEMA_DOCS, { id: 'Deployment' })
 
+/** Status of one service's rollout. */
 export const ROLLOUT = z
   .object({
     service: z.string(),
@@ -196,12 +221,14 @@ export const ROLLOUT = z
     from_version: z.string().optional(),
     to_version: z.string(),
     state: z.enum(ROLLOUT_STATES),
+    /** Human-readable explanation: what failed, on which node, and how to fix it. */
     reason: z.string().optional(),
     release: describe(
       z
         .object({
           state: z.enum(RELEASE_STATES),
           node_id: z.string().optional(),
+          /** Why the run failed or has not started. */
           reason: z.string().optional(),
           output: describe(
             z.object({ lines: z.array(z.string()), total: z.int() }).optional(),
@@ -224,6 +251,7 @@ export const ROLLOUT = z
 export const DEPLOYMENT_STATUS = z
   .object({
     deployment: DEPLOYMENT,
+    /** Number of healthy, running and desired instances across all nodes. */
     healthy: z.int(),
     running: z.int(),
     wanted: z.int(),
@@ -250,6 +278,7 @@ export const DEPLOYMENT_STATUS = z
         .object({
           node_ids: z.array(z.string()),
           lost_on: z.array(z.string()).optional(),
+          /** Why the service should not run on the node that holds its data, and the command that fixes it. */
           problem: z.object({ node_id: z.string(), text: z.string(), remedy: z.string() }).optional(),
         })
         .optional(),
@@ -261,10 +290,16 @@ export const DEPLOYMENT_STATUS = z
           id: z.string(),
           from: z.string(),
           to: z.string(),
+          /**
+           * In state `copying`, the service is stopped while the target node fetches its files. In state `over`, the service runs on the target
+           * node and the source node removes the old copy. In state `cancelled`, the service runs on the source node again.
+           */
           state: z.enum(['copying', 'over', 'cancelled']),
+          /** Size of the data when the move began. */
           size_bytes: z.number(),
           copied_bytes: z.number(),
-          phase: z.enum(MOVE_PHASES).optional(),
+          /** During `preparing`, the service has not been stopped yet. `starting` begins once all data has arrived. */
+          phase: z.enum(['preparing', 'copying', 'starting']).optional(),
           reason: z.string().optional(),
         })
         .optional(),
@@ -320,6 +355,7 @@ export const DEPLOYMENT_STATUS = z
             at_ms: MOMENT_MS,
             node_id: z.string(),
             state: z.enum(['running', 'succeeded', 'failed']),
+            /** A human-readable exit reason. */
             exit: z.string().optional(),
             exit_code: describe(z.int().optional(), "The program's exit code, unless it was killed by a signal"),
           }),
@@ -334,13 +370,17 @@ export const DEPLOYMENT_STATUS = z
   })
   .register(SCHEMA_DOCS, { id: 'DeploymentStatus' })
 
+/** A preview of a deployment, like a diff. Computing it has no side effects. */
 export const DEPLOY_PLAN = z
   .object({
     service: z.string(),
     from_version: z.string().optional(),
     to_version: z.string(),
+    /** Changed fields, with abbreviated values. */
     changes: z.array(z.object({ path: z.string(), from: z.string().optional(), to: z.string().optional() })),
+    /** Number of instances on each node before and after the deployment. */
     nodes: z.array(z.object({ node_id: z.string(), from: z.int(), to: z.int(), replaces: z.boolean() })),
+    /** Methods that would be removed or change incompatibly, with their callers. */
     incompatible: z.array(z.object({ method: z.string(), what: z.string(), callers: z.array(z.string()) })),
     refusals: describe(
       z.array(

@@ -6,7 +6,7 @@ import { defineService, method, type MethodCall, type ServiceDefinition } from '
 import { requireUser, requireService } from '../internal-caller.ts'
 import type { PlanReport } from '../model.ts'
 import type { Orchestrator } from '../contract/orchestrator.ts'
-import { NODE_REPORT } from './node-report-wire.ts'
+import { NODE_REPORT } from '../contract/node-report.ts'
 import type { RequestedSecret } from './secrets-for-node.ts'
 
 export interface OrchestratorServiceNeeds {

@@ -1,5 +1,5 @@
 import type { NodeId } from '../../base/identity.ts'
-import type { DataMove, MOVE_PHASES } from '../contract/deployment.ts'
+import type { DataMove, DeploymentStatus } from '../contract/deployment.ts'
 import type { AssignmentReport, MoveProgress } from '../model.ts'
 import { healthyCount } from './instance-health.ts'
 import { cancelMove, withoutMove } from './move.ts'
@@ -19,7 +19,7 @@ export interface MoveFacts {
   isGone(nodeId: NodeId): boolean
 }
 
-type Phase = (typeof MOVE_PHASES)[number]
+type Phase = NonNullable<NonNullable<DeploymentStatus['move']>['phase']>
 
 /** Derives the phase of a move from the reports of its two nodes. */
 export function movePhase(move: DataMove, source?: AssignmentReport, target?: AssignmentReport): Phase {

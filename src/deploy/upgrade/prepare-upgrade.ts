@@ -25,7 +25,7 @@ export interface UpgradePlan {
   /** Skipped nodes, with the reason. */
   leftOut: { nodeId: NodeId; why: string }[]
   /** Reasons why the upgrade would be rejected; empty if it would be accepted. */
-  refusals: DeployPlan['refusals']
+  refusals: DeployPlan['refusals'][number][]
 }
 
 /** Previews an upgrade: its changes and any reasons to reject it. Has no side effects. */

@@ -12,18 +12,7 @@ export interface DeploymentSource {
 export interface DeployedService
   extends Partial<Pick<DeploymentStatus, 'move' | 'lastMove' | 'problems' | 'strays' | 'unusedDataOn'>> {
   deployment: { service: string; version: string; by: string; reason: string; isStopped: boolean }
-  rollout:
-    | {
-        generation: number
-        fromVersion: string | undefined
-        toVersion: string
-        state: 'running' | 'succeeded' | 'rolled-back' | 'failed' | 'superseded'
-        reason: string | undefined
-        done: number
-        wanted: number
-        endedAtMs?: number | undefined
-      }
-    | undefined
+  rollout?: Omit<NonNullable<DeploymentStatus['rollout']>, 'service' | 'nodes' | 'startedAtMs'>
   /** Desired number of instances. */
   wanted?: number
   /** Any problem with the location of the service's data. */

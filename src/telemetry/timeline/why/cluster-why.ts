@@ -19,7 +19,7 @@ export interface WhyDeployments {
   list(): readonly {
     deployment: { service: string; version: string; by: string; isStopped: boolean }
     wanted: number
-    rollout: { state: string; reason?: string; nodes: readonly { nodeId: string; reason?: string }[] } | undefined
+    rollout?: { state: string; reason?: string; nodes: readonly { nodeId: string; reason?: string }[] }
     problems: readonly string[]
     unusedDataOn?: readonly string[]
     strays?: NonNullable<DeployedService['strays']>

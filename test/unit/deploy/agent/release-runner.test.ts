@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { silentLogger } from '../../../../src/base/log.ts'
 import { ReleaseRunner } from '../../../../src/deploy/agent/release-runner.ts'
 import type { Deployment } from '../../../../src/deploy/contract/deployment.ts'
-import { RELEASE_OUTPUT } from '../../../../src/deploy/model.ts'
+import { RELEASE_OUTPUT } from '../../../../src/base/bounds.ts'
 import type { ServiceSpec } from '../../../../src/service/index.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 

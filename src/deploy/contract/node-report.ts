@@ -1,8 +1,8 @@
 import { z } from 'zod'
-import { DEPLOYED_SERVICE } from '../../base/bounds.ts'
+import { DEPLOYED_SERVICE, RELEASE_OUTPUT, UNUSED_DATA_MAX } from '../../base/bounds.ts'
 import { cutReason } from '../../base/cut-text.ts'
-import { RELEASE_STATES } from '../contract/deployment.ts'
-import { type PlanReport, RELEASE_OUTPUT, UNUSED_DATA_MAX } from '../model.ts'
+import type { Internal } from '../../base/field-names.ts'
+import { RELEASE_STATES } from './deployment-schemas.ts'
 
 /** Maximum number of assignments per node. */
 const ASSIGNMENTS_MAX = 512
@@ -26,6 +26,7 @@ const CALLERS = z.record(z.string(), CALLER_NAMES).transform(withMethodNames)
 
 const INSTANCE = z.object({
   id: z.string().max(128),
+  /** The running deployment's `processGeneration`. */
   generation: optional(COUNT),
   state: z.enum(['starting', 'running', 'stopping', 'backoff', 'failed', 'stopped']),
   health: z.enum(['healthy', 'failing']),
@@ -53,33 +54,52 @@ const RELEASE = z.object({
   ),
 })
 
+/** A node's progress in a move. Earlier releases report none of the optional fields. */
 const MOVE = z.object({
   id: z.string().max(64),
+  /** `aside`: the old copy is staged. `here`: the data is in place on this node. `dropped`: the old copy has been deleted. */
   state: z.enum(['copying', 'aside', 'here', 'dropped']),
   copiedBytes: COUNT,
+  /** Increases with every entry and byte received, and on the source node while volumes are staged. */
   position: optional(COUNT),
+  /** An error that retrying does not fix. */
   failure: optional(TEXT),
+  /** Notes on files that the source node does not copy or delete. */
   notes: optional(z.array(TEXT).max(16)),
 })
 
+/** A node's report on one service in its plan. */
 const ASSIGNMENT = z.object({
   service: z.string().max(63),
   generation: COUNT,
+  /** Whether the artifact is unpacked and verified on disk. */
   hasArtifact: z.boolean(),
+  /** How much of the artifact has arrived. Set only during a long download, and updated about twice a minute. */
   fetchedBytes: optional(COUNT),
+  /** How many of the artifact's files are in place. Set only if unpacking takes a while, and updated about once a second. */
   unpackedPercent: optional(COUNT.max(100)),
   instances: z.array(INSTANCE),
+  /** Last run of a job on this node, reported until the next one starts. */
   run: optional(RUN),
   release: optional(RELEASE),
+  /** Why the plan cannot be applied, including the fix. */
   failure: optional(TEXT),
+  /** The dependency that this service is waiting for. */
   waitsFor: optional(z.string().max(63)),
+  /** Set if the service is a singleton and this node does not hold its lease. */
   waitsForLease: optional(z.boolean()),
+  /** Set if the service's data directory on this node contains persistent data. */
   hasData: optional(z.boolean()),
+  /** Set if the node was reinstalled and lost the service's data. The service does not start until a user intervenes. */
   lacksData: optional(z.boolean()),
+  /** Describes each use whose target this node cannot reach. */
   unreachableUses: optional(z.array(TEXT).max(64)),
   move: optional(MOVE),
+  /** Number of `p2p exec` commands that are running. */
   commands: optional(COUNT),
+  /** Set if a user has stopped the service on this node only. */
   isStoppedHere: optional(z.boolean()),
+  /** Recent callers of the service on this node. */
   callers: optional(CALLERS),
 })
 
@@ -87,29 +107,44 @@ const LEASE = z.object({
   id: z.string().max(64),
   service: z.string().max(63),
   holder: z.string().max(63),
+  /** If empty, the lease needs no renewal and only its holder can give it up. */
   witnesses: z.array(z.string().max(63)).max(16),
+  /** Number of times that the coordinator had been restored from a backup when it granted the lease. */
   recovery: COUNT,
+  /** `held`: the node holds the lease now. `used`: it also runs a process under the lease. `listed`: any other involvement. */
   state: z.enum(['listed', 'held', 'used']),
 })
 
 const REPORT = z.object({
   nodeId: z.string().max(63),
+  /** ID assigned to the node's disk at setup; absent in reports from earlier releases. */
   installation: optional(z.string().min(1).max(64)),
+  /** Revision of the node's current plan. */
   revision: COUNT,
   assignments: z.array(ASSIGNMENT),
   // A list with an unreadable entry is dropped whole, because a missing entry would count as proof that a lease has expired.
+  /** Leases that could still let a process run because of this node. Absent in reports from earlier releases, which cannot run singletons. */
   leases: optional(z.array(LEASE).max(4 * ASSIGNMENTS_MAX)),
+  /** Set while renewals that the node granted before it restarted may still be valid. These are missing from `leases`. */
   isJustStarted: z.boolean().optional().catch(true),
+  /** Data that the node holds without using it, and that no command has set aside, including that of stopped services. Absent in earlier releases. */
   unusedData: optional(
     z
       .array(z.object({ service: z.string().max(63), kind: z.enum(['left-behind', 'unfinished-move']) }))
       .max(UNUSED_DATA_MAX),
   ),
+  /** Human-readable descriptions of the parts of this report that the coordinator ignored because it could not parse them. */
   unreadable: z.array(z.string()).exactOptional(),
 })
 
 /** Schema of a node's report. Invalid parts are dropped and listed in `unreadable`; the rest is accepted. */
-export const NODE_REPORT = z.preprocess(withoutUnreadable, REPORT) as unknown as z.ZodType<PlanReport>
+export const NODE_REPORT = z.preprocess(withoutUnreadable, REPORT)
+
+export type PlanReport = Internal<typeof REPORT>
+export type AssignmentReport = Internal<typeof ASSIGNMENT>
+export type LeaseReport = Internal<typeof LEASE>
+export type MoveProgress = Internal<typeof MOVE>
+export type UnusedData = NonNullable<PlanReport['unusedData']>[number]
 
 function withoutUnreadable(report: unknown): unknown {
   const { assignments } = (report ?? {}) as { assignments?: unknown }

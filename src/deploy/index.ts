@@ -1,17 +1,15 @@
 export {
-  type ControlAction,
   createDeployAgent,
   type DeployAgent,
   type DeployAgentNeeds,
   type DeployAgentOptions,
-  type RejectedPlans,
 } from './agent/deploy-agent.ts'
 export {
   type ArtifactExchange,
   type ArtifactExchangeNeeds,
   createArtifactExchange,
 } from './agent/artifact-exchange.ts'
-export type { AgentArtifacts, UnpackedArtifact } from './agent/agent-artifacts.ts'
+export type { AgentArtifacts, UnpackedArtifact } from './agent/deployment-spec.ts'
 export type { Assignment, AssignmentReport, NodePlan, PlanReport } from './model.ts'
 export { Delivery } from './delivery.ts'
 export { requireLeader, requireService } from './internal-caller.ts'

@@ -23,13 +23,15 @@ import {
 } from '../contract/service-command.ts'
 import { CONTROL_TIMEOUT_MS } from '../node-control.ts'
 import type { DataRequest } from './data-moves.ts'
-import type { ControlAction, RejectedPlans } from './deploy-agent.ts'
+import type { RejectedPlans } from './current-plan.ts'
 import type { NodeCopies } from './node-copies.ts'
 
 /** Maximum number of concurrent user commands per node. */
 const COMMANDS_MAX = 8
 /** Idle timeout of a command's stream. While the command prints nothing, the node sends a heartbeat every few seconds. */
 const COMMAND_IDLE_MS_MAX = 60_000
+
+export type ControlAction = 'start' | 'stop' | 'restart'
 
 export interface AgentServiceNeeds {
   membership: Membership

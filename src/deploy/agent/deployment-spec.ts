@@ -1,7 +1,42 @@
-import { requestedPermissions, type ServiceSpec } from '../../service/index.ts'
-import type { Deployment } from '../contract/deployment.ts'
+import { DeployError } from '../../base/errors.ts'
+import { ownValue } from '../../base/own-value.ts'
+import type { ServiceKind } from '../../base/service-name.ts'
+import { type ContainerImage, type Manifest, requestedPermissions, type ServiceSpec } from '../../service/index.ts'
+import type { ArtifactDigest, Deployment } from '../contract/deployment.ts'
 import { effectivePermissions } from '../permissions.ts'
-import type { AgentArtifacts } from './agent-artifacts.ts'
+import type { AgentClient } from './agent-client.ts'
+import type { AgentState, SecretVersion } from './agent-state.ts'
+
+/** Maximum number of secrets per request. It keeps the response within the message size limit even if every secret has the maximum size. */
+const SECRETS_PER_REQUEST = 8
+
+/** A verified, read-only artifact that is unpacked on this node's disk. */
+export interface UnpackedArtifact {
+  folder: string
+  manifest: Manifest
+  kind: ServiceKind
+  image?: ContainerImage
+}
+
+/** Fetches artifacts and caches them on this node. */
+export interface AgentArtifacts {
+  /** Whether the artifact is unpacked on this node. */
+  has(digest: ArtifactDigest): boolean
+  /**
+   * Fetches a missing artifact, preferring neighbours, then verifies and unpacks it.
+   * @throws {P2PError} if the artifact is unavailable; the message includes the fix
+   */
+  ensure(
+    digest: ArtifactDigest,
+    signal: AbortSignal,
+    onProgress?: (progress: { bytes: number } | { unpackedFraction: number }) => void,
+  ): Promise<UnpackedArtifact>
+  /**
+   * Removes every artifact that `wanted` does not return.
+   * @param wanted called before each removal, so that artifacts needed by a newer plan are retained
+   */
+  keepOnly(wanted: () => ReadonlySet<ArtifactDigest>): Promise<void>
+}
 
 export interface SpecNeeds {
   artifacts: AgentArtifacts
@@ -41,4 +76,35 @@ export async function specOf(
     ...(uses && { uses }),
     generation: deployment.processGeneration,
   }
+}
+
+export function requiredSecrets({ secrets, secretVersions = {} }: Deployment): SecretVersion[] {
+  return [...new Set(Object.values(secrets))].map((name) => ({ name, version: ownValue(secretVersions, name) ?? 0 }))
+}
+
+/** Reads the deployment's secrets from the vault and fetches any missing secrets from a coordinator. */
+export async function loadSecrets(
+  state: AgentState,
+  client: AgentClient,
+  deployment: Deployment,
+  signal: AbortSignal,
+): Promise<Record<string, string>> {
+  const missing = requiredSecrets(deployment).filter((secret) => state.secret(secret) === undefined)
+  for (let i = 0; i < missing.length; i += SECRETS_PER_REQUEST) {
+    const secrets = missing.slice(i, i + SECRETS_PER_REQUEST)
+    const response = await client.callLeader('orchestrator/read_secrets', { secrets }, signal)
+    const { secrets: fetched } = response as { secrets: { name: string; version: number; value: string }[] }
+    for (const { value, ...secret } of fetched) await state.saveSecret(secret, value)
+  }
+  return Object.fromEntries(
+    Object.entries(deployment.secrets).map(([ownName, name]) => [ownName, secretValue(state, name, deployment)]),
+  )
+}
+
+function secretValue(state: AgentState, name: string, { service, secretVersions }: Deployment): string {
+  const version = (secretVersions && ownValue(secretVersions, name)) ?? 0
+  const value = state.secret({ name, version })
+  if (value !== undefined) return value
+  const message = `The coordinator did not return version ${version} of secret ${name}, which service ${service} needs`
+  throw new DeployError('P2P_DEPLOY_SECRET_UNKNOWN', message, { name, service })
 }

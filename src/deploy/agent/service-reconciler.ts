@@ -3,6 +3,7 @@ import { runsProgram } from '../../base/service-name.ts'
 import { DEPLOYED_SERVICE } from '../../base/bounds.ts'
 import { cutReason } from '../../base/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
+import type { Member, Membership } from '../../base/member.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import type { MethodCallers, RunLease, ServiceHost, ServiceSpec, ServiceState } from '../../service/index.ts'
@@ -26,8 +27,7 @@ export interface ServiceReconcilerNeeds extends SpecNeeds {
   clock: Clock
   random: Random
   host: ServiceHost
-  /** Returns the first dependency that is not running yet. */
-  missingDependency(deployment: Deployment): string | undefined
+  membership: Pick<Membership, 'members'>
   /** Records that the artifact now runs here. */
   onInUse(service: string, digest: ArtifactDigest): Promise<void>
   /** Returns the job's last run on this node. The result is stored, so it survives node restarts. */
@@ -318,7 +318,7 @@ export class ServiceReconciler {
     const { host } = this.#needs
     const { deployment } = target
     // Dependencies only gate the first start. A running service is not stopped when a dependency disappears.
-    this.#waitsFor = this.#runnerState() ? undefined : this.#needs.missingDependency(deployment)
+    this.#waitsFor = this.#runnerState() ? undefined : missingDependency(deployment, this.#needs.membership.members())
     if (this.#waitsFor !== undefined) return
     this.#lacksData = !this.#runnerState() && (await this.#needs.lacksData(target))
     if (this.#lacksData) return
@@ -340,7 +340,7 @@ export class ServiceReconciler {
       await this.#saveRun({ ...last, ...end })
     }
     if (!run || run.id === last?.id) return
-    this.#waitsFor = this.#needs.missingDependency(deployment)
+    this.#waitsFor = missingDependency(deployment, this.#needs.membership.members())
     if (this.#waitsFor !== undefined) return
     const spec = await this.#specOf(target, signal)
     if (!this.#mayStart(spec)) return
@@ -430,4 +430,19 @@ export class ServiceReconciler {
     const { clock, random } = this.#needs
     this.#retry = clock.after(backoffMs(RETRY, ++this.#failures, random.float()), () => this.#go())
   }
+}
+
+/** Returns the deployment's first dependency that is not running on any live member, or undefined if all are running. */
+function missingDependency({ dependsOn }: Deployment, members: readonly Member[]): string | undefined {
+  const up = members
+    .filter(({ status }) => status === 'alive' || status === 'suspect')
+    .flatMap(({ record }) => record.services)
+  return dependsOn.find(
+    ({ service, healthy }) =>
+      !up.some(
+        (candidate) =>
+          candidate.name === service &&
+          (candidate.health === 'healthy' || (!healthy && candidate.health === 'failing')),
+      ),
+  )?.service
 }

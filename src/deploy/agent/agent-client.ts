@@ -1,0 +1,69 @@
+import { codeOf, messageOf } from '../../base/errors.ts'
+import type { NodeId, NodeIdentity } from '../../base/identity.ts'
+import { leaderOf } from '../../base/leader.ts'
+import type { Logger } from '../../base/log.ts'
+import type { Membership } from '../../base/member.ts'
+import type { Random } from '../../base/random.ts'
+import type { Clock } from '../../base/time.ts'
+import type { Caller } from '../../service/index.ts'
+import type { DataPosition } from '../data/data-stream.ts'
+import type { Lease } from '../model.ts'
+import { contextOfNode } from '../node-call.ts'
+
+const AGENT_SERVICE = 'deploy_agent'
+
+const CALL_TIMEOUT_MS = 10_000
+/** A data transfer fails if nothing arrives for this long. */
+const DATA_IDLE_MS_MAX = 60_000
+
+export interface AgentClientNeeds {
+  clock: Clock
+  random: Random
+  log: Logger
+  identity: NodeIdentity
+  membership: Membership
+  calls: Caller
+}
+
+/** Makes the agent's calls to the leader and to the agents of other nodes. */
+export class AgentClient {
+  readonly #needs: AgentClientNeeds
+
+  constructor(needs: AgentClientNeeds) {
+    this.#needs = needs
+  }
+
+  callLeader(method: string, params: object, signal: AbortSignal): Promise<unknown> {
+    const context = contextOfNode(this.#needs, this.#needs.identity, AGENT_SERVICE, CALL_TIMEOUT_MS, signal)
+    const leader = leaderOf(this.#needs.membership)?.record.nodeId ?? 'coordinator'
+    return this.#needs.calls.call(method, params, context, leader)
+  }
+
+  async readData(
+    service: string,
+    from: NodeId,
+    { entries, offset }: DataPosition,
+    signal: AbortSignal,
+  ): Promise<AsyncIterable<unknown>> {
+    const context = contextOfNode(this.#needs, this.#needs.identity, AGENT_SERVICE, DATA_IDLE_MS_MAX, signal)
+    const params = { service_name: service, entries, offset }
+    const read = (method: string) =>
+      this.#needs.calls.call(method, params, context, from) as Promise<AsyncIterable<unknown>>
+    return read('deploy_agent/read_files').catch((error: unknown) => {
+      if (codeOf(error) !== 'P2P_RPC_METHOD_NOT_FOUND') throw error
+      return read('deploy_agent/read_data')
+    })
+  }
+
+  async renewLease({ id }: Lease, witness: NodeId): Promise<boolean> {
+    const { signal } = new AbortController()
+    const context = contextOfNode(this.#needs, this.#needs.identity, AGENT_SERVICE, CALL_TIMEOUT_MS, signal)
+    try {
+      const response = await this.#needs.calls.call('deploy_agent/renew_lease', { id }, context, witness)
+      return (response as { is_renewed: boolean }).is_renewed
+    } catch (error) {
+      this.#needs.log.debug('Failed to renew singleton lease', { witness, reason: messageOf(error) })
+      return false
+    }
+  }
+}

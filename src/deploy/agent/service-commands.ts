@@ -1,0 +1,109 @@
+import { DeployError } from '../../base/errors.ts'
+import type { NodeId } from '../../base/identity.ts'
+import type { HostCommand, ServiceHost, ServiceSpec } from '../../service/index.ts'
+import type { AgentState } from './agent-state.ts'
+import type { CurrentPlan } from './current-plan.ts'
+import type { DataMoves } from './data-moves.ts'
+import type { ServiceReconciler } from './service-reconciler.ts'
+
+export interface ServiceCommandsNeeds {
+  nodeId: NodeId
+  host: ServiceHost
+  state: AgentState
+  plan: CurrentPlan
+  moves: DataMoves
+  reconcilers: ReadonlyMap<string, ServiceReconciler>
+  onChange(): void
+}
+
+/** Tracks the commands, transfers and restores that use a service's data, and refuses those that would conflict with each other or with a move. */
+export class ServiceCommands {
+  readonly #needs: ServiceCommandsNeeds
+  /** Services for which a copy of the data is being restored or deleted. */
+  readonly #changingCopies = new Set<string>()
+  /** Number of running `p2p exec` commands by service. */
+  readonly #counts = new Map<string, number>()
+
+  constructor(needs: ServiceCommandsNeeds) {
+    this.#needs = needs
+  }
+
+  /** Returns the number of running commands, if there are any. */
+  count(service: string): number | undefined {
+    return this.#counts.get(service)
+  }
+
+  /** Runs a `p2p exec` or release command, even if the service has no instance here. A move of the service waits for the command to exit. */
+  async run(service: string, command: HostCommand, own?: ServiceSpec): ReturnType<ServiceHost['runCommand']> {
+    const assignment = this.#needs.plan.assignment(service)
+    if (assignment && this.#needs.moves.isInTransit(assignment)) {
+      const message = `Service ${service} is being moved with its data. Run the command when the move has finished`
+      throw new DeployError('P2P_DEPLOY_BUSY', message, { service })
+    }
+    if (this.#changingCopies.has(service)) {
+      const message = `A copy of the data of ${service} is being restored or deleted. Run the command when that has finished`
+      throw new DeployError('P2P_DEPLOY_BUSY', message, { service })
+    }
+    this.#add(service, 1)
+    try {
+      const spec = own ?? (await this.#needs.reconcilers.get(service)?.idleSpec(command.signal))
+      return await this.#needs.host.runCommand(service, command, spec)
+    } finally {
+      this.#add(service, -1)
+      const now = this.#needs.plan.assignment(service)
+      if (!now || now.move) this.#needs.reconcilers.get(service)?.retryNow()
+    }
+  }
+
+  /** Exports or imports data. A transfer counts as a command, so a move waits for it. */
+  async transfer<T>(service: string, work: () => Promise<T>): Promise<T> {
+    this.#add(service, 1)
+    try {
+      return await work()
+    } finally {
+      this.#add(service, -1)
+      // The service may have been waiting for its data, or for a move.
+      this.#needs.reconcilers.get(service)?.retryNow()
+    }
+  }
+
+  /** Restores or deletes a copy. Like a transfer, this counts as a command. The service need not be in this node's plan. */
+  async changeCopies(service: string, work: () => Promise<void>): Promise<void> {
+    const isMoving = this.#needs.plan.assignment(service)?.move?.state === 'copying'
+    if (isMoving || this.#counts.has(service) || this.#needs.state.run(service)?.state === 'running') {
+      const message = `A command, a job or a move is using the data of ${service} on ${this.#needs.nodeId}. Try again when it has finished`
+      throw new DeployError('P2P_DEPLOY_BUSY', message, { service })
+    }
+    this.#add(service, 1)
+    this.#changingCopies.add(service)
+    try {
+      await work()
+    } finally {
+      this.#changingCopies.delete(service)
+      this.#add(service, -1)
+      this.#needs.reconcilers.get(service)?.retryNow()
+    }
+  }
+
+  /** @throws {DeployError} P2P_DEPLOY_BUSY unless only the service's instances and one transfer are using its data directory */
+  requireIdle(service: string): void {
+    const assignment = this.#needs.plan.assignment(service)
+    const refuse = (message: string): never => {
+      throw new DeployError('P2P_DEPLOY_BUSY', message, { service })
+    }
+    if (!assignment) refuse(`${service} is not deployed on ${this.#needs.nodeId}`)
+    if (assignment && (assignment.move?.state === 'copying' || this.#needs.moves.isInTransit(assignment)))
+      refuse('It is being moved. Try again when the move has finished')
+    if (this.#needs.state.run(service)?.state === 'running')
+      refuse('The job is running. Try again when it has finished')
+    if ((this.#counts.get(service) ?? 0) > 1)
+      refuse('A command is using its data. Try again when the command has exited')
+  }
+
+  #add(service: string, change: number): void {
+    const count = (this.#counts.get(service) ?? 0) + change
+    if (count > 0) this.#counts.set(service, count)
+    else this.#counts.delete(service)
+    this.#needs.onChange()
+  }
+}

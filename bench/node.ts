@@ -182,7 +182,7 @@ try {
   const port = 21_000 + (process.pid % 1_000)
   const coordinatorFile = config('coordinator-1', port, 'coordinator_mode: true\n')
   const first = await start(coordinatorFile)
-  console.log(`first start of a coordinator (plot, vault, CA): ${first.seconds.toFixed(2)} s`)
+  console.log(`first start of a coordinator (key file, vault, CA): ${first.seconds.toFixed(2)} s`)
   await stop(first.child)
 
   const healthy: number[] = []

@@ -24,7 +24,7 @@ export const ERROR_CODES = {
   P2P_CLI_NOT_LOGGED_IN: { rpc: -32052, http: 401, retryable: false, exit: 77 },
   P2P_CLI_NOT_ROOT: { rpc: -32052, http: 403, retryable: false, exit: 77 },
   P2P_CLI_TOOL_FAILED: { rpc: -32051, http: 500, retryable: false, exit: 1 },
-  // storage: vault, plot (key file), control store
+  // storage: vault, key file, control store
   P2P_STORAGE_CLOSED: { rpc: -32060, http: 503, retryable: true },
   P2P_STORAGE_COMPACTED: { rpc: -32061, http: 410, retryable: false },
   P2P_STORAGE_DAMAGED: { rpc: -32062, http: 500, retryable: false, exit: 78 },

@@ -342,7 +342,7 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
     {
       name: 'plot',
       usage: '',
-      summary: 'Manage the plot (the key file that unlocks the vault)',
+      summary: 'Manage the key file that unlocks the vault',
       load: () => import('./commands/plot.ts'),
     },
     {

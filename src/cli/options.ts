@@ -133,7 +133,7 @@ export const withUnlock = optionSet((command) =>
       ),
     )
     .option('--manual-password', 'prompt for the vault password')
-    .option('--use-plot-auth', 'unlock the vault with the plot (key file); this is the default'),
+    .option('--use-plot-auth', 'unlock the vault with the key file; this is the default'),
 )
 
 /** Adds the options of commands that start a change and wait for it. */

@@ -70,7 +70,7 @@ export async function run(cli: CliContext, flags: RunFlags): Promise<number> {
 function reasonAgainstRestart({ passwordFd, manualPassword }: RunFlags): string | undefined {
   if (passwordFd === undefined && !manualPassword) return undefined
   const flag = manualPassword ? '--manual-password' : '--password-fd'
-  return `the vault password from ${flag} cannot be read again after a restart; start the node with P2P_PASSWORD or the plot (key file), or install the new version with npm`
+  return `the vault password from ${flag} cannot be read again after a restart; start the node with P2P_PASSWORD or the key file, or install the new version with npm`
 }
 
 /** Parses a number. Returns other input unchanged, so that the error message can quote it. */

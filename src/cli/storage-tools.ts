@@ -43,7 +43,7 @@ export interface PlotFacts {
   sizeBytes: number
   /** File mode, such as `0600`. */
   mode: string
-  /** First 16 hex digits of the SHA-256 of the pattern in the plot (key file). Identifies the file without revealing its contents. */
+  /** First 16 hex digits of the SHA-256 of the pattern in the key file. Identifies the file without revealing its contents. */
   fingerprint: string
 }
 
@@ -67,7 +67,7 @@ export interface DrillFacts {
 }
 
 /**
- * Operations on the vault and the plot (key file). Only `verify`, `list` and `backup` may open the vault of a running node. All methods throw
+ * Operations on the vault and the key file. Only `verify`, `list` and `backup` may open the vault of a running node. All methods throw
  * StorageError on failure.
  */
 export interface StorageTools {
@@ -99,7 +99,7 @@ export interface StorageTools {
     access: StorageAccess,
     archive: { file: string; unlock: Unlock; plotFile: string },
   ): Promise<ImportReport>
-  /** Generates a plot file, and fails if the file already exists. `onProgress` receives a fraction from 0 to 1. */
+  /** Generates a key file, and fails if the file already exists. `onProgress` receives a fraction from 0 to 1. */
   generatePlot(
     file: string,
     onProgress: (fraction: number, text: string) => void,
@@ -108,5 +108,5 @@ export interface StorageTools {
   plotInfo(file: string): Promise<PlotFacts>
 }
 
-/** A new way to unlock the vault. A plot (key file) or password replaces the current key; a new recovery key works alongside the current key. */
+/** A new way to unlock the vault. A key file or password replaces the current key; a new recovery key works alongside the current key. */
 export type NewKey = { kind: 'plot'; plotFile: string } | { kind: 'password'; password: string } | { kind: 'recovery' }

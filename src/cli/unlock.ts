@@ -10,7 +10,7 @@ import { askNewSecret, askSecret } from './prompt.ts'
 export type UnlockFlags = FlagsOf<typeof withUnlock>
 
 /**
- * Chooses the key that unlocks the vault: a flag, P2P_PASSWORD, P2P_RECOVERY_KEY or the plot (key file), in that order.
+ * Chooses the key that unlocks the vault: a flag, P2P_PASSWORD, P2P_RECOVERY_KEY or the key file, in that order.
  * @param storagePath the vault's path; if the vault does not exist yet, the password prompt is shown twice
  * @throws {CliError} P2P_CLI_USAGE if flags conflict, the descriptor is unreadable or there is no terminal
  */

@@ -441,7 +441,7 @@ export const CONFIG_SCHEMA = z.strictObject({
   services_directory: directory('`dist/services`', 'Directory that contains one subdirectory per service.'),
   plot_file: directory(
     '`dist/services/plot`',
-    'Path of the plot (key file) that unlocks the vault. For better protection, keep it on a different disk from `state_directory`.',
+    'Path of the key file that unlocks the vault. For better protection, keep it on a different disk from `state_directory`.',
   ),
 })
 

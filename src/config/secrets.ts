@@ -1,10 +1,10 @@
 /** Secrets. They come from the environment, never from the configuration file. */
 export interface Secrets {
-  /** P2P_PASSWORD: a password that is used instead of the plot (key file) to unlock the vault. */
+  /** P2P_PASSWORD: a password that is used instead of the key file to unlock the vault. */
   readonly password: string | undefined
   /** P2P_JOIN_TOKEN: lets a new worker join the cluster. */
   readonly joinToken: string | undefined
-  /** P2P_RECOVERY_KEY: unlocks the vault if the plot file or password is lost. */
+  /** P2P_RECOVERY_KEY: unlocks the vault if the key file or password is lost. */
   readonly recoveryKey: string | undefined
   /** P2P_OTLP_HEADERS: headers of each request to the OpenTelemetry collector, `Name=value,Name=value`. */
   readonly otlpHeaders: string | undefined

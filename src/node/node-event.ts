@@ -5,7 +5,7 @@ import type { NodeRole } from '../base/identity.ts'
  * to its parent process.
  */
 export type NodeEvent =
-  /** Progress of a long operation, such as creating the plot (key file). `fraction` is 0 to 1, if known. */
+  /** Progress of a long operation, such as creating the key file. `fraction` is 0 to 1, if known. */
   | { type: 'progress'; text: string; fraction?: number }
   /** A vault was created. The recovery key is shown only once and is never stored. */
   | { type: 'vault-created'; path: string; recoveryKey: string }

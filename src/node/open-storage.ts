@@ -22,7 +22,7 @@ import { hideStateFromGit } from './trust/state-files.ts'
 /** The node's local storage, opened before it joins a cluster. */
 export interface NodeStorage {
   vault: Vault
-  /** Proves to a coordinator that this node has the same plot (key file); undefined if the vault was unlocked with another secret. */
+  /** Proves to a coordinator that this node has the same key file; undefined if the vault was unlocked with another secret. */
   joinKey: Uint8Array | undefined
   /** Unlocks the vault and its backups. */
   unlock: UnlockKey
@@ -58,7 +58,7 @@ export async function openStorage(stack: ComponentStack, options: NodeOptions): 
   return { vault, joinKey, unlock, role, storedRole, hasSeat, rootKeyEntry, audit }
 }
 
-/** Unlocks the vault with a secret or the plot (key file). Both the vault and the plot are created on first start. */
+/** Unlocks the vault with a secret or the key file. Both the vault and the key file are created on first start. */
 async function openVault(stack: ComponentStack, { config, unlock, log, signal, onEvent }: NodeOptions) {
   const restrict = (path: string): Promise<void> =>
     restrictToOwner(path).catch((error: unknown) =>
@@ -73,7 +73,7 @@ async function openVault(stack: ComponentStack, { config, unlock, log, signal, o
       plotPath: config.plotFile,
       signal,
       onProgress: (step) =>
-        step === 'generating' && onEvent({ type: 'progress', text: `creating the plot (key file) ${config.plotFile}` }),
+        step === 'generating' && onEvent({ type: 'progress', text: `creating the key file ${config.plotFile}` }),
       ...(unlock.kind === 'password' && { password: unlock.password }),
       ...(unlock.kind === 'recovery' && { recoveryKey: unlock.recoveryKey }),
     },

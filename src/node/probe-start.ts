@@ -68,7 +68,7 @@ export async function probeStart(config: NodeConfig, secrets: Secrets): Promise<
 
 async function readVault(config: NodeConfig, { password, recoveryKey }: Secrets): Promise<Partial<StartProbe>> {
   const { storagePath: vaultPath, plotFile: plotPath } = config
-  // Stop here if there is no vault, because `resolveUnlock` would create a plot (key file).
+  // Stop here if there is no vault, because `resolveUnlock` would create a key file.
   if (!(await vaultExists(files, vaultPath))) return {}
   if (password === undefined && recoveryKey === undefined && (await files.facts(vaultPath))) {
     const kinds = await vaultKeyKinds(files, vaultPath)

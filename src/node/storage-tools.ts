@@ -38,10 +38,10 @@ interface Access {
 }
 
 const PLOT_STEPS: Record<PlotStep, { fraction: number; text: string }> = {
-  generating: { fraction: 0, text: 'Creating the plot (key file)' },
-  checking: { fraction: 0.2, text: 'Checking the pattern in the plot (key file)' },
-  writing: { fraction: 0.3, text: 'Writing the plot (key file)' },
-  deriving: { fraction: 0.4, text: 'Deriving the fingerprint of the plot (key file)' },
+  generating: { fraction: 0, text: 'Creating the key file' },
+  checking: { fraction: 0.2, text: 'Checking the pattern in the key file' },
+  writing: { fraction: 0.3, text: 'Writing the key file' },
+  deriving: { fraction: 0.4, text: 'Deriving the fingerprint of the key file' },
 }
 
 const loadOffline = () => import('./coordinators/offline.ts')
@@ -131,12 +131,12 @@ async function restore({ storagePath }: Access, key: UnlockKey, file: string): P
   return checkOf(report)
 }
 
-/** Reads the unlock key. Never creates a plot (key file), because an existing vault opens only with its original plot. */
+/** Reads the unlock key. Never creates a key file, because an existing vault opens only with its original key file. */
 async function keyOf({ plotFile, unlock }: Access): Promise<UnlockKey> {
   switch (unlock.kind) {
     case 'plot':
       if ((await systemFiles.facts(plotFile)) === undefined) {
-        const message = `No plot (key file) at ${plotFile}. Copy it from your backup or another node, or use the recovery key instead: export P2P_RECOVERY_KEY=P2PR-… and run this command again`
+        const message = `No key file at ${plotFile}. Copy it from your backup or another node, or use the recovery key instead: export P2P_RECOVERY_KEY=P2PR-… and run this command again`
         throw new StorageError('P2P_STORAGE_PLOT_MISSING', message, { path: plotFile })
       }
       return { kind: 'plot', secret: (await openPlot(systemFiles, plotFile)).password }
@@ -147,7 +147,7 @@ async function keyOf({ plotFile, unlock }: Access): Promise<UnlockKey> {
   }
 }
 
-/** Returns the vault's new unlock key. Creates the plot (key file) if it is missing, because a user who has lost the old plot needs a new one. */
+/** Returns the vault's new unlock key. Creates the key file if it is missing, because a user who has lost the old key file needs a new one. */
 async function replacementOf(next: NewKey): Promise<UnlockKey | { kind: 'recovery' }> {
   if (next.kind === 'recovery') return next
   if (next.kind === 'password') return { kind: 'password', secret: next.password }
@@ -167,7 +167,7 @@ async function plotFacts(files: Files, plot: { path: string; fingerprint: string
   if (!facts)
     throw new StorageError(
       'P2P_STORAGE_PLOT_MISSING',
-      `The plot (key file) ${plot.path} was removed while this command was running`,
+      `The key file ${plot.path} was removed while this command was running`,
     )
   const mode = `0${facts.mode.toString(8)}`
   return { path: plot.path, sizeBytes: facts.sizeBytes, mode, fingerprint: plot.fingerprint }
@@ -201,7 +201,7 @@ async function importArchive(access: Access, archive: { file: string; unlock: Un
 }
 
 /**
- * Returns the password of a version 2 archive. Version 2 derived the password from the text, length and name of the plot (key file), and did
+ * Returns the password of a version 2 archive. Version 2 derived the password from the text, length and name of the key file, and did
  * not check the file's mode.
  */
 async function archivePassword({ unlock, plotFile }: { unlock: Unlock; plotFile: string }): Promise<string> {

@@ -30,7 +30,7 @@ export function joinMac(key: Uint8Array, facts: JoinFacts): string {
   ])
 }
 
-/** The values that the coordinator includes in its proof of having the same plot (key file). */
+/** The values that the coordinator includes in its proof of having the same key file. */
 export interface PlotFacts {
   exporter: Uint8Array
   clientNonce: string
@@ -38,7 +38,7 @@ export interface PlotFacts {
 }
 
 /**
- * Computes the coordinator's proof that it has the same plot file as the node. This proof uses a different label from {@link joinMac}, so
+ * Computes the coordinator's proof that it has the same key file as the node. This proof uses a different label from {@link joinMac}, so
  * neither proof can be passed off as the other.
  */
 export function plotProof(key: Uint8Array, facts: PlotFacts): string {

@@ -19,7 +19,7 @@ import { plotKeyMaterial } from './vault/plot-layers.ts'
 import { parseRecoveryKey } from './vault/recovery-key.ts'
 
 /**
- * A secret that unlocks a vault. It is the password derived from a plot (key file) by {@link plotPassword}, a user's password of 8 to 100
+ * A secret that unlocks a vault. It is the password derived from a key file by {@link plotPassword}, a user's password of 8 to 100
  * characters, or the recovery key.
  */
 export interface UnlockKey {
@@ -39,14 +39,14 @@ const PLOT_KEY_BYTES = 64
  * is below 2^-300.
  */
 const PASSWORD_STREAM_BYTES = 1024
-/** The 91 characters that can occur in a password derived from a plot file, as in version 2. */
+/** The 91 characters that can occur in a password derived from a key file, as in version 2. */
 const PASSWORD_ALPHABET = 'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789!@#$%^&*()_+-=[]{}|;:,.<>?/~`'
 
 // Runs on libuv's thread pool, so it does not block the event loop.
 const pbkdf2Async = promisify(pbkdf2)
 
 /**
- * Derives the 100-character password from a plot (key file), using seven hash layers followed by PBKDF2-HMAC-SHA512. Takes about 0.3 s on the
+ * Derives the 100-character password from a key file, using seven hash layers followed by PBKDF2-HMAC-SHA512. Takes about 0.3 s on the
  * thread pool.
  * @throws {StorageError} P2P_STORAGE_PLOT_INVALID
  * @see docs/reference/protocol/plot.md for the construction and test vectors
@@ -58,8 +58,8 @@ export async function plotPassword(text: string): Promise<string> {
 }
 
 /**
- * Derives a plot's password as version 2 did, for opening version 2 archives.
- * @param fileName the plot's original file name, which is part of the derivation
+ * Derives a key file's password as version 2 did, for opening version 2 archives.
+ * @param fileName the key file's original name, which is part of the derivation
  * @throws {StorageError} P2P_STORAGE_PLOT_INVALID
  */
 export async function legacyPlotPassword(text: string, fileName = 'plot'): Promise<string> {
@@ -69,14 +69,14 @@ export async function legacyPlotPassword(text: string, fileName = 'plot'): Promi
 }
 
 /**
- * Derives the 32-byte join key. Nodes that share a plot file use this key to authenticate each other when joining. The join key cannot unlock
+ * Derives the 32-byte join key. Nodes that share a key file use this key to authenticate each other when joining. The join key cannot unlock
  * a vault, because the vault key is derived with a different label.
  */
 export function plotJoinKey(password: string): Uint8Array {
   return hkdf('sha256', utf8(password), 'p2p-core/plot/v2/join', 32)
 }
 
-/** Returns a fingerprint for comparing plot files: sixteen hex digits in four groups. It is safe to display. */
+/** Returns a fingerprint for comparing key files: sixteen hex digits in four groups. It is safe to display. */
 export function plotFingerprint(password: string): string {
   return formatFingerprint(plotHint(password))
 }
@@ -129,7 +129,7 @@ export async function openSlot(
 }
 
 const SECRET_NAMES: Record<SlotKind, string> = {
-  plot: 'a plot (key file)',
+  plot: 'a key file',
   password: 'a password',
   recovery: 'the recovery key',
 }
@@ -139,8 +139,8 @@ function wrongSecret(path: string, slot: KeySlot, unlock: UnlockKey): string {
   if (unlock.kind === 'recovery')
     return `Wrong recovery key for ${path}: it belongs to another vault or has been replaced`
   return (
-    `Wrong plot (key file) for ${path}: the vault needs the plot with fingerprint ${formatFingerprint(slot.hint)}, ` +
-    `but the given plot has fingerprint ${plotFingerprint(unlock.secret)}. Restore the original plot, or use the recovery key`
+    `Wrong key file for ${path}: the vault needs the one with fingerprint ${formatFingerprint(slot.hint)}, ` +
+    `but this one has fingerprint ${plotFingerprint(unlock.secret)}. Restore the original key file, or use the recovery key`
   )
 }
 
@@ -149,7 +149,7 @@ function unlockFailed(message: string, path: string): StorageError {
 }
 
 /**
- * Only a user's password needs key stretching. A recovery key has 160 random bits, and a password derived from a plot file was already
+ * Only a user's password needs key stretching. A recovery key has 160 random bits, and a password derived from a key file was already
  * stretched during the derivation.
  */
 async function slotKey(unlock: UnlockKey, slot: Omit<KeySlot, 'wrappedKey'>): Promise<Uint8Array> {

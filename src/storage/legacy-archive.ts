@@ -27,7 +27,7 @@ const pbkdf2Async = promisify(pbkdf2)
 /**
  * Reads a version 2 archive: `salt 32 | nonce 12 | AES-256-GCM of a JSON string`. Each file inside is encrypted again with the same key and
  * nonce.
- * @param password a user's password, or the password that `legacyPlotPassword` derives from the plot (key file)
+ * @param password a user's password, or the password that `legacyPlotPassword` derives from the key file
  * @throws {StorageError} P2P_STORAGE_UNLOCK_FAILED for a wrong password or a corrupt archive (the format cannot distinguish the two);
  * P2P_STORAGE_UNSUPPORTED if the input is not an archive; P2P_STORAGE_VALUE_TOO_LARGE; P2P_STORAGE_PASSWORD_INVALID
  */
@@ -44,7 +44,7 @@ export async function readLegacyArchive(bytes: Uint8Array, password: string): Pr
   const json = decrypt(key, nonce, bytes.subarray(SALT_BYTES + NONCE_BYTES))
   if (!json) {
     const message =
-      'Cannot decrypt the archive from the Python version: the plot (key file) or password is wrong, or the archive is damaged. Pass the original plot with --archive-plot FILE (under its original file name), or use --archive-password'
+      'Cannot decrypt the archive from the Python version: the key file or password is wrong, or the archive is damaged. Pass the original key file with --archive-plot FILE (under its original file name), or use --archive-password'
     throw new StorageError('P2P_STORAGE_UNLOCK_FAILED', message)
   }
   return Object.entries(filesOf(json)).map(([path, file]) => ({ path, bytes: contentOf(key, nonce, path, file) }))

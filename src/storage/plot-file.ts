@@ -8,7 +8,7 @@ import { plotFingerprint, plotPassword } from './key-derivation.ts'
 import { diskFull } from './vault-file.ts'
 import { checkPlot, generatePlot, PLOT_CHARACTERS } from './vault/plot.ts'
 
-/** A validated plot (key file), with the password and fingerprint derived from it. */
+/** A validated key file, with the password and fingerprint derived from it. */
 export interface Plot {
   path: string
   /** A 100-character password that unlocks the vault. The join key is also derived from this password. */
@@ -28,7 +28,7 @@ export interface CreatePlotOptions {
 }
 
 /**
- * Creates a plot file that only its owner can read, and derives its password.
+ * Creates a key file that only its owner can read, and derives its password.
  * @throws {StorageError} P2P_STORAGE_EXISTS if the file exists; P2P_STORAGE_FULL
  */
 export async function createPlot(
@@ -48,7 +48,7 @@ export async function createPlot(
 }
 
 /**
- * Reads a plot file and derives its password.
+ * Reads a key file and derives its password.
  * @throws {StorageError} as {@link readPlot}
  */
 export async function openPlot(files: Files, path: string): Promise<Plot> {
@@ -56,15 +56,15 @@ export async function openPlot(files: Files, path: string): Promise<Plot> {
 }
 
 /**
- * Reads and validates a plot file.
+ * Reads and validates a key file.
  * @throws {StorageError} P2P_STORAGE_PLOT_MISSING, P2P_STORAGE_PLOT_PERMISSIONS, P2P_STORAGE_PLOT_INVALID
  */
 export async function readPlot(files: Files, path: string): Promise<string> {
   const facts = await files.facts(path)
-  if (!facts) throw new StorageError('P2P_STORAGE_PLOT_MISSING', `There is no plot (key file) at ${path}`, { path })
+  if (!facts) throw new StorageError('P2P_STORAGE_PLOT_MISSING', `There is no key file at ${path}`, { path })
   if ((facts.mode & 0o077) !== 0) throw exposed(path, facts.mode)
   if (facts.sizeBytes !== PLOT_CHARACTERS) {
-    const message = `${path} is not a valid plot (key file): it has ${facts.sizeBytes} bytes but must have ${PLOT_CHARACTERS}. Restore an exact copy of the plot from its backup`
+    const message = `${path} is not a valid key file: it has ${facts.sizeBytes} bytes but must have ${PLOT_CHARACTERS}. Restore an exact copy from its backup`
     throw new StorageError('P2P_STORAGE_PLOT_INVALID', message, { path, bytes: facts.sizeBytes })
   }
   const text = Buffer.from(await files.readFile(path)).toString('latin1')
@@ -73,7 +73,7 @@ export async function readPlot(files: Files, path: string): Promise<string> {
 }
 
 /**
- * Writes a new plot file with mode 0600. The file is made durable before it is used to encrypt anything.
+ * Writes a new key file with mode 0600. The file is made durable before it is used to encrypt anything.
  * @throws {StorageError} P2P_STORAGE_EXISTS, P2P_STORAGE_FULL
  */
 export async function writePlot(files: Files, path: string, text: string): Promise<void> {

@@ -8,26 +8,26 @@ import { vaultExists } from './vault-file.ts'
 export interface UnlockOptions {
   vaultPath: string
   plotPath: string
-  /** Takes precedence over the plot (key file). */
+  /** Takes precedence over the key file. */
   password?: string
-  /** Takes precedence over both the password and the plot file. */
+  /** Takes precedence over both the password and the key file. */
   recoveryKey?: string
-  /** Called at the start of each step in the creation of a new plot file. */
+  /** Called at the start of each step in the creation of a new key file. */
   onProgress?: (step: PlotStep) => void
   signal?: AbortSignal
 }
 
 export interface ResolvedUnlock {
   unlock: UnlockKey
-  /** Present if the vault is unlocked with the plot (key file). */
+  /** Present if the vault is unlocked with the key file. */
   plot?: Plot
-  /** Whether the plot file was just created, which happens if neither a plot file nor a vault existed. */
+  /** Whether the key file was just created, which happens if neither a key file nor a vault existed. */
   isNewPlot: boolean
 }
 
 /**
- * Chooses the secret that unlocks the vault: the recovery key, the password or the plot file. A plot file is created on first start. It is
- * never created if a vault already exists, because a new plot could not unlock that vault.
+ * Chooses the secret that unlocks the vault: the recovery key, the password or the key file. A key file is created on first start. It is
+ * never created if a vault already exists, because a new key file could not unlock that vault.
  * @throws {StorageError} P2P_STORAGE_PLOT_MISSING, with recovery options; P2P_STORAGE_PLOT_PERMISSIONS, P2P_STORAGE_PLOT_INVALID
  */
 export async function resolveUnlock(
@@ -47,9 +47,9 @@ export async function resolveUnlock(
 
 function plotMissing(plotPath: string, vaultPath: string): StorageError {
   const message =
-    `The plot (key file) for the vault ${vaultPath} is missing from ${plotPath}. A new plot would not open this vault. ` +
-    'To recover, copy the plot from its backup or from another node that shares it (scp, then chmod 600). ' +
-    'If the vault has a password, you can start with --manual-password instead. Otherwise, set P2P_RECOVERY_KEY and create a new plot: "p2p storage rekey --new-plot ' +
+    `The key file for the vault ${vaultPath} is missing from ${plotPath}. A new key file would not open this vault. ` +
+    'To recover, copy the key file from its backup or from another node that shares it (scp, then chmod 600). ' +
+    'If the vault has a password, you can start with --manual-password instead. Otherwise, set P2P_RECOVERY_KEY and create a new key file: "p2p storage rekey --new-plot ' +
     `${plotPath} --config FILE"`
   return new StorageError('P2P_STORAGE_PLOT_MISSING', message, { plotPath, vaultPath })
 }

@@ -121,7 +121,7 @@ export async function repairVault(
 }
 
 /**
- * Adds or replaces the key slot for a plot (key file), password or recovery key. The master key itself does not change; it is only encrypted
+ * Adds or replaces the key slot for a key file, password or recovery key. The master key itself does not change; it is only encrypted
  * with the new secret. The previous generation of the vault is removed, because the old secret still unlocks it. Copies elsewhere are not
  * affected.
  * @param replacement if its kind is `recovery` and it has no secret, a new recovery key is generated and returned

@@ -41,7 +41,7 @@ test('a coordinator restored from a vault backup on another machine keeps its CA
   await coordinator.stop()
   const backup = join(cwd, 'backup.vault')
   await run('storage', 'backup', backup, '--config', file)
-  // Only the backup, the plot and the configuration move to the new machine.
+  // Only the backup, the key file and the configuration move to the new machine.
   const after = { plot_file: 'data/new/plot', state_directory: 'data/new' }
   mkdirSync(join(cwd, 'data/new'), { recursive: true, mode: 0o700 })
   cpSync(join(cwd, before.plot_file), join(cwd, after.plot_file))

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { eventually, freePort, type Home, makeHome, p2p, startNode } from './support/node-process.ts'
 
-/** Starts a coordinator with its own home, plot and operator, separate from the workers', as on another machine. */
+/** Starts a coordinator with its own home, key file and operator, separate from the workers', as on another machine. */
 async function startCoordinator(t: TestContext): Promise<{ home: Home; port: number }> {
   const home = makeHome(t)
   const port = await freePort()

@@ -22,7 +22,7 @@ test('the tarball installed by npm is all that a new user needs', async (t) => {
   assert.doesNotMatch(
     names,
     /^package\/(data\/|dist\/services\/plot)|^package\/(?!examples\/).*(?<!\.d)\.ts$/m,
-    'no plot, no state, no sources',
+    'no key file, no state, no sources',
   )
   await run('npm', ['install', '--global', '--prefer-offline', tarball], { cwd: prefix, env })
   const command = join(prefix, 'bin/p2p')

@@ -95,7 +95,7 @@ test('the Debian package can be installed, run, upgraded, removed and purged', {
   assert.doesNotMatch(await runOnce(t, machine), /Recovery key/, 'it opens the existing vault')
 
   const removed = await must('dpkg', '--remove', 'p2p-core')
-  assert.match(removed, /kept the vault and plot in \/var\/lib\/p2p-core.*\n.*apt purge p2p-core/)
+  assert.match(removed, /kept the vault and key file in \/var\/lib\/p2p-core.*\n.*apt purge p2p-core/)
   await must('test', '-s', '/var/lib/p2p-core/state/vault')
   await must('test', '-s', '/var/lib/p2p-core/plot')
   assert.notEqual((await machine.run(['test', '-e', '/usr/lib/p2p-core'])).code, 0)

@@ -14,7 +14,7 @@ function commandsOf(heading: string): string[] {
   return block.trim().split('\n')
 }
 
-test('the commands in the recovery guide restore a cluster after losing the disk, the plot or both', async (t) => {
+test('the commands in the recovery guide restore a cluster after losing the disk, the key file or both', async (t) => {
   const home = makeHome(t)
   const cwd = home.directory
   const config = home.config('coordinator', {
@@ -61,13 +61,13 @@ test('the commands in the recovery guide restore a cluster after losing the disk
   await node.stop()
 
   renameSync(plot, `${plot}.lost`)
-  await follow('The plot is lost')
+  await follow('The key file is lost')
   assert.match(await users(), /ada/)
   await node.stop()
 
   rmSync(state, { recursive: true })
   rmSync(plot)
-  await follow('Disk and plot are lost')
+  await follow('Disk and key file are lost')
   await follow('Confirm the state')
   assert.match(await users(), /ada/)
 })

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { freePort, type Home, makeHome, p2p, startNode } from './support/node-process.ts'
 
-/** Runs a coordinator once, so that its plot and vault exist. */
+/** Runs a coordinator once, so that its key file and vault exist. */
 async function homeWithVault(t: TestContext): Promise<{ home: Home; file: string; port: number; plot: string }> {
   const home = makeHome(t)
   const port = await freePort()
@@ -55,20 +55,20 @@ test('startup failures report their cause and exit code, and lose no data', asyn
     assert.equal(await node.stop(), 0)
   })
 
-  await t.test('a plot that other users can read', async (t) => {
+  await t.test('a key file that other users can read', async (t) => {
     chmodSync(plot, 0o644)
     await refused(t, file, { exit: 77, says: /chmod 600.*P2P_STORAGE_PLOT_PERMISSIONS/s })
     chmodSync(plot, 0o600)
   })
 
-  await t.test('a missing plot is not recreated when a vault exists', async (t) => {
+  await t.test('a missing key file is not recreated when a vault exists', async (t) => {
     renameSync(plot, `${plot}.away`)
     await refused(t, file, { exit: 78, says: /P2P_STORAGE_PLOT_MISSING/ })
     await refused(t, file, { exit: 78, says: /P2P_STORAGE_PLOT_MISSING/ })
     renameSync(`${plot}.away`, plot)
   })
 
-  await t.test('the wrong plot', async (t) => {
+  await t.test('the wrong key file', async (t) => {
     renameSync(plot, `${plot}.away`)
     const made = await p2p(['plot', 'generate', '--file', plot], { cwd: home.directory })
     assert.equal(made.code, 0, made.stderr)

@@ -13,8 +13,8 @@ type PlotFlags = FlagsOf<typeof withPlot>
 
 const withPlot = optionSet((command) =>
   command
-    .option('--config <file>', 'use the plot (key file) that plot_file names in this config file')
-    .option('--file <path>', 'path of the plot file (default: dist/services/plot)'),
+    .option('--config <file>', 'use the key file that plot_file names in this config file')
+    .option('--file <path>', 'path of the key file (default: dist/services/plot)'),
 )
 
 export function register(command: Command, act: Act): void {
@@ -22,14 +22,14 @@ export function register(command: Command, act: Act): void {
   showPlotCommand(command).action(act(showPlot))
   command.addHelpText(
     'after',
-    '\nCopy the plot (key file) to the workers over a secure channel, and keep a copy elsewhere:\n  scp dist/services/plot worker1:P2P_Core/dist/services/\n',
+    '\nCopy the key file to the workers over a secure channel, and keep a copy elsewhere:\n  scp dist/services/plot worker1:P2P_Core/dist/services/\n',
   )
 }
 
 const generatePlotCommand = (command: Command) =>
-  withOutput(withPlot(command.command('generate').description('Generate a plot (key file), unless one already exists')))
+  withOutput(withPlot(command.command('generate').description('Generate a key file, unless one already exists')))
 
-/** `p2p plot generate`: creates a plot (key file). */
+/** `p2p plot generate`: creates a key file. */
 async function generatePlot(cli: CliContext, flags: FlagsOf<typeof generatePlotCommand>): Promise<void> {
   const path = plotPath(cli, flags)
   const tools = (await cli.loadNodeRunner()).createStorageTools()
@@ -52,16 +52,14 @@ async function generatePlot(cli: CliContext, flags: FlagsOf<typeof generatePlotC
     interruption.dispose()
   }
   cli.stderr.write(
-    'Back up the plot (key file) to another machine. The vault cannot be unlocked without this file or the recovery key.\n',
+    'Back up the key file to another machine. The vault cannot be unlocked without this file or the recovery key.\n',
   )
 }
 
 const showPlotCommand = (command: Command) =>
-  withOutput(
-    withPlot(command.command('info').description('Show the size, mode and fingerprint of the plot (key file)')),
-  )
+  withOutput(withPlot(command.command('info').description('Show the size, mode and fingerprint of the key file')))
 
-/** `p2p plot info`: describes the plot file. */
+/** `p2p plot info`: describes the key file. */
 async function showPlot(cli: CliContext, flags: FlagsOf<typeof showPlotCommand>): Promise<void> {
   const path = plotPath(cli, flags)
   await showFacts(cli, flags.output, await (await cli.loadNodeRunner()).createStorageTools().plotInfo(path))
@@ -70,7 +68,7 @@ async function showPlot(cli: CliContext, flags: FlagsOf<typeof showPlotCommand>)
 function showFacts(cli: CliContext, output: OutputFormat, plot: PlotFacts): Promise<void> {
   return show(cli, output, plot, () =>
     facts(cli, [
-      ['Plot', plot.path],
+      ['Key file', plot.path],
       ['Size', formatBytes(plot.sizeBytes)],
       ['Mode', plot.mode],
       ['Fingerprint', plot.fingerprint],

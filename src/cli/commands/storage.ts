@@ -205,7 +205,7 @@ const rekeyStorageCommand = (command: Command) =>
   withVault(
     command.command('rekey').description('Change the key that unlocks the vault (does not re-encrypt the data)'),
   )
-    .option('--new-plot <file>', 'switch to this plot (key file), which is generated if it does not exist')
+    .option('--new-plot <file>', 'switch to this key file, which is generated if it does not exist')
     .option('--new-password', 'switch to a password; prompts twice (env: P2P_NEW_PASSWORD)')
     .option('--new-recovery-key', 'generate a new recovery key, which is shown only once')
 
@@ -244,7 +244,7 @@ const importArchiveCommand = (command: Command) =>
         .description('Import an archive from the Python version (data/p2p_*.bin) into the vault'),
     ),
   )
-    .option('--archive-plot <file>', 'plot (key file) that unlocks the archive, if the vault uses a different one')
+    .option('--archive-plot <file>', 'key file that unlocks the archive, if the vault uses a different one')
     .option('--archive-password', "prompt for the archive's password (env: P2P_ARCHIVE_PASSWORD)")
 
 /** `p2p storage import ARCHIVE` */

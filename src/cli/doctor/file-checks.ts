@@ -82,7 +82,7 @@ async function checkDiskSpace(folder: string): Promise<Finding> {
 }
 
 /**
- * Checks that the plot (key file) and the vault exist and are private. File modes are not checked on Windows, where the ACL of the user's
+ * Checks that the key file and the vault exist and are private. File modes are not checked on Windows, where the ACL of the user's
  * profile protects both files.
  */
 export async function checkSecrets(config: NodeConfig, platform: NodeJS.Platform): Promise<Finding[]> {
@@ -96,7 +96,7 @@ export async function checkSecrets(config: NodeConfig, platform: NodeJS.Platform
       warning(
         'Plot',
         detail,
-        'restore the plot (key file) from a backup, or unlock the vault with --manual-password or P2P_RECOVERY_KEY',
+        'restore the key file from a backup, or unlock the vault with --manual-password or P2P_RECOVERY_KEY',
       ),
     )
   } else findings.push(await checkNewPlot(config.plotFile))

@@ -4,7 +4,7 @@ import type { StartFailure, StartProbe } from '../../node/index.ts'
 import { type Finding, ok, problem, skipped, warning } from './finding.ts'
 
 const STEPS: Readonly<Record<StartFailure['step'], readonly [check: string, remedy: string]>> = {
-  plot: ['Plot contents', "restore the plot (key file) from a backup, and make it readable only by the node's user"],
+  plot: ['Plot contents', "restore the key file from a backup, and make it readable only by the node's user"],
   lock: ['Vault lock', "make the node's user the owner of the lock file, or delete it while no node is running"],
   vault: ['Vault contents', 'see the error above; "p2p storage --help" lists the vault tools'],
   'join-token': ['Join token', 'set P2P_JOIN_TOKEN to the complete output of "p2p token create"'],

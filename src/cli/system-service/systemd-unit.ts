@@ -15,7 +15,7 @@ export interface SystemdUnitOptions {
   user: string
   /** @default the user's primary group */
   group?: string | undefined
-  /** Absolute paths that the node writes to: its state directory, and the directory of its plot (key file). The paths need not exist. */
+  /** Absolute paths that the node writes to: its state directory, and the directory of its key file. The paths need not exist. */
   writablePaths: readonly string[]
   /** @default "/" */
   workingDirectory?: string

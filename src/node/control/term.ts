@@ -6,7 +6,7 @@ import type { AttentionItem } from '../../telemetry/contract/dashboard-schemas.t
 
 /** What the control plane needs to know about the other coordinators. */
 export interface TermGroup {
-  /** Admits workers that have the first coordinator's plot. */
+  /** Admits workers that have the first coordinator's key file. */
   joinKey: Uint8Array | undefined
   /** Whether this node is still the leader. Correct even immediately after the process was frozen. */
   isCurrent(): boolean

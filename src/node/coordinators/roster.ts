@@ -3,7 +3,7 @@ import type { NodeId } from '../../base/identity.ts'
 
 export const ROSTER_KEY = `${COORDINATORS_PREFIX}roster`
 export const PEER_CA_KEY = `${COORDINATORS_PREFIX}peer-ca`
-/** The join key of the first coordinator's plot, so that the same machines can join whoever leads. */
+/** The join key of the first coordinator's key file, so that the same machines can join whoever leads. */
 export const JOIN_KEY = `${COORDINATORS_PREFIX}join-key`
 /**
  * The nodes that may hold a coordinator's certificate. Unlike the roster, this entry is part of backups and survives the return to one

@@ -22,7 +22,7 @@ const STATE_NAMES =
 /** Patterns for the secret files, used when the directory also holds unrelated files. */
 const SECRET_PATTERNS = [`/${OPERATOR_FILE}*`, `/${MACHINE_JOIN_FILE}*`, '/vault*']
 
-/** Makes Git ignore the node's state files and its plot (key file). */
+/** Makes Git ignore the node's state files and its key file. */
 export async function hideStateFromGit(files: Files, stateDirectory: string, plotFile: string): Promise<void> {
   await hideFolderFromGit(files, stateDirectory, { isOwn: (name) => STATE_NAMES.test(name), secrets: SECRET_PATTERNS })
   if (await files.facts(plotFile).catch(() => undefined)) await hideFromGit(files, plotFile)

@@ -32,7 +32,7 @@ export interface BansNeeds {
   ca: { sealBan(ban: BanRecord): string; openBan(sealed: string): BanRecord | undefined }
 }
 
-/** The node IDs and keys that may not join by any method, whether with a join token, a shared plot (key file) or manual approval. */
+/** The node IDs and keys that may not join by any method, whether with a join token, a shared key file or manual approval. */
 export class Bans implements Component {
   readonly name = 'bans'
   readonly #needs: BansNeeds

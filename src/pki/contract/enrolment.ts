@@ -28,7 +28,7 @@ export interface EnrolmentConnection {
 
 /**
  * Response of the public `GET /internal/ca-cert`. It must not be trusted until it has been verified with a join token, a fingerprint, or proof
- * of a shared plot (key file).
+ * of a shared key file.
  */
 export interface TrustResponse {
   cluster: string
@@ -111,8 +111,8 @@ export interface NonceResponse {
   /** The coordinator's wall clock in Unix milliseconds, so that a node can report clock skew. */
   time_ms: number
   /**
-   * Proves that the coordinator has the same plot (key file). It is the hex HMAC of the TLS exporter value, client nonce and CA fingerprint,
-   * keyed with the plot's join key.
+   * Proves that the coordinator has the same key file. It is the hex HMAC of the TLS exporter value, client nonce and CA fingerprint,
+   * keyed with the key file's join key.
    */
   plot_proof?: string
 }

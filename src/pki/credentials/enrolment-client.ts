@@ -278,7 +278,7 @@ export class EnrolmentClient implements CertificateSource {
     if (plotJoinKey && seen.nonce.plot_proof !== undefined) {
       const facts = { exporter: session.exporter(), clientNonce: seen.clientNonce, caFingerprint: seen.fingerprint }
       const isSamePlot = isSameMac(plotProof(plotJoinKey, facts), seen.nonce.plot_proof)
-      // Every node has a plot (key file), and it often differs from the coordinator's plot, so a mismatch is not an error.
+      // Every node has a key file, and it often differs from the coordinator's key file, so a mismatch is not an error.
       if (isSamePlot) {
         return { how: 'plot', trusted: shown, prove: (join) => ({ kind: 'plot', mac: joinMac(plotJoinKey, join) }) }
       }

@@ -26,7 +26,7 @@ export interface WorkerCredentialsOptions extends CredentialRenewerOptions {
     /** The join token as the user pasted it, in the form `P2P1-…`. */
     token?: string
   }
-  /** 32 bytes derived from this node's plot (key file). They are used if the coordinator proves that it has the same plot. */
+  /** 32 bytes derived from this node's key file. They are used if the coordinator proves that it has the same key file. */
   plotJoinKey?: Uint8Array
   /**
    * Reads this machine's join secret. A coordinator writes that secret for workers that run as the same user on the same machine. Called on
@@ -40,7 +40,7 @@ export interface WorkerCredentialsOptions extends CredentialRenewerOptions {
 }
 
 /**
- * Creates a worker's credentials. They are obtained from a coordinator by the first available method: a join token, a shared plot file, this
+ * Creates a worker's credentials. They are obtained from a coordinator by the first available method: a join token, a shared key file, this
  * machine's join secret, or manual approval.
  * @throws {PkiError} P2P_PKI_TOKEN_INVALID if the token is malformed
  */

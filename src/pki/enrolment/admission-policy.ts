@@ -28,7 +28,7 @@ export interface AdmissionPolicyNeeds {
 }
 
 export interface AdmissionPolicyOptions {
-  /** 32 bytes derived from the plot (key file). Nodes that have the same plot join without approval. */
+  /** 32 bytes derived from the key file. Nodes that have the same key file join without approval. */
   plotJoinKey?: Uint8Array
   /** 32-byte key. Nodes that can read this machine's join secret join without approval. */
   hostJoinKey?: Uint8Array
@@ -197,7 +197,7 @@ export class AdmissionPolicy {
   }
 
   /**
-   * Admits a node that has the same plot file or this machine's join secret. Because these secrets never expire, they admit only workers, and
+   * Admits a node that has the same key file or this machine's join secret. Because these secrets never expire, they admit only workers, and
    * they never admit a revoked node.
    */
   #admitBySharedSecret(

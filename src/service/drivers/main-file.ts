@@ -11,7 +11,7 @@ export const MAIN_FILES = ['main.ts', 'main.js'] as const
 export async function findMain(files: Files, folder: string): Promise<string | undefined> {
   for (const name of MAIN_FILES) {
     const path = join(folder, name)
-    // The lookup fails if `folder` is actually a regular file, such as the plot (key file).
+    // The lookup fails if `folder` is actually a regular file, such as the key file.
     if (await files.facts(path).catch(() => undefined)) return path
   }
   return undefined

@@ -48,7 +48,7 @@ export async function findServiceFolders(
   return { services, unusable }
 }
 
-/** Returns undefined if the path is a regular file, such as the plot (key file). */
+/** Returns undefined if the path is a regular file, such as the key file. */
 async function contentsOf(files: Files, path: string): Promise<FolderContents | undefined> {
   const names = await files.list(path).catch(() => undefined)
   if (!names) return undefined

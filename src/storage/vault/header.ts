@@ -15,7 +15,7 @@ export interface KeySlot {
   iterations: number
   salt: Uint8Array
   /**
-   * If the slot is unlocked by a plot (key file), this is the plot's fingerprint, so that an error message can identify the required file. In
+   * If the slot is unlocked by a key file, this is the key file's fingerprint, so that an error message can identify the required file. In
    * other slots it is all zeros.
    */
   hint: Uint8Array

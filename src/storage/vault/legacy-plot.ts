@@ -5,7 +5,7 @@ import { type PlotKeyMaterial, positionsOf, segmentXor, stretchAround } from './
 const FREQUENT_CHARACTERS = 20
 
 /**
- * Computes the hash layers of a plot (key file) as version 2 did, so that version 2 archives can be opened. Unlike the current layers, these
+ * Computes the hash layers of a key file as version 2 did, so that version 2 archives can be opened. Unlike the current layers, these
  * have no length prefixes, use MD5 in layer 3, and include the file name in layer 7.
  */
 export function legacyPlotLayers(text: string, pattern: string, fileName: string): Uint8Array[] {

@@ -7,14 +7,14 @@ const LABEL = 'p2p-core/plot/v2'
 const WINDOW_CHARACTERS = 50
 const BLOCKS = 100
 
-/** The PBKDF2 input for deriving a password from a plot (key file). */
+/** The PBKDF2 input for deriving a password from a key file. */
 export interface PlotKeyMaterial {
   material: Uint8Array
   salt: Uint8Array
 }
 
 /**
- * Computes the seven hash layers described in docs/reference/protocol/plot.md. They depend only on the contents of the plot file, not on
+ * Computes the seven hash layers described in docs/reference/protocol/plot.md. They depend only on the contents of the key file, not on
  * metadata that changes when the file is copied (name, path, times, mode). The layers add no cryptographic strength. Their output must be
  * identical on every platform and release, so each part is length-prefixed and the result is labelled with a version.
  */

@@ -1,9 +1,9 @@
 import { StorageError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 
-/** Length of a plot (key file) in characters. Each character is one byte. */
+/** Length of a key file in characters. Each character is one byte. */
 export const PLOT_CHARACTERS = 3347
-/** The characters that a plot file may contain. A character's index in this string is its value when the repeating pattern is extracted. */
+/** The characters that a key file may contain. A character's index in this string is its value when the repeating pattern is extracted. */
 export const PLOT_ALPHABET = "qwertyuiopasdfghjklzxcvbnmQWERTYUIOPASDFGHJKLZXCVBNM1234567890!@#$%^&*()_+-=/?;:'[{]}"
 /** Minimum pattern length, as in version 2. */
 const PATTERN_CHARACTERS_MIN = 14
@@ -11,9 +11,9 @@ const PATTERN_CHARACTERS_MIN = 14
 const VALUES = new Map(Array.from(PLOT_ALPHABET, (character, index) => [character, index]))
 
 /**
- * Generates a plot (key file). When a plot is read, each character determines the next position to read. The first 85 characters are a random
+ * Generates a key file. When a key file is read, each character determines the next position to read. The first 85 characters are a random
  * cyclic permutation of the alphabet (Sattolo's algorithm), so reading from any position immediately enters that cycle. This guarantees that
- * the plot has a repeating pattern. The pattern alone has log2(84!) = 419 bits of entropy.
+ * the key file has a repeating pattern. The pattern alone has log2(84!) = 419 bits of entropy.
  */
 export function generatePlot(random: Random): string {
   const bytes = byteSource(random)
@@ -39,7 +39,7 @@ export function checkPlot(text: string, place: string): void {
 }
 
 /**
- * Finds the repeating pattern of a plot file. Each character's index in the alphabet gives the next position to read, so reading from any
+ * Finds the repeating pattern of a key file. Each character's index in the alphabet gives the next position to read, so reading from any
  * start position eventually enters a cycle. The pattern is the first cycle that meets two conditions: it has at least 14 characters, and the
  * number of steps needed to traverse it twice does not exceed the length of the text. The search takes at most 85 steps per start position.
  * The text must contain only characters from the alphabet.
@@ -80,6 +80,6 @@ function* byteSource(random: Random): Generator<number, never, undefined> {
 }
 
 function invalid(place: string, what: string): StorageError {
-  const message = `${place} is not a valid plot (key file): ${what}. Restore an exact copy of the plot from its backup`
+  const message = `${place} is not a valid key file: ${what}. Restore an exact copy from its backup`
   return new StorageError('P2P_STORAGE_PLOT_INVALID', message, { path: place })
 }

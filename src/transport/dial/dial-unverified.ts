@@ -54,7 +54,7 @@ const CHAIN_LENGTH_MAX = 8
 
 /**
  * Connects to `host:port` without verifying the server's certificate. Use this only for enrolment. Before sending anything sensitive,
- * enrolment verifies the chain with a join token or with proof of a shared plot (key file).
+ * enrolment verifies the chain with a join token or with proof of a shared key file.
  * @throws {TransportError} P2P_TRANSPORT_UNREACHABLE
  * @throws the signal's reason if aborted
  */

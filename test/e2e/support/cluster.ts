@@ -15,7 +15,7 @@ export interface ClusterOptions {
   machines?: Record<string, TestMachine> | undefined
 }
 
-/** Starts a coordinator and then its workers, and waits until all have joined. The workers join with the shared plot. */
+/** Starts a coordinator and then its workers, and waits until all have joined. The workers join with the shared key file. */
 export async function startCluster(t: Cleanup, home: Home, options: ClusterOptions) {
   const { coordinatorId = 'coordinator-1', workers, config, start, machines } = options
   const files: Record<string, string> = {}

@@ -49,7 +49,7 @@ export async function startHostCluster(
   const hosts = makeNetwork(t, plans, options)
   options.prepare?.(hosts)
   const [first, ...others] = hosts as [TestMachine, ...TestMachine[]]
-  // The nodes share a directory and join with the shared plot, but each has its own vault and identity.
+  // The nodes share a directory and join with the shared key file, but each has its own vault and identity.
   const home = makeHome(t)
   const coordinatorAddress = first.address.includes(':') ? `[${first.address}]:8001` : `${first.address}:8001`
   const start = (host: TestMachine, id: string, config: Record<string, unknown>): NodeProcess =>

@@ -15,7 +15,7 @@ export type ReadyEvent = Extract<NodeEvent, { type: 'ready' }>
 /** The `p2p` command as users get it: packed, and installed outside the checkout. */
 export const P2P = join(installedProgram(), 'bin/p2p.cjs')
 
-/** All tests share one plot. Plot creation is tested elsewhere. */
+/** All tests share one key file. Key file creation is tested elsewhere. */
 export interface Home {
   directory: string
   /** Writes `config/<nodeId>.yaml` and returns its path. */
@@ -31,7 +31,7 @@ export interface Cleanup {
 export const SHIPPED_SERVICES = ['inventory', 'watch'] as const
 
 /**
- * Creates a temporary directory for a cluster's configuration, plot, services and state. It is removed after the test.
+ * Creates a temporary directory for a cluster's configuration, key file, services and state. It is removed after the test.
  * @param services the bundled services to run; each costs one process per node, so list only those needed
  */
 export function makeHome(t: Cleanup, services: readonly (typeof SHIPPED_SERVICES)[number][] = []): Home {

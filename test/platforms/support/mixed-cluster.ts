@@ -16,7 +16,7 @@ export async function startMixedCluster(t: Cleanup) {
   const port = await freePort()
   const common = { bind_address: '127.0.0.1' }
   await startNode(t, home.config('native', { ...common, port, coordinator_mode: true }), { cwd }).ready()
-  // Its own plot (key file) makes the worker join with the token, as on another machine.
+  // Its own key file makes the worker join with the token, as on another machine.
   home.config('guest', {
     ...common,
     port: await freePort(),

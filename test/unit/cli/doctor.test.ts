@@ -86,7 +86,7 @@ async function createTestVault(user: FakeUser, unlock: UnlockKey, more: Operatio
 }
 
 suite('p2p doctor detects startup problems', () => {
-  test('a corrupt vault, and a plot that is wrong, truncated or missing', async (t) => {
+  test('a corrupt vault, and a key file that is wrong, truncated or missing', async (t) => {
     const user = fakeUser(t)
     user.nowMs = readCertificate(authority.ca).notBeforeMs
     const plotPath = join(user.folder, 'dist/services/plot')
@@ -250,7 +250,7 @@ suite('p2p doctor', () => {
     assert.doesNotMatch(JSON.stringify(checkEnvironment({ P2P_PASWORD: 'secret' }, [])), /secret/)
   })
 
-  test('reports a plot or vault that is empty or accessible to other users', { skip: isWindows }, async (t) => {
+  test('reports a key file or vault that is empty or accessible to other users', { skip: isWindows }, async (t) => {
     const user = fakeUser(t)
     write(user, 'dist/services/plot', 'plot', 0o644)
     write(user, 'data/coordinator/vault', 'vault', 0o660)
@@ -265,7 +265,7 @@ suite('p2p doctor', () => {
     assert.equal(empty.of('Vault')[0]?.result, 'ok')
   })
 
-  test('warns about a vault without its plot and lists the recovery options', async (t) => {
+  test('warns about a vault without its key file and lists the recovery options', async (t) => {
     const user = fakeUser(t)
     write(user, 'data/coordinator/vault', 'vault')
     const [plot] = (await findings(user, COORDINATOR)).of('Plot')

@@ -150,7 +150,7 @@ suite('p2p plot', () => {
     const { code, output, stderr } = await user.run('plot', 'generate')
     assert.equal(code, 0)
     assert.match(output, /^Fingerprint +0123456789abcdef$/m)
-    assert.match(stderr, /Back up the plot/)
+    assert.match(stderr, /Back up the key file/)
     await user.run('plot', 'info', '--file', 'my/plot')
     await user.run('plot', 'info', ...CONFIG)
     assert.deepEqual(
@@ -167,23 +167,26 @@ suite('p2p plot', () => {
   test('reports progress in steps on stderr only', async (t) => {
     const { user } = keeper(t, {
       generatePlot: async (_file, onProgress) => {
-        for (const fraction of [0, 0.04, 0.2, 1]) onProgress(fraction, 'Making the plot')
+        for (const fraction of [0, 0.04, 0.2, 1]) onProgress(fraction, 'Making the key file')
         return PLOT
       },
     })
     const { output, stderr } = await user.run('plot', 'generate', '-o', 'json')
     assert.deepEqual(JSON.parse(output), PLOT)
-    assert.match(stderr, /^CPU: \d+ × .+\nMaking the plot 0 %\nMaking the plot 20 %\nMaking the plot 100 %\nBack up/)
+    assert.match(
+      stderr,
+      /^CPU: \d+ × .+\nMaking the key file 0 %\nMaking the key file 20 %\nMaking the key file 100 %\nBack up/,
+    )
   })
 
   test("exits with the error's exit code", async (t) => {
     const { user } = keeper(t, {
       plotInfo: () =>
-        Promise.reject(new StorageError('P2P_STORAGE_PLOT_PERMISSIONS', 'the plot is open to others; chmod 600')),
+        Promise.reject(new StorageError('P2P_STORAGE_PLOT_PERMISSIONS', 'the key file is open to others; chmod 600')),
     })
     const { code, stderr } = await user.run('plot', 'info')
     assert.equal(code, 77)
-    assert.equal(stderr, 'error: the plot is open to others; chmod 600\n(P2P_STORAGE_PLOT_PERMISSIONS)\n')
+    assert.equal(stderr, 'error: the key file is open to others; chmod 600\n(P2P_STORAGE_PLOT_PERMISSIONS)\n')
   })
 })
 
@@ -281,7 +284,7 @@ suite('p2p storage', () => {
     ])
   })
 
-  test('import unlocks the archive with its own plot or password', async (t) => {
+  test('import unlocks the archive with its own key file or password', async (t) => {
     const { user, asked } = keeper(t)
     const { output } = await user.run('storage', 'import', 'p2p_coordinator.bin', ...CONFIG)
     assert.match(output, /certs\/a\.cer +legacy\/certs\/a\.cer +5 B/)

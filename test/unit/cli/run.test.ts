@@ -34,7 +34,7 @@ const COORDINATOR = ['--config', 'config/coordinator.yaml']
 const WORKER = ['--config', 'config/worker.yaml']
 
 suite('running a node', () => {
-  test('starts the configured node with the README commands, unlocked by the plot', async (t) => {
+  test('starts the configured node with the README commands, unlocked by the key file', async (t) => {
     const { user, nodes, run } = starter(t, 75)
     assert.equal((await run(...COORDINATOR)).code, 75)
     assert.equal((await run(...COORDINATOR, '--use-plot-auth')).code, 75)
@@ -91,7 +91,7 @@ suite('running a node', () => {
 
   test('prints node events with the next step', async (t) => {
     const { run } = starter(t, 0, (options) => {
-      options.onEvent({ type: 'progress', text: 'making the plot', fraction: 0.5 })
+      options.onEvent({ type: 'progress', text: 'making the key file', fraction: 0.5 })
       options.onEvent({ type: 'vault-created', path: '/v', recoveryKey: 'RK-1' })
       options.onEvent({ type: 'ca-created', fingerprint: 'ab12' })
       options.onEvent({ type: 'pending', nodeId: 'w1', fingerprint: '0123456789abcdef0123', coordinator: 'c:1' })
@@ -111,7 +111,7 @@ suite('running a node', () => {
     const { output, stderr } = await run(...COORDINATOR)
     assert.equal(output, '')
     for (const part of [
-      'making the plot 50 %',
+      'making the key file 50 %',
       'RK-1',
       'Fingerprint: ab12',
       'p2p nodes approve w1 --fingerprint 0123456789abcdef\n',

@@ -43,7 +43,7 @@ test('changes the proof when any input changes', () => {
   assert.equal(new Set([...macs, joinMac(Buffer.alloc(32, 9), facts)]).size, changes.length + 2)
 })
 
-test('does not accept a plot proof as a join proof', () => {
+test('does not accept a key file proof as a join proof', () => {
   const plot = { exporter: facts.exporter, clientNonce: 'nonce', caFingerprint: 'ab' }
   assert.notEqual(plotProof(key, plot), joinMac(key, facts))
   assert.notEqual(plotProof(key, plot), plotProof(key, { ...plot, clientNonce: 'other' }))

@@ -24,7 +24,7 @@ function seen(folder: string): string[] {
   return told.split('\n').flatMap((line) => (line === '' ? [] : [line.slice(3)]))
 }
 
-test('hides node data and the plot from git, but not the services next to them', async (t) => {
+test('hides node data and the key file from git, but not the services next to them', async (t) => {
   const state = ['operator.json', 'host-join.secret', 'vault', 'logs/lines.db'].map((name) => `state/one/${name}`)
   const folder = folderOf(t, ...state, 'apps/my plot', 'apps/my plot.backup', 'apps/greeter/main.ts')
   await hideStateFromGit(files, join(folder, 'state/one'), join(folder, 'apps/my plot'))

@@ -21,7 +21,7 @@ import { bytesOf, refusal, world } from './support.ts'
 
 const PATH = '/node/dist/services/plot'
 
-/** The plot of version 2's test vector: a linear congruential generator. */
+/** The key file of version 2's test vector: a linear congruential generator. */
 const VECTOR_PLOT = vectorPlot()
 const VECTOR_PATTERN = '!M(XmBgaR%f=?ZH7e]5'
 /** docs/reference/protocol/plot.md publishes these. */
@@ -75,7 +75,7 @@ test('the layers, password, join key and fingerprint match the published test ve
   assert.equal(plotFingerprint(password), 'de64-8d9a-f1b1-7aa7')
 })
 
-test('a new plot has the size and alphabet of version 2, and an 85-character pattern from every start position', () => {
+test('a new key file has the size and alphabet of version 2, and an 85-character pattern from every start position', () => {
   for (let seed = 1; seed <= 20; seed++) {
     const text = generatePlot(new SimulatedRandom(seed))
     checkPlot(text, 'plot')
@@ -86,7 +86,7 @@ test('a new plot has the size and alphabet of version 2, and an 85-character pat
   assert.notEqual(generatePlot(new SimulatedRandom(1)), generatePlot(new SimulatedRandom(2)))
 })
 
-test('the characters of new plots are equally likely', () => {
+test('the characters of new key files are equally likely', () => {
   const counts = new Map<string, number>()
   for (let seed = 1; seed <= 30; seed++) {
     for (const character of generatePlot(new SimulatedRandom(seed)).slice(85))
@@ -100,7 +100,7 @@ test('the characters of new plots are equally likely', () => {
   }
 })
 
-test('writes a plot durably with owner-only permissions, and reads it back with its password', async () => {
+test('writes a key file durably with owner-only permissions, and reads it back with its password', async () => {
   const w = world()
   const steps: string[] = []
   const made = await createPlot(w.needs, { path: PATH, onProgress: (step) => steps.push(step) })
@@ -113,7 +113,7 @@ test('writes a plot durably with owner-only permissions, and reads it back with 
   assert.ok(!made.password.includes(made.fingerprint))
 })
 
-test("the password does not depend on the plot's name, location or modification time", async () => {
+test("the password does not depend on the key file's name, location or modification time", async () => {
   const w = world()
   const text = generatePlot(w.random)
   await writePlot(w.disk, '/a/plot', text)
@@ -122,7 +122,7 @@ test("the password does not depend on the plot's name, location or modification 
   assert.equal(a.password, b.password)
 })
 
-test('never replaces an existing plot, and removes a partly written one', async () => {
+test('never replaces an existing key file, and removes a partly written one', async () => {
   const w = world()
   const text = generatePlot(w.random)
   await writePlot(w.disk, PATH, text)
@@ -133,7 +133,7 @@ test('never replaces an existing plot, and removes a partly written one', async 
   assert.equal(await w.disk.facts('/other'), undefined)
 })
 
-test('rejects a plot that other users can read, and suggests a fix', async () => {
+test('rejects a key file that other users can read, and suggests a fix', async () => {
   const w = world()
   await writePlot(w.disk, PATH, generatePlot(w.random))
   for (const mode of [0o644, 0o640, 0o604, 0o660]) {
@@ -145,7 +145,7 @@ test('rejects a plot that other users can read, and suggests a fix', async () =>
   }
 })
 
-test('rejects a plot that is missing, has the wrong length, has invalid characters or has no pattern', async () => {
+test('rejects a key file that is missing, has the wrong length, has invalid characters or has no pattern', async () => {
   const w = world()
   const text = generatePlot(w.random)
   await assert.rejects(readPlot(w.disk, PATH), refusal('P2P_STORAGE_PLOT_MISSING', PATH))

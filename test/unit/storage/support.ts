@@ -6,7 +6,7 @@ import { SimulatedDisk } from '../../../src/testing/simulated-disk.ts'
 import { SimulatedRandom } from '../../../src/testing/simulated-random.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
 
-/** A stand-in for a plot's password. It needs no key stretching, so unlocking is fast. */
+/** A stand-in for a key file's password. It needs no key stretching, so unlocking is fast. */
 export const PLOT_KEY: UnlockKey = { kind: 'plot', secret: 'the-password-of-a-plot-'.repeat(4) }
 export const VAULT_PATH = '/data/vault'
 

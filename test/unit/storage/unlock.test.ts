@@ -6,7 +6,7 @@ import { openVault, refusal, VAULT_PATH, type World, world } from './support.ts'
 const PLOT_PATH = '/node/plot'
 const paths = { vaultPath: VAULT_PATH, plotPath: PLOT_PATH }
 
-test('creates a plot on first start and reuses it later', async () => {
+test('creates a key file on first start and reuses it later', async () => {
   const w = world()
   const steps: string[] = []
   const first = await resolveUnlock(w.needs, { ...paths, onProgress: (step) => steps.push(step) })
@@ -18,7 +18,7 @@ test('creates a plot on first start and reuses it later', async () => {
   await (await openVault(w, { unlock: second.unlock, createIfMissing: false })).stop()
 })
 
-test('does not create a plot for an existing vault, and lists the recovery options', async () => {
+test('does not create a key file for an existing vault, and lists the recovery options', async () => {
   const w = world()
   await (await openVault(w)).stop()
   const refused = refusal(
@@ -35,7 +35,7 @@ test('does not create a plot for an existing vault, and lists the recovery optio
   await assert.rejects(resolveUnlock(w.needs, paths), refused)
 })
 
-test('reports a wrong plot with both fingerprints', async () => {
+test('reports a wrong key file with both fingerprints', async () => {
   const w = world()
   const first = await resolveUnlock(w.needs, paths)
   await (await openVault(w, { unlock: first.unlock })).stop()
@@ -46,7 +46,7 @@ test('reports a wrong plot with both fingerprints', async () => {
   await assert.rejects(openVault(w, { unlock: other.unlock }), refusal('P2P_STORAGE_UNLOCK_FAILED', ...fingerprints))
 })
 
-test('uses a password or recovery key without reading the plot', async () => {
+test('uses a password or recovery key without reading the key file', async () => {
   const w: World = world()
   w.disk.overwrite(PLOT_PATH, new Uint8Array(3))
   assert.deepEqual(await resolveUnlock(w.needs, { ...paths, password: 'long enough' }), {
@@ -58,7 +58,7 @@ test('uses a password or recovery key without reading the plot', async () => {
   await assert.rejects(resolveUnlock(w.needs, paths), refusal('P2P_STORAGE_PLOT_INVALID'))
 })
 
-test('refuses to start with a plot that other users can read', async () => {
+test('refuses to start with a key file that other users can read', async () => {
   const w = world()
   await resolveUnlock(w.needs, paths)
   w.disk.chmod(PLOT_PATH, 0o644)

@@ -130,10 +130,10 @@ test('repair keeps the records before the damage, and keeps the damaged file', a
   assert.deepEqual(w.disk.contentOf(`${VAULT_PATH}.previous`), damaged)
 })
 
-test('a new plot, a password and a recovery key are added or replaced; the others keep working', async () => {
+test('a new key file, a password and a recovery key are added or replaced; the others keep working', async () => {
   const w = await filled('1')
   const password: UnlockKey = { kind: 'password', secret: 'correct horse' }
-  const newPlot: UnlockKey = { kind: 'plot', secret: 'the next plot' }
+  const newPlot: UnlockKey = { kind: 'plot', secret: 'the next key file' }
   const added = await rekeyVault(w.needs, VAULT_PATH, PLOT_KEY, password)
   assert.deepEqual(added.report.slots, ['plot', 'recovery', 'password'])
   const { recoveryKey } = await rekeyVault(w.needs, VAULT_PATH, PLOT_KEY, { kind: 'recovery' })
@@ -142,7 +142,7 @@ test('a new plot, a password and a recovery key are added or replaced; the other
     assert.equal((await listVault(w.disk, VAULT_PATH, unlock)).length, 1)
   }
   await assert.rejects(verifyVault(w.disk, VAULT_PATH, PLOT_KEY), refusal('P2P_STORAGE_UNLOCK_FAILED'))
-  assert.deepEqual(await w.disk.list('/data'), ['vault'], 'no generation that the old plot unlocks remains')
+  assert.deepEqual(await w.disk.list('/data'), ['vault'], 'no generation that the old key file unlocks remains')
 })
 
 test('rekeying with the wrong secret, a bad password or a vault in use changes nothing', async () => {

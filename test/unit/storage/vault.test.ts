@@ -44,10 +44,10 @@ test('rejects every wrong secret with a specific error and changes nothing', asy
   await made.stop()
   const before = w.disk.contentOf(VAULT_PATH)
   const wrong: [UnlockKey, Parameters<typeof refusal>][] = [
-    [{ kind: 'plot', secret: 'another plot' }, ['P2P_STORAGE_UNLOCK_FAILED', 'Wrong plot', 'recovery key']],
+    [{ kind: 'plot', secret: 'another key file' }, ['P2P_STORAGE_UNLOCK_FAILED', 'Wrong key file', 'recovery key']],
     [
       { kind: 'password', secret: 'some password' },
-      ['P2P_STORAGE_UNLOCK_FAILED', 'only with a plot (key file) or the recovery key'],
+      ['P2P_STORAGE_UNLOCK_FAILED', 'only with a key file or the recovery key'],
     ],
     [{ kind: 'recovery', secret: otherRecoveryKey() }, ['P2P_STORAGE_UNLOCK_FAILED', 'another vault']],
     [
@@ -375,7 +375,7 @@ test('rejects transactions when the queue is full, and compacts a long journal e
   await vault.stop()
 })
 
-test('no value, key, password or plot is found on the disk or in the log', async () => {
+test('no value, key, password or key file is found on the disk or in the log', async () => {
   const w = world()
   const lines: string[] = []
   const keep = (message: string, fields?: unknown): void => void lines.push(message + JSON.stringify(fields))

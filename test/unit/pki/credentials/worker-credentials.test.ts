@@ -118,7 +118,7 @@ test('restarts with the same certificate without contacting the coordinator', as
   assert.equal(second.identity.certificate().serial, serial)
 })
 
-test('joins without approval using the shared plot', async (t) => {
+test('joins without approval using the shared key file', async (t) => {
   const coordinator = await setUp(t, { enrolment: { plotJoinKey } })
   const worker = createWorker(t, coordinator, { plotJoinKey })
   await worker.start()
@@ -559,7 +559,7 @@ test('renews with the old key after being offline past the certificate expiry', 
   await worker.identity.stop()
   coordinator.clock.advance(30 * 24 * HOUR_MS)
   await until(() => coordinator.identity.certificate().notAfterMs > coordinator.clock.wallMs())
-  // Without plot or token: the old certificate is enough.
+  // Without key file or token: the old certificate is enough.
   const again = createWorker(t, coordinator, { store: worker.store })
   await again.start()
   assert.ok(again.identity.certificate().notAfterMs > coordinator.clock.wallMs())
@@ -755,7 +755,7 @@ test('stops retrying and logs when rejected, but keeps its certificate until it 
   assert.equal(worker.identity.certificate().serial, old.serial)
 })
 
-test('rejoins only its own cluster, even if another cluster has the same plot', async (t) => {
+test('rejoins only its own cluster, even if another cluster has the same key file', async (t) => {
   const { before, dial, restore } = await setUpRestored(t, { plotJoinKey })
   const other = await setUp(t, { enrolment: { plotJoinKey }, clock: before.clock })
   let isRefused = false

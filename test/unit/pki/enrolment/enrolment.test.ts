@@ -159,7 +159,7 @@ function code(code: string): { code: string } {
   return { code }
 }
 
-test('admits a worker by plot, by the machine join secret, or by token', async () => {
+test('admits a worker by key file, by the machine join secret, or by token', async () => {
   const { coordinator, create, createToken } = await setUp()
   const [plot, host, token] = [await create(), await create(), await create()]
   const viaPlot = await plot.send(coordinator, plot.request(coordinator, { node_id: 'a', key: plotJoinKey }))
@@ -544,7 +544,7 @@ test('reissues to the same key if the response was lost', async () => {
   leafOf(await requester.send(coordinator, requester.withToken(coordinator, token)))
 })
 
-test('rejects the key, certificate, plot and earlier tokens of a revoked node', async () => {
+test('rejects the key, certificate, key file and earlier tokens of a revoked node', async () => {
   const { coordinator, create, createToken } = await setUp()
   const oldToken = await createToken({ uses: 9 })
   const requester = await create()

@@ -6,7 +6,7 @@
  */
 import { parseArgs } from 'node:util'
 import { randomInt, shuffle } from '../src/base/random.ts'
-import { keysOf } from '../src/storage/etcd/keyspace.ts'
+import { keysOf } from '../src/storage/etcd/key-names.ts'
 import { encode, type RangeResponse } from '../src/storage/etcd/wire.ts'
 import { SimulatedRandom } from '../src/testing/simulated-random.ts'
 import { eventually, Scope } from '../test/etcd/support/etcd.ts'

@@ -16,7 +16,7 @@ import type { GossipStats } from '../network/index.ts'
 import type { Transport } from '../transport/index.ts'
 import type { Authenticator } from './auth/authenticator.ts'
 import type { BACKUP_STATUS } from './cluster/schemas.ts'
-import type { CoordinatorAdmin } from './coordinators/coordinator-admin.ts'
+import type { ChangedCoordinators, Coordinators } from './types.ts'
 import type { Oidc } from './users/oidc/oidc.ts'
 import type { UserServices } from './users/user-services.ts'
 import type { TokenIssuer } from './auth/token-issuer.ts'
@@ -39,6 +39,16 @@ import type { RequestCounts } from './server/request-counts.ts'
 import type { DashboardCounts, LogStats } from '../telemetry/contract/telemetry-stats.ts'
 import type { WatcherSlots } from './server/watcher-slots.ts'
 import type { WhySource } from '../telemetry/contract/why-schemas.ts'
+
+/** Shows and changes the set of coordinators. A change continues if its caller disconnects, and repeating it completes an interrupted one. */
+interface CoordinatorAdmin {
+  /** Works on every coordinator, also without a quorum. */
+  view(): Promise<Coordinators>
+  /** Resolves once the new coordinators can take over. @throws {P2PError} P2P_CLUSTER_REFUSED listing every problem */
+  add(request: { nodes: readonly string[]; voters: readonly string[] }): Promise<ChangedCoordinators>
+  /** @throws {P2PError} P2P_CLUSTER_REFUSED; P2P_CLUSTER_NO_LEADER if the next leader must complete the change */
+  remove(request: { nodes: readonly string[] }): Promise<ChangedCoordinators>
+}
 
 /** Process details for `GET /api/status`. Undefined fields are omitted from the response. */
 export interface NodeFacts {

@@ -1,13 +1,11 @@
 import { readFileSync } from 'node:fs'
-import { hostname } from 'node:os'
+import { hostname, networkInterfaces } from 'node:os'
 import { basename, dirname, join, resolve } from 'node:path'
-import { allAddresses } from './all-addresses.ts'
 import { ConfigError, messageOf } from '../base/errors.ts'
 import { decodeText } from '../base/text-encoding.ts'
 import { SMTP_PORTS } from './alerts.ts'
 import { parseS3Address } from './backup.ts'
 import { checkValues } from './check.ts'
-import { deepFreeze } from './deep-freeze.ts'
 import { configError } from './issue.ts'
 import type { BackupTarget, NodeConfig, RateLimit } from './node-config.ts'
 import { COORDINATOR_PORT, type ConfigKey, type ConfigValues, defaultEntry, WORKER_PORT } from './schema.ts'
@@ -284,4 +282,20 @@ function defaultNodeId(role: string): string {
       ?.replace(/[^A-Za-z0-9-]/g, '-')
       .slice(0, 48) || 'node'
   return `${role}-${host}`
+}
+
+/** Returns the wildcard listen address: `::`, which also accepts IPv4, or `0.0.0.0` if IPv6 is disabled. */
+function allAddresses(): '::' | '0.0.0.0' {
+  const addresses = Object.values(networkInterfaces()).flat()
+  // If IPv6 is enabled, the loopback interface has ::1.
+  return addresses.some((address) => address?.family === 'IPv6') ? '::' : '0.0.0.0'
+}
+
+/** Freezes a tree of plain objects and arrays and returns it. */
+function deepFreeze<T>(value: T): T {
+  if (typeof value === 'object' && value !== null && !Object.isFrozen(value)) {
+    Object.freeze(value)
+    for (const child of Object.values(value)) deepFreeze(child)
+  }
+  return value
 }

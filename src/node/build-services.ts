@@ -1,6 +1,9 @@
+import { z } from 'zod'
 import type { Component } from '../base/component.ts'
+import { type ControlStore, getJson, jsonValue, put } from '../base/control-store.ts'
 import { VERSION } from '../base/version.ts'
 import { nodePaths } from '../config/index.ts'
+import { requireService } from '../deploy/index.ts'
 import {
   createMachineFacts,
   systemClock as clock,
@@ -10,11 +13,13 @@ import {
 import { createUseTunnels, OpenTunnels } from '../gateway/index.ts'
 import {
   createServiceManager,
+  method,
   type ServiceDefinition,
   type ServiceManager,
   type UseListeners,
 } from '../service/index.ts'
 import { createLogCollectorService } from '../telemetry/index.ts'
+import type { LazyCoordination } from './control/lazy-coordination.ts'
 import { createDeployments, type Deployments } from './services/deployments.ts'
 import { createGatewayParts, type GatewayParts } from './gateway/gateway-parts.ts'
 import { developmentSettings } from './development.ts'
@@ -23,8 +28,6 @@ import type { ComponentStack } from './lifecycle.ts'
 import type { NodeOptions } from './options.ts'
 import { sdkUrl, serviceProcessEntry } from './release-files.ts'
 import { redactedConfig } from './redacted-config.ts'
-import { stoppedServices } from './services/stopped-services.ts'
-import { coordinateMethod } from './system/coordinate.ts'
 import { createSystemService } from './system/system.ts'
 import { createMetrics, type Metrics } from './telemetry/metrics.ts'
 import { createTasks } from './services/tasks.ts'
@@ -39,6 +42,11 @@ export interface BuiltNode extends ClusterAccess {
   /** Registers the current version of the built-in services whose methods depend on the node's role. */
   refreshServices: () => Promise<void>
 }
+
+const KEY = 'services/stopped'
+
+/** Long enough to copy a large bundle over a slow link. Callers set shorter limits for the other actions. */
+const TIMEOUT_MS = 10 * 60_000
 
 /** Phase 3: opens the deployment, metrics, log and timeline stores, and registers the built-in services. */
 export async function buildServices(
@@ -165,4 +173,32 @@ export async function buildServices(
   // On a coordinator, `attach` has already registered these services.
   if (!control.coordinator) await refreshServices()
   return node
+}
+
+/** Stores the names of services stopped by a user, so that they stay stopped after a restart. */
+function stoppedServices(store: ControlStore): {
+  load(): Promise<string[]>
+  save(names: readonly string[]): Promise<void>
+} {
+  return {
+    load: async () => (await getJson<string[]>(store, KEY)) ?? [],
+    async save(names) {
+      await put(store, KEY, jsonValue(names))
+    },
+  }
+}
+
+/** Returns `system/coordinate`, through which coordinators manage each other. Its presence marks a release that supports several of them. */
+function coordinateMethod(coordination: LazyCoordination) {
+  return method({
+    description: 'Performs one step of managing several coordinators. Used by other nodes',
+    public: true,
+    callers: [],
+    timeoutMs: TIMEOUT_MS,
+    params: z.strictObject({ action: z.string().max(32), params: z.record(z.string(), z.unknown()) }),
+    async handler({ action, params }, { caller }) {
+      requireService(caller, 'system/coordinate', 'system')
+      return (await coordination.load()).serve(action, params, caller)
+    },
+  })
 }

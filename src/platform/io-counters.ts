@@ -1,7 +1,6 @@
 import { readdirSync } from 'node:fs'
 import { readdir, readFile } from 'node:fs/promises'
 import { platform } from 'node:process'
-import { countedInterfaces, isCountedByName } from './counted-interfaces.ts'
 
 /** Byte counts since an arbitrary point in time. Only differences are meaningful. */
 export interface NetworkCounters {
@@ -20,6 +19,10 @@ export interface IoCounters {
   disk(): Promise<DiskCounters | undefined>
   processCount(): Promise<number | undefined>
 }
+
+/** Names of interfaces whose traffic is local or also counted elsewhere: loopback, container veths, bridges and tunnels. */
+const CARRIED_ELSEWHERE =
+  /^(?:lo|veth|docker|br-|virbr|bridge|utun|tun|tap|wg|tailscale|zt|ppp|ipsec|gif|stf|awdl|llw|anpi|vmenet|vEthernet|isatap|Teredo)|\bvpn\b|wireguard/i
 
 /**
  * Reads the machine's I/O counters. On Linux they come from files, which take 0.1 ms to read. macOS needs a slow library, which is
@@ -117,4 +120,27 @@ export function parseDiskStats(text: string): DiskCounters {
     counters.writtenBytes += Number(fields[9] ?? 0) * SECTOR_BYTES
   }
   return counters
+}
+
+/** Selects interfaces by name alone, for systems that provide no other information. */
+function isCountedByName(name: string): boolean {
+  return !CARRIED_ELSEWHERE.test(name)
+}
+
+/**
+ * Selects the interfaces whose counters add up to the machine's traffic, counting each byte once. Traffic on a bond, VLAN, bridge or tunnel
+ * also passes through a physical interface, so only physical interfaces are counted. The exception is a system without physical interfaces,
+ * such as a container.
+ * @param entriesOf lists the files in `/sys/class/net/<name>` (kernel Documentation/ABI/testing/sysfs-class-net)
+ */
+export function countedInterfaces(names: readonly string[], entriesOf: (name: string) => readonly string[]): string[] {
+  const entries = new Map(names.map((name) => [name, entriesOf(name)]))
+  const isHardware = (name: string): boolean => entries.get(name)?.includes('device') === true
+  const hasPrefix = (name: string, prefix: string): string[] =>
+    (entries.get(name) ?? []).filter((entry) => entry.startsWith(prefix)).map((entry) => entry.slice(prefix.length))
+  // Skip an interface that sits below another hardware interface, because the same bytes would be counted twice. This occurs with switch chips
+  // and with accelerated networking in the cloud.
+  const hardware = names.filter((name) => isHardware(name) && !hasPrefix(name, 'upper_').some(isHardware))
+  if (hardware.length > 0) return hardware
+  return names.filter((name) => isCountedByName(name) && hasPrefix(name, 'lower_').length === 0)
 }

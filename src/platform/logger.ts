@@ -1,7 +1,7 @@
+import { isLoggedError, loggedErrorText } from '../base/log-error.ts'
 import { escapeControls, redactFields, redactMessage } from '../base/log-redaction.ts'
 import type { LogEntry, LogFields, Logger, LogLevel } from '../base/log.ts'
 import { type Logger as Pino, pino } from 'pino'
-import { formatLogText } from './log-text.ts'
 
 /** Called synchronously and in order with every entry at or above the logger's level, so it must be fast. */
 export type LogSink = (entry: LogEntry) => void
@@ -20,6 +20,8 @@ export interface LoggerOptions {
 const LEVELS = { debug: 20, info: 30, warning: 40, error: 50, critical: 60 } as const
 type Level = keyof typeof LEVELS
 const ROOT_NAME = 'p2p'
+
+const PLAIN_VALUE = /^[\w.:/@+[\]-]+$/
 
 /**
  * The production logger, based on pino. Writes synchronously, so that the last line before a crash is not lost.
@@ -150,4 +152,31 @@ function entryOf(line: string): LogEntry {
     message: msg as string,
     fields: (fields as LogEntry['fields'] | undefined) ?? {},
   }
+}
+
+/**
+ * Formats an entry as a human-readable line in local time, without a trailing newline:
+ * `12:34:56 | INFO | Gossip | Member joined nodeId=worker-1`.
+ * The stack trace of an unexpected error follows on indented lines.
+ */
+function formatLogText(entry: LogEntry): string {
+  const head = `${timeOfDay(entry.timeMs)} | ${entry.level.padEnd(8)} | ${entry.logger.padEnd(20)} | ${entry.message}`
+  const fields = Object.entries(entry.fields).map(([name, value]) => ` ${escapeControls(name)}=${textOf(value)}`)
+  return head + fields.join('') + stackOf(entry.fields.error)
+}
+
+function timeOfDay(timeMs: number): string {
+  const time = new Date(timeMs)
+  return [time.getHours(), time.getMinutes(), time.getSeconds()].map((n) => String(n).padStart(2, '0')).join(':')
+}
+
+function textOf(value: unknown): string {
+  if (isLoggedError(value)) return textOf(loggedErrorText(value))
+  if (typeof value === 'string' && PLAIN_VALUE.test(value)) return value
+  return escapeControls(JSON.stringify(value) ?? 'undefined')
+}
+
+function stackOf(error: unknown): string {
+  if (!isLoggedError(error) || !Array.isArray(error.stack)) return ''
+  return error.stack.map((frame) => `\n    ${escapeControls(String(frame))}`).join('')
 }

@@ -1,10 +1,10 @@
 import { chmod, type FileHandle, mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
 import { constants } from 'node:fs'
 import { platform } from 'node:process'
+import { setTimeout as delay } from 'node:timers/promises'
 import type { Files, OpenFile, OpenMode } from '../base/files.ts'
 import { systemCode } from '../base/system-errors.ts'
 import { acquireFileLock } from './file-lock.ts'
-import { retryWhileInUse } from './retry-while-in-use.ts'
 
 const FILE_MODE = 0o600
 const DIRECTORY_MODE = 0o700
@@ -59,6 +59,11 @@ export const systemFiles: Files = {
   lock: acquireFileLock,
 }
 
+const IN_USE = new Set(['EPERM', 'EACCES', 'EBUSY'])
+
+/** About five seconds in total. */
+const DELAYS_MS = [10, 40, 150, 300, 500, 1_000, 1_000, 1_000, 1_000]
+
 class SystemFile implements OpenFile {
   readonly #handle: FileHandle
   readonly #syncsWrites: boolean
@@ -107,4 +112,25 @@ class SystemFile implements OpenFile {
   close(): Promise<void> {
     return this.#handle.close()
   }
+}
+
+/**
+ * Runs a rename or a removal. Windows refuses these while a file is open, and virus scanners and indexers briefly open every new file, so
+ * there the operation is retried.
+ * @throws the error of the last attempt
+ */
+export async function retryWhileInUse(
+  operation: () => Promise<void>,
+  platform = process.platform,
+  wait: (ms: number) => Promise<unknown> = delay,
+): Promise<void> {
+  for (const delayMs of platform === 'win32' ? DELAYS_MS : []) {
+    try {
+      return await operation()
+    } catch (error) {
+      if (!IN_USE.has(systemCode(error) ?? '')) throw error
+    }
+    await wait(delayMs)
+  }
+  return operation()
 }

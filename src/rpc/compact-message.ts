@@ -1,5 +1,4 @@
 import { RawJson } from './raw-json.ts'
-import type { HeaderEntry } from './header-table.ts'
 import { type CallHeader, TIMEOUT_MS_MAX } from './call-header.ts'
 
 /*
@@ -11,6 +10,14 @@ import { type CallHeader, TIMEOUT_MS_MAX } from './call-header.ts'
  *   result    u8 7 | u48 id | result
  *   heading   u8 8 | u16 number | JSON: {"method": …, "context": { … }}
  */
+
+export type SharedHeader = Omit<CallHeader, 'timeoutMs' | 'traceId' | 'spanId' | 'isOwnSpan' | 'hops'>
+
+/** A heading: the method and context that many requests share. It is sent once and then referenced by number. */
+export interface HeaderEntry {
+  readonly method: string
+  readonly context: SharedHeader
+}
 
 export const REQUEST = 6
 export const RESULT = 7

@@ -1,14 +1,6 @@
 import { isSameSubject, type Principal } from '../base/identity.ts'
-import { HEADING, HEADING_HEADER_BYTES } from './compact-message.ts'
-import { type CallHeader, parseCallHeader, quoted, formatCallHeader } from './call-header.ts'
-
-/** A heading: the method and context that many requests share. It is sent once and then referenced by number. */
-export interface HeaderEntry {
-  readonly method: string
-  readonly context: SharedHeader
-}
-
-export type SharedHeader = Omit<CallHeader, 'timeoutMs' | 'traceId' | 'spanId' | 'isOwnSpan' | 'hops'>
+import { type HeaderEntry, HEADING, HEADING_HEADER_BYTES, type SharedHeader } from './compact-message.ts'
+import { parseCallHeader, quoted, formatCallHeader } from './call-header.ts'
 
 /** Maximum number of headings (the method and context that requests share) in each direction of a connection. */
 export const HEADINGS_MAX = 1_024

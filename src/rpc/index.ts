@@ -23,11 +23,8 @@ export { PeerRpc } from './peer-rpc.ts'
 export { RawItem } from './raw-item.ts'
 export { isStream, lineOf, RawJson, readParams, textOf } from './raw-json.ts'
 export { readResult } from './read-result.ts'
-export {
-  createRpcConnection,
-  type OutgoingRequest,
-  type Reply,
-  type RpcConnection,
-  type ServedCall,
-} from './rpc-connection.ts'
+export { createRpcConnection, type RpcConnection } from './rpc-connection.ts'
+export type { OutgoingRequest } from './call-types.ts'
+export type { ServedCall } from './call-types.ts'
+export type { Reply } from './call-types.ts'
 export { newSpanId, newTraceId } from './trace-id.ts'

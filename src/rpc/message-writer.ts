@@ -1,3 +1,4 @@
+import { Buffer } from 'node:buffer'
 import { P2PError } from '../base/errors.ts'
 import { flushSoon } from '../base/flush-queue.ts'
 import type { RawJson } from './raw-json.ts'
@@ -21,7 +22,6 @@ import {
   resultMessage,
   wholeMs,
 } from './rpc-message.ts'
-import { type WriteBuffer, acquireBuffer, releaseBuffer } from './write-buffer.ts'
 
 /** Maximum size of a batched message. Larger messages are sent alone. */
 const BATCHED_BYTES_MAX = 16 * 1024
@@ -37,6 +37,21 @@ const HEADING_CHARACTERS_MAX = 1_024
 
 /** The lane of all ordered requests. Any other request uses its negated ID as its lane, and a response uses the ID itself. */
 const ORDERED_LANE = 0
+
+/** Memory for one batch. */
+interface WriteBuffer {
+  readonly bytes: Buffer
+  /** Position of the next byte to write. */
+  at: number
+}
+
+/** Large enough for a full batch, which holds less than 8 KiB plus one 16 KiB message. */
+const BUFFER_BYTES = 32 * 1024
+
+const SPARE_MAX = 4
+
+/** Shared by all connections, so that idle connections hold no buffer. */
+const spare: WriteBuffer[] = []
 
 /** Returns the lane in which a request waits if it is large. */
 export function requestLane(id: number, isOrdered: boolean | undefined): number {
@@ -221,4 +236,15 @@ export class MessageWriter {
     buffer.at = end
     if (end >= BATCH_BYTES) this.flush()
   }
+}
+
+/** @returns an empty buffer that belongs to the caller until {@link releaseBuffer} */
+function acquireBuffer(bytes: number): WriteBuffer {
+  const buffer = bytes <= BUFFER_BYTES ? spare.pop() : undefined
+  return buffer ?? { bytes: Buffer.allocUnsafeSlow(Math.max(BUFFER_BYTES, bytes)), at: 0 }
+}
+
+function releaseBuffer(buffer: WriteBuffer): void {
+  buffer.at = 0
+  if (buffer.bytes.length === BUFFER_BYTES && spare.length < SPARE_MAX) spare.push(buffer)
 }

@@ -2,17 +2,12 @@ import type { NodeId, Principal } from '../base/identity.ts'
 import type { Logger } from '../base/log.ts'
 import type { PeerChannel, Peers } from '../base/peer.ts'
 import type { Clock } from '../base/time.ts'
+import type { OutgoingRequest, Reply, ServedCall } from './call-types.ts'
 import type { ReceivedCall } from './call.ts'
 import { callFromPeer, type ReceivedHeader } from './call-header.ts'
 import type { RpcChannel } from './rpc-channel.ts'
 import type { RawJson } from './raw-json.ts'
-import {
-  createRpcConnection,
-  type OutgoingRequest,
-  type Reply,
-  type RpcConnection,
-  type ServedCall,
-} from './rpc-connection.ts'
+import { createRpcConnection, type RpcConnection } from './rpc-connection.ts'
 
 export interface PeerRpcNeeds {
   clock: Clock

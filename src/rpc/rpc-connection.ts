@@ -1,51 +1,11 @@
-import type { Logger } from '../base/log.ts'
-import type { Clock } from '../base/time.ts'
-import type { RawJson } from './raw-json.ts'
-import type { CallRequest } from './call.ts'
-import type { OutgoingHeader, ReceivedHeader } from './call-header.ts'
+import type { OutgoingRequest, Reply, RpcConnectionNeeds } from './call-types.ts'
+import type { HeaderEntry } from './compact-message.ts'
 import { IncomingCalls } from './incoming-calls.ts'
 import { OutgoingCalls } from './outgoing-calls.ts'
-import type { RpcChannel } from './rpc-channel.ts'
-import type { HeaderEntry } from './header-table.ts'
 import { BATCH_BYTES_MAX } from './connection-limits.ts'
 import { LENGTH_BYTES, parseRpcMessage } from './rpc-message.ts'
 import { MessageWriter } from './message-writer.ts'
 import { closeSlowReader, sendOrClose } from './send-or-close.ts'
-
-/** A request to the other end of a connection. */
-export interface OutgoingRequest
-  extends Pick<CallRequest, 'deadlineMs' | 'signal' | 'cancellation' | 'waitsForTransfer'> {
-  method: string
-  /** Any JSON value, or a {@link RawJson}, which is forwarded without parsing. */
-  params: unknown
-  context: OutgoingHeader
-  /** Requests with this flag arrive in the order in which they were sent. Otherwise a small request may overtake a large one. */
-  isOrdered?: boolean
-}
-
-/**
- * Receives the outcome of a call. Either `resolve` or `reject` is called, exactly once. A promise's resolvers can serve as a `Reply`, but
- * forwarding code implements it directly to avoid allocating a promise.
- */
-export interface Reply {
-  /** @param value any JSON value, a {@link RawJson}, or an AsyncIterable whose items are sent as the other end requests them */
-  resolve(value: unknown): void
-  reject(error: unknown): void
-}
-
-/** An incoming call in progress. */
-export interface ServedCall {
-  /** Called when the caller stops waiting. */
-  cancel(reason: Error): void
-}
-
-export interface RpcConnectionNeeds {
-  clock: Clock
-  log: Logger
-  channel: RpcChannel
-  /** Starts an incoming call. May reply synchronously. @throws {RpcError} if the call cannot be started */
-  serve(method: string, params: RawJson | undefined, context: ReceivedHeader, reply: Reply): ServedCall
-}
 
 /**
  * Carries calls in both directions over one channel, using JSON-RPC 2.0 with deadlines, cancellation and streams

@@ -1,6 +1,6 @@
 import { RawJson } from './raw-json.ts'
-import { HEADING, readRequest, readResult, REQUEST, RESULT } from './compact-message.ts'
-import { type HeaderEntry, readHeading } from './header-table.ts'
+import { type HeaderEntry, HEADING, readRequest, readResult, REQUEST, RESULT } from './compact-message.ts'
+import { readHeading } from './header-table.ts'
 import {
   type CallHeader,
   formatCallHeader,

@@ -11,7 +11,7 @@ import {
 } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import type { Duplex } from 'node:stream'
-import type { TLSSocket } from 'node:tls'
+import { createServer, type TlsOptions, type TLSSocket } from 'node:tls'
 import { assert } from '../base/assert.ts'
 import type { Component } from '../base/component.ts'
 import type { Credentials, RevocationList } from '../base/credentials.ts'
@@ -21,7 +21,6 @@ import type { PeerChannel } from '../base/peer.ts'
 import type { Clock, Timer } from '../base/time.ts'
 import { type ConnectionFacts, type ConnectionTrust, connectionFacts, plainAddress } from './connection-facts.ts'
 import type { HostPort } from './host-port.ts'
-import { acceptStream } from './listen/accept-stream.ts'
 import { Http2Connection } from './listen/http2-connection.ts'
 import { createHttpsServer, handshakeOptions, http1Limits, serverContext } from './listen/https-server.ts'
 import { listen } from './listen/listen.ts'
@@ -456,4 +455,12 @@ function respondNotFound(
 function routeKey(method: string, url: string): string {
   const queryAt = url.indexOf('?')
   return `${method} ${queryAt === -1 ? url : url.slice(0, queryAt)}`
+}
+
+/** Runs the server side of a TLS handshake on a byte stream. The stream is destroyed if the handshake fails. */
+function acceptStream(stream: Duplex, options: TlsOptions, onSecure: (socket: TLSSocket) => void): void {
+  // A server of its own links the TLS socket to this stream. Node.js verifies client certificates only for sockets of a server.
+  createServer(options, onSecure)
+    .on('tlsClientError', (_error, socket) => socket.destroy())
+    .emit('connection', stream)
 }

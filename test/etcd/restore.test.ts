@@ -10,7 +10,7 @@ import {
   type SeenChanges,
   type Term,
 } from '../../src/storage/etcd/index.ts'
-import { keysOf } from '../../src/storage/etcd/keyspace.ts'
+import { keysOf } from '../../src/storage/etcd/key-names.ts'
 import { encode, prefixRange, type RangeResponse, revisionOf } from '../../src/storage/etcd/wire.ts'
 import { createRecovery } from '../../src/storage/index.ts'
 import { SimulatedClock } from '../../src/testing/index.ts'

@@ -18,7 +18,7 @@ import {
   readClusterEntries,
   writeClusterBackup,
 } from '../../src/storage/etcd/index.ts'
-import { keysOf } from '../../src/storage/etcd/keyspace.ts'
+import { keysOf } from '../../src/storage/etcd/key-names.ts'
 import { encode, prefixRange, type RangeResponse, revisionOf } from '../../src/storage/etcd/wire.ts'
 import { createVault, listVault, readVaultEntries, type UnlockKey } from '../../src/storage/index.ts'
 import { controlStoreSuite } from '../contract/control-store.ts'

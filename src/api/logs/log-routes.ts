@@ -1,14 +1,16 @@
+import type { Readable } from 'node:stream'
 import { didYouMean } from '../../base/did-you-mean.ts'
+import { sseStream } from '../server/sse-stream.ts'
+import type { StreamLifetimeNeeds } from '../server/stream-lifetime.ts'
 import { LOGS } from './schemas.ts'
 import type { FastifyRequest } from 'fastify'
 import type { z } from 'zod'
 import { NetworkError, RpcError } from '../../base/errors.ts'
 import { leaderOf } from '../../base/leader.ts'
-import type { LogReader } from '../../telemetry/contract/log-line.ts'
+import type { LogFilter, LogLine, LogReader } from '../../telemetry/contract/log-line.ts'
 import { coordinatorOnly } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { logEvents } from './log-stream.ts'
 import {
   LOG_FILTER,
   LOG_OWNER,
@@ -24,6 +26,10 @@ import { FOLLOW_LOGS_QUERY } from './requests.ts'
 /** Timeouts for calls to a log collector. Deleting many lines takes longer. */
 const RESPONSE_MS_MAX = 10_000
 const CLEAR_MS_MAX = 120_000
+
+interface LogEventsNeeds extends StreamLifetimeNeeds {
+  logs: LogReader
+}
 
 /**
  * Routes for logs. A coordinator stores the log lines of all nodes. A worker stores only its own recent lines, and queries a coordinator for
@@ -193,4 +199,21 @@ function unknownNode(nodeId: string, known: readonly string[]): NetworkError {
 /** Parses a cursor. An invalid value is treated as absent. */
 function cursorOf(lastEventId: string | string[] | undefined): number | undefined {
   return typeof lastEventId === 'string' && /^\d{1,15}$/.test(lastEventId) ? Number(lastEventId) : undefined
+}
+
+/**
+ * Streams log lines as server-sent events named `lines`. Each event holds an array of lines, oldest first. The event ID is the cursor of the
+ * last line.
+ */
+function logEvents({ logs, ...needs }: LogEventsNeeds, filter: LogFilter, after: number | undefined): Readable {
+  return sseStream(
+    needs,
+    (signal) => logs.subscribe(filter, { ...(after !== undefined && { after }), signal }),
+    eventText,
+  )
+}
+
+/** JSON has no line breaks, so one data line is enough. */
+function eventText(lines: readonly LogLine[]): string {
+  return `event: lines\nid: ${lines.at(-1)?.cursor}\ndata: [${lines.map(logLineText).join()}]\n\n`
 }

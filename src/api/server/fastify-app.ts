@@ -8,9 +8,10 @@ import fastify, {
   type RawRequestDefaultExpression,
   type RawServerDefault,
 } from 'fastify'
+import { distance } from 'fastest-levenshtein'
 import { serializerCompiler, validatorCompiler, type ZodTypeProvider } from 'fastify-type-provider-zod'
 import { assert } from '../../base/assert.ts'
-import type { AuditAction, AuditOutcome } from '../../base/audit.ts'
+import type { AuditAction, AuditOutcome, AuditTrail } from '../../base/audit.ts'
 import { codeOf, messageOf, P2PError, RpcError } from '../../base/errors.ts'
 import { lostInteger } from '../../base/exact-number.ts'
 import { ANONYMOUS, type Principal, principalLabel } from '../../base/identity.ts'
@@ -22,9 +23,7 @@ import { CredentialWatch } from './credential-watch.ts'
 import { recordRejectedToken } from './rejected-tokens.ts'
 import { pathOf, toProblem } from './fastify-problem.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { DeferredAudit } from './deferred-audit.ts'
 import { type Problem, problemHeaders } from './problem.ts'
-import { nearestPaths, routesAt } from './route-table.ts'
 import { coordinatorHeaders } from './coordinator-headers.ts'
 import { SECURITY_HEADERS, VERSION_HEADERS } from './security-headers.ts'
 import { traceIdOf } from './trace.ts'
@@ -67,6 +66,48 @@ export const ZOD_COMPILERS = {
 
 /** Body limit for public routes. The largest valid body is a 16 KiB certificate request. */
 const OPEN_BODY_BYTES_MAX = 64 * 1024
+
+interface TableRoute {
+  key: RouteKey
+  method: string
+  path: string
+  pattern: RegExp
+}
+
+const ROUTES: readonly TableRoute[] = (Object.keys(ACCESS) as RouteKey[]).map((key) => {
+  const [method, path] = key.split(' ') as [string, string]
+  return { key, method, path, pattern: new RegExp(`^${path.replaceAll('.', '\\.').replace(/\{\w+\}/g, '[^/]+')}$`) }
+})
+
+const NEAR_PATHS_MAX = 3
+
+/**
+ * Audits an action that anyone may attempt, such as signing in. The action is recorded after the user is identified and before the action
+ * takes effect. An attempt that fails before the user is identified has changed nothing, so it is recorded after it fails. A flood of such
+ * failures is aggregated.
+ */
+class DeferredAudit {
+  readonly #audit: AuditTrail
+  readonly #attempt: AuditAction
+  #end: ((outcome: AuditOutcome, detail: string) => void) | undefined
+
+  /** @param attempt the action to record if it fails */
+  constructor(audit: AuditTrail, attempt: AuditAction) {
+    this.#audit = audit
+    this.#attempt = attempt
+  }
+
+  readonly record: RecordAction = async ({ name, role }) => {
+    const who = principalLabel({ kind: 'person', name, role })
+    this.#end = await this.#audit.begin({ ...this.#attempt, who, role })
+  }
+
+  /** @param detail the status and the user concerned */
+  end(isDone: boolean, detail: string): void {
+    if (this.#end) this.#end(isDone ? 'succeeded' : 'failed', detail)
+    else if (!isDone) this.#audit.refused(this.#attempt, detail, 'failed')
+  }
+}
 
 /** Converts a Fastify route to its access table key: `/services/:name` becomes `/services/{name}`, and HEAD becomes GET. */
 export function routeKeyOf(method: string, url: string): RouteKey {
@@ -269,4 +310,20 @@ function parseJson(body: Buffer): unknown {
  */
 function problemBytes(problem: Problem): Buffer {
   return Buffer.from(JSON.stringify(problem))
+}
+
+/** Returns the routes that match a concrete path, for any method. */
+function routesAt(path: string): readonly { key: RouteKey; method: string }[] {
+  return ROUTES.filter((route) => route.pattern.test(path))
+}
+
+/** Returns known paths that resemble the given one, closest first. */
+function nearestPaths(path: string): string[] {
+  const known = [...new Set(ROUTES.map((route) => route.path))]
+  const ranked = known.map((candidate) => ({ candidate, edits: distance(path.slice(0, 100), candidate) }))
+  const near = ranked.filter(({ candidate, edits }) => edits <= Math.max(2, candidate.length / 3))
+  return near
+    .sort((a, b) => a.edits - b.edits)
+    .slice(0, NEAR_PATHS_MAX)
+    .map(({ candidate }) => candidate)
 }

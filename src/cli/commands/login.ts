@@ -14,7 +14,7 @@ export function register(command: Command, act: Act): void {
   loginCommand(command).action(act(login))
 }
 
-export type LoginFlags = FlagsOf<typeof loginCommand>
+type LoginFlags = FlagsOf<typeof loginCommand>
 
 const loginCommand = (command: Command) =>
   command

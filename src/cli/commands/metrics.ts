@@ -5,7 +5,6 @@ import { CliError } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
 import { type Act, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { spans, sparkline } from '../output/graph.ts'
-import { type Range, RANGES, RANGES_MS } from '../output/ranges.ts'
 import { relativeTime, spanText } from '../output/relative-time.ts'
 import { show } from '../output/show.ts'
 import { plain, styler } from '../output/style.ts'
@@ -48,6 +47,20 @@ const REQUEST_GRAPHS = CALLS_GRAPHS.map((graph) => (graph.name === 'Calls' ? { .
 const POINTS = 1_000
 const WIDTH = { min: 20, max: 120, piped: 60 } as const
 const STAT_WIDTH = 14
+
+/** Graph time ranges in milliseconds, by name. */
+const RANGES_MS = {
+  '15m': 900_000,
+  '1h': 3_600_000,
+  '6h': 21_600_000,
+  '1d': 86_400_000,
+  '7d': 604_800_000,
+  '30d': 2_592_000_000,
+} as const
+
+type Range = keyof typeof RANGES_MS
+
+const RANGES = Object.keys(RANGES_MS) as Range[]
 
 export function register(command: Command, act: Act): void {
   metricsCommand(command).action(act(metrics))

@@ -1,19 +1,20 @@
-import { chownSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { chownSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { get } from 'node:https'
 import { dirname, join, resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
 import { CliError } from '../../base/errors.ts'
 import { loadConfig, type NodeConfig } from '../../config/index.ts'
+import { dataDirectoryOf, servicesStateOf } from '../../service/index.ts'
 import { confirm } from '../confirm.ts'
 import { confirmDowntime } from '../deploy/confirm-downtime.ts'
 import type { CliContext } from '../context.ts'
 import { startOnce } from '../system-service/first-start.ts'
 import { type InstallPlan, ownCommand, planInstall, requireUsable } from '../system-service/install-plan.ts'
-import { type ServiceManager, managerOf, requireManager, type ServiceState } from '../system-service/machine-manager.ts'
+import { managerOf, requireManager } from '../system-service/machine-manager.ts'
 import { type MachineUser, createSystemUser } from '../system-service/machine-user.ts'
 import { commandLine, runTool } from '../system-service/run-tool.ts'
 import { secretNames, secretsFileWith } from '../system-service/secrets-file.ts'
-import { servicesWithData } from '../system-service/services-with-data.ts'
+import type { ServiceManager, ServiceState } from '../system-service/service-manager.ts'
 import { type Act, type FlagsOf, withOutput } from '../options.ts'
 import { facts, show } from '../output/show.ts'
 import { announce } from '../run-node.ts'
@@ -331,4 +332,14 @@ function writeAtomically(path: string, text: string, mode: number): void {
   mkdirSync(dirname(path), { recursive: true, mode: 0o755 })
   writeFileSync(`${path}.new`, text, { mode })
   renameSync(`${path}.new`, path)
+}
+
+/** Returns the names of the services that have data in a local node's state directory. */
+function servicesWithData(stateDirectory: string): string[] {
+  const directory = servicesStateOf(stateDirectory)
+  if (!existsSync(directory)) return []
+  return readdirSync(directory).filter((name) => {
+    const data = dataDirectoryOf(stateDirectory, name)
+    return existsSync(data) && readdirSync(data).length > 0
+  })
 }

@@ -1,5 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
+import { buffer } from 'node:stream/consumers'
+import { createGzip } from 'node:zlib'
 import { type Command, Option } from '@commander-js/extra-typings'
 import { formatBytes } from '../../base/bytes.ts'
 import { CliError, messageOf } from '../../base/errors.ts'
@@ -7,8 +9,7 @@ import type { CliContext } from '../context.ts'
 import { type Act, type FlagsOf, wholeNumber, withConnection } from '../options.ts'
 import { plain } from '../output/style.ts'
 import { connect } from '../session/connect.ts'
-import { archiveOf } from '../support/archive.ts'
-import { bundleParts } from '../support/bundle-parts.ts'
+import { type BundleFile, bundleParts } from '../support/bundle-parts.ts'
 
 export function register(command: Command, act: Act): void {
   supportBundleCommand(command).action(act(supportBundle))
@@ -60,4 +61,16 @@ async function supportBundle(
 
 function progress({ stderr }: CliContext, name: string): void {
   if (stderr.isTTY) stderr.write(`\r\u001B[K${plain(name)} …`)
+}
+
+/** Returns a gzipped tar archive (POSIX ustar) with the files in one directory. */
+async function archiveOf(folder: string, files: readonly BundleFile[], modifiedMs: number): Promise<Buffer> {
+  const { pack } = await import('tar-stream')
+  const archive = pack()
+  const packed = buffer(archive.pipe(createGzip()))
+  for (const { name, text } of files) {
+    archive.entry({ name: `${folder}/${name}`, mode: 0o600, mtime: new Date(modifiedMs) }, text)
+  }
+  archive.finalize()
+  return packed
 }

@@ -11,11 +11,12 @@ import type { BaseBundle } from '../../deploy/contract/artifact-uploads.ts'
 import type { ContainerOptions, PackedBundle } from '../../deploy/index.ts'
 import type { Manifest } from '../../service/index.ts'
 import type { CliContext } from '../context.ts'
+import { createLiveText } from '../output/live-text.ts'
+import { progressBar } from '../output/progress-bar.ts'
 import { plain } from '../output/style.ts'
 import type { Session } from '../session/connect.ts'
 import { checkOptions, type PackFlags, secretNames, staysProcess } from './check-options.ts'
 import type { ImageNeeds } from './image/deploy-image.ts'
-import { packProgress } from './pack-progress.ts'
 import { uploadWithProgress } from './upload-with-progress.ts'
 import { withoutListenAddress } from './variable-flags.ts'
 
@@ -26,6 +27,8 @@ export interface UploadedBundle {
   version: string
   manifest: Manifest
 }
+
+const BAR_WIDTH = 24
 
 /** Completes a deploy request with the bundle that it deploys. */
 export function withBundle(
@@ -196,4 +199,18 @@ function notesOn({ leftOut = [], native = [], notes = [], manifest }: PackedBund
         `${plain(name)} has native code for ${platforms.join(', ')} only. Use --label to place the service on matching machines${permission}\n`,
     ),
   ].join('')
+}
+
+/** Shows the progress of packing as a bar on a terminal, or otherwise as one line per 25 %. The bar disappears when packing is complete. */
+function packProgress(cli: CliContext): (fraction: number) => void {
+  const live = cli.stderr.isTTY && cli.environment.TERM !== 'dumb' ? createLiveText(cli.stderr) : undefined
+  const step = live ? 1 : 25
+  let shown = 0
+  return (fraction) => {
+    const percent = step * Math.floor((100 * fraction) / step)
+    if (percent === shown) return
+    shown = percent
+    if (live) live.draw(percent < 100 ? `Packing  ${progressBar(fraction, BAR_WIDTH)}  ${percent} %\n` : '')
+    else if (percent < 100) cli.stderr.write(`Packing: ${percent} %\n`)
+  }
 }

@@ -1,11 +1,11 @@
-import { basename } from 'node:path'
+import { existsSync, watch } from 'node:fs'
+import { basename, dirname, join, sep } from 'node:path'
 import { messageOf } from '../../base/errors.ts'
 import { isServiceName } from '../../base/service-name.ts'
-import type { ServiceHost, ServiceState } from '../../service/index.ts'
+import { MAIN_FILES, packageFolders, type ServiceHost, type ServiceState, sourceFilesOf } from '../../service/index.ts'
 import type { DevScreen } from './dev-screen.ts'
 import { Reloader } from './reloader.ts'
 import { watchFolder } from './watch-folder.ts'
-import { watchSources } from './watch-sources.ts'
 
 const DEBOUNCE_MS = 20
 
@@ -146,4 +146,23 @@ export class DevelopedService {
 /** Returns the default service name, used if the code does not set one. */
 export function nameOfFolder(folder: string): string {
   return isServiceName(basename(folder)) ? basename(folder) : 'service'
+}
+
+/**
+ * Watches a service's dependencies outside its folder: imported files and packages in the same repository.
+ * @returns a function that stops watching
+ */
+async function watchSources(folder: string, onChange: () => void): Promise<() => void> {
+  const main = MAIN_FILES.map((name) => join(folder, name)).find(existsSync)
+  const shared = main === undefined ? [] : [...sourceFilesOf(main)].filter((file) => !file.startsWith(folder + sep))
+  const linked = (await packageFolders(folder)).filter((path) => basename(path) !== 'node_modules')
+  const ends = linked.map((path) => watchFolder(path, onChange))
+  for (const directory of new Set(shared.map((file) => dirname(file)))) {
+    const watcher = watch(directory, (_event, name) => {
+      if (name !== null && shared.includes(join(directory, name))) onChange()
+    })
+    watcher.on('error', () => watcher.close())
+    ends.push(() => watcher.close())
+  }
+  return () => ends.forEach((end) => end())
 }

@@ -1,7 +1,7 @@
 import { messageOf } from '../../base/errors.ts'
 import type { NodeConfig } from '../../config/index.ts'
 import { planInstall, requireReadable } from '../system-service/install-plan.ts'
-import type { ServiceManager, ServiceState } from '../system-service/machine-manager.ts'
+import type { ServiceManager, ServiceState } from '../system-service/service-manager.ts'
 import { type Finding, ok, problem, warning } from './finding.ts'
 
 const LOG_LINES = 10

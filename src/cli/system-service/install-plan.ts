@@ -1,14 +1,13 @@
-import { existsSync, readdirSync, statSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { existsSync, readdirSync, realpathSync, statSync } from 'node:fs'
+import { delimiter, dirname, join } from 'node:path'
 import { CliError } from '../../base/errors.ts'
 import { isWithin } from '../../base/is-within.ts'
 import type { NodeConfig } from '../../config/index.ts'
 import { packageRoot } from '../develop/package-root.ts'
-import { stableNodePath } from './lasting-node.ts'
-import type { NodeService } from './machine-manager.ts'
 import { inaccessibleTo, findUser, type MachineUser } from './machine-user.ts'
 import { isSharedFolder, moveAdvice } from './move-advice.ts'
 import { tryTool, commandLine } from './run-tool.ts'
+import type { NodeService } from './service-manager.ts'
 import { SERVICE_USER } from './systemd-unit.ts'
 
 const INSTALL_FOR_ALL = 'Install Node.js and p2p-core for all users (under /usr/local or /opt)'
@@ -159,4 +158,28 @@ function belongsTo({ ids }: MachineUser, { path, isWhole }: HandOver): boolean {
   if (!ids || !existsSync(path)) return false
   if (!isWhole) return statSync(path).uid === ids.uid
   return tryTool('find', [path, '!', '-user', String(ids.uid), '-print', '-quit']).output === ''
+}
+
+/**
+ * Finds a path to this Node.js executable that stays valid after package upgrades. Homebrew, snap and Nix install each version in its own
+ * directory and remove the old directory, which would break a service that uses the old path.
+ * @param node real path of the executable
+ * @param path value of PATH
+ * @returns a stable symlink to the executable, or the executable itself if there is none
+ */
+export function stableNodePath(node: string, path: string): string {
+  const links = [
+    node.replace(/^(\/snap\/[^/]+)\/[^/]+\//, '$1/current/'),
+    node.replace(/\/Cellar\/([^/]+)\/[^/]+\//, '/opt/$1/'),
+    ...(node.startsWith('/nix/store/') ? path.split(delimiter).map((folder) => join(folder, 'node')) : []),
+  ]
+  return links.find((link) => link !== node && !link.startsWith('/nix/store/') && resolvesTo(link, node)) ?? node
+}
+
+function resolvesTo(link: string, file: string): boolean {
+  try {
+    return realpathSync(link) === file
+  } catch {
+    return false
+  }
 }

@@ -1,4 +1,4 @@
-import type { NodeService } from './machine-manager.ts'
+import type { NodeService } from './service-manager.ts'
 
 /** Name of the job: `launchctl print system/p2p-core`. */
 export const LAUNCHD_LABEL = 'p2p-core'

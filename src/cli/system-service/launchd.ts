@@ -8,8 +8,8 @@ import {
   LAUNCHD_LOG_DIRECTORY,
   launchdJob,
 } from './launchd-job.ts'
-import type { ServiceManager } from './machine-manager.ts'
 import { tryTool, runTool, toolLines } from './run-tool.ts'
+import type { ServiceManager } from './service-manager.ts'
 
 const FILE = `/Library/LaunchDaemons/${LAUNCHD_LABEL}.plist`
 const TARGET = `system/${LAUNCHD_LABEL}`

@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs'
-import type { ServiceManager } from './machine-manager.ts'
 import { tryTool, runTool, toolLines } from './run-tool.ts'
+import type { ServiceManager } from './service-manager.ts'
 import { configurationOfUnit, SERVICE_NAME, systemdUnit } from './systemd-unit.ts'
 
 const UNIT = `${SERVICE_NAME}.service`

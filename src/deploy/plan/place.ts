@@ -6,7 +6,6 @@ import { NodeCapacity, type PortTable } from './node-capacity.ts'
 import { AWAY_GRACE_MS, isGone, isPresent, outdatedText, type PlanNode } from './plan-node.ts'
 import { compareBest, compareRank, type Ranked, RankedQueue } from './ranked-queue.ts'
 import { placementProblems } from './placement-problems.ts'
-import { tieBreak } from './tie-break.ts'
 import { usedServices, withUseRequirement } from './uses.ts'
 
 export interface PlacementInput {
@@ -252,4 +251,12 @@ class Draft {
 
 function presence(node: PlanNode): number {
   return node.status === 'alive' ? 2 : node.status === 'suspect' ? 1 : 0
+}
+
+/** A deterministic, unbiased hash (32-bit FNV-1a) that breaks ties between nodes. */
+function tieBreak(service: string, nodeId: string): number {
+  let hash = 0x811c9dc5
+  const text = `${service}/${nodeId}`
+  for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)
+  return hash >>> 0
 }

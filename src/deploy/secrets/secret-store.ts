@@ -3,7 +3,6 @@ import { type ControlStore, jsonValue, parseJsonValue } from '../../base/control
 import { DeployError } from '../../base/errors.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Clock } from '../../base/time.ts'
-import { isSecretName, SECRET_BYTES_MAX, SECRETS_BYTES_MAX, SECRETS_MAX } from './secrets.ts'
 import type { SecretFacts } from '../contract/secrets.ts'
 
 /** Number of recent values that are kept for each secret, so that a rollback can restore an earlier value. */
@@ -20,6 +19,21 @@ interface StoredSecret {
 }
 
 const PREFIX = 'secrets/'
+
+/** Maximum size of a value: enough for a certificate chain with its key. */
+export const SECRET_BYTES_MAX = 64 * 1_024
+
+/** Maximum number of secrets in one cluster. */
+export const SECRETS_MAX = 1_024
+
+/**
+ * Maximum total size of all values, including earlier versions. This is a quarter of the vault's capacity; the vault also needs space for
+ * certificates and revocations.
+ */
+export const SECRETS_BYTES_MAX = 64 * 1_024 * 1_024
+
+/** Valid names have 1 to 128 letters, digits, `_`, `-`, `.` and `/`, and begin with a letter or digit: `shop/db-password`. */
+const SECRET_NAME = /^[A-Za-z0-9][A-Za-z0-9._/-]{0,127}$/
 
 /** Stores secrets in the coordinator's encrypted vault and in memory. Changes are serialised, and are durable once their promise resolves. */
 export class SecretStore {
@@ -126,4 +140,8 @@ export class SecretStore {
 
 function invalid(message: string, name: string): DeployError {
   return new DeployError('P2P_DEPLOY_INVALID', message, { name })
+}
+
+function isSecretName(name: string): boolean {
+  return SECRET_NAME.test(name)
 }

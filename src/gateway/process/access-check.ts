@@ -6,9 +6,9 @@ import type { Clock } from '../../base/time.ts'
 import { AddressRanges } from '../address-ranges.ts'
 import type { AccessRules } from '../host-table.ts'
 import type { Admission } from './admission.ts'
+import type { Request } from './host-headers.ts'
 import type { Refusal, Response } from './response-page.ts'
 import { PasswordCheck, type PasswordResult, THROTTLE_WINDOW_MS } from './password-check.ts'
-import type { Request } from './proxy.ts'
 import { BUSY, PASSWORD_REQUIRED, PAUSED } from './refusals.ts'
 
 const FORBIDDEN: Refusal = { status: 403, title: 'Forbidden', text: 'This site is not available from your address.' }

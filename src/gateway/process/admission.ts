@@ -5,8 +5,8 @@ import type { GatewayPlan } from '../contract/gateway-admin.ts'
 import type { SignInFacts } from '../contract/gateway-settings.ts'
 import { HostTable, hostsOf } from '../host-table.ts'
 import { LOGOUT_PATH } from '../sign-in-paths.ts'
+import type { Request } from './host-headers.ts'
 import type { Refusal, Response } from './response-page.ts'
-import type { Request } from './proxy.ts'
 import { SignIn, type SignInNeeds } from './sign-in.ts'
 
 const CHECK_MS = 5_000

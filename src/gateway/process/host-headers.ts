@@ -1,7 +1,10 @@
+import type { IncomingMessage } from 'node:http'
+import type { Http2ServerRequest } from 'node:http2'
 import type { Host } from '../contract/gateway-admin.ts'
 import type { Refusal, Response } from './response-page.ts'
-import type { Request } from './proxy.ts'
 import type { ResponseHeaders } from './response-headers.ts'
+
+export type Request = IncomingMessage | Http2ServerRequest
 
 /** Applies a host's `--header` options to the headers of an instance's response. */
 export function applyHostHeaders(sent: ResponseHeaders, { headers = [] }: Host): void {

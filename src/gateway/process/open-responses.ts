@@ -1,8 +1,8 @@
 import type { Http2Session } from 'node:http2'
 import type { Readable } from 'node:stream'
 import type { Clock } from '../../base/time.ts'
+import type { Request } from './host-headers.ts'
 import { closeEmitter, type Response } from './response-page.ts'
-import type { Request } from './proxy.ts'
 import type { Traffic } from './traffic.ts'
 
 /** A response is aborted if its client reads nothing for this long. */

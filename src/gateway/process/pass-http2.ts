@@ -12,7 +12,7 @@ import { RESPONSE_HEAD_BYTES_MAX, IDLE_MS_MAX } from './instance-client.ts'
 import { CLIENT_GONE, type InstanceRequest, type PassOptions } from './pass-response.ts'
 import { ResponseTimeout } from './refusals.ts'
 import { ResponseRelay } from './response-relay.ts'
-import type { Tunnel } from './tunnels.ts'
+import type { Tunnel } from './tunnel.ts'
 
 const WINDOW_BYTES = 192 * 1024
 

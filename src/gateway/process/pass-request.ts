@@ -6,15 +6,15 @@ import { targetOf } from '../tunnel/tunnel-target.ts'
 import type { Affinity } from './affinity.ts'
 import { closeEmitter, type Response } from './response-page.ts'
 import type { Compression } from './compression.ts'
-import { applyHostHeaders } from './host-headers.ts'
+import { applyHostHeaders, type Request } from './host-headers.ts'
 import { CLIENT_GONE, passResponse } from './pass-response.ts'
 import { passHttp2 } from './pass-http2.ts'
-import type { Request } from './proxy.ts'
 import { BodyError, isTimeout } from './refusals.ts'
 import { RequestBody } from './request-body.ts'
 import type { ResponseFilter } from './response-relay.ts'
 import type { Traffic } from './traffic.ts'
-import type { Tunnel, Tunnels } from './tunnels.ts'
+import type { Tunnel } from './tunnel.ts'
+import type { Tunnels } from './tunnels.ts'
 
 /**
  * Safe methods (RFC 9110 section 9.2.1). A request with one of these methods is retried on another instance if the first instance exits before

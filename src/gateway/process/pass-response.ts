@@ -3,7 +3,7 @@ import type { Readable } from 'node:stream'
 import type { Dispatcher } from 'undici'
 import { closeEmitter, isGone, type Response } from './response-page.ts'
 import { type ResponseFilter, ResponseRelay } from './response-relay.ts'
-import type { Tunnel } from './tunnels.ts'
+import type { Tunnel } from './tunnel.ts'
 
 /** A single error object is reused, because capturing a stack trace for each aborted download would cost as much as the download itself. */
 export const CLIENT_GONE = new Error('The client disconnected')

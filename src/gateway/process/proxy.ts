@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http'
-import type { Http2ServerRequest } from 'node:http2'
 import type { Duplex } from 'node:stream'
+import { toHex } from '../../base/bytes.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
@@ -17,7 +17,7 @@ import type { Admission } from './admission.ts'
 import { Affinity } from './affinity.ts'
 import { respondWithPage, abortResponse, isGone, refusalText, type Response } from './response-page.ts'
 import type { Compression } from './compression.ts'
-import { handlesPreflight, setHostHeaders, socketRefusal } from './host-headers.ts'
+import { handlesPreflight, type Request, setHostHeaders, socketRefusal } from './host-headers.ts'
 import { passRequest } from './pass-request.ts'
 import { passSocket } from './pass-socket.ts'
 import { failureOf, NO_SITE, PASSWORD_REQUIRED } from './refusals.ts'
@@ -25,13 +25,10 @@ import { CHALLENGE_PATH } from '../tunnel/tunnel-protocol.ts'
 import { targetOf } from '../tunnel/tunnel-target.ts'
 import { type Client, clientOf, dashboardHeaders, instanceHeaders } from './request-headers.ts'
 import type { Traffic } from './traffic.ts'
-import { TraceParents } from './trace-parents.ts'
 import type { Tunnels } from './tunnels.ts'
 
 /** Readiness endpoint for upstream load balancers. It is served for any hostname. */
 const READY_PATH = '/.well-known/p2p/ready'
-
-export type Request = IncomingMessage | Http2ServerRequest
 
 /** A request's target, client and access rules. */
 interface Routed {
@@ -50,6 +47,33 @@ export interface ProxyNeeds {
   clock: Clock
   random: Random
   log: Logger
+}
+
+/** Combined size of a trace ID and a span ID. */
+const ID_BYTES = 24
+
+const POOL_BYTES = ID_BYTES * 256
+
+/** Generates `traceparent` headers (W3C Trace Context). Random bytes are fetched in bulk, because each fetch costs a system call. */
+class TraceParents {
+  readonly #random: Random
+  #pool = ''
+  #at = 0
+
+  constructor(random: Random) {
+    this.#random = random
+  }
+
+  next(): string {
+    if (this.#at === this.#pool.length) {
+      this.#pool = toHex(this.#random.bytes(POOL_BYTES))
+      this.#at = 0
+    }
+    const spanAt = this.#at + 32
+    const id = `00-${this.#pool.slice(this.#at, spanAt)}-${this.#pool.slice(spanAt, spanAt + 16)}-01`
+    this.#at += ID_BYTES * 2
+    return id
+  }
 }
 
 /** The reverse proxy: routes each client request to the service of its host. */

@@ -12,9 +12,9 @@ import type { GatewayPlan, SignInEndpoint } from '../contract/gateway-admin.ts'
 import type { SignInFacts } from '../contract/gateway-settings.ts'
 import { httpsPortOf } from '../https-port.ts'
 import { KEYS_PATH, LOGOUT_PATH, SIGNED_IN_PATH } from '../sign-in-paths.ts'
+import type { Request } from './host-headers.ts'
 import type { Refusal } from './response-page.ts'
 import type { NodeCalls } from './node-calls.ts'
-import type { Request } from './proxy.ts'
 
 /**
  * Cookie that holds a secret unique to the browser. The secret binds sign-in codes and assertions (signed JWTs that identify a user) to that

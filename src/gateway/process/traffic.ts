@@ -5,8 +5,8 @@ import type { Clock } from '../../base/time.ts'
 import type { Host } from '../contract/gateway-admin.ts'
 import { RESPONSE_BOUNDS_MS, type GatewayTraffic, type CurrentTraffic, noTraffic } from '../contract/host-traffic.ts'
 import { formatHost } from '../host-name.ts'
+import type { Request } from './host-headers.ts'
 import { closeEmitter, isGone, type Response } from './response-page.ts'
-import type { Request } from './proxy.ts'
 import type { RequestLog } from './request-log.ts'
 
 /**

@@ -1,5 +1,3 @@
-import type { ClientHttp2Stream } from 'node:http2'
-import type { Client } from 'undici'
 import { messageOf, RpcError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
@@ -7,11 +5,11 @@ import { type Random, shuffle } from '../../base/random.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import type { GatewaySettings, ServiceNode } from '../contract/gateway-settings.ts'
 import { parseTarget, stickyOrder } from '../tunnel/tunnel-target.ts'
-import type { Affinity, StickyTunnel } from './affinity.ts'
+import type { Affinity } from './affinity.ts'
 import { clientOn } from './instance-client.ts'
 import { speaksHttp2 } from './pass-http2.ts'
-import type { LivenessCheck } from './liveness-check.ts'
 import { type DialBack, TunnelConnection } from './tunnel-connection.ts'
+import type { Tunnel } from './tunnel.ts'
 
 /** Maximum time that a request waits for an instance, for example while the instance or its node restarts or a replacement starts. */
 const INSTANCE_WAIT_MS_MAX = 15_000
@@ -27,21 +25,6 @@ const IDLE_MS_MAX = 1_000
 /** Maximum number of requests waiting for an instance of one service. */
 const WAITING_MAX = 1_000
 const DRAINING_MAX = 10_000
-
-/** A tunnel to one instance, with its HTTP/1.1 client. It carries one request at a time. */
-export interface Tunnel {
-  readonly nodeId: NodeId
-  /** ID of the instance on its node. */
-  readonly instance: string
-  /** The instance's listening port, if it has one. */
-  readonly port?: string | undefined
-  readonly stream: ClientHttp2Stream
-  readonly client: Client
-  /** Liveness check for the node. */
-  readonly pulse: LivenessCheck
-  /** Set if the tunnel was opened for a client with a sticky session. */
-  readonly sticky?: StickyTunnel | undefined
-}
 
 interface TakeOptions {
   failed?: NodeId

@@ -1,12 +1,12 @@
 import { X509Certificate } from 'node:crypto'
 import { join } from 'node:path'
 import type { HttpApiNeeds } from '../../api/index.ts'
+import { isoTime } from '../../base/time.ts'
 import { contextOfNode } from '../../deploy/index.ts'
 import { dashboardOrigin } from '../../gateway/index.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
-import { backupStatus } from '../backup/backup-status.ts'
-import type { ScheduledBackups } from '../backup/scheduled-backups.ts'
-import type { BuiltNode } from '../build-services.ts'
+import { readBackupNotes } from '../backup/backup-notes.ts'
+import type { BackupStatus, ScheduledBackups } from '../backup/scheduled-backups.ts'
 import { observedSecrets } from '../development.ts'
 import { createGatewayControl, type GatewayControl } from '../gateway/gateway-control.ts'
 import type { ComponentStack } from '../lifecycle.ts'
@@ -14,25 +14,15 @@ import { createSavedMembers } from '../membership/saved-members.ts'
 import type { NodeOptions } from '../options.ts'
 import { createOrchestration, type Orchestration } from '../services/orchestration.ts'
 import { createTimeline } from '../telemetry/timeline.ts'
-import type { Authority } from '../trust/authority.ts'
 import { createCertificateReissuer } from '../trust/certificate-reissuer.ts'
 import { createOidcLogin } from '../trust/oidc-login.ts'
 import { createStateFileWriter } from '../trust/state-file-writer.ts'
 import { createMachineInstaller } from '../upgrade/machine-installer.ts'
 import { builtInServices } from './built-ins.ts'
-import type { CoordinatorParts } from './coordinator-parts.ts'
-import type { Term } from './term.ts'
+import type { ControlPlaneNeeds } from './coordinator-parts.ts'
 
 /** The timeout is short because the worker responds as soon as it has scheduled the renewal. */
 const RENEW_TIMEOUT_MS = 10_000
-
-/** What the components of the control plane are built from. */
-export interface ControlPlaneNeeds {
-  node: BuiltNode
-  coordinator: CoordinatorParts
-  authority: Authority
-  term: Term
-}
 
 /** The components that change the cluster's state. They run only on the leader, and are created again for each term. */
 export interface ControlPlane {
@@ -44,6 +34,8 @@ export interface ControlPlane {
   /** Announces the term and starts the components. Requires running services and gossip. */
   start(): Promise<void>
 }
+
+const MISSING_AFTER_MS = 7 * 86_400_000
 
 /** Creates the control plane and registers its built-in services, which load the cluster's state. */
 export async function buildControlPlane(
@@ -153,4 +145,21 @@ async function createBackups(
     { clock, files, log, state: term, recovery, secretValue, run: backupRunner(clock) },
     { ...backup, unlock, rootKeyEntry, cluster: identity.cluster, fingerprint, stateDirectory },
   )
+}
+
+/** Returns the status of a coordinator's scheduled and manual backups. @param sinceMs wall time at which the cluster was created */
+function backupStatus(
+  places: BackupStatus[],
+  { vaultPath, sinceMs, nowMs, onlyHere }: { vaultPath: string; sinceMs: number; nowMs: number; onlyHere: string[] },
+): ReturnType<HttpApiNeeds['nodeFacts']>['backup'] {
+  const { backupMs, recoveryKeyMs, restoredFrom } = readBackupNotes(vaultPath)
+  const goodMs = places.flatMap(({ last_good: lastGood }) => (lastGood === undefined ? [] : Date.parse(lastGood)))
+  return {
+    places,
+    ...(onlyHere.length > 0 && { services_only_here: onlyHere }),
+    is_missing: nowMs - Math.max(sinceMs, backupMs ?? 0, ...goodMs) > MISSING_AFTER_MS,
+    ...(backupMs !== undefined && { by_hand: isoTime(backupMs) }),
+    ...(restoredFrom !== undefined && { restored_from: restoredFrom }),
+    ...(recoveryKeyMs !== undefined && { recovery_key_tried: isoTime(recoveryKeyMs) }),
+  }
 }

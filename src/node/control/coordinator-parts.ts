@@ -16,7 +16,17 @@ import type { BuiltNode } from '../build-services.ts'
 import type { ComponentStack } from '../lifecycle.ts'
 import type { NodeOptions } from '../options.ts'
 import { logStoreThreadUrl } from '../release-files.ts'
+import type { Authority } from '../trust/authority.ts'
 import { builtInServices } from './built-ins.ts'
+import type { Term } from './term.ts'
+
+/** What the components of the control plane are built from. */
+export interface ControlPlaneNeeds {
+  node: BuiltNode
+  coordinator: CoordinatorParts
+  authority: Authority
+  term: Term
+}
 
 /** The stores that every coordinator keeps on its own disk, whether or not it leads. */
 export interface CoordinatorParts {

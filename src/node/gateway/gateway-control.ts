@@ -1,15 +1,18 @@
 import { createHash, generateKeyPair } from 'node:crypto'
 import { promisify } from 'node:util'
+import type { TokenIssuer } from '../../api/coordinator/index.ts'
 import type { ControlStore } from '../../base/control-store.ts'
 import { ConfigError } from '../../base/errors.ts'
 import { formatGatewayId } from '../../base/identity.ts'
 import type { NodeConfig } from '../../config/index.ts'
 import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
-import type { HostFinding } from '../../gateway/contract/gateway-admin.ts'
+import type { GatewayAdmin, HostFinding } from '../../gateway/contract/gateway-admin.ts'
 import type { HostSignIns } from '../../gateway/contract/host-sign-ins.ts'
 import {
   type CertificateSubject,
+  CodedSignIns,
   createGatewayAdmin,
+  createSignInMethods,
   type GatewayAdminNeeds,
   type OwnCertificate,
   type PublicAuthority,
@@ -20,11 +23,10 @@ import { AcmeClient, type CertificateAuthority } from '../../pki/coordinator/ind
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
 import type { ServiceDefinition } from '../../service/index.ts'
 import type { ClusterMetricsNeeds } from '../../telemetry/index.ts'
-import type { ControlPlaneNeeds } from '../control/control-plane.ts'
+import type { ControlPlaneNeeds } from '../control/coordinator-parts.ts'
 import type { NodeOptions } from '../options.ts'
 import { deleteAccountKey, loadAccountKey } from './acme-account-key.ts'
 import { createHostProbes } from './host-probes.ts'
-import { createHostSignIns } from './host-sign-ins.ts'
 
 /** Time limit for checking a host. Short, because a user is waiting. */
 const CHECK_MS_MAX = 15_000
@@ -148,4 +150,23 @@ async function certify(ca: CertificateAuthority, subject: CertificateSubject): P
     issuedAtMs: record.not_before_ms,
     notAfterMs: record.not_after_ms,
   }
+}
+
+/**
+ * Creates the service that signs users in to protected hosts. The dashboard's sign-in page calls this service directly; gateways call it over
+ * RPC.
+ */
+function createHostSignIns(gatewayAdmin: () => GatewayAdmin, tokens: TokenIssuer, cluster: string) {
+  const signIns = new CodedSignIns(
+    {
+      clock,
+      random,
+      gatewayAdmin: gatewayAdmin,
+      sign: (assertion) => tokens.signAssertion(assertion),
+      keys: () => (JSON.parse(tokens.publicKeys()) as { keys: object[] }).keys,
+      endSession: (sid, endsMs) => tokens.withdraw([{ id: sid, endsMs }]),
+    },
+    cluster,
+  )
+  return { signIns, methods: createSignInMethods(signIns) }
 }

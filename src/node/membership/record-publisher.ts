@@ -6,7 +6,6 @@ import type { Gossip } from '../../network/index.ts'
 import type { RenewableCredentials } from '../../pki/index.ts'
 import type { ServiceManager } from '../../service/index.ts'
 import { interfaceFacts } from '../../platform/index.ts'
-import { watchAddresses } from './address-watch.ts'
 import { publicAddresses, seedsToReport } from './public-addresses.ts'
 
 export interface RecordPublisherNeeds {
@@ -20,6 +19,9 @@ export interface RecordPublisherNeeds {
   clock: Clock
   log: Logger
 }
+
+/** Node.js has no event for interface changes, so we poll. */
+const POLL_INTERVAL_MS = 5_000
 
 /** Keeps the services and addresses in this node's gossip record up to date. Also keeps the node's certificate valid for those addresses. */
 export function createRecordPublisher(needs: RecordPublisherNeeds): Component {
@@ -78,4 +80,19 @@ function addressPublisher({ gossip, credentials, addresses: local, port, log }: 
     const message = `This machine has ${addresses.length} addresses, but only ${ADDRESSES_MAX} are advertised, spread across its networks. If other nodes cannot reach an interface, mark it as ignored in network_interfaces`
     log.warning(message, { left_out: left })
   }
+}
+
+/**
+ * Calls `onChange` when this machine's addresses change.
+ * @returns a function that stops watching
+ */
+function watchAddresses(clock: Clock, addresses: () => string[], onChange: (now: string[]) => void): () => void {
+  let known = addresses().join()
+  const timer = clock.every(POLL_INTERVAL_MS, () => {
+    const now = addresses()
+    if (now.join() === known) return
+    known = now.join()
+    onChange(now)
+  })
+  return () => timer.cancel()
 }

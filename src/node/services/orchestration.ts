@@ -10,7 +10,7 @@ import { createDeployCoordinator, createUpgradeCoordinator } from '../../deploy/
 import type { ArtifactRepository } from '../../deploy/index.ts'
 import { systemClock as clock, systemRandom as random } from '../../platform/index.ts'
 import type { ServiceDefinition } from '../../service/index.ts'
-import type { ControlPlaneNeeds } from '../control/control-plane.ts'
+import type { ControlPlaneNeeds } from '../control/coordinator-parts.ts'
 import type { NodeOptions } from '../options.ts'
 
 /** The leader's deployment components, which create the plans and run upgrades. */

@@ -1,7 +1,8 @@
 import { createPrivateKey, createPublicKey, generateKeyPair, X509Certificate } from 'node:crypto'
 import { promisify } from 'node:util'
 import { backoffMs } from '../../base/backoff.ts'
-import { toBase64Url } from '../../base/bytes.ts'
+import { toBase64Url, toHex } from '../../base/bytes.ts'
+import { DER, type DerElement, readDer } from '../../base/der.ts'
 import { codeOf, messageOf, PkiError } from '../../base/errors.ts'
 import { type Clock, delay } from '../../base/time.ts'
 import { splitCertificates } from '../x509/pem.ts'
@@ -14,7 +15,6 @@ import {
   type Problem,
   refused,
 } from './acme-request.ts'
-import { certificateId } from './certificate-id.ts'
 
 /** Interval between polls when there is no `Retry-After`. */
 const POLL_MS = 2_000
@@ -48,6 +48,11 @@ interface Challenge {
   status: string
   error?: Problem
 }
+
+/** OID 2.5.29.35. */
+const AUTHORITY_KEY_IDENTIFIER = '551d23'
+
+const KEY_IDENTIFIER_TAG = 0x80
 
 /**
  * Orders certificates from an ACME CA (RFC 8555). Names are validated with http-01: the web server for each name must respond with the
@@ -254,4 +259,24 @@ function checkedChain(text: string, name: string, keyPem: string): string {
     'P2P_PKI_BUSY',
     `The certificate downloaded from the certificate authority does not match the order for ${name}`,
   )
+}
+
+/**
+ * Returns the ID used to request renewal information for the first certificate in a chain (RFC 9773 section 4.1).
+ * @returns undefined if the certificate has no authority key identifier
+ */
+function certificateId(chainPem: string): string | undefined {
+  const [certificate] = readDer(new X509Certificate(chainPem).raw)
+  const fields = childrenOf(childrenOf(certificate)[0])
+  const serial = fields.find(({ tag }) => tag === DER.integer)
+  const [extensions] = childrenOf(fields.find(({ tag }) => tag === DER.context3))
+  const extension = childrenOf(extensions)
+    .map(childrenOf)
+    .find(([oid]) => oid && toHex(oid.contents) === AUTHORITY_KEY_IDENTIFIER)
+  const keyId = childrenOf(childrenOf(extension?.at(-1))[0]).find(({ tag }) => tag === KEY_IDENTIFIER_TAG)
+  return keyId && serial && `${toBase64Url(keyId.contents)}.${toBase64Url(serial.contents)}`
+}
+
+function childrenOf(element: DerElement | undefined): DerElement[] {
+  return element ? readDer(element.contents) : []
 }

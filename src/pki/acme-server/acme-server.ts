@@ -1,3 +1,4 @@
+import type { Random } from '../../base/random.ts'
 import type { Acme, AcmeAdmin, AcmeResult, AcmeCredentialFacts, AcmeRequest } from '../contract/acme.ts'
 import { toBase64Url } from '../../base/bytes.ts'
 import type { Component } from '../../base/component.ts'
@@ -15,7 +16,6 @@ import type { AcmeContext, AcmeServerNeeds, SignedRequest } from './acme-context
 import { ChallengeProver } from './challenge-prover.ts'
 import { createAcmeCredentials } from './credentials.ts'
 import { type AcmeHeader, readJws, verifiedPayload } from './jws.ts'
-import { ReplayNonces } from './replay-nonces.ts'
 
 const ID_BYTES = 15
 const CLEAN_UP_MS = 3_600_000
@@ -28,6 +28,40 @@ const CERTIFICATE_RETENTION_MS = 7 * 24 * 3_600_000
 
 /** Resources that never cause a certificate to be issued. */
 const NON_ISSUING_RESOURCES = ['directory', 'new-nonce', 'certificate', 'revoke-cert']
+
+/**
+ * Maximum number of outstanding nonces. Beyond this limit, the oldest nonce is evicted. A client that sends an evicted nonce gets a `badNonce`
+ * error with a fresh nonce, and retries (RFC 8555 section 6.5).
+ */
+const NONCES_MAX = 10_000
+
+const NONCE_BYTES = 16
+
+/** Single-use nonces for replay protection. */
+class ReplayNonces {
+  readonly #random: Random
+  readonly #open = new Set<string>()
+
+  constructor(random: Random) {
+    this.#random = random
+  }
+
+  issue(): string {
+    if (this.#open.size >= NONCES_MAX) this.#open.delete(this.#open.values().next().value as string)
+    const nonce = toBase64Url(this.#random.bytes(NONCE_BYTES))
+    this.#open.add(nonce)
+    return nonce
+  }
+
+  /** Consumes a nonce. @throws {AcmeProblem} badNonce */
+  use(nonce: string | undefined): void {
+    if (nonce !== undefined && this.#open.delete(nonce)) return
+    throw new AcmeProblem(
+      'badNonce',
+      'The nonce was already used or was not issued by this server. Retry with the new nonce',
+    )
+  }
+}
 
 /** Creates the coordinator's ACME server. All of its state except the nonces is in the control store. */
 export function createAcmeServer(needs: AcmeServerNeeds): Acme & AcmeAdmin & Component {

@@ -26,9 +26,9 @@ import {
   type IssueRequest,
   type ServerIssueRequest,
 } from './certificate-issuer.ts'
-import { issuedAtMs, IssuedRegister, type IssuedRecord, type NodeHolder, type Registration } from './issued-register.ts'
+import { issuedAtMs, IssuedRegister, type NodeHolder, type Registration } from './issued-register.ts'
 import { CRL_LIFETIME_MS, RevocationLists } from './revocation-lists.ts'
-import { RecordSeals } from './sealed-record.ts'
+import { type IssuedRecord, RecordSeals } from './sealed-record.ts'
 import type { CertificateSigningRequest } from '../x509/read-csr.ts'
 import type { ServerSigningRequest } from '../x509/signing.ts'
 

@@ -8,12 +8,13 @@ import type { Clock } from '../../base/time.ts'
 import { type AuthorityStore, BACKDATE_MS_MAX, wholeSecond } from './authority-store.ts'
 import type { IssuedCertificate } from '../contract/enrolment.ts'
 import { createGate } from '../gate.ts'
-import type { IssuedRecord, IssuedRegister, NodeHolder, Registration } from './issued-register.ts'
+import type { IssuedRegister, NodeHolder, Registration } from './issued-register.ts'
 import type { CrlUrl } from '../x509/crl-url.ts'
 import { createLeafSigner, type LeafSigner } from '../x509/leaf.ts'
 import { type CertificateSigningRequest, readCsr } from '../x509/read-csr.ts'
 import { serialFrom } from '../x509/serial.ts'
 import type { ServerSigningRequest, Signer, Validity } from '../x509/signing.ts'
+import type { IssuedRecord } from './sealed-record.ts'
 
 /** Certificates are signed one at a time. Parsing and signing block the event loop, so other work must be able to run in between. */
 const SIGNING_MAX = 1

@@ -4,7 +4,7 @@ import { Listeners } from '../../base/listeners.ts'
 import { isGatewayHolder, type IssuedCertificate } from '../contract/enrolment.ts'
 import type { NodeId, NodeRole } from '../../base/identity.ts'
 import { BACKDATE_MS_MAX } from './authority-store.ts'
-import type { RevokedRecord } from './sealed-record.ts'
+import type { IssuedRecord, RevokedRecord } from './sealed-record.ts'
 import { type Step, transactSteps } from '../../base/transact-steps.ts'
 
 export const ISSUED_PREFIX = 'pki/issued/'
@@ -14,15 +14,6 @@ const NODE_PREFIX = 'pki/nodes/'
  * The node then presents its newest certificate or, if the last renewal response was lost, the certificate before that.
  */
 const EXPIRED_RETAINED_PER_NODE = 8
-
-/** Stored record of an issued certificate. */
-export interface IssuedRecord extends IssuedCertificate {
-  key_fingerprint: string
-  /** Key identifier of the issuing CA; absent in records from before the first rotation. */
-  issuer?: string
-  /** Serial of the certificate that this one renewed. */
-  renews?: string
-}
 
 /** Returns when a certificate was issued. If the record lacks that time, it is derived from the validity period and the backdating rule. */
 export function issuedAtMs({

@@ -3,8 +3,9 @@ import { type Clock, DAY_MS } from '../../base/time.ts'
 import { PkiError } from '../../base/errors.ts'
 import { type AuthorityStore, wholeSecond } from './authority-store.ts'
 import { isGatewayHolder } from '../contract/enrolment.ts'
-import type { IssuedRecord, IssuedRegister } from './issued-register.ts'
+import type { IssuedRegister } from './issued-register.ts'
 import { createLeafSigner, type Crl, type LeafSigner } from '../x509/leaf.ts'
+import type { IssuedRecord } from './sealed-record.ts'
 
 /** Lifetime of a CRL. A new CRL is generated after each revocation, and once half of this time has elapsed. */
 export const CRL_LIFETIME_MS = DAY_MS

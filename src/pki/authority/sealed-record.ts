@@ -1,7 +1,16 @@
 import { createHmac, hkdfSync, timingSafeEqual } from 'node:crypto'
 import { fromBase64Url, toBase64Url, utf8 } from '../../base/bytes.ts'
+import type { IssuedCertificate } from '../contract/enrolment.ts'
 import type { BanRecord } from './bans.ts'
-import type { IssuedRecord } from './issued-register.ts'
+
+/** Stored record of an issued certificate. */
+export interface IssuedRecord extends IssuedCertificate {
+  key_fingerprint: string
+  /** Key identifier of the issuing CA; absent in records from before the first rotation. */
+  issuer?: string
+  /** Serial of the certificate that this one renewed. */
+  renews?: string
+}
 
 /* Records that workers store in case the coordinator is restored from a backup (docs/adr/0019-kept-revocations.md). */
 

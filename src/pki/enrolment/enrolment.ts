@@ -1,22 +1,24 @@
+import { z } from 'zod'
 import type { Component } from '../../base/component.ts'
 import type { ControlStore } from '../../base/control-store.ts'
-import type {
-  CaDescription,
-  CertificateResponse,
-  CertificateRequest,
-  Enrolment,
-  EnrolmentConnection,
-  IssuedCertificate,
-  JoinTokenFacts,
-  NodeBan,
-  NonceResponse,
-  PendingNode,
-  RevokeOptions,
-  TrustAdmin,
-  TrustResponse,
+import {
+  type CaDescription,
+  CERTIFICATE_NAMES_MAX,
+  type CertificateRequest,
+  type CertificateResponse,
+  type Enrolment,
+  type EnrolmentConnection,
+  type IssuedCertificate,
+  type JoinTokenFacts,
+  type NodeBan,
+  type NonceResponse,
+  type PendingNode,
+  type RevokeOptions,
+  type TrustAdmin,
+  type TrustResponse,
 } from '../contract/enrolment.ts'
 import { PkiError } from '../../base/errors.ts'
-import type { NodeId, NodeRole } from '../../base/identity.ts'
+import { isNodeId, type NodeId, type NodeRole, ROLES } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
 import type { Recovery } from '../../base/recovery.ts'
@@ -31,13 +33,12 @@ import {
 import { AddressProver, type Challenge, type ResolveHost, resolveHost } from './address-proof.ts'
 import type { Bans } from '../authority/bans.ts'
 import type { CertificateAuthority } from '../authority/certificate-authority.ts'
-import { type FetchChallenge, fetchChallenge, keyAuthorization } from '../challenge.ts'
+import { CHALLENGE_PATTERN, type FetchChallenge, fetchChallenge, keyAuthorization } from '../challenge.ts'
 import { formatJoinToken } from '../join-token.ts'
 import { JoinTokenStore } from './join-token-store.ts'
 import { NONCE_LIFETIME_MS, Nonces } from './nonces.ts'
 import { PendingQueue } from './pending-queue.ts'
 import { plotProof } from '../proof.ts'
-import { checkRequest } from './request-check.ts'
 
 const PENDING_MAX = 256
 const CLIENT_NONCE = /^[A-Za-z0-9_-]{16,128}$/
@@ -61,6 +62,27 @@ export interface EnrolmentOptions extends AdmissionPolicyOptions {
   /** Maximum number of nodes awaiting approval. Defaults to 256. */
   pendingMax?: number
 }
+
+const MAC = z.string().regex(/^[0-9a-fA-F]{64}$/)
+
+/** Schema of a certificate request. The names are checked later, during validation. */
+const schema = z.object({
+  node_id: z.string().refine(isNodeId, 'must be a node ID of 1 to 63 letters, digits, "-", "_" or "."'),
+  role: z.enum(ROLES),
+  csr: z.string().max(16 * 1024),
+  ip_addresses: z.array(z.string().max(64)).max(CERTIFICATE_NAMES_MAX),
+  dns_names: z.array(z.string().max(253)).max(CERTIFICATE_NAMES_MAX),
+  challenge: z.string().regex(CHALLENGE_PATTERN),
+  // Unprivileged ports only, so that a callback cannot be used to reach other services.
+  challenge_port: z.int().min(1_024).max(65_535),
+  nonce: z.string().max(128),
+  proof: z.discriminatedUnion('kind', [
+    z.object({ kind: z.literal('none') }),
+    z.object({ kind: z.literal('token'), token_id: z.string().regex(/^[0-9a-f]{16}$/), mac: MAC }),
+    z.object({ kind: z.literal('plot'), mac: MAC }),
+    z.object({ kind: z.literal('host'), mac: MAC }),
+  ]),
+})
 
 /** Creates the coordinator's enrolment component, which handles join requests and their administration. */
 export function createEnrolment(
@@ -320,4 +342,13 @@ class CoordinatorEnrolment implements Enrolment, TrustAdmin, Component {
 
 function isDecided(found: { decision: string } | undefined): boolean {
   return found?.decision === 'approved' || found?.decision === 'rejected'
+}
+
+/** Checks a certificate request. @throws {PkiError} P2P_RPC_INVALID_PARAMS naming the field */
+function checkRequest(request: CertificateRequest): CertificateRequest {
+  const result = schema.safeParse(request)
+  if (result.success) return result.data
+  const issue = result.error.issues[0]
+  const field = issue?.path.join('.') ?? ''
+  throw new PkiError('P2P_RPC_INVALID_PARAMS', `Invalid certificate request: ${field}: ${issue?.message}`, { field })
 }

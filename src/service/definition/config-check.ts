@@ -3,14 +3,8 @@ import { RpcError } from '../../base/errors.ts'
 import type { ConfigSchema } from '../sdk/define-config.ts'
 import type { SchemaIssue } from '../sdk/schema.ts'
 import { describeSchema } from './describe-schema.ts'
+import type { ConfigIssue } from './descriptor.ts'
 import { parameterNames, readableIssue } from './schema-check.ts'
-
-/** A validation error in a service's configuration. */
-export interface ConfigIssue {
-  /** Path of the value, such as `config.prices[0].currency`. */
-  key: string
-  message: string
-}
 
 const ROOT = 'config'
 

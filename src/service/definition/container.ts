@@ -1,6 +1,5 @@
 import { posix } from 'node:path'
 import { z } from 'zod'
-import type { Manifest } from './manifest.ts'
 import { ARGUMENTS, INNER_PATH, PATH, TEXT, VARIABLES, WORD } from './manifest-values.ts'
 
 const PATH_INSIDE = PATH.regex(/^\/[^:]+$/, 'must be an absolute path in the container, without ":"')
@@ -85,8 +84,20 @@ export interface ContainerImage {
   archive(tag: string, signal: AbortSignal): AsyncIterable<Uint8Array>
 }
 
+/** The fields of a manifest that must agree with its `container`. */
+interface ContainerFields {
+  container?: ContainerProgram | undefined
+  kind?: string | undefined
+  exec?: object | undefined
+  ports?: object | undefined
+  secrets?: readonly string[] | undefined
+  permissions?:
+    | { net?: unknown; read?: readonly string[] | undefined; write?: readonly string[] | undefined }
+    | undefined
+}
+
 /** Reports the fields of a container's manifest that contradict each other. */
-export function checkContainer(manifest: Manifest, issue: (path: string, message: string) => void): void {
+export function checkContainer(manifest: ContainerFields, issue: (path: string, message: string) => void): void {
   const { container, kind, exec, ports = {}, secrets = [], permissions } = manifest
   if (!container) {
     if (kind === 'container') issue('container', 'is missing: kind "container" needs { "image": … } or { "build": … }')

@@ -1,6 +1,12 @@
-import type { ConfigIssue } from './config-check.ts'
 import type { PersonRole } from '../../base/identity.ts'
 import type { CallRequest, CallTarget } from '../../rpc/index.ts'
+
+/** A validation error in a service's configuration. */
+export interface ConfigIssue {
+  /** Path of the value, such as `config.prices[0].currency`. */
+  key: string
+  message: string
+}
 
 /** JSON Schema, draft 2020-12. */
 export type JsonSchema = Readonly<Record<string, unknown>>

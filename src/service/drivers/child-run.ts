@@ -18,6 +18,7 @@ import {
 } from '../../rpc/index.ts'
 import { messageWithLocation } from '../definition/module-loader.ts'
 import type { OwnCaller } from '../calls/routing/router.ts'
+import type { RunUsage } from '../processes/spawn-process.ts'
 import type { MethodCall } from '../sdk/method.ts'
 import { syntaxErrorOf } from '../definition/transpile.ts'
 import { CallCounter, type CallFollower } from './call-counter.ts'
@@ -28,7 +29,7 @@ import type { WebClients } from './driver-needs.ts'
 import { SilenceLimit } from './silence-limit.ts'
 import { keepReading } from '../../transport/index.ts'
 import { WebLink } from '../web/web-link.ts'
-import { exitOf, type RunExit, type RunEvents, type RunOrder, type RunUsage, type InstanceRun } from './instance-run.ts'
+import { exitOf, type RunExit, type RunEvents, type RunOrder, type InstanceRun } from './instance-run.ts'
 import type { ServiceLog } from '../processes/output/service-log.ts'
 
 /** A child process or thread that has been started and accepts commands over its channel. */

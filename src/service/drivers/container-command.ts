@@ -8,8 +8,8 @@ import { withSignal } from '../processes/exit-text.ts'
 import { familyOf, innerPidOf } from '../processes/linux-processes.ts'
 import { Container } from './container.ts'
 import type { DriverNeeds } from './driver-needs.ts'
-import type { RunOrder } from './instance-run.ts'
-import { type BesideExit, type BesideOrder, commandOutput } from './run-beside.ts'
+import type { BesideExit, BesideOrder, RunOrder } from './instance-run.ts'
+import { commandOutput } from './run-beside.ts'
 
 /** An engine closes a command's streams shortly before it records the exit code. */
 const POLL_MS = 100

@@ -10,21 +10,22 @@ import { familyOf, memoryOf, statOf } from '../processes/linux-processes.ts'
 import { listenersInside } from '../processes/listening-ports.ts'
 import { readLines } from '../processes/output/output-lines.ts'
 import { ServiceLog } from '../processes/output/service-log.ts'
+import type { RunUsage } from '../processes/spawn-process.ts'
 import { Container, type ContainerFacts, innerPorts, NAME_LABEL } from './container.ts'
 import { runInside } from './container-command.ts'
 import type { DriverNeeds } from './driver-needs.ts'
 import { chosenPorts } from './exec-driver.ts'
 import {
+  type BesideExit,
+  type BesideOrder,
   type Driver,
   exitOf,
+  type InstanceRun,
   type RunContainer,
   type RunEvents,
   type RunExit,
   type RunOrder,
-  type RunUsage,
-  type InstanceRun,
 } from './instance-run.ts'
-import type { BesideExit, BesideOrder } from './run-beside.ts'
 
 const RETRY_MS = 1_000
 /** Time limit for the remaining output after a container has exited. */

@@ -17,13 +17,13 @@ import { InlineDriver } from './inline-driver.ts'
 import { LogBudget } from '../processes/output/log-budget.ts'
 import { ProcessDriver } from './process-driver.ts'
 import { ProcessTable } from '../processes/process-table.ts'
-import type { Driver, RunOrder, InstanceRun } from './instance-run.ts'
-import { type BesideExit, type BesideOrder, runBeside } from './run-beside.ts'
+import type { BesideExit, BesideOrder, Driver, InstanceRun, RunOrder } from './instance-run.ts'
+import { runBeside } from './run-beside.ts'
 import { transpiledDirectoryOf } from '../processes/service-directories.ts'
 import { systemTools } from '../processes/system-tools.ts'
 import { ThreadDriver } from './thread-driver.ts'
 import { TranspileCache } from './transpile-cache.ts'
-import { RunUses, type UseListeners, withUses } from './use-addresses.ts'
+import { RunUses, type UseListeners } from './use-addresses.ts'
 
 export interface DriversNeeds extends Omit<DriverNeeds, 'logBudget'> {
   random: Random
@@ -160,5 +160,19 @@ export class Drivers {
     if (found === undefined || this.#warnedKinds.has(kind)) return
     this.#warnedKinds.add(kind)
     this.#needs.log.warning(`Services of kind ${kind} are not sandboxed: ${found.gap}. To fix this, ${found.remedy}`)
+  }
+}
+
+/** Gives each run of a driver its own {@link RunUses}, and releases them when the run ends. */
+function withUses(driver: Driver, listeners: UseListeners | undefined): Driver {
+  return {
+    start(order, events) {
+      const uses = new RunUses(listeners, order.spec)
+      const ended: typeof events.ended = (end) => {
+        uses.release()
+        events.ended(end)
+      }
+      return driver.start({ ...order, uses }, { ...events, ended })
+    },
   }
 }

@@ -6,17 +6,9 @@ import { causeOf, exitText, isOutOfMemory, READ_ONLY, withFolderHint } from '../
 import type { Settings } from '../child/child-message.ts'
 import type { ProcessTable } from '../processes/process-table.ts'
 import { ProgramEnvironment } from './program-environment.ts'
-import {
-  type Driver,
-  exitOf,
-  type RunExit,
-  type RunEvents,
-  type RunOrder,
-  type RunUsage,
-  type InstanceRun,
-} from './instance-run.ts'
+import { type Driver, exitOf, type RunExit, type RunEvents, type RunOrder, type InstanceRun } from './instance-run.ts'
 import { ServiceLog } from '../processes/output/service-log.ts'
-import { type SpawnedProcess, spawnProcess } from '../processes/spawn-process.ts'
+import { type RunUsage, type SpawnedProcess, spawnProcess } from '../processes/spawn-process.ts'
 
 /** Runs an arbitrary program. A program has no methods, and is ready once its health check passes. */
 export class ExecDriver implements Driver {

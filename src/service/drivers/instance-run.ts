@@ -1,15 +1,44 @@
-import type { Duplex } from 'node:stream'
+import type { Duplex, Readable, Writable } from 'node:stream'
 import { codeOf, messageOf } from '../../base/errors.ts'
 import type { SecretMask } from '../../base/secret-mask.ts'
 import type { ServiceContract, ServiceMetricsSnapshot } from '../definition/descriptor.ts'
-import type { InstanceFacts, ServiceSpec } from '../definition/service-spec.ts'
+import type { HostCommand, InstanceFacts, ServiceSpec } from '../definition/service-spec.ts'
+import type { ProcessExit } from '../processes/exit-text.ts'
+import type { LastLine } from '../processes/output/service-log.ts'
+import type { RunUsage } from '../processes/spawn-process.ts'
 import type { ExitCause } from '../supervision/restart-policy.ts'
 import type { Reply } from '../../rpc/index.ts'
 import type { MethodCall } from '../sdk/method.ts'
 import type { LocalMethod } from '../calls/dispatch/local-method.ts'
-import type { BesideExit, BesideOrder } from './run-beside.ts'
 import type { RunUses } from './use-addresses.ts'
 import type { Settings } from '../child/child-message.ts'
+
+export interface BesideOrder {
+  command: string
+  args: readonly string[]
+  /** Environment variables in addition to the service's. */
+  env?: Readonly<Record<string, string>> | undefined
+  /** Whether this is a release command, whose output is also written to the service's log. */
+  isRelease?: boolean | undefined
+  terminal?: HostCommand['terminal']
+  /** Masks the output that is logged or kept, but not what `takeOutput` receives. */
+  mask?: SecretMask | undefined
+  /** Ports of the service's instance. */
+  ports: Readonly<Record<string, number>>
+  /** Kills the command and all its descendants when aborted. */
+  signal: AbortSignal
+  /** Receives the command's output. By default only the last lines are kept. */
+  takeOutput?: (stdout: Readable, stderr: Readable) => void
+  /** Receives the command's standard input. If absent, the command has no input. */
+  takeInput?: ((stdin: Writable) => void) | undefined
+  /** Called once the command is running, with a function that signals the command and all its descendants. */
+  takeSignals?: ((send: (signal: NodeJS.Signals) => void) => void) | undefined
+}
+
+export interface BesideExit {
+  exit: ProcessExit
+  tail: readonly LastLine[]
+}
 
 /** What a service reports when it is ready. */
 export interface RunFacts extends ServiceContract {
@@ -99,16 +128,6 @@ export interface RunContainer {
    * @throws {Error} with the reason and the fix
    */
   requireListening(portName: string | undefined): Promise<void>
-}
-
-export interface RunUsage {
-  memoryBytes: number
-  /** Whether the kernel enforces `limits.memoryMb`. */
-  isMemoryLimited?: boolean
-  /** Total CPU time. */
-  cpuMs: number
-  /** Current number of processes; undefined if they cannot be counted. */
-  processes?: number
 }
 
 /** Runs services of one kind. */

@@ -1,42 +1,12 @@
-import { PassThrough, type Readable, type Writable } from 'node:stream'
+import { PassThrough, type Readable } from 'node:stream'
 import { silentLogger } from '../../base/log.ts'
-import type { SecretMask } from '../../base/secret-mask.ts'
-import type { HostCommand } from '../definition/service-spec.ts'
 import type { DriverNeeds, DriverOptions } from './driver-needs.ts'
-import type { ProcessExit } from '../processes/exit-text.ts'
 import type { ProcessTable } from '../processes/process-table.ts'
 import { readLines } from '../processes/output/output-lines.ts'
-import { type Advice, type LastLine, ServiceLog } from '../processes/output/service-log.ts'
+import { type Advice, ServiceLog } from '../processes/output/service-log.ts'
 import { type SpawnedProcess, spawnProcess } from '../processes/spawn-process.ts'
 import { ProgramEnvironment } from './program-environment.ts'
-import type { RunOrder } from './instance-run.ts'
-
-export interface BesideOrder {
-  command: string
-  args: readonly string[]
-  /** Environment variables in addition to the service's. */
-  env?: Readonly<Record<string, string>> | undefined
-  /** Whether this is a release command, whose output is also written to the service's log. */
-  isRelease?: boolean | undefined
-  terminal?: HostCommand['terminal']
-  /** Masks the output that is logged or kept, but not what `takeOutput` receives. */
-  mask?: SecretMask | undefined
-  /** Ports of the service's instance. */
-  ports: Readonly<Record<string, number>>
-  /** Kills the command and all its descendants when aborted. */
-  signal: AbortSignal
-  /** Receives the command's output. By default only the last lines are kept. */
-  takeOutput?: (stdout: Readable, stderr: Readable) => void
-  /** Receives the command's standard input. If absent, the command has no input. */
-  takeInput?: ((stdin: Writable) => void) | undefined
-  /** Called once the command is running, with a function that signals the command and all its descendants. */
-  takeSignals?: ((send: (signal: NodeJS.Signals) => void) => void) | undefined
-}
-
-export interface BesideExit {
-  exit: ProcessExit
-  tail: readonly LastLine[]
-}
+import type { BesideExit, BesideOrder, RunOrder } from './instance-run.ts'
 
 /**
  * Runs a command to completion with a service's directory, settings, secrets and permissions.

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
 import { realpathSync } from 'node:fs'
+import { readdir } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { utf8 } from '../../base/bytes.ts'
 import { RpcError } from '../../base/errors.ts'
@@ -9,7 +10,6 @@ import { VERSION } from '../../base/version.ts'
 import { messageWithLocation } from '../definition/module-loader.ts'
 import { isModule, readSource, sharedImports, typeScriptPackages } from '../definition/source-imports.ts'
 import { configFor, stopEsbuild, needsTranspiling, transpile } from '../definition/transpile.ts'
-import { filesBelow } from './files-below.ts'
 
 /** Maximum number of files to transpile. A larger service needs a build step. */
 const MODULES_MAX = 2_000
@@ -20,6 +20,12 @@ export interface SourceFiles {
   /** Imported files that are outside the service's directory. */
   shared: readonly string[]
 }
+
+/**
+ * Maximum search depth. The limit exceeds the depth of any realistic source tree, but stops the recursion if a directory is mounted inside
+ * itself.
+ */
+const DEPTH_MAX = 32
 
 /**
  * Transpiles the files of services and caches the result on disk. Transpiling happens in the node, because esbuild runs as a child process and
@@ -129,4 +135,24 @@ function isTypeScript(name: string): boolean {
 
 function hash(text: string): string {
   return createHash('sha256').update(text).digest('hex')
+}
+
+/** Lists up to `max` matching files under a directory. Skips `node_modules` and hidden directories, and does not follow links. */
+async function filesBelow(
+  directory: string,
+  { isWanted, max }: { isWanted: (name: string) => boolean; max: number },
+): Promise<string[]> {
+  const found: string[] = []
+  const look = async (path: string, depth: number): Promise<void> => {
+    if (depth > DEPTH_MAX) return
+    for (const entry of await readdir(path, { withFileTypes: true })) {
+      if (found.length >= max) return
+      if (entry.isFile() && isWanted(entry.name)) found.push(join(path, entry.name))
+      else if (entry.isDirectory() && entry.name !== 'node_modules' && !entry.name.startsWith('.')) {
+        await look(join(path, entry.name), depth + 1)
+      }
+    }
+  }
+  await look(directory, 0)
+  return found
 }

@@ -1,7 +1,6 @@
 import { RpcError } from '../../base/errors.ts'
 import type { Uses } from '../../base/uses.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
-import type { Driver } from './instance-run.ts'
 
 /** The local address of each use, by name. */
 export type UseAddresses = Readonly<Record<string, { host: string; port: number }>>
@@ -57,19 +56,5 @@ export class RunUses {
       () => {},
     )
     this.#opened = undefined
-  }
-}
-
-/** Gives each run of a driver its own {@link RunUses}, and releases them when the run ends. */
-export function withUses(driver: Driver, listeners: UseListeners | undefined): Driver {
-  return {
-    start(order, events) {
-      const uses = new RunUses(listeners, order.spec)
-      const ended: typeof events.ended = (end) => {
-        uses.release()
-        events.ended(end)
-      }
-      return driver.start({ ...order, uses }, { ...events, ended })
-    },
   }
 }

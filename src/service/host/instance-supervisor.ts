@@ -15,6 +15,7 @@ import {
   TCP_DEFAULT,
 } from '../definition/manifest.ts'
 import type { InstanceFacts, ServiceSpec } from '../definition/service-spec.ts'
+import type { RunUsage } from '../processes/spawn-process.ts'
 import {
   type InstanceAction,
   type InstanceEvent,
@@ -26,10 +27,9 @@ import type { ServiceExitCause, ServiceExitFields, ServiceExitOutcome } from '..
 import { HealthLoop } from './health-loop.ts'
 import type { HealthProbe } from './health-probe.ts'
 import { connectLocally } from './local-connection.ts'
-import { withJobHint } from './job-hint.ts'
 import { withPortHint } from './port-hint.ts'
 import type { WebClients } from '../drivers/driver-needs.ts'
-import type { Driver, RunFacts, RunOrder, RunUsage, InstanceRun } from '../drivers/instance-run.ts'
+import type { Driver, RunFacts, RunOrder, InstanceRun } from '../drivers/instance-run.ts'
 
 /** Extra time before a service's process is killed, so that the process can report that `cleanup` took too long. */
 const EXIT_MARGIN_MS = 1_000
@@ -459,4 +459,11 @@ function checksOf({ kind, manifest }: ServiceSpec): Exclude<HealthCheck, { kind:
 function scheduleOf(check: Exclude<HealthCheck, { kind: 'none' }>) {
   const { restartAfter = check.failures * 2 } = check
   return { ...check, restartAfter }
+}
+
+/** Appends advice to the exit reason if a program exited successfully right after starting. Such a program was probably meant to run as a job. */
+function withJobHint(reason: string, { kind, manifest }: ServiceSpec): string {
+  // With another restart policy, a successful exit is expected.
+  if (!runsProgram(kind) || (manifest.restart?.policy ?? 'always') !== 'always') return reason
+  return `${reason} (a service must keep running. If this is a one-off or scheduled job, deploy it with --once or --cron. If the program daemonises, use its option to stay in the foreground)`
 }

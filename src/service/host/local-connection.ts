@@ -1,7 +1,6 @@
-import { connect, type LookupFunction, type Socket } from 'node:net'
+import { connect, type LookupFunction, type OnReadOpts, type Socket } from 'node:net'
 import type { Writable } from 'node:stream'
 import { ignoreWriteErrors } from '../processes/ignore-write-errors.ts'
-import { readsInto } from './reads-into.ts'
 
 /** A program may listen on only one of the loopback addresses, so the second address is tried if the first refuses the connection. */
 const LOOPBACKS = [
@@ -12,6 +11,19 @@ const lookup: LookupFunction = (_host, _options, found) => found(null, LOOPBACKS
 
 /** Options for connecting to local programs with `node:net` and `node:http`. */
 export const LOCALHOST = { host: 'localhost', autoSelectFamily: true, lookup }
+
+const READ_BYTES = 64 * 1024
+
+/** A read of up to this size gets its memory from the Node.js buffer pool. */
+const SMALL_BYTES = 4 * 1024
+
+/** Maximum number of buffers kept for reuse. */
+const KEPT_MAX = 64
+
+/** Read buffer shared by all sockets. The data of each read is copied out before the next read. */
+const shared = Buffer.allocUnsafeSlow(READ_BYTES)
+
+const kept: Buffer[] = []
 
 /**
  * Connects to a program on this machine.
@@ -49,4 +61,23 @@ export function closeGracefully(socket: Socket): void {
   socket.on('data', () => socket.bytesRead > LINGER_BYTES_MAX && socket.destroy())
   socket.setTimeout(LINGER_IDLE_MS_MAX, () => socket.destroy())
   socket.resume().end()
+}
+
+/**
+ * Makes a socket write its data to `output` through reusable buffers. A stream would allocate a new buffer for each read, and V8 runs a full
+ * garbage collection after every 64 MB of such allocations.
+ */
+function readsInto(output: Writable): OnReadOpts {
+  return {
+    buffer: shared,
+    callback(length) {
+      const read = shared.subarray(0, length)
+      if (length <= SMALL_BYTES) return output.write(Buffer.from(read))
+      const buffer = kept.pop() ?? Buffer.allocUnsafeSlow(READ_BYTES)
+      buffer.set(read)
+      return output.write(buffer.subarray(0, length), () => {
+        if (kept.length < KEPT_MAX) kept.push(buffer)
+      })
+    },
+  }
 }

@@ -1,41 +1,11 @@
 import { RpcError } from '../../base/errors.ts'
-import type { Permissions } from '../../deploy/contract/deployment.ts'
 import { DROP_NET_ARGUMENT } from '../child/drop-net-permission.ts'
 import { followLinks } from './granted-path.ts'
 import { type MountedPaths, mountingPrefix } from './private-mounts.ts'
 import { programLibraries } from './program-libraries.ts'
-import type { ProgramUser } from './program-user.ts'
 import type { Sandbox } from './sandbox.ts'
-import { mountOf } from './sandbox-view.ts'
+import { type Confinement, mountOf } from './sandbox-view.ts'
 import type { SystemTools } from './system-tools.ts'
-
-/** Permissions and paths of one process of a service. All paths are absolute and exist. */
-export interface Confinement {
-  permissions: Permissions
-  /** The paths that the deployment grants. Defaults to `permissions`. */
-  granted?: Pick<Permissions, 'read' | 'write'> | undefined
-  /** The service's own folder, mounted read-only. */
-  folder: string
-  /** The only directory that is always writable. */
-  dataDirectory: string
-  /** Directory of the node's own data. Within this directory, the service can see only its own data directory. */
-  stateDirectory: string
-  /** The program that the service names. Absent for a Node.js process that the node starts itself. */
-  executable?: string | undefined
-  /** The service's `exec.command`. Other commands, such as a release command, need its installation too. */
-  mainExecutable?: string | undefined
-  /** Files and directories that the node provides to the process. */
-  program: readonly string[]
-  /** Node.js and its shared libraries. They are visible to the dynamic loader, but not readable by a Node.js service's code. */
-  libraries?: readonly string[] | undefined
-  /**
-   * Whether to make the service's directory read-only, if the machine supports that. By default, it is read-only in a sandbox and writable
-   * otherwise.
-   */
-  isFolderLocked?: boolean | undefined
-  /** Unix user to run as; defaults to the node's user. */
-  user?: ProgramUser | undefined
-}
 
 /**
  * Directories that must be world-writable inside the sandbox, just as they are outside. By default, bubblewrap makes them writable only by the

@@ -1,9 +1,16 @@
 import { closeSync, openSync, readlinkSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { RpcError } from '../../base/errors.ts'
-import type { Confinement } from './confinement.ts'
 import { GATE_FD } from './lease-watchdog.ts'
-import { type ForeignPaths, isShown, type Mount, mountOf, type SandboxView, sandboxView } from './sandbox-view.ts'
+import {
+  type Confinement,
+  type ForeignPaths,
+  isShown,
+  type Mount,
+  mountOf,
+  type SandboxView,
+  sandboxView,
+} from './sandbox-view.ts'
 import { restrictedSystemPaths, statsOf } from './system-paths.ts'
 import type { SystemTools } from './system-tools.ts'
 

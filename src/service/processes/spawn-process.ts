@@ -3,6 +3,7 @@ import { closeSync } from 'node:fs'
 import { constants, setPriority } from 'node:os'
 import type { Socket } from 'node:net'
 import type { Duplex, Readable, Writable } from 'node:stream'
+import { messageOf } from '../../base/errors.ts'
 import type { Clock } from '../../base/time.ts'
 import type { SecretMask } from '../../base/secret-mask.ts'
 import { invocationOf, openWindowsGroup, type WindowsGroup } from '../../platform/os/index.ts'
@@ -10,24 +11,32 @@ import { childEnvironment, mergeVariables } from './child-environment.ts'
 import { deferVariables } from './deferred-variables.ts'
 import { servicePath } from './service-path.ts'
 import type { ControlGroup, ControlGroups, ResourceLimits } from './control-groups.ts'
-import { type Confinement, confinedCommand } from './confinement.ts'
+import { confinedCommand } from './confinement.ts'
 import { type ProcessExit, withSignal } from './exit-text.ts'
 import { type OrphanReaper, MARK_VARIABLE } from './orphan-reaper.ts'
 import { GATE, GATE_FD, watchLease } from './lease-watchdog.ts'
 import type { RunLease } from '../definition/service-spec.ts'
-import { limitingGroup } from './limiting-group.ts'
 import { openLink } from './link-socket.ts'
 import { familyOf, isGroupAlive, memoryOf, statOf } from './linux-processes.ts'
 import type { OrphanGuard } from './orphan-guard.ts'
-import type { RunUsage } from '../drivers/instance-run.ts'
 import { type SystemTools } from './system-tools.ts'
 import { hiddenPathAdvice } from './hidden-paths.ts'
 import { FIRST_MOUNT_FD, openSandbox, type Sandbox } from './sandbox.ts'
-import { type ForeignPaths, grantedPaths } from './sandbox-view.ts'
+import { type Confinement, type ForeignPaths, grantedPaths } from './sandbox-view.ts'
 import { type ServiceLog } from './output/service-log.ts'
 import { readLines } from './output/output-lines.ts'
 import { closedDirectoryAbove } from './private-mounts.ts'
 import { openInputPipe, openOutputPipes, type OutputPipes } from './output/output-pipes.ts'
+
+export interface RunUsage {
+  memoryBytes: number
+  /** Whether the kernel enforces `limits.memoryMb`. */
+  isMemoryLimited?: boolean
+  /** Total CPU time. */
+  cpuMs: number
+  /** Current number of processes; undefined if they cannot be counted. */
+  processes?: number
+}
 
 const OUTPUT_WAIT_MS_MAX = 1_000
 /** How often to poll a process group that is stopping. Polling is needed because the system reports exits only for direct children. */
@@ -356,4 +365,27 @@ function lowerPriority(pid: number): void {
   } catch {
     // The process has already exited.
   }
+}
+
+/** Creates the control group for an instance. For each limit that cannot be enforced, writes a warning to the service's log. */
+async function limitingGroup(
+  groups: ControlGroups | undefined,
+  { instance, limits, takeLink, log }: Pick<SpawnOrder, 'instance' | 'limits' | 'takeLink' | 'log'>,
+): Promise<ControlGroup | undefined> {
+  const { memoryMb, cpus } = limits
+  const warn = (text: string): void => log.write('WARNING', text, {})
+  try {
+    if (groups) return await groups.create(instance, limits)
+  } catch (error) {
+    warn(`Failed to set kernel resource limits from manifest.json: ${messageOf(error)}`)
+  }
+  if (cpus !== undefined) {
+    warn(
+      'limits.cpus cannot be enforced because no cgroup v2 is delegated to this node; running at low priority instead',
+    )
+  }
+  if (memoryMb !== undefined && process.platform !== 'linux' && !takeLink) {
+    warn('limits.memoryMb cannot be enforced for programs on this operating system')
+  }
+  return undefined
 }

@@ -1,5 +1,5 @@
 import type { EtcdClient } from './client.ts'
-import { dataKeyId, keysOf, type Keyspace } from './keyspace.ts'
+import { dataKeyId, keysOf } from './key-names.ts'
 import {
   changedAt,
   createdAt,
@@ -31,7 +31,7 @@ export class ChangeCounter {
   /** Set if an increment in this term found a lower count than expected. Further increments can hide that from {@link catchUp}. */
   #hasFallen = false
 
-  constructor(keyspace: Omit<Keyspace, 'client'>) {
+  constructor(keyspace: { cluster: string; dataKey: Uint8Array }) {
     this.#keyId = dataKeyId(keyspace)
     this.#keys = keysOf(keyspace)
   }
@@ -71,7 +71,7 @@ export class ChangeCounter {
    * @returns whether commits were lost
    * @throws {EtcdError} or the error from `report`
    */
-  async catchUp({ client }: Keyspace, report: () => Promise<void>): Promise<boolean> {
+  async catchUp({ client }: { client: EtcdClient }, report: () => Promise<void>): Promise<boolean> {
     // An increment that finishes during the read may be missing from it.
     const expected = this.#seen
     const range = prefixRange(this.#keys.election)

@@ -12,15 +12,16 @@ import { messageOf, StorageError } from '../../base/errors.ts'
 import { Semaphore } from '../../base/semaphore.ts'
 import { delay } from '../../base/time.ts'
 import { LeaseTimers } from '../lease-timers.ts'
+import { QUEUED_BYTES_MAX, QUEUED_TRANSACTIONS_MAX } from '../vault/limits.ts'
 import { checkedTransaction, leaseUnknown } from '../vault/transaction-batch.ts'
 import { outcomeUnknown } from './errors.ts'
 import { EtcdError, type Failure, type FailureKind } from './failure.ts'
-import { entryOf, keysOf, type Keyspace, readRange, seal } from './keyspace.ts'
+import { keysOf } from './key-names.ts'
+import { entryOf, type Keyspace, readRange, seal } from './keyspace.ts'
 import { grantLease, renewLease, revokeLease } from './leases.ts'
 import type { EtcdNeeds } from './needs.ts'
 import { watchEntries } from './watch.ts'
 import { changedAt, createdAt, encode, putRequest, type RangeResponse, revisionOf, type TxnResponse } from './wire.ts'
-import { WriteOrder } from './write-order.ts'
 
 /** etcd counts leases in whole seconds, so the store expires them itself. etcd's longer lease removes the keys if the term ends first. */
 const LEASE_MARGIN_S = 30
@@ -44,6 +45,35 @@ export interface Fence {
   isCurrent(): boolean
   /** Gives up the right. @param reason a lower-case clause */
   end(reason: string): void
+}
+
+/**
+ * Runs transactions that share a key in the order of their calls, as the vault does. Requests on different connections can overtake each other,
+ * which would leave an older value in etcd than in the leader's memory.
+ */
+class WriteOrder {
+  /** The last unfinished transaction that uses each key. */
+  readonly #last = new Map<string, Promise<unknown>>()
+  #count = 0
+  #bytes = 0
+
+  /** @throws {StorageError} P2P_STORAGE_OVERLOADED, or the error from `write` */
+  async run<T>(keys: readonly string[], bytes: number, write: () => Promise<T>): Promise<T> {
+    if (this.#count >= QUEUED_TRANSACTIONS_MAX || this.#bytes + bytes > QUEUED_BYTES_MAX) {
+      throw new StorageError('P2P_STORAGE_OVERLOADED', 'Too many changes are waiting for etcd. Retry shortly')
+    }
+    const result = Promise.allSettled(keys.flatMap((key) => this.#last.get(key) ?? [])).then(write)
+    for (const key of keys) this.#last.set(key, result)
+    this.#count++
+    this.#bytes += bytes
+    try {
+      return await result
+    } finally {
+      this.#count--
+      this.#bytes -= bytes
+      for (const key of keys) if (this.#last.get(key) === result) this.#last.delete(key)
+    }
+  }
 }
 
 /**

@@ -1,10 +1,11 @@
-import { createCipheriv, createDecipheriv, createHmac } from 'node:crypto'
+import { createCipheriv, createDecipheriv } from 'node:crypto'
 import type { Entry } from '../../base/control-store.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 import type { ChangeCounter } from './change-counter.ts'
 import type { EtcdClient } from './client.ts'
 import { refused } from './errors.ts'
+import { dataKeyId, keysOf } from './key-names.ts'
 import { decode, encode, type KeyValue, prefixRange, type RangeResponse, revisionOf } from './wire.ts'
 
 const FORMAT = 1
@@ -21,37 +22,6 @@ export interface Keyspace {
   dataKey: Uint8Array
   /** Set for an external etcd, which its owner can restore from a snapshot. */
   changes?: ChangeCounter | undefined
-}
-
-/** Returns the names of a cluster's keys in etcd. */
-export function keysOf({ cluster }: Pick<Keyspace, 'cluster'>) {
-  const root = `/p2p/${cluster}/`
-  const election = `${root}election/`
-  return {
-    root,
-    /** Prefix of the control store's entries. */
-    data: `${root}data/`,
-    /** Prefix of the next six keys, which are read together. */
-    election,
-    /** The leader's node ID, under its lease. */
-    leader: `${election}leader`,
-    term: `${election}term`,
-    /** The only node that may be elected while this key exists. */
-    successor: `${election}successor`,
-    /** Holds {@link dataKeyId} once the cluster's state is complete. */
-    ready: `${election}ready`,
-    /** Written after commits, so that its version rises. */
-    changes: `${election}changes`,
-    /** The amount by which restores of etcd have lowered that version. */
-    lost: `${election}lost`,
-    /** Fences the writes that copy the state from the vault. */
-    moving: `${root}moving`,
-  }
-}
-
-/** Identifies the data key without revealing it. */
-export function dataKeyId({ dataKey }: Pick<Keyspace, 'dataKey'>): string {
-  return createHmac('sha256', dataKey).update('p2p-core/etcd/v1/key-id').digest('hex').slice(0, 32)
 }
 
 /** Explains why the state in etcd must not be used, given the `ready` key. Returns undefined if it is this cluster's complete state. */

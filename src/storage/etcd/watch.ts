@@ -1,7 +1,8 @@
 import type { ChangeEvent } from '../../base/control-store.ts'
 import { StorageError } from '../../base/errors.ts'
 import { type Clock, delay } from '../../base/time.ts'
-import { entryOf, keyOf, keysOf, type Keyspace } from './keyspace.ts'
+import { keysOf } from './key-names.ts'
+import { entryOf, keyOf, type Keyspace } from './keyspace.ts'
 import { prefixRange, revisionOf, type WatchResponse } from './wire.ts'
 
 const RECONNECT_MS = 500

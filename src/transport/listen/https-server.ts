@@ -1,3 +1,4 @@
+import { constants } from 'node:crypto'
 import type { IncomingMessage, ServerOptions, ServerResponse } from 'node:http'
 import {
   createSecureServer,
@@ -10,7 +11,6 @@ import {
 import type { SecureContextOptions, TlsOptions, TLSSocket } from 'node:tls'
 import { assert } from '../../base/assert.ts'
 import type { TlsMaterial } from '../../base/credentials.ts'
-import { CIPHERS, SERVER_SECURE_OPTIONS } from '../tls-profile.ts'
 import type { TransportLimits } from '../transport-limits.ts'
 
 /** How often Node.js checks HTTP/1.1 timeouts. Its default of 30 s would stretch a 10 s timeout to 40 s. */
@@ -29,6 +29,26 @@ export interface HttpsHandlers {
   takeStream: (stream: ServerHttp2Stream, headers: IncomingHttpHeaders, flags: number) => boolean
   onHttp2Request: (request: Http2ServerRequest, response: Http2ServerResponse) => void
 }
+
+/** The allowed TLS 1.2 cipher suites: only those with forward secrecy and AEAD (RFC 9325 section 4.2). All TLS 1.3 suites have both properties. */
+const CIPHERS = [
+  'TLS_AES_256_GCM_SHA384',
+  'TLS_CHACHA20_POLY1305_SHA256',
+  'TLS_AES_128_GCM_SHA256',
+  'ECDHE-ECDSA-AES128-GCM-SHA256',
+  'ECDHE-RSA-AES128-GCM-SHA256',
+  'ECDHE-ECDSA-AES256-GCM-SHA384',
+  'ECDHE-RSA-AES256-GCM-SHA384',
+  'ECDHE-ECDSA-CHACHA20-POLY1305',
+  'ECDHE-RSA-CHACHA20-POLY1305',
+].join(':')
+
+/**
+ * Session tickets are disabled, because a resumed session would reuse a client certificate without checking it against the current roots and
+ * revocations. Connections are long-lived, so resumption would save little. Renegotiation is disabled because a connection's client
+ * certificate must not change (RFC 9113 section 9.2.1).
+ */
+const SERVER_SECURE_OPTIONS = constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION
 
 /** Creates an HTTP/2 and HTTP/1.1 server that requests a client certificate but does not require one. */
 export function createHttpsServer(

@@ -2,8 +2,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ControlStore } from '../../../src/base/control-store.ts'
 import { silentLogger } from '../../../src/base/log.ts'
-import { SecretStore } from '../../../src/deploy/secrets/secret-store.ts'
-import { SECRET_BYTES_MAX, SECRETS_BYTES_MAX, SECRETS_MAX } from '../../../src/deploy/secrets/secrets.ts'
+import {
+  SECRET_BYTES_MAX,
+  SECRETS_BYTES_MAX,
+  SECRETS_MAX,
+  SecretStore,
+} from '../../../src/deploy/secrets/secret-store.ts'
 import { SimulatedClock } from '../../../src/testing/simulated-clock.ts'
 
 /** Creates a store whose vault discards writes, since the limits are tracked in memory. */

@@ -9,7 +9,8 @@ import type { ServiceNode } from '../../../src/gateway/contract/gateway-settings
 import { Compression } from '../../../src/gateway/process/compression.ts'
 import { passRequest } from '../../../src/gateway/process/pass-request.ts'
 import type { Traffic } from '../../../src/gateway/process/traffic.ts'
-import type { Tunnel, Tunnels } from '../../../src/gateway/process/tunnels.ts'
+import type { Tunnel } from '../../../src/gateway/process/tunnel.ts'
+import type { Tunnels } from '../../../src/gateway/process/tunnels.ts'
 import { systemClock as clock } from '../../../src/platform/index.ts'
 
 const PAGE = '/'

@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createLoopLagMeter } from '../../../src/platform/index.ts'
-import { countedInterfaces } from '../../../src/platform/counted-interfaces.ts'
-import { createIoCounters, parseDiskStats, parseNetDev } from '../../../src/platform/io-counters.ts'
+import { countedInterfaces, createIoCounters, parseDiskStats, parseNetDev } from '../../../src/platform/io-counters.ts'
 
 const NET_DEV = `Inter-|   Receive                                                |  Transmit
  face |bytes    packets errs drop fifo frame compressed multicast|bytes    packets errs drop fifo colls carrier compressed

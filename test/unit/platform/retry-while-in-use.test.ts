@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { retryWhileInUse } from '../../../src/platform/retry-while-in-use.ts'
+import { retryWhileInUse } from '../../../src/platform/system-files.ts'
 
 /** Runs an operation that fails with `code` a number of times. */
 function retried(platform: NodeJS.Platform, code: string, failures: number): Promise<void> {

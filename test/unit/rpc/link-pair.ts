@@ -1,11 +1,7 @@
 import { TransportError } from '../../../src/base/errors.ts'
 import { type Logger, silentLogger } from '../../../src/base/log.ts'
-import {
-  type RpcConnection,
-  type RpcConnectionNeeds,
-  createRpcConnection,
-  type ServedCall,
-} from '../../../src/rpc/rpc-connection.ts'
+import type { RpcConnectionNeeds, ServedCall } from '../../../src/rpc/call-types.ts'
+import { type RpcConnection, createRpcConnection } from '../../../src/rpc/rpc-connection.ts'
 import type { CallHeader } from '../../../src/rpc/call-header.ts'
 import type { RpcChannel } from '../../../src/rpc/rpc-channel.ts'
 import type { RawJson } from '../../../src/rpc/raw-json.ts'

@@ -5,7 +5,6 @@ import { isAbsolute, join } from 'node:path'
 import type { Trust } from '../../../api/types.ts'
 import { CliError, codeOf, messageOf, PkiError } from '../../../base/errors.ts'
 import { decodeText } from '../../../base/text-encoding.ts'
-import type { LoginFlags } from '../../commands/login.ts'
 import type { CliContext } from '../../context.ts'
 import { askSecret } from '../../prompt.ts'
 import { connectionError } from '../api-client.ts'
@@ -19,7 +18,12 @@ const RESPONSE_BYTES_MAX = 64 * 1_024
 const TIMEOUT_MS = 10_000
 
 /** The flags for signing in as a user. */
-export type NameFlags = Pick<LoginFlags, 'passwordFd' | 'caFile' | 'fingerprint'> & { name: string }
+export interface NameFlags {
+  name: string
+  passwordFd?: number | undefined
+  caFile?: string | undefined
+  fingerprint?: string | undefined
+}
 
 /**
  * Signs in with a name and password, and prompts for a code if the user has a second factor.

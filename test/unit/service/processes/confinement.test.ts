@@ -1,11 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import {
-  type Confinement,
-  confinedCommand,
-  confinementGap,
-  nodeCommand,
-} from '../../../../src/service/processes/confinement.ts'
+import { confinedCommand, confinementGap, nodeCommand } from '../../../../src/service/processes/confinement.ts'
+import type { Confinement } from '../../../../src/service/processes/sandbox-view.ts'
 import type { SystemTools } from '../../../../src/service/processes/system-tools.ts'
 
 const CONFINEMENT: Confinement = {

@@ -1,0 +1,20 @@
+import type { ClientHttp2Stream } from 'node:http2'
+import type { Client } from 'undici'
+import type { NodeId } from '../../base/identity.ts'
+import type { StickyTunnel } from './affinity.ts'
+import type { LivenessCheck } from './liveness-check.ts'
+
+/** A tunnel to one instance, with its HTTP/1.1 client. It carries one request at a time. */
+export interface Tunnel {
+  readonly nodeId: NodeId
+  /** ID of the instance on its node. */
+  readonly instance: string
+  /** The instance's listening port, if it has one. */
+  readonly port?: string | undefined
+  readonly stream: ClientHttp2Stream
+  readonly client: Client
+  /** Liveness check for the node. */
+  readonly pulse: LivenessCheck
+  /** Set if the tunnel was opened for a client with a sticky session. */
+  readonly sticky?: StickyTunnel | undefined
+}

@@ -190,7 +190,7 @@ async function keysFor(
   if (toHex(storageId) === toHex(own.storageId)) return own
   if (unlock.kind === 'recovery') {
     throw refused(
-      "This node's vault was unlocked with its own recovery key, but the copy must open with the recovery key of the first coordinator. Unlock the vault with its plot (key file) or password instead",
+      "This node's vault was unlocked with its own recovery key, but the copy must open with the recovery key of the first coordinator. Unlock the vault with its key file or password instead",
     )
   }
   const recoverySlots = origin.recoverySlots.map(

@@ -1,9 +1,9 @@
-import { createHash } from 'node:crypto'
-import { createLocalJWKSet, errors, type JSONWebKeySet, type JWTPayload, jwtVerify } from 'jose'
+import { compactVerify, createRemoteJWKSet, customFetch as keysFetch } from 'jose'
 import { LRUCache } from 'lru-cache'
+import * as client from 'openid-client'
 import { USER_ROLES, type PersonRole } from '../../../base/identity.ts'
 import { toBase64Url } from '../../../base/bytes.ts'
-import { codeOf, messageOf, RpcError } from '../../../base/errors.ts'
+import { messageOf, RpcError } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/log.ts'
 import { ownValue } from '../../../base/own-value.ts'
 import { isoSecond } from '../../../base/time.ts'
@@ -21,17 +21,13 @@ const ALGORITHMS = ['RS256', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512', 'ES256
 
 const NAME = /^[a-z0-9][a-z0-9._@-]{0,57}$/
 
-interface Metadata {
-  issuer: string
-  authorization_endpoint: string
-  token_endpoint: string
-  jwks_uri: string
-  userinfo_endpoint?: string
-  token_endpoint_auth_methods_supported?: string[]
-}
+type Claims = client.UserInfoResponse
 
-/** Verified claims, in which `sub` is guaranteed to be present. */
-type VerifiedClaims = JWTPayload & { sub: string }
+interface Provider {
+  metadata: client.ServerMetadata
+  keys: ReturnType<typeof createRemoteJWKSet>
+  atMs: number
+}
 
 interface Pending {
   nonce: string
@@ -40,15 +36,14 @@ interface Pending {
   endsMs: number
 }
 
-/** Implements {@link Oidc} with the authorization code flow. */
+/** Implements {@link Oidc} with `openid-client`, and maps the verified claims to a user. */
 export class CodeFlow implements Oidc {
   readonly issuer: string
   readonly #needs: OidcNeeds
   readonly #log: Logger
   readonly #options: OidcOptions
   readonly #pending = new LRUCache<string, Pending>({ max: PENDING_MAX })
-  #metadata: { value: Metadata; atMs: number } | undefined
-  #keys: { value: JSONWebKeySet; atMs: number } | undefined
+  #cachedProvider: Provider | undefined
 
   constructor(needs: OidcNeeds, options: OidcOptions) {
     this.#needs = needs
@@ -58,7 +53,7 @@ export class CodeFlow implements Oidc {
   }
 
   async begin(redirectUri: string) {
-    const { authorization_endpoint } = await this.#provider()
+    const config = this.#configuration(await this.#provider())
     const [state, nonce, verifier] = [this.#secret(), this.#secret(), this.#secret()]
     this.#pending.set(state, {
       nonce,
@@ -66,18 +61,15 @@ export class CodeFlow implements Oidc {
       redirectUri,
       endsMs: this.#needs.clock.nowMs() + OIDC_LOGIN_TTL_S * 1_000,
     })
-    const address = new URL(authorization_endpoint)
-    const asked = {
-      response_type: 'code',
-      client_id: this.#options.clientId,
-      redirect_uri: redirectUri,
+    const address = client.buildAuthorizationUrl(config, {
+      // The token request repeats the URI in this normalised form.
+      redirect_uri: new URL(redirectUri).href,
       scope: this.#options.scopes.join(' '),
       state,
       nonce,
-      code_challenge: createHash('sha256').update(verifier).digest('base64url'),
+      code_challenge: await client.calculatePKCECodeChallenge(verifier),
       code_challenge_method: 'S256',
-    }
-    for (const [name, value] of Object.entries(asked)) address.searchParams.set(name, value)
+    })
     return { address: address.href, state }
   }
 
@@ -86,11 +78,21 @@ export class CodeFlow implements Oidc {
     this.#pending.delete(state)
     if (!pending || pending.endsMs <= this.#needs.clock.nowMs())
       throw refused('it was started elsewhere or has expired')
-    // Guards against mix-up attacks (RFC 9207).
-    if (issuer !== undefined && issuer !== this.issuer) throw refused('the response came from a different provider')
-    const { idToken, accessToken } = await this.#tokens(code, pending)
-    const verified = await this.#verified(idToken, pending.nonce)
-    const claims = withVerifiedEmail(await this.#withUserInfo(verified, accessToken))
+    const provider = await this.#provider()
+    const config = this.#configuration(provider, this.#options.clientSecret())
+    const callback = new URL(pending.redirectUri)
+    callback.search = new URLSearchParams({ state, code, ...(issuer !== undefined && { iss: issuer }) }).toString()
+    const checks = { expectedState: state, expectedNonce: pending.nonce, pkceCodeVerifier: pending.verifier }
+    const tokens = await client.authorizationCodeGrant(config, callback, checks).catch((error: unknown) => {
+      throw this.#grantError(error)
+    })
+    // An expected nonce makes the ID token mandatory.
+    await this.#verifySignature(provider, tokens.id_token as string)
+    const verified = tokens.claims() as client.IDToken
+    // The library checks `azp` only if the token has several audiences.
+    if (verified.azp !== undefined && verified.azp !== this.#options.clientId)
+      throw refused('the ID token was issued for a different client')
+    const claims = withVerifiedEmail(await this.#withUserInfo(config, verified, tokens.access_token))
     const person = {
       issuer: this.issuer,
       subject: verified.sub,
@@ -105,147 +107,103 @@ export class CodeFlow implements Oidc {
    * Adds claims from the UserInfo endpoint if the ID token lacks the name or role. Many providers put only the user's ID (`sub`) in the token
    * (OpenID Connect Core 1.0 section 5.4).
    */
-  async #withUserInfo(claims: VerifiedClaims, accessToken: string | undefined): Promise<VerifiedClaims> {
+  async #withUserInfo(config: client.Configuration, claims: Claims, accessToken: string): Promise<Claims> {
     const { nameClaim, roleClaim } = this.#options
-    const { userinfo_endpoint: url = '' } = await this.#provider()
+    const { userinfo_endpoint: url } = config.serverMetadata()
     const hasRole = claimAt(claims, roleClaim) !== undefined
-    const hasAll = hasRole && claimAt(claims, nameClaim) !== undefined
-    if (hasAll || accessToken === undefined || URL.parse(url)?.protocol !== 'https:') return claims
+    if ((hasRole && claimAt(claims, nameClaim) !== undefined) || !isHttps(url)) return claims
     try {
-      const { status, body } = await this.#needs.fetchJson(url, { headers: { authorization: `Bearer ${accessToken}` } })
-      if (status !== 200 || typeof body !== 'object') throw unavailable(`${url} returned status ${status}`)
-      const userInfo = body as JWTPayload
-      // The response could describe a different user (section 5.3.2).
-      if (userInfo.sub !== claims.sub) throw refused('the UserInfo response is for a different user')
-      return { ...userInfo, ...claims }
+      return { ...(await client.fetchUserInfo(config, accessToken, claims.sub)), ...claims }
     } catch (error) {
-      if (!hasRole || codeOf(error) === 'P2P_AUTH_OIDC_REFUSED') throw error
-      this.#log.warning('Failed to fetch OpenID Connect UserInfo; using only the ID token', {
-        reason: messageOf(error),
-      })
+      if (error instanceof client.ClientError && error.code === 'OAUTH_JSON_ATTRIBUTE_COMPARISON_FAILED')
+        throw refused('the UserInfo response is for a different user')
+      const failure = requestError(error, `${url} returned no user`)
+      if (!hasRole) throw failure
+      this.#log.warning('Failed to fetch OpenID Connect UserInfo; using only the ID token', { reason: failure.message })
       return claims
     }
   }
 
-  /** Exchanges the authorization code for tokens (RFC 6749 section 4.1.3, RFC 7636 section 4.5). */
-  async #tokens(
-    code: string,
-    { verifier, redirectUri }: Pending,
-  ): Promise<{ idToken: string; accessToken: string | undefined }> {
-    const { token_endpoint: url, token_endpoint_auth_methods_supported: methods } = await this.#provider()
-    const { clientId } = this.#options
-    const clientSecret = this.#options.clientSecret()
-    const form = new URLSearchParams({
-      grant_type: 'authorization_code',
-      code,
-      redirect_uri: redirectUri,
-      code_verifier: verifier,
-      client_id: clientId,
-    })
-    const headers: Record<string, string> = {}
-    if (clientSecret !== undefined) {
-      // HTTP basic authentication is the default if the provider lists no authentication methods (OpenID Connect Discovery 1.0 section 3).
-      if (!methods || methods.includes('client_secret_basic')) {
-        const pair = `${encodeURIComponent(clientId)}:${encodeURIComponent(clientSecret)}`
-        headers['authorization'] = `Basic ${Buffer.from(pair).toString('base64')}`
-      } else form.set('client_secret', clientSecret)
+  /** Explains why the authorization code could not be exchanged for a valid ID token. */
+  #grantError(error: unknown): RpcError {
+    if (error instanceof client.ResponseBodyError) {
+      const why = plainWord(error.error)
+      return why === 'invalid_client' || why === 'unauthorized_client'
+        ? unavailable(`it rejected oidc.client_id or the configured client secret (${why})`)
+        : refused(`the provider rejected the authorization code (${why})`)
     }
-    const { status, body } = await this.#needs.fetchJson(url, { form: form.toString(), headers })
-    const { id_token: idToken, access_token: accessToken, error } = Object(body) as Record<string, unknown>
-    if (status !== 200 || typeof idToken !== 'string') {
-      const why = typeof error === 'string' ? plainWord(error) : `status ${status}`
-      if (error === 'invalid_client' || error === 'unauthorized_client') {
-        throw unavailable(`it rejected oidc.client_id or the configured client secret (${why})`)
-      }
-      throw refused(`the provider rejected the authorization code (${why})`)
-    }
-    return { idToken, accessToken: typeof accessToken === 'string' ? accessToken : undefined }
-  }
-
-  /** Validates an ID token (OpenID Connect Core 1.0 section 3.1.3.7). */
-  async #verified(token: string, nonce: string): Promise<VerifiedClaims> {
-    const { clientId } = this.#options
-    try {
-      const payload = await this.#signed(token)
-      const { azp, aud } = payload
-      if (payload['nonce'] !== nonce) throw new errors.JWTInvalid('the nonce does not match')
-      if (Array.isArray(aud) && aud.length > 1 && azp === undefined) throw new errors.JWTInvalid('azp is missing')
-      if (azp !== undefined && azp !== clientId)
-        throw new errors.JWTInvalid('the token was issued for a different client')
-      return payload as VerifiedClaims
-    } catch (error) {
-      if (error instanceof RpcError) throw error
-      this.#log.warning('ID token rejected', { reason: messageOf(error) })
-      if (isClockError(error)) throw unavailable(this.#describeClockSkew(error.payload))
-      throw refused('the ID token failed verification', error)
-    }
+    const { code, cause } = error as client.ClientError
+    if (cause instanceof RpcError) return cause
+    if (cause instanceof Response) return refused(`the provider rejected the authorization code (${reasonOf(error)})`)
+    // The causes can contain the tokens, so only the reason is kept.
+    const reason = reasonOf(error)
+    this.#log.warning('ID token rejected', { reason })
+    if (code !== 'OAUTH_JWT_TIMESTAMP_CHECK_FAILED') return refused(`the response failed verification (${reason})`)
+    // A new token that has already expired or is not yet valid indicates clock skew.
+    const { iat = 0 } = (cause as { cause: { claims: Partial<client.IDToken> } }).cause.claims
+    const [there, here] = [iat * 1_000, this.#needs.clock.wallMs()].map(isoSecond)
+    return unavailable(`its clock reads ${there}, but this node's clock reads ${here}`)
   }
 
   /**
-   * Verifies the token's signature and returns its claims. If the cached keys do not match the signature, they are fetched again. The provider
-   * may have rotated its keys, and a new key may reuse an old key ID.
+   * If the cached keys do not match the signature, they are fetched again: the provider may have rotated its keys, and a new key may reuse an
+   * old key ID. The library's own check (`enableNonRepudiationChecks`) would reject every sign-in for up to five minutes instead.
    */
-  async #signed(token: string): Promise<JWTPayload> {
-    const known = this.#keys
-    if (known && this.#needs.clock.nowMs() - known.atMs < METADATA_MS) {
-      try {
-        return await this.#signedBy(known.value, token)
-      } catch (error) {
-        const isOtherKey =
-          error instanceof errors.JWKSNoMatchingKey || error instanceof errors.JWSSignatureVerificationFailed
-        if (!isOtherKey) throw error
-      }
-    }
-    return this.#signedBy(await this.#readKeys(), token)
-  }
-
-  async #signedBy(keys: JSONWebKeySet, token: string): Promise<JWTPayload> {
-    const { payload } = await jwtVerify(token, createLocalJWKSet(keys), {
-      algorithms: ALGORITHMS,
-      issuer: this.issuer,
-      audience: this.#options.clientId,
-      requiredClaims: ['sub', 'iat', 'exp', 'nonce'],
-      clockTolerance: CLOCK_TOLERANCE_S,
-      currentDate: new Date(this.#needs.clock.wallMs()),
+  async #verifySignature({ metadata, keys }: Provider, idToken: string): Promise<void> {
+    const verify = () => compactVerify(idToken, keys, { algorithms: ALGORITHMS })
+    if (keys.fresh && (await verify().catch(() => false))) return
+    await keys.reload().catch((error: unknown) => {
+      throw requestError(error, `${metadata.jwks_uri} returned no keys`)
     })
-    return payload
+    await verify().catch((error: unknown) => {
+      this.#log.warning('ID token rejected', { reason: messageOf(error) })
+      throw refused('the ID token failed verification', error)
+    })
   }
 
-  async #readKeys(): Promise<JSONWebKeySet> {
-    const { jwks_uri } = await this.#provider()
-    const { status, body } = await this.#needs.fetchJson(jwks_uri)
-    const value = body as Partial<JSONWebKeySet>
-    if (status !== 200 || !Array.isArray(value.keys))
-      throw unavailable(`${jwks_uri} returned no keys (status ${status})`)
-    this.#keys = { value: value as JSONWebKeySet, atMs: this.#needs.clock.nowMs() }
-    return this.#keys.value
-  }
-
-  #describeClockSkew({ iat = 0 }: JWTPayload): string {
-    const [there, here] = [iat * 1_000, this.#needs.clock.wallMs()].map(isoSecond)
-    return `its clock reads ${there}, but this node's clock reads ${here}`
-  }
-
-  async #provider(): Promise<Metadata> {
+  async #provider(): Promise<Provider> {
     const nowMs = this.#needs.clock.nowMs()
-    if (this.#metadata && nowMs - this.#metadata.atMs < METADATA_MS) return this.#metadata.value
-    const url = `${this.issuer.replace(/\/$/, '')}/.well-known/openid-configuration`
-    const { status, body } = await this.#needs.fetchJson(url)
-    const value = body as Partial<Metadata>
-    const { issuer, authorization_endpoint, token_endpoint, jwks_uri } = value
-    if (status !== 200 || issuer === undefined)
-      throw unavailable(`${url} returned no provider metadata (status ${status})`)
+    if (this.#cachedProvider && nowMs - this.#cachedProvider.atMs < METADATA_MS) return this.#cachedProvider
+    const url = new URL(`${this.issuer.replace(/\/$/, '')}/.well-known/openid-configuration`)
+    const discovered = await client
+      .discovery(url, this.#options.clientId, undefined, undefined, { [client.customFetch]: this.#fetch })
+      .catch((error: unknown) => {
+        throw requestError(error, `${url.href} returned no provider metadata`)
+      })
+    const metadata: client.ServerMetadata = discovered.serverMetadata()
+    const { issuer, authorization_endpoint, token_endpoint, jwks_uri } = metadata
     // The strings must match exactly (OpenID Connect Discovery 1.0 section 4.3). A trailing slash is the usual culprit.
     if (issuer !== this.issuer) throw unavailable(`its issuer is ${issuer}, but oidc.issuer is ${this.issuer}`)
-    for (const endpoint of [authorization_endpoint, token_endpoint, jwks_uri]) {
-      if (URL.parse(endpoint ?? '')?.protocol !== 'https:')
-        throw unavailable(`${url} lists an endpoint that does not use https`)
-    }
-    this.#metadata = { value: value as Metadata, atMs: nowMs }
-    return this.#metadata.value
+    if (!isHttps(authorization_endpoint) || !isHttps(token_endpoint) || !isHttps(jwks_uri))
+      throw unavailable(`${url.href} lists an endpoint that does not use https`)
+    const keys = createRemoteJWKSet(new URL(jwks_uri), { [keysFetch]: (address) => this.#fetch(address) })
+    return (this.#cachedProvider = { metadata, keys, atMs: nowMs })
   }
 
-  #nameIn(claims: JWTPayload): string {
+  /** Built for each sign-in, because the client secret can change. */
+  #configuration({ metadata }: Provider, clientSecret?: string): client.Configuration {
+    const config = new client.Configuration(
+      { ...metadata, id_token_signing_alg_values_supported: ALGORITHMS },
+      this.#options.clientId,
+      {
+        [client.clockTolerance]: CLOCK_TOLERANCE_S,
+        // Makes the library follow the injected clock.
+        [client.clockSkew]: Math.round((this.#needs.clock.wallMs() - Date.now()) / 1_000),
+      },
+      clientAuthentication(metadata, clientSecret),
+    )
+    config[client.customFetch] = this.#fetch
+    return config
+  }
+
+  /** Sends the libraries' requests through `fetchJson`, which applies `oidc.ca_file` and limits the time and size. */
+  readonly #fetch = async (url: string, request?: client.CustomFetchOptions): Promise<Response> => {
+    const form = request?.body instanceof URLSearchParams ? request.body.toString() : undefined
+    const { status, body } = await this.#needs.fetchJson(url, { form, headers: request?.headers })
+    return Response.json(body, { status })
+  }
+
+  #nameIn(claims: Claims): string {
     for (const value of [claimAt(claims, this.#options.nameClaim), claims.sub]) {
       const name = typeof value === 'string' ? value.toLowerCase() : ''
       if (NAME.test(name)) return `oidc:${name}`
@@ -254,7 +212,7 @@ export class CodeFlow implements Oidc {
   }
 
   /** Returns the highest role that any value of the claim maps to. */
-  #roleIn(claims: JWTPayload): PersonRole {
+  #roleIn(claims: Claims): PersonRole {
     const { roleClaim, roles } = this.#options
     const values = [claimAt(claims, roleClaim)].flat()
     const given = values.map((value) => (typeof value === 'string' ? ownValue(roles, value) : undefined))
@@ -269,12 +227,12 @@ export class CodeFlow implements Oidc {
 }
 
 /** An unverified email address could belong to anyone, so it must not determine the name or role. */
-function withVerifiedEmail(claims: VerifiedClaims): VerifiedClaims {
+function withVerifiedEmail(claims: Claims): Claims {
   const { email: _unproved, ...others } = claims
   return claims['email_verified'] === false ? others : claims
 }
 
-function claimAt(claims: JWTPayload, path: string): unknown {
+function claimAt(claims: Claims, path: string): unknown {
   if (Object.hasOwn(claims, path)) return claims[path]
   let value: unknown = claims
   for (const part of path.split('.')) {
@@ -284,10 +242,32 @@ function claimAt(claims: JWTPayload, path: string): unknown {
   return value
 }
 
-/** Whether the error says that a freshly issued token has already expired or is not yet valid. Either case indicates clock skew. */
-function isClockError(error: unknown): error is errors.JWTExpired | errors.JWTClaimValidationFailed {
-  if (error instanceof errors.JWTExpired) return true
-  return error instanceof errors.JWTClaimValidationFailed && error.claim === 'nbf'
+function clientAuthentication(metadata: client.ServerMetadata, secret: string | undefined): client.ClientAuth {
+  if (secret === undefined) return client.None()
+  // HTTP basic authentication is the default if the provider lists no authentication methods (OpenID Connect Discovery 1.0 section 3).
+  if (metadata.token_endpoint_auth_methods_supported?.includes('client_secret_basic') === false)
+    return client.ClientSecretPost(secret)
+  // `ClientSecretBasic` also escapes "-", "_" and ".", so a provider that does not decode the header would reject the ID `p2p-core`.
+  return (_server, { client_id }, form, headers) => {
+    form.set('client_id', client_id)
+    headers.set('authorization', `Basic ${btoa(`${encodeURIComponent(client_id)}:${encodeURIComponent(secret)}`)}`)
+  }
+}
+
+function isHttps(url: string | undefined): url is string {
+  return URL.parse(url ?? '')?.protocol === 'https:'
+}
+
+/** Returns the error of `fetchJson` if the request failed, or else an error that says what is wrong with the response. */
+function requestError(error: unknown, what: string): RpcError {
+  const failure = [error, (error as Error).cause].find((one) => one instanceof RpcError)
+  return failure ?? unavailable(`${what} (${reasonOf(error)})`)
+}
+
+/** `openid-client` puts the specific reason in the cause of its errors. */
+function reasonOf(error: unknown): string {
+  const { cause } = error as Error
+  return cause instanceof Response ? `status ${cause.status}` : messageOf(cause instanceof Error ? cause : error)
 }
 
 /** Sanitises a provider's error code (RFC 6749 section 5.2) for use in a message. */

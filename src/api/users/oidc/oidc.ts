@@ -61,7 +61,7 @@ export interface Oidc {
 export const OIDC_LOGIN_TTL_S = 600
 
 export function createOidc(needs: OidcNeeds, options: OidcOptions): Oidc {
-  // The JOSE library is loaded on the first sign-in.
+  // `openid-client` is loaded on the first sign-in.
   let flow: Promise<Pick<Oidc, 'begin' | 'finish'>> | undefined
   const load = () => (flow ??= import('./oidc-code-flow.ts').then(({ CodeFlow }) => new CodeFlow(needs, options)))
   return {

@@ -262,6 +262,29 @@ test('reports a wrong client secret as a configuration error, not a user error',
   })
 })
 
+test('names the endpoint that fails during a sign-in', async () => {
+  await using flow = await started()
+  const { provider } = flow
+  const signInWith = async (metadata: StubProvider['metadata']) => {
+    provider.metadata = metadata
+    const oidc = oidcAt(provider, flow.clock)
+    return oidc.finish(answerOf(provider.visit((await oidc.begin(REDIRECT)).address)))
+  }
+  await assert.rejects(signInWith({ jwks_uri: `${provider.issuer}/gone` }), {
+    ...isUnavailable,
+    message: /\/team\/gone returned no keys/,
+  })
+  await using untrusted = await startProvider(() => flow.clock.wallMs())
+  await assert.rejects(signInWith({ token_endpoint: `${untrusted.issuer}/token` }), {
+    ...isUnavailable,
+    message: new RegExp(`^Request to the OpenID Connect provider at ${new URL(untrusted.issuer).host} failed`),
+  })
+  await assert.rejects(oidcAt(provider, flow.clock, { issuer: `${provider.issuer}/typo` }).begin(REDIRECT), {
+    ...isUnavailable,
+    message: /typo\/.well-known\/openid-configuration returned no provider metadata \(status 404\)/,
+  })
+})
+
 test('redirects back to the dashboard with an error if the provider is unreachable', async () => {
   const clock = new ManualClock()
   await using provider = await startProvider(() => clock.wallMs())

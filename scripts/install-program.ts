@@ -24,7 +24,7 @@ const root = resolve(import.meta.dirname, '..')
 export const PROGRAM_VARIABLE = 'P2P_TEST_PROGRAM'
 
 interface Lock {
-  packages: Record<string, { dev?: boolean; devOptional?: boolean }>
+  packages: Record<string, { version: string; dev?: boolean; devOptional?: boolean }>
 }
 
 /** Installs the current build, unless it is already installed. @returns the installation's `p2p-core` directory */
@@ -35,15 +35,7 @@ export function installedProgram(): string {
   const name = `${ofCheckout}-${stateOfBuild()}`
   const place = join(tmpdir(), name)
   if (!existsSync(place)) {
-    const fresh = mkdtempSync(join(tmpdir(), 'p2p-core-fresh-'))
-    install(fresh)
-    try {
-      renameSync(fresh, place)
-    } catch (error) {
-      rmSync(fresh, { recursive: true, force: true })
-      // Another test process may have installed it first.
-      if (!existsSync(place)) throw error
-    }
+    install(root, place)
     const older = readdirSync(tmpdir()).filter((entry) => entry.startsWith(ofCheckout) && entry !== name)
     for (const entry of older) rmSync(join(tmpdir(), entry), { recursive: true, force: true })
   }
@@ -60,19 +52,32 @@ export function packProgram(folder: string, directory: string): string {
   return join(directory, filename)
 }
 
-function install(directory: string): void {
-  const tarball = packProgram(root, directory)
+/** Installs a built checkout as `place/node_modules/p2p-core`. The directory appears only once it is complete. */
+export function install(checkout: string, place: string): void {
+  const directory = mkdtempSync(join(tmpdir(), 'p2p-core-fresh-'))
+  const tarball = packProgram(checkout, directory)
   execFileSync('tar', ['-xzf', tarball, '-C', directory])
   const modules = join(directory, 'node_modules')
   mkdirSync(modules)
   renameSync(join(directory, 'package'), join(modules, 'p2p-core'))
-  const { packages } = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8')) as Lock
-  for (const [path, { dev, devOptional }] of Object.entries(packages)) {
+  for (const [path, { dev, devOptional }] of Object.entries(lockedPackages(checkout))) {
     // Packages for other platforms are not installed.
-    if (path === '' || dev || devOptional || !existsSync(join(root, path))) continue
+    if (path === '' || dev || devOptional || !existsSync(join(checkout, path))) continue
     mkdirSync(dirname(join(directory, path)), { recursive: true })
-    cpSync(join(root, path), join(directory, path), { recursive: true })
+    cpSync(join(checkout, path), join(directory, path), { recursive: true })
   }
+  try {
+    renameSync(directory, place)
+  } catch (error) {
+    rmSync(directory, { recursive: true, force: true })
+    // Another test process may have installed it first.
+    if (!existsSync(place)) throw error
+  }
+}
+
+/** Returns the packages in a checkout's lock file, by path. */
+export function lockedPackages(checkout: string): Lock['packages'] {
+  return (JSON.parse(readFileSync(join(checkout, 'package-lock.json'), 'utf8')) as Lock).packages
 }
 
 /** Returns a digest that changes whenever a packaged file is rebuilt or modified. */

@@ -1,0 +1,52 @@
+/* Builds the previous release from the git history and installs it outside the checkout, for the tests that upgrade from it. */
+import { execFileSync, spawnSync } from 'node:child_process'
+import { existsSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+import { install, lockedPackages } from './install-program.ts'
+
+const root = resolve(import.meta.dirname, '..')
+
+/** Update this after each release (docs/checklists/release.md). */
+export const PREVIOUS_RELEASE = { version: '3.0.0', commit: '0e237dc51184fcd6c1333453ffa784be4fa624ad' }
+
+/** Builds and installs the previous release, unless an earlier run has. @returns the path of its `p2p` command */
+export function previousRelease(): string {
+  const place = join(tmpdir(), `p2p-core-release-${PREVIOUS_RELEASE.commit}`)
+  const command = join(place, 'node_modules/p2p-core/bin/p2p.cjs')
+  if (existsSync(command)) return command
+  const checkout = mkdtempSync(join(tmpdir(), 'p2p-core-checkout-'))
+  try {
+    checkOut(checkout)
+    build(checkout)
+    // A cleaner of temporary files may have left empty directories.
+    if (!existsSync(command)) rmSync(place, { recursive: true, force: true })
+    install(checkout, place)
+  } finally {
+    rmSync(checkout, { recursive: true, force: true })
+  }
+  return command
+}
+
+function checkOut(checkout: string): void {
+  const { version, commit } = PREVIOUS_RELEASE
+  if (spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: root }).status !== 0) {
+    throw new Error(
+      `Cannot build release ${version}: commit ${commit} is not in the git history of ${root}. Use a full clone, or run: git fetch --unshallow`,
+    )
+  }
+  const archive = join(checkout, 'source.tar')
+  execFileSync('git', ['archive', '--output', archive, commit], { cwd: root })
+  execFileSync('tar', ['-xf', archive, '-C', checkout])
+}
+
+/** Uses this checkout's packages if they include all that the release has locked. Otherwise the release installs its own. */
+function build(checkout: string): void {
+  const ours = lockedPackages(root)
+  const canShare = Object.entries(lockedPackages(checkout)).every(
+    ([path, { version }]) => path === '' || ours[path]?.version === version,
+  )
+  if (canShare) symlinkSync(join(root, 'node_modules'), join(checkout, 'node_modules'), 'junction')
+  const args = canShare ? ['scripts/build.ts'] : ['scripts/setup.mjs', '--build']
+  execFileSync(process.execPath, args, { cwd: checkout, stdio: ['ignore', 2, 2] })
+}

@@ -7,8 +7,8 @@ import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { parseArgs, promisify } from 'node:util'
 import { P2P } from '../test/e2e/support/node-process.ts'
-import { withCleanup } from './services/cleanup.ts'
-import { COORDINATOR, LiveCluster } from './services/live-cluster.ts'
+import { withCleanup } from '../test/support/cleanup.ts'
+import { COORDINATOR, LiveCluster } from '../test/faults/support/live-cluster.ts'
 import { spread } from './support/spread.ts'
 
 const COMMANDS = ['nodes', 'services', 'call system/list_services', 'logs']

@@ -14,7 +14,7 @@ import { text } from 'node:stream/consumers'
 import { setTimeout as pause } from 'node:timers/promises'
 import { parseArgs, promisify } from 'node:util'
 import { startCluster } from '../test/e2e/support/cluster.ts'
-import { withCleanup } from './services/cleanup.ts'
+import { withCleanup } from '../test/support/cleanup.ts'
 
 const { values: flags } = parseArgs({
   options: {

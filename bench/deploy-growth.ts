@@ -8,8 +8,8 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { P2P, p2pRunner } from '../test/e2e/support/node-process.ts'
 import { cpuMs } from './real-cluster/process-usage.ts'
-import { withCleanup } from './services/cleanup.ts'
-import { COORDINATOR, LiveCluster } from './services/live-cluster.ts'
+import { withCleanup } from '../test/support/cleanup.ts'
+import { COORDINATOR, LiveCluster } from '../test/faults/support/live-cluster.ts'
 import { spread } from './support/spread.ts'
 
 const WARM_UP_DEPLOYS = 10

@@ -1,7 +1,7 @@
 import { parseArgs } from 'node:util'
 import { eventually } from '../test/e2e/support/node-process.ts'
-import { withCleanup } from './services/cleanup.ts'
-import { COORDINATORS, keepWriting, seconds, startWithShop } from './support/coordinators.ts'
+import { withCleanup } from '../test/support/cleanup.ts'
+import { COORDINATORS, keepWriting, seconds, startWithShop } from '../test/faults/support/coordinators.ts'
 
 /*
  * Sends SIGKILL to one of three coordinators, again and again, while a client with one login keeps changing a secret. Two kills in three hit

@@ -7,10 +7,10 @@ import { followMembers } from '../test/e2e/support/member-view.ts'
 import { callMethod } from '../test/e2e/support/node-api.ts'
 import type { Cleanup } from '../test/e2e/support/node-process.ts'
 import { CALLER, ECHO } from './gateway/callers.ts'
-import { openSites, SERVICES, siteOf } from './gateway/sites.ts'
-import { type RequestStats, LoadGenerator } from './gateway/load-generator.ts'
-import { withCleanup } from './services/cleanup.ts'
-import { COORDINATOR, LiveCluster } from './services/live-cluster.ts'
+import { openSites, SERVICES, siteOf } from '../test/faults/support/gateway/sites.ts'
+import { type RequestStats, LoadGenerator } from '../test/faults/support/gateway/load-generator.ts'
+import { withCleanup } from '../test/support/cleanup.ts'
+import { COORDINATOR, LiveCluster } from '../test/faults/support/live-cluster.ts'
 
 /*
  * Measures a gateway under abusive load: first a flood of TLS handshakes, then a thousand aborted downloads per second. Meanwhile, a service

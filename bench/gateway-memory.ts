@@ -7,7 +7,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { startGatewayNode } from './gateway/gateway-node.ts'
 import { residentBytes } from './real-cluster/process-usage.ts'
-import { withCleanup } from './services/cleanup.ts'
+import { withCleanup } from '../test/support/cleanup.ts'
 
 /*
  * Measures how much a gateway's memory grows during an upload to a slow service, and with slow clients. Only buffered data matters, so once

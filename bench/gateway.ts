@@ -4,7 +4,7 @@ import { Agent, request } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { parseArgs } from 'node:util'
 import { type ProxyUnderTest, startProxies } from './gateway/proxies.ts'
-import { withCleanup } from './services/cleanup.ts'
+import { withCleanup } from '../test/support/cleanup.ts'
 
 /*
  * Measures the CPU time that the gateway and node spend proxying https://shop.example to a program on another machine. Compares it with nginx

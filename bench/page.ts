@@ -4,8 +4,8 @@ import { parseArgs } from 'node:util'
 import { type BrowserContext, type CDPSession, chromium, type Page } from 'playwright-core'
 import { BROWSER_FLAGS, chromiumPath } from '../test/e2e/support/browser.ts'
 import { callMethod } from '../test/e2e/support/node-api.ts'
-import { withCleanup } from './services/cleanup.ts'
-import { COORDINATOR, LiveCluster, type ServiceFiles } from './services/live-cluster.ts'
+import { withCleanup } from '../test/support/cleanup.ts'
+import { COORDINATOR, LiveCluster, type ServiceFiles } from '../test/faults/support/live-cluster.ts'
 
 /*
  * Benchmarks the built dashboard in Chromium, against a coordinator and a worker that run as separate processes with TLS.

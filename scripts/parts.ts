@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, readFileSync } from 'node:fs'
+import { existsSync, globSync, mkdirSync, readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 
 /** An external program that the tests need, and how to install it. */
@@ -8,8 +8,8 @@ export interface Part {
   /** The tests that are skipped without it. */
   usedBy: string
   isThere(): boolean
-  /** Whether only `npm run test:platforms` needs it. */
-  isForPlatforms?: boolean
+  /** `quick` if `npm test` needs it too, `platforms` if only the platform tests do. */
+  tier?: 'quick' | 'platforms'
   debianPackages: readonly string[]
   /** Debian packages that are unpacked into one directory under {@link PARTS_DIRECTORY}, named after the first, instead of being installed. */
   unpackedPackages?: readonly string[]
@@ -33,8 +33,16 @@ export const LINKED_NODE = join(condaFolder('nodejs'), 'bin/node')
 /** Directory of `mongod`, which Debian does not package. */
 export const MONGODB = join(condaFolder('mongodb'), 'bin')
 
+/** An etcd that is too old for a coordinator. */
+export const OLD_ETCD = join(condaFolder('etcd'), 'bin/etcd')
+
 /** Directory of `bwrap`. Most tests run without it and rely on Node.js permissions and plain mounts instead. */
 export const SANDBOX = join(PARTS_DIRECTORY, 'bubblewrap/usr/bin')
+
+/** Returns the library that shifts a process's clock, if it is installed. */
+export function fakeTimeLibrary(): string | undefined {
+  return globSync('/usr/lib/*/faketime/libfaketimeMT.so.1')[0]
+}
 
 /** Root of the unpacked packages of Docker and Podman. */
 export const ENGINES = join(PARTS_DIRECTORY, 'docker.io')
@@ -102,7 +110,30 @@ export const PARTS: readonly Part[] = [
     debianPackages: ['etcd-server', 'etcd-client', 'procps'],
   },
   {
+    name: 'old etcd',
+    usedBy: 'the refusal of an etcd that is too old',
+    isThere: () => existsSync(OLD_ETCD),
+    debianPackages: [],
+    condaPackage: 'etcd=3.4.16',
+  },
+  {
+    name: 'libfaketime',
+    usedBy: 'coordinators with a wrong clock or expired certificates',
+    isThere: () => fakeTimeLibrary() !== undefined,
+    debianPackages: ['libfaketime'],
+  },
+  {
+    name: 'loop devices',
+    usedBy: 'a coordinator whose disk stalls',
+    isThere: () =>
+      ['mkfs.ext4', 'fsfreeze'].every(hasCommand) &&
+      process.getuid?.() === 0 &&
+      spawnSync('losetup', ['--find']).status === 0,
+    debianPackages: ['e2fsprogs', 'mount', 'util-linux'],
+  },
+  {
     name: 'openssl',
+    tier: 'quick',
     usedBy: 'certificate checks by an independent implementation',
     isThere: () => hasCommand('openssl'),
     debianPackages: ['openssl'],
@@ -157,7 +188,7 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'node 24',
-    isForPlatforms: true,
+    tier: 'platforms',
     usedBy: 'services and stores on the oldest supported Node.js',
     isThere: () => existsSync(OLDEST_NODE),
     debianPackages: [],

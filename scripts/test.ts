@@ -1,35 +1,24 @@
 /*
- * npm test: installs the external programs that the tests need, reports any tests that must be skipped, then runs the static checks and all
- * tests. With CI=true, skipping is an error. Pass test files as arguments to run only those.
- * npm run test:platforms (--platforms): repeats the tests that depend on their environment: in a sandbox, on Podman, and on other Node.js versions and builds.
- * It also runs a Windows worker under Wine and an arm64 worker under QEMU.
+ * Installs the external programs that a tier of tests needs, and runs it. With CI=true, skipping a test is an error.
+ *   npm test                  static checks, unit and simulation tests, and one end-to-end test
+ *   npm test -- FILE…         those files, from any tier
+ *   npm run test:full         everything else, including the platform tests and this commit's sample of the fault scenarios
+ *   npm run test:platforms    repeats some tests in a sandbox, on Podman and on other Node.js versions, and runs workers under Wine and QEMU
+ *   npm run test:faults [-- all | NAME… | --commit HASH]    only fault scenarios; by default, this commit's sample
  */
 import { spawnSync } from 'node:child_process'
-import { existsSync, globSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { delimiter, resolve } from 'node:path'
+import { parseArgs } from 'node:util'
+import { chooseScenarios, type Scenario, SCENARIOS } from './fault-scenarios.ts'
 import { installedProgram, PROGRAM_VARIABLE } from './install-program.ts'
 import { installNewestNodes } from './newest-nodes.ts'
-import { ENGINES, installMissing, LINKED_NODE, MONGODB, OLDEST_NODE, PARTS, SANDBOX } from './parts.ts'
+import { ENGINES, installMissing, LINKED_NODE, MONGODB, OLDEST_NODE, type Part, PARTS, SANDBOX } from './parts.ts'
+import { CONCURRENCY, type Job, type JobResult, neverRun, printSummary, runJobs } from './test-jobs.ts'
+import { fileJobs, filesOf, fullFiles, quickFiles, quickJobs, scenarioJobs, TEST_FLAGS } from './test-tiers.ts'
 
 const root = resolve(import.meta.dirname, '..')
 const isCi = process.env['CI'] === 'true'
-
-const isPlatforms = process.argv.includes('--platforms')
-
-const missing = PARTS.filter((part) => (isPlatforms || !part.isForPlatforms) && !part.isThere())
-if (missing.length > 0) {
-  console.error(`Installing test dependencies: ${missing.map((part) => part.name).join(', ')}`)
-  installMissing(missing)
-}
-const leftOut = missing.filter((part) => !part.isThere())
-function reportSkipped(): void {
-  for (const part of leftOut) console.error(`SKIPPED: ${part.usedBy} (${part.name} is not available here)`)
-}
-reportSkipped()
-if (isCi && leftOut.some((part) => part.condaPackage === undefined)) {
-  console.error('Skipping tests is not allowed in CI.')
-  process.exit(1)
-}
 
 /** Tests that start or sandbox services, or use `node:sqlite` or V8 flags. These features differ between Node.js versions. */
 const ON_OLDEST_NODE = [
@@ -51,62 +40,128 @@ const IN_SANDBOX = [
   'test/unit/cli/sandbox-check.test.ts',
 ]
 
-/** Tests of the container driver, which `npm test` runs on Docker. */
+/** Tests of the container driver, which otherwise run on Docker. */
 const ON_PODMAN = ['test/e2e/containers.test.ts']
 
 /** Workers for other platforms, in a cluster with a native coordinator. They install their emulators themselves. */
 const UNDER_EMULATION = ['test/platforms/windows.ts', 'test/platforms/arm64.ts']
 
-function run(label: string, args: string[], env: NodeJS.ProcessEnv = process.env, node = process.execPath): void {
-  console.error(`\n== ${label}`)
-  const result = spawnSync(node, args, { cwd: root, stdio: 'inherit', env })
-  if (result.status !== 0) {
-    reportSkipped()
-    process.exit(result.status ?? 1)
+function fail(message: string, code: number): never {
+  console.error(message)
+  process.exit(code)
+}
+
+/** Installs the parts that are missing. @returns those that are still unavailable */
+function install(parts: readonly Part[]): Part[] {
+  const missing = parts.filter((part) => !part.isThere())
+  if (missing.length > 0) {
+    console.error(`Installing test dependencies: ${missing.map((part) => part.name).join(', ')}`)
+    installMissing(missing)
   }
+  return missing.filter((part) => !part.isThere())
 }
 
-const chosen = process.argv.slice(2).filter((word) => word !== '--platforms')
-if (isPlatforms && chosen.length > 0) {
-  console.error('npm run test:platforms takes no arguments. To run selected files, use npm test -- FILE.')
-  process.exit(2)
+function selectScenarios(names: string[], commit: string | undefined): readonly Scenario[] {
+  if (names.includes('all')) return SCENARIOS
+  if (names.length > 0) {
+    const available = SCENARIOS.map(({ name }) => name).join(', ')
+    return names.map(
+      (name) =>
+        SCENARIOS.find((one) => one.name === name) ??
+        fail(`Unknown scenario "${name}". Available: all, ${available}`, 2),
+    )
+  }
+  const hash = commit ?? spawnSync('git', ['rev-parse', 'HEAD'], { cwd: root, encoding: 'utf8' }).stdout?.trim()
+  if (!hash) fail('Cannot choose fault scenarios, because this is not a git checkout. Add: -- --commit HASH', 2)
+  const chosen = chooseScenarios(hash)
+  console.log(`${chosen.length} of ${SCENARIOS.length} fault scenarios: ${chosen.map(({ name }) => name).join(', ')}`)
+  console.log(`To repeat this choice: npm run test:faults -- --commit ${hash}`)
+  return chosen
 }
-const newestNodes = isPlatforms ? installNewestNodes() : []
-if (isPlatforms && newestNodes.length === 0) {
-  console.error('SKIPPED: tests on the newest Node.js releases (download failed)')
-  if (isCi) process.exit(1)
-}
-if (!isPlatforms && chosen.length === 0) run('types, lint, format', ['scripts/check.ts'])
 
-const files = chosen.length > 0 ? chosen : globSync('test/**/*.test.ts', { cwd: root }).sort()
+/** Returns one list of jobs for each environment. The lists run in turn, because they repeat the same files. */
+function platformJobs(env: NodeJS.ProcessEnv): Job[][] {
+  const newestNodes = installNewestNodes()
+  if (newestNodes.length === 0) {
+    console.error('SKIPPED: tests on the newest Node.js releases (download failed)')
+    if (isCi) process.exit(1)
+  }
+  const canEmulate = process.platform === 'linux' && process.arch === 'x64' && process.getuid?.() === 0
+  if (!canEmulate) console.error('SKIPPED: Windows and arm64 workers (emulating them needs root on Debian for x64)')
+  const sandboxed = { ...env, PATH: [env['PATH'], SANDBOX].join(delimiter) }
+  const repeats = [
+    ['in a sandbox', SANDBOX, IN_SANDBOX, sandboxed, process.execPath],
+    ['on Podman', ENGINES, ON_PODMAN, { ...env, P2P_TEST_ENGINE: 'podman' }, process.execPath],
+    ['on the oldest supported Node.js', OLDEST_NODE, ON_OLDEST_NODE, env, OLDEST_NODE],
+    ...newestNodes.map(({ version, path }) => [`on Node.js ${version}`, path, ON_NEWEST_NODES, env, path] as const),
+    ['on a Node.js that needs shared libraries', LINKED_NODE, ON_LINKED_NODE, sandboxed, LINKED_NODE],
+  ] as const
+  return [
+    ...repeats
+      .filter(([, needed]) => existsSync(needed))
+      .map(([where, , patterns, environment, node]) =>
+        fileJobs(filesOf(patterns), environment).map((job) => ({ ...job, label: `${job.label} ${where}`, node })),
+      ),
+    fileJobs(canEmulate ? UNDER_EMULATION : [], env),
+  ]
+}
+
+const { values, positionals } = parseArgs({
+  options: { tier: { type: 'string', default: 'quick' }, commit: { type: 'string' } },
+  allowPositionals: true,
+})
+const { tier, commit } = values
+if (!['quick', 'full', 'platforms', 'faults'].includes(tier)) fail(`Unknown tier "${tier}".`, 2)
+if (positionals.length > 0 && (tier === 'full' || tier === 'platforms'))
+  fail(`npm run test:${tier} takes no files. To run selected files, use npm test -- FILE.`, 2)
+const hasScenarios = tier === 'full' || tier === 'faults'
+if (commit !== undefined && (!hasScenarios || positionals.length > 0))
+  fail('--commit chooses fault scenarios. Use it with npm run test:full or test:faults, and without names.', 2)
+
+const scenarios = hasScenarios ? selectScenarios(positionals, commit) : []
+const hasPlatforms = tier === 'full' || tier === 'platforms'
+const quick = quickFiles()
+const isQuick = tier === 'quick' && positionals.every((file) => quick.includes(file))
+const leftOut = install(
+  PARTS.filter((part) => (isQuick ? part.tier === 'quick' : hasPlatforms || part.tier !== 'platforms')),
+)
+function reportLeftOut(): void {
+  for (const part of leftOut) console.error(`SKIPPED: ${part.usedBy} (${part.name} is not available here)`)
+}
+reportLeftOut()
+if (isCi && leftOut.some((part) => part.condaPackage === undefined)) fail('Skipping tests is not allowed in CI.', 1)
+
 // Tests may skip themselves only if their dependency is listed here as missing.
 const env = {
   ...process.env,
   PATH: [process.env['PATH'], MONGODB].join(delimiter),
   // Recompiling the sources in each process accounts for a third of a small test's run time.
   NODE_COMPILE_CACHE: resolve(root, 'node_modules/.cache/compiled'),
+  // The summary is read from the reporter's output.
+  FORCE_COLOR: undefined,
   P2P_TEST_LEFT_OUT: leftOut.map((part) => part.name).join(','),
   [PROGRAM_VARIABLE]: installedProgram(),
 }
-// The timeout identifies a hanging test while leaving enough time on a busy machine. Three files run at once because many tests wait, for
-// example for failure detection or gateway shutdown. With two files, two cores are idle 40 % of the time.
-const flags = ['--conditions=source', '--test', '--test-concurrency=3', `--test-timeout=${20 * 60_000}`]
-if (!isPlatforms) run('tests', [...flags, ...files], env)
-const sandboxed = { ...env, PATH: [env.PATH, SANDBOX].join(delimiter) }
-const repeats = [
-  ['tests in a sandbox', SANDBOX, IN_SANDBOX, sandboxed, process.execPath],
-  ['container tests on Podman', ENGINES, ON_PODMAN, { ...env, P2P_TEST_ENGINE: 'podman' }, process.execPath],
-  ['tests on the oldest supported Node.js', OLDEST_NODE, ON_OLDEST_NODE, env, OLDEST_NODE],
-  ...newestNodes.map(({ version, path }) => [`tests on Node.js ${version}`, path, ON_NEWEST_NODES, env, path] as const),
-  ['tests on a Node.js that needs shared libraries', LINKED_NODE, ON_LINKED_NODE, sandboxed, LINKED_NODE],
-] as const
-for (const [label, needed, patterns, environment, node] of isPlatforms ? repeats : []) {
-  if (!existsSync(needed)) continue
-  run(label, [...flags, ...globSync(patterns, { cwd: root }).sort()], environment, node)
+
+if (tier === 'quick' && positionals.length > 0) {
+  const args = [...TEST_FLAGS, '--test', `--test-concurrency=${CONCURRENCY}`, ...positionals]
+  const { status } = spawnSync(process.execPath, args, { cwd: root, stdio: 'inherit', env })
+  reportLeftOut()
+  process.exit(status ?? 1)
 }
-if (isPlatforms) {
-  const canEmulate = process.platform === 'linux' && process.arch === 'x64' && process.getuid?.() === 0
-  if (canEmulate) run('tests under Wine and QEMU', [...flags, ...UNDER_EMULATION], env)
-  else console.error('SKIPPED: Windows and arm64 workers (emulating them needs root on Debian for x64)')
-}
-reportSkipped()
+
+const stages = [
+  tier === 'quick'
+    ? quickJobs(env)
+    : [...scenarioJobs(scenarios, env), ...fileJobs(tier === 'full' ? fullFiles() : [], env)],
+  ...(hasPlatforms ? platformJobs(env) : []),
+]
+const results: JobResult[] = []
+for (const jobs of stages) results.push(...(await runJobs(jobs)))
+printSummary(results)
+reportLeftOut()
+// The platform tests alone leave out what runs only without a sandbox.
+const skipped = tier === 'platforms' ? [] : neverRun(results)
+for (const title of skipped) console.error(`SKIPPED: ${title}`)
+if (isCi && leftOut.length === 0 && skipped.length > 0) fail('Skipping tests is not allowed in CI.', 1)
+process.exitCode = results.every(({ hasPassed }) => hasPassed) ? 0 : 1

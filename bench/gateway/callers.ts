@@ -1,4 +1,4 @@
-import type { ServiceFiles } from '../services/live-cluster.ts'
+import type { ServiceFiles } from '../../test/faults/support/live-cluster.ts'
 
 /** A service that responds immediately. */
 export const ECHO: ServiceFiles = {

@@ -53,7 +53,8 @@ test(`upgrades a cluster of release ${PREVIOUS_RELEASE.version} with services, d
   async function upgrade(cli: typeof newCli, nodeId: string, versions: string[]): Promise<void> {
     await cli('upgrade', tarball, '--node', nodeId)
     const versionOf = async (node: string) =>
-      ((await callMethod(api, { method: 'program/get_program', node, timeoutMs: 20_000 })) as { version: string }).version
+      ((await callMethod(api, { method: 'program/get_program', node, timeoutMs: 20_000 })) as { version: string })
+        .version
     await until(() => Promise.all(NODES.map(versionOf)), versions.join())
   }
 
@@ -61,7 +62,8 @@ test(`upgrades a cluster of release ${PREVIOUS_RELEASE.version} with services, d
   async function inspect(version: string): Promise<void> {
     for (const cli of [oldCli, newCli]) {
       // These exit with an error while they see a problem.
-      for (const args of [['status'], ['why', 'guestbook']]) await until(() => cli(...args).then(() => 'no problem left'), 'no problem left')
+      for (const args of [['status'], ['why', 'guestbook']])
+        await until(() => cli(...args).then(() => 'no problem left'), 'no problem left')
       await until(() => cli('history', 'guestbook'), version)
       await until(() => cli('logs', 'guestbook'), `guestbook ${version} is listening`)
       assert.match(await cli('exec', 'db', '--', 'node', '-p', '6 * 7'), /^42$/m)

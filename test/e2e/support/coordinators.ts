@@ -27,8 +27,7 @@ export async function startForEtcd(
   machines?: Record<string, TestMachine>,
 ) {
   const home = makeHome(t)
-  // An earlier release does not know this key.
-  const peerPort = async () => (shared.etcd_endpoints || start.command ? {} : { etcd_peer_port: await freePort() })
+  const peerPort = async () => (shared.etcd_endpoints ? {} : { etcd_peer_port: await freePort() })
   for (const config of Object.values(workers)) Object.assign(config, await peerPort())
   const config = { rate_limit_enabled: false, ...(await peerPort()), ...shared }
   const cluster = await startCluster(t, home, { coordinatorId: 'c1', workers, config, start, machines })

@@ -38,8 +38,19 @@ const COMMON = ['--grant', 'net', '--healthy-for', '1s', '--secret', 'PASSWORD=p
 
 /** Writes the database's folder. @returns the arguments that deploy it, which need a secret named `password` */
 export function databaseDeploy(cwd: string, nodeId: string): string[] {
-  const exec = { command: 'node', args: ['main.mjs', '{port}', '{data}/entries.db'], env: { PASSWORD: '{secret:PASSWORD}' } }
-  const manifest = { name: 'db', version: '1.0.0', exec, ports: { sql: 0 }, permissions: { net: true }, secrets: ['PASSWORD'] }
+  const exec = {
+    command: 'node',
+    args: ['main.mjs', '{port}', '{data}/entries.db'],
+    env: { PASSWORD: '{secret:PASSWORD}' },
+  }
+  const manifest = {
+    name: 'db',
+    version: '1.0.0',
+    exec,
+    ports: { sql: 0 },
+    permissions: { net: true },
+    secrets: ['PASSWORD'],
+  }
   write(cwd, { 'db/manifest.json': JSON.stringify(manifest), 'db/main.mjs': DATABASE })
   return ['deploy', 'db', '--count', '1', '--label', `node=${nodeId}`, ...COMMON]
 }

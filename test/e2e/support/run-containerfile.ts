@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { withCleanup } from '../../../bench/services/cleanup.ts'
+import { withCleanup } from '../../support/cleanup.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { eventually } from './node-process.ts'
 

@@ -115,7 +115,7 @@ function check(sim: Simulation): string {
   return rollout.state
 }
 
-const SEEDS = 1_000
+const SEEDS = Number(process.env['P2P_SIMULATION_SEEDS'] ?? 1_000)
 
 test(`converges to the desired state in ${SEEDS} clusters with failing nodes, versions and coordinators`, () => {
   const ends = new Map<string, number>()
@@ -131,7 +131,7 @@ test(`converges to the desired state in ${SEEDS} clusters with failing nodes, ve
     }
   }
   // The seeds must cover every outcome.
-  for (const state of ['succeeded', 'rolled-back', 'failed']) assert.ok((ends.get(state) ?? 0) > 10, state)
+  for (const state of ['succeeded', 'rolled-back', 'failed']) assert.ok((ends.get(state) ?? 0) > SEEDS / 100, state)
 })
 
 /** Creates a cluster where generation 1 is healthy on `count` nodes. */

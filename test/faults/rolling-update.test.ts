@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { benchRollingUpdate } from '../../bench/rolling-update.ts'
+import { runRollingUpdate } from './support/rolling-update.ts'
 
 test('no call fails while the called service and its caller are updated', async () => {
-  const { calls, failures, answers } = await benchRollingUpdate({ callsPerSecond: 100, updates: 3 })
+  const { calls, failures, answers } = await runRollingUpdate({ callsPerSecond: 100, updates: 3 })
   assert.deepEqual([...failures], [])
   assert.ok(calls > 0)
   assert.equal(

@@ -1,4 +1,4 @@
-import type { Cleanup } from '../../test/e2e/support/node-process.ts'
+import type { Cleanup } from '../e2e/support/node-process.ts'
 
 /** Runs `work`, then its registered cleanup steps in reverse order. */
 export async function withCleanup<T>(work: (cleanup: Cleanup) => Promise<T>): Promise<T> {

@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { benchEtcd } from '../../bench/etcd.ts'
-import { FAULTS, faultsFrom, run } from '../../bench/linearizability.ts'
-import { prepareCoordinators } from '../../bench/linearizability/coordinators.ts'
-import { findViolation, type Recorded } from '../../bench/linearizability/history.ts'
-import { Scope, skip } from './support/etcd.ts'
+import { FAULTS, faultsFrom, run } from './support/linearizability.ts'
+import { prepareCoordinators } from './support/linearizability/coordinators.ts'
+import { findViolation, type Recorded } from './support/linearizability/history.ts'
+import { Scope, skip } from '../etcd/support/etcd.ts'
 
 const read = (value: string, startMs: number, endMs: number): Recorded => ({ type: 'read', value, startMs, endMs })
 const write = (from: string, value: string, startMs: number, endMs = Infinity): Recorded => ({
@@ -43,9 +42,4 @@ test('three coordinators are linearizable across faults, but only with fencing',
   // The run stops at the first violation, which usually takes one or two faults.
   const unfenced = await run(coordinators, { seed, faults: faultsFrom(seed, 50, ['revoke-lease']), isFenced: false })
   assert.notEqual(unfenced.violation, undefined)
-})
-
-test('the etcd benchmark measures real commits', { skip }, async () => {
-  const [round] = await benchEtcd({ members: 1, rounds: 1, commits: 3 })
-  assert.ok(round && round.storeMs > 0 && round.bareMs > 0)
 })

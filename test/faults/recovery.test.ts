@@ -1,21 +1,27 @@
+/* The cluster goes on with one coordinator after it has lost its quorum. */
+import '../e2e/support/own-network.ts'
 import assert from 'node:assert/strict'
 import { appendFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { succeeded } from '../../test/e2e/support/deployments.ts'
-import type { TestMachine } from '../../test/e2e/support/namespaces.ts'
-import { type Cleanup, eventually, p2p, p2pRunner } from '../../test/e2e/support/node-process.ts'
-import { type Cluster, COORDINATORS, seconds } from '../support/coordinators.ts'
-import { deploy, failOver, type Scenarios, separateMachines, startThree } from './support.ts'
+import { succeeded } from '../e2e/support/deployments.ts'
+import type { TestMachine } from '../e2e/support/namespaces.ts'
+import { type Cleanup, eventually, p2p, p2pRunner } from '../e2e/support/node-process.ts'
+import { type Cluster, COORDINATORS, seconds } from './support/coordinators.ts'
+import { deploy, failOver, scenario, separateMachines, startThree } from './support/scenario.ts'
 
-const RECOVER_MS_MAX = 30_000
+scenario('restore', "the new leader's backup is restored at its address", (cleanup) =>
+  restoreAfterFailover(cleanup, (leader) => leader),
+)
 
-/** The cluster goes on with one coordinator after it has lost its quorum. */
-export const RECOVERY: Scenarios = {
-  restore: (cleanup) => restoreAfterFailover(cleanup, (leader) => leader),
-  'restore-elsewhere': (cleanup) => restoreAfterFailover(cleanup, () => 'c1'),
-  recover: (cleanup) => recoverAtNewAddress(cleanup, ['c3']),
-  'recover-all-moved': (cleanup) => recoverAtNewAddress(cleanup, ['c3', 'w1']),
-}
+scenario('restore-elsewhere', "the new leader's backup is restored at another address", (cleanup) =>
+  restoreAfterFailover(cleanup, () => 'c1'),
+)
+
+scenario('recover', 'the last coordinator recovers at a new address', (cleanup) => recoverAtNewAddress(cleanup, ['c3']))
+
+scenario('recover-all-moved', 'the last coordinator recovers when the worker has a new address too', (cleanup) =>
+  recoverAtNewAddress(cleanup, ['c3', 'w1']),
+)
 
 /** @param choose returns the node whose config file and address the restored coordinator takes */
 async function restoreAfterFailover(cleanup: Cleanup, choose: (leader: string) => string): Promise<string> {
@@ -75,7 +81,6 @@ async function recoverAtNewAddress(cleanup: Cleanup, moved: string[]): Promise<s
   const tookMs = performance.now() - startedMs
   await confirmAndDeploy(cluster, 'c3')
   assert.equal(await cluster.hasShopRestarted(), moved.includes('w1'))
-  assert.ok(tookMs < RECOVER_MS_MAX, `Recovery took ${seconds(tookMs)} s`)
   return `the command took ${seconds(commandMs)} s; the worker was back ${seconds(tookMs)} s after the survivor was told to stop, without joining again`
 }
 

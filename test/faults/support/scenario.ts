@@ -1,31 +1,35 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
-import { send, upload } from '../../test/e2e/support/deployments.ts'
-import { makeMachines, type TestMachine } from '../../test/e2e/support/namespaces.ts'
-import { type Cleanup, eventually, p2p } from '../../test/e2e/support/node-process.ts'
-import {
-  type Cluster,
-  type ClusterOptions,
-  COORDINATORS,
-  keepWriting,
-  seconds,
-  startWithShop,
-} from '../support/coordinators.ts'
+import { test } from 'node:test'
+import { needsOf, type ScenarioName } from '../../../scripts/fault-scenarios.ts'
+import { isLeftOut } from '../../e2e/support/left-out.ts'
+import { withCleanup } from '../../support/cleanup.ts'
+import { send, upload } from '../../e2e/support/deployments.ts'
+import { makeMachines, type TestMachine } from '../../e2e/support/namespaces.ts'
+import { type Cleanup, eventually, p2p } from '../../e2e/support/node-process.ts'
+import { type Cluster, type ClusterOptions, COORDINATORS, keepWriting, seconds, startWithShop } from './coordinators.ts'
 
 export const NODES = [...COORDINATORS, 'w1']
 
-/** The command-line flags that scenarios read. */
-export interface Flags {
-  step?: string
-  'earlier-release'?: string
-  'old-etcd'?: string
+/** The clusters of the current scenario, whose logs are printed if it fails. */
+const started: Cluster[] = []
+const LOG_CHARACTERS = 6_000
+
+/** Defines a test that `npm run test:full` runs for some commits. @param run resolves with what it has observed, which is printed */
+export function scenario(name: ScenarioName, title: string, run: (cleanup: Cleanup) => Promise<string>): void {
+  const missing = needsOf(name).find(isLeftOut)
+  test(`${name}: ${title}`, { skip: missing !== undefined && `needs ${missing}` }, async (t) => {
+    started.length = 0
+    try {
+      t.diagnostic(await withCleanup(run))
+    } catch (error) {
+      for (const cluster of started) {
+        for (const nodeId of NODES) console.log(`# ${nodeId}\n${cluster.node(nodeId).output().slice(-LOG_CHARACTERS)}`)
+      }
+      throw error
+    }
+  })
 }
-
-/** Each scenario returns its figures. */
-export type Scenarios = Record<string, (cleanup: Cleanup, flags: Flags) => Promise<string>>
-
-/** The clusters of the current scenario, whose logs `--logs` prints. */
-export const started: Cluster[] = []
 
 export async function startOne(cleanup: Cleanup, options?: ClusterOptions): Promise<Cluster> {
   const cluster = await startWithShop(cleanup, options)

@@ -1,8 +1,8 @@
 import { type ChildProcess, fork, spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { toHex } from '../../src/base/bytes.ts'
-import { createPeerAuthority, issuePeerCertificate } from '../../src/pki/coordinator/index.ts'
+import { toHex } from '../../../../src/base/bytes.ts'
+import { createPeerAuthority, issuePeerCertificate } from '../../../../src/pki/coordinator/index.ts'
 import {
   addLearner,
   createEtcdClient,
@@ -12,7 +12,7 @@ import {
   listMembers,
   peerUrl,
   prepareMember,
-} from '../../src/storage/etcd/index.ts'
+} from '../../../../src/storage/etcd/index.ts'
 import {
   eventually,
   freePort,
@@ -23,8 +23,8 @@ import {
   promote,
   readyKeyspace,
   Scope,
-} from '../../test/etcd/support/etcd.ts'
-import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
+} from '../../../etcd/support/etcd.ts'
+import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 import type { Outcome, Request, Setup } from './coordinator.ts'
 import { PeerNetwork, PROXY_HOST } from './peer-network.ts'
 

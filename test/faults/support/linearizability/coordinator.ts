@@ -1,11 +1,11 @@
 /* One coordinator of the linearizability check: an etcd member, the election, and a control plane that serves registers. */
 import { once } from 'node:events'
-import { type ControlStore, type Entry, put } from '../../src/base/control-store.ts'
-import { codeOf } from '../../src/base/errors.ts'
-import { silentLogger } from '../../src/base/log.ts'
-import { SerialQueue } from '../../src/base/serial-queue.ts'
-import { systemClock, systemFiles, systemRandom } from '../../src/platform/index.ts'
-import { createElection, createEtcdMember, type EtcdClient, type Term } from '../../src/storage/etcd/index.ts'
+import { type ControlStore, type Entry, put } from '../../../../src/base/control-store.ts'
+import { codeOf } from '../../../../src/base/errors.ts'
+import { silentLogger } from '../../../../src/base/log.ts'
+import { SerialQueue } from '../../../../src/base/serial-queue.ts'
+import { systemClock, systemFiles, systemRandom } from '../../../../src/platform/index.ts'
+import { createElection, createEtcdMember, type EtcdClient, type Term } from '../../../../src/storage/etcd/index.ts'
 
 const needs = { files: systemFiles, clock: systemClock, random: systemRandom, log: silentLogger }
 

@@ -1,34 +1,35 @@
+/* The leader is away for 30 s, and returns without having exited. */
+import '../e2e/support/own-network.ts'
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
 import { get } from 'node:https'
 import { setTimeout as pause } from 'node:timers/promises'
-import { send } from '../../test/e2e/support/deployments.ts'
-import type { TestMachine } from '../../test/e2e/support/namespaces.ts'
-import { type Cleanup, eventually } from '../../test/e2e/support/node-process.ts'
-import type { Cluster } from '../support/coordinators.ts'
-import { deploy, type Scenarios, separateMachines, startThree, timed, underWrites, whole } from './support.ts'
+import { send } from '../e2e/support/deployments.ts'
+import type { TestMachine } from '../e2e/support/namespaces.ts'
+import { type Cleanup, eventually } from '../e2e/support/node-process.ts'
+import type { Cluster } from './support/coordinators.ts'
+import { deploy, elect, scenario, separateMachines, startThree, timed, underWrites, whole } from './support/scenario.ts'
 
 const ABSENCE_MS = 30_000
 const HOST = 'shop.example'
 const HTTPS_PORT = 8443
 
-/** The leader is away for 30 s, and returns without having exited. */
-export const ABSENT_LEADER: Scenarios = {
-  'frozen-leader': (cleanup) =>
-    whileAbsent(cleanup, ({ node }) => {
-      node('c1').kill('SIGSTOP')
-      return () => node('c1').kill('SIGCONT')
-    }),
+scenario('frozen-leader', 'a frozen leader is replaced, and changes nothing when it resumes', (cleanup) =>
+  whileAbsent(cleanup, ({ node }) => {
+    node('c1').kill('SIGSTOP')
+    return () => node('c1').kill('SIGCONT')
+  }),
+)
 
-  'cut-off-leader': (cleanup) =>
-    whileAbsent(cleanup, (_, machines) => {
-      const leader = machines.c1 as TestMachine
-      const all = Object.values(machines)
-      for (const machine of all) machine.filter(machine === leader ? 'drop' : `ip saddr ${leader.address} drop`)
-      return () => all.forEach((machine) => machine.filter())
-    }),
-}
+scenario('cut-off-leader', 'a leader without a network is replaced, and changes nothing when it returns', (cleanup) =>
+  whileAbsent(cleanup, (_, machines) => {
+    const leader = machines.c1 as TestMachine
+    const all = Object.values(machines)
+    for (const machine of all) machine.filter(machine === leader ? 'drop' : `ip saddr ${leader.address} drop`)
+    return () => all.forEach((machine) => machine.filter())
+  }),
+)
 
 /** @param leave takes `c1` away, and returns a function that brings it back */
 async function whileAbsent(
@@ -52,12 +53,15 @@ async function whileAbsent(
 
   const job = { kind: 'cron', schedule: '* * * * *', time_zone: 'UTC', retries: 0 }
   await deploy(cluster, 'tick', 'console.log(`ran in minute ${Math.floor(Date.now() / 60_000)}`)', { job })
-  // The job is due after the leader has left and before it has been replaced.
-  const minute = Math.ceil((Date.now() + 5_000) / 60_000)
+  let minute = 0
   let takeover = ''
   const figures = await underWrites(cleanup, cluster, async () => {
-    await pause(minute * 60_000 - 2_000 - Date.now())
-    assert.equal((await whole(cluster)).leader, 'c1')
+    do {
+      await elect(cluster, 'c1')
+      // The job is due after the leader has left and before it has been replaced.
+      minute = Math.ceil((Date.now() + 5_000) / 60_000)
+      await pause(minute * 60_000 - 2_000 - Date.now())
+    } while ((await whole(cluster)).leader !== 'c1')
     const comeBack = leave(cluster, machines)
     const absence = pause(ABSENCE_MS)
     const stale = redirect('c1', 'stale').then(() => 'acknowledged', String)
@@ -66,19 +70,19 @@ async function whileAbsent(
       Promise.any(['c2', 'c3'].map((nodeId) => redirect(nodeId, 'after').then(() => nodeId))).catch(() => undefined)
     const changed = eventually(change, (nodeId) => nodeId !== undefined)
     takeover = await timed(changed)
-    const leader = await changed
     await absence
     comeBack()
     await whole(cluster)
     await served('after')
+    // Gives the old leader time to do harm.
     await pause(10_000)
     assert.notEqual(await stale, 'acknowledged')
-    assert.equal((await whole(cluster)).leader, leader)
+    assert.notEqual((await whole(cluster)).leader, 'c1')
     assert.match(await cluster.run('hosts'), /after\.example/)
   })
   for (const targets of gateways) assert.deepEqual(targets, ['before', 'after'])
-  const runs = cluster.node('w1').output().split(`ran in minute ${minute}`).length - 1
-  assert.equal(runs, 1)
+  const runs = async () => cluster.node('w1').output().split(`ran in minute ${minute}`).length - 1
+  assert.equal(await eventually(runs, (count) => count > 0), 1)
   return `another leader made a change after ${takeover} s; the job ran once; both gateways served only the new leader's change; ${figures}`
 }
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { benchGatewayFailures, faultsOf } from '../../bench/gateway-failures.ts'
+import { runGatewayFailures, faultsOf } from './support/gateway-failures.ts'
 
 test('requests succeed during updates, a gateway drain, a coordinator outage and kills', async () => {
-  const stages = await benchGatewayFailures({
+  const stages = await runGatewayFailures({
     requestsPerSecond: 50,
     updates: 2,
     awaySeconds: 1,

@@ -1,10 +1,10 @@
 import { text } from 'node:stream/consumers'
 import { setTimeout as pause } from 'node:timers/promises'
-import { startForEtcd } from '../../test/e2e/support/coordinators.ts'
-import { send, succeeded, upload } from '../../test/e2e/support/deployments.ts'
-import type { TestMachine } from '../../test/e2e/support/namespaces.ts'
-import { ask, callMethod } from '../../test/e2e/support/node-api.ts'
-import type { Cleanup, StartOptions } from '../../test/e2e/support/node-process.ts'
+import { startForEtcd } from '../../e2e/support/coordinators.ts'
+import { send, succeeded, upload } from '../../e2e/support/deployments.ts'
+import type { TestMachine } from '../../e2e/support/namespaces.ts'
+import { ask, callMethod } from '../../e2e/support/node-api.ts'
+import type { Cleanup, StartOptions } from '../../e2e/support/node-process.ts'
 
 export const COORDINATORS = ['c1', 'c2', 'c3']
 const WRITE_PAUSE_MS = 50

@@ -1,6 +1,6 @@
-import { send } from '../../test/e2e/support/deployments.ts'
-import { eventually, freePort } from '../../test/e2e/support/node-process.ts'
-import type { LiveCluster } from '../services/live-cluster.ts'
+import { send } from '../../../e2e/support/deployments.ts'
+import { eventually, freePort } from '../../../e2e/support/node-process.ts'
+import type { LiveCluster } from '../live-cluster.ts'
 import { Browser, type Gateway } from './browser.ts'
 import { SHOPS } from './shops.ts'
 

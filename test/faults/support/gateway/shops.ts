@@ -1,4 +1,4 @@
-import type { ServiceFiles } from '../services/live-cluster.ts'
+import type { ServiceFiles } from '../live-cluster.ts'
 
 /** Delays each response, so that every update overlaps with requests in flight. */
 const WORK_MS = 20

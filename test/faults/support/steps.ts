@@ -1,16 +1,16 @@
 /* The steps of `p2p coordinators add` and `remove`, as they can be seen from outside a node: in its log, its files and its etcd member. */
 import { existsSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { systemClock as clock, systemFiles as files } from '../../src/platform/index.ts'
+import { systemClock as clock, systemFiles as files } from '../../../src/platform/index.ts'
 import {
   createEtcdClient,
   type EtcdClient,
   type EtcdMemberFacts,
   listMembers,
   peerPortProblem,
-} from '../../src/storage/etcd/index.ts'
-import { decode, prefixRange, type RangeResponse } from '../../src/storage/etcd/wire.ts'
-import type { Cluster } from '../support/coordinators.ts'
+} from '../../../src/storage/etcd/index.ts'
+import { decode, prefixRange, type RangeResponse } from '../../../src/storage/etcd/wire.ts'
+import type { Cluster } from './coordinators.ts'
 
 type Check = () => boolean | Promise<boolean>
 /** Called before the command starts. Returns a check that is polled until the step has been reached. */

@@ -1,0 +1,83 @@
+/*
+ * The fault scenarios in test/faults/, which put three coordinators and a worker through one fault each. Together they take over an hour, so
+ * each commit runs a sample. Tests in test/faults/ whose files are not listed here always run.
+ */
+import { createHash } from 'node:crypto'
+
+/** The sum of the chosen scenarios' durations. Three run at once, so they add about 7 minutes. */
+export const BUDGET_SECONDS = 20 * 60
+
+/** Scenarios that are split into NAME-1, NAME-2 and so on. */
+export const PART_COUNTS = {
+  'interrupted-changes': 8,
+  'interrupted-voter': 3,
+  'interrupted-external': 4,
+  'interrupted-replacement': 3,
+}
+const PART_SECONDS = 150
+
+/** The file of each other scenario, its approximate duration in seconds, and any part that only it needs (scripts/parts.ts). */
+const WHOLE = {
+  'frozen-leader': ['absent-leader', 110],
+  'cut-off-leader': ['absent-leader', 110],
+  'back-to-one': ['changes', 45],
+  'full-disk': ['machine', 70],
+  'stalled-disk': ['machine', 55, 'loop devices'],
+  'expired-certificates': ['machine', 60, 'libfaketime'],
+  'wrong-clock': ['machine', 60, 'libfaketime'],
+  restore: ['recovery', 70],
+  'restore-elsewhere': ['recovery', 70],
+  recover: ['recovery', 55],
+  'recover-all-moved': ['recovery', 55],
+  'emptied-etcd': ['software', 55],
+  'etcd-snapshot': ['software', 190],
+  'frozen-etcd': ['software', 290],
+  'old-etcd': ['software', 70, 'old etcd'],
+  'earlier-release': ['software', 80],
+  'earlier-release-elsewhere': ['software', 90],
+  'repeated-kills': ['work-in-progress', 70],
+  'acme-order': ['work-in-progress', 60, 'pebble'],
+  'log-flood': ['work-in-progress', 70],
+  singleton: ['work-in-progress', 55],
+  rollout: ['work-in-progress', 70],
+  'ca-rotation': ['work-in-progress', 70],
+  upgrade: ['work-in-progress', 100],
+} satisfies Record<string, [file: string, seconds: number, needs?: string]>
+
+export type ScenarioName = keyof typeof WHOLE | `${keyof typeof PART_COUNTS}-${number}`
+
+export interface Scenario {
+  name: string
+  file: string
+  seconds: number
+  needs?: string | undefined
+}
+
+export function partsOf(name: keyof typeof PART_COUNTS): ScenarioName[] {
+  return Array.from({ length: PART_COUNTS[name] }, (_, index) => `${name}-${index + 1}` as const)
+}
+
+export const SCENARIOS: readonly Scenario[] = [
+  ...Object.entries(WHOLE).map(([name, [file, seconds, needs]]) => ({ name, file, seconds, needs })),
+  ...(Object.keys(PART_COUNTS) as (keyof typeof PART_COUNTS)[])
+    .flatMap(partsOf)
+    .map((name) => ({ name, file: 'changes', seconds: PART_SECONDS })),
+].map((scenario) => ({ ...scenario, file: `test/faults/${scenario.file}.test.ts` }))
+
+/** Returns the names of the parts that a scenario needs. */
+export function needsOf(name: string): string[] {
+  const own = SCENARIOS.find((scenario) => scenario.name === name)?.needs ?? []
+  return ['etcd, etcdctl', 'network namespaces'].concat(own)
+}
+
+/** Shuffles the scenarios by the commit's hash, and takes each one that still fits the budget. */
+export function chooseScenarios(commit: string): Scenario[] {
+  const rank = ({ name }: Scenario): number =>
+    createHash('sha256').update(`${commit} ${name}`).digest().readUIntBE(0, 6)
+  let leftSeconds = BUDGET_SECONDS
+  return SCENARIOS.toSorted((a, b) => rank(a) - rank(b)).filter(({ seconds }) => {
+    if (seconds > leftSeconds) return false
+    leftSeconds -= seconds
+    return true
+  })
+}

@@ -1,0 +1,89 @@
+/* Decides which test files each tier runs, in which processes and in which order. */
+import { globSync, readFileSync, statSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { SCENARIOS, type Scenario } from './fault-scenarios.ts'
+import { type Job, TEST_TIMEOUT_MS } from './test-jobs.ts'
+
+const root = resolve(import.meta.dirname, '..')
+
+export const TEST_FLAGS = ['--conditions=source', `--test-timeout=${TEST_TIMEOUT_MS}`]
+
+const QUICK = ['test/e2e/main-job.test.ts', 'test/cluster/**/*.test.ts', 'test/*.test.ts', 'test/unit/**/*.test.ts']
+
+/** Files in the directories above that need a program which `npm test` does not install, or that cannot be made short. */
+const ONLY_IN_FULL = [
+  'test/cluster/{membership-bench,two-years}.test.ts',
+  'test/unit/cli/{sandbox-check,system-service/systemd-unit}.test.ts',
+  'test/unit/node/upgrade/node-libraries.test.ts',
+]
+
+/** The number of seeds that a simulation runs in `npm test`. The full tier runs the file again, with all its seeds. */
+const FEW_SEEDS: Record<string, number> = {
+  'test/cluster/random-faults.test.ts': 2,
+  'test/cluster/singletons.test.ts': 2,
+  'test/unit/deploy/plan/simulation.test.ts': 100,
+}
+
+/** Marks of a unit test that changes or measures its whole process, and therefore gets its own. */
+const NEEDS_OWN_PROCESS =
+  /process\.(env\b[^\n]*[^=!]=[^=>]|argv|chdir|on\(|once\(|exitCode|getActiveResources|memoryUsage|umask|std)|delete process|globalThis|\bgc\b|WeakRef|node:v8|async_hooks|monitorEventLoop|mock\.(module|timers)|syncBuiltin|registerHooks|setDefault|contract\/peers|e2e\/support/
+const GROUP_FILES_MAX = 16
+
+export function filesOf(patterns: readonly string[]): string[] {
+  return patterns.flatMap((pattern) =>
+    globSync(pattern, { cwd: root })
+      .map((file) => file.replaceAll('\\', '/'))
+      .sort(),
+  )
+}
+
+export function quickFiles(): string[] {
+  const excluded = filesOf(ONLY_IN_FULL)
+  return filesOf(QUICK).filter((file) => !excluded.includes(file))
+}
+
+/** Returns every file that `npm test` does not run in full, except for the fault scenarios. */
+export function fullFiles(): string[] {
+  const covered = new Set([...quickFiles(), ...SCENARIOS.map(({ file }) => file)])
+  return filesOf(['test/**/*.test.ts']).filter((file) => !covered.has(file) || file in FEW_SEEDS)
+}
+
+export function quickJobs(env: NodeJS.ProcessEnv): Job[] {
+  const files = quickFiles()
+  const canShare = (file: string): boolean =>
+    file.startsWith('test/unit/') &&
+    !(file in FEW_SEEDS) &&
+    !NEEDS_OWN_PROCESS.test(readFileSync(join(root, file), 'utf8'))
+  const alone = files
+    .filter((file) => !canShare(file))
+    .map((file) => fileJob(file, file in FEW_SEEDS ? { P2P_SIMULATION_SEEDS: `${FEW_SEEDS[file]}`, ...env } : env))
+  // Files of one layer import mostly the same modules.
+  const groups = [...Map.groupBy(files.filter(canShare), (file) => file.split('/')[2])].flatMap(([layer, members]) => {
+    const count = Math.ceil(members.length / GROUP_FILES_MAX)
+    return Array.from({ length: count }, (_, index): Job => {
+      const group = members.filter((_, position) => position % count === index)
+      const label = `test/unit/${layer}${count > 1 ? ` (${index + 1} of ${count})` : ''}`
+      return { label, args: [...TEST_FLAGS, '--test-reporter=spec', 'scripts/test-group.ts', ...group], env }
+    })
+  })
+  // The longest jobs start first, so that no core is idle at the end.
+  const isShort = ({ label }: Job): boolean => label.startsWith('test/unit/')
+  const checks = { label: 'types, lint and formatting', args: ['scripts/check.ts'] }
+  return [checks, ...alone.filter((job) => !isShort(job)), ...groups, ...alone.filter(isShort)]
+}
+
+/** Returns a job for each file. Large files tend to take long, so they start first. */
+export function fileJobs(files: readonly string[], env: NodeJS.ProcessEnv): Job[] {
+  const size = (file: string): number => statSync(join(root, file)).size
+  return files.toSorted((a, b) => size(b) - size(a)).map((file) => fileJob(file, env))
+}
+
+export function scenarioJobs(scenarios: readonly Scenario[], env: NodeJS.ProcessEnv): Job[] {
+  return scenarios
+    .toSorted((a, b) => b.seconds - a.seconds)
+    .map(({ name, file }) => ({ ...fileJob(file, env, `--test-name-pattern=^${name}:`), label: `${file}: ${name}` }))
+}
+
+function fileJob(file: string, env: NodeJS.ProcessEnv, ...flags: string[]): Job {
+  return { label: file, args: [...TEST_FLAGS, '--test-reporter=spec', ...flags, file], env }
+}

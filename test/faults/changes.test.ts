@@ -162,11 +162,11 @@ async function startWithSecrets(cleanup: Cleanup, options?: ClusterOptions): Pro
 async function interrupt(cluster: Cluster, verb: 'add' | 'remove', nodes: string[], kill?: Kill): Promise<boolean> {
   const startedMs = performance.now()
   const command = () => p2p(['coordinators', verb, ...nodes, ...(verb === 'add' ? [] : ['--yes'])], cluster.cli)
-  const isReached = await kill?.trigger(cluster)
+  const isReached = kill ? await kill.trigger(cluster) : () => true
   let hasExited = false
   const running = command().finally(() => (hasExited = true))
   let isMissed = false
-  while (!isMissed && (await isReached?.()) === false) {
+  while (!isMissed && !(await isReached())) {
     isMissed = hasExited
     await pause(POLL_MS)
   }

@@ -10,9 +10,14 @@ export const TEST_FLAGS = ['--conditions=source', `--test-timeout=${TEST_TIMEOUT
 
 const QUICK = ['test/e2e/main-job.test.ts', 'test/cluster/**/*.test.ts', 'test/*.test.ts', 'test/unit/**/*.test.ts']
 
-/** Files in the directories above that need a program which `npm test` does not install, or that cannot be made short. */
+/** Files in the directories above that `npm test` leaves out. */
 const ONLY_IN_FULL = [
+  // Each of these takes more than 5 s of CPU time.
   'test/cluster/{membership-bench,two-years}.test.ts',
+  'test/unit/deploy/{artifacts/patches,bundle/spare-folders,coordinator/{data-copies,moves},data/{archive,read-archive}}.test.ts',
+  'test/unit/telemetry/{logs/log-store,metrics/metric-store}.test.ts',
+  'test/unit/{api/users/sign-ins,transport/streams/relay}.test.ts',
+  // These need programs that `npm test` does not install.
   'test/unit/cli/{sandbox-check,system-service/systemd-unit}.test.ts',
   'test/unit/node/upgrade/node-libraries.test.ts',
 ]
@@ -26,7 +31,7 @@ const FEW_SEEDS: Record<string, number> = {
 
 /** Marks of a unit test that changes or measures its whole process, and therefore gets its own. */
 const NEEDS_OWN_PROCESS =
-  /process\.(env\b[^\n]*[^=!]=[^=>]|argv|chdir|on\(|once\(|exitCode|getActiveResources|memoryUsage|umask|std)|delete process|globalThis|\bgc\b|WeakRef|node:v8|async_hooks|monitorEventLoop|mock\.(module|timers)|syncBuiltin|registerHooks|setDefault|contract\/peers|e2e\/support/
+  /process\.(env\b[^\n]*[^=!]=[^=>]|argv|chdir|on\(|once\(|exitCode|getActiveResources|memoryUsage|umask|std)|delete process|createRequire|globalThis|\bgc\b|WeakRef|node:v8|async_hooks|monitorEventLoop|mock\.(module|timers)|syncBuiltin|registerHooks|setDefault|contract\/peers|e2e\/support/
 const GROUP_FILES_MAX = 16
 
 export function filesOf(patterns: readonly string[]): string[] {

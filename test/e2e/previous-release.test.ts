@@ -116,7 +116,7 @@ test(`upgrades a cluster of release ${PREVIOUS_RELEASE.version} with services, d
     await serves('5.0.0')
     const ada = p2pRunner(asAda)
     assert.match(await ada('services'), /guestbook/)
-    await assert.rejects(ada('stop', 'guestbook'), /requires the \w+ role/)
+    await assert.rejects(ada('stop', 'guestbook'), /P2P_RPC_ACCESS_DENIED/)
     await ada(...adaLogin)
   })
 })

@@ -111,7 +111,7 @@ const tasks = createRoute({
 const people = createRoute({
   getParentRoute: () => root,
   path: '/people',
-  component: lazyRouteComponent(() => import('./pages/users.tsx'), 'PeoplePage'),
+  component: lazyRouteComponent(() => import('./pages/users.tsx'), 'UsersPage'),
 })
 const settings = createRoute({
   getParentRoute: () => root,

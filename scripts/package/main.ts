@@ -15,8 +15,11 @@ import { writeSharedFiles } from './write-shared-files.ts'
 const root = resolve(import.meta.dirname, '../..')
 
 async function makePackages(processors: readonly Processor[], output: string): Promise<void> {
-  const about = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { version: string; description: string }
-  const { version } = about
+  const packageJson = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
+    version: string
+    description: string
+  }
+  const { version } = packageJson
   mkdirSync(output, { recursive: true })
   const tarball = packForNpm(output)
   report(tarball)
@@ -31,7 +34,10 @@ async function makePackages(processors: readonly Processor[], output: string): P
       const archive = `p2p-core-${version}-linux-${processor}.tar.gz`
       makeArchive(join(workDirectory, archive), workDirectory, 'p2p-core')
       const debian = `p2p-core_${version}_${DEBIAN_NAMES[processor]}.deb`
-      makeDebianPackage(join(workDirectory, debian), program, join(workDirectory, 'debian'), { ...about, processor })
+      makeDebianPackage(join(workDirectory, debian), program, join(workDirectory, 'debian'), {
+        ...packageJson,
+        processor,
+      })
       for (const name of [archive, debian]) {
         renameSync(join(workDirectory, name), join(output, name))
         report(join(output, name))

@@ -12,7 +12,7 @@ export function manualPage(program: Command, version: string): string {
     '.SH NAME',
     `${name} \\- ${text(program.description())}`,
     '.SH SYNOPSIS',
-    ...verbatim(
+    ...literalBlock(
       program
         .usage()
         .replace(/^(?! )/, `${name} `)
@@ -23,7 +23,7 @@ export function manualPage(program: Command, version: string): string {
     '.SH COMMANDS',
     ...program.commands.flatMap((command) => sectionsOf(command, name)),
     '.SH NOTES',
-    ...verbatim(textAfterHelp(program)),
+    ...literalBlock(textAfterHelp(program)),
     '',
   ].join('\n')
 }
@@ -37,7 +37,7 @@ function sectionsOf(command: Command, parent: string): string[] {
     `.SS "${text(`${path} ${command.usage()}`)}"`,
     text(command.description()),
     ...optionsOf(command),
-    ...(after === '' ? [] : ['.PP', ...verbatim(after)]),
+    ...(after === '' ? [] : ['.PP', ...literalBlock(after)]),
   ]
   return [...own, ...below]
 }
@@ -60,7 +60,7 @@ function textAfterHelp(command: Command): string {
   return whole.slice(command.helpInformation().length).trim()
 }
 
-function verbatim(lines: string): string[] {
+function literalBlock(lines: string): string[] {
   return ['.nf', ...lines.split('\n').map(text), '.fi']
 }
 

@@ -91,8 +91,8 @@ class LazyHttpApi implements HttpApi {
     this.#closed = this.#closed.then(() => closing)
     this.#app = this.#loading = this.#sockets = undefined
     const { assetsDirectory, log, gate, counts, dashboards, watchers } = this.#needs
-    const kept = { assetsDirectory, log, gate, counts, dashboards, watchers }
-    this.#needs = { ...needs, ...kept, feed: createMemberFeed(needs), deploymentFeed: undefined }
+    const retained = { assetsDirectory, log, gate, counts, dashboards, watchers }
+    this.#needs = { ...needs, ...retained, feed: createMemberFeed(needs), deploymentFeed: undefined }
     this.#startFeeds()
   }
 

@@ -77,7 +77,7 @@ export interface HttpApiNeeds {
   authenticator: Authenticator
   membership: Membership
   /** On one of several coordinators: returns why no leader can be elected, if that is known. */
-  leaderObstacle?: () => string | undefined
+  leaderBlocker?: () => string | undefined
   /** Whether this node runs the control plane now. */
   isLeading?: () => boolean
   /** Whether a node is one of several coordinators, or a voter. Set only on their leader. */

@@ -78,8 +78,8 @@ function requestSchema(methods: readonly MethodDescriptor[]): JsonSchema {
 function schemasOf(method: MethodDescriptor): Record<string, JsonSchema> {
   const name = nameOf(method)
   return {
-    [`${name}.params`]: embedded(method.params ?? {}, `${name}.params`),
-    [`${name}.result`]: embedded(method.result ?? {}, `${name}.result`),
+    [`${name}.params`]: embedSchema(method.params ?? {}, `${name}.params`),
+    [`${name}.result`]: embedSchema(method.result ?? {}, `${name}.result`),
     [`${name}.request`]: {
       type: 'object',
       title: `${method.service}/${method.name}`,
@@ -118,17 +118,17 @@ function ref(name: string): JsonSchema {
 }
 
 /** Embeds a standalone schema in the document, rewriting its self-references for the new location. */
-function embedded(schema: JsonSchema, name: string): JsonSchema {
+function embedSchema(schema: JsonSchema, name: string): JsonSchema {
   const { $schema: _dialect, ...rest } = schema
-  return rebased(rest, `#/components/schemas/${name}`) as JsonSchema
+  return rebaseReferences(rest, `#/components/schemas/${name}`) as JsonSchema
 }
 
-function rebased(value: unknown, base: string): unknown {
-  if (Array.isArray(value)) return value.map((item) => rebased(item, base))
+function rebaseReferences(value: unknown, base: string): unknown {
+  if (Array.isArray(value)) return value.map((item) => rebaseReferences(item, base))
   if (typeof value !== 'object' || value === null) return value
   const entries = Object.entries(value).map(([key, item]) => {
     const isLocalRef = key === '$ref' && typeof item === 'string' && item.startsWith('#')
-    return [key, isLocalRef ? base + item.slice(1) : rebased(item, base)]
+    return [key, isLocalRef ? base + item.slice(1) : rebaseReferences(item, base)]
   })
   return Object.fromEntries(entries)
 }

@@ -49,7 +49,7 @@ export async function createOpenApiDocument(
   registerRoutes(app, needs, isDescribedOnly)
   registerFastRoutes(app)
   await app.ready()
-  const document = polished(app.swagger() as unknown as OpenApiDocument)
+  const document = postProcess(app.swagger() as unknown as OpenApiDocument)
   await app.close()
   return (methods) => withServiceMethods(document, methods)
 }
@@ -63,7 +63,7 @@ const SECURITY_SCHEMES = {
  * Tidies the document. The plugins add an unused `…Input` copy of each response schema, so those copies are removed. Placeholder response
  * descriptions are also replaced.
  */
-function polished(document: OpenApiDocument): OpenApiDocument {
+function postProcess(document: OpenApiDocument): OpenApiDocument {
   const { schemas } = document.components
   for (const name of Object.keys(schemas).filter((key) => key.endsWith('Input'))) delete schemas[name]
   for (const operation of Object.values(document.paths).flatMap((operations) => Object.values(operations))) {

@@ -11,13 +11,13 @@ export async function findRecords(place: AuditDirectory, query: AuditQuery, deco
   const all = await listAuditFiles(place)
   for (const { path } of all.reverse()) {
     if (query.before !== undefined && (await firstSeq(place, path, decode)) >= query.before) continue
-    const here: AuditRecord[] = []
+    const local: AuditRecord[] = []
     for await (const record of recordsOf(place, path, decode)) {
       if (!matches(record)) continue
-      here.push(record)
-      if (here.length > query.limit) here.shift()
+      local.push(record)
+      if (local.length > query.limit) local.shift()
     }
-    found.push(...here.reverse())
+    found.push(...local.reverse())
     if (found.length >= query.limit) break
   }
   return found.slice(0, query.limit)
@@ -37,13 +37,13 @@ async function* recordsOf({ files }: AuditDirectory, path: string, decode: Decod
 }
 
 function matcher({ sinceMs, untilMs, who, act, before }: AuditQuery): (record: AuditRecord) => boolean {
-  const [whoPart, actPart] = [who?.toLowerCase(), act?.toLowerCase()]
+  const [whoPart, actionPart] = [who?.toLowerCase(), act?.toLowerCase()]
   return (record) => {
     if (before !== undefined && record.seq >= before) return false
     const timeMs = Date.parse(record.time)
     if (sinceMs !== undefined && timeMs < sinceMs) return false
     if (untilMs !== undefined && timeMs > untilMs) return false
     if (whoPart !== undefined && !record.who.toLowerCase().includes(whoPart)) return false
-    return actPart === undefined || record.act.toLowerCase().includes(actPart)
+    return actionPart === undefined || record.act.toLowerCase().includes(actionPart)
   }
 }

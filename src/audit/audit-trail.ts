@@ -102,18 +102,18 @@ class ChainedAuditTrail implements AuditTrail, AuditReader, AuditFeed, Component
     await this.#writer.close()
   }
 
-  async begin(act: AuditAction): Promise<(outcome: AuditOutcome, detail?: string) => void> {
-    const intent = await this.#append({ ...act, phase: 'intent' })
+  async begin(action: AuditAction): Promise<(outcome: AuditOutcome, detail?: string) => void> {
+    const intent = await this.#append({ ...action, phase: 'intent' })
     let isEnded = false
     return (outcome, detail) => {
       if (isEnded) return
       isEnded = true
-      this.#write({ ...act, phase: 'outcome', intent, outcome, detail })
+      this.#write({ ...action, phase: 'outcome', intent, outcome, detail })
     }
   }
 
-  refused(act: AuditAction, detail: string, outcome: 'refused' | 'failed' = 'refused'): void {
-    if (this.#takeRefusal(act)) this.#write({ ...act, phase: 'outcome', outcome, detail })
+  refused(action: AuditAction, detail: string, outcome: 'refused' | 'failed' = 'refused'): void {
+    if (this.#takeRefusal(action)) this.#write({ ...action, phase: 'outcome', outcome, detail })
   }
 
   onRecord(listener: (record: AuditRecord) => void): () => void {
@@ -179,10 +179,10 @@ class ChainedAuditTrail implements AuditTrail, AuditReader, AuditFeed, Component
   }
 
   /** @returns false if the refusal is only counted, to be recorded in a summary at the end of the minute */
-  #takeRefusal(act: AuditAction): boolean {
+  #takeRefusal(action: AuditAction): boolean {
     if (this.#writer.ended) return false
     this.#minute ??= this.#clock.after(MINUTE_MS, () => this.#endMinute())
-    return this.#refusals.take(originOf(act))
+    return this.#refusals.take(originOf(action))
   }
 
   #endMinute(): void {

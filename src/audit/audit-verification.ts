@@ -2,7 +2,7 @@ import type { AuditRecord, AuditVerdict } from '../base/audit.ts'
 import { type AuditLocation, listAuditFiles, readLines } from './audit-files.ts'
 import { decodeLine, FIRST_MAC } from './audit-line.ts'
 
-interface Written {
+interface WrittenState {
   /** Number of the last record. */
   lastSeq: number
   /** Whether a file is still being written, in which case its last line may be incomplete. */
@@ -13,7 +13,7 @@ interface Written {
 /** Checks that all records are present, in order and unmodified. */
 export async function verifyRecords(
   place: AuditLocation,
-  { lastSeq, isBeingWritten, signal }: Written,
+  { lastSeq, isBeingWritten, signal }: WrittenState,
 ): Promise<AuditVerdict> {
   const verdict: AuditVerdict = { records: 0, firstSeq: undefined, lastSeq: undefined, problems: [] }
   let mac: string | undefined

@@ -62,7 +62,7 @@ export class AuditWriter {
   #file: OpenAuditFile | undefined
   #headTimer: Timer | undefined
   #headWriting: Promise<void> = Promise.resolve()
-  #ended: StorageError | undefined = closed()
+  #ended: StorageError | undefined = closedError()
 
   constructor(needs: AuditWriterNeeds, options: AuditWriterOptions) {
     this.#needs = needs
@@ -112,7 +112,7 @@ export class AuditWriter {
   }
 
   async close(): Promise<void> {
-    this.#ended = closed()
+    this.#ended = closedError()
     this.#headTimer?.cancel()
     await this.#writeHead()
     await this.#file?.open.close()
@@ -243,6 +243,6 @@ export class AuditWriter {
   }
 }
 
-function closed(): StorageError {
+function closedError(): StorageError {
   return new StorageError('P2P_STORAGE_CLOSED', 'The audit log is not open')
 }

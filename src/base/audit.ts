@@ -45,13 +45,13 @@ export interface AuditTrail {
    * @returns a function that records the outcome without waiting for the disk
    * @throws {StorageError} P2P_STORAGE_FULL, P2P_STORAGE_FAILED or P2P_STORAGE_CLOSED; the action must not be performed in that case
    */
-  begin(act: AuditAction): Promise<(outcome: AuditOutcome, detail?: string) => void>
+  begin(action: AuditAction): Promise<(outcome: AuditOutcome, detail?: string) => void>
   /**
    * Records an action that was not performed. Never throws or blocks. If one source causes a flood of refusals, the refusals are counted
    * instead of being recorded individually.
    * @param outcome use `failed` for actions that anyone may attempt, such as signing in
    */
-  refused(act: AuditAction, detail: string, outcome?: 'refused' | 'failed'): void
+  refused(action: AuditAction, detail: string, outcome?: 'refused' | 'failed'): void
 }
 
 export interface AuditQuery {

@@ -10,7 +10,7 @@ export function canonicalJson(value: unknown, depth = 0): string | undefined {
   if (typeof value === 'number') return Number.isFinite(value) ? JSON.stringify(value) : undefined
   if (typeof value !== 'object' || depth > DEPTH_MAX) return undefined
   if (Array.isArray(value))
-    return joined(
+    return joinParts(
       '[',
       value.map((item: unknown) => canonicalJson(item, depth + 1)),
       ']',
@@ -24,9 +24,9 @@ export function canonicalJson(value: unknown, depth = 0): string | undefined {
       const json = canonicalJson(item, depth + 1)
       return json && `${JSON.stringify(key)}:${json}`
     })
-  return joined('{', members, '}')
+  return joinParts('{', members, '}')
 }
 
-function joined(open: string, parts: (string | undefined)[], close: string): string | undefined {
+function joinParts(open: string, parts: (string | undefined)[], close: string): string | undefined {
   return parts.includes(undefined) ? undefined : `${open}${parts.join(',')}${close}`
 }

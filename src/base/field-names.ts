@@ -18,7 +18,7 @@ export type SnakeCased<T> = T extends readonly (infer Item)[]
     : T
 
 export function toSnakeCase<T>(value: T): SnakeCased<T> {
-  return renamed(value, (key) => key.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)) as SnakeCased<T>
+  return renameKeys(value, (key) => key.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)) as SnakeCased<T>
 }
 
 type CamelCase<S extends string> = S extends `${infer Head}_${infer Tail}` ? `${Head}${Capitalize<CamelCase<Tail>>}` : S
@@ -36,12 +36,15 @@ export type Internal<Schema> = CamelCased<z.output<Schema>>
 /** The inverse of {@link toSnakeCase}, for a value that a route's schema has validated. */
 export function toCamelCase<T extends object>(value: T): CamelCased<T> {
   const rename = (key: string): string => key.replace(/_([a-z])/g, (_, letter: string) => letter.toUpperCase())
-  return renamed(value, rename) as CamelCased<T>
+  return renameKeys(value, rename) as CamelCased<T>
 }
 
-function renamed(value: unknown, rename: (key: string) => string): unknown {
-  if (Array.isArray(value)) return value.map((item) => renamed(item, rename))
+function renameKeys(value: unknown, rename: (key: string) => string): unknown {
+  if (Array.isArray(value)) return value.map((item) => renameKeys(item, rename))
   if (typeof value !== 'object' || value === null) return value
-  const entries = Object.entries(value).map(([key, item]) => [rename(key), isOpen(key) ? item : renamed(item, rename)])
+  const entries = Object.entries(value).map(([key, item]) => [
+    rename(key),
+    isOpen(key) ? item : renameKeys(item, rename),
+  ])
   return Object.fromEntries(entries)
 }

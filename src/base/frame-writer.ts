@@ -13,10 +13,10 @@ export interface ByteSink {
 }
 
 /** A block in the queue. */
-interface Queued {
+interface QueuedFrame {
   readonly block: Buffer
   length: number
-  next: Queued | undefined
+  next: QueuedFrame | undefined
 }
 
 /**
@@ -25,9 +25,9 @@ interface Queued {
  */
 export class FrameWriter {
   readonly #sink: ByteSink
-  #first: Queued | undefined
-  #last: Queued | undefined
-  #inSink: Queued | undefined
+  #first: QueuedFrame | undefined
+  #last: QueuedFrame | undefined
+  #inSink: QueuedFrame | undefined
   #backlogBytes = 0
   #willFlush = false
   #isFlushing = false
@@ -76,7 +76,7 @@ export class FrameWriter {
     }
   }
 
-  #blockWithSpaceFor(bytes: number): Queued {
+  #blockWithSpaceFor(bytes: number): QueuedFrame {
     const last = this.#last
     if (last && last.length + bytes <= last.block.length) return last
     const block = takeBlock(this.#backlogBytes <= SMALL_BLOCK_BYTES ? 'small' : 'large')
@@ -86,7 +86,7 @@ export class FrameWriter {
     return this.#last
   }
 
-  #shift(): Queued | undefined {
+  #shift(): QueuedFrame | undefined {
     const first = this.#first
     this.#first = first?.next
     if (!this.#first) this.#last = undefined
@@ -102,7 +102,7 @@ export class FrameWriter {
     if (this.#isFlushing) return
     this.#isFlushing = true
     while (this.#first && !this.#inSink) {
-      const queued = this.#shift() as Queued
+      const queued = this.#shift() as QueuedFrame
       this.#inSink = queued
       this.#sink.write(queued.block.subarray(0, queued.length), this.#onWritten)
     }
@@ -112,7 +112,7 @@ export class FrameWriter {
   readonly #onWritten = (error?: Error | null): void => {
     // After a failed write, stop writing. Do not reuse the block either, because the sink may still hold a reference to it.
     if (error) return
-    const { block, length } = this.#inSink as Queued
+    const { block, length } = this.#inSink as QueuedFrame
     this.#inSink = undefined
     this.#backlogBytes -= length
     returnBlock(block)

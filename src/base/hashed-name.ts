@@ -3,7 +3,7 @@ const BUILD_FOLDERS = /(^|\/)(_next\/static|_app\/immutable|_astro|_nuxt)\//
 const BUILT = /\.(m?js|css|woff2?|wasm|map)$/
 const HEX = /^[\da-f]{8,64}$/
 /** A hex string of at least this length is certainly a hash, and not a date such as `2024dec1`. */
-const HEX_LENGTH_SURE = 16
+const HEX_LENGTH_UNAMBIGUOUS = 16
 /** Vite, Rollup, esbuild and Angular use 8-character hashes. */
 const SHORT = /^\w{8}$/
 
@@ -22,7 +22,7 @@ export function isNamedByContent(path: string): boolean {
       // A word followed by a number, such as `version2`, is not a hash.
       if (!/\d\D*[a-z]/i.test(word)) return false
       return HEX.test(word)
-        ? isBuilt || word.length >= HEX_LENGTH_SURE
+        ? isBuilt || word.length >= HEX_LENGTH_UNAMBIGUOUS
         : isBuilt && SHORT.test(word) && /[A-Z]/.test(word)
     })
 }

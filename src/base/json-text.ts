@@ -8,7 +8,7 @@ const TOKEN =
 export const MISSING_COMMA = 'missing comma before this'
 
 /** The first syntax error of a text, and how to fix it. */
-export interface JsonMistake {
+export interface JsonSyntaxError {
   offset: number
   message: string
 }
@@ -22,27 +22,27 @@ export function parseJsonText(text: string, file: string): unknown {
   try {
     return parseExactJson(text)
   } catch (error) {
-    const mistake = describeJsonMistake(text)
-    const message = mistake === undefined ? ` ${(error as Error).message}` : mistake
+    const syntaxError = describeJsonError(text)
+    const message = syntaxError === undefined ? ` ${(error as Error).message}` : syntaxError
     throw new Error(`${file}:${message}`, { cause: error })
   }
 }
 
 /** The first syntax error as `line:column: message`; undefined for valid JSON. */
-export function describeJsonMistake(text: string): string | undefined {
-  const mistake = findJsonMistake(text)
-  return mistake && `${positionOf(text, mistake.offset)}: ${mistake.message}`
+export function describeJsonError(text: string): string | undefined {
+  const syntaxError = findJsonError(text)
+  return syntaxError && `${positionOf(text, syntaxError.offset)}: ${syntaxError.message}`
 }
 
 /** Finds the first syntax error; undefined for valid JSON. */
-export function findJsonMistake(text: string): JsonMistake | undefined {
+export function findJsonError(text: string): JsonSyntaxError | undefined {
   const checker = new SyntaxChecker(text)
   for (let offset = 0; offset < text.length; ) {
     TOKEN.lastIndex = offset
     const token = TOKEN.exec(text)?.[0]
     if (token === undefined) return badToken(text, offset)
-    const mistake = token.trim() === '' ? undefined : checker.take(token, offset)
-    if (mistake) return mistake
+    const syntaxError = token.trim() === '' ? undefined : checker.take(token, offset)
+    if (syntaxError) return syntaxError
     offset += token.length
   }
   return checker.finish()
@@ -65,20 +65,20 @@ class SyntaxChecker {
     this.#text = text
   }
 
-  take(token: string, offset: number): JsonMistake | undefined {
-    const mistake = this.#step(token, offset)
+  take(token: string, offset: number): JsonSyntaxError | undefined {
+    const syntaxError = this.#step(token, offset)
     this.#last = { token, offset }
-    return mistake
+    return syntaxError
   }
 
-  finish(): JsonMistake | undefined {
+  finish(): JsonSyntaxError | undefined {
     if (this.#last.token === '') return { offset: 0, message: 'the file is empty' }
     const open = this.#open.at(-1)
     return open === undefined ? undefined : this.#unclosed(this.#suspect ?? open)
   }
 
-  #step(token: string, offset: number): JsonMistake | undefined {
-    const here = (message: string): JsonMistake => ({ offset, message })
+  #step(token: string, offset: number): JsonSyntaxError | undefined {
+    const here = (message: string): JsonSyntaxError => ({ offset, message })
     const open = this.#open.at(-1)
     const isInObject = open !== undefined && this.#text[open] === '{'
     if (open === undefined && this.#expected === 'comma') {
@@ -119,7 +119,7 @@ class SyntaxChecker {
     return undefined
   }
 
-  #close(token: string, offset: number, open: number): JsonMistake | undefined {
+  #close(token: string, offset: number, open: number): JsonSyntaxError | undefined {
     const text = this.#text
     if (this.#last.token === ',') return { offset: this.#last.offset, message: 'extra comma; remove it' }
     const closer = closerOf(text[open])
@@ -137,7 +137,7 @@ class SyntaxChecker {
     return undefined
   }
 
-  #unclosed(offset: number): JsonMistake {
+  #unclosed(offset: number): JsonSyntaxError {
     return { offset, message: `this ${this.#text[offset]} is not closed; add ${closerOf(this.#text[offset])}` }
   }
 }
@@ -156,9 +156,9 @@ function positionOf(text: string, offset: number): string {
   return `${before.length}:${(before.at(-1) ?? '').length + 1}`
 }
 
-function badToken(text: string, offset: number): JsonMistake {
+function badToken(text: string, offset: number): JsonSyntaxError {
   const rest = text.slice(offset)
-  const here = (message: string): JsonMistake => ({ offset, message })
+  const here = (message: string): JsonSyntaxError => ({ offset, message })
   if (/^(\/\/|\/\*|#)/.test(rest)) return here('JSON does not allow comments; remove this comment')
   if (/^['`\u201c\u201d\u201e\u2018\u2019]/.test(rest)) return here('strings must use double quotes')
   if (rest.startsWith('"')) {

@@ -11,18 +11,18 @@ const UNELECTED_RANK = 0.5
 
 /** Returns the living coordinator with the highest term, which may be this node. Undefined if only standbys are alive. */
 export function leaderOf(membership: MemberList): Member | undefined {
-  return livingCoordinators(membership)
+  return liveCoordinators(membership)
     .filter(({ record }) => rankOf(record) > 0)
     .sort(byPrecedence)[0]
 }
 
 /** Whether more than one living coordinator claims to lead. After a restore, that lasts until the lost leader is declared dead. */
 export function isLeadershipDisputed(membership: MemberList): boolean {
-  return livingCoordinators(membership).filter(({ record }) => rankOf(record) > 0).length > 1
+  return liveCoordinators(membership).filter(({ record }) => rankOf(record) > 0).length > 1
 }
 
 /** Returns the leader and the standbys that are alive or suspect, including this node. */
-export function livingCoordinators(membership: MemberList): Member[] {
+export function liveCoordinators(membership: MemberList): Member[] {
   return membership
     .members()
     .filter(({ record, status }) => record.role === 'coordinator' && (status === 'alive' || status === 'suspect'))

@@ -80,9 +80,9 @@ class RedactedCopy {
 
   /** Truncates the string and redacts secrets with a known format. */
   #text(text: string): string {
-    const room = Math.min(TEXT_CHARACTERS_MAX, this.#charactersLeft)
-    const cut = text.length > room ? `${text.slice(0, room)}…` : text
-    this.#charactersLeft -= Math.min(text.length, room)
+    const available = Math.min(TEXT_CHARACTERS_MAX, this.#charactersLeft)
+    const cut = text.length > available ? `${text.slice(0, available)}…` : text
+    this.#charactersLeft -= Math.min(text.length, available)
     return redactSecrets(cut)
   }
 

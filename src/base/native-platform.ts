@@ -16,16 +16,16 @@ const HEADER_BYTES_MIN = 64
  */
 export function platformOf(start: Buffer): string | undefined {
   if (start.byteLength < HEADER_BYTES_MIN) return undefined
-  if (start.readUInt32BE(0) === 0x7f454c46) return named('linux', ELF_ARCHITECTURES[start.readUInt16LE(18)])
-  if (start.readUInt32LE(0) === 0xfeedfacf) return named('darwin', MACH_ARCHITECTURES[start.readUInt32LE(4)])
+  if (start.readUInt32BE(0) === 0x7f454c46) return platformName('linux', ELF_ARCHITECTURES[start.readUInt16LE(18)])
+  if (start.readUInt32LE(0) === 0xfeedfacf) return platformName('darwin', MACH_ARCHITECTURES[start.readUInt32LE(4)])
   if (start.toString('latin1', 0, 2) !== 'MZ') return undefined
   const header = start.readUInt32LE(0x3c)
-  return named(
+  return platformName(
     'win32',
     header + 6 > start.byteLength ? undefined : WINDOWS_ARCHITECTURES[start.readUInt16LE(header + 4)],
   )
 }
 
-function named(system: string, processor: string | undefined): string {
+function platformName(system: string, processor: string | undefined): string {
   return processor === undefined ? system : `${system}-${processor}`
 }

@@ -4,7 +4,7 @@ const ENCODED = 'in the password, write "@" as %40, "#" as %23, "/" as %2F, "?" 
  * Returns the problem with a `redis_url` and its fix, or undefined if it is valid. Never quotes any part of the URL, because a malformed URL
  * may have its password where the hostname should be.
  */
-export function redisUrlMistake(redisUrl: string): string | undefined {
+export function redisUrlProblem(redisUrl: string): string | undefined {
   const scheme = /^([a-z+]*):\/\//i.exec(redisUrl)?.[1]?.toLowerCase()
   if (scheme !== 'redis' && scheme !== 'rediss') return 'it does not begin with redis:// or rediss://'
   const url = URL.parse(redisUrl)

@@ -1,5 +1,5 @@
 /** Rounds to a number of decimal places. */
-export function rounded(value: number, decimals = 2): number {
+export function roundTo(value: number, decimals = 2): number {
   const factor = 10 ** decimals
   return Math.round(value * factor) / factor
 }

@@ -134,10 +134,10 @@ function base64Of(text: string): string[] {
     return bytes.toString('base64').slice(Math.ceil((offset * 4) / 3), Math.floor((bytes.length * 4) / 3))
   })
   const padded = Buffer.from(text).toString('base64')
-  const whole = [padded, padded.replaceAll('=', ''), ...inner]
+  const complete = [padded, padded.replaceAll('=', ''), ...inner]
   return [
-    ...whole,
-    ...whole.map((encoded) => encoded.replaceAll('+', '-').replaceAll('/', '_')),
+    ...complete,
+    ...complete.map((encoded) => encoded.replaceAll('+', '-').replaceAll('/', '_')),
     ...WRAPPED_LINES.flatMap((line) => inner[0]?.match(line) ?? []),
   ]
 }

@@ -117,7 +117,7 @@ export class SecretMask {
     const forms = new Map([...values].flatMap(formsOf).map((form) => [form.text, form]))
     this.#forms = Map.groupBy(forms.values(), ({ text }) => {
       let hash = 0
-      for (let index = 0; index < MASKED_CHARACTERS_MIN; index++) hash = rolled(hash, text.charCodeAt(index))
+      for (let index = 0; index < MASKED_CHARACTERS_MIN; index++) hash = rollHash(hash, text.charCodeAt(index))
       return hash
     })
   }
@@ -151,7 +151,7 @@ export class SecretMask {
     let hash = 0
     let wordEnd = 0
     for (let index = 0; index < text.length; index++) {
-      hash = rolled(hash, text.charCodeAt(index))
+      hash = rollHash(hash, text.charCodeAt(index))
       const candidates = this.#forms.get(hash)
       if (!candidates) continue
       const start = index + 1 - MASKED_CHARACTERS_MIN
@@ -175,7 +175,7 @@ export class SecretMask {
   }
 }
 
-function rolled(hash: number, code: number): number {
+function rollHash(hash: number, code: number): number {
   return ((hash << HASH_SHIFT) ^ code) & HASH_BITS
 }
 

@@ -10,9 +10,9 @@ export class SerialQueue {
 
   /** Runs `work` once all earlier tasks have settled, even if they failed. Rejects if `work` throws. */
   run<T>(work: () => Promise<T>): Promise<T> {
-    const mine = this.#last.then(work)
-    this.#last = mine.then(ignore, ignore)
-    return mine
+    const turn = this.#last.then(work)
+    this.#last = turn.then(ignore, ignore)
+    return turn
   }
 }
 

@@ -1,5 +1,5 @@
 /** An item that stores its index in a {@link SwapRemoveList}, or -1 if it is not in a list. */
-export interface Indexed {
+export interface IndexedItem {
   place: number
 }
 
@@ -8,35 +8,35 @@ export interface Indexed {
  * be reallocated constantly as thousands of items come and go, and each discarded hash table would delay the garbage collection of the items
  * in it.
  */
-export class SwapRemoveList<Thing extends Indexed> {
-  readonly #things: (Thing | undefined)[] = []
+export class SwapRemoveList<Item extends IndexedItem> {
+  readonly #items: (Item | undefined)[] = []
   #size = 0
 
   get size(): number {
     return this.#size
   }
 
-  add(thing: Thing): void {
-    thing.place = this.#size++
-    this.#things[thing.place] = thing
+  add(item: Item): void {
+    item.place = this.#size++
+    this.#items[item.place] = item
   }
 
   /** @returns whether the item was in the list */
-  delete(thing: Thing): boolean {
-    const { place } = thing
+  delete(item: Item): boolean {
+    const { place } = item
     if (place < 0) return false
-    thing.place = -1
-    const last = this.#things[--this.#size] as Thing
-    this.#things[this.#size] = undefined
-    if (last !== thing) {
-      this.#things[place] = last
+    item.place = -1
+    const last = this.#items[--this.#size] as Item
+    this.#items[this.#size] = undefined
+    if (last !== item) {
+      this.#items[place] = last
       last.place = place
     }
     return true
   }
 
   /** Returns a copy, so that the list can be modified during iteration. */
-  list(): Thing[] {
-    return this.#things.slice(0, this.#size) as Thing[]
+  list(): Item[] {
+    return this.#items.slice(0, this.#size) as Item[]
   }
 }

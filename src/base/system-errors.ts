@@ -29,7 +29,7 @@ export function explainSystemError(error: unknown, place: string): unknown {
   if (error instanceof P2PError) return error
   const named = error instanceof Error && 'path' in error && typeof error.path === 'string' ? error.path : undefined
   const path = named ?? place
-  const because = { cause: error }
+  const errorOptions = { cause: error }
   switch (systemCode(error)) {
     case 'ENOSPC':
     case 'EDQUOT':
@@ -37,14 +37,14 @@ export function explainSystemError(error: unknown, place: string): unknown {
         'P2P_STORAGE_FULL',
         `No space left on the disk that holds ${path}. Free some space`,
         { path },
-        because,
+        errorOptions,
       )
     case 'EROFS':
       return new StorageError(
         'P2P_STORAGE_PERMISSIONS',
         `${path} is on a read-only file system. Remount it read-write, or choose another location`,
         { path },
-        because,
+        errorOptions,
       )
     case 'EACCES':
     case 'EPERM':
@@ -54,7 +54,7 @@ export function explainSystemError(error: unknown, place: string): unknown {
         'P2P_STORAGE_PERMISSIONS',
         `Permission denied for ${path}. Grant this user access (chown, chmod), or choose another location`,
         { path },
-        because,
+        errorOptions,
       )
     case 'EMFILE':
     case 'ENFILE':
@@ -62,14 +62,14 @@ export function explainSystemError(error: unknown, place: string): unknown {
         'P2P_STORAGE_FAILED',
         `Cannot open ${path}: too many open files. Raise the limit (ulimit -n, or LimitNOFILE= in the systemd unit)`,
         { path },
-        because,
+        errorOptions,
       )
     case 'EIO':
       return new StorageError(
         'P2P_STORAGE_FAILED',
         `I/O error (EIO) on the disk that holds ${path}. Check the system log and move the files to a healthy disk`,
         { path },
-        because,
+        errorOptions,
       )
     case 'ENOENT':
       // Node.js reports ENOENT when a recursive mkdir fails on a read-only file system.
@@ -78,7 +78,7 @@ export function explainSystemError(error: unknown, place: string): unknown {
         'P2P_STORAGE_PERMISSIONS',
         `Cannot create directory ${path}: the file system may be read-only. Remount it read-write, or choose another location`,
         { path },
-        because,
+        errorOptions,
       )
     case undefined:
     default:

@@ -104,8 +104,8 @@ export function abortAfter<T>(
 ): Promise<T> {
   const deadline = new AbortController()
   const timer = idleTimer(clock, limitMs, () => deadline.abort(late()))
-  const either = signal ? AbortSignal.any([signal, deadline.signal]) : deadline.signal
-  return Promise.try(task, either, timer.restart).finally(() => timer.cancel())
+  const combinedSignal = signal ? AbortSignal.any([signal, deadline.signal]) : deadline.signal
+  return Promise.try(task, combinedSignal, timer.restart).finally(() => timer.cancel())
 }
 
 /** Calls `onIdle` once `limitMs` have passed without a call to `restart`. Restarting has no effect after `cancel`. */

@@ -33,7 +33,7 @@ export async function transactSteps(
 ): Promise<TransactionResult> {
   const expected = new Map(compares.map(({ key, revision }) => [key, revision]))
   let result: TransactionResult = { succeeded: true, revision: store.revision }
-  for (const { operations, told } of transactionsOf(steps, TRANSACTION_OPERATIONS_MAX - expected.size)) {
+  for (const { operations, callbacks } of transactionsOf(steps, TRANSACTION_OPERATIONS_MAX - expected.size)) {
     result = await store.transact({
       compares: [...expected].map(([key, revision]) => ({ key, revision })),
       operations: [...operations.values()],
@@ -42,7 +42,7 @@ export async function transactSteps(
     for (const { type, key } of operations.values()) {
       if (expected.has(key)) expected.set(key, type === 'put' ? result.revision : 0)
     }
-    for (const callback of told) callback(result.revision)
+    for (const callback of callbacks) callback(result.revision)
   }
   return result
 }
@@ -50,22 +50,22 @@ export async function transactSteps(
 interface Batch {
   /** Operations indexed by key, so that a later operation on a key replaces an earlier one. */
   operations: Map<string, Operation>
-  told: ((revision: number) => void)[]
+  callbacks: ((revision: number) => void)[]
 }
 
 function* transactionsOf(steps: Iterable<Step>, operationsMax: number): Generator<Batch, void, undefined> {
-  let batch: Batch = { operations: new Map(), told: [] }
+  let batch: Batch = { operations: new Map(), callbacks: [] }
   let bytes = 0
   for (const { operations, onDurable } of steps) {
     const stepBytes = operations.reduce((sum, operation) => sum + bytesOf(operation), 0)
     const isFull = batch.operations.size + operations.length > operationsMax || bytes + stepBytes > TRANSACTION_BYTES
     if (isFull && batch.operations.size > 0) {
       yield batch
-      batch = { operations: new Map(), told: [] }
+      batch = { operations: new Map(), callbacks: [] }
       bytes = 0
     }
     for (const operation of operations) batch.operations.set(operation.key, operation)
-    if (onDurable) batch.told.push(onDurable)
+    if (onDurable) batch.callbacks.push(onDurable)
     bytes += stepBytes
   }
   if (batch.operations.size > 0) yield batch

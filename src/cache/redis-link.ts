@@ -25,8 +25,8 @@ export interface RedisLinkEvents {
   /** Called when a key's value may have changed since it was read. If `address` (the key) is undefined, any value may have changed. */
   onInvalidate(address: string | undefined): void
   /** Whether outdated values must be removed from Redis before a new connection may be used. */
-  hasDebts(): boolean
-  payDebts(run: RunOnRedis): Promise<void>
+  hasPendingDeletes(): boolean
+  flushPendingDeletes(run: RunOnRedis): Promise<void>
 }
 
 /** Runs one operation on a connection, for at most 100 ms. */
@@ -153,7 +153,7 @@ export class RedisLink {
     // The ping fails while Redis is still loading its data.
     await run((connected) => connected.ping())
     this.noteRefusal(await run(tryCommands))
-    while (this.#events.hasDebts()) await this.#events.payDebts(run)
+    while (this.#events.hasPendingDeletes()) await this.#events.flushPendingDeletes(run)
   }
 
   #retryLater(): void {

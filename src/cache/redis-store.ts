@@ -27,8 +27,8 @@ export class RedisStore implements SharedStore {
   constructor(needs: RedisLinkNeeds, redisUrl: string, onInvalidate: OnInvalidate = () => {}) {
     this.#link = new RedisLink(needs, redisUrl, {
       onInvalidate,
-      hasDebts: () => this.#pendingAddresses.size + this.#pendingPrefixes.size > 0,
-      payDebts: (run) => this.#runPendingDeletes(run),
+      hasPendingDeletes: () => this.#pendingAddresses.size + this.#pendingPrefixes.size > 0,
+      flushPendingDeletes: (run) => this.#runPendingDeletes(run),
     })
   }
 
@@ -97,8 +97,8 @@ export class RedisStore implements SharedStore {
     }
   }
 
-  #queueDelete(debts: Set<string>, item: string): void {
-    debts.add(item)
+  #queueDelete(pendingDeletes: Set<string>, item: string): void {
+    pendingDeletes.add(item)
     if (this.#pendingAddresses.size + this.#pendingPrefixes.size <= PENDING_DELETES_MAX) return
     this.#pendingAddresses.clear()
     this.#pendingPrefixes.clear()

@@ -1,5 +1,5 @@
 import { CacheError } from '../base/errors.ts'
-import { redisUrlMistake } from '../base/redis-url.ts'
+import { redisUrlProblem } from '../base/redis-url.ts'
 
 const FORM = 'redis[s]://[[user]:password@]host[:port][/database]'
 
@@ -9,9 +9,9 @@ const FORM = 'redis[s]://[[user]:password@]host[:port][/database]'
  * @throws {CacheError} P2P_CACHE_URL_INVALID; the message never includes the URL, which may contain a password
  */
 export function describeRedisUrl(redisUrl: string): string {
-  const mistake = redisUrlMistake(redisUrl)
-  if (mistake !== undefined) {
-    throw new CacheError('P2P_CACHE_URL_INVALID', `Invalid redis_url: ${mistake}. Expected ${FORM}.`)
+  const problem = redisUrlProblem(redisUrl)
+  if (problem !== undefined) {
+    throw new CacheError('P2P_CACHE_URL_INVALID', `Invalid redis_url: ${problem}. Expected ${FORM}.`)
   }
   const url = new URL(redisUrl)
   return `${url.hostname}:${url.port || 6379}/${url.pathname.slice(1) || 0}`

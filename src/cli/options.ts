@@ -83,8 +83,8 @@ export function collectChoice<Word extends string>(words: readonly Word[]): (tex
 export function upperCaseWord<Word extends string>(words: readonly Word[]): (text: string) => Word {
   return (text) => {
     const upper = text.toUpperCase()
-    const beginning = upper.length < 3 ? [] : words.filter((word) => word.startsWith(upper))
-    const found = words.find((word) => word === upper) ?? (beginning.length === 1 ? beginning[0] : undefined)
+    const prefixMatches = upper.length < 3 ? [] : words.filter((word) => word.startsWith(upper))
+    const found = words.find((word) => word === upper) ?? (prefixMatches.length === 1 ? prefixMatches[0] : undefined)
     if (found !== undefined) return found
     throw new InvalidArgumentError(`Expected one of: ${words.join(', ')}.`)
   }

@@ -68,10 +68,10 @@ function exitWhenDone(): void {
 /** The first signal requests a graceful stop. A second signal makes the process exit immediately. */
 function interruption(): Interruption {
   const controller = new AbortController()
-  let askedMs = 0
+  let requestedMs = 0
   const ask = (name: NodeJS.Signals): void => {
-    if (!controller.signal.aborted) askedMs = performance.now()
-    else if (performance.now() - askedMs > ECHO_MS_MAX) process.exit(EXIT_INTERRUPTED)
+    if (!controller.signal.aborted) requestedMs = performance.now()
+    else if (performance.now() - requestedMs > ECHO_MS_MAX) process.exit(EXIT_INTERRUPTED)
     controller.abort(new Error(`received ${name}`))
   }
   const orphaned = (): void => controller.abort(new Error('the parent process exited'))

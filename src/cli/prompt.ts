@@ -18,7 +18,7 @@ export async function askSecret(cli: CliContext, question: string): Promise<stri
   stderr.write(`${question}: `)
   input.setRawMode(true)
   try {
-    return await typed(input)
+    return await readTypedLine(input)
   } finally {
     input.setRawMode(false)
     input.pause()
@@ -37,7 +37,7 @@ export async function askNewSecret(cli: CliContext, question: string): Promise<s
 }
 
 /** Reads characters until Enter. In raw mode we have to handle Backspace ourselves. */
-function typed(input: NodeJS.ReadableStream): Promise<string> {
+function readTypedLine(input: NodeJS.ReadableStream): Promise<string> {
   return new Promise((resolve, reject) => {
     const characters: string[] = []
     const finish = (settle: () => void): void => {

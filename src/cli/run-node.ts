@@ -91,39 +91,39 @@ function isJournal({ environment }: CliContext): boolean {
 /** Prints node events for the user, including events that must not be written to the log. */
 export function announce(cli: CliContext, event: NodeEvent): void {
   const style = styler(cli.stderr, cli.environment)
-  const say = (text: string): void => void cli.stderr.write(`${text}\n`)
+  const print = (text: string): void => void cli.stderr.write(`${text}\n`)
   switch (event.type) {
     case 'progress':
-      return say(
+      return print(
         style('dim', event.fraction === undefined ? event.text : `${event.text} ${Math.round(event.fraction * 100)} %`),
       )
     case 'vault-created':
-      if (isJournal(cli)) return say(KEY_NOT_SHOWN)
-      return say(
+      if (isJournal(cli)) return print(KEY_NOT_SHOWN)
+      return print(
         `${style('yellow', 'Recovery key (shown only once). Keep it somewhere safe, off this machine:')}\n  ${event.recoveryKey}`,
       )
     case 'ca-created':
-      return say(`Created the certificate authority. Fingerprint: ${event.fingerprint}`)
+      return print(`Created the certificate authority. Fingerprint: ${event.fingerprint}`)
     case 'pending':
-      return say(
+      return print(
         `${style('yellow', 'Waiting for approval.')} Fingerprint of this node's key: ${event.fingerprint}\n` +
           `  On the coordinator: p2p nodes approve ${event.nodeId} --fingerprint ${event.fingerprint.slice(0, 16)}`,
       )
     case 'challenge-failed':
-      return say(
+      return print(
         style('yellow', `The coordinator cannot connect to port ${event.port} of this machine; retrying`) +
           `\n  ${event.reason}`,
       )
     case 'unreachable':
-      return say(
+      return print(
         style('yellow', `Cannot reach the coordinator at ${event.addresses.join(', ')} (${event.reason}); retrying`),
       )
     case 'joined':
-      return say(`Joined the cluster: connected to ${event.met}`)
+      return print(`Joined the cluster: connected to ${event.met}`)
     case 'ready':
-      return say(readyText(cli, event, style('green', 'Ready:')))
+      return print(readyText(cli, event, style('green', 'Ready:')))
     case 'stopping':
-      return say(`Stopping: ${event.reason}`)
+      return print(`Stopping: ${event.reason}`)
   }
 }
 

@@ -15,13 +15,13 @@ export type UnlockFlags = FlagsOf<typeof withUnlock>
  * @throws {CliError} P2P_CLI_USAGE if flags conflict, the descriptor is unreadable or there is no terminal
  */
 export async function chooseUnlock(cli: CliContext, flags: UnlockFlags, storagePath: string): Promise<Unlock> {
-  const given = [
+  const provided = [
     flags.password !== undefined && '--password',
     flags.passwordFd !== undefined && '--password-fd',
     flags.manualPassword && '--manual-password',
     flags.usePlotAuth && '--use-plot-auth',
   ].filter((name) => typeof name === 'string')
-  if (given.length > 1) throw new CliError('P2P_CLI_USAGE', `${given.join(' and ')} cannot be used together`)
+  if (provided.length > 1) throw new CliError('P2P_CLI_USAGE', `${provided.join(' and ')} cannot be used together`)
 
   if (flags.password !== undefined) {
     warnOfArgument(cli, '--password', 'P2P_PASSWORD, --password-fd N or --manual-password')

@@ -1,7 +1,7 @@
 import { didYouMean } from '../base/did-you-mean.ts'
 import { isLoopback } from '../base/is-loopback.ts'
 import { ENGINE_LABEL } from '../base/member.ts'
-import { redisUrlMistake } from '../base/redis-url.ts'
+import { redisUrlProblem } from '../base/redis-url.ts'
 import type { ConfigIssue, Place } from './issue.ts'
 import { REMOVED_KEYS } from './removed-keys.ts'
 import {
@@ -14,7 +14,7 @@ import {
   type KeyMeta,
   metaOf,
 } from './schema.ts'
-import type { Placed } from './yaml-source.ts'
+import type { SourcePosition } from './yaml-source.ts'
 
 /**
  * Validates each value and then the rules between values, so that one run reports every problem.
@@ -22,7 +22,7 @@ import type { Placed } from './yaml-source.ts'
  * @returns `values` is complete only if there are no issues
  */
 export function checkValues(
-  placed: ReadonlyMap<string, Placed>,
+  placed: ReadonlyMap<string, SourcePosition>,
   start: Place,
 ): { values: ConfigValues; issues: ConfigIssue[] } {
   const issues: ConfigIssue[] = []
@@ -32,12 +32,12 @@ export function checkValues(
   }
   const values: Partial<Record<ConfigKey, unknown>> = {}
   for (const name of CONFIG_KEYS) {
-    const given = placed.get(name)
-    const message = given && checkOne(name, given, values)
-    if (message) issues.push({ place: given.place, key: name, message, isUnknownKey: false })
+    const provided = placed.get(name)
+    const message = provided && checkOne(name, provided, values)
+    if (message) issues.push({ place: provided.place, key: name, message, isUnknownKey: false })
     // Defaults are applied only to keys that were not set. A key with an invalid value gets no default, because the rules below could then
     // report a second, misleading issue.
-    else if (!given) values[name] = CONFIG_SCHEMA.shape[name].parse(undefined)
+    else if (!provided) values[name] = CONFIG_SCHEMA.shape[name].parse(undefined)
   }
   for (const { key, message } of brokenRules(values as Partial<ConfigValues>, placed)) {
     issues.push({ place: placed.get(key)?.place ?? start, key, message, isUnknownKey: false })
@@ -57,7 +57,7 @@ function unknownKeyMessage(name: string): string {
 /** Validates one value and stores it in `values`. @returns an error message if it is invalid */
 function checkOne(
   name: ConfigKey,
-  { value, writtenAt }: Placed,
+  { value, writtenAt }: SourcePosition,
   values: Partial<Record<ConfigKey, unknown>>,
 ): string | undefined {
   // A password may contain anything, and must never appear in a message.
@@ -112,7 +112,7 @@ function strayText(value: unknown): string | undefined {
 
 /** Describes the invalid part of a map or list, such as `rack: nothing`. */
 function wrongPart(value: unknown, path: readonly PropertyKey[] = []): string {
-  const part = path.reduce<unknown>((whole, key) => (whole as Record<PropertyKey, unknown> | null)?.[key], value)
+  const part = path.reduce<unknown>((parent, key) => (parent as Record<PropertyKey, unknown> | null)?.[key], value)
   return [...placeNames(path), describe(part)].join(': ')
 }
 
@@ -137,7 +137,7 @@ function describe(value: unknown): string {
 /** Recognises common mistakes: `yes` and `on` from YAML 1.1, and a number in quotes. */
 function hint(value: unknown, kind: KeyMeta['kind']): string {
   if (typeof value !== 'string') return ''
-  if (kind === 'redis-url') return `: ${redisUrlMistake(value) ?? 'it is too long'}`
+  if (kind === 'redis-url') return `: ${redisUrlProblem(value) ?? 'it is too long'}`
   if (kind === 'integer' && /^\d+$/.test(value)) return '; remove the quotes'
   if (kind === 'list') return `; write it in brackets: [${JSON.stringify(value.slice(0, SHOWN_CHARACTERS_MAX))}]`
   if (kind === 'path' && value.startsWith('~'))
@@ -153,7 +153,10 @@ interface BrokenRule {
 }
 
 /** Checks rules that involve several keys. A rejected value counts as absent. */
-function* brokenRules(values: Partial<ConfigValues>, placed: ReadonlyMap<string, Placed>): Generator<BrokenRule> {
+function* brokenRules(
+  values: Partial<ConfigValues>,
+  placed: ReadonlyMap<string, SourcePosition>,
+): Generator<BrokenRule> {
   const isCoordinator = values.coordinator_mode
   if (isCoordinator === false && !placed.has('coordinator_addresses')) {
     const message =
@@ -209,7 +212,7 @@ function* brokenRules(values: Partial<ConfigValues>, placed: ReadonlyMap<string,
   }
 }
 
-function* etcdRules(values: Partial<ConfigValues>, placed: ReadonlyMap<string, Placed>): Generator<BrokenRule> {
+function* etcdRules(values: Partial<ConfigValues>, placed: ReadonlyMap<string, SourcePosition>): Generator<BrokenRule> {
   const isExternal = placed.has('etcd_endpoints')
   const unused = isExternal
     ? (['etcd_path', 'etcd_peer_port'] as const)

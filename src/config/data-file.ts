@@ -11,7 +11,7 @@ import {
   visit,
 } from 'yaml'
 import { keepsDigits, lostDigits } from '../base/exact-number.ts'
-import { jsonMistakeIn, sentence } from './yaml-source.ts'
+import { jsonErrorIn, sentence } from './yaml-source.ts'
 
 /**
  * Parses a service's configuration from YAML or JSON. Applies merge keys (`<<: *defaults`). A number with a leading zero or plus sign, such as
@@ -26,8 +26,8 @@ export function readDataFile(text: string, file: string): unknown {
     throw new Error(`${file}:${Math.max(line, 1)}:${Math.max(col, 1)}: ${message}`)
   }
   const document = parseDocument(text, { lineCounter: lines, prettyErrors: false, merge: true })
-  const mistake = jsonMistakeIn(text, file, document)
-  if (mistake) fail(mistake.offset, mistake.message)
+  const syntaxError = jsonErrorIn(text, file, document)
+  if (syntaxError) fail(syntaxError.offset, syntaxError.message)
   for (const error of document.errors) fail(error.pos[0], sentence(error, text))
   checkNodes(document, (node, message) => fail(node.range?.[0] ?? 0, message))
   return document.toJS()

@@ -11,7 +11,7 @@ import type { BackupTarget, NodeConfig, RateLimit } from './node-config.ts'
 import { COORDINATOR_PORT, type ConfigKey, type ConfigValues, defaultEntry, WORKER_PORT } from './schema.ts'
 import { resolvePath } from './path.ts'
 import type { Environment } from './secrets.ts'
-import { type Placed, readYaml } from './yaml-source.ts'
+import { type SourcePosition, readYaml } from './yaml-source.ts'
 
 /** Where settings come from; later sources win: defaults, file, environment, flags. */
 export interface ConfigSources {
@@ -48,7 +48,7 @@ export function loadConfig(sources: ConfigSources): NodeConfig {
 /** Like {@link loadConfig}, but also returns the raw values by YAML key. They may contain secrets. */
 export function loadSettings(sources: ConfigSources): { config: NodeConfig; written: Record<string, unknown> } {
   const workingDirectory = sources.workingDirectory ?? process.cwd()
-  const placed = new Map<string, Placed>()
+  const placed = new Map<string, SourcePosition>()
   if (sources.file !== undefined) {
     const text = sources.text ?? readText(resolve(workingDirectory, sources.file), sources.file)
     const yaml = readYaml(text, sources.file)
@@ -71,7 +71,7 @@ export function loadSettings(sources: ConfigSources): { config: NodeConfig; writ
   return { config: deepFreeze(resolveValues(values, sources, workingDirectory)), written }
 }
 
-function placedBy(source: string, value: unknown): Placed {
+function placedBy(source: string, value: unknown): SourcePosition {
   const place = { source, line: 0, column: 0 }
   return { value, place, keyPlace: place }
 }

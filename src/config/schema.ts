@@ -2,7 +2,7 @@ import { isIP } from 'node:net'
 import { z } from 'zod'
 import { isNodeId, type NodeRole } from '../base/identity.ts'
 import { INTERFACE_KINDS } from '../base/interface-fact.ts'
-import { redisUrlMistake } from '../base/redis-url.ts'
+import { redisUrlProblem } from '../base/redis-url.ts'
 import { isHost, normalAddress } from './address.ts'
 import { ALERTS_SCHEMA } from './alerts.ts'
 import { BACKUP_SCHEMA } from './backup.ts'
@@ -304,7 +304,7 @@ export const CONFIG_SCHEMA = z.strictObject({
     z
       .string()
       .max(2_048)
-      .refine((text) => redisUrlMistake(text) === undefined)
+      .refine((text) => redisUrlProblem(text) === undefined)
       .optional(),
     {
       expects: 'a URL redis://HOST:PORT or rediss://HOST:PORT',

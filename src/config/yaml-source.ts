@@ -12,14 +12,14 @@ import {
   visit,
   type YAMLError,
 } from 'yaml'
-import { findJsonMistake, type JsonMistake, MISSING_COMMA } from '../base/json-text.ts'
+import { findJsonError, type JsonSyntaxError, MISSING_COMMA } from '../base/json-text.ts'
 import type { ConfigIssue, Place } from './issue.ts'
 
 /** Maximum length of a file, in characters. */
 const CONFIG_TEXT_MAX = 64 * 1024
 
 /** A value and its position in the file. */
-export interface Placed {
+export interface SourcePosition {
   value: unknown
   place: Place
   /** Position of the key, for issues with the key itself. */
@@ -29,7 +29,7 @@ export interface Placed {
 }
 
 export interface YamlSource {
-  values: Map<string, Placed>
+  values: Map<string, SourcePosition>
   /** Syntax errors. If there are any, `values` is incomplete. */
   issues: ConfigIssue[]
 }
@@ -58,8 +58,8 @@ export function readYaml(text: string, file: string): YamlSource {
     report(at(0), 'the values are nested too deeply')
     return source
   }
-  const mistake = jsonMistakeIn(text, file, document)
-  if (mistake) report(at(mistake.offset), mistake.message)
+  const problem = jsonErrorIn(text, file, document)
+  if (problem) report(at(problem.offset), problem.message)
   else for (const error of [...document.errors, ...document.warnings]) report(at(error.pos[0]), sentence(error, text))
   if (source.issues.length > 0) return source
 
@@ -131,8 +131,8 @@ export function sentence(error: YAMLError, text: string): string {
  * still allowed if YAML reads it as intended, as with a trailing comma. `[1 2]` is rejected, because YAML would read the two numbers as one
  * string.
  */
-export function jsonMistakeIn(text: string, file: string, { errors }: Document): JsonMistake | undefined {
+export function jsonErrorIn(text: string, file: string, { errors }: Document): JsonSyntaxError | undefined {
   if (!/^\s*[{[]/.test(text) || !(file.endsWith('.json') || /^\s*\{\s*"/.test(text))) return undefined
-  const mistake = findJsonMistake(text)
-  return errors.length > 0 || mistake?.message === MISSING_COMMA ? mistake : undefined
+  const problem = findJsonError(text)
+  return errors.length > 0 || problem?.message === MISSING_COMMA ? problem : undefined
 }

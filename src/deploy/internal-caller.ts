@@ -16,7 +16,7 @@ export function requireService(
 ): asserts caller is Extract<Principal, { kind: 'node' }> {
   const isService = caller.kind === 'node' && caller.service === service
   if (isService && (role === undefined || caller.role === role)) return
-  throw denied(
+  throw deniedError(
     caller,
     method,
     `it is reserved for the ${service} service of ${role === undefined ? 'a node' : `a ${role}`}`,
@@ -48,16 +48,16 @@ export function requireUser(
   method: string,
   mayRelay: (nodeId: NodeId) => boolean,
 ): string {
-  if (caller.kind !== 'person') throw denied(caller, method, 'only users may call it')
+  if (caller.kind !== 'person') throw deniedError(caller, method, 'only users may call it')
   if (relayedBy === undefined || mayRelay(relayedBy)) return principalLabel(caller)
-  throw denied(
+  throw deniedError(
     caller,
     method,
     `node ${relayedBy} is not trusted to relay user calls. Call a coordinator, or the target node directly`,
   )
 }
 
-function denied(caller: Principal, method: string, reason: string): RpcError {
+function deniedError(caller: Principal, method: string, reason: string): RpcError {
   return new RpcError('P2P_RPC_ACCESS_DENIED', `${principalLabel(caller)} may not call ${method}: ${reason}`, {
     method,
   })

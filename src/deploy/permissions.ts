@@ -6,30 +6,30 @@ import type { Permissions } from './contract/deployment.ts'
 export const NO_PERMISSIONS: Permissions = { net: false, childProcess: false, read: [], write: [] }
 
 /** Returns the permissions that are both requested by the manifest and granted by the deploying user. */
-export function effectivePermissions(asked: Permissions, granted: Permissions): Permissions {
+export function effectivePermissions(requested: Permissions, granted: Permissions): Permissions {
   return {
-    net: asked.net && granted.net,
-    childProcess: asked.childProcess && granted.childProcess,
-    ...(asked.subject && granted.subject && { subject: true }),
-    read: bothAllow(asked.read, granted.read),
-    write: bothAllow(asked.write, granted.write),
+    net: requested.net && granted.net,
+    childProcess: requested.childProcess && granted.childProcess,
+    ...(requested.subject && granted.subject && { subject: true }),
+    read: bothAllow(requested.read, granted.read),
+    write: bothAllow(requested.write, granted.write),
   }
 }
 
 /** Lists the permissions that are requested but not granted, in the format of `p2p deploy --grant`: `net`, `write=/var/lib/shop`. */
-export function missingGrants(asked: Permissions, granted: Permissions): string[] {
+export function missingGrants(requested: Permissions, granted: Permissions): string[] {
   return [
-    ...(asked.net && !granted.net ? ['net'] : []),
-    ...(asked.childProcess && !granted.childProcess ? ['childProcess'] : []),
-    ...(asked.subject && !granted.subject ? ['subject'] : []),
-    ...notWithin(asked.read, granted.read).map((path) => `read=${path}`),
-    ...notWithin(asked.write, granted.write).map((path) => `write=${path}`),
+    ...(requested.net && !granted.net ? ['net'] : []),
+    ...(requested.childProcess && !granted.childProcess ? ['childProcess'] : []),
+    ...(requested.subject && !granted.subject ? ['subject'] : []),
+    ...notWithin(requested.read, granted.read).map((path) => `read=${path}`),
+    ...notWithin(requested.write, granted.write).map((path) => `write=${path}`),
   ]
 }
 
 /** Returns the paths that are not granted. Relative paths are inside the service's own directory and need no grant. */
-function notWithin(asked: readonly string[], granted: readonly string[]): string[] {
-  return asked
+function notWithin(requested: readonly string[], granted: readonly string[]): string[] {
+  return requested
     .filter((path) => isAbsolute(path) || win32.isAbsolute(path))
     .filter((path) => !granted.some((outer) => isWithin(path, outer)))
 }

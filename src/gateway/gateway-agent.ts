@@ -62,7 +62,7 @@ class StoredGatewayAgent implements GatewayAgent {
   #storeProblem: string | undefined
   #retry: Timer | undefined
   #sent = ''
-  #unlisten: (() => void)[] = []
+  #unsubscribe: (() => void)[] = []
 
   constructor(needs: GatewayAgentNeeds, options: { identity: NodeIdentity; softwareVersion: string }) {
     this.#needs = needs
@@ -130,7 +130,7 @@ class StoredGatewayAgent implements GatewayAgent {
     this.#isOutdated = isOutdated
     if (isOutdated)
       log.warning('The stored gateway plan is outdated; accepting no requests until the coordinator sends one')
-    this.#unlisten = [
+    this.#unsubscribe = [
       membership.onChange(() => this.#update()),
       revocations.onChange(() => void this.#changes.run(() => this.#stopIfRevoked())),
     ]
@@ -139,7 +139,7 @@ class StoredGatewayAgent implements GatewayAgent {
   }
 
   async stop(): Promise<void> {
-    for (const unlisten of this.#unlisten) unlisten()
+    for (const unsubscribe of this.#unsubscribe) unsubscribe()
     await this.#changes.settled
     this.#retry?.cancel()
     await this.#needs.process.stop()
@@ -189,10 +189,10 @@ class StoredGatewayAgent implements GatewayAgent {
   }
 
   #settings(plan: GatewayPlan): GatewaySettings {
-    const living = this.#needs.membership.members().filter(({ status }) => status === 'alive' || status === 'suspect')
+    const alive = this.#needs.membership.members().filter(({ status }) => status === 'alive' || status === 'suspect')
     const { host, port } = this.#needs.transport.address()
     const nodesOf = (service: string): ServiceNode[] =>
-      living.flatMap(({ record: { nodeId, addresses: announced, services } }) => {
+      alive.flatMap(({ record: { nodeId, addresses: announced, services } }) => {
         // A machine without a network advertises no address but can still reach itself.
         const isAlone = announced.length === 0 && nodeId === plan.gateway.nodeId
         const addresses = isAlone ? [`127.0.0.1:${port}`] : announced

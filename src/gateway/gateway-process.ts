@@ -46,7 +46,7 @@ export interface GatewayLaunchCommand {
   args: readonly string[]
 }
 
-interface Running {
+interface RunningProcess {
   child: ChildProcess
   ports: string
   isEnding: boolean
@@ -64,7 +64,7 @@ export class GatewayProcess {
   #signIns: SignInFacts | undefined
   #handleCall: CallHandler = async () => ({})
   /** The process that holds the ports. */
-  #running: Running | undefined
+  #running: RunningProcess | undefined
   /** Processes that are finishing their in-flight requests. */
   readonly #stopping = new Set<Promise<void>>()
   #retry: Timer | undefined
@@ -121,8 +121,8 @@ export class GatewayProcess {
   }
 
   /** Sets the handler for calls from the process. */
-  onQuestion(answer: CallHandler): void {
-    this.#handleCall = answer
+  onQuestion(handler: CallHandler): void {
+    this.#handleCall = handler
   }
 
   async stop(): Promise<void> {
@@ -140,11 +140,11 @@ export class GatewayProcess {
     openPorts(gateway).then(
       (servers) => {
         this.#isStarting = false
-        const isWanted = this.#settings && portsOf(this.#settings.plan.gateway) === portsOf(gateway)
-        if (this.#settings && isWanted) this.#spawn(this.#settings, servers)
+        const isNeeded = this.#settings && portsOf(this.#settings.plan.gateway) === portsOf(gateway)
+        if (this.#settings && isNeeded) this.#spawn(this.#settings, servers)
         // The child now owns the sockets, so this process must not accept connections on them.
         for (const server of servers) server.close()
-        if (!isWanted) this.#start()
+        if (!isNeeded) this.#start()
       },
       (error: unknown) => {
         this.#isStarting = false
@@ -179,7 +179,7 @@ export class GatewayProcess {
         resolve()
       })
     })
-    const running: Running = { child, ended, ports: portsOf(gateway), isEnding: false }
+    const running: RunningProcess = { child, ended, ports: portsOf(gateway), isEnding: false }
     const free = (): void => {
       if (this.#running !== running) return
       this.#running = undefined
@@ -205,7 +205,7 @@ export class GatewayProcess {
 
   /** Handles a call from the gateway process and sends it the result. Never rejects. */
   async #reply(
-    running: Running,
+    running: RunningProcess,
     { id, method, params, coordinator }: Extract<GatewayReport, { type: 'question' }>,
   ): Promise<void> {
     try {
@@ -239,7 +239,7 @@ export class GatewayProcess {
   }
 
   /** Stops a process. It releases its ports before finishing its last requests, so that the next process can start. */
-  #stopProcess(running: Running): void {
+  #stopProcess(running: RunningProcess): void {
     if (running.isEnding) return
     running.isEnding = true
     this.#settled = Promise.withResolvers()
@@ -252,7 +252,7 @@ export class GatewayProcess {
     this.#stopping.add(ending)
   }
 
-  #send({ child }: Running, command: GatewayCommand): void {
+  #send({ child }: RunningProcess, command: GatewayCommand): void {
     // The process may be exiting.
     if (child.connected) child.send(command, () => {})
   }

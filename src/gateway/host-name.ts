@@ -13,7 +13,7 @@ const PATH_LENGTH_MAX = 512
  */
 export function parseHost(text: string): Pick<Host, 'name' | 'path'> {
   const typed = text.trim()
-  if (/^[a-z]+:\/\//i.test(typed)) throw refused(text, `omit ${typed.slice(0, typed.indexOf('://') + 3)}`)
+  if (/^[a-z]+:\/\//i.test(typed)) throw refusalError(text, `omit ${typed.slice(0, typed.indexOf('://') + 3)}`)
   const slashAt = typed.indexOf('/')
   const name = slashAt === -1 ? typed : typed.slice(0, slashAt)
   const path = slashAt === -1 ? '/' : typed.slice(slashAt)
@@ -39,20 +39,20 @@ export function requestedName(authority: string | undefined): string | undefined
   return (match?.[1] ?? match?.[2])?.toLowerCase().replace(/\.$/, '')
 }
 
-function parseName(given: string, text: string): string {
-  const bare = given.replace(/^\[(.*)\]$/, '$1')
+function parseName(provided: string, text: string): string {
+  const bare = provided.replace(/^\[(.*)\]$/, '$1')
   if (isIP(bare) !== 0) return bare.toLowerCase()
-  if (/:\d+$/.test(given)) throw refused(text, 'omit the port; a gateway uses the same ports for all hosts')
-  const isWildcard = given.startsWith('*.')
-  const ascii = domainToASCII(isWildcard ? given.slice(2) : given).replace(/\.$/, '')
+  if (/:\d+$/.test(provided)) throw refusalError(text, 'omit the port; a gateway uses the same ports for all hosts')
+  const isWildcard = provided.startsWith('*.')
+  const ascii = domainToASCII(isWildcard ? provided.slice(2) : provided).replace(/\.$/, '')
   const isName = ascii.length <= NAME_LENGTH_MAX && ascii !== '' && ascii.split('.').every((label) => LABEL.test(label))
-  if (!isName) throw refused(text, 'expected a name such as shop.example, *.shop.example or shop.example/docs')
+  if (!isName) throw refusalError(text, 'expected a name such as shop.example, *.shop.example or shop.example/docs')
   return isWildcard ? `*.${ascii}` : ascii
 }
 
 function parsePath(path: string, text: string): string {
   if (/[?#\s\\]|\/\/|\/\.{1,2}(?:\/|$)/.test(path) || path.length > PATH_LENGTH_MAX) {
-    throw refused(
+    throw refusalError(
       text,
       `the path must have at most ${PATH_LENGTH_MAX} characters and no "?", "#", "..", backslashes, spaces or empty segments`,
     )
@@ -60,7 +60,7 @@ function parsePath(path: string, text: string): string {
   return path.length > 1 && path.endsWith('/') ? path.slice(0, -1) : path
 }
 
-function refused(text: string, remedy: string): RpcError {
+function refusalError(text: string, remedy: string): RpcError {
   return new RpcError('P2P_GATEWAY_HOST_INVALID', `Invalid host "${text.slice(0, 100)}": ${remedy}`, {
     host: text.slice(0, 100),
   })

@@ -29,12 +29,12 @@ export function olderGatewayWarning(nodeId: NodeId, hosts: readonly Host[]): str
       (host) => host.sticky ?? host.headers ?? host.compress,
     ),
     'does not fully enforce passwords and pauses for': served.filter(hasPathRule),
-  }).flatMap(([effect, affected]) => (affected.length === 0 ? [] : `${effect} ${listed(affected)}`))
+  }).flatMap(([effect, affected]) => (affected.length === 0 ? [] : `${effect} ${formatList(affected)}`))
   if (effects.length === 0) return undefined
   return `${nodeId} runs an older version, which ${effects.join('; ')}. Upgrade that node`
 }
 
-function listed(hosts: readonly Host[]): string {
+function formatList(hosts: readonly Host[]): string {
   const more = hosts.length > NAMED_MAX ? ` and ${hosts.length - NAMED_MAX} more` : ''
   return hosts.slice(0, NAMED_MAX).map(formatHost).join(', ') + more
 }

@@ -29,7 +29,7 @@ export interface PathReading {
  */
 export function readPath(path: string): PathReading {
   if (PLAIN.test(path)) return { segments: path.toLowerCase().split('/').filter(Boolean), isAmbiguous: false }
-  const text = decoded(path)
+  const text = percentDecode(path)
   if (text === undefined) return { segments: undefined, isAmbiguous: true }
   const parts = text.split(/[/\\]/).slice(1)
   // A `;parameter` ends at the next slash, and backends disagree on whether an encoded slash or a backslash counts as a slash.
@@ -55,21 +55,21 @@ export function mayBeBelow({ segments, isAmbiguous }: PathReading, prefix: reado
   return found === prefix.length
 }
 
-function decoded(path: string): string | undefined {
+function percentDecode(path: string): string | undefined {
   let text = path
   for (let round = 0; round <= DECODINGS_MAX; round++) {
     // Unlike decodeURIComponent, unescape accepts invalid sequences and `%uXXXX`, as some backends do.
     const next = unescape(text)
       .replace(OVERLONG, (pair) => String.fromCharCode(((pair.charCodeAt(0) & 1) << 6) | (pair.charCodeAt(1) & 0x3f)))
       .replace(/[\t\n\r]/g, '')
-    if (next === text) return folded(text)
+    if (next === text) return foldCase(text)
     text = next
   }
   return undefined
 }
 
 /** Decodes bytes as UTF-8, then folds case and Unicode form. */
-function folded(bytes: string): string {
+function foldCase(bytes: string): string {
   const text = bytes.replace(/[\x80-\xff]{2,}/g, (run) => Buffer.from(run, 'latin1').toString())
   return text
     .replace(MARKS, '$1')

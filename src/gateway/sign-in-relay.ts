@@ -27,7 +27,7 @@ export interface SignInRelayNeeds {
 export function createSignInRelay(needs: SignInRelayNeeds, identity: NodeIdentity): Component {
   const { membership, calls, process, facts } = needs
   const stopped = new AbortController()
-  let unlisten: (() => void) | undefined
+  let unsubscribe: (() => void) | undefined
   return {
     name: 'sign-ins',
     async start() {
@@ -38,11 +38,11 @@ export function createSignInRelay(needs: SignInRelayNeeds, identity: NodeIdentit
         const context = contextOfNode(needs, identity, 'gateway', RESPONSE_MS_MAX, stopped.signal)
         return calls.call(`gateway/${method}`, params, context, coordinator)
       })
-      unlisten = facts.onChange(() => process.followSignIns(facts.current()))
+      unsubscribe = facts.onChange(() => process.followSignIns(facts.current()))
       process.followSignIns(facts.current())
     },
     async stop() {
-      unlisten?.()
+      unsubscribe?.()
       stopped.abort(new Error('The node is stopping'))
     },
   }

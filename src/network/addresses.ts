@@ -60,14 +60,14 @@ export function localAddresses(facts: readonly InterfaceFact[], options: LocalAd
 function diverseFirst(facts: InterfaceFact[], rank: (fact: InterfaceFact) => number, count: number): InterfaceFact[] {
   if (facts.length <= count) return facts
   const ofRanks = [...Map.groupBy(facts, rank).values()].map((ofRank) =>
-    interleaved([...Map.groupBy(ofRank, (fact) => fact.name).values()]),
+    interleave([...Map.groupBy(ofRank, (fact) => fact.name).values()]),
   )
-  const chosen = new Set(interleaved(ofRanks).slice(0, count))
+  const chosen = new Set(interleave(ofRanks).slice(0, count))
   return [...facts.filter((fact) => chosen.has(fact)), ...facts.filter((fact) => !chosen.has(fact))]
 }
 
 /** Interleaves lists: the first item of each, then the second of each, and so on. */
-function interleaved<T>(lists: readonly (readonly T[])[]): T[] {
+function interleave<T>(lists: readonly (readonly T[])[]): T[] {
   const turns: T[][] = []
   for (const list of lists) for (const [turn, item] of list.entries()) (turns[turn] ??= []).push(item)
   return turns.flat()

@@ -30,18 +30,21 @@ interface Draft {
  * never trimmed. Service descriptions are dropped first, then the lowest-priority methods. If methods are dropped, a flag tells other nodes to
  * request them separately.
  */
-export function fitRecord(whole: NodeRecord, worth: MethodPriority): FittedRecord {
-  const record = { ...whole, addresses: whole.addresses.slice(0, ADDRESSES_MAX) }
+export function fitRecord(complete: NodeRecord, priority: MethodPriority): FittedRecord {
+  const record = { ...complete, addresses: complete.addresses.slice(0, ADDRESSES_MAX) }
   // Reserve space for the longest version number, because the version is set only at signing.
   const bytesMax = LIMITS.recordBytesMax - String(Number.MAX_SAFE_INTEGER).length
   if (sizeOf(record) <= bytesMax && record.services.length <= SERVICES_MAX) return { record, left: new Map() }
-  const room = new ByteBudget(bytesMax - sizeOf({ ...record, services: [], hasMoreServices: true }))
+  const budget = new ByteBudget(bytesMax - sizeOf({ ...record, services: [], hasMoreServices: true }))
   const isOwn = ({ name, methods }: ServiceRecord): boolean =>
-    methods.some((method) => worth(name, method) === INDISPENSABLE)
+    methods.some((method) => priority(name, method) === INDISPENSABLE)
   const { own = [], others = [] } = Object.groupBy(record.services, (service) => (isOwn(service) ? 'own' : 'others'))
-  const drafts = [...take(room, own, worth, SERVICES_MAX), ...take(room, others, worth, SERVICES_MAX - own.length)]
+  const drafts = [
+    ...take(budget, own, priority, SERVICES_MAX),
+    ...take(budget, others, priority, SERVICES_MAX - own.length),
+  ]
   for (const { service, shell } of drafts) {
-    if (room.take(sizeOf(service.description))) shell.description = service.description
+    if (budget.take(sizeOf(service.description))) shell.description = service.description
   }
   const advertised = new Map(drafts.map((draft) => [draft.service.name, draft]))
   const left = record.services.map(({ name, methods }): [string, number] => [
@@ -60,20 +63,30 @@ export function fitRecord(whole: NodeRecord, worth: MethodPriority): FittedRecor
 }
 
 /** Allocates space for all service names before any methods, because a service that is missing from the record receives no calls at all. */
-function take(room: ByteBudget, services: readonly ServiceRecord[], worth: MethodPriority, countMax: number): Draft[] {
+function take(
+  budget: ByteBudget,
+  services: readonly ServiceRecord[],
+  priority: MethodPriority,
+  countMax: number,
+): Draft[] {
   const bare = services.map(shellOf)
-  const isTight = bare.reduce((sum, shell) => sum + sizeOf(shell) + 1, 0) > room.bytes
+  const isTight = bare.reduce((sum, shell) => sum + sizeOf(shell) + 1, 0) > budget.bytes
   const drafts: Draft[] = []
   for (const [i, service] of services.entries()) {
     const shell = isTight ? withFewEvents(withoutPorts(bare[i] as ServiceRecord)) : (bare[i] as ServiceRecord)
-    if (drafts.length < countMax && room.take(sizeOf(shell) + 1)) drafts.push({ service, shell, methods: new Set() })
+    if (drafts.length < countMax && budget.take(sizeOf(shell) + 1)) drafts.push({ service, shell, methods: new Set() })
   }
   const candidates = drafts.flatMap((draft) =>
-    draft.service.methods.map((method, place) => ({ draft, method, place, worth: worth(draft.service.name, method) })),
+    draft.service.methods.map((method, place) => ({
+      draft,
+      method,
+      place,
+      worth: priority(draft.service.name, method),
+    })),
   )
   for (const { draft, method } of candidates.sort((a, b) => b.worth - a.worth || a.place - b.place)) {
     const times = draft.service.idempotent?.includes(method) ? 2 : 1
-    if (room.take(times * (sizeOf(method) + 1))) draft.methods.add(method)
+    if (budget.take(times * (sizeOf(method) + 1))) draft.methods.add(method)
   }
   return drafts
 }

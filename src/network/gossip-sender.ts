@@ -67,9 +67,9 @@ export class GossipSender {
     if (this.#stopped.signal.aborted) return
     const waiting = this.#waiting.get(nodeId)
     if (waiting) {
-      const room = WAITING_FRAMES_MAX - waiting.length
-      waiting.push(...frames.slice(0, room))
-      this.#framesUnsent += Math.max(0, frames.length - room)
+      const available = WAITING_FRAMES_MAX - waiting.length
+      waiting.push(...frames.slice(0, available))
+      this.#framesUnsent += Math.max(0, frames.length - available)
     } else if (this.#waiting.size >= DIALS_MAX) this.#framesUnsent += frames.length
     else {
       this.#waiting.set(nodeId, [...frames])

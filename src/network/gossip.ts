@@ -22,7 +22,7 @@ import { decodeFrame, encodeFrames, type FrameFault } from './swim/codec.ts'
 import { isGone, type MemberState } from './swim/members.ts'
 import type { Message, RecordEnvelope, SignedRecord } from './swim/message.ts'
 import type { SwimOutput } from './swim/output.ts'
-import { type Acquaintance, Swim, type SwimInput } from './swim/swim.ts'
+import { type KnownMember, Swim, type SwimInput } from './swim/swim.ts'
 import { claimHash } from './swim/view-hash.ts'
 
 export interface GossipNeeds {
@@ -40,7 +40,7 @@ export interface GossipNeeds {
    * Decides which methods to advertise if they do not all fit in this node's gossip record. By default, each service's first methods are
    * included.
    */
-  methodWorth?: MethodPriority
+  methodPriority?: MethodPriority
   /** Returns a shared copy of a verified gossip record, so that many nodes in one process do not each hold their own. */
   shared?: (opened: SignedRecord) => SignedRecord
 }
@@ -129,9 +129,9 @@ export interface Gossip extends Membership {
 /** A node that can be given an initial view of the cluster, so that a simulation can start with a large cluster already running. */
 export interface Acquaintable {
   /** Returns this node's member entry, for adding to other nodes' views. */
-  acquaintance(): Acquaintance
+  acquaintance(): KnownMember
   /** Adds members as alive, without announcing them. */
-  acquaint(members: Iterable<Acquaintance>): void
+  introduce(members: Iterable<KnownMember>): void
 }
 
 const LEAVE_TIMEOUT_MS = 1_000
@@ -335,13 +335,13 @@ class SwimGossip implements Gossip, Acquaintable, Component {
     return this.#swim?.viewHash ?? ''
   }
 
-  acquaintance(): Acquaintance {
+  acquaintance(): KnownMember {
     const { signed, incarnation, nodeId, record } = (this.#swim as Swim).self
     return { signed, incarnation, hash: claimHash(nodeId, { incarnation, status: 'alive' }, record.recordVersion) }
   }
 
-  acquaint(members: Iterable<Acquaintance>): void {
-    this.#swim?.acquaint(members)
+  introduce(members: Iterable<KnownMember>): void {
+    this.#swim?.introduce(members)
     this.#members = undefined
   }
 

@@ -30,5 +30,5 @@ export {
   type VerifiedChains,
 } from './record-signature.ts'
 export type { SignedRecord } from './swim/message.ts'
-export type { Acquaintance } from './swim/swim.ts'
+export type { KnownMember } from './swim/swim.ts'
 export { type ChannelRenewalNeeds, renewUntrustedChannels } from './channel-renewal.ts'

@@ -145,8 +145,8 @@ class RecordFollower implements Component {
 
   #next(nodeId: NodeId, { leadership, known, named }: Progress): 'fetch' | 'compare' | undefined {
     const { status, record } = this.#membership.get(nodeId) ?? {}
-    const isThere = status === 'alive' || status === 'suspect'
-    if (!isThere || !record || leadershipOf(record) !== leadership || !mayLead(this.#membership, nodeId))
+    const exists = status === 'alive' || status === 'suspect'
+    if (!exists || !record || leadershipOf(record) !== leadership || !mayLead(this.#membership, nodeId))
       return undefined
     if ((record.revokedCount ?? 0) > known) return 'fetch'
     return named && 'compare'

@@ -39,7 +39,7 @@ interface OwnRecordNeeds {
   log: Logger
   signer: RecordSigner
   /** Decides which methods to advertise if they do not all fit in the gossip record. By default, each service's first methods are included. */
-  methodWorth?: MethodPriority
+  methodPriority?: MethodPriority
   /** Announces the record to the cluster. */
   publish: (signed: SignedRecord) => void
 }
@@ -106,16 +106,16 @@ export class OwnRecord {
    * @throws {NetworkError} P2P_NETWORK_RECORD_INVALID if other nodes would reject the record, which is then left unchanged
    */
   update(patch: RecordPatch): boolean {
-    const whole: NodeRecord = { ...this.#untrimmed, ...patch }
-    if (canonicalJson(whole) === canonicalJson(this.#untrimmed)) return false
+    const complete: NodeRecord = { ...this.#untrimmed, ...patch }
+    if (canonicalJson(complete) === canonicalJson(this.#untrimmed)) return false
     // The cluster ID is unknown until `start`, which trims and validates the record.
     if (!this.#isRunning) {
-      this.#untrimmed = this.#record = whole
+      this.#untrimmed = this.#record = complete
       return true
     }
-    const record = { ...this.#fit(whole), recordVersion: this.#record.recordVersion }
+    const record = { ...this.#fit(complete), recordVersion: this.#record.recordVersion }
     assertAcceptable(record)
-    this.#untrimmed = whole
+    this.#untrimmed = complete
     if (canonicalJson(record) === canonicalJson(this.#record)) return false
     this.#record = record
     return true
@@ -145,8 +145,8 @@ export class OwnRecord {
     })
   }
 
-  #fit(whole: NodeRecord): NodeRecord {
-    const { record, left } = fitRecord(whole, this.#needs.methodWorth ?? (() => 0))
+  #fit(complete: NodeRecord): NodeRecord {
+    const { record, left } = fitRecord(complete, this.#needs.methodPriority ?? (() => 0))
     this.#omitted.set(left)
     return record
   }

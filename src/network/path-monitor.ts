@@ -37,10 +37,10 @@ export function createPathMonitor(needs: PathMonitorNeeds): Component {
   return new PathMonitor(needs)
 }
 
-interface Watched {
+interface WatchedPath {
   readonly state: PathState
   /** The peer's channel, process and addresses. Results are discarded when these change. */
-  readonly circumstances: string
+  readonly conditions: string
   failures: number
   dueMs: number
 }
@@ -48,7 +48,7 @@ interface Watched {
 class PathMonitor extends PeriodicDialler {
   readonly name = 'path monitor'
   readonly #needs: PathMonitorNeeds
-  #watched = new Map<NodeId, Watched>()
+  #watched = new Map<NodeId, WatchedPath>()
   #published: PeerPath[] = []
   #publishedMs = Number.NEGATIVE_INFINITY
 
@@ -75,9 +75,9 @@ class PathMonitor extends PeriodicDialler {
         if (last) paths.push(last)
         continue
       }
-      const circumstances = [state, channel?.remoteAddress, record.startedAtMs, record.addresses].join()
+      const conditions = [state, channel?.remoteAddress, record.startedAtMs, record.addresses].join()
       const known = before.get(nodeId)
-      const watched = known?.circumstances === circumstances ? known : { state, circumstances, failures: 0, dueMs: 0 }
+      const watched = known?.conditions === conditions ? known : { state, conditions, failures: 0, dueMs: 0 }
       this.#watched.set(nodeId, watched)
       if (channel?.relay !== undefined) paths.push({ nodeId, state, relay: channel.relay })
       else if (watched.failures > 0) paths.push({ nodeId, state })
@@ -104,7 +104,7 @@ class PathMonitor extends PeriodicDialler {
   }
 
   /** Never rejects. */
-  async #dial(nodeId: NodeId, watched: Watched, signal: AbortSignal): Promise<void> {
+  async #dial(nodeId: NodeId, watched: WatchedPath, signal: AbortSignal): Promise<void> {
     const { gossip, clock, random, log } = this.#needs
     watched.dueMs = Number.POSITIVE_INFINITY
     try {

@@ -43,7 +43,7 @@ export function createPathOptimiser(needs: PathOptimiserNeeds): Component {
 
 interface Attempts {
   /** Addresses of both nodes at the time of the attempts. */
-  circumstances: string
+  conditions: string
   count: number
   dueMs: number
 }
@@ -66,27 +66,27 @@ class PathOptimiser extends PeriodicDialler {
     for (const channel of channels.filter(({ dialled, relay }) => dialled && relay === undefined)) {
       const { nodeId } = channel.peer
       const better = betterAddresses(own, addressesOf(nodeId), channel.remoteAddress)
-      const circumstances = `${ownAddresses} ${better.join()}`
+      const conditions = `${ownAddresses} ${better.join()}`
       if (better.length === 0) this.#attempts.delete(nodeId)
-      else if (this.#isDue(nodeId, circumstances)) this.#begin(channel, better, circumstances)
+      else if (this.#isDue(nodeId, conditions)) this.#begin(channel, better, conditions)
     }
     const connected = new Set(channels.map(({ peer }) => peer.nodeId))
     for (const nodeId of this.#attempts.keys()) if (!connected.has(nodeId)) this.#attempts.delete(nodeId)
   }
 
-  #isDue(nodeId: NodeId, circumstances: string): boolean {
+  #isDue(nodeId: NodeId, conditions: string): boolean {
     if (this.dialCount >= ATTEMPTS_MAX) return false
     const attempts = this.#attempts.get(nodeId)
-    return attempts?.circumstances !== circumstances || this.#needs.clock.nowMs() >= attempts.dueMs
+    return attempts?.conditions !== conditions || this.#needs.clock.nowMs() >= attempts.dueMs
   }
 
-  #begin(channel: PeerChannel, better: readonly string[], circumstances: string): void {
+  #begin(channel: PeerChannel, better: readonly string[], conditions: string): void {
     const { clock, random } = this.#needs
     const { nodeId } = channel.peer
     const before = this.#attempts.get(nodeId)
-    const count = before?.circumstances === circumstances ? before.count + 1 : 1
+    const count = before?.conditions === conditions ? before.count + 1 : 1
     const dueMs = clock.nowMs() + backoffMs(RETRY, count, random.float())
-    this.#attempts.set(nodeId, { circumstances, count, dueMs })
+    this.#attempts.set(nodeId, { conditions, count, dueMs })
     this.inBackground((signal) => this.#move(channel, better, signal))
   }
 

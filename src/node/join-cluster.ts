@@ -51,7 +51,7 @@ export interface ClusterAccess extends NodeStorage {
   /** Returns the URL of this node's HTTP API. */
   url: () => string
   /** Sets which methods take priority when they do not all fit in the node's gossip record. By default, all methods have equal priority. */
-  rankMethods: (worth: MethodPriority) => void
+  rankMethods: (priority: MethodPriority) => void
 }
 
 /** Phase 2: establishes the node's identity, opens its port and creates the gossip component. */
@@ -66,7 +66,7 @@ export async function joinCluster(
   const control = new Control(storage, options)
   await stack.start({ name: 'control', start: async () => {}, stop: () => control.stop() })
   const coordination = await stack.start(new LazyCoordination(storage, control, options))
-  if (storage.role === 'coordinator' && !storage.hasSeat) await control.leadAlone()
+  if (storage.role === 'coordinator' && !storage.hasEtcdMembership) await control.leadAsSoleCoordinator()
   const trust = await establishTrust(stack, storage, control, options)
   const { credentials, revocations } = trust
   const { nodeId, cluster } = credentials.identity()
@@ -123,7 +123,7 @@ export async function joinCluster(
   const host = createMachineFacts()
   const addresses = (): string[] => advertisedAddresses(config, transport.address().port)
   const signer = createRecordSigner(credentials)
-  let methodWorth: MethodPriority = () => 0
+  let methodPriority: MethodPriority = () => 0
   const gossip = createGossip(
     {
       peers,
@@ -134,7 +134,7 @@ export async function joinCluster(
       verifier,
       revocations,
       interfaces: () => interfacesOf(config),
-      methodWorth: (service, method) => methodWorth(service, method),
+      methodPriority: (service, method) => methodPriority(service, method),
     },
     {
       ...identity,
@@ -172,8 +172,8 @@ export async function joinCluster(
     engine,
     addresses,
     url: () => `https://${addresses()[0] ?? formatHostPort('127.0.0.1', transport.address().port)}`,
-    rankMethods: (worth) => {
-      methodWorth = worth
+    rankMethods: (priority) => {
+      methodPriority = priority
     },
   }
 }

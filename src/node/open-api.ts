@@ -50,8 +50,8 @@ export async function openApi(stack: ComponentStack, node: BuiltNode, options: N
       membership: gossip,
       async fetchAll(coordinator, signal) {
         const context = contextOfNode({ clock, random }, identity, 'trust', REVOKED_TIMEOUT_MS, signal)
-        const answer = await services.call('system/list_revoked_tokens', {}, context, coordinator)
-        return (answer as { revoked: string[] }).revoked
+        const response = await services.call('system/list_revoked_tokens', {}, context, coordinator)
+        return (response as { revoked: string[] }).revoked
       },
     }),
   )
@@ -116,14 +116,14 @@ function whileCurrent(control: Control, authenticator: HttpApiNeeds['authenticat
 
 /** Calls the listener when the token keys or revocations of this node's current token issuer change. */
 function followTokenIssuer(control: Control, listener: () => void): () => void {
-  let unlisten = control.authority?.tokenIssuer.onKeysChange(listener)
-  const unfollow = control.onChange(() => {
-    unlisten?.()
-    unlisten = control.authority?.tokenIssuer.onKeysChange(listener)
+  let unsubscribe = control.authority?.tokenIssuer.onKeysChange(listener)
+  const unwatch = control.onChange(() => {
+    unsubscribe?.()
+    unsubscribe = control.authority?.tokenIssuer.onKeysChange(listener)
   })
   return () => {
-    unfollow()
-    unlisten?.()
+    unwatch()
+    unsubscribe?.()
   }
 }
 
@@ -144,7 +144,7 @@ function apiNeeds(
     files,
     transport: node.transport,
     isLeading: () => control.isLeading,
-    leaderObstacle: () => node.coordination.loaded?.obstacle,
+    leaderBlocker: () => node.coordination.loaded?.obstacle,
     authenticator: whileCurrent(
       control,
       createAuthenticator(
@@ -210,9 +210,9 @@ function firstContact(gossip: Gossip): Promise<string> {
   const met = gossip.members().find(isOther)
   if (met) return Promise.resolve(met.record.nodeId)
   return new Promise((resolve) => {
-    const unlisten = gossip.onChange(({ member }) => {
+    const unsubscribe = gossip.onChange(({ member }) => {
       if (!isOther(member)) return
-      unlisten()
+      unsubscribe()
       resolve(member.record.nodeId)
     })
   })

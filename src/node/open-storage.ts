@@ -13,7 +13,7 @@ import {
   type UnlockKey,
   type Vault,
 } from '../storage/index.ts'
-import { loadStoredRole, SEAT_KEY, type StoredRole } from './control/stored-role.ts'
+import { loadStoredRole, ETCD_MEMBERSHIP_KEY, type StoredRole } from './control/stored-role.ts'
 import type { ComponentStack } from './lifecycle.ts'
 import type { NodeOptions } from './options.ts'
 import { identityOptions, rootKeyEntryOf } from './trust/identity-options.ts'
@@ -30,7 +30,7 @@ export interface NodeStorage {
   role: NodeRole
   storedRole: StoredRole | undefined
   /** Whether the node starts as one of several coordinators, or as a voter. The cluster's state is then in etcd. */
-  hasSeat: boolean
+  hasEtcdMembership: boolean
   /** Vault entry of the root CA's key, while this node is the only coordinator. */
   rootKeyEntry: string
   audit: AuditTrail & AuditReader & AuditFeed
@@ -44,10 +44,10 @@ export async function openStorage(stack: ComponentStack, options: NodeOptions): 
   await logSpool.start()
   const storedRole = await loadStoredRole(vault.store, identityOptions(config).entries)
   const role = storedRole?.role ?? config.role
-  const hasSeat = (await vault.store.get(SEAT_KEY)) !== undefined
+  const hasEtcdMembership = (await vault.store.get(ETCD_MEMBERSHIP_KEY)) !== undefined
   const recovery = createRecovery({ store: vault.store, clock, log: silentLogger })
   // Only coordinators need recovery: a worker's vault holds no state about other nodes.
-  if (role === 'coordinator' && !hasSeat) await stack.start(recovery)
+  if (role === 'coordinator' && !hasEtcdMembership) await stack.start(recovery)
   const audit = await stack.start(
     createAuditTrail(
       { files, store: vault.store, clock, random, log },
@@ -55,7 +55,7 @@ export async function openStorage(stack: ComponentStack, options: NodeOptions): 
     ),
   )
   const rootKeyEntry = rootKeyEntryOf(config)
-  return { vault, joinKey, unlock, role, storedRole, hasSeat, rootKeyEntry, audit }
+  return { vault, joinKey, unlock, role, storedRole, hasEtcdMembership, rootKeyEntry, audit }
 }
 
 /** Unlocks the vault with a secret or the key file. Both the vault and the key file are created on first start. */

@@ -133,13 +133,13 @@ function usesExternalTls({ alerts, oidc, acme, otlp, redisUrl, etcd }: NodeConfi
 async function runUntilStopped(
   options: RunNodeOptions,
   log: Logger,
-  kept: { logMemory: LogMemory; logSpool: LogSpool; otlp: OtlpExporter | undefined; program: ReleaseControl },
+  retained: { logMemory: LogMemory; logSpool: LogSpool; otlp: OtlpExporter | undefined; program: ReleaseControl },
   { crashed, restart }: { crashed: AbortSignal; restart: AbortSignal },
 ): Promise<number> {
   const { signal, onEvent } = options
   let node: RunningNode
   try {
-    node = await startNode({ ...options, signal: AbortSignal.any([signal, crashed]), log, ...kept })
+    node = await startNode({ ...options, signal: AbortSignal.any([signal, crashed]), log, ...retained })
   } catch (error) {
     if (signal.aborted) return 0
     return fail(log, explainSystemError(error, options.config.stateDirectory))
@@ -195,14 +195,14 @@ function fail(log: Logger, error: unknown): number {
 }
 
 /** Resolves when the node is asked to stop, or when it has failed. */
-function waitForStop(asked: AbortSignal, failed: AbortSignal): Promise<{ text: string; exitCode: number }> {
+function waitForStop(stopSignal: AbortSignal, failed: AbortSignal): Promise<{ text: string; exitCode: number }> {
   return new Promise((resolve) => {
-    const onAsked = (): void => resolve({ text: messageOf(asked.reason), exitCode: 0 })
+    const onStopRequested = (): void => resolve({ text: messageOf(stopSignal.reason), exitCode: 0 })
     const onFailed = (): void => resolve({ text: messageOf(failed.reason), exitCode: 1 })
     if (failed.aborted) onFailed()
-    else if (asked.aborted) onAsked()
+    else if (stopSignal.aborted) onStopRequested()
     failed.addEventListener('abort', onFailed, { once: true })
-    asked.addEventListener('abort', onAsked, { once: true })
+    stopSignal.addEventListener('abort', onStopRequested, { once: true })
   })
 }
 

@@ -26,7 +26,7 @@ import {
   verifyVault,
 } from '../storage/index.ts'
 import { updateBackupNotes } from './backup/backup-notes.ts'
-import { SEAT_KEY } from './control/stored-role.ts'
+import { ETCD_MEMBERSHIP_KEY } from './control/stored-role.ts'
 import { entry } from './trust/identity-options.ts'
 import { ComponentStack } from './lifecycle.ts'
 import type { Unlock } from './unlock.ts'
@@ -65,7 +65,7 @@ export function createStorageTools() {
       const key = await keyOf(access)
       // Read the time before opening the vault, so the copy includes every write acknowledged up to that time.
       const asOfMs = systemClock.wallMs()
-      const [seat] = await readVaultEntries(systemFiles, access.storagePath, key, [SEAT_KEY])
+      const [seat] = await readVaultEntries(systemFiles, access.storagePath, key, [ETCD_MEMBERSHIP_KEY])
       const fromEtcd =
         seat && (await (await loadOffline()).backUpFromEtcd(config, seat, { unlock: key, targetPath: file }))
       const report = fromEtcd ?? (await backupVault(needs, access.storagePath, key, file))
@@ -152,9 +152,9 @@ async function replacementOf(next: NewKey): Promise<UnlockKey | { kind: 'recover
   if (next.kind === 'recovery') return next
   if (next.kind === 'password') return { kind: 'password', secret: next.password }
   const { plotFile } = next
-  const isThere = (await systemFiles.facts(plotFile)) !== undefined
-  const plot = isThere ? await openPlot(systemFiles, plotFile) : await createPlot(needs, { path: plotFile })
-  if (!isThere) await hideFromGit(systemFiles, plotFile)
+  const exists = (await systemFiles.facts(plotFile)) !== undefined
+  const plot = exists ? await openPlot(systemFiles, plotFile) : await createPlot(needs, { path: plotFile })
+  if (!exists) await hideFromGit(systemFiles, plotFile)
   return { kind: 'plot', secret: plot.password }
 }
 

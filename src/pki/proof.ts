@@ -46,8 +46,10 @@ export function plotProof(key: Uint8Array, facts: PlotFacts): string {
 }
 
 /** Compares a MAC with a received one, in constant time. */
-export function isSameMac(expected: string, given: string): boolean {
-  return expected.length === given.length && timingSafeEqual(Buffer.from(expected), Buffer.from(given.toLowerCase()))
+export function isSameMac(expected: string, provided: string): boolean {
+  return (
+    expected.length === provided.length && timingSafeEqual(Buffer.from(expected), Buffer.from(provided.toLowerCase()))
+  )
 }
 
 function mac(key: Uint8Array, parts: readonly Uint8Array[]): string {

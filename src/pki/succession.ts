@@ -28,16 +28,16 @@ export function trustedAndSuccessors(trusted: Iterable<string>, steps: readonly 
  * Returns the PEM roots from a response that may be trusted, starting with the root that currently issues certificates. Returns an empty array
  * if that root cannot be trusted.
  */
-export function trustableRoots(answer: TrustResponse, trusted: Iterable<string>): string[] {
-  const known = trustedAndSuccessors(trusted, answer.succession ?? [])
-  const roots = [answer.ca_certificate, ...(answer.trusted_roots ?? [])]
+export function trustableRoots(response: TrustResponse, trusted: Iterable<string>): string[] {
+  const known = trustedAndSuccessors(trusted, response.succession ?? [])
+  const roots = [response.ca_certificate, ...(response.trusted_roots ?? [])]
   const trustable = new Map<string, string>()
   for (const pem of roots.flatMap(splitCertificates)) {
     const fingerprint = fingerprintOf(pem)
     if (fingerprint !== undefined && known.has(fingerprint) && !trustable.has(fingerprint))
       trustable.set(fingerprint, pem)
   }
-  const issuing = fingerprintOf(answer.ca_certificate)
+  const issuing = fingerprintOf(response.ca_certificate)
   return issuing !== undefined && trustable.has(issuing) ? [...trustable.values()] : []
 }
 

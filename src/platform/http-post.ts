@@ -57,8 +57,9 @@ export function createHttpPost(baseUrl: string, headers: Readonly<Record<string,
   }
   return async (path: string, text: string, signal: AbortSignal): Promise<HttpPostResponse> => {
     const body = Buffer.from(text)
-    const answer = await send(path, body, signal)
-    if (answer.status !== UNSUPPORTED_MEDIA_TYPE || !isCompressing || body.byteLength < GZIP_BYTES_MIN) return answer
+    const response = await send(path, body, signal)
+    if (response.status !== UNSUPPORTED_MEDIA_TYPE || !isCompressing || body.byteLength < GZIP_BYTES_MIN)
+      return response
     isCompressing = false
     return send(path, body, signal)
   }

@@ -8,8 +8,8 @@ const TIMER_DELAY_MS_MAX = 2 ** 31 - 1
 export const systemClock: Clock = {
   nowMs: () => performance.now(),
   wallMs: () => Date.now(),
-  after: (delayMs, fn) => timer(setTimeout(fn, bounded(delayMs))),
-  every: (periodMs, fn) => timer(setInterval(fn, bounded(periodMs))),
+  after: (delayMs, fn) => timer(setTimeout(fn, clampDelay(delayMs))),
+  every: (periodMs, fn) => timer(setInterval(fn, clampDelay(periodMs))),
 }
 
 function timer(handle: NodeJS.Timeout): Timer {
@@ -18,6 +18,6 @@ function timer(handle: NodeJS.Timeout): Timer {
   return { cancel: () => clearTimeout(handle) }
 }
 
-function bounded(delayMs: number): number {
+function clampDelay(delayMs: number): number {
   return delayMs > 0 ? Math.min(delayMs, TIMER_DELAY_MS_MAX) : 0
 }

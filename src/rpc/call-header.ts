@@ -134,13 +134,13 @@ const NAME_LENGTH_MAX = 256
 const KNOWN_USER_ROLES: readonly unknown[] = USER_ROLES
 
 /** Cache of serialised callers. Every call has a caller, but the same few callers recur. */
-const callerTexts = new WeakMap<Principal, string>()
+const callerLabels = new WeakMap<Principal, string>()
 
 function callerText(caller: Principal): string {
-  const known = callerTexts.get(caller)
+  const known = callerLabels.get(caller)
   if (known !== undefined) return known
   const text = JSON.stringify(caller)
-  callerTexts.set(caller, text)
+  callerLabels.set(caller, text)
   return text
 }
 

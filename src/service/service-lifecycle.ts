@@ -46,7 +46,7 @@ export interface InstanceNeeds {
   /** Absent if no HTTP requests are routed to services. */
   openWeb?: OpenWeb
   /** Called when the service's cached results are stale. Absent if this instance invalidates the cached results itself. */
-  onForgetResults?(): void
+  onInvalidateCache?(): void
 }
 
 export interface InstanceOptions {
@@ -114,7 +114,7 @@ export class ServiceLifecycle {
       dataDirectory: options.dataDirectory ?? '',
       signal: this.#stopping.signal,
       reportHealth: (health, reason) => this.#reportHealth(health, reason),
-      forgetResults: () => this.#forgetResults(),
+      forgetResults: () => this.#invalidateCache(),
     }
   }
 
@@ -144,7 +144,7 @@ export class ServiceLifecycle {
     const text = messageWithLocation(error, this.#options.folder)
     this.#failure = { error, text }
     this.#needs.log.error('Failed to start service', { service: this.name, reason: text, error })
-    this.#become('error')
+    this.#transitionTo('error')
   }
 
   /**
@@ -194,11 +194,11 @@ export class ServiceLifecycle {
 
   async #stop(): Promise<void> {
     if (this.#status === 'running') {
-      this.#become('stopping')
+      this.#transitionTo('stopping')
       this.#needs.dispatch.remove(this.#methods)
       await this.#needs.dispatch.drain(this.#methods, this.#options.stopTimeoutMs)
       await this.#cleanUp()
-      this.#become('stopped')
+      this.#transitionTo('stopped')
     } else {
       this.#stopping.abort(stoppingReason(this.name))
       await this.#started
@@ -281,7 +281,7 @@ export class ServiceLifecycle {
       this.#subscribe(body.methods)
       signal.throwIfAborted()
     } catch (error) {
-      if (signal.aborted) this.#become('stopped')
+      if (signal.aborted) this.#transitionTo('stopped')
       else this.fail(error)
       await this.#cleanUp()
       return
@@ -290,7 +290,7 @@ export class ServiceLifecycle {
     this.#startedAtMs = this.#needs.clock.wallMs()
     this.#startedMs = this.#needs.clock.nowMs()
     this.#needs.dispatch.add(this.#methods)
-    this.#become('running')
+    this.#transitionTo('running')
   }
 
   /** Subscribes to the topics in each method's `on` option. Each event is queued as a task and retried until the method succeeds. */
@@ -305,14 +305,14 @@ export class ServiceLifecycle {
     }
   }
 
-  #become(status: ServiceStatus): void {
+  #transitionTo(status: ServiceStatus): void {
     this.#status = status
     this.#needs.onChange()
   }
 
   /** The arguments are untyped because a service may pass any value, such as an Error as the reason. */
-  #reportHealth(given: unknown, why?: unknown): void {
-    const health = given === 'healthy' ? given : 'failing'
+  #reportHealth(provided: unknown, why?: unknown): void {
+    const health = provided === 'healthy' ? provided : 'failing'
     const reason = health === 'healthy' || why === undefined ? undefined : cutReason(messageOf(why))
     if (health === this.#health && reason === this.#healthReason) return
     this.#health = health
@@ -320,9 +320,9 @@ export class ServiceLifecycle {
     this.#needs.onChange()
   }
 
-  #forgetResults(): void {
+  #invalidateCache(): void {
     this.#results.renew()
-    this.#needs.onForgetResults?.()
+    this.#needs.onInvalidateCache?.()
   }
 
   async #cleanUp(): Promise<void> {
@@ -362,12 +362,12 @@ export class ServiceLifecycle {
   }
 
   #standardMethods(): LoadedMethod[] {
-    const given = (description: string): MethodOptions => ({ description, public: true, requiredRole: 'viewer' })
+    const provided = (description: string): MethodOptions => ({ description, public: true, requiredRole: 'viewer' })
     return [
-      { name: 'ping', options: given('Checks that the service is running'), invoke: () => this.#ping() },
+      { name: 'ping', options: provided('Checks that the service is running'), invoke: () => this.#ping() },
       {
         name: 'get_service_info',
-        options: given("Returns the service's version, methods, health and metrics"),
+        options: provided("Returns the service's version, methods, health and metrics"),
         invoke: () => this.#info(),
       },
     ]

@@ -165,7 +165,7 @@ class NodeServiceManager implements ServiceManager, Component {
   readonly #listeners = new Listeners()
   readonly #callsByNode = new Map<NodeId, number>()
   #hasStarted = false
-  #unfollow: (() => void) | undefined
+  #unsubscribe: (() => void) | undefined
   #settled: () => Promise<void> = async () => {}
   #stopping: Promise<void> | undefined
 
@@ -257,7 +257,7 @@ class NodeServiceManager implements ServiceManager, Component {
 
   async start(): Promise<void> {
     this.#hasStarted = true
-    this.#unfollow = this.#router.follow()
+    this.#unsubscribe = this.#router.follow()
     this.#remote.start()
     await Promise.all([...this.#sources.values()].map((source) => this.#addBuiltin(source.name).start(source)))
     this.#settled = await this.#host.begin()
@@ -348,7 +348,7 @@ class NodeServiceManager implements ServiceManager, Component {
     this.#events.stop()
     this.#dispatch.stop()
     this.#remote.stop()
-    this.#unfollow?.()
+    this.#unsubscribe?.()
   }
 
   /**

@@ -82,7 +82,7 @@ export class StandaloneService {
     this.#source = sourceOf(service, { web: {} }, options.nameOfClass)
     this.name = this.#source.name
     this.#dispatch = new MethodDispatcher({ clock, random, log }, nodeId)
-    const remote = new PeerRpc({ clock, log, peers: NO_PEERS, serve: () => this.#nowhere() })
+    const remote = new PeerRpc({ clock, log, peers: NO_PEERS, serve: () => this.#noRouteError() })
     const membership = { members: () => [], targetOf: () => undefined }
     this.#hub = new EventHub({ clock, random, log, membership, peers: NO_PEERS, remote, onChange: () => {} }, nodeId)
     this.#instance = new ServiceLifecycle(
@@ -194,7 +194,7 @@ export class StandaloneService {
       throw unknownMethod(method, known, `node ${this.#options.identity.nodeId}`)
     }
     const invocation = this.#dispatch.start(found, sent, request)
-    const giveUp = (): void => this.#dispatch.cancel(invocation, cancelled(method))
+    const giveUp = (): void => this.#dispatch.cancel(invocation, cancelledError(method))
     if (request.signal?.aborted) giveUp()
     request.signal?.addEventListener('abort', giveUp, { once: true })
     invocation.whenEnded(() => request.signal?.removeEventListener('abort', giveUp))
@@ -215,15 +215,15 @@ export class StandaloneService {
   async #answered(method: string, call: StandaloneCall): Promise<unknown> {
     const { clock } = this.#needs
     const { deadlineMs, signal } = call.request
-    const over = Promise.withResolvers<never>()
+    const finished = Promise.withResolvers<never>()
     const timer = clock.after(deadlineMs - clock.nowMs(), () => {
-      over.reject(new RpcError('P2P_RPC_DEADLINE_EXCEEDED', `${method} did not respond in time`, { method }))
+      finished.reject(new RpcError('P2P_RPC_DEADLINE_EXCEEDED', `${method} did not respond in time`, { method }))
     })
-    const onAbort = (): void => over.reject(cancelled(method))
+    const onAbort = (): void => finished.reject(cancelledError(method))
     if (signal?.aborted) onAbort()
     signal?.addEventListener('abort', onAbort, { once: true })
     try {
-      return await Promise.race([over.promise, Promise.try(() => this.#needs.answer(call))])
+      return await Promise.race([finished.promise, Promise.try(() => this.#needs.answer(call))])
     } finally {
       timer.cancel()
       signal?.removeEventListener('abort', onAbort)
@@ -248,7 +248,7 @@ export class StandaloneService {
     }
   }
 
-  #nowhere(): never {
+  #noRouteError(): never {
     throw new RpcError('P2P_RPC_NO_INSTANCE', `No other nodes: service ${this.name} is running standalone`)
   }
 }
@@ -259,7 +259,7 @@ async function* receivedItems(method: string, items: AsyncIterable<unknown>): As
   }
 }
 
-function cancelled(method: string): RpcError {
+function cancelledError(method: string): RpcError {
   return new RpcError('P2P_RPC_CANCELLED', `Call to ${method} was cancelled by the caller`, { method })
 }
 

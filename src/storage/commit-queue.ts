@@ -45,7 +45,7 @@ export class CommitQueue {
   #waiting: Waiting[] = []
   #waitingBytes = 0
   #draining: Promise<void> | undefined
-  readonly #turns = new SerialQueue()
+  readonly #queue = new SerialQueue()
   #ended: StorageError | undefined
 
   constructor(options: CommitQueueOptions) {
@@ -81,7 +81,7 @@ export class CommitQueue {
 
   /** Runs the task while no commit is in progress. Tasks and commit groups run in FIFO order. */
   exclusive<T>(task: () => Promise<T>): Promise<T> {
-    return this.#turns.run(task)
+    return this.#queue.run(task)
   }
 
   /** Stops accepting requests. Resolves once all accepted requests have settled. */
@@ -130,7 +130,7 @@ export class CommitQueue {
       if (codeOf(error) !== 'P2P_STORAGE_FULL') this.fail(asFailure(error))
       return
     }
-    for (const answer of answers) answer()
+    for (const callback of answers) callback()
     if (stage.commits.length > 0) this.#options.onCommit()
   }
 }

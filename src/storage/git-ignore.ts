@@ -38,8 +38,8 @@ export async function hideFolderFromGit(
 async function ignore(files: Files, folder: string, patterns: readonly string[]): Promise<void> {
   const path = join(folder, IGNORE_FILE)
   try {
-    const isThere = (await files.facts(path)) !== undefined
-    const text = isThere ? Buffer.from(await files.readFile(path)).toString('utf8') : ''
+    const exists = (await files.facts(path)) !== undefined
+    const text = exists ? Buffer.from(await files.readFile(path)).toString('utf8') : ''
     const lines = new Set(text.split(/\r?\n/))
     const missing = patterns.filter((pattern) => !lines.has(pattern))
     if (missing.length === 0 || lines.has('*')) return
@@ -50,7 +50,7 @@ async function ignore(files: Files, folder: string, patterns: readonly string[])
     } finally {
       await file.close()
     }
-    if (!isThere) await files.setMode(path, SHARED_MODE)
+    if (!exists) await files.setMode(path, SHARED_MODE)
   } catch {
     // Ignore the error. If the directory is not writable, for example on a read-only mount, Git cannot commit there either.
   }

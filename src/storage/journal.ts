@@ -1,7 +1,7 @@
 import type { OpenFile } from '../base/files.ts'
 import type { Random } from '../base/random.ts'
 import { isDiskFull } from '../base/system-errors.ts'
-import { diskFull, failed, syncOrFail } from './vault-file.ts'
+import { diskFull, fileError, syncOrFail } from './vault-file.ts'
 import { type Commit, encodeCommits } from './vault/records.ts'
 import { type ChainPosition, SEGMENT_ID_BYTES, type SegmentKeys, SegmentSealer } from './vault/segment.ts'
 
@@ -66,7 +66,7 @@ export class Journal {
     try {
       await this.#file.write(this.#end, frame)
     } catch (error) {
-      if (!isDiskFull(error)) throw failed(this.#path, 'Cannot write to', error)
+      if (!isDiskFull(error)) throw fileError(this.#path, 'Cannot write to', error)
       await this.#rollBack()
       throw diskFull(this.#path, error)
     }
@@ -81,7 +81,7 @@ export class Journal {
     try {
       await this.#file.truncate(this.#end)
     } catch (error) {
-      throw failed(this.#path, 'Cannot roll back a partial write to', error)
+      throw fileError(this.#path, 'Cannot roll back a partial write to', error)
     }
     await syncOrFail(this.#file, this.#path)
   }

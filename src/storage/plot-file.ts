@@ -62,7 +62,7 @@ export async function openPlot(files: Files, path: string): Promise<Plot> {
 export async function readPlot(files: Files, path: string): Promise<string> {
   const facts = await files.facts(path)
   if (!facts) throw new StorageError('P2P_STORAGE_PLOT_MISSING', `There is no key file at ${path}`, { path })
-  if ((facts.mode & 0o077) !== 0) throw exposed(path, facts.mode)
+  if ((facts.mode & 0o077) !== 0) throw exposedFileError(path, facts.mode)
   if (facts.sizeBytes !== PLOT_CHARACTERS) {
     const message = `${path} is not a valid key file: it has ${facts.sizeBytes} bytes but must have ${PLOT_CHARACTERS}. Restore an exact copy from its backup`
     throw new StorageError('P2P_STORAGE_PLOT_INVALID', message, { path, bytes: facts.sizeBytes })
@@ -103,7 +103,7 @@ async function derivePlot(path: string, text: string): Promise<Plot> {
   return { path, password, fingerprint: plotFingerprint(password) }
 }
 
-function exposed(path: string, mode: number): StorageError {
+function exposedFileError(path: string, mode: number): StorageError {
   const shown = mode.toString(8)
   const message = `${path} is accessible to other users (mode ${shown}). Anyone who can read it can open the vault and join the cluster. Run: chmod 600 ${path}`
   return new StorageError('P2P_STORAGE_PLOT_PERMISSIONS', message, { path, mode: shown })

@@ -7,7 +7,7 @@ import type { Random } from '../base/random.ts'
 import { isDiskFull, systemCode } from '../base/system-errors.ts'
 import { openSlot, type UnlockKey } from './key-derivation.ts'
 import { ByteWriter } from './vault/byte-writer.ts'
-import { damaged, nextPath, previousPath } from './vault/damage.ts'
+import { damagedError, nextPath, previousPath } from './vault/damage.ts'
 import {
   chainStart,
   decodeHeader,
@@ -119,18 +119,18 @@ async function loadRecords(
       window = window.subarray(step.bytes)
       continue
     }
-    const had = window.length
+    const previousLength = window.length
     window = await file.read(loader.offset, Math.max(step.bytes, READ_BYTES))
-    if (window.length > had) continue
+    if (window.length > previousLength) continue
     // The file can shrink during the read, because a node removes a partial append when its disk is full.
     const nowBytes = await file.size()
     if (nowBytes >= fileBytes || nowBytes < loader.offset) {
-      throw damaged({ path: header.path, offset: loader.offset }, 'the file shrank while it was being read')
+      throw damagedError({ path: header.path, offset: loader.offset }, 'the file shrank while it was being read')
     }
     fileBytes = nowBytes
   }
   if (!loader.isSnapshotComplete) {
-    throw damaged({ path: header.path, offset: loader.offset }, 'the requested records end inside the snapshot')
+    throw damagedError({ path: header.path, offset: loader.offset }, 'the requested records end inside the snapshot')
   }
   const { state, offset: end, snapshotEnd, position, segmentCount } = loader
   return { header, masterKey, state, fileBytes, end, snapshotEnd, position, segmentCount }
@@ -201,7 +201,7 @@ async function verifyWritten(file: OpenFile, path: string, masterKey: Uint8Array
     assert(readBack.revision === state.revision, 'a snapshot must read back with the same revision')
     assert(readBack.size === state.size, 'a snapshot must read back with the same number of entries')
   } catch (cause) {
-    throw failed(path, 'Cannot read back the data written to', cause)
+    throw fileError(path, 'Cannot read back the data written to', cause)
   }
 }
 
@@ -270,7 +270,7 @@ export async function promoteNext(files: Files, path: string): Promise<void> {
     await files.rename(nextPath(path), path)
     await files.syncDirectory(dirname(path))
   } catch (cause) {
-    throw failed(path, 'Cannot switch to the new generation of', cause)
+    throw fileError(path, 'Cannot switch to the new generation of', cause)
   }
 }
 
@@ -297,7 +297,7 @@ export async function syncOrFail(file: OpenFile, path: string): Promise<void> {
   try {
     await file.sync()
   } catch (cause) {
-    throw failed(path, 'Failed to sync', cause)
+    throw fileError(path, 'Failed to sync', cause)
   }
 }
 
@@ -328,7 +328,7 @@ export function diskFull(path: string, cause: unknown): StorageError {
   return new StorageError('P2P_STORAGE_FULL', message, { path }, { cause })
 }
 
-export function failed(path: string, what: string, cause: unknown): StorageError {
+export function fileError(path: string, what: string, cause: unknown): StorageError {
   const message = `${what} ${path}. The vault accepts no more writes. Check the disk, then restart`
   return new StorageError('P2P_STORAGE_FAILED', message, { path }, { cause })
 }

@@ -129,7 +129,7 @@ export class VaultStore implements ControlStore {
     let revision = fromRevision
     while (!signal.aborted) {
       const { state, history, ended } = this.#open()
-      if (revision <= history.forgottenRevision) throw compacted(revision, history.forgottenRevision)
+      if (revision <= history.forgottenRevision) throw compactedError(revision, history.forgottenRevision)
       if (revision > state.revision) {
         if (ended) throw ended
         await this.#nextWake(signal)
@@ -195,7 +195,7 @@ function keyOf(event: ChangeEvent): string {
   return event.type === 'put' ? event.entry.key : event.key
 }
 
-function compacted(revision: number, forgotten: number): StorageError {
+function compactedError(revision: number, forgotten: number): StorageError {
   const message = `Revision ${revision} has been compacted; the oldest available revision is ${forgotten + 1}. Read the range of keys again, then watch from the revision that the read returns`
   return new StorageError('P2P_STORAGE_COMPACTED', message, { revision, oldestRevision: forgotten + 1 })
 }

@@ -171,7 +171,7 @@ async function replaceVault(
   path: string,
   unlock: UnlockKey,
   make: () => Promise<Generation>,
-  afterwards: () => Promise<void> = async () => {},
+  onFinished: () => Promise<void> = async () => {},
 ): Promise<VaultReport> {
   const { files } = needs
   await files.makeDirectory(dirname(path))
@@ -181,7 +181,7 @@ async function replaceVault(
     const { header, masterKey, state } = await make()
     await writeVault(needs, nextPath(path), header, masterKey, state)
     await promoteNext(files, path)
-    await afterwards()
+    await onFinished()
     return await verifyVault(files, path, unlock)
   } finally {
     await release()

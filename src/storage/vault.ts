@@ -19,7 +19,7 @@ import { formatRecoveryKey, RECOVERY_KEY_BYTES } from './vault/recovery-key.ts'
 import { VaultState } from './vault/state.ts'
 import {
   checkVaultMode,
-  failed,
+  fileError,
   type LoadedVault,
   loadVault,
   lockVault,
@@ -324,7 +324,7 @@ class FileVault implements Vault, Component {
     await closeQuietly(queue.journal)
     await promoteNext(files, path)
     const file = await files.open(path, 'journal').catch((cause: unknown) => {
-      throw failed(path, 'Cannot open the new generation of', cause)
+      throw fileError(path, 'Cannot open the new generation of', cause)
     })
     queue.journal = new Journal(
       random,

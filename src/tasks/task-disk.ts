@@ -19,7 +19,7 @@ export interface TaskDiskNeeds {
   openStore: () => TaskStore
 }
 
-interface Adding {
+interface PendingAdd {
   task: NewTask
   resolve: (id: number) => void
   reject: (error: unknown) => void
@@ -31,7 +31,7 @@ export class TaskDisk {
   readonly #directory: string
   readonly #path: string
   #store: Promise<TaskStore> | undefined
-  #adding: Adding[] = []
+  #adding: PendingAdd[] = []
   #isAdding = false
   #unwrittenBytes = 0
 

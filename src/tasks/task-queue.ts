@@ -9,8 +9,8 @@ import type { Clock, Timer } from '../base/time.ts'
 import { isStream } from '../rpc/index.ts'
 import { type Caller, neverRan } from '../service/index.ts'
 import { UnavailableMethods } from './unavailable-methods.ts'
-import { openOrder, sealOrder } from './sealed-order.ts'
-import type { QueueStats, TaskFacts, TaskFilter, TaskOrder } from './task.ts'
+import { unsealTask, sealTask } from './sealed-order.ts'
+import type { QueueStats, TaskFacts, TaskFilter, TaskRequest } from './task.ts'
 import { TaskDisk, type TaskDiskNeeds } from './task-disk.ts'
 import type { DueTask, TaskCalls, TaskPage } from './thread/task-messages.ts'
 
@@ -62,7 +62,7 @@ export interface TaskQueueNeeds extends TaskDiskNeeds {
 
 export interface TaskQueue {
   /** Resolves with the task's ID once it is on disk. @throws {StorageError} such as P2P_STORAGE_FULL if the task was not queued */
-  add(order: TaskOrder, delayMs?: number): Promise<number>
+  add(request: TaskRequest, delayMs?: number): Promise<number>
   list(filter?: TaskFilter, page?: TaskPage): Promise<TaskCalls['list']['answer']>
   /** Retries the matching tasks immediately. @returns the number of tasks */
   retry(filter: TaskFilter): Promise<number>
@@ -127,11 +127,11 @@ class StoredTasks implements TaskQueue, Component {
     await this.#disk.close()
   }
 
-  async add(order: TaskOrder, delayMs = 0): Promise<number> {
+  async add(request: TaskRequest, delayMs = 0): Promise<number> {
     const { clock, random, key } = this.#needs
-    const sealed = sealOrder(order, await key(), random)
+    const sealed = sealTask(request, await key(), random)
     const addedMs = clock.wallMs()
-    const task = { method: order.method, addedMs, dueMs: addedMs + delayMs, sealed }
+    const task = { method: request.method, addedMs, dueMs: addedMs + delayMs, sealed }
     const id = await this.#disk.add(task)
     this.#poll()
     return id
@@ -243,7 +243,7 @@ class StoredTasks implements TaskQueue, Component {
   /** Never rejects. */
   async #attempt(task: DueTask): Promise<void> {
     try {
-      await this.#call(openOrder(task.sealed, await this.#needs.key()))
+      await this.#call(unsealTask(task.sealed, await this.#needs.key()))
       this.#unavailable.markAvailable(task.method)
       // The task stays in `#running` until it is deleted from disk, so that it does not run again.
       this.#completed.add(task.id)
@@ -256,7 +256,7 @@ class StoredTasks implements TaskQueue, Component {
     this.#poll()
   }
 
-  async #call({ method, params, service, subject, traceId, hops }: TaskOrder): Promise<void> {
+  async #call({ method, params, service, subject, traceId, hops }: TaskRequest): Promise<void> {
     const { nodeId, role } = this.#identity
     const result = await this.#needs.calls.call(method, params, {
       caller: { kind: 'node', nodeId, role, service },

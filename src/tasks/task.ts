@@ -2,7 +2,7 @@ import type { Subject } from '../base/identity.ts'
 import type { TaskState } from './contract/task-list.ts'
 
 /** A call that is stored and retried until it succeeds. */
-export interface TaskOrder {
+export interface TaskRequest {
   /** The method to call, as `service/method`. */
   method: string
   /** The parameters, as a JSON value. */

@@ -135,7 +135,7 @@ export class SimulatedCluster {
       for (const nodeId of this.#nodes.keys()) this.boot(nodeId)
       const gossips = [...this.#nodes.values()].flatMap(({ gossip }) => gossip ?? [])
       const all = gossips.map((gossip) => gossip.acquaintance())
-      for (const gossip of gossips) gossip.acquaint(all)
+      for (const gossip of gossips) gossip.introduce(all)
       return
     }
     for (const nodeId of this.#nodes.keys()) {
@@ -354,7 +354,7 @@ export class SimulatedCluster {
       const view = [`${alive} alive`, ...text].join(' ')
       observers.set(view, [...(observers.get(view) ?? []), observer])
     }
-    return [...observers].map(([view, nodeIds]) => `${listed(nodeIds)}: ${view}`).join('\n')
+    return [...observers].map(([view, nodeIds]) => `${formatList(nodeIds)}: ${view}`).join('\n')
   }
 
   fail(message: string): never {
@@ -377,9 +377,9 @@ export class SimulatedCluster {
   }
 
   #checkDeath(target: NodeId): void {
-    const calmMs = this.clock.nowMs() - this.#node(target).disturbedMs
+    const quietMs = this.clock.nowMs() - this.#node(target).disturbedMs
     const isRunning = this.network.nodeOf(target).host.state === 'running'
-    if (!isRunning || calmMs < RECOVERY_MS || this.network.isCutOff(target)) return
+    if (!isRunning || quietMs < RECOVERY_MS || this.network.isCutOff(target)) return
     // Without a node that others can dial, nodes behind NAT cannot reach each other.
     if (this.running.every((nodeId) => this.network.isHidden(nodeId))) return
     const observers = this.running.filter((observer) => observer !== target)
@@ -416,7 +416,7 @@ export class SimulatedCluster {
 }
 
 /** Lists the first few node IDs, followed by the total number. */
-function listed(nodeIds: readonly NodeId[]): string {
+function formatList(nodeIds: readonly NodeId[]): string {
   const shown = nodeIds.slice(0, NAMES_SHOWN).join(' ')
   return nodeIds.length > NAMES_SHOWN ? `${shown} … (${nodeIds.length})` : shown
 }

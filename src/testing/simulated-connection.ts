@@ -225,14 +225,14 @@ class SimulatedChannel implements ReleasableChannel {
   #transmit(segment: Segment, retransmitMs: number): void {
     const { clock } = this.#link
     const [from, to] = [this.#owner.name, this.peerNode.name]
-    const isThere = segment.hasArrived || (this.#link.carries(from, to) && !this.#link.isLost())
-    if (isThere && !segment.hasArrived) {
+    const exists = segment.hasArrived || (this.#link.carries(from, to) && !this.#link.isLost())
+    if (exists && !segment.hasArrived) {
       clock.after(this.#link.delayMs(), () => {
         segment.hasArrived = true
         this.#deliver()
       })
     }
-    if (isThere && this.#link.carries(to, from)) return
+    if (exists && this.#link.carries(to, from)) return
     clock.after(retransmitMs, () => {
       if (this.closed.aborted) return
       const isOverdue = segment.kind === 'rpc' && clock.nowMs() - segment.sentMs > UNANSWERED_MS_MAX

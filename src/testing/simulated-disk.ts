@@ -70,8 +70,8 @@ export class SimulatedDisk implements Files {
   /** Restarts the disk after a power loss. Synced data survives, as does a random part of the unsynced data. Open files and locks are lost. */
   restart(): void {
     this.killProcess()
-    const kept = randomInt(this.#random, this.#pendingEntries.length + 1)
-    for (const change of this.#pendingEntries.splice(0).slice(0, kept)) applyChange(this.#durableEntries, change)
+    const retained = randomInt(this.#random, this.#pendingEntries.length + 1)
+    for (const change of this.#pendingEntries.splice(0).slice(0, retained)) applyChange(this.#durableEntries, change)
     this.#entries = new Map(this.#durableEntries)
     for (const inode of new Set(this.#entries.values())) this.#lose(inode)
   }
@@ -206,7 +206,7 @@ export class SimulatedDisk implements Files {
       },
       truncate: async (length) => {
         check()
-        inode.bytes = resized(inode.bytes, length)
+        inode.bytes = resize(inode.bytes, length)
         inode.pending.push({ type: 'truncate', length })
         this.#spend(path)
       },
@@ -223,7 +223,7 @@ export class SimulatedDisk implements Files {
     const growth = Math.max(0, offset + bytes.byteLength - inode.bytes.byteLength)
     const missing = Math.max(0, used + growth - this.capacityBytes)
     const fitting = bytes.slice(0, Math.max(0, bytes.byteLength - missing))
-    inode.bytes = written(inode.bytes, offset, fitting)
+    inode.bytes = writeAt(inode.bytes, offset, fitting)
     inode.modifiedMs = this.wallMs
     inode.pending.push({ type: 'write', offset, bytes: fitting })
     this.#spend(path)
@@ -261,7 +261,7 @@ export class SimulatedDisk implements Files {
     let bytes = inode.durable
     for (const pending of inode.pending) {
       if (this.#random.float() < 0.3) continue
-      if (pending.type === 'truncate') bytes = resized(bytes, pending.length)
+      if (pending.type === 'truncate') bytes = resize(bytes, pending.length)
       else bytes = this.#writePart(bytes, pending.offset, pending.bytes)
     }
     inode.bytes = bytes.slice()
@@ -271,13 +271,13 @@ export class SimulatedDisk implements Files {
 
   /** Applies all of a write, a prefix of it, or a random subset of its sectors. */
   #writePart(target: Uint8Array, offset: number, bytes: Uint8Array): Uint8Array {
-    const chance = this.#random.float()
-    if (chance < 0.4) return written(target, offset, bytes)
-    if (chance < 0.8) return written(target, offset, bytes.slice(0, randomInt(this.#random, bytes.byteLength + 1)))
+    const roll = this.#random.float()
+    if (roll < 0.4) return writeAt(target, offset, bytes)
+    if (roll < 0.8) return writeAt(target, offset, bytes.slice(0, randomInt(this.#random, bytes.byteLength + 1)))
     let result = target
     for (let start = 0; start < bytes.byteLength; ) {
       const end = start + SECTOR_BYTES - ((offset + start) % SECTOR_BYTES)
-      if (this.#random.float() < 0.5) result = written(result, offset + start, bytes.slice(start, end))
+      if (this.#random.float() < 0.5) result = writeAt(result, offset + start, bytes.slice(start, end))
       start = end
     }
     return result
@@ -300,14 +300,14 @@ function isBelow(path: string, directory: string): boolean {
   return path.startsWith(`${directory}/`)
 }
 
-function written(target: Uint8Array, offset: number, bytes: Uint8Array): Uint8Array {
-  const result = resized(target, Math.max(target.byteLength, bytes.byteLength === 0 ? 0 : offset + bytes.byteLength))
+function writeAt(target: Uint8Array, offset: number, bytes: Uint8Array): Uint8Array {
+  const result = resize(target, Math.max(target.byteLength, bytes.byteLength === 0 ? 0 : offset + bytes.byteLength))
   result.set(bytes, bytes.byteLength === 0 ? 0 : offset)
   return result
 }
 
 /** Returns a copy truncated or zero-padded to the given length. */
-function resized(bytes: Uint8Array, length: number): Uint8Array {
+function resize(bytes: Uint8Array, length: number): Uint8Array {
   const result = new Uint8Array(length)
   result.set(bytes.subarray(0, length))
   return result

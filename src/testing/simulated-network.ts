@@ -58,7 +58,7 @@ export class SimulatedNetwork implements SimulatedLink {
   /** Bandwidth of the machines on slow links, and the times until which their two directions are occupied. */
   readonly #limits = new Map<string, { bitsPerSecond: number; up: number; down: number }>()
   readonly #connections = new Set<SimulatedConnection>()
-  #connectionsMade = 0
+  #connectionsCreated = 0
 
   constructor(clock: Clock, random: Random, conditions: NetworkConditions = LAN_CONDITIONS) {
     this.clock = clock
@@ -153,7 +153,7 @@ export class SimulatedNetwork implements SimulatedLink {
 
   /** The total number of connections made so far, and the number that are currently open. */
   get connections(): { made: number; open: number } {
-    return { made: this.#connectionsMade, open: this.#connections.size }
+    return { made: this.#connectionsCreated, open: this.#connections.size }
   }
 
   /** Partitions the network into groups that cannot reach each other. */
@@ -330,7 +330,7 @@ export class SimulatedNetwork implements SimulatedLink {
   #newConnection(link: SimulatedLink, from: NetworkNode, to: NetworkNode): SimulatedConnection {
     const connection = new SimulatedConnection(link, from, to, (over) => this.#connections.delete(over))
     this.#connections.add(connection)
-    this.#connectionsMade++
+    this.#connectionsCreated++
     to.peers.register(connection.endOf(to.name))
     from.peers.register(connection.endOf(from.name))
     return connection

@@ -11,7 +11,7 @@ export function simulatedSigner(identity: NodeIdentity): RecordSigner {
   return {
     sign: (bytes) => digest(spiffeId, bytes),
     // Matches the size and compressibility of a real chain: a leaf plus the issuing CA that all nodes share.
-    certificateChainPem: `${spiffeId}\n${noise(spiffeId)}\n${noise(identity.cluster)}`,
+    certificateChainPem: `${spiffeId}\n${pseudoRandomText(spiffeId)}\n${pseudoRandomText(identity.cluster)}`,
   }
 }
 
@@ -38,7 +38,7 @@ function digest(spiffeId: string, bytes: Uint8Array): Buffer {
   return createHash('sha512').update(spiffeId).update(bytes).digest()
 }
 
-function noise(seed: string): string {
+function pseudoRandomText(seed: string): string {
   let text = ''
   for (let i = 0; text.length < CERTIFICATE_CHARS; i++)
     text += createHash('sha256').update(`${seed}${i}`).digest('base64')

@@ -68,9 +68,9 @@ export async function serveHttp2Route(
 ): Promise<void> {
   // The stream was reset while it was queued.
   if (stream.destroyed || stream.closed) return
-  const answer = await responseOf(context, stream, stream, headers)
-  if (!answer || stream.destroyed || stream.closed) return
-  respondHttp2(stream, answer)
+  const response = await responseOf(context, stream, stream, headers)
+  if (!response || stream.destroyed || stream.closed) return
+  respondHttp2(stream, response)
   // Discard the rest of an unread body. A fully read stream closes automatically.
   if (!stream.readableEnded) stream.close()
 }
@@ -81,11 +81,11 @@ export async function serveHttp1Route(
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
-  const answer = await responseOf(context, request, response, request.headers)
-  if (!answer || response.destroyed) return
+  const result = await responseOf(context, request, response, request.headers)
+  if (!result || response.destroyed) return
   // An HTTP/1.1 connection cannot be reused if part of the request body is still unread.
   if (!request.readableEnded) response.setHeader('connection', 'close')
-  respondHttp1(response, answer)
+  respondHttp1(response, result)
 }
 
 export function respondHttp2(stream: ServerHttp2Stream, { status, headers, body }: RouteResponse): void {
@@ -130,28 +130,28 @@ export function respondHttp1(response: ServerResponse, { status, headers, body }
 }
 
 /** Closes both streams when either closes. A client that disconnects partway through is not an error. */
-function sendStream(body: Readable, answering: Writable): void {
-  pipeline(body, answering, () => {})
+function sendStream(body: Readable, destination: Writable): void {
+  pipeline(body, destination, () => {})
 }
 
 /** @returns undefined if the client has disconnected */
 async function responseOf(
   context: RouteContext,
   source: Readable,
-  answering: ResponseSink,
+  destination: ResponseSink,
   headers: IncomingHttpHeaders,
 ): Promise<RouteResponse | undefined> {
   const queryAt = context.url.indexOf('?')
   const path = queryAt === -1 ? context.url : context.url.slice(0, queryAt)
   const search = queryAt === -1 ? '' : context.url.slice(queryAt + 1)
   try {
-    const request = new Request(context, path, search, headers, source, answering)
+    const request = new Request(context, path, search, headers, source, destination)
     const hasBody = context.method !== 'GET' && context.method !== 'HEAD'
     const { 'content-length': length = Infinity } = headers
     if (!hasBody || Number(length) <= EARLY_BODY_BYTES_MAX) await request.body()
     return await context.handler(request)
   } catch (error) {
-    if (answering.destroyed && codeOf(error) === 'P2P_TRANSPORT_CHANNEL_CLOSED') return undefined
+    if (destination.destroyed && codeOf(error) === 'P2P_TRANSPORT_CHANNEL_CLOSED') return undefined
     if (codeOf(error) === 'P2P_TRANSPORT_TOO_LARGE') return problem(413, 'Body too large', messageOf(error))
     context.log.error('Route handler failed', { method: context.method, path, error })
     return problem(500, 'Internal error', "The request failed. See the node's log for details.")
@@ -178,7 +178,7 @@ class Request implements RouteRequest {
     search: string,
     headers: IncomingHttpHeaders,
     source: Readable,
-    answering: ResponseSink,
+    destination: ResponseSink,
   ) {
     this.method = context.method
     this.path = path
@@ -187,7 +187,7 @@ class Request implements RouteRequest {
     this.#bodyBytesMax = context.bodyBytesMax
     this.connection = context.connection
     this.#search = search
-    this.#responseSink = answering
+    this.#responseSink = destination
   }
 
   body(): Promise<Buffer> {
@@ -205,12 +205,12 @@ class Request implements RouteRequest {
   }
 
   whenGone(listener: (reason: Error) => void): void {
-    const answering = this.#responseSink
+    const destination = this.#responseSink
     const onClose = (): void => {
-      if (!answering.headersSent) listener(clientGone())
+      if (!destination.headersSent) listener(clientGone())
     }
-    if (answering.destroyed || answering.closed) onClose()
-    else answering.on('close', onClose)
+    if (destination.destroyed || destination.closed) onClose()
+    else destination.on('close', onClose)
   }
 }
 

@@ -16,7 +16,7 @@ export interface ProbeThresholds {
    */
   idleChecks: number
   /** Number of further checks with no received data before the session counts as dead. */
-  answerChecks: number
+  responseChecks: number
 }
 
 /**
@@ -34,9 +34,9 @@ export class SessionProbe {
   /** Undefined while no PING is outstanding. */
   #checksSincePing: number | undefined
 
-  constructor(session: Pingable, patience: ProbeThresholds) {
+  constructor(session: Pingable, probeThresholds: ProbeThresholds) {
     this.#session = session
-    this.#thresholds = patience
+    this.#thresholds = probeThresholds
   }
 
   /**
@@ -55,7 +55,7 @@ export class SessionProbe {
       this.#checksSincePing = undefined
     }
     if (this.#checksSincePing !== undefined)
-      return ++this.#checksSincePing < this.#thresholds.answerChecks + extraChecks
+      return ++this.#checksSincePing < this.#thresholds.responseChecks + extraChecks
     if (isAnswerAwaited || this.#silentChecks >= this.#thresholds.idleChecks) {
       this.#checksSincePing = 0
       this.#session.ping(() => {})

@@ -640,8 +640,8 @@ export function peersContract(version: 1 | 2): void {
   })
 
   test('detects a frozen peer when sending to it, regardless of the idle timeout', async () => {
-    const patience = { idleChecks: 1_000_000, answerChecks: 2 }
-    const { child, channel } = await openToProcess({ checkMs: 20, patience })
+    const probeThresholds = { idleChecks: 1_000_000, responseChecks: 2 }
+    const { child, channel } = await openToProcess({ checkMs: 20, probeThresholds })
     child.kill('SIGSTOP')
     channel.send('rpc', Buffer.from('anybody there?'))
     await closing(channel)

@@ -71,7 +71,7 @@ test('the control plane stops and starts 100 times without failing a call or lea
     await assert.rejects(put(term.store, 'secrets/late', jsonValue('')), { code: 'P2P_CLUSTER_NO_LEADER' })
     if (round % 25 === 0)
       assert.equal((await ask(api, { method: 'GET', path: '/api/secrets' })).resume().statusCode, 503)
-    await control.leadAlone()
+    await control.leadAsSoleCoordinator()
     if (round % 25 === 0) assert.deepEqual(await getJson(api, '/api/secrets'), { secrets: [] })
   }
   for (let round = 0; round < RESTARTS; round++) await restart(round)

@@ -10,7 +10,7 @@ import { promisify } from 'node:util'
 import { silentLogger } from '../../src/base/log.ts'
 import type { Member } from '../../src/base/member.ts'
 import type { Clock } from '../../src/base/time.ts'
-import { framed } from '../../src/network/dns/message-splitter.ts'
+import { frameMessage } from '../../src/network/dns/message-splitter.ts'
 import { createDnsServer, type DnsServerOptions } from '../../src/network/dns/index.ts'
 import { systemClock, systemRandom } from '../../src/platform/index.ts'
 import { CLUSTER, decodeReply, member, membershipOf, queryBytes, type Reply } from '../unit/network/dns/fixture.ts'
@@ -249,7 +249,7 @@ test('a network over its UDP rate limit temporarily gets only truncated response
   const limited = await ask()
   assert.deepEqual([limited.flag_tc, limited.answers?.length, server.stats().limited], [true, 0, 1])
   const tcp = await tcpClient(t, port)
-  tcp.write(framed(queryBytes(`worker-1.node.${CLUSTER}`)))
+  tcp.write(frameMessage(queryBytes(`worker-1.node.${CLUSTER}`)))
   assert.equal((await messagesOf(tcp, 1))[0]?.answers?.length, 1)
   clock.advance(1_000)
   assert.equal((await ask()).flag_tc, false)
@@ -258,7 +258,7 @@ test('a network over its UDP rate limit temporarily gets only truncated response
 test('closes the connection when the TCP rate limit is exceeded too', async (t) => {
   const { port, server } = await start(t, { clock: new ManualClock() })
   const socket = await tcpClient(t, port)
-  const query = framed(queryBytes(`worker-1.node.${CLUSTER}`))
+  const query = frameMessage(queryBytes(`worker-1.node.${CLUSTER}`))
   socket.write(Buffer.concat(Array.from({ length: 1_200 }, () => query)))
   const replies = await messagesOf(socket, 1_200)
   assert.ok(replies.length <= 1_000, `${replies.length} answers`)
@@ -269,7 +269,7 @@ test('a connection carries many queries, whether fragmented or coalesced', async
   const { port } = await start(t)
   const socket = await tcpClient(t, port)
   const names = ['worker-1.node', 'worker-2.node', 'nope.node'].map((name) => `${name}.${CLUSTER}`)
-  const stream = Buffer.concat(names.map((name) => framed(queryBytes(name))))
+  const stream = Buffer.concat(names.map((name) => frameMessage(queryBytes(name))))
   socket.write(stream.subarray(0, 31))
   socket.write(stream.subarray(31))
   const replies = await messagesOf(socket, 3)
@@ -281,7 +281,7 @@ test('a connection carries many queries, whether fragmented or coalesced', async
 
 test('closes and counts a connection that sends an invalid query', async (t) => {
   const { port, server } = await start(t)
-  const bads = [Buffer.from('GET / HTTP/1.1\r\n\r\n'), Buffer.from([0, 0]), framed(Buffer.from('too short'))]
+  const bads = [Buffer.from('GET / HTTP/1.1\r\n\r\n'), Buffer.from([0, 0]), frameMessage(Buffer.from('too short'))]
   for (const bad of bads) {
     const socket = await tcpClient(t, port)
     socket.write(bad)
@@ -299,7 +299,7 @@ test('closes idle connections, and evicts the longest idle one for a new connect
   for (let i = 0; i < 64; i++) others.push(await tcpClient(t, port))
   await firstClosed
   const last = others.at(-1) as Socket
-  last.write(framed(queryBytes(`worker-1.node.${CLUSTER}`)))
+  last.write(frameMessage(queryBytes(`worker-1.node.${CLUSTER}`)))
   assert.equal((await messagesOf(last, 1)).length, 1)
   const closed = others.slice(0, -1).map((socket) => once(socket.resume(), 'close'))
   clock.advance(10_000)

@@ -71,7 +71,7 @@ test('runs a release command in a shell with the data directory, and kills it wh
     specOf: async () => node.spec('shop', { name: 'shop', generation: 2, env: ENV }),
     run: (command, spec) => node.manager.host.runCommand('shop', command, spec),
     lastRun: () => undefined,
-    keepRun: async () => {},
+    saveRun: async () => {},
     onChange: () => {},
   })
   t.after(() => runner.stop())

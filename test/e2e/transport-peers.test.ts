@@ -108,7 +108,7 @@ describe('frames on TLS', () => {
 
   test('an idle channel stays open while the peer responds to pings, and can still be released', async () => {
     const clock = new ManualClock()
-    const a = await startNode('a', { clock, peerLimits: { patience: { idleChecks: 2, answerChecks: 2 } } })
+    const a = await startNode('a', { clock, peerLimits: { probeThresholds: { idleChecks: 2, responseChecks: 2 } } })
     const { stream } = await requestVersion2(a, material)
     for (let i = 0; i < 3; i++) {
       await pingPong(stream)
@@ -156,7 +156,7 @@ describe('frames on HTTP/2, with nodes of earlier releases', () => {
 
   test('an idle channel stays open while the peer responds to PING', async () => {
     const clock = new ManualClock()
-    const a = await startNode('a', { clock, peerLimits: { patience: { idleChecks: 2, answerChecks: 2 } } })
+    const a = await startNode('a', { clock, peerLimits: { probeThresholds: { idleChecks: 2, responseChecks: 2 } } })
     const { stream } = await requestVersion1(a, material)
     const session = stream.session as ClientHttp2Session
     for (let i = 0; i < 3; i++) {

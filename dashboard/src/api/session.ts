@@ -6,11 +6,11 @@ const TOKEN_KEY = 'p2p-token'
 const TOKEN_TTL_S = 12 * 3600
 
 /** The signed-in user. */
-export type Me = Pick<Account, 'name' | 'role'>
+export type CurrentUser = Pick<Account, 'name' | 'role'>
 
 /** The session of this browser. A WebSocket can be authenticated by the cookie only. */
 export interface Session {
-  me: Me
+  me: CurrentUser
   hasCookie: boolean
 }
 
@@ -103,7 +103,7 @@ export function takeOidcError(): string | undefined {
 }
 
 /** Returns the invited user. @throws {ApiError} if the invitation is used, expired or invalid */
-export async function readInvitation(secret: string): Promise<Me> {
+export async function readInvitation(secret: string): Promise<CurrentUser> {
   return call('POST /auth/invitation', { body: { secret }, isLogin: true })
 }
 
@@ -174,7 +174,7 @@ function refuse(): never {
 }
 
 /** Reads the name and role from a token without verifying it. They are only used for display; the node verifies the token itself. */
-function meOf(token: string): Me {
+function meOf(token: string): CurrentUser {
   try {
     const payload = (token.split('.')[1] ?? '').replaceAll('-', '+').replaceAll('_', '/')
     const claims = JSON.parse(atob(payload)) as { sub?: string; role?: PersonRole }
@@ -187,6 +187,6 @@ function meOf(token: string): Me {
 const ROLES: readonly PersonRole[] = ['viewer', 'operator', 'admin']
 
 /** Whether the user has at least the `needed` role. */
-export function hasRole(me: Me | undefined, needed: PersonRole): boolean {
-  return me !== undefined && ROLES.indexOf(me.role) >= ROLES.indexOf(needed)
+export function hasRole(currentUser: CurrentUser | undefined, needed: PersonRole): boolean {
+  return currentUser !== undefined && ROLES.indexOf(currentUser.role) >= ROLES.indexOf(needed)
 }

@@ -54,7 +54,7 @@ export function ConfirmButton(props: {
   onDone?: () => void
 }) {
   const [isOpen, setOpen] = useState(false)
-  const doing = useMutation({
+  const mutation = useMutation({
     mutationFn: props.act,
     onSuccess: () => {
       setOpen(false)
@@ -62,7 +62,7 @@ export function ConfirmButton(props: {
     },
   })
   const open = (): void => {
-    doing.reset()
+    mutation.reset()
     setOpen(true)
   }
   return (
@@ -77,11 +77,11 @@ export function ConfirmButton(props: {
       <Dialog title={props.title} isOpen={isOpen} onClose={() => setOpen(false)}>
         <div className="form">
           <div>{props.children}</div>
-          {doing.error && <ErrorMessage>{messageOf(doing.error)}</ErrorMessage>}
+          {mutation.error && <ErrorMessage>{messageOf(mutation.error)}</ErrorMessage>}
           <div className="form-row">
             <Button
-              loading={doing.isPending}
-              onClick={() => doing.mutate()}
+              loading={mutation.isPending}
+              onClick={() => mutation.mutate()}
               {...(props.isDangerous && { color: 'red', className: 'button-danger' })}
               data-autofocus
             >

@@ -62,7 +62,7 @@ export function shortDigest(hex: string): string {
 }
 
 /** Splits hex into groups of four digits for visual comparison. */
-export function grouped(hex: string): string {
+export function groupHexDigits(hex: string): string {
   return hex.includes(':') ? hex : (hex.match(/.{1,4}/g)?.join(' ') ?? hex)
 }
 

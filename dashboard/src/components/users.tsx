@@ -27,8 +27,8 @@ export function Users() {
   return (
     <Section title="Users" note={`${rows.length}`}>
       <AddUser
-        onAdded={(made) => {
-          setInvited(made)
+        onAdded={(created) => {
+          setInvited(created)
           renew()
         }}
       />
@@ -116,7 +116,7 @@ function SsoUsers({ people, onDone }: { people: SsoUser[]; onDone: () => void })
         },
         { title: 'Role', cell: ({ role }) => role, sortBy: ({ role }) => ROLES.indexOf(role) },
         { title: 'Sessions', kind: 'num wide', cell: ({ sessions }) => sessions, sortBy: ({ sessions }) => sessions },
-        { title: 'Signed in', kind: 'wide', cell: (person) => <Ago at={person.signed_in_at_ms} /> },
+        { title: 'Signed in', kind: 'wide', cell: (user) => <Ago at={user.signed_in_at_ms} /> },
         {
           title: '',
           kind: 'num',
@@ -150,14 +150,14 @@ function SignInMethod({ user }: { user: User }) {
   )
 }
 
-function AddUser({ onAdded }: { onAdded: (made: InvitedUser) => void }) {
+function AddUser({ onAdded }: { onAdded: (created: InvitedUser) => void }) {
   const [name, setName] = useState('')
   const [role, setRole] = useState<PersonRole>('viewer')
   const adding = useMutation({
     mutationFn: () => call('POST /api/users', { body: { name: name.trim().toLowerCase(), role } }),
-    onSuccess: (made) => {
+    onSuccess: (created) => {
       setName('')
-      onAdded(made)
+      onAdded(created)
     },
   })
   const submit = (event: FormEvent): void => {

@@ -136,7 +136,7 @@ export function merged(view: ClusterView, data: ClusterData): ClusterView {
     callRates: ratesWith(view.callRates, services),
     calls: data.calls ? [...data.calls].sort((a, b) => b.calls_per_s - a.calls_per_s) : view.calls,
     metrics: { ...view.metrics, ...pickByNode(data, ({ metrics }) => metrics) },
-    nodeServices: { ...view.nodeServices, ...pickByNode(data, (told) => told.services) },
+    nodeServices: { ...view.nodeServices, ...pickByNode(data, (reported) => reported.services) },
     watchedSince: data.metrics?.stats?.uptime_start ?? view.watchedSince,
     nextFullDisk: data.metrics?.stats ? data.metrics.stats.next_full_disk : view.nextFullDisk,
     history: data.history ? appendHistory(view.history, data.history, goneNodes) : view.history,
@@ -162,12 +162,12 @@ function mergeByName<T>(known: T[], changed: T[] | undefined, gone: Set<string>,
 /** Extracts one part of each node's metrics, keyed by node ID. */
 function pickByNode<T>(
   { metrics }: ClusterData,
-  partOf: (told: NodeMetrics) => T | null | undefined,
+  partOf: (reported: NodeMetrics) => T | null | undefined,
 ): Record<string, T> {
   const { coordinator, workers = {} } = metrics ?? {}
-  const told = Object.entries(coordinator ? { ...workers, [coordinator.node_id]: coordinator } : workers)
+  const reported = Object.entries(coordinator ? { ...workers, [coordinator.node_id]: coordinator } : workers)
   return Object.fromEntries(
-    told.flatMap(([nodeId, node]) => {
+    reported.flatMap(([nodeId, node]) => {
       const part = partOf(node)
       return part ? [[nodeId, part]] : []
     }),

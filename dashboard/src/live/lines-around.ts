@@ -15,7 +15,7 @@ const SPAN_MS_MAX = 3_600_000
 const TRIES_MAX = 8
 
 /** The lines of one time window after the selected time, and the start of the next window. */
-interface Later {
+interface LaterLines {
   lines: LogLine[]
   untilMs: number
   spanMs: number
@@ -65,14 +65,15 @@ async function linesFrom(
   filter: LogFilter,
   from: { fromMs: number; spanMs: number },
   signal: AbortSignal,
-): Promise<Later> {
+): Promise<LaterLines> {
   const since = new Date(from.fromMs).toISOString()
   let { spanMs } = from
   for (let tries = 1; ; tries++) {
     const untilMs = from.fromMs + Math.max(0, Math.floor(spanMs))
     const page = await ask(filter, { since, until: new Date(untilMs).toISOString() }, signal)
-    const isWhole = typeof page.next_cursor !== 'number'
-    if (isWhole || tries === TRIES_MAX || spanMs < 1) return { lines: page.logs, untilMs, spanMs: Math.max(1, spanMs) }
+    const isComplete = typeof page.next_cursor !== 'number'
+    if (isComplete || tries === TRIES_MAX || spanMs < 1)
+      return { lines: page.logs, untilMs, spanMs: Math.max(1, spanMs) }
     spanMs *= Math.min(0.5, PAGE_LINES / Math.max(1, page.total) / 2)
   }
 }

@@ -182,8 +182,8 @@ export class LiveCluster {
   #fail(): void {
     this.#failures++
     this.#set({ ...this.#view, connection: 'offline' })
-    const most = Math.min(RETRY_MS_MAX, RETRY_MS_MIN * 2 ** this.#failures)
-    this.#later(most * (0.5 + Math.random() / 2))
+    const max = Math.min(RETRY_MS_MAX, RETRY_MS_MIN * 2 ** this.#failures)
+    this.#later(max * (0.5 + Math.random() / 2))
   }
 
   #later(delayMs: number): void {

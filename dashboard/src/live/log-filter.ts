@@ -38,19 +38,19 @@ export function matcherOf({
   search,
   traceId,
 }: LogFilter): (line: LogLine) => boolean {
-  const least = level === '' ? 0 : LOG_LEVELS.indexOf(level)
+  const minLevel = level === '' ? 0 : LOG_LEVELS.indexOf(level)
   const loggerPart = logger.toLowerCase()
-  const beginnings = wordsOf(search).map((word) => new RegExp(`(?<![\\p{L}\\p{N}])${word}`, 'u'))
+  const prefixes = wordsOf(search).map((word) => new RegExp(`(?<![\\p{L}\\p{N}])${word}`, 'u'))
   return (line) => {
     if (nodeId !== '' && line.node_id !== nodeId) return false
     if (traceId !== '' && line.trace_id !== traceId) return false
-    if (LOG_LEVELS.indexOf(line.level) < least) return false
+    if (LOG_LEVELS.indexOf(line.level) < minLevel) return false
     if (loggerPart !== '' && !line.logger_name.toLowerCase().includes(loggerPart)) return false
     if (service !== '' && !`${line.logger_name}.`.startsWith(`Service.${service}.`)) return false
     if (host !== '' && line.fields?.['host'] !== host) return false
-    if (beginnings.length === 0) return true
+    if (prefixes.length === 0) return true
     const text = plain(`${line.message} ${line.fields ? JSON.stringify(line.fields) : ''}`)
-    return beginnings.every((beginning) => beginning.test(text))
+    return prefixes.every((prefix) => prefix.test(text))
   }
 }
 

@@ -53,7 +53,7 @@ export async function packFolder(folder: string, found: readonly FolderFile[]): 
     ...(packageJson['optionalDependencies'] as Json),
   })
   const kind = manifest['kind'] ?? (manifest['exec'] === undefined ? 'process' : 'exec')
-  const files = chosen(found, manifest['files'])
+  const files = selectListedFiles(found, manifest['files'])
   if (isSite) await checkPublic(files, page ?? '')
   if (!isSite && packages.some((name) => name !== SDK)) {
     throw new Error('Services with npm dependencies cannot be packed in the browser. Use the command below.')
@@ -69,12 +69,12 @@ export async function packFolder(folder: string, found: readonly FolderFile[]): 
   }
   const main = isSite ? undefined : files.find(({ path }) => path === 'main.ts' || path === 'main.js')
   const own = main ? versionInSource(await main.file.text()) : UNVERSIONED
-  const about = {
+  const metadata = {
     service: textOf(manifest['name']) ?? (isSite ? nearServiceName(folder) : undefined) ?? folder,
     version: versionOf(manifest['version'] ?? packageJson['version'] ?? own),
   }
-  const full = { ...manifest, name: about.service, version: about.version, kind }
-  return pack({ ...about, kind, manifest: full }, files)
+  const full = { ...manifest, name: metadata.service, version: metadata.version, kind }
+  return pack({ ...metadata, kind, manifest: full }, files)
 }
 
 /** @throws {Error} if a static site would publish server code or credentials */
@@ -110,15 +110,15 @@ async function jsonOf(files: readonly FolderFile[], name: string): Promise<Json>
 const textOf = (value: unknown): string | undefined => (typeof value === 'string' ? value : undefined)
 
 /** Adds zeros to a version that has only one or two components: `1.2` becomes `1.2.0`. */
-function versionOf(given: unknown): string {
-  const version = textOf(given)
+function versionOf(provided: unknown): string {
+  const version = textOf(provided)
   if (version === undefined)
     throw new Error('The service has no version. Set one in main.ts or manifest.json, such as "version": "1.0.0".')
   return version.replace(/^(\d+)(\.\d+)?(?![\d.])/, (_, major: string, minor = '.0') => `${major}${minor}.0`)
 }
 
 /** Returns the files that belong to the service, sorted by path. `listed` is the manifest's "files" field. */
-function chosen(found: readonly FolderFile[], listed: unknown): FolderFile[] {
+function selectListedFiles(found: readonly FolderFile[], listed: unknown): FolderFile[] {
   const names = Array.isArray(listed) ? listed.map((name) => String(name).replace(/^(!?)\.\/(?=.)|\/$/g, '$1')) : ['.']
   const excluded = names.flatMap((name) => (name.startsWith('!') ? name.slice(1) : []))
   const roots = [...names.filter((name) => !name.startsWith('!')), 'manifest.json', 'package.json']
@@ -138,7 +138,7 @@ function chosen(found: readonly FolderFile[], listed: unknown): FolderFile[] {
 }
 
 async function pack(
-  about: { service: string; version: string; kind: unknown; manifest: Json },
+  metadata: { service: string; version: string; kind: unknown; manifest: Json },
   files: readonly FolderFile[],
 ): Promise<PackedFolder> {
   const contents = await Promise.all(
@@ -153,7 +153,7 @@ async function pack(
       isExecutable: bytes[0] === 0x23 && bytes[1] === 0x21,
     })),
   )
-  const head = new TextEncoder().encode(JSON.stringify({ format: 1, ...about, files: listed }))
+  const head = new TextEncoder().encode(JSON.stringify({ format: 1, ...metadata, files: listed }))
   const parts: Uint8Array[] = [tarHeader(BUNDLE_MANIFEST_NAME, head.byteLength, false), head, padding(head.byteLength)]
   contents.forEach(({ path, bytes }, index) => {
     parts.push(
@@ -166,7 +166,13 @@ async function pack(
   const archive = new Blob(parts as Uint8Array<ArrayBuffer>[]).stream().pipeThrough(new CompressionStream('gzip'))
   const bytes = new Uint8Array(await new Response(archive).arrayBuffer())
   bytes[GZIP_SYSTEM_OFFSET] = 255
-  return { service: about.service, version: about.version, files: files.length, digest: await sha256(bytes), bytes }
+  return {
+    service: metadata.service,
+    version: metadata.version,
+    files: files.length,
+    digest: await sha256(bytes),
+    bytes,
+  }
 }
 
 function padding(sizeBytes: number): Uint8Array {

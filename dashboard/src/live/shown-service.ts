@@ -83,11 +83,11 @@ function stateOf(
   if (wanted === 0) return { tone: 'off', word: 'stopped' }
   if (trouble && !trouble.isGone) {
     const isRestarting = trouble.state === 'restarting'
-    const lack = running < wanted ? `${wanted - running} missing` : `${wanted - healthy} failing`
+    const countNote = running < wanted ? `${wanted - running} missing` : `${wanted - healthy} failing`
     if (healthy < wanted || isRestarting) {
       // If the problem is a failed node, a service that still runs on other nodes gets a warning rather than an error.
       const tone = trouble.service === undefined && healthy > 0 ? 'warn' : trouble.tone
-      return { tone, word: `${counts}, ${isRestarting ? 'restarting' : healthy === 0 ? 'down' : lack}` }
+      return { tone, word: `${counts}, ${isRestarting ? 'restarting' : healthy === 0 ? 'down' : countNote}` }
     }
   }
   // All instances are running, but their requests or calls are failing.

@@ -18,15 +18,15 @@ interface FilterCache {
  */
 export function useFilteredLines(filter: LogFilter): { lines: readonly LogLine[]; version: number } {
   const { lines: source, version } = useLogLines(filter)
-  const kept = useRef<FilterCache>(undefined)
+  const retained = useRef<FilterCache>(undefined)
   const matches = useMemo(() => matcherOf(filter), [filter])
-  const known = kept.current
+  const known = retained.current
   // The buffer normally appends to its array in place. It replaces the array only when it evicts lines or receives lines out of order.
   if (known && known.matches === matches && known.source === source) {
     for (const line of source.slice(known.seen)) if (matches(line)) known.lines.push(line)
     known.seen = source.length
     return { lines: known.lines, version }
   }
-  kept.current = { matches, source, seen: source.length, lines: source.filter(matches) }
-  return { lines: kept.current.lines, version }
+  retained.current = { matches, source, seen: source.length, lines: source.filter(matches) }
+  return { lines: retained.current.lines, version }
 }

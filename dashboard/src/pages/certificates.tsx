@@ -11,7 +11,7 @@ import { ConfirmButton } from '../components/confirm-button.tsx'
 import { CopyButton } from '../components/copy-button.tsx'
 import { DataTable } from '../components/data-table.tsx'
 import { Empty, ErrorMessage } from '../components/empty.tsx'
-import { counted, dateTime, grouped, shortDigest } from '../components/format.ts'
+import { counted, dateTime, groupHexDigits, shortDigest } from '../components/format.ts'
 import { PageLoading } from '../components/loading.tsx'
 import { Facts, Section } from '../components/section.tsx'
 import { Segments } from '../components/segments.tsx'
@@ -64,7 +64,7 @@ function Chain({ ca }: { ca: Ca }) {
             facts={[
               ['Expires', <Ago at={root?.notAfterMs ?? ca.not_after_ms} />],
               ['Valid until', dateTime(root?.notAfterMs ?? ca.not_after_ms)],
-              ['SHA-256', <span className="fingerprint">{grouped(ca.ca_fingerprint)}</span>],
+              ['SHA-256', <span className="fingerprint">{groupHexDigits(ca.ca_fingerprint)}</span>],
             ]}
           />
           <SavePem name={`${ca.cluster}-root`} pem={ca.ca_certificate} />
@@ -77,7 +77,7 @@ function Chain({ ca }: { ca: Ca }) {
                 ? [
                     ['Expires', <Ago at={issuing.notAfterMs} />],
                     ['Valid until', dateTime(issuing.notAfterMs)],
-                    ['Serial', <span className="fingerprint">{grouped(issuing.serial)}</span>],
+                    ['Serial', <span className="fingerprint">{groupHexDigits(issuing.serial)}</span>],
                   ]
                 : [['Expires', '–']]
             }
@@ -135,14 +135,14 @@ const MISSING: Record<string, string> = {
 /** Rotates the root or issuing CA without downtime. */
 function Rotation({ isAdmin }: { isAdmin: boolean }) {
   const queries = useQueryClient()
-  const asked = useQuery({
+  const query = useQuery({
     queryKey: ['ca', 'rotation'],
     queryFn: ({ signal }) => call('GET /api/ca/rotation', { signal }),
     refetchInterval: ({ state }) => (isInProgress(state.data?.rotation) ? ROTATION_EVERY_MS : false),
   })
   const onDone = (): void => void queries.invalidateQueries({ queryKey: ['ca'] })
-  const rotation = asked.data?.rotation
-  if (!asked.data) return null
+  const rotation = query.data?.rotation
+  if (!query.data) return null
   return (
     <Section
       title="CA rotation"
@@ -380,10 +380,13 @@ function elapsedFraction({ not_before_ms: from, not_after_ms: until }: IssuedCer
 
 function LifetimeBar({ certificate, now }: { certificate: IssuedCertificate; now: number }) {
   const part = elapsedFraction(certificate, now)
-  const lifeMs = Math.max(1, certificate.not_after_ms - certificate.not_before_ms)
+  const lifetimeMs = Math.max(1, certificate.not_after_ms - certificate.not_before_ms)
   return (
     <span className="life" title={`${Math.round(part * 100)} % of lifetime elapsed`}>
-      <span className="life-renewal" style={{ left: `${((1 - marginOf(certificate) / lifeMs) * 100).toFixed(1)}%` }} />
+      <span
+        className="life-renewal"
+        style={{ left: `${((1 - marginOf(certificate) / lifetimeMs) * 100).toFixed(1)}%` }}
+      />
       <span
         className={stateOf(certificate, now) === 'expiring' ? 'life-over warn' : 'life-over'}
         style={{ width: `${(part * 100).toFixed(1)}%` }}

@@ -89,9 +89,9 @@ function Timeline() {
       pushed !== undefined || isRejected(state.error) || (state.data?.pages.length ?? 0) > 1 ? false : EVERY_MS,
     placeholderData: keepPreviousData,
   })
-  const asked = events.data?.pages.flatMap((page) => page.events) ?? []
-  const known = new Set(asked.map(({ id }) => id))
-  const rows = [...(pushed ?? []).filter((event) => !known.has(event.id) && isChosen(event, chosen)), ...asked]
+  const loaded = events.data?.pages.flatMap((page) => page.events) ?? []
+  const known = new Set(loaded.map(({ id }) => id))
+  const rows = [...(pushed ?? []).filter((event) => !known.has(event.id) && isChosen(event, chosen)), ...loaded]
   const isFiltered = chosen.kind !== '' || chosen.node !== '' || chosen.service !== ''
   return (
     <>

@@ -25,7 +25,7 @@ export function LogsPage() {
     changeAddress({ ...rest, node, trace }),
   )
   const [selected, setSelected] = useState<LogLine>()
-  const [asked] = useDebouncedValue(filter, TYPING_MS)
+  const [debouncedFilter] = useDebouncedValue(filter, TYPING_MS)
   const onMoment = (at: string | undefined): void => void changeAddress({ at }, true)
   const shown = {
     filters: (
@@ -34,7 +34,7 @@ export function LogsPage() {
         <LogFilters filter={filter} onChange={change} />
       </>
     ),
-    filter: asked,
+    filter: debouncedFilter,
     selected,
     onSelect: useCallback((line: LogLine) => setSelected((known) => (known === line ? undefined : line)), []),
   }

@@ -56,11 +56,17 @@ export function NodePage() {
     )
   }
   const acts = <DrainButton node={node} />
-  const harms = <RemoveButton node={node} />
+  const dangerousActions = <RemoveButton node={node} />
   return (
     <>
       {trouble ? (
-        <ProblemHeader trouble={trouble} status={undefined} crumb={NODES} acts={acts} harms={harms} />
+        <ProblemHeader
+          trouble={trouble}
+          status={undefined}
+          crumb={NODES}
+          acts={acts}
+          dangerousActions={dangerousActions}
+        />
       ) : (
         <PageHeader
           title={nodeId}
@@ -73,7 +79,7 @@ export function NodePage() {
               <WhyButton why={why} />
             </>
           }
-          apart={harms}
+          apart={dangerousActions}
         />
       )}
       <div className="page">
@@ -207,10 +213,10 @@ function Graphs({ node, trouble }: { node: LiveNode; trouble: Problem | undefine
 }
 
 function NodeServices({ node }: { node: LiveNode }) {
-  const told = useCluster((view) => view.nodeServices[node.node_id])
+  const reported = useCluster((view) => view.nodeServices[node.node_id])
   const isSilent = node.status === 'dead'
   const rows = Object.entries(node.services)
-    .map(([name, service]) => ({ name, ...service, told: told?.[name] }))
+    .map(([name, service]) => ({ name, ...service, told: reported?.[name] }))
     // Sort by memory usage, so that services that have their own process come first. Users are usually most interested in those services.
     .sort((a, b) => (b.told?.memory_bytes ?? -1) - (a.told?.memory_bytes ?? -1) || a.name.localeCompare(b.name))
   return (
@@ -242,8 +248,8 @@ function NodeServices({ node }: { node: LiveNode }) {
             sortBy: ({ status }) => status,
           },
           { title: 'Version', kind: 'wide', cell: ({ version }) => visible(versionText(version)) },
-          figure('CPU', ({ cpu_percent: value }) => (isSilent ? undefined : value), percent),
-          figure('Memory', ({ memory_bytes: value }) => (isSilent ? undefined : value), bytes),
+          stat('CPU', ({ cpu_percent: value }) => (isSilent ? undefined : value), percent),
+          stat('Memory', ({ memory_bytes: value }) => (isSilent ? undefined : value), bytes),
           {
             title: '',
             kind: 'num',
@@ -264,9 +270,9 @@ function NodeServices({ node }: { node: LiveNode }) {
   )
 }
 
-function figure(
+function stat(
   title: string,
-  of: (told: NodeService) => number | undefined,
+  of: (reported: NodeService) => number | undefined,
   format: (value: number | undefined) => string,
 ) {
   const valueOf = ({ told }: { told: NodeService | undefined }): number | undefined => told && of(told)

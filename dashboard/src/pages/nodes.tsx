@@ -78,7 +78,7 @@ function rankOf({ node_id: nodeId, status }: LiveNode, troubles: readonly Proble
 }
 
 function columnsOf(metrics: ClusterView['metrics'], troubles: readonly Problem[]): Column<LiveNode>[] {
-  const figure = (
+  const stat = (
     title: string,
     kind: string,
     of: (known: ClusterView['metrics'][string]) => number | undefined,
@@ -128,10 +128,10 @@ function columnsOf(metrics: ClusterView['metrics'], troubles: readonly Problem[]
       cell: ({ address, port }) => <span className="mono">{`${address}:${port}`}</span>,
       sortBy: ({ address }) => address,
     },
-    figure('CPU', 'num', (known) => known.cpu_percent, percent),
-    figure('Memory', 'num', (known) => known.memory.percent, percent),
-    figure('Disk', 'num wide', (known) => known.disk?.percent, percent),
-    figure('Load', 'num widest', (known) => known.load_average?.[0], amount),
+    stat('CPU', 'num', (known) => known.cpu_percent, percent),
+    stat('Memory', 'num', (known) => known.memory.percent, percent),
+    stat('Disk', 'num wide', (known) => known.disk?.percent, percent),
+    stat('Load', 'num widest', (known) => known.load_average?.[0], amount),
     {
       title: 'Services',
       kind: 'num wide',

@@ -38,7 +38,7 @@ export function OverviewPage() {
   const members = view.nodes.filter(({ status }) => status !== 'left')
   const urgent = troubles.filter((trouble) => !isQuiet(trouble))
   const first = urgent[0] ?? troubles.find(({ isGone }) => !isGone)
-  const yours = services.filter((service) => !service.isBuiltIn || isUnhealthy(service))
+  const userServices = services.filter((service) => !service.isBuiltIn || isUnhealthy(service))
   const isBusy = deployments.some(({ rollout }) => rollout?.state === 'running')
   return (
     <>
@@ -69,7 +69,7 @@ export function OverviewPage() {
           >
             <DataTable
               label="Services"
-              rows={yours.sort(busiestFirst).slice(0, ROWS_MAX)}
+              rows={userServices.sort(busiestFirst).slice(0, ROWS_MAX)}
               keyOf={({ name }) => name}
               columns={[
                 { ...SERVICE_NAME, kind: 'grow' },
@@ -129,19 +129,19 @@ function HealthyHeader({ services, nodes }: { services: readonly ShownService[];
     .sort()
     .at(-1)
   const since = alerts ? (resolved ?? watchedSince) : undefined
-  const calmMs = since === undefined ? 0 : now - toUnixMs(since)
-  const yours = services.filter(({ isBuiltIn }) => !isBuiltIn).length
+  const quietMs = since === undefined ? 0 : now - toUnixMs(since)
+  const userServices = services.filter(({ isBuiltIn }) => !isBuiltIn).length
   return (
     <PageHeader
       title="All systems operational"
       tone="ok"
       action={<NewDeployButton />}
-      {...(calmMs > 60_000 && {
-        since: calmMs >= DAY_MS ? 'no problems in the last 24 h' : `no problems for ${duration(calmMs)}`,
+      {...(quietMs > 60_000 && {
+        since: quietMs >= DAY_MS ? 'no problems in the last 24 h' : `no problems for ${duration(quietMs)}`,
       })}
       lead={
         <>
-          {counted(yours, 'service')} on {counted(nodes, 'node')}.
+          {counted(userServices, 'service')} on {counted(nodes, 'node')}.
           {nextFull && (
             <>
               {' '}

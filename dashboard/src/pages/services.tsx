@@ -19,14 +19,14 @@ import { useServices } from '../live/use-services.ts'
 const route = getRouteApi('/services')
 const DAY_MS = 86_400_000
 
-interface Choice {
+interface ServiceFilter {
   value: string
   text: string
   has: (service: ShownService, nowMs: number) => boolean
 }
 
 /** Service filters. The first is the default and is omitted from the URL. */
-const CHOICES: readonly Choice[] = [
+const CHOICES: readonly ServiceFilter[] = [
   { value: '', text: 'All', has: ({ isBuiltIn }) => !isBuiltIn },
   { value: 'broken', text: 'Unhealthy', has: isUnhealthy },
   {
@@ -47,7 +47,7 @@ export function ServicesPage() {
   const [{ search }, type] = useFields({ search: addressed }, change)
   const now = useNow()
   if (!isLoaded) return <PageLoading />
-  const choice = CHOICES.find(({ value }) => value === show) ?? (CHOICES[0] as Choice)
+  const choice = CHOICES.find(({ value }) => value === show) ?? (CHOICES[0] as ServiceFilter)
   const found = services.filter((service) => matches(service, search))
   const shown = found.filter((service) => choice.has(service, now) || (choice.value === '' && isUnhealthy(service)))
   const broken = shown.filter(isUnhealthy)

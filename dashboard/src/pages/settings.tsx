@@ -105,14 +105,14 @@ function TwoFactor({ account }: { account: Account }) {
   const renew = useRenew()
   const [password, setPassword] = useState('')
   const [code, setCode] = useState('')
-  const beginning = useMutation({
+  const setup = useMutation({
     mutationFn: () => call('POST /auth/totp', { body: { password } }),
     onSuccess: () => setPassword(''),
   })
   const confirming = useMutation({
     mutationFn: () => call('PUT /auth/totp', { body: { code: code.replaceAll(' ', '') } }),
     onSuccess: () => {
-      beginning.reset()
+      setup.reset()
       setCode('')
       renew()
     },
@@ -125,12 +125,12 @@ function TwoFactor({ account }: { account: Account }) {
       renew()
     },
   })
-  const error = beginning.error ?? confirming.error ?? removing.error
+  const error = setup.error ?? confirming.error ?? removing.error
   const submit = (event: FormEvent): void => {
     event.preventDefault()
-    if (beginning.data) confirming.mutate()
+    if (setup.data) confirming.mutate()
     else if (account.has_code) removing.mutate()
-    else beginning.mutate()
+    else setup.mutate()
   }
   return (
     <Section title="Two-factor authentication" note={account.has_code ? 'on' : 'off'}>
@@ -146,18 +146,18 @@ function TwoFactor({ account }: { account: Account }) {
             </ul>
           </div>
         )}
-        {beginning.data ? (
+        {setup.data ? (
           <>
             <p>
               Scan this QR code with your authenticator app,{' '}
-              <a className="accent-link" href={beginning.data.address}>
+              <a className="accent-link" href={setup.data.address}>
                 open it in the app
               </a>
               , or enter the key below in the app and choose time-based codes.
             </p>
-            <QrCode text={beginning.data.address} label="QR code for your authenticator app" />
+            <QrCode text={setup.data.address} label="QR code for your authenticator app" />
             <p className="fingerprint note" data-testid="totp-secret">
-              {beginning.data.secret.match(/.{1,4}/g)?.join(' ')}
+              {setup.data.secret.match(/.{1,4}/g)?.join(' ')}
             </p>
             <TextInput
               label="Verification code"
@@ -183,14 +183,14 @@ function TwoFactor({ account }: { account: Account }) {
         <div className="form-row">
           <Button
             type="submit"
-            {...(account.has_code && !beginning.data && { color: 'red' })}
-            loading={beginning.isPending || confirming.isPending || removing.isPending}
-            disabled={beginning.data ? code.trim() === '' : password === ''}
+            {...(account.has_code && !setup.data && { color: 'red' })}
+            loading={setup.isPending || confirming.isPending || removing.isPending}
+            disabled={setup.data ? code.trim() === '' : password === ''}
           >
-            {beginning.data ? 'Enable' : account.has_code ? 'Disable' : 'Set up'}
+            {setup.data ? 'Enable' : account.has_code ? 'Disable' : 'Set up'}
           </Button>
-          {beginning.data && (
-            <Button variant="default" onClick={() => beginning.reset()}>
+          {setup.data && (
+            <Button variant="default" onClick={() => setup.reset()}>
               Cancel
             </Button>
           )}

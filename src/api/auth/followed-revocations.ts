@@ -116,7 +116,7 @@ class StoredFollowedRevocations implements FollowedRevocations {
    */
   async #fetch(nodeId: NodeId): Promise<void> {
     const { signal } = this.#stopped
-    for (let isLogged = false; !this.#complete.has(nodeId) && this.#canAnswer(nodeId); ) {
+    for (let isLogged = false; !this.#complete.has(nodeId) && this.#canRespond(nodeId); ) {
       // Mark the list as complete before sending the request. If the gossip record changes during the request, the list can then be marked as
       // incomplete again.
       this.#complete.add(nodeId)
@@ -133,17 +133,17 @@ class StoredFollowedRevocations implements FollowedRevocations {
     }
   }
 
-  #canAnswer(nodeId: NodeId): boolean {
+  #canRespond(nodeId: NodeId): boolean {
     const status = this.#needs.membership.get(nodeId)?.status
     return (status === 'alive' || status === 'suspect') && mayLead(this.#needs.membership, nodeId)
   }
 
   /** Rejects the tokens immediately and stores their IDs in the background. */
   #addRevoked(ids: readonly string[]): void {
-    const learnt = ids.filter((id) => !this.isRevoked(id))
-    if (learnt.length === 0) return
+    const newIds = ids.filter((id) => !this.isRevoked(id))
+    if (newIds.length === 0) return
     // Add the IDs oldest first, to match the order in which they are stored.
-    for (const id of learnt.reverse()) this.#unsaved.add(id)
+    for (const id of newIds.reverse()) this.#unsaved.add(id)
     void this.#saving.run(() => this.#save())
     this.#listeners.emit()
   }

@@ -5,4 +5,4 @@ import type { PersonRole } from '../../base/identity.ts'
  * link, so that every sign-in appears in the audit log.
  * @throws {StorageError} if the record cannot be written; the action must not proceed
  */
-export type RecordAction = (person: { name: string; role: PersonRole }) => Promise<void>
+export type RecordAction = (user: { name: string; role: PersonRole }) => Promise<void>

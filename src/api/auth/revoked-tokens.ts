@@ -40,10 +40,14 @@ export class RevokedTokens {
   }
 
   /**
-   * Revokes the IDs and then applies the steps in `also`, in the same commit if possible. The change is durable once this resolves.
+   * Revokes the IDs and then applies the steps in `extraSteps`, in the same commit if possible. The change is durable once this resolves.
    * @param wallMs the current time
    */
-  async add(ids: readonly { id: string; endsMs: number }[], wallMs: number, also: readonly Step[] = []): Promise<void> {
+  async add(
+    ids: readonly { id: string; endsMs: number }[],
+    wallMs: number,
+    extraSteps: readonly Step[] = [],
+  ): Promise<void> {
     const dead = this.#evictable(wallMs)
     try {
       await transactSteps(this.#store, [
@@ -54,7 +58,7 @@ export class RevokedTokens {
             onDurable: () => this.#expiresAtMs.set(id, endsMs),
           }
         }),
-        ...also,
+        ...extraSteps,
         ...dead.map((id) => ({
           operations: [{ type: 'delete', key: this.#prefix + id } as const],
           onDurable: () => this.#expiresAtMs.delete(id),

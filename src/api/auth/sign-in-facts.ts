@@ -25,13 +25,13 @@ export function signInFacts({ membership, followed, issuer }: SignInFactsNeeds) 
       }
     },
     onChange(listener: () => void): () => void {
-      const unlisten = [
+      const unsubscribe = [
         membership.onChange(({ member }) => member.record.role === 'coordinator' && listener()),
         followed.onChange(listener),
         issuer?.onKeysChange(listener),
       ]
       return () => {
-        for (const stop of unlisten) stop?.()
+        for (const stop of unsubscribe) stop?.()
       }
     },
   }

@@ -76,14 +76,14 @@ export interface TokenIssuer {
   /** Verifies a token. @throws {RpcError} the same codes as `renew` */
   read(token: string): Promise<VerifiedToken>
   /** Issues a token for a user whom the caller has already authenticated. */
-  sign(person: SignedInUser, ttlS: number): Promise<AccessToken>
+  sign(user: SignedInUser, ttlS: number): Promise<AccessToken>
   /** Signs a statement that proves a user's identity to a host. Nodes do not accept this statement as an access token. */
   signAssertion(assertion: Assertion): Promise<string>
   /**
-   * Revokes tokens and sessions by ID and then applies the steps in `also`. The change is durable once this resolves.
+   * Revokes tokens and sessions by ID and then applies the steps in `extraSteps`. The change is durable once this resolves.
    * @param ids the IDs to revoke, each with the time (Unix milliseconds) by which every token with that ID will have expired
    */
-  withdraw(ids: readonly { id: string; endsMs: number }[], also?: readonly Step[]): Promise<void>
+  withdraw(ids: readonly { id: string; endsMs: number }[], extraSteps?: readonly Step[]): Promise<void>
   /**
    * Revokes a token and the session it belongs to. Durable once this resolves.
    * @throws {RpcError} P2P_AUTH_TOKEN_INVALID, P2P_AUTH_TOKEN_EXPIRED, P2P_AUTH_TOKEN_REVOKED
@@ -196,10 +196,10 @@ class StoredTokenIssuer implements TokenIssuer, Component {
   }
 
   onKeysChange(listener: () => void): () => void {
-    const unlisten = this.#revoked.onChange(listener)
+    const unsubscribe = this.#revoked.onChange(listener)
     this.#listeners.add(listener)
     return () => {
-      unlisten()
+      unsubscribe()
       this.#listeners.delete(listener)
     }
   }
@@ -334,8 +334,8 @@ class StoredTokenIssuer implements TokenIssuer, Component {
     this.#log.info('Access token revoked', { caller: principalLabel(principal), jti })
   }
 
-  async withdraw(ids: readonly { id: string; endsMs: number }[], also: readonly Step[] = []): Promise<void> {
-    await this.#revoked.add(ids, this.#needs.clock.wallMs(), also)
+  async withdraw(ids: readonly { id: string; endsMs: number }[], extraSteps: readonly Step[] = []): Promise<void> {
+    await this.#revoked.add(ids, this.#needs.clock.wallMs(), extraSteps)
   }
 
   isRevoked(id: string): boolean {

@@ -62,7 +62,7 @@ class JoseTokenVerifier implements TokenVerifier {
   readonly #needs: TokenVerifierNeeds
   readonly #cluster: () => string
   readonly #cache = new LRUCache<string, VerifiedToken>({ max: CACHED_TOKENS_MAX })
-  #keyTexts = ''
+  #keyStrings = ''
   #keys = new Map<string, JWK>()
   #revoked = new Set<string>()
 
@@ -79,10 +79,11 @@ class JoseTokenVerifier implements TokenVerifier {
       this.#cache.set(token, verified)
     }
     if (verified.expiresAtMs <= this.#needs.clock.wallMs()) {
-      if (!ignoresExpiry) throw expired()
+      if (!ignoresExpiry) throw expiredError()
       this.#checkExpiredSession(verified)
     }
-    if (this.#isRevoked(verified.jti) || (verified.sid !== undefined && this.#isRevoked(verified.sid))) throw revoked()
+    if (this.#isRevoked(verified.jti) || (verified.sid !== undefined && this.#isRevoked(verified.sid)))
+      throw revokedError()
     return verified
   }
 
@@ -92,8 +93,8 @@ class JoseTokenVerifier implements TokenVerifier {
     const endedMs = signedInMs + TOKEN_TTL_S_MAX * 1_000
     if (endedMs > nowMs || principal.kind !== 'person') return
     // A user of an identity provider has no account here, so nothing would be left for an admin to remove.
-    if (principal.name.startsWith('oidc:')) throw expired()
-    if (expiredSessionIds(principal.name, endedMs, nowMs).some((id) => this.#isRevoked(id))) throw revoked()
+    if (principal.name.startsWith('oidc:')) throw expiredError()
+    if (expiredSessionIds(principal.name, endedMs, nowMs).some((id) => this.#isRevoked(id))) throw revokedError()
   }
 
   #isRevoked(id: string): boolean {
@@ -123,7 +124,7 @@ class JoseTokenVerifier implements TokenVerifier {
         signedInMs: signedInS * 1000,
       }
     } catch (error) {
-      if (error instanceof errors.JWTExpired) throw expired()
+      if (error instanceof errors.JWTExpired) throw expiredError()
       const message =
         error instanceof errors.JWKSNoMatchingKey && this.#needs.isLeadershipDisputed?.()
           ? 'This node does not know the key of the access token. Two coordinators claim to lead, as after a restore until the lost one is declared dead. Wait a few seconds and try again. If the error persists, stop the former coordinator'
@@ -142,8 +143,8 @@ class JoseTokenVerifier implements TokenVerifier {
   #refreshKeys(): void {
     const texts = this.#needs.tokenKeys().slice(0, KEY_SETS_MAX)
     const joined = texts.join('\n')
-    if (joined === this.#keyTexts) return
-    this.#keyTexts = joined
+    if (joined === this.#keyStrings) return
+    this.#keyStrings = joined
     const sets = texts.map(parseKeySet)
     this.#keys = new Map(sets.flatMap(({ keys }) => keys).map((jwk) => [jwk.kid as string, jwk]))
     this.#revoked = new Set(sets.flatMap(({ revoked }) => revoked))
@@ -151,10 +152,10 @@ class JoseTokenVerifier implements TokenVerifier {
   }
 }
 
-function revoked(): RpcError {
+function revokedError(): RpcError {
   return new RpcError('P2P_AUTH_TOKEN_REVOKED', 'The access token has been revoked. Sign in again with "p2p login"')
 }
 
-function expired(): RpcError {
+function expiredError(): RpcError {
   return new RpcError('P2P_AUTH_TOKEN_EXPIRED', 'The access token has expired. Sign in again with "p2p login"')
 }

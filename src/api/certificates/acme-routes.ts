@@ -81,7 +81,7 @@ export function registerAcmeRoutes(app: App, { acme, acmeAdmin, membership, tran
         }
         const { remoteAddress } = transport.facts(request.raw)
         const target = Object.values(request.params as Record<string, string>).join(' ')
-        const act: AuditAction = {
+        const action: AuditAction = {
           act: `POST ${url.replace(/:(\w+)/g, '{$1}')}`,
           who: 'anonymous',
           from: remoteAddress,
@@ -93,17 +93,17 @@ export function registerAcmeRoutes(app: App, { acme, acmeAdmin, membership, tran
           path: request.url,
           isSameHost: LOOPBACK.test(remoteAddress),
           onKnown: ({ label, names }: { label?: string; names?: string }) => {
-            if (label !== undefined) act.who = `acme:${label}`
-            if (names !== undefined) act.target = names
+            if (label !== undefined) action.who = `acme:${label}`
+            if (names !== undefined) action.target = names
           },
-          onChallengeFailed: (type: string) => audit?.refused(act, kindOf(type)),
+          onChallengeFailed: (type: string) => audit?.refused(action, kindOf(type)),
         }
-        const answer = await server().post(signed, request.body, closedSignal(reply))
-        const refusal = acmeRefusalOf(answer)
-        if (refusal !== undefined) audit?.refused(act, refusal)
-        else if (answer.status < 400 && AUDITED_RESOURCES.has(url))
-          (await audit?.begin(act))?.('succeeded', String(answer.status))
-        return send(reply, answer)
+        const response = await server().post(signed, request.body, closedSignal(reply))
+        const refusal = acmeRefusalOf(response)
+        if (refusal !== undefined) audit?.refused(action, refusal)
+        else if (response.status < 400 && AUDITED_RESOURCES.has(url))
+          (await audit?.begin(action))?.('succeeded', String(response.status))
+        return send(reply, response)
       },
     })
   }

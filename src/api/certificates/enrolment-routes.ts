@@ -67,29 +67,29 @@ export function registerEnrolmentRoutes(app: App, needs: RouteNeeds): void {
       response: responses(CERTIFICATE_RESPONSES),
     },
     handler: async (request, reply) => {
-      using patience = waitFor(clock, reply.raw)
+      using wait = waitFor(clock, reply.raw)
       const connection = transport.facts(request.raw)
-      const act: AuditAction = {
+      const action: AuditAction = {
         act: 'POST /internal/cert-request',
         who: principalLabel(request.caller),
         from: connection.remoteAddress,
         target: request.body.node_id,
         traceId: request.id,
       }
-      const answer = await authority()
-        .request(request.body, connection, patience.signal)
+      const response = await authority()
+        .request(request.body, connection, wait.signal)
         .catch((error: unknown) => {
           const code = codeOf(error)
-          if (code !== undefined && !RETRYABLE_CODES.has(code)) audit?.refused(act, code)
+          if (code !== undefined && !RETRYABLE_CODES.has(code)) audit?.refused(action, code)
           throw error
         })
       // Write the audit record before the certificate can be used. Renewals are not audited, because they are automatic; only the CA's list of
       // issued certificates records them.
-      if (answer.status === 'issued' && connection.peerCertificateDer === undefined) {
-        const finishAction = await audit?.begin(act)
+      if (response.status === 'issued' && connection.peerCertificateDer === undefined) {
+        const finishAction = await audit?.begin(action)
         finishAction?.('succeeded', request.body.proof.kind === 'none' ? 'approved' : request.body.proof.kind)
       }
-      return answer.status === 'issued' ? reply.code(200).send(answer) : reply.code(202).send(answer)
+      return response.status === 'issued' ? reply.code(200).send(response) : reply.code(202).send(response)
     },
   })
 

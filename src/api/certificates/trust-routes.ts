@@ -283,18 +283,18 @@ function registerTokenRoutes(app: App, admin: () => TrustAdmin, { membership, ma
           { role },
         )
       }
-      const made = await admin().createToken({ role, uses, ttlMs: ttlS * 1000 })
-      const obstacle = await machineInstaller?.obstacle()
-      const keyPins = obstacle === undefined ? await machineInstaller?.keyPins() : undefined
+      const created = await admin().createToken({ role, uses, ttlMs: ttlS * 1000 })
+      const blocker = await machineInstaller?.obstacle()
+      const keyPins = blocker === undefined ? await machineInstaller?.keyPins() : undefined
       const { addresses, publicAddresses } = membership.self().record
       const standbys = coordinatorAddresses(membership, false).filter((address) => !addresses.includes(address))
       return reply.code(201).send({
-        ...made,
+        ...created,
         addresses,
         ...(standbys.length > 0 && { standby_addresses: standbys }),
         ...(publicAddresses && { public_addresses: publicAddresses }),
         ...(keyPins && { key_pins: keyPins }),
-        ...(obstacle !== undefined && { install_obstacle: obstacle }),
+        ...(blocker !== undefined && { install_obstacle: blocker }),
       })
     },
   })

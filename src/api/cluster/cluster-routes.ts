@@ -64,7 +64,7 @@ export function registerClusterRoutes(app: App, needs: RouteNeeds): void {
       const { record } = membership.self()
       const health = healthOf({ clock, services, nodeId: () => record.nodeId })
       const attention = needs.dashboard && currentProblems(needs)
-      const hasProblem = attention?.some(({ node_id: about }) => about === record.nodeId) === true
+      const hasProblem = attention?.some(({ node_id: subject }) => subject === record.nodeId) === true
       const { certificateNotAfterMs, refusal, memoryRssBytes, storageBytes, sharedCache, backup, recoverySinceMs } =
         nodeFacts()
       return {

@@ -80,16 +80,16 @@ class NumberedChanges implements MemberFeed {
     if (!deployments) return
     // Deployments affect the remarks only through drains. Evaluating every service's problems after each change would make deploys slower.
     let wasDraining = deployments.drains().size > 0
-    const unlisten = deployments.onChange(() => {
+    const unsubscribe = deployments.onChange(() => {
       const isDraining = deployments.drains().size > 0
       if (isDraining || wasDraining) update()
       wasDraining = isDraining
     })
-    this.#unsubscribe.push(unlisten)
+    this.#unsubscribe.push(unsubscribe)
   }
 
   stop(): void {
-    for (const unlisten of this.#unsubscribe.splice(0)) unlisten()
+    for (const unsubscribe of this.#unsubscribe.splice(0)) unsubscribe()
     this.#stop.abort()
   }
 

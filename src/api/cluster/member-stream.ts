@@ -42,7 +42,7 @@ class MemberEvents extends Readable {
     this.#index = isResumed ? lastIndex : feed.index
     this.push(RETRY_FIELD)
     if (!isResumed) this.push(this.#snapshot())
-    this.#lifetime = new StreamLifetime(needs, { beat: () => this.#beat(), end: () => this.#end() })
+    this.#lifetime = new StreamLifetime(needs, { beat: () => this.#sendHeartbeat(), end: () => this.#end() })
     this.#unsubscribe = feed.onChange(() => this.#onChange())
     if (feed.stopped.aborted) this.#end()
   }
@@ -76,7 +76,7 @@ class MemberEvents extends Readable {
     return eventText('snapshot', feed.index, clusterNodes(this.#needs, clock.wallMs()))
   }
 
-  #beat(): void {
+  #sendHeartbeat(): void {
     if (this.#canPush) this.#canPush = this.push(COMMENT)
   }
 

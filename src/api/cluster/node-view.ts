@@ -87,9 +87,9 @@ export function clusterNodes(needs: RemarksNeeds & { membership: Membership }, w
   const nodes = needs.membership
     .members()
     .map((member) => clusterNode(member, wallMs, remarks.get(member.record.nodeId)))
-  const present = nodes.filter(({ status }) => status === 'alive' || status === 'suspected')
-  const coordinators = present.filter(({ role }) => role === 'coordinator').length
-  return { nodes, cluster_size: present.length, coordinators, workers: present.length - coordinators }
+  const liveNodes = nodes.filter(({ status }) => status === 'alive' || status === 'suspected')
+  const coordinators = liveNodes.filter(({ role }) => role === 'coordinator').length
+  return { nodes, cluster_size: liveNodes.length, coordinators, workers: liveNodes.length - coordinators }
 }
 
 /** Returns the API representation of a service. Only public methods are listed, because other methods cannot be called from outside the node. */

@@ -70,13 +70,13 @@ export class DashboardHub {
       after: (delayMs, fn) => clock.after(delayMs, fn),
       onSubscribe: (subscription) => void this.#subscribe(socket, subscription),
       onClose: (isCut) => {
-        unfollow()
+        unsubscribe()
         this.#sockets.delete(socket)
         this.#needs.dashboards.open = this.#sockets.size
         if (isCut) this.#needs.dashboards.cut++
       },
     })
-    const unfollow = this.#watch.follow(opened.opener, () =>
+    const unsubscribe = this.#watch.follow(opened.opener, () =>
       socket.close(CLOSE_CODES.notAllowed, 'the session has expired or was revoked; sign in again'),
     )
     if (this.#sockets.size === 0) {
@@ -115,13 +115,13 @@ export class DashboardHub {
   }
 
   /** Never rejects. */
-  async #subscribe(socket: DashboardSocket, wanted: Subscription): Promise<void> {
-    socket.nodes = wanted.nodes
-    socket.wanted = wanted
+  async #subscribe(socket: DashboardSocket, requested: Subscription): Promise<void> {
+    socket.nodes = requested.nodes
+    socket.wanted = requested
     this.#withSnapshot.delete(socket)
     if (!socket.isOpened) return
-    if (wanted.alerts) this.#alerts?.publish(socket)
-    await Promise.all([this.#logs?.subscribe(socket, wanted), this.#events?.subscribe(socket, wanted)])
+    if (requested.alerts) this.#alerts?.publish(socket)
+    await Promise.all([this.#logs?.subscribe(socket, requested), this.#events?.subscribe(socket, requested)])
   }
 
   /** Schedules the next update. There is only ever one timer, even if a socket opens during an update. */

@@ -36,23 +36,23 @@ export class EventFeed {
   }
 
   /** Replaces the socket's event subscription. Never rejects. */
-  async subscribe(socket: DashboardSocket, wanted: Subscription): Promise<void> {
+  async subscribe(socket: DashboardSocket, requested: Subscription): Promise<void> {
     const { timeline, clock, log } = this.#needs
     socket.events?.abort()
     socket.events = undefined
-    if (!wanted.events) return
+    if (!requested.events) return
     try {
       const { latest } = await timeline.query({}, { limit: 1 })
       // The subscription may have changed in the meantime.
-      if (socket.wanted !== wanted || socket.events) return
-      const resumed = Math.min(wanted.resumeEvents ?? latest, latest)
+      if (socket.wanted !== requested || socket.events) return
+      const resumed = Math.min(requested.resumeEvents ?? latest, latest)
       const isMissed = latest - resumed > RESUME_EVENTS_MAX
       const after = isMissed ? latest : resumed
       socket.update(eventMessage([], { cursor: after, timestamp: isoTime(clock.wallMs()), isMissed }))
       socket.events = new AbortController()
       // Track the position in case the subscription has to be retried.
-      const target = socket.target((cursor) => (wanted.resumeEvents = cursor))
-      this.#feed.follow(eventFilterOf(wanted.events), target, { after, signal: socket.events.signal })
+      const target = socket.target((cursor) => (requested.resumeEvents = cursor))
+      this.#feed.follow(eventFilterOf(requested.events), target, { after, signal: socket.events.signal })
     } catch (error) {
       log.warning('Failed to read the timeline for a dashboard', { error: messageOf(error) })
     }

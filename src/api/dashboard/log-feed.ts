@@ -125,8 +125,8 @@ export class LogFeed {
 
 /** Converts the client's choice into a log filter. Empty keys are omitted, so that equal filters serialise identically. */
 function filterOf(choice: NonNullable<LogSubscription>): LogFilter {
-  const given = Object.entries(logFilterOf(choice)).filter(([, value]) => value !== undefined && value !== '')
-  return Object.fromEntries(given) as LogFilter
+  const provided = Object.entries(logFilterOf(choice)).filter(([, value]) => value !== undefined && value !== '')
+  return Object.fromEntries(provided) as LogFilter
 }
 
 /** Builds a separate message for each node's lines, because P2P Core 2 clients expect that. Only the last message advances the cursor. */

@@ -175,7 +175,7 @@ class Channel<Item, Filter> {
     const before = this.head
     const messages = source.messagesOf(group, before)
     this.head = endOf(source, group, before)
-    let given = 0
+    let provided = 0
     // Targets added during the loop are already up to date, and removed ones are skipped.
     for (const [target, state] of this.#targets) {
       if (state.after >= this.head) continue
@@ -183,7 +183,7 @@ class Channel<Item, Filter> {
       const own = isAhead ? this.#laterThan(state.after, group) : messages
       state.after = this.head
       for (const message of own) target.deliver(message)
-      if (++given % TARGETS_PER_TURN === 0) await nextTurn()
+      if (++provided % TARGETS_PER_TURN === 0) await nextTurn()
     }
   }
 

@@ -102,11 +102,11 @@ export class SocketAcceptor {
     const problem = problemOf(error, place)
     const { status } = problem
     const code = codeOf(error)
-    const act = { act: SOCKET_ROUTE, from: transport.facts(request).remoteAddress, traceId: place.traceId }
+    const action = { act: SOCKET_ROUTE, from: transport.facts(request).remoteAddress, traceId: place.traceId }
     // Treat any cross-origin attempt as an attack, whether or not it carried a cookie.
     if (code !== undefined && (code === 'P2P_RPC_ACCESS_DENIED' || !isFromOwnPage(request.headers))) {
-      audit?.refused({ ...act, who: principalLabel(ANONYMOUS), target: request.headers.origin ?? '' }, code)
-    } else recordRejectedToken(audit, error, act)
+      audit?.refused({ ...action, who: principalLabel(ANONYMOUS), target: request.headers.origin ?? '' }, code)
+    } else recordRejectedToken(audit, error, action)
     counts.add(place.path === '/ws/dashboard' ? SOCKET_ROUTE : undefined, status)
     if (socket.destroyed) return
     const text = JSON.stringify(problem)

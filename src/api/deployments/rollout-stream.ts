@@ -31,7 +31,7 @@ class RolloutEvents extends Readable {
     super()
     this.#needs = needs
     this.push(RETRY_FIELD)
-    this.#lifetime = new StreamLifetime(needs, { beat: () => this.#beat(), end: () => this.#end() })
+    this.#lifetime = new StreamLifetime(needs, { beat: () => this.#sendHeartbeat(), end: () => this.#end() })
     if (needs.feed.stopped.aborted) this.#end()
     else void this.#follow(service)
   }
@@ -78,7 +78,7 @@ class RolloutEvents extends Readable {
     if (this.#hasEnded && !this.#newest) this.push(null)
   }
 
-  #beat(): void {
+  #sendHeartbeat(): void {
     if (this.#canPush) this.#canPush = this.push(COMMENT)
   }
 

@@ -14,12 +14,12 @@ export const DASHBOARD_NAME = 'dashboard'
  */
 export function requireMayRoute(
   caller: Principal,
-  door: Pick<GatewayAdmin, 'hosts'>,
+  admin: Pick<GatewayAdmin, 'hosts'>,
   place: Pick<Host, 'name' | 'path'>,
   target?: { service?: string | undefined },
 ): void {
   if (caller.kind === 'person' && caller.role === 'admin') return
-  const isNow = door.hosts().some((host) => host.name === place.name && isDashboard(host))
+  const isNow = admin.hosts().some((host) => host.name === place.name && isDashboard(host))
   if (!isNow && !(target && isDashboard(target))) return
   const message = `Only admins can change ${formatHost(place)}, because it serves the dashboard, where users enter their passwords. ${principalLabel(caller)} is not an admin`
   throw new RpcError('P2P_RPC_ACCESS_DENIED', message, { host: formatHost(place) })
@@ -27,12 +27,12 @@ export function requireMayRoute(
 
 /** Whether the new login setting admits more users than the current one. */
 export function loosensLogin(
-  door: Pick<GatewayAdmin, 'hosts'>,
+  admin: Pick<GatewayAdmin, 'hosts'>,
   place: Pick<Host, 'name' | 'path'>,
   login: PersonRole | null | undefined,
 ): boolean {
   const shown = formatHost(place)
-  const current = door.hosts().find((host) => formatHost(host) === shown)?.login
+  const current = admin.hosts().find((host) => formatHost(host) === shown)?.login
   return login !== undefined && current !== undefined && (login === null || !includesRole(login, current))
 }
 
@@ -58,14 +58,14 @@ export function requireSameProtection(caller: Principal, hosts: readonly Host[],
     const rules = after.covering(host).map((rule) => (rule === added && current ? current : rule))
     return guards.every((guard) => rules.includes(guard) || isMatchedLogin(guard, after.covering(host)))
   }
-  const leadsToSamePages = (host: Host): boolean =>
+  const routesToSamePages = (host: Host): boolean =>
     host.port === added.port &&
     (host.path === '/' || (host.path === path && host.stripPrefix === added.stripPrefix)) &&
     !hosts.some(
       (other) => other.name === host.name && other.path.length > host.path.length && other.service !== service,
     )
   const own = hosts.filter((host) => host.service === service)
-  const isMatched = own.some((host) => leadsToSamePages(host) && applyTo(added, guardsOf(host)))
+  const isMatched = own.some((host) => routesToSamePages(host) && applyTo(added, guardsOf(host)))
   // A hostname's first host without a path ends the rules that its other hosts inherit from a wildcard.
   const guarded =
     (isMatched ? undefined : own.find((host) => guardsOf(host).length > 0)) ??

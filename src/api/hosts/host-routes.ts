@@ -49,11 +49,11 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 200: HOSTS }),
     },
     handler: async () => {
-      const door = gatewayAdmin()
-      const figures = new Map(needs.dashboard?.hosts().map((each) => [each.host, each]))
-      const hosts = door.hosts()
+      const admin = gatewayAdmin()
+      const stats = new Map(needs.dashboard?.hosts().map((each) => [each.host, each]))
+      const hosts = admin.hosts()
       const table = new HostTable(hosts)
-      return { hosts: hosts.map((host) => ({ ...hostView(door, host, table), ...figures.get(formatHost(host)) })) }
+      return { hosts: hosts.map((host) => ({ ...hostView(admin, host, table), ...stats.get(formatHost(host)) })) }
     },
   })
 
@@ -69,15 +69,15 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
     },
     handler: async ({ body: { service: named, move, ...request }, caller }) => {
       const service = named === undefined ? undefined : knownService(named, needs)
-      const door = gatewayAdmin()
-      const change = await permittedChange(needs, door, caller, { ...request, service })
+      const admin = gatewayAdmin()
+      const change = await permittedChange(needs, admin, caller, { ...request, service })
       if (request.redirect === undefined && (service !== undefined || request.port !== undefined)) {
-        const current = door.hosts().find((each) => formatHost(each) === formatHost(change))
+        const current = admin.hosts().find((each) => formatHost(each) === formatHost(change))
         const port = request.port === undefined ? current?.port : request.port
         requireKnownPort(change, { service: service ?? current?.service, port }, needs)
       }
-      const set = await door.setHost(change, { move })
-      return hostView(door, set, new HostTable(door.hosts()))
+      const set = await admin.setHost(change, { move })
+      return hostView(admin, set, new HostTable(admin.hosts()))
     },
   })
 
@@ -97,8 +97,8 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
       }),
     },
     handler: async ({ params: { host }, body, caller }, reply) => {
-      const door = gatewayAdmin()
-      await door.setHost(await permittedChange(needs, door, caller, { host, ...body }), { dryRun: true })
+      const admin = gatewayAdmin()
+      await admin.setHost(await permittedChange(needs, admin, caller, { host, ...body }), { dryRun: true })
       return reply.code(204).send(undefined)
     },
   })
@@ -116,10 +116,10 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 204: DELETED }),
     },
     handler: async ({ params: { host }, caller }, reply) => {
-      const door = gatewayAdmin()
-      requireMayRoute(caller, door, parseHost(host))
-      if (!(await door.removeHost(parseHost(host)))) {
-        throw unknown(`Host ${host} not found`, host, door.hosts().map(formatHost))
+      const admin = gatewayAdmin()
+      requireMayRoute(caller, admin, parseHost(host))
+      if (!(await admin.removeHost(parseHost(host)))) {
+        throw unknown(`Host ${host} not found`, host, admin.hosts().map(formatHost))
       }
       return reply.code(204).send(undefined)
     },
@@ -129,15 +129,15 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
 /** Converts a request to a change of a host. @throws {RpcError} P2P_RPC_ACCESS_DENIED if the caller may not make the change */
 async function permittedChange(
   needs: RouteNeeds,
-  door: GatewayAdmin,
+  admin: GatewayAdmin,
   caller: Principal,
   { host, service, redirect, ...settings }: Omit<z.infer<typeof SET_HOST_BODY>, 'move'>,
 ): Promise<HostChange> {
   const place = parseHost(host)
   const { login, ...others } = settings
-  if (Object.keys(others).length > 0 || loosensLogin(door, place, login)) requireUser(caller, host)
-  requireMayRoute(caller, door, place, { service })
-  requireOwnHost(limitsOf(caller, needs.people?.admin), door.hosts(), { ...place, service })
+  if (Object.keys(others).length > 0 || loosensLogin(admin, place, login)) requireUser(caller, host)
+  requireMayRoute(caller, admin, place, { service })
+  requireOwnHost(limitsOf(caller, needs.people?.admin), admin.hosts(), { ...place, service })
   const change = {
     ...place,
     ...(service !== undefined && { service }),
@@ -146,7 +146,7 @@ async function permittedChange(
     by: principalLabel(caller),
     atMs: needs.clock.wallMs(),
   }
-  requireSameProtection(caller, door.hosts(), change)
+  requireSameProtection(caller, admin.hosts(), change)
   return change
 }
 
@@ -164,9 +164,9 @@ function registerCertificateRoutes(app: App, gatewayAdmin: () => GatewayAdmin): 
       response: responses({ 200: HOST_FINDINGS }),
     },
     handler: async ({ params: { host } }) => {
-      const door = gatewayAdmin()
-      const findings = await door.check(parseHost(host), AbortSignal.timeout(CHECK_MS_MAX))
-      if (!findings) throw unknown(`Host ${host} not found`, host, door.hosts().map(formatHost))
+      const admin = gatewayAdmin()
+      const findings = await admin.check(parseHost(host), AbortSignal.timeout(CHECK_MS_MAX))
+      if (!findings) throw unknown(`Host ${host} not found`, host, admin.hosts().map(formatHost))
       return { findings: findings.map(({ isFine, ...finding }) => ({ ...finding, is_fine: isFine })) }
     },
   })
@@ -208,12 +208,12 @@ function registerCertificateRoutes(app: App, gatewayAdmin: () => GatewayAdmin): 
       response: responses({ 204: DELETED }),
     },
     handler: async ({ params: { name } }, reply) => {
-      const door = gatewayAdmin()
-      if (!(await door.removeCertificate(name))) {
+      const admin = gatewayAdmin()
+      if (!(await admin.removeCertificate(name))) {
         throw unknown(
           `No custom certificate found for ${name}`,
           name,
-          door.certificates().flatMap(({ names }) => names),
+          admin.certificates().flatMap(({ names }) => names),
         )
       }
       return reply.code(204).send(undefined)
@@ -272,7 +272,7 @@ function registerGatewayRoutes(app: App, needs: RouteNeeds, gatewayAdmin: () => 
       response: responses({ 200: GATEWAY }),
     },
     handler: async ({ params: { id: nodeId }, body }) => {
-      const door = gatewayAdmin()
+      const admin = gatewayAdmin()
       if (!needs.membership.get(nodeId)) {
         throw unknown(
           `Node ${nodeId} not found`,
@@ -280,15 +280,15 @@ function registerGatewayRoutes(app: App, needs: RouteNeeds, gatewayAdmin: () => 
           needs.membership.members().map((each) => each.record.nodeId),
         )
       }
-      const current = door.gateways().find((each) => each.nodeId === nodeId)
+      const current = admin.gateways().find((each) => each.nodeId === nodeId)
       const gateway = {
         nodeId,
         httpPort: body.http_port ?? current?.httpPort ?? 80,
         httpsPort: body.https_port ?? current?.httpsPort ?? 443,
         trustedProxies: body.trusted_proxies ?? current?.trustedProxies ?? [],
       }
-      await door.setGateway(gateway)
-      return gatewayView(door, gateway)
+      await admin.setGateway(gateway)
+      return gatewayView(admin, gateway)
     },
   })
 
@@ -303,12 +303,12 @@ function registerGatewayRoutes(app: App, needs: RouteNeeds, gatewayAdmin: () => 
       response: responses({ 204: DELETED }),
     },
     handler: async ({ params: { id: nodeId } }, reply) => {
-      const door = gatewayAdmin()
-      if (!(await door.removeGateway(nodeId))) {
+      const admin = gatewayAdmin()
+      if (!(await admin.removeGateway(nodeId))) {
         throw unknown(
           `${nodeId} is not a gateway`,
           nodeId,
-          door.gateways().map((each) => each.nodeId),
+          admin.gateways().map((each) => each.nodeId),
         )
       }
       return reply.code(204).send(undefined)
@@ -317,11 +317,11 @@ function registerGatewayRoutes(app: App, needs: RouteNeeds, gatewayAdmin: () => 
 }
 
 /** @param reported a problem that the node has reported since the gateway started */
-function gatewayView(door: GatewayAdmin, gateway: Gateway, reported?: string): z.infer<typeof GATEWAY> {
+function gatewayView(admin: GatewayAdmin, gateway: Gateway, reported?: string): z.infer<typeof GATEWAY> {
   const { nodeId, httpPort, httpsPort, trustedProxies } = gateway
   const ports = { http_port: httpPort, https_port: httpsPort }
-  const { state, isOlder, plan, problem = state === 'running' ? reported : undefined } = door.gatewayState(nodeId)
-  const warning = isOlder && olderGatewayWarning(nodeId, door.hosts())
+  const { state, isOlder, plan, problem = state === 'running' ? reported : undefined } = admin.gatewayState(nodeId)
+  const warning = isOlder && olderGatewayWarning(nodeId, admin.hosts())
   return {
     node_id: nodeId,
     ...ports,
@@ -350,10 +350,10 @@ function requireUser(caller: Principal, host: string): void {
   throw new RpcError('P2P_RPC_ACCESS_DENIED', `${caller.name} can deploy but cannot change the settings of ${host}`, {})
 }
 
-function hostView(door: GatewayAdmin, host: Host, table: HostTable): z.infer<typeof HOST> {
+function hostView(admin: GatewayAdmin, host: Host, table: HostTable): z.infer<typeof HOST> {
   const inherits = inheritedRules(host, table)
   const { service, redirect, login, timeoutMs, bodyBytesMax, passwordHash, pause, by, atMs } = host
-  const { endsMs, isPublic = false, problem } = door.certificateOf(host.name) ?? {}
+  const { endsMs, isPublic = false, problem } = admin.certificateOf(host.name) ?? {}
   return {
     host: formatHost(host),
     ...(service === undefined ? { redirect } : { service: isDashboard(host) ? DASHBOARD_NAME : service }),
@@ -387,12 +387,15 @@ function knownService(service: string, { deployments, membership }: RouteNeeds):
   ])
   if (known.has(service)) return service
   if (service === DASHBOARD_NAME) return DASHBOARD
-  const meant = didYouMean(service, [...known])
-  const hint = meant === undefined ? 'Deploy it first' : `Did you mean ${meant}?`
+  const suggestion = didYouMean(service, [...known])
+  const hint = suggestion === undefined ? 'Deploy it first' : `Did you mean ${suggestion}?`
   throw new RpcError('P2P_DEPLOY_UNKNOWN_SERVICE', `Service ${service} not found. ${hint}`, { service })
 }
 
-function unknown(message: string, given: string, known: readonly string[]): RpcError {
-  const meant = didYouMean(given, known)
-  return new RpcError('P2P_HTTP_NOT_FOUND', meant === undefined ? message : `${message}. Did you mean ${meant}?`)
+function unknown(message: string, provided: string, known: readonly string[]): RpcError {
+  const suggestion = didYouMean(provided, known)
+  return new RpcError(
+    'P2P_HTTP_NOT_FOUND',
+    suggestion === undefined ? message : `${message}. Did you mean ${suggestion}?`,
+  )
 }

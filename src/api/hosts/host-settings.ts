@@ -9,10 +9,10 @@ import type { HOST_SETTINGS } from './requests.ts'
 
 /** Converts settings to their stored form, where a disabled setting is absent. */
 export async function settingsOf(
-  given: z.infer<typeof HOST_SETTINGS>,
+  provided: z.infer<typeof HOST_SETTINGS>,
   { random }: Pick<RouteNeeds, 'random'>,
 ): Promise<NonNullable<HostChange['settings']>> {
-  const { timeout_ms: timeoutMs, body_bytes_max: bodyBytesMax, strip_prefix: stripPrefix, password, ...rest } = given
+  const { timeout_ms: timeoutMs, body_bytes_max: bodyBytesMax, strip_prefix: stripPrefix, password, ...rest } = provided
   const passwordHash = typeof password === 'string' ? await hashPassword(password, random) : password
   const isOff = (value: unknown): boolean => value === false || (Array.isArray(value) && value.length === 0)
   return Object.fromEntries(
@@ -29,10 +29,10 @@ export async function settingsOf(
 export function inheritedRules(host: Host, table: HostTable): NonNullable<z.infer<typeof HOST>['inherits']> {
   const covering = table.covering(host)
   const withPassword = covering.find(({ passwordHash }) => passwordHash !== undefined)
-  return covering.flatMap((above) => {
-    const from = formatHost(above)
+  return covering.flatMap((parent) => {
+    const from = formatHost(parent)
     if (from === formatHost(host)) return []
-    const has = { login: above.login, password: above === withPassword, pause: above.pause, allow: above.allow }
+    const has = { login: parent.login, password: parent === withPassword, pause: parent.pause, allow: parent.allow }
     return (['login', 'password', 'pause', 'allow'] as const)
       .filter((rule) => has[rule])
       .map((rule) => ({ rule, from }))

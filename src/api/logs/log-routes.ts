@@ -60,8 +60,8 @@ export function registerLogRoutes(app: App, needs: RouteNeeds): void {
       deadlineMs: clock.nowMs() + waitMs,
       waitsForTransfer: true,
     }
-    const told = await services.call(`log_collector/${method}`, params, context, target)
-    const { data: result, error } = answer.safeParse(told)
+    const response = await services.call(`log_collector/${method}`, params, context, target)
+    const { data: result, error } = answer.safeParse(response)
     if (!error) return result as z.infer<S>
     const message = `The log collector (${target}) returned an invalid result for log_collector/${method}`
     throw new RpcError('P2P_RPC_INVALID_RESULT', message)
@@ -69,8 +69,8 @@ export function registerLogRoutes(app: App, needs: RouteNeeds): void {
 
   /** Returns the nodes whose logs can be queried. */
   const nodes = (stored: readonly string[]): string[] => {
-    const present = membership.members().map(({ record }) => record.nodeId)
-    return [...new Set([...present, ...stored])].sort()
+    const liveNodes = membership.members().map(({ record }) => record.nodeId)
+    return [...new Set([...liveNodes, ...stored])].sort()
   }
 
   app.route({

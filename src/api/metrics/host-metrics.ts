@@ -57,9 +57,9 @@ export function addClusterHosts(registry: Registry, dashboard: DashboardSource):
     read: (host: ReturnType<DashboardSource['hosts']>[number]) => number | null,
   ): void =>
     gauge(registry, `p2p_cluster_host_${name}`, help, ['host'], () =>
-      dashboard.hosts().flatMap((figures): Sample[] => {
-        const value = read(figures)
-        return value === null ? [] : [[{ host: figures.host }, value]]
+      dashboard.hosts().flatMap((stats): Sample[] => {
+        const value = read(stats)
+        return value === null ? [] : [[{ host: stats.host }, value]]
       }),
     )
   const seconds = (ms: number | null): number | null => (ms === null ? null : ms / 1000)

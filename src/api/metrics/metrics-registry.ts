@@ -185,21 +185,28 @@ function addDashboardMetrics(registry: Registry, dashboards: DashboardCounts): v
 }
 
 function addGossipMetrics(registry: Registry, stats: NonNullable<RouteNeeds['gossipStats']>): void {
-  const bothWays = (sent: 'framesSent' | 'bytesSent', received: 'framesReceived' | 'bytesReceived') => (): Sample[] => {
-    const { [sent]: out, [received]: into } = stats()
-    return [
-      [{ direction: 'sent' }, out],
-      [{ direction: 'received' }, into],
-    ]
-  }
+  const bothDirections =
+    (sent: 'framesSent' | 'bytesSent', received: 'framesReceived' | 'bytesReceived') => (): Sample[] => {
+      const { [sent]: out, [received]: into } = stats()
+      return [
+        [{ direction: 'sent' }, out],
+        [{ direction: 'received' }, into],
+      ]
+    }
   counter(
     registry,
     'p2p_gossip_bytes_total',
     'Gossip bytes on the wire',
     ['direction'],
-    bothWays('bytesSent', 'bytesReceived'),
+    bothDirections('bytesSent', 'bytesReceived'),
   )
-  counter(registry, 'p2p_gossip_frames_total', 'Gossip frames', ['direction'], bothWays('framesSent', 'framesReceived'))
+  counter(
+    registry,
+    'p2p_gossip_frames_total',
+    'Gossip frames',
+    ['direction'],
+    bothDirections('framesSent', 'framesReceived'),
+  )
   counter(registry, 'p2p_gossip_dropped_total', 'Gossip messages received and discarded', ['reason'], () =>
     Object.entries(stats().dropped).map(([reason, count]): Sample => [{ reason }, count]),
   )

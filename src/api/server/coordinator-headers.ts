@@ -1,4 +1,4 @@
-import { leaderOf, leadershipOf, livingCoordinators } from '../../base/leader.ts'
+import { leaderOf, leadershipOf, liveCoordinators } from '../../base/leader.ts'
 import type { Membership, NodeRecord } from '../../base/member.ts'
 
 type Headers = Readonly<Record<string, string>>
@@ -47,7 +47,7 @@ export function coordinatorAddresses(membership: Membership, isComplete = true):
   const leader = leaderOf(membership)
   const elected = membership.members().filter(({ record }) => record.term !== undefined)
   if (leader && leader.record.term === undefined) return leader.record.addresses.slice(0, 1)
-  const members = [...(leader ? [leader] : []), ...livingCoordinators(membership), ...elected]
+  const members = [...(leader ? [leader] : []), ...liveCoordinators(membership), ...elected]
   const each = (pick: (record: NodeRecord) => readonly string[]) => members.flatMap(({ record }) => pick(record))
   const first = each(({ addresses }) => addresses.slice(0, 1))
   const outside = each(({ publicAddresses = [] }) => publicAddresses)

@@ -18,8 +18,8 @@ export function coordinatorOnly(membership: Membership, what: string): RpcError 
       coordinators: coordinatorAddresses(membership),
     })
   }
-  const living = leaderOf(membership)?.record
-  const hasSingle = living !== undefined && living.term === undefined
+  const alive = leaderOf(membership)?.record
+  const hasSingle = alive !== undefined && alive.term === undefined
   if (!hasSingle && membership.members().some((member) => member.record.term !== undefined)) return noLeader(membership)
   const coordinators = membership
     .members()

@@ -9,7 +9,7 @@ const CREDENTIAL_CHECK_MS = 4_000
 /** A request, and the caller as whom it was admitted. */
 type Admitted = Credentialed & { caller: Principal }
 
-interface Followed {
+interface WatchedCredential {
   request: Admitted
   end: () => void
   outlivesToken: boolean
@@ -21,7 +21,7 @@ interface Followed {
  */
 export class CredentialWatch {
   readonly #needs: { clock: Clock; authenticator: Authenticator }
-  readonly #followed = new Set<Followed>()
+  readonly #followed = new Set<WatchedCredential>()
   #timer: Timer | undefined
 
   constructor(needs: { clock: Clock; authenticator: Authenticator }) {
@@ -50,7 +50,7 @@ export class CredentialWatch {
     this.#timer ??= this.#needs.clock.after(CREDENTIAL_CHECK_MS, () => void this.#check())
   }
 
-  async #isValid({ request, outlivesToken }: Followed): Promise<boolean> {
+  async #isValid({ request, outlivesToken }: WatchedCredential): Promise<boolean> {
     try {
       const caller = await this.#needs.authenticator.authenticate(request, { ignoresExpiry: outlivesToken })
       // A service account keeps its token when its role changes.

@@ -157,12 +157,12 @@ export function createApp(needs: RouteNeeds): App {
     const connection = transport.facts(request.raw)
     const key = keyOf(request)
     const isRecorded = key !== undefined && isAudited(key)
-    const act = (): AuditAction => actOf(key as RouteKey, request, connection.remoteAddress)
+    const action = (): AuditAction => auditActionOf(key as RouteKey, request, connection.remoteAddress)
     try {
       request.caller = await gate.admit(key, { headers: request.headers, connection })
       if (request.caller.kind !== 'anonymous') void reply.headers(VERSION_HEADERS)
     } catch (error) {
-      if (isRecorded) audit?.refused({ ...act(), ...callerRefused(error) }, codeOf(error) ?? messageOf(error))
+      if (isRecorded) audit?.refused({ ...action(), ...callerRefused(error) }, codeOf(error) ?? messageOf(error))
       else
         recordRejectedToken(audit, error, {
           act: key ?? 'unknown path',
@@ -180,10 +180,10 @@ export function createApp(needs: RouteNeeds): App {
     }
     if (!isRecorded || !audit) return
     if (isAuditedOpenRoute(key)) {
-      const open = new DeferredAudit(audit, act())
+      const open = new DeferredAudit(audit, action())
       request.recordAct = open.record
       request.endAct = (outcome, detail) => open.end(outcome === 'succeeded', detail)
-    } else request.endAct = await audit.begin(act())
+    } else request.endAct = await audit.begin(action())
   })
   app.addHook('onSend', async (request, reply, payload) => {
     // Computed last, because the request itself may have changed the coordinators.
@@ -192,12 +192,12 @@ export function createApp(needs: RouteNeeds): App {
     const isStream = payload instanceof Readable && STREAMING_TYPES.test(type)
     if (!isStream) return
     // Destroy the connection rather than the payload stream, because the stream would not close until its next item arrived.
-    const unfollow = watch.follow(
+    const unsubscribe = watch.follow(
       { headers: request.headers, connection: transport.facts(request.raw), caller: request.caller },
       () => reply.raw.destroy(),
       { outlivesToken: !type.startsWith('text/event-stream') },
     )
-    payload.once('close', unfollow)
+    payload.once('close', unsubscribe)
   })
   app.addHook('onResponse', async (request, reply) => {
     counts.add(request.is404 ? undefined : keyOf(request), reply.statusCode)
@@ -207,8 +207,8 @@ export function createApp(needs: RouteNeeds): App {
   })
   app.setErrorHandler((error, request, reply) => {
     const problem = toProblem(error, request, log)
-    const obstacle = problem.code === 'P2P_CLUSTER_NO_LEADER' && isSignedIn(request, reply) && needs.leaderObstacle?.()
-    if (obstacle && !problem.detail.includes(obstacle)) problem.detail += `. Cause: ${obstacle}`
+    const blocker = problem.code === 'P2P_CLUSTER_NO_LEADER' && isSignedIn(request, reply) && needs.leaderBlocker?.()
+    if (blocker && !problem.detail.includes(blocker)) problem.detail += `. Cause: ${blocker}`
     return reply.code(problem.status).headers(problemHeaders(problem)).send(problemBytes(problem))
   })
   app.setNotFoundHandler((request) => {
@@ -230,7 +230,7 @@ function isSignedIn(request: FastifyRequest, reply: FastifyReply): boolean {
 }
 
 /** Describes a request for the audit log. Includes path parameters, but never the query or body. */
-function actOf(key: RouteKey, request: FastifyRequest, from: string): AuditAction {
+function auditActionOf(key: RouteKey, request: FastifyRequest, from: string): AuditAction {
   // `caller` is unset if the request was rejected, so fall back to anonymous.
   const caller = (request.caller as Principal | undefined) ?? ANONYMOUS
   const target = Object.values((request.params ?? {}) as Record<string, string>).join(' ')

@@ -52,12 +52,15 @@ function expectedError(error: unknown, request: FastifyRequest): P2PError | unde
     return new RpcError('P2P_TRANSPORT_TOO_LARGE', 'The body is larger than 1 MiB')
   }
   if (code === 'FST_ERR_CTP_INVALID_MEDIA_TYPE') {
-    const given = request.headers['content-type'] ?? 'a body without content-type'
+    const provided = request.headers['content-type'] ?? 'a body without content-type'
     const taken = ['application/json', 'application/octet-stream'].find((type) =>
       request.server.hasContentTypeParser(type),
     )
-    return new RpcError('P2P_HTTP_MEDIA_TYPE_UNSUPPORTED', `Unsupported content type: expected ${taken}, got ${given}`)
+    return new RpcError(
+      'P2P_HTTP_MEDIA_TYPE_UNSUPPORTED',
+      `Unsupported content type: expected ${taken}, got ${provided}`,
+    )
   }
-  const isCallersMistake = statusCode !== undefined && statusCode >= 400 && statusCode < 500
-  return isCallersMistake ? new RpcError('P2P_HTTP_BODY_INVALID', message ?? 'Invalid request') : undefined
+  const isCallerError = statusCode !== undefined && statusCode >= 400 && statusCode < 500
+  return isCallerError ? new RpcError('P2P_HTTP_BODY_INVALID', message ?? 'Invalid request') : undefined
 }

@@ -12,8 +12,8 @@ const FORGED: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['P2P_AUTH_TOKEN_INVAL
 export function recordRejectedToken(
   audit: AuditTrail | undefined,
   error: unknown,
-  act: Omit<AuditAction, 'who'>,
+  action: Omit<AuditAction, 'who'>,
 ): void {
   const code = codeOf(error)
-  if (code !== undefined && FORGED.has(code)) audit?.refused({ ...act, who: principalLabel(ANONYMOUS) }, code)
+  if (code !== undefined && FORGED.has(code)) audit?.refused({ ...action, who: principalLabel(ANONYMOUS) }, code)
 }

@@ -31,7 +31,7 @@ class GroupStream<T> extends Readable {
     super()
     this.#textOf = textOf
     this.#groups = follow(this.#ended.signal)[Symbol.asyncIterator]()
-    this.#lifetime = new StreamLifetime(needs, { beat: () => this.#beat(), end: () => this.#ended.abort() })
+    this.#lifetime = new StreamLifetime(needs, { beat: () => this.#sendHeartbeat(), end: () => this.#ended.abort() })
     if (needs.feed.stopped.aborted) this.#ended.abort()
     // Send an SSE comment, so that the client sees immediately that the connection is open.
     this.push(RETRY_FIELD + COMMENT)
@@ -69,7 +69,7 @@ class GroupStream<T> extends Readable {
     }
   }
 
-  #beat(): void {
+  #sendHeartbeat(): void {
     if (this.#canPush) this.#canPush = this.push(COMMENT)
   }
 

@@ -25,10 +25,14 @@ export class StreamLifetime {
 
   constructor({ clock, random, feed }: StreamLifetimeNeeds, on: { beat: () => void; end: () => void }) {
     const { stopped } = feed
-    const life = clock.after(jittered(WATCH_MS_MAX, random), on.end)
+    const lifetimeTimer = clock.after(jittered(WATCH_MS_MAX, random), on.end)
     const heartbeat = clock.every(HEARTBEAT_MS, on.beat)
     stopped.addEventListener('abort', on.end)
-    this.#release = [() => life.cancel(), () => heartbeat.cancel(), () => stopped.removeEventListener('abort', on.end)]
+    this.#release = [
+      () => lifetimeTimer.cancel(),
+      () => heartbeat.cancel(),
+      () => stopped.removeEventListener('abort', on.end),
+    ]
   }
 
   /** Releases the timers and listeners. Call it when the stream closes or the client disconnects. */

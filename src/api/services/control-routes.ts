@@ -45,9 +45,9 @@ function registerServiceControl(app: App, { clock, membership, nodeControl }: Ro
       response: responses({ 200: CONTROLLED_SERVICE }),
     },
     handler: async (request) => {
-      const { worker_id: asked, service_name: service, action } = request.body
+      const { worker_id: requested, service_name: service, action } = request.body
       const { role, nodeId: self } = membership.self().record
-      const nodeId = asked === 'coordinator' && role === 'coordinator' ? self : asked
+      const nodeId = requested === 'coordinator' && role === 'coordinator' ? self : requested
       requireMember(membership, nodeId)
       return control(request, nodeId, service, action)
     },

@@ -56,7 +56,7 @@ export function registerExecRoute(app: App, { clock, membership, services, deplo
       if (release) finished(reply.raw, () => void release())
       request.actNote = cutText(`on ${nodeId}: ${recordedCommand(command.command, name, secrets)}`, NOTE_LENGTH_MAX)
       const context = { caller: request.caller, traceId: request.id, deadlineMs: clock.nowMs() + IDLE_MS_MAX }
-      const news = await services
+      const events = await services
         .call('deploy_agent/run_command', { service_name: name, ...command }, context, nodeId)
         .catch((error: unknown) => {
           if (codeOf(error) !== 'P2P_RPC_METHOD_NOT_FOUND') throw error
@@ -64,7 +64,7 @@ export function registerExecRoute(app: App, { clock, membership, services, deplo
           throw new RpcError('P2P_RPC_METHOD_NOT_FOUND', message, { node: nodeId })
         })
       const lines = linesOf(
-        withRefusal(news as AsyncIterable<CommandEvent>, nodeId, release !== undefined),
+        withRefusal(events as AsyncIterable<CommandEvent>, nodeId, release !== undefined),
         nodeId,
         release,
       )
@@ -124,13 +124,13 @@ function recordedCommand(words: readonly string[], service: string, secrets: Rou
 
 /** Reports a failure to start the command as command output, because the response has already begun. */
 async function* withRefusal(
-  news: AsyncIterable<CommandEvent>,
+  events: AsyncIterable<CommandEvent>,
   node: NodeId,
   isIdle: boolean,
 ): AsyncGenerator<CommandEvent> {
   let hasOutput = false
   try {
-    for await (const part of news) {
+    for await (const part of events) {
       hasOutput ||= part.stdout !== undefined || part.stderr !== undefined
       yield part
     }
@@ -149,11 +149,11 @@ async function* withRefusal(
 
 /** Encodes a command's events as newline-delimited JSON. */
 export async function* linesOf(
-  news: AsyncIterable<CommandEvent>,
+  events: AsyncIterable<CommandEvent>,
   node: NodeId,
   release: Place['release'],
 ): AsyncGenerator<string> {
-  for await (const part of news) {
+  for await (const part of events) {
     // Release the service before sending the exit code. The client may start the service as soon as it has the exit code, and by then the
     // coordinator must know where the service's data is.
     if (part.exit_code !== undefined) await release?.()

@@ -133,13 +133,13 @@ export class Accounts {
   /** @throws {RpcError} P2P_AUTH_CREDENTIAL_INVALID, P2P_RPC_TOO_MANY_ITEMS */
   addPasskey(
     name: string,
-    made: { label: string; registration: PasskeyRegistration },
+    created: { label: string; registration: PasskeyRegistration },
     party: RelyingParty,
   ): Promise<PasskeyView> {
     const { users, passkeys, log } = this.#needs
     return users.exclusive(async () => {
       const user = users.require(name)
-      const passkey = await passkeys.register(user, made, party)
+      const passkey = await passkeys.register(user, created, party)
       // The authenticator chooses the credential ID, so it could pick one that belongs to another user.
       if (users.ofPasskey(passkey.credential)) throw passkeyRefused()
       await users.save({ ...user, passkeys: [...(user.passkeys ?? []), passkey] })

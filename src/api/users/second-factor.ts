@@ -49,7 +49,7 @@ export function withCodeUsed(
 export class TotpEnrolments {
   readonly #needs: { clock: Clock; random: Random }
   readonly #cluster: string
-  readonly #begun = new LRUCache<string, { secret: Uint8Array; endsMs: number }>({ max: ENROLMENTS_MAX })
+  readonly #pendingSetups = new LRUCache<string, { secret: Uint8Array; endsMs: number }>({ max: ENROLMENTS_MAX })
 
   constructor(needs: { clock: Clock; random: Random }, cluster: string) {
     this.#needs = needs
@@ -58,21 +58,21 @@ export class TotpEnrolments {
 
   begin(name: string): { secret: string; address: string } {
     const secret = this.#needs.random.bytes(TOTP_SECRET_BYTES)
-    this.#begun.set(name, { secret, endsMs: this.#needs.clock.nowMs() + ENROLMENT_MS })
+    this.#pendingSetups.set(name, { secret, endsMs: this.#needs.clock.nowMs() + ENROLMENT_MS })
     return { secret: toBase32(secret), address: totpAddress(secret, { issuer: `P2P Core ${this.#cluster}`, name }) }
   }
 
   /** @returns the secret in base64url and the code's time step @throws {RpcError} P2P_AUTH_CREDENTIAL_INVALID */
   confirm(name: string, code: string): { secret: string; step: number } {
-    const begun = this.#begun.get(name)
-    if (!begun || begun.endsMs <= this.#needs.clock.nowMs()) {
+    const started = this.#pendingSetups.get(name)
+    if (!started || started.endsMs <= this.#needs.clock.nowMs()) {
       throw new RpcError('P2P_AUTH_CREDENTIAL_INVALID', 'No authenticator setup is in progress. Start the setup again')
     }
-    const step = stepOfCode(begun.secret, code.trim(), this.#needs.clock.wallMs(), 0)
+    const step = stepOfCode(started.secret, code.trim(), this.#needs.clock.wallMs(), 0)
     if (step === undefined) {
       throw new RpcError('P2P_AUTH_CREDENTIAL_INVALID', "Incorrect code. Check that your phone's clock is accurate")
     }
-    this.#begun.delete(name)
-    return { secret: Buffer.from(begun.secret).toString('base64url'), step }
+    this.#pendingSetups.delete(name)
+    return { secret: Buffer.from(started.secret).toString('base64url'), step }
   }
 }

@@ -23,7 +23,7 @@ export function limitsOf(
 
 /** @throws {RpcError} P2P_RPC_ACCESS_DENIED if the account is limited to other services */
 export function requireOwnService(account: LimitedAccount | undefined, service: string): void {
-  if (account && !account.services.includes(service)) throw denied(account, `it cannot change ${service}`)
+  if (account && !account.services.includes(service)) throw deniedError(account, `it cannot change ${service}`)
 }
 
 /**
@@ -38,15 +38,19 @@ export function requireOwnHost(
   { name, path, service }: Pick<Host, 'name' | 'path'> & { service: string | undefined },
 ): void {
   if (!account) return
-  if (service === undefined) throw denied(account, 'it can only route a host to one of those services')
+  if (service === undefined) throw deniedError(account, 'it can only route a host to one of those services')
   requireOwnService(account, service)
   const current = hosts.find((host) => host.name === name && host.path === path)
   const affected = current ? [current] : hosts.filter((host) => covers(host.name, name) || covers(name, host.name))
   const foreign = affected.find((host) => !account.services.includes(host.service ?? ''))
-  if (foreign) throw denied(account, `it cannot take requests from ${foreign.name}. Ask an operator to add the host`)
+  if (foreign)
+    throw deniedError(account, `it cannot take requests from ${foreign.name}. Ask an operator to add the host`)
   // A service that has lost its protected host could then be given an open one.
   if (current && current.service !== service && new HostTable(hosts).guardsOf(name).length > 0) {
-    throw denied(account, `it cannot move ${formatHost(current)}, which has access rules. Ask an operator to move it`)
+    throw deniedError(
+      account,
+      `it cannot move ${formatHost(current)}, which has access rules. Ask an operator to move it`,
+    )
   }
 }
 
@@ -54,7 +58,7 @@ function covers(pattern: string, name: string): boolean {
   return pattern === name || (pattern.startsWith('*.') && name.endsWith(pattern.slice(1)))
 }
 
-function denied({ name, services }: LimitedAccount, consequence: string): RpcError {
+function deniedError({ name, services }: LimitedAccount, consequence: string): RpcError {
   const message = `Service account ${name} is limited to ${services.join(', ') || 'no services'}, so ${consequence}`
   return new RpcError('P2P_RPC_ACCESS_DENIED', message, { name })
 }

@@ -100,7 +100,7 @@ export class Sessions {
   async open(
     { name, role }: { name: string; role: PersonRole },
     { kind, from, ttlS, record }: SessionOptions,
-    also: readonly Operation[] = [],
+    extraOperations: readonly Operation[] = [],
   ): Promise<SignedIn> {
     const { clock, random, log, recovery } = this.#needs
     requireConfirmed(recovery, 'Only the operator can sign in')
@@ -121,7 +121,7 @@ export class Sessions {
     const surplus = this.views(name).slice(PER_USER_MAX - 1)
     await this.end(
       surplus.map((other) => other.id),
-      [sessionPut(id, session), ...also],
+      [sessionPut(id, session), ...extraOperations],
       this.#inactiveIds(),
     )
     this.#add(id, session)
@@ -152,19 +152,28 @@ export class Sessions {
    * Revokes sessions across the cluster and then applies the related operations.
    * @param over sessions that are already expired or revoked, to delete from the store at the same time
    */
-  async end(ids: readonly string[], also: readonly Operation[] = [], over: readonly string[] = []): Promise<void> {
-    await this.#withdraw(ids, also, over, [])
+  async end(
+    ids: readonly string[],
+    extraOperations: readonly Operation[] = [],
+    over: readonly string[] = [],
+  ): Promise<void> {
+    await this.#withdraw(ids, extraOperations, over, [])
   }
 
   /** Like `end`, but also revokes the user's expired sessions, whose commands may still be running. */
-  async endWithExpired(name: string, ids: readonly string[], also: readonly Operation[]): Promise<void> {
+  async endWithExpired(name: string, ids: readonly string[], extraOperations: readonly Operation[]): Promise<void> {
     const nowMs = this.#needs.clock.wallMs()
-    await this.#withdraw(ids, also, [], [{ id: expiredSessionsId(name, nowMs), endsMs: nowMs + LIFETIME_MS }])
+    await this.#withdraw(
+      ids,
+      extraOperations,
+      [],
+      [{ id: expiredSessionsId(name, nowMs), endsMs: nowMs + LIFETIME_MS }],
+    )
   }
 
   async #withdraw(
     ids: readonly string[],
-    also: readonly Operation[],
+    extraOperations: readonly Operation[],
     over: readonly string[],
     others: readonly { id: string; endsMs: number }[],
   ): Promise<void> {
@@ -172,7 +181,7 @@ export class Sessions {
     const gone = [...ids, ...over].map(
       (id): Step => ({ operations: [{ type: 'delete', key: PREFIX + id }], onDurable: () => this.#remove(id) }),
     )
-    await this.#needs.tokens.withdraw([...others, ...endings], [{ operations: also }, ...gone])
+    await this.#needs.tokens.withdraw([...others, ...endings], [{ operations: extraOperations }, ...gone])
   }
 
   async #signedIn(
@@ -218,16 +227,16 @@ export class Sessions {
 
   #add(id: string, session: StoredSession): void {
     this.#sessions.set(id, session)
-    const ofPerson = this.#idsByUser.get(session.name) ?? new Set()
-    this.#idsByUser.set(session.name, ofPerson.add(id))
+    const userSessions = this.#idsByUser.get(session.name) ?? new Set()
+    this.#idsByUser.set(session.name, userSessions.add(id))
   }
 
   #remove(id: string): void {
     const name = this.#sessions.get(id)?.name ?? ''
     this.#sessions.delete(id)
-    const ofPerson = this.#idsByUser.get(name)
-    ofPerson?.delete(id)
-    if (ofPerson?.size === 0) this.#idsByUser.delete(name)
+    const userSessions = this.#idsByUser.get(name)
+    userSessions?.delete(id)
+    if (userSessions?.size === 0) this.#idsByUser.delete(name)
   }
 
   #inactiveIds(): string[] {

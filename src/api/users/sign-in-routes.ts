@@ -124,9 +124,9 @@ export function registerSignInRoutes(
   })
 
   /** Returns the session cookie and the session details for the page. */
-  const opened = ({ access_token: token, expires_in: lifeS, role }: AccessToken, name: string) => ({
-    cookie: sessionCookie(token, lifeS),
-    session: { name, role, expires_at: isoTime(clock.wallMs() + lifeS * 1_000) },
+  const opened = ({ access_token: token, expires_in: lifetimeS, role }: AccessToken, name: string) => ({
+    cookie: sessionCookie(token, lifetimeS),
+    session: { name, role, expires_at: isoTime(clock.wallMs() + lifetimeS * 1_000) },
   })
 
   app.route({

@@ -133,12 +133,12 @@ export class SignIns {
    * Creates a session for a user authenticated by an identity provider. The name contains a colon, so it cannot collide with a local user.
    * Returning users keep their original name.
    */
-  byProvider(person: ProviderIdentity & { role: PersonRole }, options: SessionOptions): Promise<SignedIn> {
+  byProvider(user: ProviderIdentity & { role: PersonRole }, options: SessionOptions): Promise<SignedIn> {
     const { users, providerPeople, sessions, clock } = this.#needs
-    assert(!isUserName(person.name), `${person.name} could collide with a local user name`)
+    assert(!isUserName(user.name), `${user.name} could collide with a local user name`)
     return users.exclusive(() =>
-      providerPeople.signIn(person, clock.wallMs(), (name, operations) =>
-        sessions.open({ name, role: person.role }, options, operations),
+      providerPeople.signIn(user, clock.wallMs(), (name, operations) =>
+        sessions.open({ name, role: user.role }, options, operations),
       ),
     )
   }

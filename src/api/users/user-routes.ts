@@ -51,16 +51,16 @@ export function registerUserRoutes(app: App, needs: RouteNeeds): void {
       const { body, caller } = request
       const by = principalLabel(caller)
       const services = 'services' in body ? body.services : undefined
-      const made =
+      const created =
         'program' in body
           ? await admin().addServiceAccount({ name: body.name, rights: body.program, services }, by)
           : await admin().add(body, by)
-      const { name, role, program } = made.user
+      const { name, role, program } = created.user
       request.actNote =
         program === undefined
           ? `${name}, ${role}`
           : `${name}, service account for ${[program, ...(services ?? [])].join(' ')}`
-      return reply.code(201).send(invited(made))
+      return reply.code(201).send(invited(created))
     },
   })
 

@@ -10,9 +10,9 @@ import { askSecret } from '../prompt.ts'
 import { connect, type Session } from '../session/connect.ts'
 import { userPassword } from '../session/sign-in/new-password.ts'
 
-export function register(command: Command, act: Act): void {
-  showAccountCommand(command).action(act(showAccount))
-  setUpTotpCommand(command).action(act(setUpTotp))
+export function register(command: Command, action: Act): void {
+  showAccountCommand(command).action(action(showAccount))
+  setUpTotpCommand(command).action(action(setUpTotp))
 }
 
 const showAccountCommand = (command: Command) => withOutput(withConnection(command))
@@ -54,11 +54,11 @@ async function setUpTotp(cli: CliContext, flags: FlagsOf<typeof setUpTotpCommand
       `${name} already has a second factor. Turn it off in the dashboard settings first`,
     )
   const password = await userPassword(cli, `Password for ${name}`, { descriptor: flags.passwordFd, isNew: false })
-  const begun = await session.call('POST /auth/totp', { body: { password } })
+  const started = await session.call('POST /auth/totp', { body: { password } })
   const { renderUnicodeCompact } = await import('uqr')
   cli.stderr.write('Scan this QR code with your authenticator app, or enter the key manually (time-based):\n\n')
-  cli.stderr.write(`${onDark(cli, renderUnicodeCompact(begun.address, { border: 2 }))}\n`)
-  cli.stderr.write(`Key: ${(begun.secret.match(/.{1,4}/g) ?? []).join(' ')}\n\n`)
+  cli.stderr.write(`${onDarkBackground(cli, renderUnicodeCompact(started.address, { border: 2 }))}\n`)
+  cli.stderr.write(`Key: ${(started.secret.match(/.{1,4}/g) ?? []).join(' ')}\n\n`)
   const code = (await askSecret(cli, 'Authenticator code')).replaceAll(' ', '')
   const confirmed = await session.call('PUT /auth/totp', { body: { code } })
   cli.stderr.write(
@@ -77,7 +77,7 @@ async function accountOfUser(session: Session): Promise<Account> {
 }
 
 /** Renders a QR code in light colours on a dark background, whatever the terminal's theme, so that cameras can scan it. */
-function onDark(cli: CliContext, code: string): string {
+function onDarkBackground(cli: CliContext, code: string): string {
   const style = styler(cli.stderr, cli.environment)
   return code
     .split('\n')

@@ -8,10 +8,10 @@ import { relativeTime, spanText } from '../output/relative-time.ts'
 import { show, showRows } from '../output/show.ts'
 import { connect } from '../session/connect.ts'
 
-export function register(command: Command, act: Act): void {
-  createAcmeCredentialCommand(command).action(act(createAcmeCredential))
-  listAcmeCredentialsCommand(command).action(act(listAcmeCredentials))
-  revokeAcmeCredentialCommand(command).action(act(revokeAcmeCredential))
+export function register(command: Command, action: Act): void {
+  createAcmeCredentialCommand(command).action(action(createAcmeCredential))
+  listAcmeCredentialsCommand(command).action(action(listAcmeCredentials))
+  revokeAcmeCredentialCommand(command).action(action(revokeAcmeCredential))
 }
 
 const createAcmeCredentialCommand = (command: Command) =>
@@ -52,17 +52,17 @@ async function createAcmeCredential(
   }
   const session = await connect(cli, flags)
   const body = { label, names: flags.name ?? [], uses: flags.uses, ttl_s: ttlMs / 1_000 }
-  const made = await session.call('POST /api/acme/credentials', { body })
-  const { kid, expires_at_ms: endMs } = made.facts
+  const created = await session.call('POST /api/acme/credentials', { body })
+  const { kid, expires_at_ms: endMs } = created.facts
   await show(
     cli,
     flags.output,
-    made,
-    () => `directory  ${made.directory}\nkid        ${kid}\nhmac key   ${made.hmac_key}\n`,
+    created,
+    () => `directory  ${created.directory}\nkid        ${kid}\nhmac key   ${created.hmac_key}\n`,
   )
-  const first = exampleName(made.facts.names)
+  const first = exampleName(created.facts.names)
   // Quoted because zsh treats the brackets of an IPv6 address as a glob.
-  const directory = made.directory.includes('[') ? `'${made.directory}'` : made.directory
+  const directory = created.directory.includes('[') ? `'${created.directory}'` : created.directory
   cli.stderr.write(`The key is shown only once. Register an account within ${spanText(endMs - cli.wallMs())}. For example, with lego on ${first}:
   LEGO_CA_CERTIFICATES=ca.pem lego --server ${directory} --accept-tos --email you@example.test \\
     --eab --kid ${kid} --hmac KEY --http --domains ${first} run

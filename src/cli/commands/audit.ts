@@ -17,8 +17,8 @@ const OUTCOME_STYLES: Readonly<Record<string, 'green' | 'red' | 'yellow'>> = {
   refused: 'red',
 }
 
-export function register(command: Command, act: Act): void {
-  auditCommand(command).action(act(audit))
+export function register(command: Command, action: Act): void {
+  auditCommand(command).action(action(audit))
 }
 
 const auditCommand = (command: Command) =>
@@ -58,10 +58,11 @@ Examples:
  * `p2p audit`
  * @returns 78 if `--verify` finds an integrity problem
  */
-async function audit(cli: CliContext, given: Flags): Promise<number> {
-  if (given.verify === true) return verify(cli, given)
+async function audit(cli: CliContext, provided: Flags): Promise<number> {
+  if (provided.verify === true) return verify(cli, provided)
   // Resolve a relative `--since` only once, so that every page of an export uses the same start time.
-  const flags = given.since === undefined ? given : { ...given, since: parseTime('--since', given.since, cli.wallMs()) }
+  const flags =
+    provided.since === undefined ? provided : { ...provided, since: parseTime('--since', provided.since, cli.wallMs()) }
   const session = await connect(cli, flags)
   if (flags.export === true) return exportAll(cli, session, flags)
   const records: AuditRecord[] = []

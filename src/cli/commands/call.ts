@@ -3,7 +3,7 @@ import type { MethodDetails } from '../../api/types.ts'
 import { didYouMean } from '../../base/did-you-mean.ts'
 import { CliError, messageOf } from '../../base/errors.ts'
 import { parseExactJson } from '../../base/exact-number.ts'
-import { describeJsonMistake } from '../../base/json-text.ts'
+import { describeJsonError } from '../../base/json-text.ts'
 import { parseDuration } from '../../config/duration.ts'
 import type { CliContext } from '../context.ts'
 import { type Act, collect, type FlagsOf, withConnection, withOutput } from '../options.ts'
@@ -26,9 +26,9 @@ function withParameters(flags: CallFlags, parameters: readonly string[]): CallFl
   return { ...flags, param: [...(flags.param ?? []), ...parameters] }
 }
 
-export function register(command: Command, act: Act): void {
+export function register(command: Command, action: Act): void {
   callCommand(command).action(
-    act(async (cli, method: string | undefined, parameters: string[], flags: CallFlags) => {
+    action(async (cli, method: string | undefined, parameters: string[], flags: CallFlags) => {
       // Without a method there is nothing to look up, so show the command's own help.
       if (method === undefined) return command.help({ error: flags.help !== true })
       return call(cli, method, withParameters(flags, parameters))
@@ -65,8 +65,8 @@ Examples:
 async function call(cli: CliContext, name: string, flags: CallFlags): Promise<void> {
   const [service, method, ...rest] = name.split('/')
   if (!service || !method || rest.length > 0) {
-    const meant = /^[\w-]+[.: ][\w-]+$/.test(name) ? name.replace(/[.: ]/, '/') : 'system/get_system_info'
-    throw new CliError('P2P_CLI_USAGE', `Invalid method "${name}": expected SERVICE/METHOD, such as ${meant}`)
+    const suggestion = /^[\w-]+[.: ][\w-]+$/.test(name) ? name.replace(/[.: ]/, '/') : 'system/get_system_info'
+    throw new CliError('P2P_CLI_USAGE', `Invalid method "${name}": expected SERVICE/METHOD, such as ${suggestion}`)
   }
   if (flags.param && flags.params !== undefined) {
     throw new CliError('P2P_CLI_USAGE', '--param and --params cannot be used together')
@@ -121,7 +121,7 @@ function parseParams(text: string | undefined): unknown {
       'P2P_CLI_USAGE',
       error instanceof RangeError
         ? `--params: ${error.message}`
-        : `--params is not valid JSON: ${describeJsonMistake(text) ?? messageOf(error)}`,
+        : `--params is not valid JSON: ${describeJsonError(text) ?? messageOf(error)}`,
     )
   }
   if (typeof params === 'object' && params !== null) return params

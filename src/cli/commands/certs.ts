@@ -7,11 +7,11 @@ import { plain } from '../output/style.ts'
 import { readTextFile } from '../read-text-file.ts'
 import { connect } from '../session/connect.ts'
 
-export function register(command: Command, act: Act): void {
-  listCertsCommand(command).action(act(listCerts))
-  addCertCommand(command).action(act(addCert))
-  renewCertCommand(command).action(act(renewCert))
-  removeCertCommand(command).action(act(removeCert))
+export function register(command: Command, action: Act): void {
+  listCertsCommand(command).action(action(listCerts))
+  addCertCommand(command).action(action(addCert))
+  renewCertCommand(command).action(action(renewCert))
+  removeCertCommand(command).action(action(removeCert))
 }
 
 const listCertsCommand = (command: Command) => withOutput(withConnection(command))
@@ -26,8 +26,8 @@ async function listCerts(cli: CliContext, flags: FlagsOf<typeof listCertsCommand
   const ordered = new Map(
     hosts.flatMap(({ host: name, certificate }) => {
       const [hostName] = name.split('/') as [string]
-      const isGiven = certificates.some(({ names }) => names.some((each) => isFor(each, hostName)))
-      return certificate && !isGiven ? [[hostName, certificate] as const] : []
+      const isCustom = certificates.some(({ names }) => names.some((each) => isFor(each, hostName)))
+      return certificate && !isCustom ? [[hostName, certificate] as const] : []
     }),
   )
   const rows = [

@@ -6,10 +6,10 @@ import { show } from '../output/show.ts'
 import { plain, styler } from '../output/style.ts'
 import { connect } from '../session/connect.ts'
 
-type Checked = HostFindings & { host: string }
+type CheckedHost = HostFindings & { host: string }
 
-export function register(command: Command, act: Act): void {
-  checkHostsCommand(command).action(act(checkHosts))
+export function register(command: Command, action: Act): void {
+  checkHostsCommand(command).action(action(checkHosts))
 }
 
 const checkHostsCommand = (command: Command) =>
@@ -27,7 +27,7 @@ async function checkHosts(
 ): Promise<number> {
   const session = await connect(cli, flags)
   const names = name === undefined ? (await session.call('GET /api/hosts')).hosts.map((each) => each.host) : [name]
-  const checked: Checked[] = []
+  const checked: CheckedHost[] = []
   // Checked sequentially, because each check contacts other machines.
   for (const each of names) {
     checked.push({ host: each, ...(await session.call('GET /api/hosts/{host}/check', { params: { host: each } })) })
@@ -37,7 +37,7 @@ async function checkHosts(
   return checked.every(({ findings }) => findings.every((finding) => finding.is_fine)) ? 0 : 1
 }
 
-function report(cli: CliContext, { host: name, findings }: Checked): string {
+function report(cli: CliContext, { host: name, findings }: CheckedHost): string {
   const style = styler(cli.output, cli.environment)
   const lines = findings.map(({ is_fine: isFine, text, remedy }) => {
     const mark = isFine ? style('green', 'ok       ') : style('red', 'PROBLEM  ')

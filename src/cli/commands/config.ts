@@ -4,9 +4,9 @@ import type { CliContext } from '../context.ts'
 import { type Act, type FlagsOf, withOutput } from '../options.ts'
 import { facts, show, showRows } from '../output/show.ts'
 
-export function register(command: Command, act: Act): void {
-  checkConfigCommand(command).action(act(checkConfig))
-  listKeysCommand(command).action(act(listKeys))
+export function register(command: Command, action: Act): void {
+  checkConfigCommand(command).action(action(checkConfig))
+  listKeysCommand(command).action(action(listKeys))
 }
 
 const checkConfigCommand = (command: Command) =>

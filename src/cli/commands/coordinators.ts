@@ -28,11 +28,11 @@ const STORES: Readonly<Record<Coordinators['store'], string>> = {
   'external-etcd': 'an external etcd cluster',
 }
 
-export function register(command: Command, act: Act): void {
-  listCommand(command).action(act(listCoordinators))
-  addCommand(command).action(act(addCoordinators))
-  removeCommand(command).action(act(removeCoordinators))
-  recoverCommand(command).action(act(recoverCoordinator))
+export function register(command: Command, action: Act): void {
+  listCommand(command).action(action(listCoordinators))
+  addCommand(command).action(action(addCoordinators))
+  removeCommand(command).action(action(removeCoordinators))
+  recoverCommand(command).action(action(recoverCoordinator))
   command.addHelpText(
     'after',
     `
@@ -130,12 +130,12 @@ async function change(
   format: OutputFormat,
   request: () => Promise<ChangedCoordinators>,
 ): Promise<void> {
-  const changed = await repeated(cli, request)
+  const changed = await withRetries(cli, request)
   await show(cli, format, changed, () => textOf(cli, changed))
   for (const note of changed.notes) cli.stderr.write(`${plain(note)}\n`)
 }
 
-async function repeated<T>(cli: CliContext, request: () => Promise<T>): Promise<T> {
+async function withRetries<T>(cli: CliContext, request: () => Promise<T>): Promise<T> {
   for (let attempt = 1; ; attempt++) {
     try {
       return await request()

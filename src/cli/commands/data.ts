@@ -17,10 +17,10 @@ const IDLE_MS_MAX = 60_000
 
 type DataFlags = FlagsOf<typeof exportCommand>
 
-export function register(command: Command, act: Act): void {
-  exportCommand(command).action(act(exportData))
-  importCommand(command).action(act(importData))
-  registerCopies(command, act)
+export function register(command: Command, action: Act): void {
+  exportCommand(command).action(action(exportData))
+  importCommand(command).action(action(importData))
+  registerCopies(command, action)
   command.addHelpText(
     'after',
     `
@@ -90,7 +90,7 @@ async function importData(cli: CliContext, service: string, path: string, flags:
   }
 }
 
-interface TransferOrder {
+interface TransferRequest {
   service: string
   direction: DataDirection
   flags: DataFlags
@@ -103,8 +103,8 @@ interface TransferOrder {
  * @returns 0, 1 if the data was transferred but the service is not running, or 130 if interrupted
  * @throws {CliError} if the transfer failed or its result is unknown
  */
-async function transfer(cli: CliContext, session: Session, order: TransferOrder): Promise<number> {
-  const { service, direction, flags, input, onOutput } = order
+async function transfer(cli: CliContext, session: Session, request: TransferRequest): Promise<number> {
+  const { service, direction, flags, input, onOutput } = request
   const interruption = cli.interruption()
   const leaving = new AbortController()
   const unknown =

@@ -32,8 +32,8 @@ const INSPECT_PORT = 9_229
 
 type ReadyEvent = Extract<NodeEvent, { type: 'ready' }>
 
-export function register(command: Command, act: Act): void {
-  devCommand(command).action(act(dev))
+export function register(command: Command, action: Act): void {
+  devCommand(command).action(action(dev))
 }
 
 const devCommand = (command: Command) =>
@@ -159,7 +159,7 @@ class DevSession implements Development {
       onLoaded: (name: string) => this.#loaded(name),
     }
     this.#services = this.#places.map((place) => new DevelopedService(needs, place))
-    this.#welcoming = this.#welcome().catch((error: unknown) => this.screen.say(messageOf(error)))
+    this.#welcoming = this.#printWelcome().catch((error: unknown) => this.screen.say(messageOf(error)))
   }
 
   async stop(): Promise<void> {
@@ -176,7 +176,7 @@ class DevSession implements Development {
     return service?.folder ?? (place as DevelopedFolder).folder
   }
 
-  async #welcome(): Promise<void> {
+  async #printWelcome(): Promise<void> {
     const { url, operatorFile } = this.#ready ?? {}
     if (url === undefined || operatorFile === undefined) return
     this.#login = await signIn(this.#cli, operatorFile)

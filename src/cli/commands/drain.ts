@@ -13,8 +13,8 @@ const TASK_POLL_MS = 1_000
 /** The command stops waiting for tasks after this many polls without progress. */
 const IDLE_POLLS_MAX = 5
 
-export function register(command: Command, act: Act): void {
-  drainCommand(command).action(act(drain))
+export function register(command: Command, action: Act): void {
+  drainCommand(command).action(action(drain))
 }
 
 const drainCommand = (command: Command) =>
@@ -69,14 +69,14 @@ async function waitForTasks(
   session: Session,
   { node, signal }: { node: string; signal: AbortSignal },
 ): Promise<NodeTasks> {
-  let fewest = Number.POSITIVE_INFINITY
+  let minCount = Number.POSITIVE_INFINITY
   for (let idlePolls = 0; ; ) {
     const tasks = await readTasks(session, node, { limit: 1 })
     if ('unknown' in tasks || tasks.waiting === 0) return tasks
-    if (fewest === Number.POSITIVE_INFINITY) cli.stderr.write(`Waiting for tasks: ${tasks.waiting} queued\n`)
-    idlePolls = tasks.waiting < fewest ? 0 : idlePolls + 1
+    if (minCount === Number.POSITIVE_INFINITY) cli.stderr.write(`Waiting for tasks: ${tasks.waiting} queued\n`)
+    idlePolls = tasks.waiting < minCount ? 0 : idlePolls + 1
     if (idlePolls >= IDLE_POLLS_MAX) return tasks
-    fewest = Math.min(fewest, tasks.waiting)
+    minCount = Math.min(minCount, tasks.waiting)
     await cli.pause(TASK_POLL_MS, signal)
   }
 }
@@ -112,10 +112,10 @@ async function untilDone(
   session: Session,
   { node, signal }: { node: string; signal: AbortSignal },
 ): Promise<DeploymentStatus[]> {
-  let told = ''
+  let lastPrinted = ''
   const leftOf = ({ deployments }: { deployments: DeploymentStatus[] }): DeploymentStatus[] =>
     deployments.filter(({ instances }) => instances.some((instance) => instance.node_id === node))
-  const answer = await watchUntil(cli, session, 'GET /api/deployments', {
+  const response = await watchUntil(cli, session, 'GET /api/deployments', {
     signal,
     isEnough(now) {
       const left = leftOf(now)
@@ -125,10 +125,10 @@ async function untilDone(
           return `${plain(deployment.service)}${why}`
         })
         .join(', ')
-      if (text !== told && left.length > 0) cli.stderr.write(`Still running: ${text}\n`)
-      told = text
+      if (text !== lastPrinted && left.length > 0) cli.stderr.write(`Still running: ${text}\n`)
+      lastPrinted = text
       return left.every(({ stays }) => stays?.includes(node))
     },
   })
-  return leftOf(answer)
+  return leftOf(response)
 }

@@ -11,10 +11,10 @@ import { connect } from '../session/connect.ts'
 import { PREPARATION_MS_MAX } from '../session/deployment-path.ts'
 import { reportRollout } from '../session/follow/report-rollout.ts'
 
-export function register(command: Command, act: Act): void {
-  listCommand(command).action(act(list))
-  setCommand(command).action(act(set))
-  unsetCommand(command).action(act(unset))
+export function register(command: Command, action: Act): void {
+  listCommand(command).action(action(list))
+  setCommand(command).action(action(set))
+  unsetCommand(command).action(action(unset))
   command.addHelpText(
     'after',
     `

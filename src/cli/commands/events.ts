@@ -14,8 +14,8 @@ import { parseRange } from '../session/parse-time.ts'
 
 type EventFlags = FlagsOf<typeof eventsCommand>
 
-export function register(command: Command, act: Act): void {
-  eventsCommand(command).action(act(events))
+export function register(command: Command, action: Act): void {
+  eventsCommand(command).action(action(events))
 }
 
 const eventsCommand = (command: Command) =>
@@ -57,12 +57,12 @@ async function events(cli: CliContext, flags: EventFlags): Promise<void> {
       cli.stderr.write('No matching events\n')
       return
     }
-    const forPeople = (): string =>
+    const formatText = (): string =>
       page.events
         .toReversed()
         .map((event) => eventText(event, style))
         .join('')
-    await show(cli, flags.output, page.events, forPeople)
+    await show(cli, flags.output, page.events, formatText)
     if (page.cursor !== null)
       cli.stderr.write(`Showing the newest ${page.events.length} events. Raise --limit to see more\n`)
     return

@@ -15,10 +15,10 @@ function port<Usage extends string>(flag: Usage, description: string) {
   return new Option(flag, description).argParser(wholeNumber(1, 65_535))
 }
 
-export function register(command: Command, act: Act): void {
-  listGatewaysCommand(command).action(act(listGateways))
-  addGatewaysCommand(command).action(act(addGateways))
-  removeGatewaysCommand(command).action(act(removeGateways))
+export function register(command: Command, action: Act): void {
+  listGatewaysCommand(command).action(action(listGateways))
+  addGatewaysCommand(command).action(action(addGateways))
+  removeGatewaysCommand(command).action(action(removeGateways))
 }
 
 const listGatewaysCommand = (command: Command) => withOutput(withConnection(command))
@@ -80,7 +80,7 @@ async function addGateways(
         trusted_proxies: flags.trustProxy === false ? [] : flags.trustProxy,
       },
     })
-    const { state = 'running', problem } = await settled(cli, session, gateway)
+    const { state = 'running', problem } = await waitUntilSettled(cli, session, gateway)
     const proxies =
       gateway.trusted_proxies.length > 0 ? ` (trusted proxies: ${plain(gateway.trusted_proxies.join(', '))})` : ''
     const ports = `ports ${gateway.http_port} and ${gateway.https_port}${proxies}`
@@ -98,7 +98,7 @@ async function addGateways(
 }
 
 /** Polls until the gateway has left the `starting` state, or the attempts run out. */
-async function settled(cli: CliContext, session: Session, gateway: Gateway): Promise<Gateway> {
+async function waitUntilSettled(cli: CliContext, session: Session, gateway: Gateway): Promise<Gateway> {
   const { signal } = new AbortController()
   for (let attempt = 0; attempt < POLLS_MAX; attempt++) {
     const { gateways } = await session.call('GET /api/gateways')

@@ -27,13 +27,13 @@ function collectHeader(text: string, earlier: string[] | false | undefined): str
   throw new InvalidArgumentError("Expected NAME: VALUE, such as 'X-Frame-Options: DENY'.")
 }
 
-export function register(command: Command, act: Act): void {
-  listHostsCommand(command).action(act(listHosts))
-  setHostCommand(command).action(act(setHost))
-  registerCheck(command, act)
-  pauseHostCommand(command).action(act(pauseHost))
-  resumeHostCommand(command).action(act(resumeHost))
-  removeHostCommand(command).action(act(removeHost))
+export function register(command: Command, action: Act): void {
+  listHostsCommand(command).action(action(listHosts))
+  setHostCommand(command).action(action(setHost))
+  registerCheck(command, action)
+  pauseHostCommand(command).action(action(pauseHost))
+  resumeHostCommand(command).action(action(resumeHost))
+  removeHostCommand(command).action(action(removeHost))
 }
 
 const listHostsCommand = (command: Command) => withOutput(withConnection(command))
@@ -210,11 +210,11 @@ async function passwordOf(
 ): Promise<string | null> {
   if (password === false) return null
   const isTyped = passwordFd === undefined && cli.input.isTTY
-  const given = isTyped
+  const provided = isTyped
     ? await askNewSecret(cli, 'Site password')
     : await readSecretFrom(cli, passwordFd, '--password-fd')
-  if (given === '') throw new CliError('P2P_CLI_USAGE', 'The password is empty; nothing was changed')
-  return given
+  if (provided === '') throw new CliError('P2P_CLI_USAGE', 'The password is empty; nothing was changed')
+  return provided
 }
 
 const pauseHostCommand = (command: Command) =>

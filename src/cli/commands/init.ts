@@ -11,8 +11,8 @@ import { styler } from '../output/style.ts'
 
 const SUFFIX = '.template'
 
-export function register(command: Command, act: Act): void {
-  initCommand(command).action(act(init))
+export function register(command: Command, action: Act): void {
+  initCommand(command).action(action(init))
 }
 
 const initCommand = (command: Command) =>
@@ -36,7 +36,7 @@ async function init(cli: CliContext, name: string, flags: FlagsOf<typeof initCom
   mkdirSync(folder, { recursive: true })
   for (const [file, text] of files) {
     mkdirSync(dirname(join(folder, file)), { recursive: true })
-    writeFileSync(join(folder, file), filledIn(text, name))
+    writeFileSync(join(folder, file), fillTemplate(text, name))
   }
   const hasNodeTypes = linkPackage(folder)
   const style = styler(cli.stderr, cli.environment)
@@ -62,7 +62,7 @@ function readTemplate(directory: string): [string, string][] {
   })
 }
 
-function filledIn(text: string, name: string): string {
+function fillTemplate(text: string, name: string): string {
   // npm package names must be lower case.
   return text.replaceAll('{{name}}', name).replaceAll('{{package}}', name.toLowerCase())
 }

@@ -4,8 +4,8 @@ import { runLocalCluster } from '../local/local-cluster.ts'
 import { LOCAL_DIRECTORY } from '../local/screen.ts'
 import type { Act, FlagsOf } from '../options.ts'
 
-export function register(command: Command, act: Act): void {
-  localCommand(command).action(act(local))
+export function register(command: Command, action: Act): void {
+  localCommand(command).action(action(local))
 }
 
 const localCommand = (command: Command) =>

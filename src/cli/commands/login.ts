@@ -10,8 +10,8 @@ import { signInByName } from '../session/sign-in/sign-in-by-name.ts'
 import { signInByToken } from '../session/sign-in/sign-in-by-token.ts'
 import { signIn } from '../session/sign-in/sign-in.ts'
 
-export function register(command: Command, act: Act): void {
-  loginCommand(command).action(act(login))
+export function register(command: Command, action: Act): void {
+  loginCommand(command).action(action(login))
 }
 
 type LoginFlags = FlagsOf<typeof loginCommand>
@@ -53,24 +53,24 @@ async function login(cli: CliContext, url: string | undefined, flags: LoginFlags
   const profile = flags.profile ?? DEFAULT_PROFILE
   // Validate the profile name before requesting a token.
   profileFiles(cli, profile)
-  const asked = checkedUrl(url ?? cli.environment.P2P_URL)
+  const requested = checkedUrl(url ?? cli.environment.P2P_URL)
   const { name, tokenFile } = flags
-  const made =
+  const created =
     tokenFile !== undefined
-      ? await signInByToken(cli, asked, { ...flags, tokenFile, profile })
+      ? await signInByToken(cli, requested, { ...flags, tokenFile, profile })
       : name === undefined
-        ? await signIn(cli, await chooseCredentialFile(cli, flags.credentialFile), { url: asked, profile })
-        : await signInByName(cli, asked, { ...flags, name, profile })
-  const files = writeLogin(cli, profile, made)
+        ? await signIn(cli, await chooseCredentialFile(cli, flags.credentialFile), { url: requested, profile })
+        : await signInByName(cli, requested, { ...flags, name, profile })
+  const files = writeLogin(cli, profile, created)
   const more = profile === DEFAULT_PROFILE ? '' : ` --profile ${profile}`
-  const rights = made.program === undefined ? made.role : `${made.program} token`
-  const who = made.name === undefined ? rights : `${made.name}, ${rights}`
+  const rights = created.program === undefined ? created.role : `${created.program} token`
+  const who = created.name === undefined ? rights : `${created.name}, ${rights}`
   // In Windows PowerShell, `curl` is an alias of Invoke-WebRequest.
   const curl = cli.platform === 'win32' ? 'curl.exe' : 'curl'
-  cli.stderr.write(`Signed in to cluster ${made.cluster} at ${made.url} as ${who}; ${expiryText(made, cli.wallMs())}
+  cli.stderr.write(`Signed in to cluster ${created.cluster} at ${created.url} as ${who}; ${expiryText(created, cli.wallMs())}
 Try:
   p2p nodes${more}
-  ${curl} -K ${quoted(files.curl)} ${quoted(`${made.url}/cluster/nodes`)}
+  ${curl} -K ${quote(files.curl)} ${quote(`${created.url}/cluster/nodes`)}
 `)
 }
 
@@ -88,6 +88,6 @@ function expiryText(
 }
 
 /** Quotes a path or an address for a shell, if it needs quotes. */
-function quoted(text: string): string {
+function quote(text: string): string {
   return /^[\w./~:\\-]+$/.test(text) ? text : `"${text}"`
 }

@@ -99,18 +99,22 @@ async function metrics(
   const session = await connect(cli, flags)
   const query = { range, points: POINTS }
   if (service !== undefined) {
-    const told = await session.call('GET /api/dashboard/services/{service}/history', { params: { service }, query })
-    await show(cli, output, told, () => graphs(cli, service, { range, history: told.history, shown: CALLS_GRAPHS }))
+    const response = await session.call('GET /api/dashboard/services/{service}/history', { params: { service }, query })
+    await show(cli, output, response, () =>
+      graphs(cli, service, { range, history: response.history, shown: CALLS_GRAPHS }),
+    )
     return
   }
   if (name !== undefined) {
-    const told = await session.call('GET /api/dashboard/hosts/{host}/history', { params: { host: name }, query })
-    await show(cli, output, told, () => graphs(cli, name, { range, history: told.history, shown: REQUEST_GRAPHS }))
+    const response = await session.call('GET /api/dashboard/hosts/{host}/history', { params: { host: name }, query })
+    await show(cli, output, response, () =>
+      graphs(cli, name, { range, history: response.history, shown: REQUEST_GRAPHS }),
+    )
     return
   }
-  const told = await session.call('GET /api/dashboard/history/{node}', { params: { node: node ?? '' }, query })
-  await show(cli, output, told, () =>
-    graphs(cli, told.node_id, { range, history: told.history, shown: MACHINE_GRAPHS }),
+  const result = await session.call('GET /api/dashboard/history/{node}', { params: { node: node ?? '' }, query })
+  await show(cli, output, result, () =>
+    graphs(cli, result.node_id, { range, history: result.history, shown: MACHINE_GRAPHS }),
   )
 }
 
@@ -124,8 +128,8 @@ function graphs<P extends HistoryPoint | ServicePoint>(
   if (!last) return `No metrics from ${plain(name)} for the last ${range} yet. Try again in a few seconds\n`
   const names = Math.max(...shown.map((graph) => graph.name.length))
   const others = names + 2 + 3 * (STAT_WIDTH + 2)
-  const room = (cli.output.isTTY ? cli.output.columns : undefined) ?? WIDTH.piped + others
-  const width = Math.min(WIDTH.max, Math.max(WIDTH.min, room - others))
+  const available = (cli.output.isTTY ? cli.output.columns : undefined) ?? WIDTH.piped + others
+  const width = Math.min(WIDTH.max, Math.max(WIDTH.min, available - others))
   // End the graph at the last sample rather than at the current time, because the node's clock may differ from ours. This also keeps the last
   // data of an offline node visible.
   const endMs = Date.parse(last.timestamp)
@@ -139,11 +143,11 @@ function graphs<P extends HistoryPoint | ServicePoint>(
     const values = points.map((point) => point.value)
     const mean = values.reduce((sum, one) => sum + one, 0) / values.length
     // The maximum can exceed the graph's peak, because the graph shows averages.
-    const figures = [value(last), mean, values.reduce((most, one) => Math.max(most, one), 0)].map((one) =>
+    const stats = [value(last), mean, values.reduce((max, one) => Math.max(max, one), 0)].map((one) =>
       head(one === null || values.length === 0 ? '–' : text(one)),
     )
     const graph = sparkline(spans(points, span), top)
-    return `${style('bold', title.padEnd(names))}  ${style('cyan', graph)}  ${figures.join('  ')}\n`
+    return `${style('bold', title.padEnd(names))}  ${style('cyan', graph)}  ${stats.join('  ')}\n`
   })
   const left = spanText(RANGES_MS[range])
   const scale = `-${left}`.padEnd(width - 3) + 'now'

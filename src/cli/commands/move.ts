@@ -14,8 +14,8 @@ import { watchUntil } from '../session/follow/watch-until.ts'
 /** Progress is reported each time it advances by this many percentage points. */
 const STEP = 10
 
-export function register(command: Command, act: Act): void {
-  moveCommand(command).action(act(move))
+export function register(command: Command, action: Act): void {
+  moveCommand(command).action(action(move))
 }
 
 const moveCommand = (command: Command) =>
@@ -49,7 +49,7 @@ async function move(
   node: string,
   flags: FlagsOf<typeof moveCommand>,
 ): Promise<number> {
-  const say = (text: string): void => void cli.stderr.write(`${plain(text)}\n`)
+  const print = (text: string): void => void cli.stderr.write(`${plain(text)}\n`)
   const { from, withoutData = false } = flags
   if (withoutData && !flags.yes) {
     await confirm(cli, `${plain(service)} will start on ${plain(node)} without its data. Continue?`, '--yes')
@@ -64,17 +64,17 @@ async function move(
     if (!flags.yes) await confirm(cli, `${plain(error.message)}. Set that data aside and move anyway?`, '--yes')
     return begin({ replace_data: true })
   })
-  for (const warning of status.warnings ?? []) say(warning)
-  const lookAgain = `Check progress: p2p services ${service}`
-  if (flags.detach) say(`Moving ${service} to ${node}. ${lookAgain}`)
+  for (const warning of status.warnings ?? []) print(warning)
+  const progressHint = `Check progress: p2p services ${service}`
+  if (flags.detach) print(`Moving ${service} to ${node}. ${progressHint}`)
   else {
     const interruption = cli.interruption()
     const { signal } = interruption
-    let told = ''
+    let lastPrinted = ''
     const isEnough = (now: DeploymentStatus): boolean => {
       const text = progressText(now, node)
-      if (text !== told) say(text)
-      told = text
+      if (text !== lastPrinted) print(text)
+      lastPrinted = text
       return hasFailed(now, node) ? isRolledBack(now) : hasArrived(now, node)
     }
     try {
@@ -86,13 +86,13 @@ async function move(
         })
     } catch (error) {
       if (!signal.aborted) throw error
-      say(`The operation continues in the background. ${lookAgain}`)
+      print(`The operation continues in the background. ${progressHint}`)
       return INTERRUPTED
     } finally {
       interruption.dispose()
     }
   }
-  if (!flags.detach && status.last_move?.to === node) for (const note of status.last_move.notes ?? []) say(note)
+  if (!flags.detach && status.last_move?.to === node) for (const note of status.last_move.notes ?? []) print(note)
   await show(cli, flags.output, status, () => '')
   return !flags.detach && hasFailed(status, node) ? 1 : 0
 }

@@ -13,16 +13,16 @@ import { heldTasksText, readTasks } from '../session/node-tasks.ts'
 
 export type ListFlags = FlagsOf<typeof listNodesCommand>
 
-export function register(command: Command, act: Act): void {
-  listNodesCommand(command).action(act(listNodes))
-  listPendingCommand(command).action(act(listPending))
-  approveNodeCommand(command).action(act(approveNode))
-  rejectNodeCommand(command).action(act(rejectNode))
-  revokeNodeCommand(command).action(act(revokeNode))
-  removeNodeCommand(command).action(act(removeNode))
-  banNodeCommand(command).action(act(banNode))
-  unbanNodeCommand(command).action(act(unbanNode))
-  listBannedCommand(command).action(act(listBanned))
+export function register(command: Command, action: Act): void {
+  listNodesCommand(command).action(action(listNodes))
+  listPendingCommand(command).action(action(listPending))
+  approveNodeCommand(command).action(action(approveNode))
+  rejectNodeCommand(command).action(action(rejectNode))
+  revokeNodeCommand(command).action(action(revokeNode))
+  removeNodeCommand(command).action(action(removeNode))
+  banNodeCommand(command).action(action(banNode))
+  unbanNodeCommand(command).action(action(unbanNode))
+  listBannedCommand(command).action(action(listBanned))
   command.addHelpText(
     'after',
     `
@@ -90,11 +90,11 @@ const approveNodeCommand = (command: Command) =>
  * the coordinator therefore refuses the approval.
  */
 async function approveNode(cli: CliContext, id: string, flags: FlagsOf<typeof approveNodeCommand>): Promise<void> {
-  const asked = flags.fingerprint === undefined ? undefined : normalFingerprint(flags.fingerprint)
+  const requested = flags.fingerprint === undefined ? undefined : normalFingerprint(flags.fingerprint)
   const session = await connect(cli, flags)
   const waiting = (await pendingNodes(session)).filter((node) => node.node_id === id || node.request_id === id)
   const [node, ...others] = waiting.filter(
-    (candidate) => asked === undefined || candidate.fingerprint.startsWith(asked),
+    (candidate) => requested === undefined || candidate.fingerprint.startsWith(requested),
   )
   if (!node) throw nothingToApprove(id, waiting)
   if (others.length > 0) {
@@ -103,7 +103,7 @@ async function approveNode(cli: CliContext, id: string, flags: FlagsOf<typeof ap
       `Several pending requests match ${id}. Select one with --fingerprint ${waiting.map((each) => each.fingerprint).join(' | ')}`,
     )
   }
-  if (asked === undefined) {
+  if (requested === undefined) {
     cli.stderr.write(
       `${plain(node.node_id)} (${node.role}) is requesting to join from ${plain(node.remote_address)}. Key fingerprint:\n  ${node.fingerprint}\n`,
     )

@@ -18,8 +18,8 @@ import { INTERRUPTED } from '../session/follow/follow-rollout.ts'
 const REFUSED = 1
 const CHANGES = 3
 
-export function register(command: Command, act: Act): void {
-  planCommand(command).action(act(plan))
+export function register(command: Command, action: Act): void {
+  planCommand(command).action(action(plan))
 }
 
 const planCommand = (command: Command) =>
@@ -39,8 +39,12 @@ Examples:
  * `p2p plan DIR|SERVICE`: shows what a deploy would do.
  * @returns 0 for no changes, 3 for changes, 1 if the deploy would be refused
  */
-async function plan(cli: CliContext, given: string | undefined, flags: FlagsOf<typeof planCommand>): Promise<number> {
-  const target = targetOf(given, flags)
+async function plan(
+  cli: CliContext,
+  provided: string | undefined,
+  flags: FlagsOf<typeof planCommand>,
+): Promise<number> {
+  const target = targetOf(provided, flags)
   const body = await deployBody(cli, flags)
   if (isComposeFile(cli, target)) {
     const { planCompose } = await import('../deploy/compose/deploy-compose.ts')
@@ -59,12 +63,12 @@ async function plan(cli: CliContext, given: string | undefined, flags: FlagsOf<t
   const session = await connect(cli, flags)
   const bundle = isPath ? await packAndUpload(cli, session, resolve(cli.workingDirectory, target), flags) : undefined
   if (isPath && !bundle) return INTERRUPTED
-  const answer = await requestPlan(
+  const response = await requestPlan(
     session,
     bundle?.service ?? target,
     bundle ? withBundle(cli, body, bundle, flags) : body,
   )
-  const found = withLocations(cli, flags, answer)
+  const found = withLocations(cli, flags, response)
   await show(cli, flags.output, found, () => planText(found, styler(cli.output, cli.environment)))
   return exitCodeOf([found])
 }

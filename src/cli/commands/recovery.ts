@@ -11,9 +11,9 @@ import { connect } from '../session/connect.ts'
 
 type Generation = NonNullable<Recovery['services']>[number]['in_backup']
 
-export function register(command: Command, act: Act): void {
-  showRecoveryCommand(command).action(act(showRecovery))
-  confirmRecoveryCommand(command).action(act(confirmRecovery))
+export function register(command: Command, action: Act): void {
+  showRecoveryCommand(command).action(action(showRecovery))
+  confirmRecoveryCommand(command).action(action(confirmRecovery))
   command.addHelpText(
     'after',
     `

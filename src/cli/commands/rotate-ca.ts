@@ -9,10 +9,10 @@ import { facts, show, table } from '../output/show.ts'
 import { plain } from '../output/style.ts'
 import { connect } from '../session/connect.ts'
 
-export function register(command: Command, act: Act): void {
-  rotateCaCommand(command).action(act(rotateCa))
-  rotationStatusCommand(command).action(act(rotationStatus))
-  finishRotationCommand(command).action(act(finishRotation))
+export function register(command: Command, action: Act): void {
+  rotateCaCommand(command).action(action(rotateCa))
+  rotationStatusCommand(command).action(action(rotationStatus))
+  finishRotationCommand(command).action(action(finishRotation))
   command.addHelpText(
     'after',
     `
@@ -42,7 +42,7 @@ async function rotateCa(cli: CliContext, flags: FlagsOf<typeof rotateCaCommand>)
   if (!flags.yes) await confirm(cli, `Every node will get a new certificate from a new ${kind} CA. Continue?`, '--yes')
   const session = await connect(cli, flags)
   const rotation = await session.call('POST /api/ca/rotation', { body: { kind } })
-  await show(cli, flags.output, rotation, () => described(cli, rotation))
+  await show(cli, flags.output, rotation, () => describeRotation(cli, rotation))
   cli.stderr.write('The rotation continues in the background. Check progress: p2p ca rotate status\n')
 }
 
@@ -55,7 +55,9 @@ const rotationStatusCommand = (command: Command) =>
 async function rotationStatus(cli: CliContext, flags: FlagsOf<typeof rotationStatusCommand>): Promise<void> {
   const session = await connect(cli, flags)
   const { rotation } = await session.call('GET /api/ca/rotation')
-  await show(cli, flags.output, rotation, () => (rotation ? described(cli, rotation) : 'The CA has not been rotated\n'))
+  await show(cli, flags.output, rotation, () =>
+    rotation ? describeRotation(cli, rotation) : 'The CA has not been rotated\n',
+  )
 }
 
 const finishRotationCommand = (command: Command) =>
@@ -72,7 +74,7 @@ async function finishRotation(cli: CliContext, flags: FlagsOf<typeof finishRotat
   if (force && !flags.yes) await confirm(cli, question, '--yes')
   const session = await connect(cli, flags)
   const rotation = await session.call('POST /api/ca/rotation/finish', { body: { force } })
-  await show(cli, flags.output, rotation, () => described(cli, rotation))
+  await show(cli, flags.output, rotation, () => describeRotation(cli, rotation))
 }
 
 const PHASES: Record<CaRotation['phase'], string> = {
@@ -88,7 +90,7 @@ const MISSING: Record<CaRotation['waiting_for'][number]['missing'], string> = {
   drop: 'still trusts the old root',
 }
 
-function described(cli: CliContext, rotation: CaRotation): string {
+function describeRotation(cli: CliContext, rotation: CaRotation): string {
   const nowMs = cli.wallMs()
   const head = facts(cli, [
     ['Scope', rotation.kind === 'root' ? 'root and issuing CA' : 'issuing CA'],

@@ -11,10 +11,10 @@ import { askSecret } from '../prompt.ts'
 import { readSecretFrom } from '../read-secret.ts'
 import { connect } from '../session/connect.ts'
 
-export function register(command: Command, act: Act): void {
-  listSecretsCommand(command).action(act(listSecrets))
-  setSecretCommand(command).action(act(setSecret))
-  deleteSecretCommand(command).action(act(deleteSecret))
+export function register(command: Command, action: Act): void {
+  listSecretsCommand(command).action(action(listSecrets))
+  setSecretCommand(command).action(action(setSecret))
+  deleteSecretCommand(command).action(action(deleteSecret))
   command.addHelpText(
     'after',
     `

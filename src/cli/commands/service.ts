@@ -26,10 +26,10 @@ const START_MS_MAX = 60_000
 const POLL_MS = 250
 const RESPONSE_MS_MAX = 5_000
 
-export function register(command: Command, act: Act): void {
-  installServiceCommand(command).action(act(installService))
-  showServiceCommand(command).action(act(showService))
-  uninstallServiceCommand(command).action(act(uninstallService))
+export function register(command: Command, action: Act): void {
+  installServiceCommand(command).action(action(installService))
+  showServiceCommand(command).action(action(showService))
+  uninstallServiceCommand(command).action(action(uninstallService))
   command.addHelpText(
     'after',
     `
@@ -134,13 +134,13 @@ function planText(
 }
 
 /** Creates missing directories and transfers ownership of the node's files to the service user. */
-function handOver({ user, handOver: things }: InstallPlan): MachineUser {
+function handOver({ user, handOver: items }: InstallPlan): MachineUser {
   const owner = user.ids ? user : createSystemUser(user.name)
   const { uid, gid } = owner.ids as NonNullable<MachineUser['ids']>
-  for (const { path, isWhole } of things) {
-    // `made` is the topmost directory that had to be created, so any new parent directories change owner too.
-    const made = existsSync(path) ? undefined : mkdirSync(path, { recursive: true, mode: 0o700 })
-    if (made !== undefined || isWhole) runTool('chown', ['-hR', `${uid}:${gid}`, made ?? path])
+  for (const { path, isWhole } of items) {
+    // `created` is the topmost directory that had to be created, so any new parent directories change owner too.
+    const created = existsSync(path) ? undefined : mkdirSync(path, { recursive: true, mode: 0o700 })
+    if (created !== undefined || isWhole) runTool('chown', ['-hR', `${uid}:${gid}`, created ?? path])
     else chownSync(path, uid, gid)
   }
   return owner
@@ -259,16 +259,16 @@ async function uninstallService(cli: CliContext, flags: FlagsOf<typeof uninstall
   }
   requireRoot(cli, ['uninstall', ...(flags.purge ? ['--purge'] : [])])
   if (flags.purge) {
-    const things = [
+    const items = [
       ...dataOf(cli, state.configurationFile),
       ...(manager.secretsFile === undefined ? [] : [manager.secretsFile]),
     ].filter(existsSync)
     cli.stderr.write(
-      `These paths will be permanently deleted, including the node's identity:\n${things.map((path) => `  ${path}\n`).join('')}`,
+      `These paths will be permanently deleted, including the node's identity:\n${items.map((path) => `  ${path}\n`).join('')}`,
     )
     if (!flags.yes) await confirm(cli, 'Uninstall the service and delete this data?', '--yes')
     remove(cli, manager, state)
-    for (const path of things) rmSync(path, { recursive: true })
+    for (const path of items) rmSync(path, { recursive: true })
     cli.stderr.write('Removed\n')
     return
   }
@@ -289,9 +289,9 @@ function remove(cli: CliContext, manager: ServiceManager, { file }: ServiceState
 }
 
 function remainingDataText(cli: CliContext, configurationFile: string | undefined): string {
-  const kept = dataIfKnown(cli, configurationFile).filter(existsSync)
-  if (kept.length === 0) return `The node's data remains at the paths set in ${configurationFile}\n`
-  return `The node's data remains in:\n${kept.map((path) => `  ${path}\n`).join('')}`
+  const retained = dataIfKnown(cli, configurationFile).filter(existsSync)
+  if (retained.length === 0) return `The node's data remains at the paths set in ${configurationFile}\n`
+  return `The node's data remains in:\n${retained.map((path) => `  ${path}\n`).join('')}`
 }
 
 /** Like {@link dataOf}, but returns an empty list instead of throwing. */

@@ -15,8 +15,8 @@ import { type DescribedService, findService } from '../session/find-service.ts'
 
 type Flags = FlagsOf<typeof servicesCommand>
 
-export function register(command: Command, act: Act): void {
-  servicesCommand(command).action(act(services))
+export function register(command: Command, action: Act): void {
+  servicesCommand(command).action(action(services))
 }
 
 const servicesCommand = (command: Command) =>

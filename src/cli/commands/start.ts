@@ -4,8 +4,8 @@ import type { CliContext } from '../context.ts'
 import { type Act, type FlagsOf, withChange } from '../options.ts'
 import type { Session } from '../session/connect.ts'
 
-export function register(command: Command, act: Act): void {
-  startCommand(command).action(act(start))
+export function register(command: Command, action: Act): void {
+  startCommand(command).action(action(start))
 }
 
 const startCommand = (command: Command) =>

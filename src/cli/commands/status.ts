@@ -8,8 +8,8 @@ import { facts, show } from '../output/show.ts'
 import { plain } from '../output/style.ts'
 import { connect } from '../session/connect.ts'
 
-export function register(command: Command, act: Act): void {
-  statusCommand(command).action(act(status))
+export function register(command: Command, action: Act): void {
+  statusCommand(command).action(action(status))
 }
 
 const statusCommand = (command: Command) => withOutput(withConnection(command))
@@ -57,8 +57,8 @@ const PROBLEMS_SHOWN = 5
 /** Lists the cluster's problems, each with the command that explains it. */
 function attentionLines({ attention = [] }: NodeStatus): [string, string][] {
   const lines = attention.slice(0, PROBLEMS_SHOWN).map(({ title, host, service, node_id: nodeId }) => {
-    const about = host ?? service ?? nodeId
-    return plain(about === undefined ? title : `${title}: p2p why ${about}`)
+    const subject = host ?? service ?? nodeId
+    return plain(subject === undefined ? title : `${title}: p2p why ${subject}`)
   })
   const more = attention.length - lines.length
   return [...lines, ...(more > 0 ? [`and ${more} more: p2p alerts`] : [])].map((line) => ['Attention', line])

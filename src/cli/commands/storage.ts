@@ -46,15 +46,15 @@ const withVault = optionSet((command) =>
   ),
 )
 
-export function register(command: Command, act: Act): void {
-  verifyStorageCommand(command).action(act(verifyStorage))
-  listStorageCommand(command).action(act(listStorage))
-  backupStorageCommand(command).action(act(backupStorage))
-  drillStorageCommand(command).action(act(drillStorage))
-  restoreStorageCommand(command).action(act(restoreStorage))
-  repairStorageCommand(command).action(act(repairStorage))
-  rekeyStorageCommand(command).action(act(rekeyStorage))
-  importArchiveCommand(command).action(act(importArchive))
+export function register(command: Command, action: Act): void {
+  verifyStorageCommand(command).action(action(verifyStorage))
+  listStorageCommand(command).action(action(listStorage))
+  backupStorageCommand(command).action(action(backupStorage))
+  drillStorageCommand(command).action(action(drillStorage))
+  restoreStorageCommand(command).action(action(restoreStorage))
+  repairStorageCommand(command).action(action(repairStorage))
+  rekeyStorageCommand(command).action(action(rekeyStorage))
+  importArchiveCommand(command).action(action(importArchive))
 }
 
 const verifyStorageCommand = (command: Command) =>
@@ -211,10 +211,10 @@ const rekeyStorageCommand = (command: Command) =>
 
 /** `p2p storage rekey` */
 async function rekeyStorage(cli: CliContext, flags: RekeyFlags): Promise<void> {
-  const asked = [flags.newPlot !== undefined, flags.newPassword === true, flags.newRecoveryKey === true].filter(
+  const requested = [flags.newPlot !== undefined, flags.newPassword === true, flags.newRecoveryKey === true].filter(
     Boolean,
   ).length
-  if (asked !== 1)
+  if (requested !== 1)
     throw new CliError('P2P_CLI_USAGE', 'Specify exactly one of --new-plot FILE, --new-password or --new-recovery-key')
   const { tools, access } = await open(cli, flags)
   const recoveryKey = await tools.rekey(access, await newKey(cli, flags))

@@ -31,10 +31,10 @@ const withFilters = optionSet((command) =>
     .addOption(new Option('--method <service/method>', 'only tasks for this method').conflicts('service')),
 )
 
-export function register(command: Command, act: Act): void {
-  listTasksCommand(command).action(act(listTasks))
-  retryTasksCommand(command).action(act(retryTasks))
-  dropTasksCommand(command).action(act(dropTasks))
+export function register(command: Command, action: Act): void {
+  listTasksCommand(command).action(action(listTasks))
+  retryTasksCommand(command).action(action(retryTasks))
+  dropTasksCommand(command).action(action(dropTasks))
   command.addHelpText(
     'after',
     `

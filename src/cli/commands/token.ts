@@ -18,10 +18,10 @@ import { connect } from '../session/connect.ts'
 const LOOPBACK_ONLY =
   'The coordinator listens only on loopback, so other machines cannot join. Change its bind_address to allow them\n'
 
-export function register(command: Command, act: Act): void {
-  createTokenCommand(command).action(act(createToken))
-  listTokensCommand(command).action(act(listTokens))
-  revokeTokenCommand(command).action(act(revokeToken))
+export function register(command: Command, action: Act): void {
+  createTokenCommand(command).action(action(createToken))
+  listTokensCommand(command).action(action(listTokens))
+  revokeTokenCommand(command).action(action(revokeToken))
 }
 
 const createTokenCommand = (command: Command) =>
@@ -44,27 +44,27 @@ async function createToken(cli: CliContext, flags: FlagsOf<typeof createTokenCom
     )
   const session = await connect(cli, flags)
   const body = { role: flags.role, uses: flags.uses, ttl_s: ttlMs / 1_000 }
-  const made = await session.call('POST /api/tokens', { body })
+  const created = await session.call('POST /api/tokens', { body })
   const {
     token,
     facts,
     key_pins: pins,
-    install_obstacle: obstacle,
+    install_obstacle: blocker,
     addresses = [],
     public_addresses: found = [],
-  } = made
+  } = created
   await show(cli, flags.output, { token, facts }, () => `${token}\n`)
   const { uses_left: uses, expires_at_ms: endMs } = facts
   const { host: reached } = new URL(session.url)
   const forOthers = addressForOthers(reached, [...found, ...addresses])
   const address = forOthers ?? reached
-  const hint = addressHint(address, made)
+  const hint = addressHint(address, created)
   const onBareMachine = pins
     ? `To install P2P Core as a system service on a new machine and join:
   ${installCommand(address, pins, token)}
 `
-    : obstacle && `${obstacle}\n`
-  const coordinators = [address, ...(made.standby_addresses ?? [])].join()
+    : blocker && `${blocker}\n`
+  const coordinators = [address, ...(created.standby_addresses ?? [])].join()
   const inPowerShell =
     cli.platform === 'win32' ? `In PowerShell:\n  ${powerShellJoinCommand(coordinators, flags.role, token)}\n` : ''
   cli.stderr.write(`Valid for ${uses} ${uses === 1 ? 'node' : 'nodes'}; expires ${relativeTime(endMs, cli.wallMs())}.

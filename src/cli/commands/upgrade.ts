@@ -20,8 +20,8 @@ import { INTERRUPTED } from '../session/follow/follow-rollout.ts'
 import { followUpgrade } from '../session/follow/follow-upgrade.ts'
 import { olderCommand } from '../session/older-command.ts'
 
-export function register(command: Command, act: Act): void {
-  upgradeCommand(command).action(act(upgrade))
+export function register(command: Command, action: Act): void {
+  upgradeCommand(command).action(action(upgrade))
 }
 
 const upgradeCommand = (command: Command) =>
@@ -93,12 +93,12 @@ async function upgrade(cli: CliContext, file: string, flags: FlagsOf<typeof upgr
   }
   if (!program) return INTERRUPTED
   const { digest, version } = program
-  const begun = (await callMethod(session, {
+  const started = (await callMethod(session, {
     method: 'upgrades/begin',
     params: { ...request, digest, version, ...(flags.interrupt && plan?.waits_for_jobs && { interrupt: true }) },
     node: session.leaderTarget,
   })) as Rollout
-  const { rollout, exitCode } = await followUpgrade(cli, session, begun)
+  const { rollout, exitCode } = await followUpgrade(cli, session, started)
   if (rollout.state === 'succeeded') cli.stderr.write(`${commandText(version, file)}\n`)
   await show(cli, flags.output, rollout, () => '')
   return exitCode

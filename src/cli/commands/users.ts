@@ -25,15 +25,15 @@ const withPassword = optionSet((command) =>
     ),
 )
 
-export function register(command: Command, act: Act): void {
-  listUsersCommand(command).action(act(listUsers))
+export function register(command: Command, action: Act): void {
+  listUsersCommand(command).action(action(listUsers))
   withOutput(withConnection(command.command('list').description('List users and service accounts'))).action(
-    act(listUsers),
+    action(listUsers),
   )
-  addUserCommand(command).action(act(addUser))
-  setUserRoleCommand(command).action(act(setUserRole))
-  resetUserCommand(command).action(act(resetUser))
-  removeUserCommand(command).action(act(removeUser))
+  addUserCommand(command).action(action(addUser))
+  setUserRoleCommand(command).action(action(setUserRole))
+  resetUserCommand(command).action(action(resetUser))
+  removeUserCommand(command).action(action(removeUser))
   command.addHelpText(
     'after',
     `
@@ -53,8 +53,8 @@ const listUsersCommand = (command: Command) => withOutput(withConnection(command
 /** `p2p users list` */
 async function listUsers(cli: CliContext, flags: FlagsOf<typeof listUsersCommand>): Promise<void> {
   const session = await connect(cli, flags)
-  const answer = await session.call('GET /api/users')
-  const { users, signed_in_by_provider: signedIn = [] } = answer
+  const response = await session.call('GET /api/users')
+  const { users, signed_in_by_provider: signedIn = [] } = response
   await showRows<User | ProviderUser>(
     cli,
     flags.output,
@@ -85,8 +85,8 @@ function rightsOf({ role, program, services }: User): string {
 function signInMethodsOf(user: User, nowMs: number): string {
   if (user.program !== undefined) return 'token (service account)'
   if (user.has_password) {
-    const ways = [user.has_code ? 'password and code' : 'password', ...(user.passkeys > 0 ? ['passkey'] : [])]
-    return ways.join(', ')
+    const methods = [user.has_code ? 'password and code' : 'password', ...(user.passkeys > 0 ? ['passkey'] : [])]
+    return methods.join(', ')
   }
   const { invitation_ends_ms: endMs } = user
   if (endMs === undefined) return 'none'
@@ -120,13 +120,13 @@ async function addUser(cli: CliContext, name: string, flags: FlagsOf<typeof addU
     program === undefined
       ? { name, role, ...(await passwordOf(cli, name, flags)) }
       : { name, program, ...(services && { services }) }
-  const made = await session.call('POST /api/users', { body })
+  const created = await session.call('POST /api/users', { body })
   await showInvited(
     cli,
     session,
-    made,
+    created,
     flags.output,
-    `Added: ${plain(name)}, ${program === undefined ? made.user.role : plain(rightsOf({ ...made.user, program }))}`,
+    `Added: ${plain(name)}, ${program === undefined ? created.user.role : plain(rightsOf({ ...created.user, program }))}`,
   )
 }
 
@@ -151,8 +151,8 @@ async function resetUser(cli: CliContext, name: string, flags: FlagsOf<typeof re
     )
   const session = await connect(cli, flags)
   const body = await passwordOf(cli, name, flags)
-  const made = await session.call('POST /api/users/{name}/reset', { params: { name }, body })
-  await showInvited(cli, session, made, flags.output, `Reset: ${plain(name)}`)
+  const created = await session.call('POST /api/users/{name}/reset', { params: { name }, body })
+  await showInvited(cli, session, created, flags.output, `Reset: ${plain(name)}`)
   await reportUnreachableGateways(cli, session)
 }
 
@@ -205,27 +205,27 @@ async function passwordOf(
 async function showInvited(
   cli: CliContext,
   session: Session,
-  made: InvitedUser,
+  created: InvitedUser,
   output: OutputFormat,
   said: string,
 ): Promise<void> {
-  const { invitation, token } = made
+  const { invitation, token } = created
   if (token !== undefined) {
-    await show(cli, output, made, () => `${token}\n`)
+    await show(cli, output, created, () => `${token}\n`)
     cli.stderr.write(`${said}
-The token is shown only once. To revoke it: p2p users remove ${plain(made.user.name)}
+The token is shown only once. To revoke it: p2p users remove ${plain(created.user.name)}
 Send it as "Authorization: Bearer TOKEN", or sign in with:
   p2p login ${session.url} --token-file FILE --fingerprint ${rootFingerprint(session.login.ca_certificate)}
 `)
     return
   }
   const link = invitation && `${session.url}/dashboard#invitation=${invitation.secret}`
-  const shown = link === undefined ? made : { ...made, invitation: { ...invitation, link } }
+  const shown = link === undefined ? created : { ...created, invitation: { ...invitation, link } }
   await show(cli, output, shown, () => (link === undefined ? '' : `${link}\n`))
   cli.stderr.write(`${said}\n`)
   if (!invitation) return
   const end = relativeTime(invitation.ends_at_ms, cli.wallMs())
   cli.stderr.write(
-    `Send the link to ${plain(made.user.name)} so that they can set a password. It works once and expires ${end}.\n`,
+    `Send the link to ${plain(created.user.name)} so that they can set a password. It works once and expires ${end}.\n`,
   )
 }

@@ -86,7 +86,7 @@ function tableView(cli: CliContext, showsBuiltIn: boolean): View {
 function lineView(cli: CliContext): View {
   const known = new Map<string, string>()
   const style = styler(cli.output, cli.environment)
-  const tell = (node: ClusterNode): void => {
+  const report = (node: ClusterNode): void => {
     const before = known.get(node.node_id)
     const now = nodeStatus(node)
     known.set(node.node_id, now)
@@ -98,10 +98,10 @@ function lineView(cli: CliContext): View {
   return {
     // After a reconnect, print only the nodes whose status changed.
     snapshot: (_index, { nodes }) => {
-      for (const node of nodes) if (known.get(node.node_id) !== nodeStatus(node)) tell(node)
+      for (const node of nodes) if (known.get(node.node_id) !== nodeStatus(node)) report(node)
     },
     change(_index, { node, is_removed: isRemoved }) {
-      if (!isRemoved) return tell(node)
+      if (!isRemoved) return report(node)
       known.delete(node.node_id)
       cli.output.write(`${new Date(cli.wallMs()).toISOString()}  ${plain(node.node_id)}  removed\n`)
     },

@@ -19,8 +19,8 @@ const UNKNOWN: ReadonlySet<string> = new Set([
   'P2P_HTTP_NOT_FOUND',
 ])
 
-export function register(command: Command, act: Act): void {
-  whyCommand(command).action(act(why))
+export function register(command: Command, action: Act): void {
+  whyCommand(command).action(action(why))
 }
 
 const whyCommand = (command: Command) =>

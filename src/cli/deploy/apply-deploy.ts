@@ -68,7 +68,7 @@ async function hostRequests(session: Session, service: string, { host: names = [
   const { hosts } = await session.call('GET /api/hosts')
   return names.map((name) => {
     // Apply the manifest's sign-in requirement only to new hosts, so that a deploy does not overwrite a setting that a user has changed.
-    const isNew = !hosts.some((present) => present.host === name.toLowerCase())
+    const isNew = !hosts.some((existing) => existing.host === name.toLowerCase())
     return { host: name, service, ...loginBody(login ?? (isNew ? manifestLogin : undefined)) }
   })
 }

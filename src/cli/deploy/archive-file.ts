@@ -24,10 +24,10 @@ export async function createArchiveFile(cli: CliContext, name: string): Promise<
   const failed = (error: unknown): never => {
     throw new CliError('P2P_CLI_USAGE', `Cannot write ${name}: ${messageOf(error)}`)
   }
-  const asked = resolve(cli.workingDirectory, name)
-  const path = await realpath(asked).catch(() => asked)
-  const present = await stat(path).catch(() => undefined)
-  if (present && !present.isFile()) failed('it is not a regular file. Specify a file name, or - for standard output')
+  const requested = resolve(cli.workingDirectory, name)
+  const path = await realpath(requested).catch(() => requested)
+  const existing = await stat(path).catch(() => undefined)
+  if (existing && !existing.isFile()) failed('it is not a regular file. Specify a file name, or - for standard output')
   const partial = join(dirname(path), `.${basename(path)}.${randomBytes(4).toString('hex')}.partial`)
   const file = await open(partial, 'wx', 0o600).catch(failed)
   let pending: Uint8Array[] = []

@@ -36,11 +36,11 @@ export async function control(
   flags: ChangeFlags,
 ): Promise<number> {
   const session = await connect(cli, flags)
-  const answer = await session.call('POST /api/dashboard/control-service', {
+  const response = await session.call('POST /api/dashboard/control-service', {
     body: { worker_id: node, service_name: service, action },
     timeoutMs: CONTROL_TIMEOUT_MS,
   })
   cli.stderr.write(`${DONE[action]}: ${plain(service)} on ${plain(node)}\n`)
-  await show(cli, flags.output, answer, () => '')
+  await show(cli, flags.output, response, () => '')
   return 0
 }

@@ -13,15 +13,15 @@ export type PackFlags = DeployFlags & { host?: string[] }
  * current deployment.
  */
 export async function secretNames(session: Session, service: string, flags: DeployFlags): Promise<string[]> {
-  const given = flagSecrets(flags)
-  const invalid = given.find((name) => !/^[A-Za-z_]\w*$/.test(name))
+  const provided = flagSecrets(flags)
+  const invalid = provided.find((name) => !/^[A-Za-z_]\w*$/.test(name))
   if (invalid !== undefined) {
     throw usage(
       `--secret ${invalid}: an app without "exec" in its manifest receives its secrets as environment variables. Use only letters, digits and "_" in the name`,
     )
   }
-  const kept = Object.keys((await currentDeployment(session, service))?.secrets ?? {})
-  return [...given, ...kept.filter((name) => !flags.unsetSecret?.includes(name))]
+  const retained = Object.keys((await currentDeployment(session, service))?.secrets ?? {})
+  return [...provided, ...retained.filter((name) => !flags.unsetSecret?.includes(name))]
 }
 
 /** Whether the service is deployed as something other than a container, and no flag asks for one. */
@@ -37,7 +37,7 @@ export async function checkOptions(session: Session, packed: PackedBundle, flags
   const name = plain(service)
   if (!manifest.container) refuseContainerFlags(flags, `${name} is not a container`)
   if (packed.runs === 'files') {
-    const given = [
+    const provided = [
       ...flagSecrets(flags).map((secret) => `--secret ${secret}`),
       ...(flags.env ? ['--env'] : []),
       ...(flags.envFile ? ['--env-file'] : []),
@@ -46,9 +46,9 @@ export async function checkOptions(session: Session, packed: PackedBundle, flags
       ...(flags.once ? ['--once'] : []),
       ...(flags.cron === undefined ? [] : ['--cron']),
     ]
-    if (given.length > 0) {
+    if (provided.length > 0) {
       throw usage(
-        `${name} is a static site and runs no code, so it cannot use ${given.join(', ')}. Remove these options and set any values when you build the site`,
+        `${name} is a static site and runs no code, so it cannot use ${provided.join(', ')}. Remove these options and set any values when you build the site`,
       )
     }
   }
@@ -79,8 +79,8 @@ export async function checkOptions(session: Session, packed: PackedBundle, flags
 
 /** @throws {CliError} P2P_CLI_USAGE if a flag is given that applies only to an image */
 export function refuseContainerFlags(flags: DeployFlags, reason: string): void {
-  const given = (['port', 'pull', 'platform'] as const).find((flag) => flags[flag] !== undefined)
-  if (given !== undefined) throw usage(`--${given} has no effect, because ${reason}. Remove it`)
+  const provided = (['port', 'pull', 'platform'] as const).find((flag) => flags[flag] !== undefined)
+  if (provided !== undefined) throw usage(`--${provided} has no effect, because ${reason}. Remove it`)
 }
 
 function flagSecrets({ secret = [] }: DeployFlags): string[] {

@@ -129,19 +129,19 @@ export async function deployBody(cli: CliContext, flags: DeployFlags): Promise<D
 }
 
 function secretsOf({ secret = [], unsetSecret = [] }: DeployFlags): DeployRequest['secrets'] {
-  const given = pairs('--secret', secret)
-  const both = unsetSecret.find((name) => Object.hasOwn(given, name))
+  const provided = pairs('--secret', secret)
+  const both = unsetSecret.find((name) => Object.hasOwn(provided, name))
   if (both !== undefined) throw usage(`--secret ${both} and --unset-secret ${both} cannot be used together`)
-  return { ...given, ...Object.fromEntries(unsetSecret.map((name) => [name, null])) }
+  return { ...provided, ...Object.fromEntries(unsetSecret.map((name) => [name, null])) }
 }
 
 function usesOf({ uses = [], unsetUses = [] }: DeployFlags): DeployRequest['uses'] {
-  const given: (readonly [string, string | null | undefined])[] = [
+  const provided: (readonly [string, string | null | undefined])[] = [
     ...uses.map((text) => text.split(/=(.*)/s, 2) as [string, string]),
     ...unsetUses.map((name) => [name, null] as const),
   ]
   const found = new Map<string, string | null>()
-  for (const [i, [name, target]] of given.entries()) {
+  for (const [i, [name, target]] of provided.entries()) {
     const place = i < uses.length ? `--uses "${uses[i]}"` : `--unset-uses "${name}"`
     if (target === undefined) throw usage(`Invalid ${place}: expected NAME=SERVICE:PORT, such as db=postgres:sql`)
     if (!USE_NAME.test(name)) throw usage(`Invalid ${place}: the name ${USE_NAME_RULE}`)

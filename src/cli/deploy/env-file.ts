@@ -50,7 +50,7 @@ export function parseEnvFile(bytes: Uint8Array, file: string): FileVariable[] {
     if (!take(BLANK)) {
       throw invalid(`the value of ${name} has text after its closing quote. Check that its quotes are paired`)
     }
-    const value = quoted ? unquoted(quoted) : rest.replace(/\s#.*/s, '').trim()
+    const value = quoted ? unquote(quoted) : rest.replace(/\s#.*/s, '').trim()
     if (value.includes('\0')) throw invalid(`the value of ${name} contains a null character`)
     if (value.length > VARIABLE_CHARACTERS_MAX) {
       throw invalid(`the value of ${name} is longer than ${VARIABLE_CHARACTERS_MAX} characters`)
@@ -61,7 +61,7 @@ export function parseEnvFile(bytes: Uint8Array, file: string): FileVariable[] {
 }
 
 /** Only double quotes have escape sequences. */
-function unquoted([, double, single, backtick]: RegExpExecArray): string {
+function unquote([, double, single, backtick]: RegExpExecArray): string {
   const unescaped = double?.replaceAll(/\\([nrt"\\$])/g, (_, character: string) => ESCAPES[character] ?? character)
   return unescaped ?? single ?? backtick ?? ''
 }

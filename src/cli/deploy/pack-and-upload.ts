@@ -38,10 +38,10 @@ export function withBundle(
   flags: PackFlags,
 ): DeployRequest {
   const { exec, container, web, env, release, renamedFrom, uses, singleton } = manifest
-  const given = body.env && (exec ?? container) && web ? withoutListenAddress(cli, body.env, flags) : body.env
+  const provided = body.env && (exec ?? container) && web ? withoutListenAddress(cli, body.env, flags) : body.env
   // A coordinator of an earlier release would ignore these parts of the manifest, but it rejects a request that has `env`.
   const needsSupport = singleton === true || (env ?? release ?? renamedFrom ?? uses) !== undefined
-  return { ...body, artifact, ...((given ?? needsSupport) && { env: given ?? {} }) }
+  return { ...body, artifact, ...((provided ?? needsSupport) && { env: provided ?? {} }) }
 }
 
 /**
@@ -108,7 +108,7 @@ export function imageProvider(needs: ImageNeeds): ContainerOptions['imageOf'] {
 
 /**
  * Packs a release tarball and uploads it to the coordinator.
- * @param isWanted called before uploading; returning false cancels the upload
+ * @param isNeeded called before uploading; returning false cancels the upload
  * @returns undefined if cancelled or interrupted
  * @throws {P2PError} if the tarball is invalid or rejected
  */
@@ -116,10 +116,10 @@ export async function uploadRelease(
   cli: CliContext,
   session: Session,
   tarball: string,
-  isWanted: (version: string) => Promise<boolean>,
+  isNeeded: (version: string) => Promise<boolean>,
 ): Promise<UploadedBundle | undefined> {
   const { packRelease } = await import('../../deploy/index.ts')
-  return packThenUpload(cli, session, (file, signal) => packRelease(tarball, file, signal), isWanted)
+  return packThenUpload(cli, session, (file, signal) => packRelease(tarball, file, signal), isNeeded)
 }
 
 /** Packs a bundle into a temporary directory and uploads it. @returns undefined if cancelled or interrupted */
@@ -127,7 +127,7 @@ export async function packThenUpload(
   cli: CliContext,
   session: Session,
   pack: (file: string, signal: AbortSignal, mayPatch: boolean) => Promise<PackedBundle>,
-  isWanted?: (version: string) => Promise<boolean>,
+  isNeeded?: (version: string) => Promise<boolean>,
 ): Promise<UploadedBundle | undefined> {
   const temporary = mkdtempSync(join(tmpdir(), 'p2p-bundle-'))
   const removeTemporary = () => rmSync(temporary, { recursive: true, force: true })
@@ -144,7 +144,7 @@ export async function packThenUpload(
     const count = `${files.length} ${files.length === 1 ? 'file' : 'files'}`
     cli.stderr.write(`Packed ${plain(withVersion(service, version))}: ${count}, ${formatBytes(sizeBytes)}\n`)
     cli.stderr.write(notesOn(packed))
-    if (isWanted && !(await isWanted(version))) return undefined
+    if (isNeeded && !(await isNeeded(version))) return undefined
     const upload = (bundle: PackedBundle) =>
       uploadWithProgress(
         cli,
@@ -152,7 +152,7 @@ export async function packThenUpload(
         { file, digest: bundle.digest, sizeBytes: bundle.sizeBytes, signal },
         bundle.patch && 'Uploading changes',
       )
-    const uploadWhole = async (error: unknown) => {
+    const uploadFullBundle = async (error: unknown) => {
       // The base may have been removed or corrupted, or another coordinator may have taken over.
       if (!patch || !/^P2P_(BUNDLE|ARTIFACT)_/.test(codeOf(error) ?? '')) throw error
       cli.stderr.write(`Uploading the complete bundle, because the changes were rejected: ${plain(messageOf(error))}\n`)
@@ -161,7 +161,7 @@ export async function packThenUpload(
     }
     const { digest, wasSent } = patch?.sameAs
       ? { digest: patch.sameAs, wasSent: false }
-      : await upload(packed).catch(uploadWhole)
+      : await upload(packed).catch(uploadFullBundle)
     if (!wasSent) cli.stderr.write('The coordinator already has this bundle\n')
     return { digest, service, version, manifest: manifest.manifest }
   } catch (error) {

@@ -23,8 +23,8 @@ export async function requestPlan(session: Session, service: string, body: Deplo
 
 /** Returns the coordinator's name if its release predates environment variables, as shown by the absence of their route. */
 async function outdatedCoordinator(session: Session, service: string): Promise<string | undefined> {
-  const answer = await session.call('GET /api/deployments/{service}/env', { params: { service } }).catch(codeOf)
-  if (answer !== 'P2P_HTTP_NOT_FOUND') return undefined
+  const response = await session.call('GET /api/deployments/{service}/env', { params: { service } }).catch(codeOf)
+  if (response !== 'P2P_HTTP_NOT_FOUND') return undefined
   const { nodes } = await session.call('GET /cluster/nodes')
   return nodes.find(({ role, status }) => role === 'coordinator' && status === 'alive')?.node_id
 }

@@ -39,9 +39,9 @@ export async function variablesOf(
       throw usage(`${file} contains no variables. If it is a pipe, use a regular file instead`)
     for (const { name, value, line } of variables) set(name, value, `${file}:${line}`)
   }
-  const given = [...env.map(assignmentOf), ...unsetEnv.map(removalOf)]
-  for (const [i, [name, value]] of given.entries()) {
-    if (given.findIndex(([other]) => other === name) < i) throw usage(`The variable ${name} is specified twice`)
+  const provided = [...env.map(assignmentOf), ...unsetEnv.map(removalOf)]
+  for (const [i, [name, value]] of provided.entries()) {
+    if (provided.findIndex(([other]) => other === name) < i) throw usage(`The variable ${name} is specified twice`)
     set(name, value, value === null ? '--unset-env' : '--env')
   }
   return Object.fromEntries([...found].map(([name, { value }]) => [name, value]))

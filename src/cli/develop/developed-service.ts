@@ -110,7 +110,7 @@ export class DevelopedService {
     let answeredMs: number | undefined
     // Measure the reload time up to the moment when the new instance is running. `restart` itself resolves later, once the old instance has
     // exited.
-    const unfollow = services.onChange(() => {
+    const unsubscribe = services.onChange(() => {
       if (this.#running().some((id) => !before.has(id))) answeredMs ??= wallMs()
     })
     try {
@@ -120,7 +120,7 @@ export class DevelopedService {
     } catch (error) {
       screen.refused(this.name, messageOf(error), this.#running().length > 0)
     } finally {
-      unfollow()
+      unsubscribe()
     }
     await this.#watchSources()
   }

@@ -26,9 +26,9 @@ export class PageServer {
   private constructor(services: ServiceHost, nameOf: () => string) {
     this.#services = services
     this.#nameOf = nameOf
-    this.#server = createServer((asked, answer) => void this.#respond(asked, answer))
-    this.#server.on('upgrade', (asked: IncomingMessage, socket: Duplex, head: Buffer) => {
-      void this.#upgrade(asked, socket, head)
+    this.#server = createServer((incoming, response) => void this.#respond(incoming, response))
+    this.#server.on('upgrade', (incoming: IncomingMessage, socket: Duplex, head: Buffer) => {
+      void this.#upgrade(incoming, socket, head)
     })
   }
 
@@ -57,34 +57,34 @@ export class PageServer {
   }
 
   /** Never rejects. */
-  async #respond(asked: IncomingMessage, answer: ServerResponse): Promise<void> {
-    if (asked.url === RELOAD_PATH) return this.#follow(answer)
-    if (asked.url === SCRIPT_PATH) {
-      answer.writeHead(200, { 'content-type': 'text/javascript', 'cache-control': 'no-store' }).end(SCRIPT)
+  async #respond(incoming: IncomingMessage, response: ServerResponse): Promise<void> {
+    if (incoming.url === RELOAD_PATH) return this.#follow(response)
+    if (incoming.url === SCRIPT_PATH) {
+      response.writeHead(200, { 'content-type': 'text/javascript', 'cache-control': 'no-store' }).end(SCRIPT)
       return
     }
     const connection = await this.#connect().catch(() => undefined)
-    if (!connection) return this.#wait(answer)
-    const isPage = asked.method === 'GET' && asked.headers.accept?.includes('text/html') === true
-    const headers = headersFor(asked)
+    if (!connection) return this.#wait(response)
+    const isPage = incoming.method === 'GET' && incoming.headers.accept?.includes('text/html') === true
+    const headers = headersFor(incoming)
     // The reload script cannot be appended to a compressed page.
     if (isPage) headers['accept-encoding'] = 'identity'
-    const passed = request({ createConnection: () => connection, method: asked.method, path: asked.url, headers })
-    passed.once('error', () => this.#wait(answer))
-    answer.once('close', () => connection.destroy())
+    const passed = request({ createConnection: () => connection, method: incoming.method, path: incoming.url, headers })
+    passed.once('error', () => this.#wait(response))
+    response.once('close', () => connection.destroy())
     passed.once('response', (received) => {
       const { 'content-length': length, connection: _closed, ...others } = received.headers
       const isShown = isPage && received.statusCode !== 304 && others['content-type']?.startsWith('text/html') === true
-      const isWhole = length !== undefined && !isShown
-      answer.writeHead(received.statusCode as number, { ...others, ...(isWhole && { 'content-length': length }) })
-      received.pipe(answer, { end: !isShown })
-      received.once('error', () => answer.destroy())
-      if (isShown) received.once('end', () => answer.end(SCRIPT_TAG))
+      const isComplete = length !== undefined && !isShown
+      response.writeHead(received.statusCode as number, { ...others, ...(isComplete && { 'content-length': length }) })
+      received.pipe(response, { end: !isShown })
+      received.once('error', () => response.destroy())
+      if (isShown) received.once('end', () => response.end(SCRIPT_TAG))
     })
-    asked.pipe(passed)
+    incoming.pipe(passed)
   }
 
-  async #upgrade(asked: IncomingMessage, socket: Duplex, head: Buffer): Promise<void> {
+  async #upgrade(incoming: IncomingMessage, socket: Duplex, head: Buffer): Promise<void> {
     socket.on('error', () => {})
     const connection = await this.#connect().catch(() => undefined)
     if (!connection) {
@@ -94,10 +94,10 @@ export class PageServer {
     connection.on('error', () => {})
     connection.once('close', () => socket.destroy())
     socket.once('close', () => connection.destroy())
-    const lines = Object.entries({ ...headersFor(asked), connection: 'Upgrade' }).flatMap(([name, value]) =>
+    const lines = Object.entries({ ...headersFor(incoming), connection: 'Upgrade' }).flatMap(([name, value]) =>
       [value ?? []].flat().map((each) => `${name}: ${each}`),
     )
-    connection.write(`GET ${asked.url} HTTP/1.1\r\n${lines.join('\r\n')}\r\n\r\n`)
+    connection.write(`GET ${incoming.url} HTTP/1.1\r\n${lines.join('\r\n')}\r\n\r\n`)
     connection.write(head)
     connection.pipe(socket).pipe(connection)
   }
@@ -115,14 +115,14 @@ export class PageServer {
   }
 
   /** Serves a placeholder page that reloads once the service is running. */
-  #wait(answer: ServerResponse): void {
-    if (answer.headersSent) {
-      answer.destroy()
+  #wait(response: ServerResponse): void {
+    if (response.headersSent) {
+      response.destroy()
       return
     }
     const text = `${this.#nameOf()} is not running. See the p2p dev terminal for details.`
-    answer.writeHead(503, { 'content-type': 'text/html; charset=utf-8' })
-    answer.end(`<!doctype html><title>${text}</title><p>${text}</p>${SCRIPT_TAG}`)
+    response.writeHead(503, { 'content-type': 'text/html; charset=utf-8' })
+    response.end(`<!doctype html><title>${text}</title><p>${text}</p>${SCRIPT_TAG}`)
   }
 }
 

@@ -1,6 +1,6 @@
 import type { NodeConfig } from '../../config/index.ts'
 import type { StartProbe } from '../../node/index.ts'
-import { type Finding, ok, problem, skipped, warning } from './finding.ts'
+import { type Finding, ok, problem, skippedFinding, warning } from './finding.ts'
 
 const CHECK = 'etcd'
 
@@ -19,7 +19,7 @@ export async function checkEtcd(config: NodeConfig, start: StartProbe): Promise<
     ]
   }
   if (use === 'unused' && config.etcd.path === undefined) {
-    return [skipped(CHECK, 'no usable version is installed; needed only for several coordinators')]
+    return [skippedFinding(CHECK, 'no usable version is installed; needed only for several coordinators')]
   }
   return problems.map((text) => {
     // The last sentence of each problem is its fix.

@@ -6,7 +6,7 @@ import { messageOf } from '../../base/errors.ts'
 import { systemCode } from '../../base/system-errors.ts'
 import type { NodeConfig } from '../../config/index.ts'
 import { holdsService, whyNoService } from '../../service/index.ts'
-import { type Finding, ok, problem, skipped, warning } from './finding.ts'
+import { type Finding, ok, problem, skippedFinding, warning } from './finding.ts'
 
 const FREE_BYTES_WARNED = 1024 ** 3
 const FREE_BYTES_MIN = 100 * 1024 ** 2
@@ -102,13 +102,13 @@ export async function checkSecrets(config: NodeConfig, platform: NodeJS.Platform
   } else findings.push(await checkNewPlot(config.plotFile))
   if (hasVault) findings.push(await checkPrivate('Vault', config.storagePath, platform))
   else if (await isHidden(config.storagePath))
-    findings.push(skipped('Vault', `this user cannot access ${config.storagePath}`))
+    findings.push(skippedFinding('Vault', `this user cannot access ${config.storagePath}`))
   else findings.push(ok('Vault', `${config.storagePath} will be created on first start`))
   return findings
 }
 
 async function checkNewPlot(plotFile: string): Promise<Finding> {
-  if (await isHidden(plotFile)) return skipped('Plot', `this user cannot access ${plotFile}`)
+  if (await isHidden(plotFile)) return skippedFinding('Plot', `this user cannot access ${plotFile}`)
   const { result, detail } = await checkWritable(await existing(plotFile), plotFile)
   if (result === 'ok') return ok('Plot', `${plotFile} will be created on first start`)
   return problem(
@@ -131,7 +131,8 @@ async function checkPrivate(check: string, path: string, platform: NodeJS.Platfo
 export async function checkServices({ servicesDirectory }: NodeConfig): Promise<Finding[]> {
   const check = 'Services'
   const entries = await readdir(servicesDirectory).catch(() => undefined)
-  if (!entries) return [skipped(check, `${servicesDirectory} does not exist, so only built-in services are loaded`)]
+  if (!entries)
+    return [skippedFinding(check, `${servicesDirectory} does not exist, so only built-in services are loaded`)]
   const services: string[] = []
   const findings: Finding[] = []
   for (const name of entries) {

@@ -1,7 +1,7 @@
 /** Result of one check of `p2p doctor`. */
 export interface Finding {
   check: string
-  /** `warning` means that the checked item works but needs attention. `skipped` means that the check could not run; `detail` gives the reason. */
+  /** `warning` means that the checked item works but needs attention. `skippedFinding` means that the check could not run; `detail` gives the reason. */
   result: 'ok' | 'warning' | 'problem' | 'skipped'
   detail: string
   /** The suggested fix. Set for every warning and problem. */
@@ -20,6 +20,6 @@ export function problem(check: string, detail: string, remedy: string): Finding 
   return { check, result: 'problem', detail, remedy }
 }
 
-export function skipped(check: string, detail: string): Finding {
+export function skippedFinding(check: string, detail: string): Finding {
   return { check, result: 'skipped', detail }
 }

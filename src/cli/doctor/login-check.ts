@@ -3,7 +3,7 @@ import type { CliContext } from '../context.ts'
 import { relativeTime } from '../output/relative-time.ts'
 import { LeaderFinder } from '../session/leader-finder.ts'
 import { DEFAULT_PROFILE, type Login, readLogin } from '../session/sign-in/login-file.ts'
-import { type Finding, ok, problem, skipped, warning } from './finding.ts'
+import { type Finding, ok, problem, skippedFinding, warning } from './finding.ts'
 
 /** Checks the stored login: the node must respond, present a certificate from the cluster CA and accept the token. */
 export async function checkLogin(cli: CliContext): Promise<Finding[]> {
@@ -13,7 +13,7 @@ export async function checkLogin(cli: CliContext): Promise<Finding[]> {
   } catch (error) {
     return [problem('Login', messageOf(error), 'remove the file and run "p2p login"')]
   }
-  if (!login) return [skipped('Login', 'not signed in')]
+  if (!login) return [skippedFinding('Login', 'not signed in')]
   const end = relativeTime(login.expires_at_ms, cli.wallMs())
   const target = { url: login.url, caCertificate: login.ca_certificate, accessToken: login.access_token }
   const finder = new LeaderFinder(cli, { url: login.url, profile: DEFAULT_PROFILE })

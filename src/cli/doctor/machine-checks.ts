@@ -18,9 +18,9 @@ export function checkEnvironment(
   environment: Readonly<Record<string, string | undefined>>,
   known: readonly string[],
 ): Finding {
-  const strange = Object.keys(environment).filter((name) => name.startsWith('P2P_') && !known.includes(name))
-  if (strange.length === 0) return ok('Environment', 'no unknown P2P_ variables')
-  return warning('Environment', `${strange.join(', ')} has no effect`, `supported variables: ${known.join(', ')}`)
+  const unknown = Object.keys(environment).filter((name) => name.startsWith('P2P_') && !known.includes(name))
+  if (unknown.length === 0) return ok('Environment', 'no unknown P2P_ variables')
+  return warning('Environment', `${unknown.join(', ')} has no effect`, `supported variables: ${known.join(', ')}`)
 }
 
 /** Checks whether this machine can enforce service permissions, assuming that the node runs on this Node.js. */

@@ -2,7 +2,7 @@ import { createSocket } from 'node:dgram'
 import { createServer, isIPv6 } from 'node:net'
 import { request } from 'node:https'
 import { formatAddress, type NodeConfig } from '../../config/index.ts'
-import { type Finding, ok, problem, skipped, warning } from './finding.ts'
+import { type Finding, ok, problem, skippedFinding, warning } from './finding.ts'
 
 /** Maximum clock skew at which a node can still join. Join nonces are valid for one minute. */
 const CLOCK_SKEW_MS_MAX = 60_000
@@ -121,9 +121,9 @@ export async function checkCoordinators(config: NodeConfig, wallMs: () => number
 }
 
 async function checkCoordinator(address: string, wallMs: () => number): Promise<Finding[]> {
-  let answer: HealthResponse
+  let response: HealthResponse
   try {
-    answer = await requestHealth(`https://${address}`)
+    response = await requestHealth(`https://${address}`)
   } catch (error) {
     const reason = (error as NodeJS.ErrnoException).code ?? (error as Error).message
     return [
@@ -134,13 +134,13 @@ async function checkCoordinator(address: string, wallMs: () => number): Promise<
       ),
     ]
   }
-  if (!answer.isNode)
+  if (!response.isNode)
     return [problem('Coordinator', `${address} responds but is not a P2P Core node`, 'correct coordinator_addresses')]
-  return [ok('Coordinator', `${address} is reachable`), checkClock(address, answer.dateMs, wallMs())]
+  return [ok('Coordinator', `${address} is reachable`), checkClock(address, response.dateMs, wallMs())]
 }
 
 function checkClock(address: string, dateMs: number | undefined, nowMs: number): Finding {
-  if (dateMs === undefined) return skipped('Clock', `${address} did not report its time`)
+  if (dateMs === undefined) return skippedFinding('Clock', `${address} did not report its time`)
   const skewMs = nowMs - dateMs
   const text = `${Math.round(Math.abs(skewMs) / 1_000)} s ${skewMs > 0 ? 'ahead of' : 'behind'} ${address}`
   if (Math.abs(skewMs) > CLOCK_SKEW_MS_MAX)

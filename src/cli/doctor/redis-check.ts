@@ -1,8 +1,8 @@
-import { type Finding, ok, problem, skipped } from './finding.ts'
+import { type Finding, ok, problem, skippedFinding } from './finding.ts'
 
 /** Checks that the Redis server works as the shared cache, using the same credentials as the nodes. */
 export async function checkRedis(redisUrl: string | undefined): Promise<Finding> {
-  if (redisUrl === undefined) return skipped('Redis', 'not configured; results are cached in memory')
+  if (redisUrl === undefined) return skippedFinding('Redis', 'not configured; results are cached in memory')
   const { hostname, port } = new URL(redisUrl)
   const place = `${hostname}:${port || 6379}`
   const { probeRedis } = await import('../../node/index.ts')

@@ -1,7 +1,7 @@
 import { isoTime } from '../../base/time.ts'
 import type { NodeConfig } from '../../config/index.ts'
 import type { StartFailure, StartProbe } from '../../node/index.ts'
-import { type Finding, ok, problem, skipped, warning } from './finding.ts'
+import { type Finding, ok, problem, skippedFinding, warning } from './finding.ts'
 
 const STEPS: Readonly<Record<StartFailure['step'], readonly [check: string, remedy: string]>> = {
   plot: ['Plot contents', "restore the key file from a backup, and make it readable only by the node's user"],
@@ -31,7 +31,7 @@ function checkCertificate(config: NodeConfig, probe: StartProbe, nowMs: number):
   const { nodeId } = config
   const { certificate, root, role = config.role } = probe
   const check = 'Certificate'
-  if (!certificate) return skipped(check, 'none yet: the node gets one when it starts')
+  if (!certificate) return skippedFinding(check, 'none yet: the node gets one when it starts')
   const clock = `this machine's clock reads ${isoTime(nowMs)}`
   const setClock = 'correct the clock and enable NTP'
   // A coordinator reissues its own certificate, so only an invalid root certificate can prevent the coordinator from starting.

@@ -44,7 +44,7 @@ export async function runLocalCluster(options: LocalClusterOptions): Promise<num
     await start(coordinator)
     await Promise.all(workers.map(start))
     screen.ready(nodes.size, options.directory, await linkOf(await nodes.get(COORDINATOR)?.ready))
-    await Promise.race([aborted(stop.signal), Promise.all(specs.map(keepRunning))])
+    await Promise.race([whenAborted(stop.signal), Promise.all(specs.map(keepRunning))])
     return 0
   } catch (error) {
     if (stop.signal.aborted) return 0
@@ -132,7 +132,7 @@ function servicesDirectory(): string {
   return hasServices ? own : join(dirname(realpathSync(process.argv[1] as string)), '../dist/services')
 }
 
-function aborted(signal: AbortSignal): Promise<undefined> {
+function whenAborted(signal: AbortSignal): Promise<undefined> {
   return new Promise((resolveWait) => {
     if (signal.aborted) resolveWait(undefined)
     else signal.addEventListener('abort', () => resolveWait(undefined), { once: true })

@@ -81,8 +81,8 @@ export function createScreen(output: NodeJS.WriteStream = process.stdout): Scree
       }
       const command = isClone() ? 'npx p2p' : 'p2p'
       if (link !== undefined) {
-        const again = style('dim', `(single use, valid for 10 minutes). For a new link: ${command} login --link`)
-        write(`\nDashboard sign-in link ${again}\n  ${style('cyan', link)}`)
+        const renewHint = style('dim', `(single use, valid for 10 minutes). For a new link: ${command} login --link`)
+        write(`\nDashboard sign-in link ${renewHint}\n  ${style('cyan', link)}`)
       }
       const credential = directory === LOCAL_DIRECTORY ? '' : ` --credential-file ${coordinator.operatorFile}`
       write(`\nTry these in a second terminal, in this directory:

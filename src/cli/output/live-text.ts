@@ -19,9 +19,11 @@ export function createLiveText(output: Output): LiveText {
     draw(text) {
       const lines = text.split('\n').slice(0, -1)
       // A terminal whose size was never set reports 0.
-      const room = (output.rows || ROWS_DEFAULT) - 1
+      const available = (output.rows || ROWS_DEFAULT) - 1
       const shown =
-        lines.length <= room ? lines : [...lines.slice(0, room - 1), `… and ${lines.length - room + 1} more`]
+        lines.length <= available
+          ? lines
+          : [...lines.slice(0, available - 1), `… and ${lines.length - available + 1} more`]
       const back = drawnLines > 0 ? `\u001B[${drawnLines}A` : ''
       output.write(
         `${back}\r${CLEAR_BELOW}${WRAP_OFF}${shown.map((line) => `${cut(line, output.columns)}\n`).join('')}${WRAP_ON}`,
@@ -40,15 +42,15 @@ function cut(line: string, width = 0): string {
   const length = parts.reduce((sum, part) => sum + (typeof part === 'string' ? 0 : part.length), 0)
   // A terminal whose size was never set reports 0.
   if (width === 0 || length <= width) return line
-  let room = width - 1
+  let available = width - 1
   const shown = parts.map((part) => {
     if (typeof part === 'string') return part
-    if (part.length <= room) {
-      room -= part.length
+    if (part.length <= available) {
+      available -= part.length
       return part.join('')
     }
-    const end = room < 0 ? '' : `${part.slice(0, room).join('')}…`
-    room = -1
+    const end = available < 0 ? '' : `${part.slice(0, available).join('')}…`
+    available = -1
     return end
   })
   return shown.join('')

@@ -55,20 +55,20 @@ export function progressText(rollout: Rollout): string {
 export function outcomeText(rollout: Rollout, style: Style): string {
   const { service, from_version: from, to_version: to, state, started_at_ms: startMs, ended_at_ms: endMs } = rollout
   const why = rollout.reason === undefined ? '' : `: ${plain(rollout.reason)}`
-  const took = endMs === undefined ? '' : `, after ${spanText(endMs - startMs)}`
+  const durationText = endMs === undefined ? '' : `, after ${spanText(endMs - startMs)}`
   const name = plain(withVersion(service, to))
   switch (state) {
     case 'succeeded':
       // No instances are expected for a scheduled job, or for a service that is scaled to zero.
-      if (rollout.wanted === 0) return `${style('green', 'Done:')} ${name}${took}`
-      return `${style('green', 'Done:')} ${name} is running, ${countText(rollout)}${took}`
+      if (rollout.wanted === 0) return `${style('green', 'Done:')} ${name}${durationText}`
+      return `${style('green', 'Done:')} ${name} is running, ${countText(rollout)}${durationText}`
     case 'rolled-back':
       if (rollout.release?.state === 'failed') {
         return `${style('red', 'Not deployed:')} ${name}; the previous version keeps running${why}`
       }
-      return `${style('yellow', 'Rolled back:')} ${name} failed, ${from === undefined || from === UNVERSIONED ? 'the previous version' : plain(from)} is running again${took}${why}`
+      return `${style('yellow', 'Rolled back:')} ${name} failed, ${from === undefined || from === UNVERSIONED ? 'the previous version' : plain(from)} is running again${durationText}${why}`
     case 'failed':
-      return `${style('red', 'Failed:')} ${name}, ${countText(rollout)}${took}${why}`
+      return `${style('red', 'Failed:')} ${name}, ${countText(rollout)}${durationText}${why}`
     case 'superseded':
       return `${style('yellow', 'Superseded:')} a newer deployment of ${plain(service)} replaced ${to === UNVERSIONED ? 'this one' : plain(to)}${why}`
     case 'running':

@@ -36,12 +36,12 @@ export function renderTable<Row>(
     const cells = rows.map((row) => plain(String(column.value(row) ?? '-')))
     return { column, cells, width: cells.reduce((width, cell) => Math.max(width, lengthOf(cell)), column.title.length) }
   })
-  const shown = width === undefined ? all : fitting(all, width)
+  const shown = width === undefined ? all : columnsThatFit(all, width)
 
   const line = (texts: readonly string[], formatOf: (i: number) => Format | undefined): string =>
     texts
       .map((text, i) => {
-        const cut = fit(text, shown[i] as Shown<Row>, i === shown.length - 1)
+        const cut = fit(text, shown[i] as VisibleColumn<Row>, i === shown.length - 1)
         const format = formatOf(i)
         return format === undefined ? cut : options.style(format, cut)
       })
@@ -60,32 +60,36 @@ export function renderTable<Row>(
   return [header, ...body].map((text) => `${text}\n`).join('')
 }
 
-interface Shown<Row> {
+interface VisibleColumn<Row> {
   column: Column<Row>
   cells: readonly string[]
   width: number
 }
 
 /** Chooses the columns and widths that fit the terminal. */
-function fitting<Row>(all: readonly Shown<Row>[], screen: number): Shown<Row>[] {
-  const least = ({ column, width }: Shown<Row>): number => Math.min(width, column.widthMin ?? width)
+function columnsThatFit<Row>(all: readonly VisibleColumn<Row>[], screen: number): VisibleColumn<Row>[] {
+  const minWidth = ({ column, width }: VisibleColumn<Row>): number => Math.min(width, column.widthMin ?? width)
   const shown = [...all]
-  const room = (): number => screen - GAP.length * (shown.length - 1)
-  while (sum(shown.map(least)) > room()) {
+  const available = (): number => screen - GAP.length * (shown.length - 1)
+  while (sum(shown.map(minWidth)) > available()) {
     const optional = shown.findLastIndex(({ column }) => column.isOptional)
     if (optional === -1) break
     shown.splice(optional, 1)
   }
-  const gently = shrunk(shown, room(), least)
-  return shrunk(gently, room(), () => WIDTH_MIN)
+  const softFit = shrinkColumns(shown, available(), minWidth)
+  return shrinkColumns(softFit, available(), () => WIDTH_MIN)
 }
 
 /** Shrinks the columns to fit, widest first. */
-function shrunk<Row>(shown: readonly Shown<Row>[], room: number, least: (one: Shown<Row>) => number): Shown<Row>[] {
-  const leasts = shown.map(least)
+function shrinkColumns<Row>(
+  shown: readonly VisibleColumn<Row>[],
+  available: number,
+  minWidth: (one: VisibleColumn<Row>) => number,
+): VisibleColumn<Row>[] {
+  const minWidths = shown.map(minWidth)
   const widths = shown.map(({ width }) => width)
-  for (let excess = sum(widths) - room; excess > 0; excess--) {
-    const cuttable = widths.map((width, i) => (width > (leasts[i] as number) ? width : 0))
+  for (let excess = sum(widths) - available; excess > 0; excess--) {
+    const cuttable = widths.map((width, i) => (width > (minWidths[i] as number) ? width : 0))
     const widest = cuttable.indexOf(Math.max(...cuttable))
     if (cuttable[widest] === 0) break
     widths[widest] = (widths[widest] as number) - 1
@@ -97,7 +101,7 @@ function sum(numbers: readonly number[]): number {
   return numbers.reduce((total, number) => total + number, 0)
 }
 
-function fit<Row>(text: string, { column, width }: Shown<Row>, isLast: boolean): string {
+function fit<Row>(text: string, { column, width }: VisibleColumn<Row>, isLast: boolean): string {
   const characters = Array.from(text)
   const { length } = characters
   if (length > width) {

@@ -1,7 +1,7 @@
 import type { JsonSchema } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
 import { keepsDigits, parseExactJson } from '../../base/exact-number.ts'
-import { describeJsonMistake } from '../../base/json-text.ts'
+import { describeJsonError } from '../../base/json-text.ts'
 
 /**
  * Converts a parameter's command-line value to the JSON type that its schema requires.
@@ -64,9 +64,9 @@ function jsonOf(name: string, text: string): unknown {
 }
 
 function mismatch(name: string, text: string, expected: string): CliError {
-  const mistake = /^\s*[{[]/.test(text) ? describeJsonMistake(text) : undefined
+  const syntaxError = /^\s*[{[]/.test(text) ? describeJsonError(text) : undefined
   return new CliError(
     'P2P_CLI_USAGE',
-    `--param ${name}: expected ${expected}, not "${text}"${mistake ? ` (${mistake})` : ''}`,
+    `--param ${name}: expected ${expected}, not "${text}"${syntaxError ? ` (${syntaxError})` : ''}`,
   )
 }

@@ -13,22 +13,26 @@ export function paramsFrom(
   texts: readonly string[],
 ): Record<string, unknown> {
   const properties = schema?.properties ?? {}
-  const given = new Map<string, string[]>()
+  const provided = new Map<string, string[]>()
   for (const text of texts) {
     const at = text.indexOf('=')
     if (at < 1) throw new CliError('P2P_CLI_USAGE', `Invalid parameter "${text}": expected name=value`)
     const name = text.slice(0, at)
     if (!Object.hasOwn(properties, name)) refuseUnknown(method, name, schema)
-    given.set(name, [...(given.get(name) ?? []), text.slice(at + 1)])
+    provided.set(name, [...(provided.get(name) ?? []), text.slice(at + 1)])
   }
-  const missing = (schema?.required ?? []).filter((name) => !given.has(name) && properties[name]?.default === undefined)
+  const missing = (schema?.required ?? []).filter(
+    (name) => !provided.has(name) && properties[name]?.default === undefined,
+  )
   if (missing.length > 0) {
     throw new CliError(
       'P2P_CLI_USAGE',
       `${method} requires ${missing.join(', ')}. List its parameters with "p2p call ${method} --help"`,
     )
   }
-  return Object.fromEntries([...given].map(([name, values]) => [name, convert(name, values, properties[name] ?? {})]))
+  return Object.fromEntries(
+    [...provided].map(([name, values]) => [name, convert(name, values, properties[name] ?? {})]),
+  )
 }
 
 function refuseUnknown(method: string, name: string, schema: JsonSchema | null): void {

@@ -22,12 +22,12 @@ export interface ServiceSummary {
 /** Lists the services that are running or deployed in the cluster, sorted by name. */
 export async function allServices(session: Session): Promise<ServiceSummary[]> {
   const [{ nodes }, deployments] = await Promise.all([session.call('GET /cluster/nodes'), allDeployments(session)])
-  const present = nodes.filter((node) => node.status === 'alive' || node.status === 'suspected')
+  const liveNodes = nodes.filter((node) => node.status === 'alive' || node.status === 'suspected')
   const deployed = new Map(deployments.map((status) => [status.deployment.service, status]))
   // A service that ran only on dead nodes is listed as unknown.
   const members = nodes.filter((node) => node.status !== 'left')
   const names = new Set([...members.flatMap((node) => Object.keys(node.services)), ...deployed.keys()])
-  return [...names].toSorted().map((name) => summary(name, present, deployed.get(name)))
+  return [...names].toSorted().map((name) => summary(name, liveNodes, deployed.get(name)))
 }
 
 /** Returns all deployments, or none if the node is not a coordinator. */
@@ -57,10 +57,10 @@ function isUnsupported(error: unknown): boolean {
 
 function summary(
   service: string,
-  present: readonly ClusterNode[],
+  liveNodes: readonly ClusterNode[],
   deployed: DeploymentStatus | undefined,
 ): ServiceSummary {
-  const owners = present.filter((node) => Object.hasOwn(node.services, service))
+  const owners = liveNodes.filter((node) => Object.hasOwn(node.services, service))
   const records = owners.flatMap((node) => node.services[service] ?? [])
   const description = records[0]?.description ?? ''
   if (!deployed) {

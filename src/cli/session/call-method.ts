@@ -30,11 +30,11 @@ export async function callMethod(
 ): Promise<unknown> {
   let end: RpcResponse | undefined
   const onLine = (line: string): void => {
-    const told = JSON.parse(line) as RpcResponse & { item?: unknown }
-    if (Object.hasOwn(told, 'item')) onItem?.(told.item)
-    else end = told
+    const response = JSON.parse(line) as RpcResponse & { item?: unknown }
+    if (Object.hasOwn(response, 'item')) onItem?.(response.item)
+    else end = response
   }
-  const answer = (await session.call('POST /rpc', {
+  const result = (await session.call('POST /rpc', {
     query: { node },
     body: { jsonrpc: '2.0', id: 1, method, ...(params !== undefined && { params }) },
     timeoutMs: (timeoutMs ?? TIMEOUT_MS_MAX) + TIMEOUT_MARGIN_MS,
@@ -45,7 +45,7 @@ export async function callMethod(
     ...(onItem && { onLine }),
     ...(signal && { signal }),
   })) as RpcResponse | undefined
-  if (answer) return resultOf(answer)
+  if (result) return resultOf(result)
   if (!end) {
     throw new CliError('P2P_CLI_UNREACHABLE', `The response from ${method} was cut off, so the output is incomplete`)
   }

@@ -46,7 +46,7 @@ export async function connect(
   onAnswer: ResponseListener = noticeOlderCommand(cli, flags.output),
 ): Promise<Session> {
   const profile = flags.profile ?? DEFAULT_PROFILE
-  const asked = checkedUrl(flags.url ?? cli.environment.P2P_URL)
+  const requested = checkedUrl(flags.url ?? cli.environment.P2P_URL)
   const stored = readLogin(cli, profile)
   if (!stored && flags.profile !== undefined) {
     throw new CliError(
@@ -57,7 +57,7 @@ export async function connect(
   // Do not save a login that was made automatically, because a command run from another directory may be meant for a different cluster.
   if (!stored) {
     const login = await signIn(cli, await chooseCredentialFile(cli, undefined))
-    const finder = new LeaderFinder(cli, { url: asked ?? login.url, isChosen: asked !== undefined })
+    const finder = new LeaderFinder(cli, { url: requested ?? login.url, isChosen: requested !== undefined })
     return new NodeSession(finder, login, {
       renew: async () => signIn(cli, login.credential_file),
       cli,
@@ -73,8 +73,8 @@ export async function connect(
   }
   const login = isStale(stored, cli.wallMs()) ? await renewOrExplain(stored, renew) : stored
   // P2P_URL is often set once for a whole script, which should survive a failover like any other use of the login.
-  const isChosen = asked !== undefined && (flags.url !== undefined || asked !== login.url)
-  const finder = new LeaderFinder(cli, isChosen ? { url: asked, isChosen } : { url: login.url, profile })
+  const isChosen = requested !== undefined && (flags.url !== undefined || requested !== login.url)
+  const finder = new LeaderFinder(cli, isChosen ? { url: requested, isChosen } : { url: login.url, profile })
   return new NodeSession(finder, login, {
     renew: (refused) => renewOrExplain(refused, renew),
     cli,
@@ -170,14 +170,14 @@ class NodeSession implements Session {
   }
 
   async #send(request: ApiRequest): Promise<unknown> {
-    let told: IncomingHttpHeaders = {}
+    let responseHeaders: IncomingHttpHeaders = {}
     const onHeaders = (headers: IncomingHttpHeaders): void => {
-      told = headers
+      responseHeaders = headers
       request.onHeaders?.(headers)
     }
-    const answer = await this.#finder.send(this.#access(), { ...request, onHeaders })
-    await this.#needs.onAnswer(told)
-    return answer
+    const response = await this.#finder.send(this.#access(), { ...request, onHeaders })
+    await this.#needs.onAnswer(responseHeaders)
+    return response
   }
 
   #access(): Access {

@@ -27,12 +27,12 @@ const TAKES_CALLS: ReadonlySet<string | undefined> = new Set(['healthy', 'failin
  * @throws {CliError} P2P_CLI_USAGE if no node has the service
  */
 export async function findService(session: Session, name: string, target?: string): Promise<DescribedService> {
-  const here = await describedHere(session, name)
-  if (here && here.status !== 'stopped') return here
+  const local = await describeLocalService(session, name)
+  if (local && local.status !== 'stopped') return local
   const { nodes } = await session.call('GET /cluster/nodes')
   const owners = nodes.filter((node) => node.status === 'alive' && Object.hasOwn(node.services, name))
   const running = owners.filter(({ services }) => TAKES_CALLS.has(services[name]?.status))
-  if (here && running.length === 0) return here
+  if (local && running.length === 0) return local
   const owner = running.find((node) => node.node_id === target) ?? running[0] ?? owners[0]
   if (!owner) throw await runsNowhere(session, name, nodes)
   // A loopback-only node advertises no address.
@@ -47,7 +47,7 @@ export async function findService(session: Session, name: string, target?: strin
 }
 
 /** @returns undefined if the session's node does not have the service */
-async function describedHere(session: Session, name: string): Promise<DescribedService | undefined> {
+async function describeLocalService(session: Session, name: string): Promise<DescribedService | undefined> {
   try {
     return await session.call('GET /services/{name}', { params: { name } })
   } catch (error) {
@@ -62,9 +62,9 @@ async function describedHere(session: Session, name: string): Promise<DescribedS
  */
 async function describeThrough(session: Session, name: string, owner: ClusterNode): Promise<DescribedService> {
   const call = { method: 'system/describe_service', params: { name }, node: owner.node_id }
-  const told = (await callMethod(session, call)) as Pick<ServiceDetails, 'method_details'>
+  const response = (await callMethod(session, call)) as Pick<ServiceDetails, 'method_details'>
   const { version, description, status: health } = owner.services[name] ?? { version: '', description: '', status: '' }
-  const methods = told.method_details.map((method) => ({ ...LIMITS_DEFAULT, ...method }))
+  const methods = response.method_details.map((method) => ({ ...LIMITS_DEFAULT, ...method }))
   return {
     status: 'running',
     health,

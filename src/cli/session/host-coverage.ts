@@ -30,8 +30,9 @@ export async function hostCoverage(session: Session, changed: Host): Promise<str
 export async function confirmedGateways(cli: CliContext, session: Session): Promise<Gateways> {
   const { signal } = new AbortController()
   for (const pauseMs of PAUSES_MS) {
-    const answer = await session.call('GET /api/gateways')
-    if (!answer.gateways.some(({ state, plan_state: plan }) => plan === 'pending' && state !== 'away')) return answer
+    const response = await session.call('GET /api/gateways')
+    if (!response.gateways.some(({ state, plan_state: plan }) => plan === 'pending' && state !== 'away'))
+      return response
     await cli.pause(pauseMs, signal)
   }
   return session.call('GET /api/gateways')
@@ -45,10 +46,10 @@ export async function reportGateways(cli: CliContext, session: Session): Promise
 /** After a revocation, names each gateway that cannot have received it. */
 export async function reportUnreachableGateways(cli: CliContext, session: Session): Promise<void> {
   // The revocation has succeeded, so this must not fail the command. An admin may have revoked their own session.
-  const answer = await session.call('GET /api/gateways').catch((error: unknown) => {
+  const response = await session.call('GET /api/gateways').catch((error: unknown) => {
     cli.stderr.write(`Warning: could not check that every gateway is reachable: ${plain(messageOf(error))}\n`)
   })
-  for (const { node_id: id, state } of answer?.gateways ?? []) {
+  for (const { node_id: id, state } of response?.gateways ?? []) {
     if (state !== 'away') continue
     cli.stderr.write(`Warning: Gateway ${plain(id)} does not respond, so it may still accept the revoked app logins\n`)
   }

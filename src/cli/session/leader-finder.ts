@@ -16,7 +16,7 @@ const ELECTION_MS = 10_000
 const ROUND_PAUSE_MS = 500
 const COORDINATORS_MAX = 32
 /** With more addresses than this, waiting for each unreachable one in turn would take too long. */
-const IN_TURN_MAX = 3
+const SEQUENTIAL_ATTEMPTS_MAX = 3
 
 /** Errors with which a node refuses a request without having done anything. */
 const REFUSALS: ReadonlySet<ErrorCode> = new Set([
@@ -55,7 +55,7 @@ export class LeaderFinder {
   readonly #options: LeaderFinderOptions
   #known: CoordinatorUrls
   #url: string
-  #hasAnswer = false
+  #hasResponse = false
   readonly #revocations = new Map<string, RevocationList>()
 
   constructor(cli: CliContext, options: LeaderFinderOptions) {
@@ -94,15 +94,15 @@ export class LeaderFinder {
       request.onHeaders?.(received)
     }
     const options = { isRead: request.method === 'GET' && !request.onLine, signal: request.signal }
-    const answer = await this.ask(access, (target) => callApi(target, { ...request, onHeaders }), options)
+    const response = await this.ask(access, (target) => callApi(target, { ...request, onHeaders }), options)
     this.#learn(headers)
     await this.#refreshRevocations(access, headers)
     // Only a command's first read may move, because later ones can carry the node's cursors.
-    const mayMove = options.isRead && !this.#hasAnswer && !this.#options.isChosen
-    this.#hasAnswer = true
+    const mayMove = options.isRead && !this.#hasResponse && !this.#options.isChosen
+    this.#hasResponse = true
     // A node that knows no leader may be cut off from the others, and would then describe a cluster that has moved on.
     const leader = mayMove && 'p2p-no-leader' in headers ? await this.#otherLeader(access) : undefined
-    if (leader === undefined) return answer
+    if (leader === undefined) return response
     this.#moveTo(leader)
     return this.send(access, request)
   }
@@ -131,11 +131,11 @@ export class LeaderFinder {
     const done = new AbortController()
     const request = { method: 'GET', path: '/health/leader', signal: done.signal, timeoutMs: CONNECT_MS } as const
     const others = this.#known.coordinators.filter((url) => url !== this.#url)
-    const asked = others.map(async (url) => {
+    const requests = others.map(async (url) => {
       await callApi(this.#target({ caCertificate, accessToken: undefined }, url, CONNECT_MS), request)
       return url
     })
-    return Promise.any(asked)
+    return Promise.any(requests)
       .catch(() => undefined)
       .finally(() => done.abort())
   }
@@ -177,16 +177,16 @@ export class LeaderFinder {
         try {
           const unreachable = await probes?.get(url)
           if (unreachable) throw unreachable
-          const answer = await attempt(this.#target(access, url, connectMsMax))
+          const response = await attempt(this.#target(access, url, connectMsMax))
           this.#moveTo(url)
-          return answer
+          return response
         } catch (error) {
           if (signal.aborted || !(error instanceof P2PError)) throw error
           if (!mayRepeat(error, isRead)) throw this.#final(error, url)
           failures.set(url, error)
           for (const named of this.#namedBy(error)) if (urls.size < COORDINATORS_MAX) urls.add(named)
           deadlineMs ??= this.#cli.wallMs() + LEADER_MS_MAX
-          if (error.code !== 'P2P_CLI_UNREACHABLE' || urls.size <= IN_TURN_MAX) continue
+          if (error.code !== 'P2P_CLI_UNREACHABLE' || urls.size <= SEQUENTIAL_ATTEMPTS_MAX) continue
           const rest = [...urls].slice([...urls].indexOf(url) + 1)
           probes ??= new Map(rest.map((one) => [one, probe({ ...access, url: one, connectMsMax }, probeSignal)]))
         }

@@ -45,13 +45,13 @@ export interface UploadResult {
  * @throws {P2PError} if the coordinator rejects it or the retries run out; the signal's reason
  */
 export async function uploadBundle(session: Session, upload: BundleUpload): Promise<UploadResult> {
-  const begun = await begin(session, upload).catch((error: unknown) => {
+  const started = await begin(session, upload).catch((error: unknown) => {
     if (!isContested(upload, error)) throw error
     return undefined
   })
-  if (begun?.artifact ?? begun?.layer) return { digest: upload.digest, wasSent: false }
+  if (started?.artifact ?? started?.layer) return { digest: upload.digest, wasSent: false }
   await using file = await open(upload.file, 'r')
-  const { artifact } = await sendFrom(session, file, upload, begun)
+  const { artifact } = await sendFrom(session, file, upload, started)
   return { digest: artifact?.digest ?? upload.digest, wasSent: true }
 }
 
@@ -65,12 +65,12 @@ async function sendFrom(
   session: Session,
   file: FileHandle,
   upload: BundleUpload,
-  begun: Upload | undefined,
+  started: Upload | undefined,
 ): Promise<Upload> {
   const { signal, wallMs } = upload
   let partBytes = PART_BYTES_FIRST
   let failures = 0
-  let status = begun
+  let status = started
   let progress = { offset: -1, atMs: wallMs() }
   for (;;) {
     const { url } = session

@@ -4,7 +4,7 @@ import { messageOf } from '../../base/errors.ts'
 import { VERSION } from '../../base/version.ts'
 import { callMethod } from '../session/call-method.ts'
 import type { Session } from '../session/connect.ts'
-import { redacted } from './redact.ts'
+import { redactValue } from './redact.ts'
 
 /** One file of a support bundle: JSON, without secrets. */
 export interface BundleFile {
@@ -38,7 +38,7 @@ export async function bundleParts(
     onPart(name)
     try {
       const data = await read()
-      parts.files.push({ name, text: `${JSON.stringify(redacted(data), null, 2)}\n` })
+      parts.files.push({ name, text: `${JSON.stringify(redactValue(data), null, 2)}\n` })
       return data
     } catch (error) {
       parts.missing.push({ name, why: messageOf(error) })
@@ -81,7 +81,10 @@ export async function bundleParts(
   onPart('logs.jsonl')
   try {
     const last = await lastLines(session, lines)
-    parts.files.push({ name: 'logs.jsonl', text: last.map((line) => `${JSON.stringify(redacted(line))}\n`).join('') })
+    parts.files.push({
+      name: 'logs.jsonl',
+      text: last.map((line) => `${JSON.stringify(redactValue(line))}\n`).join(''),
+    })
   } catch (error) {
     parts.missing.push({ name: 'logs.jsonl', why: messageOf(error) })
   }
@@ -92,7 +95,7 @@ export async function bundleParts(
     files: parts.files.map(({ name }) => name),
     missing: parts.missing,
   }
-  parts.files.unshift({ name: 'contents.json', text: `${JSON.stringify(redacted(contents), null, 2)}\n` })
+  parts.files.unshift({ name: 'contents.json', text: `${JSON.stringify(redactValue(contents), null, 2)}\n` })
   return parts
 }
 

@@ -25,15 +25,15 @@ const ENVIRONMENT_NAME = /^env(?:ironment)?$/i
  * Redacts the values of fields whose names suggest a secret. Also redacts anything that looks like a secret in any string or key. Expects data
  * produced by JSON.parse.
  */
-export function redacted(value: unknown): unknown {
+export function redactValue(value: unknown): unknown {
   if (typeof value === 'string') return redactedText(value)
   if (typeof value !== 'object' || value === null) return value
-  if (Array.isArray(value)) return value.map(redacted)
+  if (Array.isArray(value)) return value.map(redactValue)
   return Object.fromEntries(
     Object.entries(value).map(([name, part]) => {
       const isHidden = isSecret(name, part)
       const shown = ENVIRONMENT_NAME.test(name) ? namesOnly(part) : part
-      return [redactedText(name), isHidden ? REDACTED : redacted(shown)]
+      return [redactedText(name), isHidden ? REDACTED : redactValue(shown)]
     }),
   )
 }

@@ -41,7 +41,7 @@ export function planInstall(config: NodeConfig, configurationFile: string, userN
   const { stateDirectory, plotFile } = config
   const owner = statSync(nearestExisting(stateDirectory)).uid
   const user = findUser(userName ?? (owner === 0 ? SERVICE_USER : owner))
-  const wanted: HandOver[] = [
+  const desired: HandOver[] = [
     { path: stateDirectory, isWhole: true },
     // The plot (key file) is created on first start, in a directory that may also hold other files.
     { path: existsSync(plotFile) ? plotFile : dirname(plotFile), isWhole: false },
@@ -55,8 +55,8 @@ export function planInstall(config: NodeConfig, configurationFile: string, userN
       user: user.name,
       writablePaths: [...new Set([stateDirectory, dirname(plotFile)])],
     },
-    handOver: wanted.filter(
-      (each, index) => wanted.findIndex(({ path }) => path === each.path) === index && !belongsTo(user, each),
+    handOver: desired.filter(
+      (each, index) => desired.findIndex(({ path }) => path === each.path) === index && !belongsTo(user, each),
     ),
   }
 }

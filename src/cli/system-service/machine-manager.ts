@@ -29,9 +29,9 @@ export function installedService(
 export function requireManager(manager: ServiceManager, command: readonly string[]): void {
   if (manager.isHere()) return
   const container = existsSync('/.dockerenv') || existsSync('/run/.containerenv')
-  const instead = container
+  const alternative = container
     ? "In a container, set a restart policy and use this as the container's command"
     : 'Configure your init system to run'
-  const message = `Cannot install a system service because ${manager.name} is not running on this machine. ${instead}: ${command.join(' ')}`
+  const message = `Cannot install a system service because ${manager.name} is not running on this machine. ${alternative}: ${command.join(' ')}`
   throw new CliError('P2P_CLI_USAGE', message)
 }

@@ -43,8 +43,8 @@ export function moveAdvice(
 }
 
 /** Returns a path that does not exist yet, because `mv` would nest the source inside an existing directory. */
-function unusedPath(wanted: string): string {
-  let path = wanted
-  for (let number = 2; existsSync(path); number++) path = `${wanted}-${number}`
+function unusedPath(desired: string): string {
+  let path = desired
+  for (let number = 2; existsSync(path); number++) path = `${desired}-${number}`
   return path
 }

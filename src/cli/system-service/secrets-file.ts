@@ -19,8 +19,8 @@ export function secretsFileWith(environment: Environment, path: string): string 
         .split(/\r?\n/)
         .filter((line) => line.trim() !== '')
     : []
-  const kept = lines.filter((line) => !names.includes((line.split('=')[0] as string).trim()))
-  return [...kept, ...names.map((name) => lineOf(name, environment[name] as string))]
+  const retained = lines.filter((line) => !names.includes((line.split('=')[0] as string).trim()))
+  return [...retained, ...names.map((name) => lineOf(name, environment[name] as string))]
     .map((line) => `${line}\n`)
     .join('')
 }

@@ -1,4 +1,4 @@
-import { rounded } from '../../base/rounded.ts'
+import { roundTo } from '../../base/rounded.ts'
 import type { DashboardMetrics, MachineMetrics, NodeService } from '../../api/types.ts'
 import type { SortKey } from './sort-keys.ts'
 
@@ -46,16 +46,16 @@ export interface TopData {
 export function topData({ timestamp, coordinator, workers }: DashboardMetrics, sort: SortKey): TopData {
   const nowMs = Date.parse(timestamp)
   const { node_id: own, cluster_state: cluster } = coordinator
-  const told = new Map<
+  const reported = new Map<
     string,
     { metrics: MachineMetrics | null; services: Record<string, NodeService>; timestamp: string }
   >(Object.entries(workers))
-  told.set(own, coordinator)
-  const nodes = [...new Set([...cluster.nodes, ...told.keys()])].map((nodeId) =>
-    nodeRow(nodeId, told.get(nodeId), nowMs),
+  reported.set(own, coordinator)
+  const nodes = [...new Set([...cluster.nodes, ...reported.keys()])].map((nodeId) =>
+    nodeRow(nodeId, reported.get(nodeId), nowMs),
   )
   const byName = new Map<string, NodeService[]>()
-  for (const { services } of told.values()) {
+  for (const { services } of reported.values()) {
     for (const [name, service] of Object.entries(services)) byName.set(name, [...(byName.get(name) ?? []), service])
   }
   return {
@@ -104,12 +104,12 @@ const FRESH_MS = 120_000
 
 function nodeRow(
   nodeId: string,
-  told: { metrics: MachineMetrics | null; services: Record<string, NodeService>; timestamp: string } | undefined,
+  reported: { metrics: MachineMetrics | null; services: Record<string, NodeService>; timestamp: string } | undefined,
   nowMs: number,
 ): NodeRow {
-  const ageMs = told ? Math.max(0, nowMs - Date.parse(told.timestamp)) : Infinity
+  const ageMs = reported ? Math.max(0, nowMs - Date.parse(reported.timestamp)) : Infinity
   // If a node has stopped reporting, do not show its last metrics as if they were current.
-  const { metrics = null, services = {} } = ageMs < FRESH_MS ? (told ?? {}) : {}
+  const { metrics = null, services = {} } = ageMs < FRESH_MS ? (reported ?? {}) : {}
   const parts = Object.values(services)
   return {
     node_id: nodeId,
@@ -123,7 +123,7 @@ function nodeRow(
     calls_per_s: sum(parts, callsOf),
     errors_per_s: sum(parts, errorsOf),
     services: parts.length,
-    age_s: told?.metrics ? Math.round(ageMs / 1_000) : null,
+    age_s: reported?.metrics ? Math.round(ageMs / 1_000) : null,
   }
 }
 
@@ -137,8 +137,8 @@ function serviceRow(name: string, parts: readonly NodeService[]): ServiceRow {
     restarts: sum(parts, ({ restarts }) => restarts),
     calls_per_s: sum(parts, callsOf),
     errors_per_s: sum(parts, errorsOf),
-    p50_ms: greatest(parts.map((part) => part.p50_ms)),
-    p99_ms: greatest(parts.map((part) => part.p99_ms)),
+    p50_ms: maxValue(parts.map((part) => part.p50_ms)),
+    p99_ms: maxValue(parts.map((part) => part.p99_ms)),
     cpu_percent: sumKnown(parts.map((part) => part.cpu_percent)),
     memory_bytes: sumKnown(parts.map((part) => part.memory_bytes)),
   }
@@ -148,15 +148,15 @@ const callsOf = (service: NodeService): number => service.calls_per_s
 const errorsOf = (service: NodeService): number => service.calls_per_s * service.error_ratio
 
 function sum(parts: readonly NodeService[], value: (part: NodeService) => number): number {
-  return rounded(parts.reduce((total, part) => total + value(part), 0))
+  return roundTo(parts.reduce((total, part) => total + value(part), 0))
 }
 
 function sumKnown(values: readonly (number | undefined)[]): number | null {
   const known = values.filter((value) => value !== undefined)
-  return known.length === 0 ? null : rounded(known.reduce((total, value) => total + value, 0))
+  return known.length === 0 ? null : roundTo(known.reduce((total, value) => total + value, 0))
 }
 
-function greatest(values: readonly (number | null)[]): number | null {
+function maxValue(values: readonly (number | null)[]): number | null {
   const known = values.filter((value) => value !== null)
   return known.length === 0 ? null : Math.max(...known)
 }

@@ -92,12 +92,12 @@ class TypeWriter {
       if (rest !== undefined) return `Record<string, ${rest}>`
       return additionalProperties === false ? 'Record<string, never>' : 'Record<string, unknown>'
     }
-    const deeper = `${indent}  `
+    const innerIndent = `${indent}  `
     const needed = new Set(required)
     const members = names.map(([name, member]) => {
       const isOptional = !needed.has(name) || (this.#isInput && 'default' in member)
-      const type = this.write(member, deeper, depth + 1)
-      return `${docComment(member.description, deeper)}${deeper}${memberName(name)}${isOptional ? '?' : ''}: ${type}\n`
+      const type = this.write(member, innerIndent, depth + 1)
+      return `${docComment(member.description, innerIndent)}${innerIndent}${memberName(name)}${isOptional ? '?' : ''}: ${type}\n`
     })
     const object = `{\n${members.join('')}${indent}}`
     return rest === undefined ? object : `${object} & Record<string, unknown>`

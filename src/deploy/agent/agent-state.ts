@@ -73,15 +73,15 @@ export class AgentState {
     ])
   }
 
-  secret(wanted: SecretVersion): string | undefined {
-    return this.#secrets.get(idOf(wanted))?.value
+  secret(requested: SecretVersion): string | undefined {
+    return this.#secrets.get(idOf(requested))?.value
   }
 
   async saveSecret(secret: SecretVersion, value: string): Promise<void> {
     const id = idOf(secret)
     const key = keyOf(SECRETS, id)
-    const kept: StoredSecret = { version: secret.version, value }
-    await this.#commit({ type: 'put', key, value: jsonValue(kept) })
+    const retained: StoredSecret = { version: secret.version, value }
+    await this.#commit({ type: 'put', key, value: jsonValue(retained) })
     this.#secrets.set(id, { key, value })
   }
 
@@ -92,9 +92,9 @@ export class AgentState {
 
   /** Records the artifact that a service uses. @returns whether anything changed */
   async setArtifact(service: string, digest: ArtifactDigest): Promise<boolean> {
-    const present = this.#artifacts.get(service) ?? []
-    if (present[0] === digest) return false
-    const digests = [digest, ...present.filter((other) => other !== digest)].slice(0, 2)
+    const current = this.#artifacts.get(service) ?? []
+    if (current[0] === digest) return false
+    const digests = [digest, ...current.filter((other) => other !== digest)].slice(0, 2)
     await this.#commit({ type: 'put', key: keyOf(ARTIFACTS, service), value: jsonValue(digests) })
     this.#artifacts.set(service, digests)
     return true
@@ -104,7 +104,7 @@ export class AgentState {
     return this.#runs.get(service)
   }
 
-  async keepRun(service: string, run: JobRun): Promise<void> {
+  async saveRun(service: string, run: JobRun): Promise<void> {
     await this.#commit({ type: 'put', key: keyOf(RUNS, service), value: jsonValue(run) })
     this.#runs.set(service, run)
   }

@@ -100,10 +100,10 @@ export function createArtifactExchange(
 
   const ask = async (nodeId: NodeId, digest: ArtifactDigest, signal: AbortSignal): Promise<SignedBundle> => {
     const context = contextOfNode({ clock, random }, identity, SERVICE, REQUEST_TIMEOUT_MS, signal)
-    const answer = (await calls.call('artifacts/describe', { digest }, context, nodeId)) as Description
+    const response = (await calls.call('artifacts/describe', { digest }, context, nodeId)) as Description
     if (hints.size >= HINTS_MAX) hints.clear()
-    if (answer.holders) hints.set(digest, answer.holders)
-    return answer.signed
+    if (response.holders) hints.set(digest, response.holders)
+    return response.signed
   }
 
   return {
@@ -161,23 +161,23 @@ export function createArtifactExchange(
       if (own) return own
       const { coordinators, neighbours } = coordinatorsAndNeighbours(digest)
       const reasons: string[] = []
-      let coordinatorLacksIt = needs.sign !== undefined
+      let isMissingOnCoordinator = needs.sign !== undefined
       for (const { record } of [...coordinators, ...neighbours]) {
         signal.throwIfAborted()
         try {
           return await ask(record.nodeId, digest, signal)
         } catch (error) {
           reasons.push(`${record.nodeId}: ${messageOf(error)}`)
-          coordinatorLacksIt ||=
+          isMissingOnCoordinator ||=
             record.role === 'coordinator' && record.term !== 0 && codeOf(error) === 'P2P_ARTIFACT_UNKNOWN'
         }
       }
       const stored = store.get(digest)?.signed
       if (stored) return stored
-      const asked = reasons.join('; ') || 'no other node is available'
-      const message = coordinatorLacksIt
-        ? `Bundle ${digest} is missing on the coordinator and on every reachable node (${asked}): deploy the service again`
-        : `No node could provide the signature of bundle ${digest} (${asked}). Retrying when a coordinator is available`
+      const failures = reasons.join('; ') || 'no other node is available'
+      const message = isMissingOnCoordinator
+        ? `Bundle ${digest} is missing on the coordinator and on every reachable node (${failures}): deploy the service again`
+        : `No node could provide the signature of bundle ${digest} (${failures}). Retrying when a coordinator is available`
       throw new DeployError('P2P_ARTIFACT_UNAVAILABLE', message, { digest })
     },
   }

@@ -57,10 +57,10 @@ export async function* commandOutput(
   if (id !== undefined) emit({ run: id })
   const [program = '', ...args] = words
   const terminal = attach?.terminal && { ...attach.terminal, command }
-  const order = { command: program, args, env, terminal, signal: ending.signal, takeOutput }
+  const request = { command: program, args, env, terminal, signal: ending.signal, takeOutput }
   const run = host
     .runCommand(service, {
-      ...order,
+      ...request,
       ...(attached && { takeSignals: attached.takeSignals }),
       ...(attach?.input && { takeInput: attached?.takeInput }),
     })
@@ -78,9 +78,9 @@ export async function* commandOutput(
         continue
       }
       update = Promise.withResolvers()
-      const beat = clock.after(HEARTBEAT_MS, () => emit({}))
+      const heartbeat = clock.after(HEARTBEAT_MS, () => emit({}))
       await update.promise
-      beat.cancel()
+      heartbeat.cancel()
     }
     const { code, signal } = await run.catch((error: unknown) => {
       if (state.isLate) return { code: null, signal: 'SIGKILL' } as const

@@ -33,7 +33,7 @@ export interface DataMovesNeeds {
   /** Called when {@link DataMoves.progress} has changed. */
   onChange(): void
   /** Called when the target node is ready to receive the data. The service must then stop on this node. */
-  onAsked(service: string): void
+  onRequested(service: string): void
 }
 
 /** The operations that a move performs on the service that runs on this node. */
@@ -78,7 +78,7 @@ export class DataMoves {
    * Performs this node's next step of the service's move.
    * @throws {P2PError} if the transfer fails; data received so far is retained for the next attempt
    */
-  async follow({ service, move }: Assignment, here: MovingService, signal: AbortSignal): Promise<MoveOutcome> {
+  async follow({ service, move }: Assignment, local: MovingService, signal: AbortSignal): Promise<MoveOutcome> {
     const { data, nodeId } = this.#needs
     if (move?.state !== 'copying') this.#requested.delete(service)
     if (!move) {
@@ -86,14 +86,14 @@ export class DataMoves {
       return 'may-run'
     }
     if (move.to === nodeId && move.state === 'cancelled') {
-      await here.end()
+      await local.end()
       await data.discard(service)
       return this.#reached(service, move, 'dropped')
     }
     const isWaiting = move.state === 'copying' && this.#needs.hasCommands(service)
     if (isWaiting && this.#stateOf(service, move) !== 'here') return 'stays'
     if (move.to === nodeId) {
-      return this.#fetch(service, move, here, signal).catch((error: unknown) => {
+      return this.#fetch(service, move, local, signal).catch((error: unknown) => {
         if (isPermanent(error)) this.#failed(service, move, error)
         throw error
       })
@@ -101,8 +101,8 @@ export class DataMoves {
     switch (move.state) {
       case 'copying':
         // Keep the service running until the target node requests the data, because that node may need minutes to fetch the artifact.
-        if (here.isOnHost && this.#requested.get(service) !== move.id) return 'stays'
-        await here.end()
+        if (local.isOnHost && this.#requested.get(service) !== move.id) return 'stays'
+        await local.end()
         await data.setAside(service, move, this.#stagingReporter(service, move)).catch((error: unknown) => {
           this.#failed(service, move, error)
           throw error
@@ -130,7 +130,7 @@ export class DataMoves {
     }
     if (this.#requested.get(service) !== move.id) {
       this.#requested.set(service, move.id)
-      this.#needs.onAsked(service)
+      this.#needs.onRequested(service)
     }
     return this.#sent(service, move, request, signal)
   }
@@ -174,16 +174,16 @@ export class DataMoves {
     signal.throwIfAborted()
   }
 
-  async #fetch(service: string, move: DataMove, here: MovingService, signal: AbortSignal): Promise<MoveOutcome> {
+  async #fetch(service: string, move: DataMove, local: MovingService, signal: AbortSignal): Promise<MoveOutcome> {
     const { clock, data, state } = this.#needs
     if (state.arrived(service) !== move.id) {
-      await here.end()
-      await here.prepare()
+      await local.end()
+      await local.prepare()
       let reportedMs = clock.nowMs()
       const onProgress = (copiedBytes: number, position: number): void => {
         if (position > (this.#progressOf(service, move)?.position ?? 0)) {
           this.#update(service, move, { copiedBytes, position })
-          here.onResumed()
+          local.onResumed()
         }
         if (clock.nowMs() - reportedMs < PROGRESS_INTERVAL_MS) return
         reportedMs = clock.nowMs()
@@ -191,7 +191,7 @@ export class DataMoves {
       }
       await data.receive(service, move, (position) => this.#needs.read(service, move, position, signal), onProgress)
       await state.saveArrived(service, move.id)
-      here.onResumed()
+      local.onResumed()
     }
     return this.#reached(service, move, 'here')
   }

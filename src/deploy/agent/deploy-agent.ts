@@ -119,7 +119,7 @@ class VaultDeployAgent implements DeployAgent {
       read: (service, move, position, signal) => client.readData(service, move.from, position, signal),
       hasCommands: (service) => this.#commands.count(service) !== undefined,
       onChange: () => this.#reports.request(),
-      onAsked: (service) => this.#reconcilers.get(service)?.retryNow(),
+      onRequested: (service) => this.#reconcilers.get(service)?.retryNow(),
     })
     this.#commands = new ServiceCommands({
       ...shared,
@@ -190,7 +190,7 @@ class VaultDeployAgent implements DeployAgent {
 
   async stop(): Promise<void> {
     this.#isRunning = false
-    for (const unlisten of this.#unsubscribe.splice(0)) unlisten()
+    for (const unsubscribe of this.#unsubscribe.splice(0)) unsubscribe()
     this.#callerTimer?.cancel()
     this.#leases.stop()
     await this.#transfers.stop()
@@ -257,16 +257,16 @@ class VaultDeployAgent implements DeployAgent {
     // A report must never combine this plan's revision with an earlier plan's leases, even while the node is stopping.
     this.#leases.setPlanned(this.#plan.value?.leases ?? [])
     if (!this.#isRunning) return
-    const wanted = new Map(this.#plan.value?.assignments.map((assignment) => [assignment.service, assignment]))
-    for (const service of new Set([...wanted.keys(), ...this.#reconcilers.keys()])) {
-      const assignment = wanted.get(service)
+    const desired = new Map(this.#plan.value?.assignments.map((assignment) => [assignment.service, assignment]))
+    for (const service of new Set([...desired.keys(), ...this.#reconcilers.keys()])) {
+      const assignment = desired.get(service)
       // The reconciler does not see the release command, so starting one does not disturb the running version.
       this.#reconciler(service).setTarget(assignment && { ...assignment, release: undefined })
       const runner = assignment?.release ? this.#releaseRunner(service) : this.#releases.get(service)
       runner?.setTarget(assignment?.release)
     }
     const places = JSON.stringify(
-      [...wanted.values()].map(({ service, instances, move }) => [service, instances, move]),
+      [...desired.values()].map(({ service, instances, move }) => [service, instances, move]),
     )
     if (places !== this.#scannedFor) this.#copies.rescan()
     this.#scannedFor = places
@@ -274,8 +274,8 @@ class VaultDeployAgent implements DeployAgent {
   }
 
   #reconciler(service: string): ServiceReconciler {
-    const present = this.#reconcilers.get(service)
-    if (present) return present
+    const existing = this.#reconcilers.get(service)
+    if (existing) return existing
     const { clock, random, host, membership } = this.#needs
     const reconciler = new ServiceReconciler(service, {
       clock,
@@ -288,7 +288,7 @@ class VaultDeployAgent implements DeployAgent {
       lease: () => this.#leases.of(service),
       lacksData: (target) => this.#lacksData(target),
       run: (name) => this.#state.run(name),
-      keepRun: (name, run) => this.#state.keepRun(name, run),
+      saveRun: (name, run) => this.#state.saveRun(name, run),
       callers: (name) => this.#callers.of(name),
       commands: (name) => this.#commands.count(name),
       onChange: () => this.#reconcilerChanged(reconciler),
@@ -306,7 +306,7 @@ class VaultDeployAgent implements DeployAgent {
         specOf: (deployment, signal) => specOf(this.#specNeeds, { deployment, instances: 0 }, signal),
         run: (command, spec) => this.#commands.run(service, command, spec),
         lastRun: () => this.#state.run(releaseKey(service)),
-        keepRun: (run) => this.#state.keepRun(releaseKey(service), run),
+        saveRun: (run) => this.#state.saveRun(releaseKey(service), run),
         onChange: () => this.#reports.request(),
       })
     this.#releases.set(service, runner)
@@ -326,14 +326,14 @@ class VaultDeployAgent implements DeployAgent {
   #reconcilerChanged(reconciler: ServiceReconciler): void {
     if (reconciler.isDone && this.#reconcilers.get(reconciler.service) === reconciler) {
       this.#reconcilers.delete(reconciler.service)
-      this.#collect(() => this.#forget(reconciler))
+      this.#collectGarbage(() => this.#deleteState(reconciler))
       this.#copies.rescan()
     }
     this.#reports.request()
   }
 
   /** Deletes the state of a removed service, unless a newer plan has added it back. */
-  async #forget({ service }: ServiceReconciler): Promise<void> {
+  async #deleteState({ service }: ServiceReconciler): Promise<void> {
     if (this.#reconcilers.has(service)) return
     this.#releases.delete(service)
     await this.#state.forget(service)
@@ -341,18 +341,18 @@ class VaultDeployAgent implements DeployAgent {
   }
 
   async #inUse(service: string, digest: ArtifactDigest): Promise<void> {
-    if (await this.#state.setArtifact(service, digest)) this.#collect(async () => {})
+    if (await this.#state.setArtifact(service, digest)) this.#collectGarbage(async () => {})
   }
 
   /** Removes artifacts that are neither in use nor needed for a rollback. */
-  #collect(before: () => Promise<void>): void {
+  #collectGarbage(before: () => Promise<void>): void {
     this.#collecting = this.#collecting
       .then(before)
-      .then(() => this.#needs.artifacts.keepOnly(() => this.#artifactsWanted()))
+      .then(() => this.#needs.artifacts.keepOnly(() => this.#requiredArtifacts()))
       .catch((error: unknown) => this.#log.warning('Failed to remove old artifacts', { reason: messageOf(error) }))
   }
 
-  #artifactsWanted(): Set<ArtifactDigest> {
+  #requiredArtifacts(): Set<ArtifactDigest> {
     const planned = this.#plan.value?.assignments.flatMap(deploymentsIn).map(({ artifact }) => artifact) ?? []
     return new Set([...planned, ...[...this.#state.artifacts().values()].flat()])
   }

@@ -32,10 +32,10 @@ export interface AgentArtifacts {
     onProgress?: (progress: { bytes: number } | { unpackedFraction: number }) => void,
   ): Promise<UnpackedArtifact>
   /**
-   * Removes every artifact that `wanted` does not return.
-   * @param wanted called before each removal, so that artifacts needed by a newer plan are retained
+   * Removes every artifact that `required` does not return.
+   * @param required called before each removal, so that artifacts needed by a newer plan are retained
    */
-  keepOnly(wanted: () => ReadonlySet<ArtifactDigest>): Promise<void>
+  keepOnly(required: () => ReadonlySet<ArtifactDigest>): Promise<void>
 }
 
 export interface SpecNeeds {

@@ -60,12 +60,12 @@ export class HeldLease implements RunLease {
     if (alone) this.#set(alone, Number.POSITIVE_INFINITY)
   }
 
-  /** Records that a witness granted a renewal that was requested at `askedMs`. */
-  renewed(lease: Lease, witness: NodeId, askedMs: number): void {
+  /** Records that a witness granted a renewal that was requested at `requestedMs`. */
+  renewed(lease: Lease, witness: NodeId, requestedMs: number): void {
     if (!this.renewable.some(({ id }) => id === lease.id)) return
     const times = this.#renewals.get(lease.id) ?? new Map<NodeId, number>()
     this.#renewals.set(lease.id, times)
-    times.set(witness, Math.max(askedMs, times.get(witness) ?? askedMs))
+    times.set(witness, Math.max(requestedMs, times.get(witness) ?? requestedMs))
     const quorumMs = [...times.values()].sort((a, b) => b - a)[quorumOf(lease) - 1]
     if (quorumMs !== undefined) this.#set(lease, quorumMs)
   }

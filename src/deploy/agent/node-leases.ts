@@ -36,7 +36,7 @@ export class NodeLeases {
   /** The renewals that this node has granted, by lease ID. They use the node's timer clock, because a suspension only makes them last longer. */
   readonly #promises = new Map<string, { lease: Lease; untilMs: number }>()
   /** When each lease was first and last requested, by ID. */
-  readonly #asked = new Map<string, { firstMs: number; lastMs: number }>()
+  readonly #requests = new Map<string, { firstMs: number; lastMs: number }>()
   #planned: readonly Lease[] = []
   #isJustStarted = true
   #reported = '[]'
@@ -77,7 +77,7 @@ export class NodeLeases {
     for (const service of new Set([...this.#held.keys(), ...own.map((lease) => lease.service)])) {
       this.of(service).setPlanned(own.filter((lease) => lease.service === service))
     }
-    for (const id of this.#asked.keys()) if (!own.some((lease) => lease.id === id)) this.#asked.delete(id)
+    for (const id of this.#requests.keys()) if (!own.some((lease) => lease.id === id)) this.#requests.delete(id)
     if (leases.length > 0 && this.#startup) this.#ticker ??= clock.every(TICK_MS, () => this.#tick())
     this.#tick()
   }
@@ -116,15 +116,15 @@ export class NodeLeases {
   }
 
   #renewIfDue(held: HeldLease, lease: Lease, nowMs: number): void {
-    const asked = this.#asked.get(lease.id) ?? { firstMs: nowMs, lastMs: Number.NEGATIVE_INFINITY }
-    const isEager = held.inForce?.id !== lease.id && nowMs - asked.firstMs < EAGER_MS
-    if (!isEager && nowMs - asked.lastMs < LEASE_MS.renew) return
-    this.#asked.set(lease.id, { ...asked, lastMs: nowMs })
-    const askedMs = this.#needs.uptimeMs()
+    const requested = this.#requests.get(lease.id) ?? { firstMs: nowMs, lastMs: Number.NEGATIVE_INFINITY }
+    const isEager = held.inForce?.id !== lease.id && nowMs - requested.firstMs < EAGER_MS
+    if (!isEager && nowMs - requested.lastMs < LEASE_MS.renew) return
+    this.#requests.set(lease.id, { ...requested, lastMs: nowMs })
+    const requestedMs = this.#needs.uptimeMs()
     for (const witness of lease.witnesses) {
       void this.#needs.renew(lease, witness).then((isRenewed) => {
         if (!isRenewed || !this.#startup) return
-        held.renewed(lease, witness, askedMs)
+        held.renewed(lease, witness, requestedMs)
         this.#notify()
       })
     }

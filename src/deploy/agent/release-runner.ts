@@ -27,7 +27,7 @@ export interface ReleaseRunnerNeeds {
   run(command: HostCommand, spec: ServiceSpec): ReturnType<ServiceHost['runCommand']>
   /** Returns the last run on this node. It is stored, so it survives node restarts. */
   lastRun(): JobRun | undefined
-  keepRun(run: JobRun): Promise<void>
+  saveRun(run: JobRun): Promise<void>
   /** Called when {@link ReleaseRunner.report} has changed. */
   onChange: () => void
 }
@@ -93,7 +93,7 @@ export class ReleaseRunner {
     const last = this.#needs.lastRun()
     if (last?.id === id) return resultOf(last)
     const spec = await this.#fetch(deployment, report, signal)
-    await this.#needs.keepRun({ id, state: 'running' })
+    await this.#needs.saveRun({ id, state: 'running' })
     report({ state: 'running' })
     const fields = { service: deployment.service, generation: deployment.generation }
     log.info('Release command started', fields)
@@ -101,7 +101,7 @@ export class ReleaseRunner {
     if (failure === undefined) log.info('Release command succeeded', fields)
     else log.warning('Release command failed', { ...fields, reason: failure })
     const run: JobRun = failure === undefined ? { id, state: 'succeeded' } : { id, state: 'failed', exit: failure }
-    await this.#needs.keepRun(run)
+    await this.#needs.saveRun(run)
     return resultOf(run)
   }
 

@@ -85,11 +85,11 @@ class AttachedCommand {
   }
 
   /** Waits for a promise. Returns undefined after {@link WAIT_MS_MAX}, or if the command's input closes first. */
-  async #withTimeout<T>(coming: Promise<T>): Promise<T | undefined> {
+  async #withTimeout<T>(promise: Promise<T>): Promise<T | undefined> {
     const late = Promise.withResolvers<undefined>()
     const timer = this.#clock.after(WAIT_MS_MAX, () => late.resolve(undefined))
     try {
-      return await Promise.race([coming, late.promise, this.#ended.promise.then(() => undefined)])
+      return await Promise.race([promise, late.promise, this.#ended.promise.then(() => undefined)])
     } finally {
       timer.cancel()
     }

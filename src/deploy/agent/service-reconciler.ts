@@ -32,7 +32,7 @@ export interface ServiceReconcilerNeeds extends SpecNeeds {
   onInUse(service: string, digest: ArtifactDigest): Promise<void>
   /** Returns the job's last run on this node. The result is stored, so it survives node restarts. */
   run(service: string): JobRun | undefined
-  keepRun(service: string, run: JobRun): Promise<void>
+  saveRun(service: string, run: JobRun): Promise<void>
   moves: Pick<DataMoves, 'follow' | 'progress'>
   /** Returns this node's right to run the service as a singleton. */
   lease(): RunLease
@@ -93,7 +93,7 @@ export class ServiceReconciler {
 
   /** Whether a process that depends on the singleton lease may be running. */
   get usesLease(): boolean {
-    const state = this.#isLeased ? this.#runnerState() : undefined
+    const state = this.#isLeased ? this.#hostState() : undefined
     return state !== undefined && isRunning(state)
   }
 
@@ -138,7 +138,7 @@ export class ServiceReconciler {
   /** Retries immediately. Called when something the service may be waiting for has changed. */
   retryNow(): void {
     this.#failures = 0
-    this.#go()
+    this.#runAttempt()
   }
 
   /** Cancels the current attempt. Running instances are left to the host. */
@@ -159,19 +159,19 @@ export class ServiceReconciler {
    * because the command then uses that instance's settings.
    */
   async idleSpec(signal: AbortSignal): Promise<ServiceSpec | undefined> {
-    const isRunning = this.#runnerState()?.instances.some(({ state }) => state === 'running')
+    const isRunning = this.#hostState()?.instances.some(({ state }) => state === 'running')
     return this.#target && !isRunning ? this.#specOf(this.#target, signal) : undefined
   }
 
   /** Called when the host's state changes: a job may have exited, or a service that failed to start may now be running. */
   hostChanged(): void {
-    const instances = this.#failure === undefined || this.#running ? [] : (this.#runnerState()?.instances ?? [])
+    const instances = this.#failure === undefined || this.#running ? [] : (this.#hostState()?.instances ?? [])
     if (instances.length > 0 && instances.every(({ state }) => state === 'running')) this.retryNow()
-    if (this.#target?.deployment.job && this.#needs.run(this.service)?.state === 'running') this.#go()
+    if (this.#target?.deployment.job && this.#needs.run(this.service)?.state === 'running') this.#runAttempt()
   }
 
   report(): AssignmentReport {
-    const state = this.#runnerState()
+    const state = this.#hostState()
     const run = this.#needs.run(this.service)
     const callers = this.#needs.callers(this.service)
     const move = this.#needs.moves.progress(this.service)
@@ -184,10 +184,10 @@ export class ServiceReconciler {
       ...(!this.#isFetched && this.#unpacking?.percent !== undefined && { unpackedPercent: this.#unpacking.percent }),
       instances: (state?.instances ?? [])
         .slice(0, DEPLOYED_SERVICE.perNodeMax)
-        .map(({ id, generation, state: is, health, restarts, reason, ports }) => ({
+        .map(({ id, generation, state: currentState, health, restarts, reason, ports }) => ({
           id,
           generation,
-          state: is,
+          state: currentState,
           health,
           restarts,
           ...(reason !== undefined && { reason }),
@@ -208,7 +208,7 @@ export class ServiceReconciler {
     }
   }
 
-  #go(): void {
+  #runAttempt(): void {
     if (this.#hasStopped) return
     this.#retry?.cancel()
     this.#retry = undefined
@@ -256,19 +256,19 @@ export class ServiceReconciler {
    */
   get #isExpected(): boolean {
     const { deployment, instances = 0 } = this.#target ?? {}
-    const isWanted = deployment !== undefined && !deployment.isStopped && !deployment.job && instances > 0
-    const { instances: present = [] } = this.#runnerState() ?? {}
-    const hasNotBegun = present.every(({ state, restarts }) => state === 'starting' && restarts === 0)
-    return isWanted && !this.waitsForLease && this.#failures === 0 && hasNotBegun
+    const isNeeded = deployment !== undefined && !deployment.isStopped && !deployment.job && instances > 0
+    const { instances: current = [] } = this.#hostState() ?? {}
+    const hasNotStarted = current.every(({ state, restarts }) => state === 'starting' && restarts === 0)
+    return isNeeded && !this.waitsForLease && this.#failures === 0 && hasNotStarted
   }
 
   async #converge(signal: AbortSignal): Promise<void> {
     const { host, moves } = this.#needs
     const target = this.#target
     const end = async (): Promise<void> => {
-      if (this.#runnerState()) await host.remove(this.service)
+      if (this.#hostState()) await host.remove(this.service)
     }
-    if (this.#isLeased && !this.#needs.lease().isHeld()) await this.#surrender()
+    if (this.#isLeased && !this.#needs.lease().isHeld()) await this.#releaseLease()
     const prepare = async (): Promise<void> => {
       if (!target || target.deployment.isStopped || target.instances === 0) return
       await this.#specOf(target, signal)
@@ -278,8 +278,8 @@ export class ServiceReconciler {
       this.#failure = undefined
       this.#failures = 0
     }
-    const here = { isOnHost: this.#runnerState() !== undefined, prepare, end, onResumed }
-    const outcome = target ? await moves.follow(target, here, signal) : 'has-left'
+    const local = { isOnHost: this.#hostState() !== undefined, prepare, end, onResumed }
+    const outcome = target ? await moves.follow(target, local, signal) : 'has-left'
     if (outcome === 'stays') return
     if (outcome === 'may-run') this.#expect()
     this.#lacksData = false
@@ -293,12 +293,12 @@ export class ServiceReconciler {
   }
 
   /** Stops a singleton that has lost its lease. A service that a user stopped on this node is left alone, so that it stays stopped. */
-  async #surrender(): Promise<void> {
+  async #releaseLease(): Promise<void> {
     // The host notifies this reconciler synchronously, which must not happen before the attempt is recorded as running.
     await Promise.resolve()
     const last = this.#needs.run(this.service)
     const result = this.#runResult()
-    if (!this.#runnerState()?.isStopped) await this.#needs.host.remove(this.service)
+    if (!this.#hostState()?.isStopped) await this.#needs.host.remove(this.service)
     if (last?.state !== 'running') return
     await this.#saveRun({ id: last.id, ...(result ?? { state: 'failed', exit: LEASE_LOST }) })
   }
@@ -318,9 +318,9 @@ export class ServiceReconciler {
     const { host } = this.#needs
     const { deployment } = target
     // Dependencies only gate the first start. A running service is not stopped when a dependency disappears.
-    this.#waitsFor = this.#runnerState() ? undefined : missingDependency(deployment, this.#needs.membership.members())
+    this.#waitsFor = this.#hostState() ? undefined : missingDependency(deployment, this.#needs.membership.members())
     if (this.#waitsFor !== undefined) return
-    this.#lacksData = !this.#runnerState() && (await this.#needs.lacksData(target))
+    this.#lacksData = !this.#hostState() && (await this.#needs.lacksData(target))
     if (this.#lacksData) return
     const spec = await this.#specOf(target, signal)
     if (!this.#mayStart(spec)) return
@@ -344,7 +344,7 @@ export class ServiceReconciler {
     if (this.#waitsFor !== undefined) return
     const spec = await this.#specOf(target, signal)
     if (!this.#mayStart(spec)) return
-    if (this.#runnerState()) await host.remove(this.service)
+    if (this.#hostState()) await host.remove(this.service)
     await this.#saveRun({ id: run.id, state: 'running' })
     this.#isLeased = spec.lease !== undefined
     await this.#needs.onInUse(this.service, deployment.artifact)
@@ -369,12 +369,12 @@ export class ServiceReconciler {
   }
 
   async #saveRun(run: JobRun): Promise<void> {
-    await this.#needs.keepRun(this.service, run)
+    await this.#needs.saveRun(this.service, run)
   }
 
   /** Returns the result of the current run, or undefined while it is in progress. */
   #runResult(): Omit<JobRun, 'id'> | undefined {
-    const { isStopped = false, instances = [] } = this.#runnerState() ?? {}
+    const { isStopped = false, instances = [] } = this.#hostState() ?? {}
     if (isStopped) return { state: 'failed', exit: 'stopped by a user on this node' }
     if (instances.length === 0) return { state: 'failed', exit: 'the node restarted during the run' }
     if (instances.some(({ state }) => state !== 'stopped' && state !== 'failed')) return undefined
@@ -421,14 +421,14 @@ export class ServiceReconciler {
     return target.deployment.isSingleton ? { ...spec, instances: 1, lease: this.#needs.lease() } : spec
   }
 
-  #runnerState(): ServiceState | undefined {
+  #hostState(): ServiceState | undefined {
     return this.#needs.host.states().find(({ name, origin }) => name === this.service && origin === 'deployed')
   }
 
   #failed(error: unknown): void {
     this.#failure = cutReason(messageOf(error))
     const { clock, random } = this.#needs
-    this.#retry = clock.after(backoffMs(RETRY, ++this.#failures, random.float()), () => this.#go())
+    this.#retry = clock.after(backoffMs(RETRY, ++this.#failures, random.float()), () => this.#runAttempt())
   }
 }
 

@@ -14,7 +14,7 @@ export function inTerminal(
   { columns, rows, type }: Terminal,
 ): { words: string[]; env: Record<string, string> } {
   // Because its input is not a terminal, `script` creates the new terminal with no size and no echo.
-  const line = `stty sane cols ${columns} rows ${rows}; exec ${command.map(quoted).join(' ')}`
+  const line = `stty sane cols ${columns} rows ${rows}; exec ${command.map(quote).join(' ')}`
   const words = terminalCommand(line)
   if (!words)
     throw new DeployError(
@@ -25,6 +25,6 @@ export function inTerminal(
 }
 
 /** Quotes any string as a single POSIX shell word. */
-function quoted(word: string): string {
+function quote(word: string): string {
   return `'${word.replaceAll("'", `'\\''`)}'`
 }

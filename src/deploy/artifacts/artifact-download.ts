@@ -78,7 +78,7 @@ export class ArtifactDownload {
         digest: this.#task.statement.digest,
         bytes: writer.sizeBytes,
         ...(this.#task.reusedBytes() > 0 && { reused: this.#task.reusedBytes() }),
-        from: [...this.#contributors].map((giver) => giver ?? `an earlier fetch (${offset} bytes)`),
+        from: [...this.#contributors].map((source) => source ?? `an earlier fetch (${offset} bytes)`),
         ms: Math.round(this.#needs.clock.nowMs() - startedMs),
       })
       return writer
@@ -100,9 +100,9 @@ export class ArtifactDownload {
   }
 
   #blame(): void {
-    const [giver] = this.#contributors
-    const isKnown = this.#contributors.size === 1 && giver !== undefined
-    if (isKnown) this.#abandon(giver, 'it sent data that does not match the digest', true)
+    const [source] = this.#contributors
+    const isKnown = this.#contributors.size === 1 && source !== undefined
+    if (isKnown) this.#abandon(source, 'it sent data that does not match the digest', true)
     this.#isSingleSource = true
   }
 

@@ -46,10 +46,10 @@ export interface ArtifactInstaller {
     onProgress?: (progress: InstallProgress) => void,
   ): Promise<UnpackedBundle>
   /**
-   * Removes every artifact that `wanted` does not return.
-   * @param wanted called before each removal, so that artifacts that became needed in the meantime are retained
+   * Removes every artifact that `required` does not return.
+   * @param required called before each removal, so that artifacts that became needed in the meantime are retained
    */
-  keepOnly(wanted: () => ReadonlySet<ArtifactDigest>): Promise<void>
+  keepOnly(required: () => ReadonlySet<ArtifactDigest>): Promise<void>
 }
 
 export interface ArtifactInstallerNeeds {
@@ -99,8 +99,8 @@ export function createArtifactInstaller(
     signal: AbortSignal,
     onProgress?: (progress: InstallProgress) => void,
   ): Promise<UnpackedBundle> => {
-    const there = await folders.get(digest)
-    if (there) return there
+    const existing = await folders.get(digest)
+    if (existing) return existing
     const signed = await needs.signatureOf(digest, signal)
     if (claimedStatement(signed).digest !== digest) {
       const message = `A node sent the signature of another bundle in place of ${digest}. Check that a coordinator is reachable`
@@ -157,14 +157,14 @@ export function createArtifactInstaller(
       return { ...installed(bundle), image: imageOf(digest, image) }
     },
     unpacked: ensureUnpacked,
-    async keepOnly(wanted) {
-      for (const digest of folders.list()) if (!wanted().has(digest)) await folders.remove(digest)
+    async keepOnly(required) {
+      for (const digest of folders.list()) if (!required().has(digest)) await folders.remove(digest)
       // A coordinator also unpacks bundles that it does not run, to read their methods.
-      const needed = wanted()
+      const needed = required()
       folders.keepSpares((digest) => needed.has(digest) || (!options.ownsStore && store.has(digest)))
       if (!options.ownsStore) return
-      await store.collect(wanted())
-      await store.makeRoom(wanted())
+      await store.collect(required())
+      await store.makeRoom(required())
     },
   }
 }

@@ -84,7 +84,7 @@ class UploadingArtifactRepository implements ArtifactRepository, Component {
   /** Digests of the segments that this process has verified, least recently used first. */
   readonly #verified = new Set<string>()
   /** Number of uploads whose files are being opened. */
-  #beginning = 0
+  #pendingStarts = 0
   readonly #stopped = new AbortController()
   /** Upload operations in progress. */
   readonly #running = new Set<Promise<unknown>>()
@@ -135,31 +135,31 @@ class UploadingArtifactRepository implements ArtifactRepository, Component {
   }
 
   async begin({ digest, sizeBytes, diffId }: Parameters<ArtifactUploads['begin']>[0]): Promise<UploadStatus> {
-    const there = await this.status(digest)
-    if (there && !there.artifact && !there.layer && there.sizeBytes !== sizeBytes) {
+    const existing = await this.status(digest)
+    if (existing && !existing.artifact && !existing.layer && existing.sizeBytes !== sizeBytes) {
       throw new DeployError(
         'P2P_ARTIFACT_OFFSET_MISMATCH',
-        `The upload of ${digest} was started with a size of ${there.sizeBytes} bytes, not ${sizeBytes}. Resume it with the original size`,
-        { ...there },
+        `The upload of ${digest} was started with a size of ${existing.sizeBytes} bytes, not ${sizeBytes}. Resume it with the original size`,
+        { ...existing },
       )
     }
-    return there ?? this.#run(() => this.#begin(digest, sizeBytes, diffId))
+    return existing ?? this.#run(() => this.#begin(digest, sizeBytes, diffId))
   }
 
   append(digest: ArtifactDigest, offset: number, source: AsyncIterable<Uint8Array>): Promise<UploadStatus> {
     return this.#exclusively(digest, async ({ writer }) => {
-      if (offset !== writer.offset) throw misplaced(writer, `The chunk starts at offset ${offset}`)
+      if (offset !== writer.offset) throw misplacedError(writer, `The chunk starts at offset ${offset}`)
       for await (const chunk of eachUntilAborted(source, this.#stopped.signal)) await writer.append(chunk)
       return { digest, sizeBytes: writer.sizeBytes, offset: writer.offset }
     })
   }
 
   async commit(digest: ArtifactDigest, authorise: Authorise = () => {}): Promise<UploadStatus> {
-    const there = await this.status(digest)
-    if (there?.artifact || there?.layer) return there
+    const existing = await this.status(digest)
+    if (existing?.artifact || existing?.layer) return existing
     return this.#exclusively(digest, async ({ writer, diffId }) => {
       const { sizeBytes, offset } = writer
-      if (offset < sizeBytes) throw misplaced(writer, `${sizeBytes - offset} bytes are missing`)
+      if (offset < sizeBytes) throw misplacedError(writer, `${sizeBytes - offset} bytes are missing`)
       try {
         if (diffId !== undefined) {
           await verifyLayer(writer.content(), diffId, this.#stopped.signal)
@@ -263,7 +263,7 @@ class UploadingArtifactRepository implements ArtifactRepository, Component {
   }
 
   async #begin(digest: ArtifactDigest, sizeBytes: number, diffId: string | undefined): Promise<UploadStatus> {
-    if (this.#uploads.size + this.#beginning >= UPLOADS_MAX) {
+    if (this.#uploads.size + this.#pendingStarts >= UPLOADS_MAX) {
       throw new DeployError(
         'P2P_ARTIFACT_BUSY',
         `Too many uploads in progress (limit ${UPLOADS_MAX}). Wait for one to finish`,
@@ -272,13 +272,13 @@ class UploadingArtifactRepository implements ArtifactRepository, Component {
         },
       )
     }
-    this.#beginning++
+    this.#pendingStarts++
     try {
       const writer = await this.#store.write(digest, sizeBytes, this.#stopped.signal, diffId ? 'layer' : 'bundle')
       this.#uploads.set(digest, { writer, diffId, isBusy: false, expiry: this.#expire(digest) })
       return { digest, sizeBytes, offset: writer.offset }
     } finally {
-      this.#beginning--
+      this.#pendingStarts--
     }
   }
 
@@ -338,7 +338,7 @@ function entryOf({ digest, sizeBytes, service, version, storedAtMs, manifest, im
   return { digest, sizeBytes, service, version, asks, ...(container && { container }), storedAtMs }
 }
 
-function misplaced({ digest, offset, sizeBytes }: ArtifactWriter, what: string): DeployError {
+function misplacedError({ digest, offset, sizeBytes }: ArtifactWriter, what: string): DeployError {
   return new DeployError(
     'P2P_ARTIFACT_OFFSET_MISMATCH',
     `${what}. Received ${offset} of ${sizeBytes} bytes of ${digest}; resume from that offset`,

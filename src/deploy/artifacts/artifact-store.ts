@@ -251,11 +251,11 @@ class DiskArtifactStore implements ArtifactStore, Component {
 
   async #removeOldest(
     keep: ReadonlySet<ArtifactDigest>,
-    youngMs: number,
+    minAgeMs: number,
     isEnough: () => boolean,
   ): Promise<ArtifactDigest[]> {
     const removed: ArtifactDigest[] = []
-    const youngFromMs = this.#clock.wallMs() - youngMs
+    const youngFromMs = this.#clock.wallMs() - minAgeMs
     await this.#removeUnusedLayers()
     for (const { digest, storedAtMs, image } of this.list()) {
       if (isEnough() || storedAtMs > youngFromMs) break
@@ -306,7 +306,7 @@ class DiskArtifactStore implements ArtifactStore, Component {
     const hash = layer && from === 0 ? createHash('sha256') : undefined
     const discard = async (what: string): Promise<never> => {
       if (layer) await this.#removeLayer(layer)
-      throw damaged(digest, what)
+      throw damagedError(digest, what)
     }
     const file = await this.#files
       .open(layer ? this.#layerPath(layer) : this.#path(digest, 'bundle'), 'r')
@@ -438,7 +438,8 @@ class DiskArtifactStore implements ArtifactStore, Component {
       const bundle = await this.#files.facts(this.#path(digest, 'bundle'))
       const bytes = await this.#files.readFile(this.#path(digest, 'json'))
       const facts = parseJsonValue(bytes) as ArtifactFacts
-      if (facts.digest !== digest || facts.sizeBytes !== bundle?.sizeBytes) throw damaged(digest, 'has the wrong size')
+      if (facts.digest !== digest || facts.sizeBytes !== bundle?.sizeBytes)
+        throw damagedError(digest, 'has the wrong size')
       this.#artifacts.set(digest, facts)
     } catch (error) {
       if (isUnreadable(error)) {
@@ -457,7 +458,7 @@ class DiskArtifactStore implements ArtifactStore, Component {
       this.#retries.delete(digest)
       // The same bundle may have been uploaded in the meantime.
       if (this.has(digest) || this.#writing.has(digest)) return
-      this.#find(digest).catch((again: unknown) => this.#findLater(digest, again))
+      this.#find(digest).catch((retryError: unknown) => this.#findLater(digest, retryError))
     })
     this.#retries.set(digest, retry)
   }
@@ -488,7 +489,7 @@ class DiskArtifactStore implements ArtifactStore, Component {
   }
 }
 
-function damaged(digest: ArtifactDigest, what: string): DeployError {
+function damagedError(digest: ArtifactDigest, what: string): DeployError {
   return new DeployError('P2P_ARTIFACT_DIGEST_MISMATCH', `Artifact ${digest} is corrupted on disk: it ${what}`, {
     digest,
   })

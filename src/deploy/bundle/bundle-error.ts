@@ -13,21 +13,21 @@ export function bundleError(
   sentence: string,
   options?: { cause?: unknown },
 ): DeployError {
-  const details = entry === undefined ? { reason } : { reason, entry: shown(entry) }
-  const subject = entry === undefined ? 'The bundle' : shown(entry)
-  return new DeployError(code, `${subject} ${printable(sentence)}`, details, options)
+  const details = entry === undefined ? { reason } : { reason, entry: displayText(entry) }
+  const subject = entry === undefined ? 'The bundle' : displayText(entry)
+  return new DeployError(code, `${subject} ${toPrintable(sentence)}`, details, options)
 }
 
 const SHOWN_CHARACTERS_MAX = 300
 
 /** Makes an untrusted name safe to print by quoting, escaping and truncating it. */
-export function shown(name: string): string {
-  const text = printable(JSON.stringify(name))
+export function displayText(name: string): string {
+  const text = toPrintable(JSON.stringify(name))
   return text.length > SHOWN_CHARACTERS_MAX ? `${text.slice(0, SHOWN_CHARACTERS_MAX)}…"` : text
 }
 
 /** Escapes control and invisible characters, which could otherwise move the cursor or hide text. */
-function printable(text: string): string {
+function toPrintable(text: string): string {
   return text.replaceAll(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Cs}]/gu, (character) => {
     return `\\u{${(character.codePointAt(0) ?? 0).toString(16)}}`
   })

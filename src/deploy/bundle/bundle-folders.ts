@@ -49,7 +49,7 @@ export interface BundleFolders {
   /** Removes a bundle's directory. The files of a large bundle disappear in the background. */
   remove(digest: ArtifactDigest): Promise<void>
   /** Removes the spare copies of all other bundles in the background. */
-  keepSpares(isWanted: (digest: ArtifactDigest) => boolean): void
+  keepSpares(isNeeded: (digest: ArtifactDigest) => boolean): void
 }
 
 export interface BundleFoldersNeeds {
@@ -88,7 +88,7 @@ class DiskBundleFolders implements BundleFolders, Component {
   readonly #cluster: string
   readonly #threadUrl: URL | undefined
   readonly #spares: SpareFolders | undefined
-  readonly #present = new Set<ArtifactDigest>()
+  readonly #unpacked = new Set<ArtifactDigest>()
   /** The most recent operation on each bundle's directory, by digest. A new operation waits for the previous operation to finish. */
   readonly #busy = new Map<ArtifactDigest, Promise<unknown>>()
 
@@ -106,7 +106,7 @@ class DiskBundleFolders implements BundleFolders, Component {
   async start(): Promise<void> {
     await this.#files.makeDirectory(this.#directory)
     for (const name of await this.#files.list(this.#directory)) {
-      if (DIGEST.test(name)) this.#present.add(name)
+      if (DIGEST.test(name)) this.#unpacked.add(name)
       else if (this.#spares) await this.#spares.adopt(name)
       else await this.#files.removeTree(join(this.#directory, name))
     }
@@ -117,11 +117,11 @@ class DiskBundleFolders implements BundleFolders, Component {
   }
 
   has(digest: ArtifactDigest): boolean {
-    return this.#present.has(digest)
+    return this.#unpacked.has(digest)
   }
 
   list(): ArtifactDigest[] {
-    return [...this.#present]
+    return [...this.#unpacked]
   }
 
   get(digest: ArtifactDigest): Promise<UnpackedBundle | undefined> {
@@ -144,12 +144,12 @@ class DiskBundleFolders implements BundleFolders, Component {
     return this.#serialised(digest, () => this.#remove(digest))
   }
 
-  keepSpares(isWanted: (digest: ArtifactDigest) => boolean): void {
-    this.#spares?.keepOnly(isWanted)
+  keepSpares(isNeeded: (digest: ArtifactDigest) => boolean): void {
+    this.#spares?.keepOnly(isNeeded)
   }
 
   async #get(digest: ArtifactDigest): Promise<UnpackedBundle | undefined> {
-    if (!this.#present.has(digest)) return undefined
+    if (!this.#unpacked.has(digest)) return undefined
     const folder = join(this.#directory, digest)
     try {
       const bytes = await this.#files.readFile(join(folder, BUNDLE_MANIFEST_NAME))
@@ -183,7 +183,7 @@ class DiskBundleFolders implements BundleFolders, Component {
       })
       await this.#files.rename(unfinished, folder)
       await this.#files.syncDirectory(this.#directory)
-      this.#present.add(digest)
+      this.#unpacked.add(digest)
       if (readAgain) {
         this.#spares?.prepare(digest, manifest, (spare, cancelled) =>
           unpackInto(needs, spare, { statement, source: readAgain(cancelled), signal: cancelled }),
@@ -210,7 +210,7 @@ class DiskBundleFolders implements BundleFolders, Component {
 
   /** Removes a directory. It is renamed first, so that a crash cannot leave a partial directory under the bundle's name. */
   async #remove(digest: ArtifactDigest): Promise<void> {
-    if (!this.#present.delete(digest)) return
+    if (!this.#unpacked.delete(digest)) return
     const folder = join(this.#directory, digest)
     const listBytes = this.#spares && (await this.#files.facts(join(folder, BUNDLE_MANIFEST_NAME)))?.sizeBytes
     if ((listBytes ?? 0) > MANY_FILES * ENTRY_BYTES) await this.#spares?.discard(folder)
@@ -223,12 +223,12 @@ class DiskBundleFolders implements BundleFolders, Component {
 
   async #serialised<T>(digest: ArtifactDigest, action: () => Promise<T>): Promise<T> {
     const before = this.#busy.get(digest) ?? Promise.resolve()
-    const mine = before.then(action, action)
-    this.#busy.set(digest, mine)
+    const turn = before.then(action, action)
+    this.#busy.set(digest, turn)
     try {
-      return await mine
+      return await turn
     } finally {
-      if (this.#busy.get(digest) === mine) this.#busy.delete(digest)
+      if (this.#busy.get(digest) === turn) this.#busy.delete(digest)
     }
   }
 }

@@ -161,8 +161,8 @@ async function readFiles(list: readonly unknown[]): Promise<BundleFile[]> {
   return files
 }
 
-function wrongShape(issue: z.core.$ZodIssue | undefined, ...above: readonly PropertyKey[]): Error {
-  const place = [...above, ...(issue?.path ?? [])].map(String).join('.')
+function wrongShape(issue: z.core.$ZodIssue | undefined, ...ancestors: readonly PropertyKey[]): Error {
+  const place = [...ancestors, ...(issue?.path ?? [])].map(String).join('.')
   return invalid('manifest-shape', `is invalid: ${place}: ${issue?.message}.`)
 }
 

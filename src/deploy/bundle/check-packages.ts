@@ -9,10 +9,10 @@ export function checkInstalled(folder: string, used: ReadonlyMap<string, Package
   for (const [name, { file, isOptional }] of used) {
     if (isOptional || findPackage(folder, name) !== undefined) continue
     const remedy =
-      above(folder, '.pnp.cjs') === undefined
+      findInParents(folder, '.pnp.cjs') === undefined
         ? 'Add it to "dependencies" in package.json and run "npm install", or the equivalent for your package manager.'
         : 'Yarn Plug\'n\'Play stores packages in archives. Set "nodeLinker: node-modules" in .yarnrc.yml and run "yarn install".'
-    throw refused('not-installed', relative(folder, file), `imports "${name}", which is not installed. ${remedy}`)
+    throw refusalError('not-installed', relative(folder, file), `imports "${name}", which is not installed. ${remedy}`)
   }
 }
 
@@ -21,7 +21,7 @@ export function checkInstalled(folder: string, used: ReadonlyMap<string, Package
  * @throws {DeployError} P2P_BUNDLE_DEPENDENCY if an installed version differs from the locked version
  */
 export function checkLocked(folder: string, packages: readonly PlacedPackage[]): void {
-  const path = above(folder, 'package-lock.json')
+  const path = findInParents(folder, 'package-lock.json')
   if (path === undefined) return
   const { packages: locked = {} } = JSON.parse(readFileSync(path, 'utf8')) as {
     packages?: Record<string, { version?: string } | undefined>
@@ -31,18 +31,18 @@ export function checkLocked(folder: string, packages: readonly PlacedPackage[]):
     const { version } = readPackageJson(real)
     if (isLinked || expected === undefined || expected === version) continue
     const sentence = `is installed at version ${String(version)}, but package-lock.json requires ${expected}. Run "npm ci" in ${dirname(path)}.`
-    throw refused('not-as-locked', place, sentence)
+    throw refusalError('not-as-locked', place, sentence)
   }
 }
 
 /** Looks for a file in the folder and then in each of its ancestors, and returns the first match. */
-function above(folder: string, name: string): string | undefined {
+function findInParents(folder: string, name: string): string | undefined {
   for (let at = folder; ; at = dirname(at)) {
     if (existsSync(join(at, name))) return join(at, name)
     if (at === dirname(at)) return undefined
   }
 }
 
-function refused(reason: string, entry: string, sentence: string): Error {
+function refusalError(reason: string, entry: string, sentence: string): Error {
   return bundleError('P2P_BUNDLE_DEPENDENCY', reason, entry, sentence)
 }

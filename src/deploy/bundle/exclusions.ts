@@ -11,7 +11,7 @@ export const BUNDLE_MANIFEST_NAME = 'p2p-bundle.json'
  * - `whole`: a folder listed under "files" in manifest.json, or build output.
  * - `package`: an installed package, unmodified.
  */
-export type Packing = 'usual' | 'whole' | 'package'
+export type PackMode = 'usual' | 'whole' | 'package'
 
 /**
  * Matches state and cache files created by tools and operating systems. They are often large and no program needs them at run time, so they
@@ -35,7 +35,7 @@ const BUILD_CACHE = /(^|\/)\.next\/cache$/
  * Decides whether a path is excluded. Returns `silent` if no program could need the path, `told` if the exclusion should be reported to the
  * user, and undefined if the path is packed.
  */
-export function exclusionOf(path: string, packing: Packing): 'silent' | 'told' | undefined {
+export function exclusionOf(path: string, packing: PackMode): 'silent' | 'told' | undefined {
   const name = path.slice(path.lastIndexOf('/') + 1)
   if (name === BUNDLE_MANIFEST_NAME || name === DEVELOPMENT_CONFIG || name === '.git') return 'silent'
   if (packing === 'package') return undefined
@@ -45,6 +45,6 @@ export function exclusionOf(path: string, packing: Packing): 'silent' | 'told' |
 }
 
 /** Whether a folder may be skipped without an error if it cannot be packed. This is true of folders that few services need. */
-export function isDispensable(name: string): boolean {
+export function isOptional(name: string): boolean {
   return name.startsWith('.') || name === 'test' || name === 'tests' || name === 'coverage'
 }

@@ -22,10 +22,10 @@ export async function* inflate(
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const input = new MeasuredSource(source)
   const gunzip = createGunzip({ chunkSize: OUTPUT_CHUNK_BYTES })
-  const fed = pipeline(Readable.from(input, { objectMode: true, highWaterMark: 1 }), gunzip, { signal })
+  const piped = pipeline(Readable.from(input, { objectMode: true, highWaterMark: 1 }), gunzip, { signal })
   // This rejection is safe to ignore, because the loop below fails with the same error. If the loop succeeds, all that matters is whether the
   // input was fully consumed.
-  fed.catch(() => {})
+  piped.catch(() => {})
   try {
     yield* gunzip as AsyncIterable<Uint8Array>
   } catch (error) {

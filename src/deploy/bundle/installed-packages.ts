@@ -49,8 +49,8 @@ export function placePackages(
       if (found === undefined || name === provided) continue
       const visible = visibleFrom(placed, at, user.at, name)
       if (visible?.folder === found) continue
-      const isBesideUser = found === join(user.folder, FOLDER, name)
-      const path = join(visible || isBesideUser ? user.at : at, FOLDER, name)
+      const isNested = found === join(user.folder, FOLDER, name)
+      const path = join(visible || isNested ? user.at : at, FOLDER, name)
         .split(sep)
         .join('/')
       const isLinked = !found.includes(`${sep}${FOLDER}${sep}`)
@@ -108,8 +108,8 @@ function neededBy(name: string, folder: string, isLinked: boolean): string[] {
   const generated = GENERATED[name]
   // A linked package's `node_modules` also contains its development tools, so skip it. For an installed package, that directory contains only
   // run-time dependencies.
-  const brought = isLinked ? [] : packagesIn(folder)
-  const names = [...dependenciesOf(readPackageJson(folder)), ...brought, ...(generated ? [generated] : [])]
+  const bundled = isLinked ? [] : packagesIn(folder)
+  const names = [...dependenciesOf(readPackageJson(folder)), ...bundled, ...(generated ? [generated] : [])]
   return [...new Set(names)].sort()
 }
 

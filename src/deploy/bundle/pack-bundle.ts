@@ -3,7 +3,7 @@ import { readFile, realpath } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import { valid } from 'semver'
 import { messageOf } from '../../base/errors.ts'
-import { findJsonMistake, parseJsonText } from '../../base/json-text.ts'
+import { findJsonError, parseJsonText } from '../../base/json-text.ts'
 import { decodeText } from '../../base/text-encoding.ts'
 import { nearServiceName } from '../../base/service-name.ts'
 import {
@@ -30,11 +30,11 @@ import { protectPrivateFiles } from './private-files.ts'
 import { type Selection, selectFiles } from './service-folder.ts'
 import { addShared, usedPackages } from './source-imports.ts'
 import { versionInSource } from './version-in-source.ts'
-import { type PackedBundle, packFiles, type Segmenting } from './write-bundle.ts'
+import { type PackedBundle, packFiles, type SegmentOptions } from './write-bundle.ts'
 
 export type { PackedBundle }
 
-export interface PackOptions extends Segmenting {
+export interface PackOptions extends SegmentOptions {
   /** Service name to use instead of the folder's own. */
   name?: string | undefined
   /** The service's methods, if known. Otherwise the first node that runs this version reports them. */
@@ -62,13 +62,14 @@ export interface PackOptions extends Segmenting {
 export async function packBundle(folder: string, output: string, options: PackOptions = {}): Promise<PackedBundle> {
   const real = await realpath(folder)
   const preferred = await readService(resolve(folder), options.name)
-  const isKept =
+  const isRetained =
     preferred.detection.kind === 'dockerfile' && (await options.staysProcess?.(preferred.manifest.name as string))
   // If the folder can only run as a container, use the Dockerfile after all.
-  const kept = isKept
+  const retained = isRetained
     ? await readService(resolve(folder), options.name, { container: false }).catch(() => undefined)
     : undefined
-  const { manifest, detection, hasOwnManifest } = kept && kept.detection.kind !== 'described' ? kept : preferred
+  const { manifest, detection, hasOwnManifest } =
+    retained && retained.detection.kind !== 'described' ? retained : preferred
   const program = detection.kind === 'program' ? detection.program : undefined
   const notes = [
     ...detectionNotes(folder, manifest.name as string, detection),
@@ -99,14 +100,14 @@ export async function packBundle(folder: string, output: string, options: PackOp
   const isStatic =
     isWholeSite(manifest) || (manifest.web?.files !== undefined && !MAIN_FILES.some((name) => files.has(name)))
   const sorted = [...files.values()].sort((a, b) => (a.path < b.path ? -1 : 1))
-  const about = {
+  const metadata = {
     service: manifest.name as string,
     version: manifest.version as string,
     kind: manifest.kind as NonNullable<Manifest['kind']>,
     manifest,
     ...(options.methods && { methods: options.methods }),
   }
-  const packed = await packFiles(sorted, about, output, options.signal, options)
+  const packed = await packFiles(sorted, metadata, output, options.signal, options)
   return {
     ...packed,
     leftOut: [...leftOut].sort(),
@@ -219,8 +220,8 @@ const OUTPUT_FOLDERS = /^(_site|dist|build|out|output|public|www|html)$/
 
 function nameOfFolder(folder: string): string {
   const name = basename(folder)
-  const above = basename(dirname(folder))
-  return (OUTPUT_FOLDERS.test(name) && nearServiceName(above)) || (nearServiceName(name) ?? name)
+  const parent = basename(dirname(folder))
+  return (OUTPUT_FOLDERS.test(name) && nearServiceName(parent)) || (nearServiceName(name) ?? name)
 }
 
 /** Pads a version to three numbers, since many programs use two: `15.18` becomes `15.18.0`. @returns undefined if the string is not a version */
@@ -240,7 +241,7 @@ async function readJsonFile(folder: string, name: string): Promise<Record<string
   try {
     const text = decodeText(bytes)
     // Imprecise numbers are tolerated in package.json, because only other tools use the numbers in that file.
-    const isExact = name === 'manifest.json' || findJsonMistake(text) !== undefined
+    const isExact = name === 'manifest.json' || findJsonError(text) !== undefined
     const value = isExact ? parseJsonText(text, name) : (JSON.parse(text) as unknown)
     if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as Record<string, unknown>
   } catch (error) {
@@ -251,11 +252,11 @@ async function readJsonFile(folder: string, name: string): Promise<Record<string
 
 /** Selects the files of an `exec` program. Its packages are included unless the manifest has a "files" list. */
 async function programFiles(folder: string, manifest: Manifest, program?: KnownProgram): Promise<Selection> {
-  const wanted = dependenciesOf(readPackageJson(folder))
+  const required = dependenciesOf(readPackageJson(folder))
   // `p2p test` and `p2p dev` link P2P Core into node_modules. Include it only if the program depends on it.
-  const provided = wanted.includes(SDK_PACKAGE) ? undefined : SDK_PACKAGE
+  const provided = required.includes(SDK_PACKAGE) ? undefined : SDK_PACKAGE
   const options = { provided, copies: program?.copies }
-  const selection = await selectFiles(folder, manifest['files'], manifest['files'] ? [] : wanted, options)
+  const selection = await selectFiles(folder, manifest['files'], manifest['files'] ? [] : required, options)
   if (selection.packages.length > 0) selection.leftOut.delete('node_modules')
   return selection
 }

@@ -20,7 +20,7 @@ const READ_BYTES = 64 * 1_024
 const READ_FLAGS = constants.O_RDONLY | (constants.O_NOFOLLOW ?? 0)
 
 /** Creates an in-memory file. */
-export function generated(path: string, bytes: Uint8Array, isExecutable = false): PackedFile {
+export function generatedFile(path: string, bytes: Uint8Array, isExecutable = false): PackedFile {
   return { path, sizeBytes: bytes.byteLength, isExecutable, content: () => Readable.from([bytes]) }
 }
 
@@ -55,18 +55,18 @@ async function* readPlainFile(
     return
   }
   const handle = await open(absolute, READ_FLAGS).catch((error: unknown) => {
-    throw changed(path, error)
+    throw fileChangedError(path, error)
   })
   try {
     let offset = 0
     for (;;) {
       const { bytesRead, buffer } = await handle.read(Buffer.allocUnsafe(READ_BYTES), 0, READ_BYTES, offset)
-      if (offset + bytesRead > sizeBytes) throw changed(path)
+      if (offset + bytesRead > sizeBytes) throw fileChangedError(path)
       if (bytesRead === 0) break
       offset += bytesRead
       yield buffer.subarray(0, bytesRead)
     }
-    if (offset < sizeBytes) throw changed(path)
+    if (offset < sizeBytes) throw fileChangedError(path)
   } finally {
     await handle.close()
   }
@@ -82,17 +82,17 @@ function readSmallFile(absolute: string, path: string, sizeBytes: number): Uint8
     descriptor = openSync(absolute, READ_FLAGS)
     // Read one extra byte to detect a file that has grown.
     const buffer = Buffer.allocUnsafe(sizeBytes + 1)
-    if (readSync(descriptor, buffer, 0, sizeBytes + 1, 0) !== sizeBytes) throw changed(path)
+    if (readSync(descriptor, buffer, 0, sizeBytes + 1, 0) !== sizeBytes) throw fileChangedError(path)
     return buffer.subarray(0, sizeBytes)
   } catch (error) {
-    throw error instanceof DeployError ? error : changed(path, error)
+    throw error instanceof DeployError ? error : fileChangedError(path, error)
   } finally {
     if (descriptor !== undefined) closeSync(descriptor)
   }
 }
 
 /** Creates the error for a file that changed during packing. @param cause the error from opening the file, if any */
-export function changed(path: string, cause?: unknown): Error {
+export function fileChangedError(path: string, cause?: unknown): Error {
   const sentence = 'cannot be read, or changed during packing. Check its permissions and deploy again.'
   return bundleError(
     'P2P_BUNDLE_FOLDER_INVALID',

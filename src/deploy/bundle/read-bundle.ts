@@ -83,7 +83,7 @@ async function readSegments(source: AsyncIterable<Uint8Array>, options: ReadBund
   const withoutFiles = async function* (): AsyncGenerator<Uint8Array, void, undefined> {
     for (let segment = await peek(); segment?.fileCount === 0; segment = await peek()) {
       const hash = createHash('sha256')
-      yield* hashed(inflate(take(segment), undefined, signal), hash)
+      yield* hashChunks(inflate(take(segment), undefined, signal), hash)
       if (hash.digest('hex') !== segment.id) throw wrongSegment()
     }
   }
@@ -183,14 +183,14 @@ async function takeFile(
     throw unexpectedEntry(header, file, manifest)
   }
   // Most files are small enough that streaming would cost more than hashing and writing them.
-  const whole = reader.takeBuffered(file.sizeBytes)
+  const complete = reader.takeBuffered(file.sizeBytes)
   let sha256: string
-  if (whole) {
-    sha256 = hashOnce('sha256', whole)
-    await onFile(file, [whole])
+  if (complete) {
+    sha256 = hashOnce('sha256', complete)
+    await onFile(file, [complete])
   } else {
     const hash = createHash('sha256')
-    await onFile(file, hashed(reader.stream(file.sizeBytes, file.path), hash))
+    await onFile(file, hashChunks(reader.stream(file.sizeBytes, file.path), hash))
     sha256 = hash.digest('hex')
   }
   if (sha256 !== file.sha256) {
@@ -200,7 +200,10 @@ async function takeFile(
   await takePadding(reader, file.sizeBytes, file.path)
 }
 
-async function* hashed(content: AsyncIterable<Uint8Array>, hash: Hash): AsyncGenerator<Uint8Array, void, undefined> {
+async function* hashChunks(
+  content: AsyncIterable<Uint8Array>,
+  hash: Hash,
+): AsyncGenerator<Uint8Array, void, undefined> {
   for await (const part of content) {
     hash.update(part)
     yield part

@@ -8,8 +8,8 @@ import { bundleError } from './bundle-error.ts'
 import { BUNDLE_LIMITS } from './bundle-limits.ts'
 import { nameFault } from './entry-name.ts'
 import { commandsOf, packagesIn, type PlacedPackage, placePackages, readPackageJson } from './installed-packages.ts'
-import { isDispensable, type Packing, exclusionOf } from './exclusions.ts'
-import { fileOnDisk, firstPart, generated, type PackedFile } from './packed-file.ts'
+import { isOptional, type PackMode, exclusionOf } from './exclusions.ts'
+import { fileOnDisk, firstPart, generatedFile, type PackedFile } from './packed-file.ts'
 
 /** Files that are always included, because they describe the rest of the folder. */
 const ALWAYS = ['manifest.json', 'package.json']
@@ -47,8 +47,8 @@ export async function selectFiles(
   const walk = new FolderWalk(root, { excluded, provided }, selection)
   if (roots.includes(EVERYTHING)) await walk.addFolder(root, '', 'usual')
   const named = await Promise.all(roots.filter((path) => path !== EVERYTHING).map((path) => nameOnDisk(root, path)))
-  const always = ALWAYS.filter((name) => existsSync(join(root, name)))
-  for (const path of [...named, ...always]) {
+  const alwaysIncluded = ALWAYS.filter((name) => existsSync(join(root, name)))
+  for (const path of [...named, ...alwaysIncluded]) {
     selection.leftOut.delete(path)
     await walk.addNamed(path)
   }
@@ -81,7 +81,7 @@ class FolderWalk {
   async addNamed(path: string): Promise<void> {
     const facts = await lstat(join(this.#root, path)).catch(() => undefined)
     if (!facts)
-      throw refused(
+      throw refusalError(
         'missing-file',
         path,
         'does not exist. It is listed under "files" in manifest.json, or was just removed.',
@@ -89,14 +89,14 @@ class FolderWalk {
     await this.#add(join(this.#root, path), path, 'whole', facts)
   }
 
-  async addFolder(absolute: string, path: string, packing: Packing): Promise<void> {
+  async addFolder(absolute: string, path: string, packing: PackMode): Promise<void> {
     // Synchronous calls are several times faster for many small files. Yielding once per folder lets signal handlers run.
     await nextTurn()
     const names = readdirSync(absolute)
-    const twice = names.find((name) => name !== inBundle(name) && names.includes(inBundle(name)))
-    if (twice !== undefined) {
+    const duplicate = names.find((name) => name !== inBundle(name) && names.includes(inBundle(name)))
+    if (duplicate !== undefined) {
       const sentence = 'appears twice, in two different Unicode forms. Remove one of them.'
-      throw refused('unicode-form', join(path, twice), sentence)
+      throw refusalError('unicode-form', join(path, duplicate), sentence)
     }
     for (const name of names.sort()) {
       const below = path === '' ? name : `${path}/${name}`
@@ -134,18 +134,19 @@ class FolderWalk {
       const place = `${path.slice(0, end)}/.bin/${command}`
       const file = files.get(posix.join(path, program))
       if (!file || nameFault(place) || files.has(place)) continue
-      files.set(place, generated(place, utf8(`#!/bin/sh\nexec "$(dirname "$0")/${target}" "$@"\n`), true))
+      files.set(place, generatedFile(place, utf8(`#!/bin/sh\nexec "$(dirname "$0")/${target}" "$@"\n`), true))
       const batch = `${place}.cmd`
       const text = batchWrapper(target, await firstPart(file))
-      if (text !== undefined && !nameFault(batch) && !files.has(batch)) files.set(batch, generated(batch, utf8(text)))
+      if (text !== undefined && !nameFault(batch) && !files.has(batch))
+        files.set(batch, generatedFile(batch, utf8(text)))
     }
   }
 
   /** Adds a file or folder. If the service is unlikely to need it and any part of it cannot be packed, it is skipped entirely. */
-  async #addFound(absolute: string, path: string, packing: Packing): Promise<void> {
+  async #addFound(absolute: string, path: string, packing: PackMode): Promise<void> {
     const name = path.slice(path.lastIndexOf('/') + 1)
     const facts = lstatSync(absolute)
-    if (packing !== 'package' && !(packing === 'usual' && isDispensable(name))) {
+    if (packing !== 'package' && !(packing === 'usual' && isOptional(name))) {
       return this.#add(absolute, path, packing, facts)
     }
     const files = new Map<string, PackedFile>()
@@ -160,15 +161,20 @@ class FolderWalk {
     }
   }
 
-  async #add(absolute: string, pathOnDisk: string, packing: Packing, facts: Stats): Promise<void> {
+  async #add(absolute: string, pathOnDisk: string, packing: PackMode, facts: Stats): Promise<void> {
     const path = inBundle(pathOnDisk)
     if (this.#isExcluded(path)) return
     const fault = nameFault(path)
-    if (fault) throw refused(fault.reason, path, `${fault.sentence}. Rename it, or exclude it with ${exclusion(path)}.`)
+    if (fault)
+      throw refusalError(fault.reason, path, `${fault.sentence}. Rename it, or exclude it with ${exclusion(path)}.`)
     if (facts.isSymbolicLink()) return this.#addLink(absolute, path, packing)
     if (facts.isDirectory()) return this.#addDirectory(absolute, path, packing)
     if (!facts.isFile()) {
-      throw refused('special-file', path, `is not a regular file. Remove it, or exclude it with ${exclusion(path)}.`)
+      throw refusalError(
+        'special-file',
+        path,
+        `is not a regular file. Remove it, or exclude it with ${exclusion(path)}.`,
+      )
     }
     if (facts.size > BUNDLE_LIMITS.fileBytesMax)
       throw tooLarge('file-too-large', path, `is ${facts.size} bytes; the limit is ${BUNDLE_LIMITS.fileBytesMax}.`)
@@ -180,7 +186,7 @@ class FolderWalk {
     files.set(path, fileOnDisk(path, absolute, facts))
   }
 
-  async #addDirectory(absolute: string, path: string, packing: Packing): Promise<void> {
+  async #addDirectory(absolute: string, path: string, packing: PackMode): Promise<void> {
     if (path !== PACKAGES && !path.endsWith(`/${PACKAGES}`)) return this.addFolder(absolute, path, packing)
     if (packing === 'usual') {
       // A linked package's dependencies have already been added to the bundle, so do not report them as excluded.
@@ -193,12 +199,12 @@ class FolderWalk {
   }
 
   /** Adds the file that a symbolic link points to, because bundles cannot contain links. The file must be inside the service's folder. */
-  async #addLink(absolute: string, path: string, packing: Packing): Promise<void> {
+  async #addLink(absolute: string, path: string, packing: PackMode): Promise<void> {
     const real = await realpath(absolute).catch(() => undefined)
     const facts = real?.startsWith(this.#root + sep) ? await lstat(real) : undefined
     if (real === undefined || !facts?.isFile()) {
       const sentence = `is a symbolic link. Replace it with the file itself, or exclude it with ${exclusion(path)}.`
-      throw refused('symbolic-link', path, sentence)
+      throw refusalError('symbolic-link', path, sentence)
     }
     await this.#add(real, path, packing, facts)
   }
@@ -225,13 +231,17 @@ function readList(listed: unknown): { roots: string[]; excluded: string[] } {
   if (listed === undefined) return { roots: [EVERYTHING], excluded: [] }
   const isList = Array.isArray(listed) && listed.every((item) => typeof item === 'string')
   if (!isList || listed.length > FILES_LISTED_MAX) {
-    throw refused('files-list', 'manifest.json', 'has an invalid "files" field: expected an array of paths.')
+    throw refusalError('files-list', 'manifest.json', 'has an invalid "files" field: expected an array of paths.')
   }
   const paths = listed.map((item: string) => {
     const path = item.replace(/^!/, '').replace(/^\.\//, '').replace(/\/$/, '')
     const fault = path === EVERYTHING ? undefined : nameFault(inBundle(path))
     if (fault)
-      throw refused('files-list', 'manifest.json', `lists ${JSON.stringify(item)} in "files", which ${fault.sentence}.`)
+      throw refusalError(
+        'files-list',
+        'manifest.json',
+        `lists ${JSON.stringify(item)} in "files", which ${fault.sentence}.`,
+      )
     return { path, isExcluded: item.startsWith('!') }
   })
   const named = paths.filter(({ isExcluded }) => !isExcluded).map(({ path }) => path)
@@ -257,7 +267,7 @@ function exclusion(path: string): string {
   return `"files": ["!${path}"] in manifest.json`
 }
 
-function refused(reason: string, path: string, sentence: string): Error {
+function refusalError(reason: string, path: string, sentence: string): Error {
   return bundleError('P2P_BUNDLE_FOLDER_INVALID', reason, path, sentence)
 }
 

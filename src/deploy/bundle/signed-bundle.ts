@@ -68,11 +68,14 @@ export function verifiedStatement(
   const bytes = utf8(CONTEXT + signed.statement)
   const signer = verifier.verify(bytes, fromBase64Url(signed.signature), signed.chain)
   if (!signer)
-    throw unsigned('signature', 'its signature is invalid, or the signing certificate has expired or been revoked')
+    throw signatureError(
+      'signature',
+      'its signature is invalid, or the signing certificate has expired or been revoked',
+    )
   if (signer.role !== 'coordinator')
-    throw unsigned('signer', `it was signed by ${signer.nodeId}, which is not a coordinator`)
+    throw signatureError('signer', `it was signed by ${signer.nodeId}, which is not a coordinator`)
   if (signer.cluster !== cluster || statement.cluster !== cluster)
-    throw unsigned('cluster', 'it belongs to another cluster')
+    throw signatureError('cluster', 'it belongs to another cluster')
   return statement
 }
 
@@ -81,19 +84,19 @@ export function verifiedStatement(
  * @throws {DeployError} P2P_BUNDLE_SIGNATURE_INVALID
  */
 export function claimedStatement(signed: SignedBundle): BundleStatement {
-  if (!SIGNED_BUNDLE.safeParse(signed).success) throw unsigned('form', 'its signature is malformed')
+  if (!SIGNED_BUNDLE.safeParse(signed).success) throw signatureError('form', 'its signature is malformed')
   let json: unknown
   try {
     json = JSON.parse(signed.statement)
   } catch {
-    throw unsigned('signature', 'its signed statement is not JSON')
+    throw signatureError('signature', 'its signed statement is not JSON')
   }
   const statement = STATEMENT.safeParse(json)
   if (statement.success) return statement.data
-  throw unsigned('statement', `its signed statement is invalid: ${statement.error.issues[0]?.message}`)
+  throw signatureError('statement', `its signed statement is invalid: ${statement.error.issues[0]?.message}`)
 }
 
-function unsigned(reason: string, why: string): DeployError {
+function signatureError(reason: string, why: string): DeployError {
   return new DeployError(
     'P2P_BUNDLE_SIGNATURE_INVALID',
     `Bundle rejected: ${why}. Deploy it again to have it re-signed.`,

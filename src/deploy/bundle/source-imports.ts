@@ -13,7 +13,7 @@ import {
   sourceFilesOf,
 } from '../../service/index.ts'
 import { SDK_PACKAGE } from './installed-packages.ts'
-import { generated, type PackedFile } from './packed-file.ts'
+import { generatedFile, type PackedFile } from './packed-file.ts'
 
 /** Bundle directory for files that a service imports from outside its own folder. */
 const SHARED_FOLDER = '_shared'
@@ -66,7 +66,7 @@ export function addShared(folder: string, files: Map<string, PackedFile>): void 
       text =
         text.slice(0, index) + relativeImport(placeOf(file), placeOf(target)) + text.slice(index + specifier.length)
     }
-    files.set(placeOf(file), generated(placeOf(file), utf8(text)))
+    files.set(placeOf(file), generatedFile(placeOf(file), utf8(text)))
   }
 }
 

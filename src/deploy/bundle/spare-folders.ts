@@ -113,8 +113,8 @@ export class SpareFolders {
     }
   }
 
-  keepOnly(isWanted: (digest: ArtifactDigest) => boolean): void {
-    for (const [service, { digest }] of this.#spares) if (!isWanted(digest)) this.#drop(service)
+  keepOnly(isNeeded: (digest: ArtifactDigest) => boolean): void {
+    for (const [service, { digest }] of this.#spares) if (!isNeeded(digest)) this.#drop(service)
   }
 
   /** Frees the folder's name at once and removes its content in the background. Never rejects; the next start removes what is left. */
@@ -157,8 +157,8 @@ export class SpareFolders {
     this.#spares.delete(service)
     spare.cancel.abort()
     void this.#copies.run(async () => {
-      const made = await spare.ready
-      if (made) await this.discard(made.folder)
+      const created = await spare.ready
+      if (created) await this.discard(created.folder)
     })
   }
 }

@@ -45,7 +45,7 @@ export function unexpectedEntry(header: Uint8Array, expected: BundleFile | undef
   const fault = nameFault(path)
   if (fault)
     return bundleError('P2P_BUNDLE_ENTRY_FORBIDDEN', fault.reason, path, `${fault.sentence}. Do not use this bundle.`)
-  if (path !== expected?.path) return misplaced(path, expected, manifest, invalid)
+  if (path !== expected?.path) return misplacedError(path, expected, manifest, invalid)
   if (fields.sizeBytes !== expected.sizeBytes) {
     return invalid('size-mismatch', path, `does not match the size in the manifest (${expected.sizeBytes} bytes).`)
   }
@@ -59,7 +59,7 @@ export function unexpectedEntry(header: Uint8Array, expected: BundleFile | undef
   )
 }
 
-function misplaced(
+function misplacedError(
   path: string,
   expected: BundleFile | undefined,
   manifest: BundleManifest,

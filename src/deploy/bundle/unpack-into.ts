@@ -31,9 +31,9 @@ export async function unpackInto(
   folder: string,
   { statement, source, signal, spares, onProgress }: UnpackTask,
 ): Promise<BundleManifest> {
-  const taking = spares?.take(statement.service)
+  const pendingSpare = spares?.take(statement.service)
   let writer: FolderWriter = new DirectFolderWriter(files, folder)
-  let present = new Set<BundleFile>()
+  let existing = new Set<BundleFile>()
   let head: Uint8Array = new Uint8Array(0)
   let [fileCount, writtenCount] = [0, 0]
   const onManifest = async (manifest: BundleManifest, bytes: Uint8Array): Promise<void> => {
@@ -43,13 +43,13 @@ export async function unpackInto(
     if (!threadUrl || fileCount < THREAD_FILES_MIN) return
     const thread = new FolderThread(threadUrl, folder)
     writer = thread
-    const spare = await taking
+    const spare = await pendingSpare
     if (!spare) return
     const { same, obsolete } = await compare(spare.files, manifest.files)
     // Removing a file takes about as long as writing one.
     if (obsolete.length > same.size) return
     await files.rename(spare.folder, folder)
-    present = same
+    existing = same
     for (const path of [BUNDLE_MANIFEST_NAME, ...obsolete]) await thread.remove(path)
   }
   try {
@@ -58,14 +58,14 @@ export async function unpackInto(
       sizeBytes: statement.sizeBytes,
       signal,
       onManifest,
-      skips: (segment) => segment.every((file) => present.has(file)),
+      skips: (segment) => segment.every((file) => existing.has(file)),
       async onFile(file, content) {
-        if (present.has(file)) {
+        if (existing.has(file)) {
           for await (const _part of content) continue
           return
         }
         await writer.write(file.path, content, file.isExecutable)
-        onProgress?.((present.size + ++writtenCount) / fileCount)
+        onProgress?.((existing.size + ++writtenCount) / fileCount)
       },
     })
     await writer.write(BUNDLE_MANIFEST_NAME, [head], false)
@@ -73,7 +73,7 @@ export async function unpackInto(
     return manifest
   } finally {
     await writer.close()
-    const unused = present.size === 0 ? await taking : undefined
+    const unused = existing.size === 0 ? await pendingSpare : undefined
     if (unused) await spares?.discard(unused.folder)
   }
 }

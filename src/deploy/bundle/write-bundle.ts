@@ -17,7 +17,7 @@ import {
 } from './bundle-manifest.ts'
 import { BUNDLE_MANIFEST_NAME } from './exclusions.ts'
 import type { NativePackage } from './native-code.ts'
-import { changed, type PackedFile } from './packed-file.ts'
+import { fileChangedError, type PackedFile } from './packed-file.ts'
 import { checkRatio } from './read-bundle.ts'
 import { TAR_BLOCK_BYTES, tarHeader, tarPadding } from './tar-header.ts'
 import { planSegments, writeSegments } from './write-segments.ts'
@@ -40,7 +40,7 @@ export interface PackedBundle {
 }
 
 /** Enables segments for a large bundle. */
-export interface Segmenting {
+export interface SegmentOptions {
   /** Returns the stored bundle that the output may be a patch of. */
   baseOf?: ((service: string) => Promise<BaseBundle | undefined>) | undefined
   /** Called with a fraction from 0 to 1. */
@@ -64,10 +64,10 @@ const WRITE_BYTES = 256 * 1_024
  */
 export async function packFiles(
   files: readonly PackedFile[],
-  about: Omit<BundleManifest, 'format' | 'files'>,
+  metadata: Omit<BundleManifest, 'format' | 'files'>,
   output: string,
   signal: AbortSignal | undefined,
-  segmenting?: Segmenting,
+  segmenting?: SegmentOptions,
 ): Promise<PackedBundle> {
   const archiveBytes = files.reduce((sum, file) => sum + TAR_BLOCK_BYTES + file.sizeBytes, 0)
   const large = archiveBytes >= SEGMENTED_BYTES_MIN ? segmenting : undefined
@@ -82,13 +82,14 @@ export async function packFiles(
     })
     large?.onProgress?.((HASHING_SHARE * listed.length) / files.length)
   }
-  const head = encodeBundleManifest({ format: BUNDLE_FORMAT, ...about, files: listed })
-  const [manifest, base] = await Promise.all([checkedHead(head), large?.baseOf?.(about.service)])
+  const head = encodeBundleManifest({ format: BUNDLE_FORMAT, ...metadata, files: listed })
+  const [manifest, base] = await Promise.all([checkedHead(head), large?.baseOf?.(metadata.service)])
   const handle = await open(output, 'wx', 0o600)
   let written: { sizeBytes: number; reusedBytes: number }
   try {
     if (large) {
-      const entries = (from: number, to: number) => coalesced(tarEntries(files.slice(from, to), listed.slice(from, to)))
+      const entries = (from: number, to: number) =>
+        coalesceChunks(tarEntries(files.slice(from, to), listed.slice(from, to)))
       const onProgress = (sizeBytes: number, fraction: number): void => {
         checkSize(sizeBytes)
         large.onProgress?.(HASHING_SHARE + (1 - HASHING_SHARE) * fraction)
@@ -159,13 +160,13 @@ async function* tarEntries(
       hash.update(part)
       yield part
     }
-    if (hash.digest('hex') !== listed[index]?.sha256) throw changed(file.path)
+    if (hash.digest('hex') !== listed[index]?.sha256) throw fileChangedError(file.path)
     yield tarPadding(file.sizeBytes)
   }
 }
 
 /** Joins small parts, because each write to zlib is a round trip to the thread pool. */
-async function* coalesced(parts: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
+async function* coalesceChunks(parts: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
   let pending: Uint8Array[] = []
   let pendingBytes = 0
   for await (const part of parts) {
@@ -195,7 +196,7 @@ async function writeStream(
       await handle.appendFile(chunk)
     }
   }
-  await pipeline(Readable.from(coalesced(content)), createGzip(), store, { signal })
+  await pipeline(Readable.from(coalesceChunks(content)), createGzip(), store, { signal })
   return sizeBytes
 }
 

@@ -24,7 +24,7 @@ export class CallerLedger {
   readonly #clock: Pick<Clock, 'wallMs'>
   readonly #services = new Map<string, Days>()
   /** Serialises changes, so that concurrent reports do not overwrite each other. */
-  readonly #turns = new SerialQueue()
+  readonly #queue = new SerialQueue()
 
   constructor(store: ControlStore, clock: Pick<Clock, 'wallMs'>) {
     this.#store = store
@@ -38,7 +38,7 @@ export class CallerLedger {
   }
 
   note(report: PlanReport): Promise<void> {
-    return this.#turns.run(() => this.#note(report))
+    return this.#queue.run(() => this.#note(report))
   }
 
   /** Lists a method's callers, most recent first, as service names or `person:<name>`. */
@@ -60,7 +60,7 @@ export class CallerLedger {
   }
 
   forget(service: string): Promise<void> {
-    return this.#turns.run(async () => {
+    return this.#queue.run(async () => {
       if (!this.#services.has(service)) return
       await this.#store.transact({ operations: [{ type: 'delete', key: PREFIX + service }] })
       this.#services.delete(service)
@@ -84,21 +84,21 @@ export class CallerLedger {
 }
 
 /** Adds reported callers. @returns `before` itself when nothing is new */
-function withCallers(before: Days, told: Readonly<Record<string, readonly string[]>>, today: number): Days {
-  const isNew = Object.entries(told).some(([method, callers]) => {
+function withCallers(before: Days, reported: Readonly<Record<string, readonly string[]>>, today: number): Days {
+  const isNew = Object.entries(reported).some(([method, callers]) => {
     const known = ownValue(before, method) ?? {}
     return callers.some((caller) => ownValue(known, caller) !== today)
   })
   if (!isNew) return before
   const after: Days = {}
-  for (const method of [...new Set([...Object.keys(told), ...Object.keys(before)])].slice(0, METHODS_MAX)) {
-    const now = (ownValue(told, method) ?? []).map((caller) => [caller, today] as const)
+  for (const method of [...new Set([...Object.keys(reported), ...Object.keys(before)])].slice(0, METHODS_MAX)) {
+    const now = (ownValue(reported, method) ?? []).map((caller) => [caller, today] as const)
     const days = Object.entries({ ...ownValue(before, method), ...Object.fromEntries(now) })
-    const kept = days
+    const retained = days
       .filter(([, day]) => day >= today - CALLER_DAYS)
       .sort(([, a], [, b]) => b - a)
       .slice(0, CALLERS_MAX)
-    if (kept.length > 0) after[method] = Object.fromEntries(kept)
+    if (retained.length > 0) after[method] = Object.fromEntries(retained)
   }
   return after
 }

@@ -8,7 +8,7 @@ import { hasPlaceholder } from './unused-options.ts'
 const ENV_BYTES_MAX = 64 * 1_024
 
 /** A deployment together with the manifest of its bundle. */
-export interface Described {
+export interface DescribedDeployment {
   deployment: Deployment
   manifest: Manifest
 }
@@ -19,7 +19,7 @@ export function isFromSecret(manifest: Manifest, name: string): boolean {
 }
 
 /** Returns the reasons why the service cannot have its variables. No message contains a value. */
-export function variableRefusals(request: DeployRequest, { deployment, manifest }: Described): string[] {
+export function variableRefusals(request: DeployRequest, { deployment, manifest }: DescribedDeployment): string[] {
   const names = Object.keys({ ...manifest.env, ...deployment.env })
   const removed = Object.keys(request.secrets ?? {}).filter((name) => request.secrets?.[name] === null)
   const needed = removed
@@ -57,10 +57,14 @@ function whyReserved(name: string, { exec, container, web, kind }: Manifest): st
 }
 
 /** Warns about variables that probably do not do what the user expects. */
-export function variableWarnings(request: DeployRequest, base: Deployment | undefined, next: Described): string[] {
+export function variableWarnings(
+  request: DeployRequest,
+  base: Deployment | undefined,
+  next: DescribedDeployment,
+): string[] {
   const { deployment, manifest } = next
-  const given = Object.entries(request.env ?? {})
-  const set = given.filter(
+  const provided = Object.entries(request.env ?? {})
+  const set = provided.filter(
     (entry): entry is [string, string] => entry[1] !== null && entry[0] in (deployment.env ?? {}),
   )
   const ofManifest = request.artifact === undefined ? [] : Object.entries(manifest.env ?? {})
@@ -75,10 +79,10 @@ export function variableWarnings(request: DeployRequest, base: Deployment | unde
       .map(
         ([name]) => `${name} is passed as written: \${…} is never expanded, and {…} only under "env" in manifest.json`,
       ),
-    ...given
+    ...provided
       .filter(([name, value]) => value !== null && !(name in (deployment.env ?? {})))
       .map(([name]) => `The variable ${name} is not stored, because --secret ${name} overrides it`),
-    ...given
+    ...provided
       .filter(([name, value]) => value === null && !Object.hasOwn(base?.env ?? {}, name))
       .map(([name]) =>
         Object.hasOwn({ ...programOf(manifest)?.env, ...manifest.env }, name)
@@ -92,17 +96,21 @@ export function variableWarnings(request: DeployRequest, base: Deployment | unde
 }
 
 /** Lists the variables and secrets that a new bundle inherits from the current deployment. */
-export function keptNotes(request: DeployRequest, base: Deployment | undefined, next: Described): string[] {
+export function retainedVariableNotes(
+  request: DeployRequest,
+  base: Deployment | undefined,
+  next: DescribedDeployment,
+): string[] {
   if (!base || request.artifact === undefined) return []
   const { deployment, manifest } = next
-  const kept = (field: 'env' | 'secrets'): string[] =>
+  const retained = (field: 'env' | 'secrets'): string[] =>
     Object.keys(deployment[field] ?? {})
       .filter((name) => Object.hasOwn(base[field] ?? {}, name) && !Object.hasOwn(request[field] ?? {}, name))
       .sort()
-  const variables = kept('env').map((name) =>
+  const variables = retained('env').map((name) =>
     name in (manifest.env ?? {}) ? `${name} (overrides manifest.json)` : name,
   )
-  const secrets = kept('secrets').filter((name) => !manifest.secrets?.includes(name))
+  const secrets = retained('secrets').filter((name) => !manifest.secrets?.includes(name))
   const uses = Object.entries(deployment.usesOverrides ?? {})
     .filter(([name]) => !Object.hasOwn(request.uses ?? {}, name))
     .map(([name, target]) => `${name}=${target}`)
@@ -114,8 +122,11 @@ export function keptNotes(request: DeployRequest, base: Deployment | undefined, 
 }
 
 /** Lists the changes between two deployments, including changes to the variables in their manifests. */
-export function changesWithManifest(before: Described | undefined, after: Described): DeployPlan['changes'] {
-  const merged = ({ deployment, manifest }: Described): Deployment => {
+export function changesWithManifest(
+  before: DescribedDeployment | undefined,
+  after: DescribedDeployment,
+): DeployPlan['changes'] {
+  const merged = ({ deployment, manifest }: DescribedDeployment): Deployment => {
     const marked = Object.entries(manifest.env ?? {}).map(
       ([name, value]) => [name, `${value} (manifest.json)`] as const,
     )

@@ -138,7 +138,7 @@ export function createDeployCoordinator(
             await reconciler.takeReport(report, startedAtMs)
             await callers.note(report)
           },
-          secretsFor: (nodeId, wanted) => secretsForNode({ reconciler, secrets: secretStore }, nodeId, wanted),
+          secretsFor: (nodeId, requested) => secretsForNode({ reconciler, secrets: secretStore }, nodeId, requested),
         },
         { softwareVersion },
       ),

@@ -10,7 +10,7 @@ import type { DesiredState } from './desired-state.ts'
 import { type ContractOfBundle, KnownContracts } from './known-contracts.ts'
 import type { OrchestratorArtifacts } from './orchestrator-artifacts.ts'
 import type { PlanSizeLimit } from './plan-size-limit.ts'
-import { type Prepared, prepareDeployment } from './prepare-deployment.ts'
+import { type PreparedDeployment, prepareDeployment } from './prepare-deployment.ts'
 import { lostPrivateCalls } from './private-calls.ts'
 import type { Reconciler } from './reconciler.ts'
 
@@ -35,43 +35,43 @@ export class DeploymentPreview {
   readonly #sizeLimit: PlanSizeLimit
   readonly #contracts: KnownContracts
 
-  constructor(needs: DeploymentPreviewNeeds, room: PlanSizeLimit) {
+  constructor(needs: DeploymentPreviewNeeds, capacity: PlanSizeLimit) {
     this.#needs = needs
-    this.#sizeLimit = room
+    this.#sizeLimit = capacity
     this.#contracts = new KnownContracts(needs.artifacts)
   }
 
   /** Returns the contracts of the current and requested bundles by digest, if the request changes the bundle or its configuration. */
   async contractsFor({ service, artifact, config }: DeployRequest): Promise<BundleContracts> {
     const plan = this.#needs.state.plan(service)
-    const present = plan && deploymentOf(plan)
-    const wanted = artifact ?? present?.artifact
-    if (wanted === undefined || (wanted === present?.artifact && !config)) return new Map()
+    const current = plan && deploymentOf(plan)
+    const requested = artifact ?? current?.artifact
+    if (requested === undefined || (requested === current?.artifact && !config)) return new Map()
     const [before, after] = await Promise.all([
-      present && present.artifact !== wanted ? this.#contracts.of(present.artifact) : undefined,
-      this.#contracts.of(wanted, config ?? present?.config ?? {}),
+      current && current.artifact !== requested ? this.#contracts.of(current.artifact) : undefined,
+      this.#contracts.of(requested, config ?? current?.config ?? {}),
     ])
-    return new Map([...(present && before ? [[present.artifact, before] as const] : []), [wanted, after]])
+    return new Map([...(current && before ? [[current.artifact, before] as const] : []), [requested, after]])
   }
 
   /** @param contracts from {@link contractsFor} */
-  prepare(request: DeployRequest, by: string, contracts: BundleContracts): Prepared {
+  prepare(request: DeployRequest, by: string, contracts: BundleContracts): PreparedDeployment {
     const { clock, state, reconciler, secrets, artifacts, callers, isReserved } = this.#needs
     const plan = state.plan(request.service)
-    const present = plan && deploymentOf(plan).artifact
-    const wanted = request.artifact ?? present
+    const current = plan && deploymentOf(plan).artifact
+    const requested = request.artifact ?? current
     const prepared = prepareDeployment({
       request,
       plans: state.plans(),
       generation: state.lastGeneration(request.service) + 1,
       nodes: reconciler.planNodes(),
       services: new Set(reconciler.servicesUp().keys()),
-      artifact: wanted === undefined ? undefined : artifacts.get(wanted),
-      artifactBefore: present === undefined ? undefined : artifacts.get(present),
+      artifact: requested === undefined ? undefined : artifacts.get(requested),
+      artifactBefore: current === undefined ? undefined : artifacts.get(current),
       manifestOf: ({ artifact }) => artifacts.get(artifact)?.manifest,
       contracts: {
-        before: wanted === present ? undefined : contracts.get(present ?? ''),
-        after: contracts.get(wanted ?? ''),
+        before: requested === current ? undefined : contracts.get(current ?? ''),
+        after: contracts.get(requested ?? ''),
       },
       callersOf: (method) => callers.callersOf(request.service, method).map((caller) => this.#namedByKind(caller)),
       secretVersion: (name) => secrets.version(name),
@@ -94,7 +94,7 @@ export class DeploymentPreview {
   }
 
   /** Adds a refusal to the preview if the deployment would make a node's plan too large. */
-  #withSizeCheck({ preview, deployment }: Prepared): DeployPlan {
+  #withSizeCheck({ preview, deployment }: PreparedDeployment): DeployPlan {
     // A rejected request may have no valid deployment to measure.
     if (preview.refusals.length > 0) return preview
     try {

@@ -67,7 +67,7 @@ export class DesiredState {
     await this.#read(REMOVED, (name, generation) => this.#removed.set(name, generation as number))
     await this.#read(LEFT, (name, nodeIds) => this.#left.set(name, nodeIds as NodeId[]))
     await this.#read(DRAINED, (nodeId) => this.#drained.add(nodeId))
-    await this.#read(NODES, (nodeId, given) => this.#sent.set(nodeId, given as SentPlan))
+    await this.#read(NODES, (nodeId, provided) => this.#sent.set(nodeId, provided as SentPlan))
     await this.#read(LEASES, (_, table) => (this.#leases = table as LeaseTable))
   }
 
@@ -167,9 +167,9 @@ export class DesiredState {
     return this.#sent.get(nodeId)
   }
 
-  async setSent(nodeId: NodeId, given: SentPlan): Promise<void> {
-    await this.#commit([{ type: 'put', key: NODES + nodeId, value: jsonValue(given) }])
-    this.#sent.set(nodeId, given)
+  async setSent(nodeId: NodeId, provided: SentPlan): Promise<void> {
+    await this.#commit([{ type: 'put', key: NODES + nodeId, value: jsonValue(provided) }])
+    this.#sent.set(nodeId, provided)
   }
 
   leases(): LeaseTable {

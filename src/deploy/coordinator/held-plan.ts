@@ -21,8 +21,8 @@ export async function heldPlan(
   nodeId: NodeId,
 ): Promise<NodePlan | undefined> {
   const context = contextOfNode(needs, identity, 'orchestrator', CALL_TIMEOUT_MS, new AbortController().signal)
-  const answer = await needs.calls.call('deploy_agent/get_plan', {}, context, nodeId)
-  const { signed } = answer as { signed: SignedPlan | null }
+  const response = await needs.calls.call('deploy_agent/get_plan', {}, context, nodeId)
+  const { signed } = response as { signed: SignedPlan | null }
   if (!signed) return undefined
   const plan = verifiedPlan(needs.verifier, signed, identity.cluster, { isFormerAllowed: true })
   if (plan?.nodeId === nodeId) return plan

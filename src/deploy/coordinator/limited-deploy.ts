@@ -22,28 +22,28 @@ export function limitRefusals(next: Deployment, context: LimitContext): DeployPl
   const { limitedTo, plan } = context
   if (!limitedTo) return []
   const fallback = plan && lastGood(plan)
-  const actions = new Set([next, ...(fallback ? [fallback] : [])].flatMap((result) => gains(result, context)))
+  const actions = new Set([next, ...(fallback ? [fallback] : [])].flatMap((result) => gainedAccess(result, context)))
   return [...actions].map((action) => ({
     code: 'P2P_RPC_ACCESS_DENIED',
     message: `a token that is limited to ${limitedTo.join(', ')} cannot ${action}: ask an operator to make this change once`,
   }))
 }
 
-function gains(result: Deployment, { limitedTo = [], plan, manifestOf }: LimitContext): string[] {
-  const present = plan && deploymentOf(plan)
-  const knownSecrets = Object.values(present?.secrets ?? {})
+function gainedAccess(result: Deployment, { limitedTo = [], plan, manifestOf }: LimitContext): string[] {
+  const current = plan && deploymentOf(plan)
+  const knownSecrets = Object.values(current?.secrets ?? {})
   const secrets = Object.values(result.secrets).filter(
     (name) => !knownSecrets.includes(name) && !name.startsWith(`${result.service}/`),
   )
   const replaced = Object.entries(result.secretVersions ?? {}).filter(
-    ([name, version]) => version < (ownValue(present?.secretVersions ?? {}, name) ?? 0),
+    ([name, version]) => version < (ownValue(current?.secretVersions ?? {}, name) ?? 0),
   )
-  const knownUses = Object.values(present?.uses ?? {})
+  const knownUses = Object.values(current?.uses ?? {})
   const uses = Object.values(result.uses ?? {}).filter(
     (target) => !knownUses.includes(target) && !limitedTo.includes(parseUse(target).service),
   )
   const grants = missingGrants(result.granted, {
-    ...(present?.granted ?? NO_PERMISSIONS),
+    ...(current?.granted ?? NO_PERMISSIONS),
     net: true,
     childProcess: true,
   })
@@ -52,7 +52,7 @@ function gains(result: Deployment, { limitedTo = [], plan, manifestOf }: LimitCo
     ...replaced.map(([name]) => `restore an earlier value of the secret ${name}`),
     ...uses.map((target) => `use ${target}`),
     ...grants.map((grant) => `grant ${grant}`),
-    ...(result.artifact === present?.artifact ? [] : bundleGains(manifestOf(result), present && manifestOf(present))),
+    ...(result.artifact === current?.artifact ? [] : bundleGains(manifestOf(result), current && manifestOf(current))),
   ]
 }
 

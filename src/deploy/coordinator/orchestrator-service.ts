@@ -13,7 +13,7 @@ export interface OrchestratorServiceNeeds {
   orchestrator: Orchestrator & { confirmLost(nodeId: NodeId, by: string): Promise<void> }
   load: () => Promise<void>
   takeReport: (report: PlanReport, startedAtMs: number) => Promise<void>
-  secretsFor: (nodeId: NodeId, wanted: readonly RequestedSecret[]) => (RequestedSecret & { value: string })[]
+  secretsFor: (nodeId: NodeId, requested: readonly RequestedSecret[]) => (RequestedSecret & { value: string })[]
 }
 
 /** Name of an existing service. The format was validated when the service was deployed. */

@@ -69,14 +69,14 @@ export class PlanSender {
       return
     }
     this.#overfull.delete(nodeId)
-    const given = state.sent(nodeId)
-    if (!given && content.assignments.length === 0 && !content.isDraining && !content.leases) return
-    const isNew = given?.digest !== digest
+    const provided = state.sent(nodeId)
+    if (!provided && content.assignments.length === 0 && !content.isDraining && !content.leases) return
+    const isNew = provided?.digest !== digest
     if (!this.#needs.isHeard(nodeId)) {
       this.#passedOver.add(nodeId)
       return
     }
-    const revision = isNew ? (given?.revision ?? 0) + 1 : given.revision
+    const revision = isNew ? (provided?.revision ?? 0) + 1 : provided.revision
     if (isNew) await this.#save(nodeId, revision, digest)
     this.#newest.set(nodeId, { ...content, revision })
     if (isNew || this.#passedOver.has(nodeId)) this.#delivery(nodeId).request()
@@ -105,8 +105,8 @@ export class PlanSender {
    * is stale.
    */
   claimsNewer(nodeId: NodeId, revision: number): boolean {
-    const given = this.#needs.state.sent(nodeId)
-    return revision > (given?.revision ?? 0) && (given?.recovery ?? 0) === this.#needs.recovery.number
+    const provided = this.#needs.state.sent(nodeId)
+    return revision > (provided?.revision ?? 0) && (provided?.recovery ?? 0) === this.#needs.recovery.number
   }
 
   /**
@@ -115,9 +115,9 @@ export class PlanSender {
    */
   async onReportedRevision(nodeId: NodeId, revision: number): Promise<void> {
     const { state, log } = this.#needs
-    const given = state.sent(nodeId)
-    if (revision < (given?.revision ?? 0)) this.#delivery(nodeId).request()
-    if (revision <= (given?.revision ?? 0) || this.claimsNewer(nodeId, revision)) return
+    const provided = state.sent(nodeId)
+    if (revision < (provided?.revision ?? 0)) this.#delivery(nodeId).request()
+    if (revision <= (provided?.revision ?? 0) || this.claimsNewer(nodeId, revision)) return
     log.warning('Node was offline during a restore; replacing its plan with the restored state', { node: nodeId })
     await this.continueFrom(nodeId, revision)
   }
@@ -157,8 +157,8 @@ export class PlanSender {
   }
 
   #delivery(nodeId: NodeId): Delivery {
-    const present = this.#deliveries.get(nodeId)
-    if (present) return present
+    const existing = this.#deliveries.get(nodeId)
+    if (existing) return existing
     const { clock, random, log } = this.#needs
     const delivery = new Delivery({
       clock,

@@ -6,7 +6,13 @@ import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployme
 import type { ContractOfBundle } from './known-contracts.ts'
 import { missingGrants, NO_PERMISSIONS } from '../permissions.ts'
 import { deploymentOf, planDeployment, type PlanNode, type ServicePlan } from '../plan/index.ts'
-import { changesWithManifest, isFromSecret, keptNotes, variableRefusals, variableWarnings } from './check-variables.ts'
+import {
+  changesWithManifest,
+  isFromSecret,
+  retainedVariableNotes,
+  variableRefusals,
+  variableWarnings,
+} from './check-variables.ts'
 import {
   containerDefaults,
   engineRefusals,
@@ -50,7 +56,7 @@ export interface PreparationInput {
   atMs: number
 }
 
-export interface Prepared {
+export interface PreparedDeployment {
   preview: DeployPlan
   /** The resulting deployment, valid only when there are no refusals. */
   deployment: Deployment
@@ -66,7 +72,7 @@ const UNMOUNTED_VOLUME_NOTE =
   'A volume that is no longer mounted stays in the data directory, where "p2p data" does not list it. To use it again, mount it under its old name'
 
 /** Computes the deployment that results from a request, and any reasons to reject it. Has no side effects. */
-export function prepareDeployment(input: PreparationInput): Prepared {
+export function prepareDeployment(input: PreparationInput): PreparedDeployment {
   const { request, plans, nodes, services, contracts } = input
   const plan = plans.find(({ service }) => service === request.service)
   const base = plan && deploymentOf(plan)
@@ -126,22 +132,24 @@ export function prepareDeployment(input: PreparationInput): Prepared {
     ...undescribedValues(contracts.after?.methods ?? []),
   ]
   const changes = changesWithManifest(before, next)
-  const notes = [...keptNotes(request, base, next), ...release.notes, ...shared.notes]
+  const notes = [...retainedVariableNotes(request, base, next), ...release.notes, ...shared.notes]
   return { deployment, preview: { ...preview, changes, refusals, warnings, ...(notes.length > 0 && { notes }) } }
 }
 
 function deploymentFor(input: PreparationInput, base: Deployment | undefined): Deployment {
   const { request, artifact, generation, secretVersion, by, atMs } = input
-  const asked = artifact?.manifest
+  const requested = artifact?.manifest
   // By default, each secret in the manifest maps to the cluster secret of the same name. The request can override this mapping. A copy
   // made with `--name` gets a prefix, so that a staging copy never receives the secrets of production by accident.
-  const prefix = asked?.renamedFrom === undefined ? '' : `${request.service}/`
-  const sameNames = Object.fromEntries((asked?.secrets ?? []).map((name) => [name, prefix + name]))
-  const secrets = patched({ ...sameNames, ...secretsKept(input, base) }, request.secrets)
+  const prefix = requested?.renamedFrom === undefined ? '' : `${request.service}/`
+  const sameNames = Object.fromEntries((requested?.secrets ?? []).map((name) => [name, prefix + name]))
+  const secrets = patched({ ...sameNames, ...retainedSecrets(input, base) }, request.secrets)
   // A secret that is given for a variable replaces the variable's plain value.
-  const replaced = Object.keys(patched({}, request.secrets)).filter((name) => asked && isFromSecret(asked, name))
+  const replaced = Object.keys(patched({}, request.secrets)).filter(
+    (name) => requested && isFromSecret(requested, name),
+  )
   const env = { ...request.env, ...Object.fromEntries(replaced.map((name) => [name, null])) }
-  const dependsOn = request.dependsOn ?? (request.artifact === undefined ? undefined : asked?.dependsOn)
+  const dependsOn = request.dependsOn ?? (request.artifact === undefined ? undefined : requested?.dependsOn)
   const names = [...new Set(Object.values(secrets))]
   const changed = nextDeployment({
     request: { ...(!base && containerDefaults(artifact)), ...request, env, secrets, ...(dependsOn && { dependsOn }) },
@@ -150,16 +158,16 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
     artifact: request.artifact ?? base?.artifact ?? '',
     version: artifact?.version ?? base?.version ?? '',
     ports: fixedPorts(artifact),
-    isSingleton: asked?.singleton ?? false,
-    manifestUses: asked?.uses,
+    isSingleton: requested?.singleton ?? false,
+    manifestUses: requested?.uses,
     isStopped: base?.isStopped === true && changesOnlyVariables(request),
     secretVersions: Object.fromEntries(names.map((name) => [name, secretVersion(name) ?? 0])),
     by,
     atMs,
   })
   const placement = withEngineLabel(changed.placement, input.artifactBefore, artifact)
-  const next = { ...changed, placement, ...releaseSettings(request, base, asked) }
-  const requires = requiredFeatures(next, asked)
+  const next = { ...changed, placement, ...releaseSettings(request, base, requested) }
+  const requires = requiredFeatures(next, requested)
   return requires.length > 0 ? { ...next, requires } : next
 }
 
@@ -170,10 +178,10 @@ function changesOnlyVariables(request: DeployRequest): boolean {
 }
 
 /** Returns the current deployment's secrets, omitting any secret that the old manifest required and the new manifest does not. */
-function secretsKept({ artifact, artifactBefore }: PreparationInput, base: Deployment | undefined) {
-  const asked = artifact?.manifest.secrets ?? []
+function retainedSecrets({ artifact, artifactBefore }: PreparationInput, base: Deployment | undefined) {
+  const requested = artifact?.manifest.secrets ?? []
   const isUsed = (name: string): boolean =>
-    asked.includes(name) || hasPlaceholder(artifact?.manifest ?? {}, 'secret', name)
+    requested.includes(name) || hasPlaceholder(artifact?.manifest ?? {}, 'secret', name)
   const dropped = (artifactBefore?.manifest.secrets ?? []).filter((name) => !isUsed(name))
   return Object.fromEntries(Object.entries(base?.secrets ?? {}).filter(([name]) => !dropped.includes(name)))
 }
@@ -206,10 +214,10 @@ function ownRefusals(
     if (secretVersion(name) !== undefined) continue
     refuse('P2P_DEPLOY_SECRET_UNKNOWN', `secret ${name} is not set: run p2p secrets set ${name}`)
   }
-  const asked = facts?.manifest.permissions ?? NO_PERMISSIONS
-  const missing = missingGrants(asked, granted)
+  const requested = facts?.manifest.permissions ?? NO_PERMISSIONS
+  const missing = missingGrants(requested, granted)
   if (missing.length > 0) {
-    const grant = missingGrants(asked, NO_PERMISSIONS)
+    const grant = missingGrants(requested, NO_PERMISSIONS)
     const message = `its manifest requires permissions that are not granted (${missing.join(', ')}): use --grant ${grant.join(',')}`
     found.push({ code: 'P2P_DEPLOY_REFUSED', message, grant })
   }
@@ -243,8 +251,8 @@ function busyRefusal(plan: ServicePlan | undefined): Refusal[] {
 
 /** Returns the callers that still exist. Callers that have been removed are omitted, because the change cannot break them. */
 function runningCallers({ plans, services, callersOf }: PreparationInput, method: string): string[] {
-  const isThere = (name: string): boolean => services.has(name) || plans.some(({ service }) => service === name)
-  return callersOf(method).filter((caller) => /^(person|program):/.test(caller) || isThere(caller))
+  const exists = (name: string): boolean => services.has(name) || plans.some(({ service }) => service === name)
+  return callersOf(method).filter((caller) => /^(person|program):/.test(caller) || exists(caller))
 }
 
 function unknownMethods({ contracts, plans, request }: PreparationInput, { version }: Deployment): string[] {

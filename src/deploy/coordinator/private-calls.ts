@@ -30,8 +30,8 @@ export function lostPrivateCalls(
   return calls
     .filter((call) => (call.caller === service) !== (call.service === service) && isPrivate(call))
     .flatMap(({ caller, service: callee, method }) => {
-      const there = placesOf(callee)
-      const without = there.length === 0 ? [] : placesOf(caller).filter((nodeId) => !there.includes(nodeId))
+      const places = placesOf(callee)
+      const without = places.length === 0 ? [] : placesOf(caller).filter((nodeId) => !places.includes(nodeId))
       if (without.length === 0) return []
       return [
         `${caller} calls ${callee}/${method}, but would run on ${without.join(', ')} without ${callee}. The method is not public, so it can be called only from the same node. Set "public: true" on the method and deploy ${callee} first`,

@@ -86,7 +86,7 @@ export class Reconciler {
   /** The nodes of each service in the latest permits. */
   #permitted: ReadonlyMap<string, readonly NodeId[]> = new Map()
   #placements: ReadonlyMap<string, Placement> = new Map()
-  readonly #turns = new SerialQueue()
+  readonly #queue = new SerialQueue()
   #isPassDue = false
   #isRunning = false
   #startedMs = 0
@@ -123,7 +123,7 @@ export class Reconciler {
     this.#unsubscribe?.()
     this.#nextPass?.cancel()
     await this.#sender.stop()
-    await this.#turns.settled
+    await this.#queue.settled
     // There will be no further pass, so notify waiting listeners now.
     this.#announce()
   }
@@ -168,8 +168,8 @@ export class Reconciler {
   /** Returns the latest report of each online node. */
   reports(): ReadonlyMap<NodeId, PlanReport> {
     const { membership } = this.#needs
-    const present = [...this.#reports].filter(([nodeId]) => isPresent(membership.get(nodeId)))
-    return new Map(present.map(([nodeId, { report }]) => [nodeId, report]))
+    const current = [...this.#reports].filter(([nodeId]) => isPresent(membership.get(nodeId)))
+    return new Map(current.map(([nodeId, { report }]) => [nodeId, report]))
   }
 
   /** Keeps a service in a node's plan, even if it has no instances there. @returns a function that undoes this */
@@ -204,7 +204,7 @@ export class Reconciler {
 
   /** Whether an online node may still have part of the service, or has not accepted its latest plan yet. */
   mayHave(nodeId: NodeId, service: string): boolean {
-    return this.#mayReport(nodeId, (told) => told.service === service)
+    return this.#mayReport(nodeId, (report) => report.service === service)
   }
 
   /** Whether deployed services or their commands may still be running on a node. */
@@ -212,11 +212,11 @@ export class Reconciler {
     return this.#mayReport(nodeId, ({ instances, commands = 0 }) => instances.length + commands > 0)
   }
 
-  #mayReport(nodeId: NodeId, isMeant: (told: AssignmentReport) => boolean): boolean {
+  #mayReport(nodeId: NodeId, matches: (report: AssignmentReport) => boolean): boolean {
     if (!this.#isRunning || !isPresent(this.#needs.membership.get(nodeId))) return false
     const { report } = this.#reports.get(nodeId) ?? {}
     if (!report || !this.isCurrent(nodeId)) return true
-    return report.assignments.some(isMeant)
+    return report.assignments.some(matches)
   }
 
   /** Returns the nodes that reported having the artifact. */
@@ -228,9 +228,9 @@ export class Reconciler {
       )
     const has = ({ assignments }: PlanReport): boolean =>
       assignments.some(
-        (told) =>
-          told.hasArtifact &&
-          services.some(({ service, generation }) => service === told.service && generation === told.generation),
+        (report) =>
+          report.hasArtifact &&
+          services.some(({ service, generation }) => service === report.service && generation === report.generation),
       )
     return [...this.reports()].filter(([, report]) => has(report)).map(([nodeId]) => nodeId)
   }
@@ -240,7 +240,7 @@ export class Reconciler {
     const held = new Set(
       [...this.reports()]
         .filter(([holder]) => holder !== nodeId)
-        .flatMap(([, { assignments }]) => assignments.filter((told) => told.hasArtifact))
+        .flatMap(([, { assignments }]) => assignments.filter((report) => report.hasArtifact))
         .map(({ service, generation }) => `${service} ${generation}`),
     )
     return this.#needs.state
@@ -265,7 +265,7 @@ export class Reconciler {
     // Until this check completes, the node is treated as if it had not reported, so it receives no plan.
     if (!this.#isHeld && this.#sender.claimsNewer(nodeId, revision)) await this.#checkForNewerPlan(nodeId)
     this.#reports.set(nodeId, { report, startedAtMs })
-    await this.#turns.run(async () => {
+    await this.#queue.run(async () => {
       if (!this.#isHeld) await this.#sender.onReportedRevision(nodeId, revision)
     })
     this.requestPass()
@@ -290,7 +290,7 @@ export class Reconciler {
    * @throws {StorageError} P2P_STORAGE_UNCONFIRMED if the state was restored from a backup and has not been confirmed
    */
   inTurn<T>(work: () => Promise<T>): Promise<T> {
-    return this.#turns.run(async () => {
+    return this.#queue.run(async () => {
       requireConfirmed(this.#needs.recovery, 'Deployments cannot be changed yet')
       return work()
     })
@@ -298,7 +298,7 @@ export class Reconciler {
 
   /** Reconciles the state after a restore, then resumes normal operation. `settle` must call `continueFrom` with each node's plan revision. */
   async recover(settle: (continueFrom: PlanSender['continueFrom']) => Promise<void>): Promise<void> {
-    await this.#turns.run(async () => {
+    await this.#queue.run(async () => {
       await settle((nodeId, revision) => this.#sender.continueFrom(nodeId, revision))
       // Include nodes that joined while `settle` was running. Such a node would reject any plan whose revision is lower than the revision it
       // reported.
@@ -313,15 +313,15 @@ export class Reconciler {
 
   /** Returns the online nodes other than this one. */
   presentNodes(): NodeId[] {
-    const present = this.#needs.membership.members().filter(isPresent)
-    return present.map(({ record }) => record.nodeId).filter((nodeId) => nodeId !== this.#identity.nodeId)
+    const current = this.#needs.membership.members().filter(isPresent)
+    return current.map(({ record }) => record.nodeId).filter((nodeId) => nodeId !== this.#identity.nodeId)
   }
 
   /** Schedules a reconciliation pass. All requests made before the pass starts share that pass. */
   requestPass(): void {
     if (this.#isPassDue || !this.#isRunning) return
     this.#isPassDue = true
-    void this.#turns.run(() => this.passOrRetry())
+    void this.#queue.run(() => this.passOrRetry())
   }
 
   /** Runs a pass. Must be called inside {@link inTurn}. Never rejects: a failed pass is retried. */
@@ -509,8 +509,8 @@ export class Reconciler {
    */
   #memberChanged(member: Member): void {
     const { nodeId, startedAtMs } = member.record
-    const kept = this.#reports.get(nodeId)
-    if (kept && startedAtMs > kept.startedAtMs) this.#reports.delete(nodeId)
+    const retained = this.#reports.get(nodeId)
+    if (retained && startedAtMs > retained.startedAtMs) this.#reports.delete(nodeId)
     this.requestPass()
   }
 

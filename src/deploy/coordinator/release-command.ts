@@ -1,7 +1,7 @@
 import { isWholeSite, type Manifest } from '../../service/index.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployment.ts'
 import { deploymentOf, needsRelease, type ServicePlan } from '../plan/index.ts'
-import type { Described } from './check-variables.ts'
+import type { DescribedDeployment } from './check-variables.ts'
 import { isSameProcess } from './next-deployment.ts'
 
 /** Returns the release settings after a request. A command that was set explicitly is kept, and overrides the one in the manifest. */
@@ -14,9 +14,9 @@ export function releaseSettings(
   const timeout = releaseTimeoutMs === undefined ? {} : { releaseTimeoutMs }
   if (request.release === null) return timeout
   if (request.release !== undefined) return { release: { command: request.release }, ...timeout }
-  const isKept = request.artifact === undefined || (base?.release !== undefined && !base.release.isFromManifest)
+  const isRetained = request.artifact === undefined || (base?.release !== undefined && !base.release.isFromManifest)
   const command = manifest.release
-  const release = isKept
+  const release = isRetained
     ? base?.release
     : command === undefined
       ? undefined
@@ -30,7 +30,7 @@ export function startsRelease(plan: ServicePlan | undefined, next: Deployment): 
   return !base || !isSameProcess(base, next) || base.release?.command !== next.release?.command
 }
 
-export function releaseRefusals({ deployment: { release, job }, manifest }: Described): string[] {
+export function releaseRefusals({ deployment: { release, job }, manifest }: DescribedDeployment): string[] {
   if (!release) return []
   if (job) return ['a job cannot have a release command: run that command in the job, and deploy with --no-release']
   if (isWholeSite(manifest)) return ['a static site cannot have a release command: build the site before you deploy it']
@@ -41,7 +41,7 @@ export function releaseRefusals({ deployment: { release, job }, manifest }: Desc
 export function releaseRemarks(
   request: DeployRequest,
   plan: ServicePlan | undefined,
-  { deployment, manifest }: Described,
+  { deployment, manifest }: DescribedDeployment,
 ): Required<Pick<DeployPlan, 'notes' | 'warnings'>> {
   const { release, isStopped } = deployment
   if (!release) {
@@ -59,9 +59,9 @@ export function releaseRemarks(
       request.release === undefined ? [] : ['The release command does not run, because no instance is replaced']
     return { notes, warnings: [] }
   }
-  const isKept = request.release === undefined && !release.isFromManifest
+  const isRetained = request.release === undefined && !release.isFromManifest
   const overrides = manifest.release === undefined ? '' : ', overrides manifest.json'
-  const source = isKept ? ` (kept from an earlier deploy${overrides}; to remove it, use --no-release)` : ''
+  const source = isRetained ? ` (kept from an earlier deploy${overrides}; to remove it, use --no-release)` : ''
   const dataNodes = plan?.data?.map(({ nodeId }) => nodeId) ?? []
   return {
     notes: [

@@ -16,7 +16,7 @@ export interface RequestedSecret {
 export function secretsForNode(
   { reconciler, secrets }: { reconciler: Reconciler; secrets: SecretStore },
   nodeId: NodeId,
-  wanted: readonly RequestedSecret[],
+  requested: readonly RequestedSecret[],
 ): (RequestedSecret & { value: string })[] {
   const allowed = new Set(
     reconciler
@@ -26,7 +26,7 @@ export function secretsForNode(
         Object.entries(deployment.secretVersions ?? {}).map(([name, version]) => `${name}@${version}`),
       ),
   )
-  return wanted.map(({ name, version }) => {
+  return requested.map(({ name, version }) => {
     const value = allowed.has(`${name}@${version}`) ? secrets.value(name, version) : undefined
     if (value !== undefined) return { name, version, value }
     const message = `Version ${version} of secret ${name} is not used by any service on node ${nodeId}, or is no longer stored. Deploy the service again`

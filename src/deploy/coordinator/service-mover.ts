@@ -40,34 +40,34 @@ export class ServiceMover {
    * @throws the same errors as `Orchestrator.move`
    */
   async move(plan: ServicePlan, request: MoveRequest, by: string): Promise<string[]> {
-    const { to, from: asked, withoutData = false } = request
+    const { to, from: requested, withoutData = false } = request
     const { clock, log, state, reconciler } = this.#needs
     const { service } = plan
     if (plan.move?.state === 'copying' && plan.move.from === to) {
-      await this.#change(service, (present) =>
-        present.move?.state === 'copying' ? cancelMove(present, present.move, `Cancelled by ${by}`) : present,
+      await this.#change(service, (current) =>
+        current.move?.state === 'copying' ? cancelMove(current, current.move, `Cancelled by ${by}`) : current,
       )
       log.info('Move cancelled', { service, to, by })
       return []
     }
-    const isLostThere = plan.data?.some(({ nodeId, isLost }) => nodeId === to && isLost)
-    const from = asked ?? (isLostThere ? to : onlyPlace(plan))
-    const check = (present: ServicePlan): void => {
+    const isLostOnTarget = plan.data?.some(({ nodeId, isLost }) => nodeId === to && isLost)
+    const from = requested ?? (isLostOnTarget ? to : onlyPlace(plan))
+    const check = (current: ServicePlan): void => {
       const [plans, nodes] = [state.plans(), reconciler.planNodes()]
-      const refusal = moveRefusal({ plan: present, from, to, plans, nodes, withoutData })
-      if (refusal !== undefined) throw refused(service, refusal)
+      const refusal = moveRefusal({ plan: current, from, to, plans, nodes, withoutData })
+      if (refusal !== undefined) throw refusalError(service, refusal)
     }
     check(plan)
     const { sizeBytes, warnings } = withoutData
       ? { sizeBytes: undefined, warnings: this.#startsWithData(service, to) }
       : await this.#compare(plan, from, request)
     const wallMs = clock.wallMs()
-    await this.#change(service, (present) => {
+    await this.#change(service, (current) => {
       // Another command may have run while the data was being measured.
-      check(present)
-      if (sizeBytes === undefined) return beginMove(present, { from, to })
-      const id = String(Math.max(wallMs, Number(present.lastMove?.id ?? 0) + 1))
-      return beginMove(present, { from, to }, { id, from, to, state: 'copying', sizeBytes })
+      check(current)
+      if (sizeBytes === undefined) return beginMove(current, { from, to })
+      const id = String(Math.max(wallMs, Number(current.lastMove?.id ?? 0) + 1))
+      return beginMove(current, { from, to }, { id, from, to, state: 'copying', sizeBytes })
     })
     log.info('Move started', {
       service,
@@ -85,19 +85,19 @@ export class ServiceMover {
    */
   async useDataOn(
     service: string,
-    { to, from: asked }: { to: NodeId; from: NodeId | undefined },
+    { to, from: requested }: { to: NodeId; from: NodeId | undefined },
     prepare: () => Promise<void>,
   ): Promise<void> {
     const { state, reconciler } = this.#needs
     const pinned = (plan: ServicePlan): ServicePlan => {
       if (usesDataOn(plan, to)) {
-        if (asked === undefined) return plan
-        throw refused(service, `it is already on ${to}, which holds the copy. Omit --from`)
+        if (requested === undefined) return plan
+        throw refusalError(service, `it is already on ${to}, which holds the copy. Omit --from`)
       }
       const places = [...(plan.data ?? []), ...plan.nodes]
       // A stopped service without data is on no node.
       if (places.length === 0 && !plan.job) return { ...plan, data: [{ nodeId: to, instances: 1 }] }
-      const from = asked ?? onlyPlace(plan)
+      const from = requested ?? onlyPlace(plan)
       const refusal = moveRefusal({
         plan,
         from,
@@ -106,7 +106,7 @@ export class ServiceMover {
         nodes: reconciler.planNodes(),
         withoutData: true,
       })
-      if (refusal !== undefined) throw refused(service, refusal)
+      if (refusal !== undefined) throw refusalError(service, refusal)
       const moved = beginMove(plan, { from, to })
       const instances = places.find(({ nodeId }) => nodeId === from)?.instances ?? 1
       return { ...moved, data: [...(moved.data ?? []), { nodeId: to, instances }] }
@@ -132,10 +132,10 @@ export class ServiceMover {
 
   /** Pins a stopped service to a node after a `p2p exec` command has created the service's first data there. */
   async noteData(service: string, nodeId: NodeId): Promise<void> {
-    const lacksPlace = (plan: ServicePlan | undefined): boolean =>
+    const isUnplaced = (plan: ServicePlan | undefined): boolean =>
       plan !== undefined && !plan.job && !plan.data && plan.nodes.length === 0
-    if (!lacksPlace(this.#needs.state.plan(service)) || (await this.#measure(service, nodeId)).sizeBytes === 0) return
-    await this.#change(service, (plan) => (lacksPlace(plan) ? { ...plan, data: [{ nodeId, instances: 1 }] } : plan))
+    if (!isUnplaced(this.#needs.state.plan(service)) || (await this.#measure(service, nodeId)).sizeBytes === 0) return
+    await this.#change(service, (plan) => (isUnplaced(plan) ? { ...plan, data: [{ nodeId, instances: 1 }] } : plan))
   }
 
   /**
@@ -193,7 +193,7 @@ export class ServiceMover {
       }
     } catch (error) {
       if (codeOf(error) !== 'P2P_RPC_METHOD_NOT_FOUND') throw error
-      throw refused(service, `node ${nodeId} runs an older release that cannot move data. Run "p2p upgrade" first`)
+      throw refusalError(service, `node ${nodeId} runs an older release that cannot move data. Run "p2p upgrade" first`)
     }
   }
 
@@ -201,7 +201,7 @@ export class ServiceMover {
     const { state, reconciler } = this.#needs
     return reconciler.inTurn(async () => {
       const plan = state.plan(service)
-      if (!plan) throw refused(service, 'it has been removed')
+      if (!plan) throw refusalError(service, 'it has been removed')
       await state.setPlan(change(plan))
       await reconciler.passOrRetry()
     })
@@ -213,7 +213,7 @@ function onlyPlace({ service, nodes, data = [] }: ServicePlan): NodeId {
   const places = (data.length > 0 ? data : nodes).map(({ nodeId }) => nodeId)
   const [place] = places
   if (place !== undefined && places.length === 1) return place
-  throw refused(
+  throw refusalError(
     service,
     place === undefined
       ? 'it is not running on any node and has no data'
@@ -221,6 +221,6 @@ function onlyPlace({ service, nodes, data = [] }: ServicePlan): NodeId {
   )
 }
 
-function refused(service: string, reason: string): DeployError {
+function refusalError(service: string, reason: string): DeployError {
   return new DeployError('P2P_DEPLOY_REFUSED', `Cannot move service ${service}: ${reason}`, { service })
 }

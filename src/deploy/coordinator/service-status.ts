@@ -194,7 +194,7 @@ function keptStopped({ service, rollout }: ServicePlan): string[] {
 
 function problemsOf(nodeId: NodeId, report: AssignmentReport): string[] {
   const { service, failure, waitsFor, isStoppedHere } = report
-  const failing = report.instances.filter((told) => told.health === 'failing' || keepsCrashing(told))
+  const failing = report.instances.filter((reports) => reports.health === 'failing' || keepsCrashing(reports))
   return [
     ...(failure === undefined ? [] : [`${nodeId}: ${failure}`]),
     ...(waitsFor === undefined ? [] : [`${nodeId}: waiting for service ${waitsFor}: deploy or start it`]),
@@ -227,13 +227,13 @@ function versionOf({ deployments }: ServicePlan, processGeneration: number): str
 
 function jobStatus({ job }: ServicePlan): DeploymentStatus['job'] {
   if (!job) return undefined
-  const underWay = (job.run?.slots ?? []).filter(({ state }) => state === 'running')
-  const [first] = underWay
+  const inProgress = (job.run?.slots ?? []).filter(({ state }) => state === 'running')
+  const [first] = inProgress
   return {
     nextRunMs: job.nextRunMs,
     ...(first && job.leftOut !== undefined && { leftOut: { runs: job.leftOut, sinceMs: first.startedAtMs } }),
     runs: [
-      ...underWay.map(({ nodeId, startedAtMs }) => ({ atMs: startedAtMs, nodeId, state: 'running' as const })),
+      ...inProgress.map(({ nodeId, startedAtMs }) => ({ atMs: startedAtMs, nodeId, state: 'running' as const })),
       ...job.ended.map(({ runId: _runId, ...attempt }) => attempt),
     ],
     ...(job.run?.slots.some(({ state }) => state === 'waiting') && { isRetried: true as const }),

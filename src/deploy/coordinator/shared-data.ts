@@ -3,13 +3,13 @@ import { stopFirstReason } from '../../service/index.ts'
 import type { DeployPlan } from '../contract/deployment.ts'
 import { effectivePermissions, NO_PERMISSIONS } from '../permissions.ts'
 import { deploymentOf, outdatedText, type PlanNode, type ServicePlan } from '../plan/index.ts'
-import type { Described } from './check-variables.ts'
+import type { DescribedDeployment } from './check-variables.ts'
 import type { UseContext } from './use-checks.ts'
 
 /** A deployment that is being planned, and the cluster that it would run in. */
 interface Change {
-  before: Described | undefined
-  next: Described
+  before: DescribedDeployment | undefined
+  next: DescribedDeployment
   placed: DeployPlan['nodes']
   plans: readonly ServicePlan[]
   nodes: readonly PlanNode[]
@@ -38,9 +38,9 @@ function orderNotes({ next, placed, plans }: Change): string[] {
 
 /** Warns when instances on one node begin to share a data directory or a granted path. */
 function crowdedNodes({ before, next, placed }: Change): string[] {
-  const had = before ? storageOf(before) : []
+  const previous = before ? storageOf(before) : []
   const storage = storageOf(next)
-  const isNew = storage.some((each) => !had.includes(each))
+  const isNew = storage.some((each) => !previous.includes(each))
   const crowded = placed.find(({ from, to }) => to > 1 && (to > from || isNew))
   if (!crowded || storage.length === 0) return []
   return [
@@ -50,7 +50,7 @@ function crowdedNodes({ before, next, placed }: Change): string[] {
 
 /** Warns when a service begins to share a granted path with another one, such as its own copy under another name. */
 function otherWriters({ before, next, placed, plans, manifestOf }: Change): string[] {
-  const had = before ? writablePaths(before) : []
+  const previous = before ? writablePaths(before) : []
   const write = writablePaths(next)
   if (write.length === 0) return []
   return plans.flatMap((plan) => {
@@ -58,7 +58,7 @@ function otherWriters({ before, next, placed, plans, manifestOf }: Change): stri
     const deployment = deploymentOf(plan)
     const theirs = writablePaths({ deployment, manifest: manifestOf(deployment) ?? {} })
     const shared = write.filter((path) => theirs.some((other) => isWithin(path, other) || isWithin(other, path)))
-    const isNew = shared.some((path) => !had.includes(path))
+    const isNew = shared.some((path) => !previous.includes(path))
     const node = placed.find(
       ({ nodeId, from, to }) => to > 0 && (from === 0 || isNew) && plan.nodes.some((each) => each.nodeId === nodeId),
     )
@@ -78,12 +78,12 @@ function outdatedNodes({ next, placed, nodes }: Change): string[] {
     .map((text) => `${text}. Run p2p upgrade, or set the update order to stop-first`)
 }
 
-function storageOf(described: Described): string[] {
+function storageOf(described: DescribedDeployment): string[] {
   const { data, exec = {}, container } = described.manifest
   const usesData = JSON.stringify(exec).includes('{data}') || Object.keys(container?.volumes ?? {}).length > 0
   return [...(usesData && data !== 'ephemeral' ? ['one data directory'] : []), ...writablePaths(described)]
 }
 
-function writablePaths({ deployment, manifest }: Described): readonly string[] {
+function writablePaths({ deployment, manifest }: DescribedDeployment): readonly string[] {
   return effectivePermissions(manifest.permissions ?? NO_PERMISSIONS, deployment.granted).write
 }

@@ -3,6 +3,6 @@ import type { Deployment } from '../contract/deployment.ts'
 /** Returns why a deployment's settings contradict `"singleton": true`, or undefined if they do not. */
 export function singletonRefusal({ isSingleton, count, service }: Deployment): string | undefined {
   if (!isSingleton || (count !== 'every' && count <= 1)) return undefined
-  const wanted = count === 'every' ? 'on every node' : `with a count of ${count}`
-  return `${service} has "singleton": true in manifest.json, so it cannot run ${wanted}. Use a count of 1, or remove "singleton"`
+  const desired = count === 'every' ? 'on every node' : `with a count of ${count}`
+  return `${service} has "singleton": true in manifest.json, so it cannot run ${desired}. Use a count of 1, or remove "singleton"`
 }

@@ -18,7 +18,7 @@ export function unusedOptions(
   if (!manifest) return []
   const { job, count } = deployment
   const { placement, granted } = request
-  const unasked = granted ? missingGrants(granted, manifest.permissions ?? NO_PERMISSIONS) : []
+  const unrequested = granted ? missingGrants(granted, manifest.permissions ?? NO_PERMISSIONS) : []
   const unused: [isUnused: unknown, option: string, reason: string][] = [
     [job && request.update, '--strategy', 'a job has no rollout'],
     [job && request.healthyMs !== undefined, '--healthy-for', 'a job has no rollout'],
@@ -29,8 +29,8 @@ export function unusedOptions(
     ],
     [count === 'every' && placement?.spreadBy, '--spread-by', 'it runs on every eligible node'],
     [
-      unasked.length > 0,
-      `--grant ${unasked.join(',')}`,
+      unrequested.length > 0,
+      `--grant ${unrequested.join(',')}`,
       'the service does not request that under "permissions" in manifest.json',
     ],
   ]

@@ -26,13 +26,13 @@ export function useRefusals(deployment: Deployment, context: UseContext): string
       'uses requires network access: add "permissions": { "net": true } to manifest.json and deploy with --grant net',
     )
   }
-  for (const [whole, written] of placeholdersIn(deployment, manifest)) {
+  for (const [match, written] of placeholdersIn(deployment, manifest)) {
     const name = written.replace(/\.(host|port)$/, '')
     if (Object.hasOwn(deployment.uses ?? {}, name)) continue
     const fix = name.includes('.')
       ? 'expected {uses:NAME}, {uses:NAME.host} or {uses:NAME.port}'
       : `declare it with --uses ${name}=SERVICE:PORT, or under "uses" in manifest.json`
-    refusals.push(`placeholder ${whole} has no value: ${fix}`)
+    refusals.push(`placeholder ${match} has no value: ${fix}`)
   }
   return refusals
 }
@@ -117,5 +117,5 @@ function placeholdersIn({ env, release }: Deployment, manifest: Manifest = {}): 
   const program = programOf(manifest)
   const variables = { ...program?.env, ...manifest.env, ...env }
   const text = JSON.stringify([program?.args, program?.files, variables, release?.command])
-  return new Map([...text.matchAll(/\{uses:([\w.-]+)\}/g)].map(([whole, name = '']) => [whole, name]))
+  return new Map([...text.matchAll(/\{uses:([\w.-]+)\}/g)].map(([match, name = '']) => [match, name]))
 }

@@ -34,16 +34,19 @@ async function mountPoints(): Promise<BytePath[]> {
 /**
  * Deletes a directory's contents, including read-only subdirectories. Never crosses into another file system, which may be shared with other
  * machines.
- * @param keeps selects the entries to retain
+ * @param shouldKeep selects the entries to retain
  */
-export async function emptyDirectory(root: string, keeps: (path: BytePath) => boolean = () => false): Promise<void> {
+export async function emptyDirectory(
+  root: string,
+  shouldKeep: (path: BytePath) => boolean = () => false,
+): Promise<void> {
   const [{ mounts }, { dev }] = await Promise.all([disksOf(root), lstat(pathIn(root, ''))])
   /** @returns whether the directory is empty now */
   async function empty(below: BytePath): Promise<boolean> {
     let isEmpty = true
     for (const name of await namesIn(pathIn(root, below))) {
       const path = below === '' ? name : `${below}/${name}`
-      const isRemoved = !keeps(path) && !mounts.includes(path) && (await remove(path))
+      const isRemoved = !shouldKeep(path) && !mounts.includes(path) && (await remove(path))
       isEmpty &&= isRemoved
     }
     return isEmpty

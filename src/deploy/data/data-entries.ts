@@ -97,7 +97,7 @@ export function pathIn(root: string, path: BytePath): Buffer {
 }
 
 /** Quotes a path for a message, using `\xNN` escapes if it is not valid UTF-8. */
-export function quoted(path: BytePath): string {
+export function quote(path: BytePath): string {
   if (isUtf8(bytesOf(path))) return JSON.stringify(bytesOf(path).toString() || '.')
   return JSON.stringify(path).replace(/[\x7f-\xff]/g, (byte) => `\\x${byte.charCodeAt(0).toString(16)}`)
 }
@@ -110,5 +110,5 @@ export function fileError(action: 'read' | 'write', path: BytePath, error: unkno
   const { errno } = error as NodeJS.ErrnoException
   if (error instanceof P2PError || errno === undefined) return error
   const cause = `${getSystemErrorMessage(errno)} (${systemCode(error)})`
-  return new DeployError('P2P_DEPLOY_INVALID', `Cannot ${action} ${quoted(path)} in the data directory: ${cause}`)
+  return new DeployError('P2P_DEPLOY_INVALID', `Cannot ${action} ${quote(path)} in the data directory: ${cause}`)
 }

@@ -16,13 +16,13 @@ export async function installationId(needs: { files: Files; random: Random }, fi
   if (known !== undefined) return known
   const id = toHex(random.bytes(ID_BYTES))
   await files.makeDirectory(dirname(file))
-  const made = await files.open(file, 'rw')
+  const created = await files.open(file, 'rw')
   try {
-    await made.truncate(0)
-    await made.write(0, utf8(id))
-    await made.sync()
+    await created.truncate(0)
+    await created.write(0, utf8(id))
+    await created.sync()
   } finally {
-    await made.close()
+    await created.close()
   }
   return id
 }

@@ -7,7 +7,7 @@ import { codeOf, messageOf } from '../../base/errors.ts'
 import { systemCode } from '../../base/system-errors.ts'
 import { ByteReader } from '../bundle/byte-reader.ts'
 import { TAR_BLOCK_BYTES } from '../bundle/tar-header.ts'
-import { type BytePath, quoted } from './data-entries.ts'
+import { type BytePath, quote } from './data-entries.ts'
 import { type DataItem, FORMAT } from './data-stream.ts'
 import { decodeHeader, decodePax, invalidArchive, paddingOf, TAR_TYPES, type TarEntry, untilNul } from './tar-format.ts'
 
@@ -36,7 +36,7 @@ export async function* readArchive(
   nowMs: number,
   onFile: (sizeBytes: number) => void,
 ): AsyncGenerator<DataItem, void, undefined> {
-  const reader = new ByteReader(decompressed(source))
+  const reader = new ByteReader(decompress(source))
   const directories = new Map<BytePath, { mode: number; modifiedMs: number }>([
     ['', { mode: 0o700, modifiedMs: nowMs }],
   ])
@@ -68,7 +68,7 @@ export async function* readArchive(
       if (type === TAR_TYPES.hardlink) yield { entry: { kind: 'hardlink', path, target: innerPath(target) } }
       else if (type === TAR_TYPES.link) {
         if (!isLinkInside(path, target))
-          throw invalidArchive(`the link ${quoted(path)} points outside the data directory, to ${quoted(target)}`)
+          throw invalidArchive(`the link ${quote(path)} points outside the data directory, to ${quote(target)}`)
         yield { entry: { kind: 'link', path, target, modifiedMs } }
       } else if (type === TAR_TYPES.file) {
         onFile(sizeBytes)
@@ -80,8 +80,7 @@ export async function* readArchive(
         }
         yield { sha256: hash.digest('hex') }
         await reader.take(paddingOf(sizeBytes), undefined)
-      } else
-        throw invalidArchive(`${quoted(path)} is ${UNSUPPORTED[type] ?? `of the unsupported type ${quoted(type)}`}`)
+      } else throw invalidArchive(`${quote(path)} is ${UNSUPPORTED[type] ?? `of the unsupported type ${quote(type)}`}`)
     }
   } catch (error) {
     throw archiveError(error)
@@ -144,10 +143,10 @@ async function readPadding(reader: ByteReader): Promise<void> {
 /** Normalises a path; the data directory itself is the empty string. */
 export function innerPath(path: BytePath): BytePath {
   if (path.length > PATH_BYTES_MAX || path.includes('\0'))
-    throw invalidArchive(`${quoted(path.slice(0, 100))} is not a valid path`)
+    throw invalidArchive(`${quote(path.slice(0, 100))} is not a valid path`)
   const names = path.split('/').filter((name) => name !== '' && name !== '.')
   if (!path.startsWith('/') && !names.includes('..')) return names.join('/')
-  throw invalidArchive(`${quoted(path)} is outside the data directory. Create it with: tar -cf FILE -C DIRECTORY .`)
+  throw invalidArchive(`${quote(path)} is outside the data directory. Create it with: tar -cf FILE -C DIRECTORY .`)
 }
 
 function parentOf(path: BytePath): BytePath {
@@ -159,7 +158,7 @@ function isZero(bytes: Uint8Array): boolean {
 }
 
 /** Passes an archive through, and unzips it if it is gzipped. */
-export async function* decompressed(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+export async function* decompress(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   const iterator = source[Symbol.asyncIterator]()
   let start = Buffer.alloc(0)
   while (start.length < 2) {

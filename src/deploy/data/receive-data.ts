@@ -11,7 +11,7 @@ import {
   dataEntries,
   fileError,
   pathIn,
-  quoted,
+  quote,
 } from './data-entries.ts'
 import { DATA_ITEM, type DataPosition, type SentEntry } from './data-stream.ts'
 
@@ -100,7 +100,7 @@ export class DataReceiver {
     if ('format' in item) this.#isLegacy = false
     else if ('hole' in item) this.#skip(item.hole)
     else if ('sha256' in item) await this.#finish(item.sha256)
-    else if (this.#file) throw invalid(`${quoted(this.#current)} ended without a digest`)
+    else if (this.#file) throw invalid(`${quote(this.#current)} ended without a digest`)
     else if ('entry' in item) await this.#begin(this.#isLegacy ? withBytePaths(item.entry) : item.entry)
     else if ('close' in item) await this.#closeDirectory(item.close)
     else if (item.entries === this.#entries) return true
@@ -123,7 +123,7 @@ export class DataReceiver {
         break
       case 'hardlink': {
         const target = this.#inside(entry.target)
-        if (!(await lstat(target)).isFile()) throw invalid(`${quoted(entry.target)} is not a file`)
+        if (!(await lstat(target)).isFile()) throw invalid(`${quote(entry.target)} is not a file`)
         await link(target, absolute)
         break
       }
@@ -138,7 +138,7 @@ export class DataReceiver {
     const isPlain = path.split('/').every((name) => name !== '' && name !== '.' && name !== '..')
     const isPortable = process.platform !== 'win32' || !/[\\:]/.test(path)
     if (isPlain && isPortable && this.#folders.has(posix.dirname(path))) return pathIn(this.#root, path)
-    throw invalid(`${quoted(path)} is not a valid path inside the data directory`)
+    throw invalid(`${quote(path)} is not a valid path inside the data directory`)
   }
 
   async #open(path: Buffer, entry: FileEntry): Promise<void> {
@@ -159,14 +159,14 @@ export class DataReceiver {
     this.#advance(file.at, file.at)
   }
 
-  #fileWithRoom(bytes: number): OpenFile {
+  #fileWithSpace(bytes: number): OpenFile {
     const file = this.#file
     if (!file || file.at + bytes > file.entry.sizeBytes) throw invalid('received more data than declared')
     return file
   }
 
   async #append(chunk: Uint8Array): Promise<void> {
-    const file = this.#fileWithRoom(chunk.length)
+    const file = this.#fileWithSpace(chunk.length)
     for (let done = 0; done < chunk.length; ) {
       done += (await file.handle.write(chunk, done, chunk.length - done, file.at + done)).bytesWritten
     }
@@ -176,7 +176,7 @@ export class DataReceiver {
   }
 
   #skip(bytes: number): void {
-    const file = this.#fileWithRoom(bytes)
+    const file = this.#fileWithSpace(bytes)
     file.hash.update(`${bytes};`)
     file.at += bytes
     this.#advance(0, bytes)
@@ -188,7 +188,7 @@ export class DataReceiver {
     const { handle, entry } = file
     if (file.at !== entry.sizeBytes || file.hash.digest('hex') !== sha256) {
       await rm(pathIn(this.#root, entry.path))
-      const message = `${quoted(entry.path)} was corrupted in transit and will be fetched again`
+      const message = `${quote(entry.path)} was corrupted in transit and will be fetched again`
       throw new DeployError('P2P_ARTIFACT_DIGEST_MISMATCH', message, { path: bytesOf(entry.path).toString() })
     }
     if (entry.isSparse) await handle.truncate(entry.sizeBytes)
@@ -200,7 +200,7 @@ export class DataReceiver {
   }
 
   async #closeDirectory({ path, ...attributes }: { path: BytePath; mode: number; modifiedMs: number }): Promise<void> {
-    if (!this.#folders.has(path || '.')) throw invalid(`${quoted(path)} is not a directory`)
+    if (!this.#folders.has(path || '.')) throw invalid(`${quote(path)} is not a directory`)
     this.#current = path
     await setDirectoryAttributes(pathIn(this.#root, path), attributes)
     this.#advance(0, 1)

@@ -11,7 +11,7 @@ import {
   dataEntries,
   fileError,
   pathIn,
-  quoted,
+  quote,
   type WalkOptions,
 } from './data-entries.ts'
 import { type DataItem, type DataPosition, FORMAT, type SentEntry } from './data-stream.ts'
@@ -49,12 +49,12 @@ export async function* sentData(
   let entries = 0
   for await (const entry of dataEntries(root, { ...walk, splitsHardLinks: isLegacy })) {
     if (entry.kind === 'skipped') {
-      onNote?.(`Not copied: ${entry.what} ${quoted(entry.path)}`)
+      onNote?.(`Not copied: ${entry.what} ${quote(entry.path)}`)
       continue
     }
     if (entry.kind === 'directory') directories.push(entry)
     if (entry.kind === 'file' && entry.mode & SET_ID_BITS)
-      onNote?.(`Not copied: setuid or setgid bit of ${quoted(entry.path)}`)
+      onNote?.(`Not copied: setuid or setgid bit of ${quote(entry.path)}`)
     const offset = entries === position.entries ? position.offset : 0
     if (entries++ < position.entries) {
       if (!isLegacy && entries % KEEPALIVE_STEPS === 0) yield {}
@@ -91,7 +91,7 @@ function sentEntry(entry: CopiedEntry): SentEntry {
 function legacyEntry(entry: CopiedEntry): SentEntry {
   const text = (name: BytePath, isRefused = false): string => {
     if (!isRefused && isUtf8(bytesOf(name))) return bytesOf(name).toString()
-    const message = `The new node runs an earlier release, which cannot store ${quoted(entry.path)}. Run p2p upgrade first`
+    const message = `The new node runs an earlier release, which cannot store ${quote(entry.path)}. Run p2p upgrade first`
     throw new DeployError('P2P_DEPLOY_INVALID', message)
   }
   const path = text(entry.path, entry.path.startsWith('..'))

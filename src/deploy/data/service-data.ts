@@ -15,7 +15,7 @@ import {
   fileError,
   namesIn,
   pathIn,
-  quoted,
+  quote,
   type WalkOptions,
 } from './data-entries.ts'
 import { ARRIVING, ASIDE, INSIDE, isOfDisk, LOST_AND_FOUND, PACKED, REPLACED } from './data-names.ts'
@@ -110,12 +110,12 @@ export function createServiceData(
   { files, engineFiles }: { files: Files; engineFiles?: EngineFiles | undefined },
   { directoryOf, root }: { directoryOf: (service: string) => string; root?: string },
 ): ServiceData {
-  const beside = (service: string, name: string): string => join(dirname(directoryOf(service)), name)
+  const siblingPath = (service: string, name: string): string => join(dirname(directoryOf(service)), name)
   const inside = (service: string, name: string): string => join(directoryOf(service), INSIDE + name)
-  const asideOf = (service: string, { id }: DataMove): string => beside(service, ASIDE + id)
+  const asidePath = (service: string, { id }: DataMove): string => siblingPath(service, ASIDE + id)
   const volumes = new VolumeData(engineFiles)
   const remove = (path: string): Promise<void> => volumes.remove(path)
-  const packedOf = (service: string, { id }: DataMove): string => beside(service, PACKED + id)
+  const packedOf = (service: string, { id }: DataMove): string => siblingPath(service, PACKED + id)
   const hasVolumes = (service: string): Promise<boolean> => exists(volumesFileOf(directoryOf(service)))
   const exists = async (path: string): Promise<boolean> => (await files.facts(path)) !== undefined
   /**
@@ -129,14 +129,14 @@ export function createServiceData(
     await files.rename(from, to)
     await files.syncDirectory(dirname(to))
   }
-  const removeAll = async (directory: string, isMeant: (name: string) => boolean): Promise<void> => {
+  const removeAll = async (directory: string, matches: (name: string) => boolean): Promise<void> => {
     if (!(await exists(directory))) return
-    for (const name of (await files.list(directory)).filter(isMeant)) await remove(join(directory, name))
+    for (const name of (await files.list(directory)).filter(matches)) await remove(join(directory, name))
   }
   /** Deletes incomplete copies, except those of the given move. */
-  const discard = async (service: string, kept?: DataMove): Promise<void> => {
+  const discard = async (service: string, retained?: DataMove): Promise<void> => {
     const isOf = (prefix: string) => (name: string) =>
-      name.startsWith(prefix) && !(kept && name.endsWith(`-${kept.id}`))
+      name.startsWith(prefix) && !(retained && name.endsWith(`-${retained.id}`))
     // An interrupted import may have moved part of a restored copy into such a directory.
     await finishImport(service)
     await removeAll(dirname(directoryOf(service)), isOf(ARRIVING))
@@ -146,7 +146,7 @@ export function createServiceData(
     (await exists(directoryOf(service))) && (await namesIn(directoryOf(service))).some((name) => !isOfDisk(name))
 
   /** Frees the name `REPLACED` by giving the copy that has it a number. @returns that copy's new name */
-  const renumber = async (service: string, at: typeof beside): Promise<string | undefined> => {
+  const renumber = async (service: string, at: typeof siblingPath): Promise<string | undefined> => {
     const path = at(service, REPLACED)
     if (!(await namesIfAny(dirname(path))).includes(basename(path))) return undefined
     const taken = new Set([
@@ -164,8 +164,8 @@ export function createServiceData(
   const putInPlace = async (service: string, source: string): Promise<void> => {
     const directory = directoryOf(service)
     if ((await namesIfAny(directory)).some((name) => name !== LOST_AND_FOUND)) {
-      await renumber(service, beside)
-      await files.rename(directory, beside(service, REPLACED))
+      await renumber(service, siblingPath)
+      await files.rename(directory, siblingPath(service, REPLACED))
     }
     await replace(source, directory)
   }
@@ -180,14 +180,14 @@ export function createServiceData(
    * Moves the contents of a complete copy into the data directory. Used when that directory cannot be replaced as a whole. Safe to repeat
    * after a crash at any step.
    */
-  const install = async (service: string, arriving: string, complete: string): Promise<void> => {
+  const install = async (service: string, incoming: string, complete: string): Promise<void> => {
     const directory = directoryOf(service)
     if (!(await exists(complete))) {
       if (await has(service)) {
         await files.makeDirectory(inside(service, REPLACED))
         await moveEntries(directory, inside(service, REPLACED))
       }
-      await replace(arriving, complete)
+      await replace(incoming, complete)
     }
     const attributes = attributesOf(await stat(complete, { bigint: true }))
     await moveEntries(complete, directory)
@@ -213,16 +213,16 @@ export function createServiceData(
   const unpackReceived = async (
     service: string,
     move: DataMove,
-    arriving: string,
+    incoming: string,
     { isAttached, onProgress }: { isAttached: boolean; onProgress: OnProgress },
   ): Promise<string> => {
-    const file = join(arriving, PACKED_VOLUMES)
+    const file = join(incoming, PACKED_VOLUMES)
     const facts = await files.facts(file)
-    if (!facts) return arriving
+    if (!facts) return incoming
     if (isAttached) throw attachedVolumes(directoryOf(service))
-    const unpacked = beside(service, `${ARRIVING}-volumes-${move.id}`)
+    const unpacked = siblingPath(service, `${ARRIVING}-volumes-${move.id}`)
     await remove(unpacked)
-    const freeBytes = await freeBytesOf(arriving)
+    const freeBytes = await freeBytesOf(incoming)
     if (facts.sizeBytes > freeBytes) throw notEnoughSpace(service, 2 * facts.sizeBytes, freeBytes + facts.sizeBytes)
     const stream = createReadStream(file)
     // Report a position beyond that of the transfer, so that the coordinator sees progress and keeps waiting.
@@ -237,34 +237,38 @@ export function createServiceData(
     await files.makeDirectory(directory)
     const { isAttached, mounts } = await disksOf(directory)
     if (mounts[0] !== undefined) {
-      const message = `A disk is mounted at ${quoted(mounts[0])} inside the data directory of the new node. Unmount it, or mount it at ${directory} itself`
+      const message = `A disk is mounted at ${quote(mounts[0])} inside the data directory of the new node. Unmount it, or mount it at ${directory} itself`
       throw new DeployError('P2P_DEPLOY_INVALID', message)
     }
     await discard(service, move)
-    const arriving = (isAttached ? inside : beside)(service, `${ARRIVING}-${move.id}`)
+    const incoming = (isAttached ? inside : siblingPath)(service, `${ARRIVING}-${move.id}`)
     const complete = inside(service, `${ARRIVING}-complete-${move.id}`)
     if (!(await exists(complete))) {
       // Only the first attempt does this, because `install` may have filled the directory partly since.
-      if (isAttached && !(await exists(arriving))) await renumber(service, inside)
-      const receiver = new DataReceiver(arriving, onProgress)
+      if (isAttached && !(await exists(incoming))) await renumber(service, inside)
+      const receiver = new DataReceiver(incoming, onProgress)
       const { storedBytes, ...position } = await receiver.position()
       const freeBytes = await freeBytesOf(directory)
       if (move.sizeBytes - storedBytes > freeBytes)
         throw notEnoughSpace(service, move.sizeBytes - storedBytes, freeBytes)
       await receiver.write(await open(position))
     }
-    const received = await unpackReceived(service, move, arriving, { isAttached, onProgress })
-    if (isAttached) return install(service, arriving, complete)
+    const received = await unpackReceived(service, move, incoming, { isAttached, onProgress })
+    if (isAttached) return install(service, incoming, complete)
     await putInPlace(service, received)
-    await remove(arriving)
+    await remove(incoming)
   }
 
   /** Moves the data of a committed import into place. Safe to repeat after a crash at any step. */
   const finishImport = async (service: string): Promise<void> => {
-    const marker = beside(service, IMPORTING)
+    const marker = siblingPath(service, IMPORTING)
     if (!(await exists(marker))) return
     const name = (await readFile(marker, 'utf8')) || UNPACKED
-    const [outer, inner, complete] = [beside(service, name), inside(service, name), inside(service, UNPACKED_COMPLETE)]
+    const [outer, inner, complete] = [
+      siblingPath(service, name),
+      inside(service, name),
+      inside(service, UNPACKED_COMPLETE),
+    ]
     if (await exists(outer)) await putInPlace(service, outer)
     else if ((await exists(inner)) || (await exists(complete))) await install(service, inner, complete)
     await remove(marker)
@@ -273,22 +277,22 @@ export function createServiceData(
 
   const recoverImport = async (service: string): Promise<void> => {
     await finishImport(service)
-    for (const name of [UNPACKED, DELETED]) for (const at of [beside, inside]) await remove(at(service, name))
+    for (const name of [UNPACKED, DELETED]) for (const at of [siblingPath, inside]) await remove(at(service, name))
   }
 
   const beginImport = async (service: string, copy?: StoredCopy): Promise<DataImport> => {
-    const [directory, marker] = [directoryOf(service), beside(service, IMPORTING)]
+    const [directory, marker] = [directoryOf(service), siblingPath(service, IMPORTING)]
     await files.makeDirectory(directory)
     const { isAttached, mounts } = await disksOf(directory)
     if (mounts[0] !== undefined) {
-      const message = `A disk is mounted at ${quoted(mounts[0])} inside the data directory. Unmount it, or mount it at ${directory} itself`
+      const message = `A disk is mounted at ${quote(mounts[0])} inside the data directory. Unmount it, or mount it at ${directory} itself`
       throw new DeployError('P2P_DEPLOY_INVALID', message)
     }
     const volumeNames = (await hasVolumes(service))
       ? (await readFile(volumesFileOf(directory), 'utf8')).split('\n')
       : undefined
     if (volumeNames && isAttached) throw attachedVolumes(directory)
-    const at = isAttached ? inside : beside
+    const at = isAttached ? inside : siblingPath
     const [unpacked, replaced] = [at(service, UNPACKED), at(service, REPLACED)]
     if (await exists(marker)) {
       const message = `An earlier import of the data of ${service} was interrupted. Restart the node to complete it`
@@ -332,7 +336,7 @@ export function createServiceData(
         await receiver.position()
         await receiver.write(readArchive(archive, nowMs, onFile))
         const reserved = (await namesIn(unpacked)).find((name) => name.startsWith(INSIDE) && isOfDisk(name))
-        if (reserved !== undefined) throw invalidArchive(`the name ${quoted(reserved)} is reserved. Remove that entry`)
+        if (reserved !== undefined) throw invalidArchive(`the name ${quote(reserved)} is reserved. Remove that entry`)
       },
       async commit() {
         await swap(copy ? basename(copy.path).slice(isAttached ? INSIDE.length : 0) : UNPACKED)
@@ -358,11 +362,12 @@ export function createServiceData(
     },
     has,
     async setAside(service, move, onProgress = () => {}) {
-      const [aside, directory] = [asideOf(service, move), directoryOf(service)]
+      const [aside, directory] = [asidePath(service, move), directoryOf(service)]
       if (await exists(aside)) return
       // The data that an unfinished move has staged is kept. Its marker file and its packed volumes are not needed.
       for (const name of (await namesIfAny(dirname(aside))).filter((each) => each.startsWith(ASIDE))) {
-        if (name.startsWith(PACKED) || (await isInPlace(beside(service, name)))) await remove(beside(service, name))
+        if (name.startsWith(PACKED) || (await isInPlace(siblingPath(service, name))))
+          await remove(siblingPath(service, name))
       }
       await files.makeDirectory(directory)
       if (await hasVolumes(service)) await pack(service, move, onProgress)
@@ -371,7 +376,7 @@ export function createServiceData(
       else await replace(directory, aside)
     },
     async *send(service, move, position, options) {
-      const aside = asideOf(service, move)
+      const aside = asidePath(service, move)
       const root = (await isInPlace(aside)) ? directoryOf(service) : aside
       if (await exists(inside(service, `${ARRIVING}-${move.id}`))) {
         const message = `Both nodes use the same data directory, so nothing needs copying. Run p2p move ${service} ${move.to} --without-data`
@@ -379,17 +384,17 @@ export function createServiceData(
       }
       if (await exists(packedOf(service, move))) return yield* sentData(packedOf(service, move), position, options)
       for (const mount of (await disksOf(root)).mounts) {
-        options?.onNote?.(`The files on the disk mounted at ${quoted(mount)} were copied, and also remain on that disk`)
+        options?.onNote?.(`The files on the disk mounted at ${quote(mount)} were copied, and also remain on that disk`)
       }
       yield* sentData(root, position, { ...options, skips: await skipsIn(root) })
     },
     async takeBack(service, move) {
-      const aside = asideOf(service, move)
+      const aside = asidePath(service, move)
       if (await exists(aside)) await ((await isInPlace(aside)) ? remove(aside) : putInPlace(service, aside))
       await remove(packedOf(service, move))
     },
     async drop(service, move) {
-      const aside = asideOf(service, move)
+      const aside = asidePath(service, move)
       await remove(packedOf(service, move))
       if ((await exists(aside)) && (await isInPlace(aside))) await empty(service)
       await remove(aside)
@@ -424,7 +429,7 @@ export function createServiceData(
         if (isAttached || mounts.length > 0) return empty(service)
       }
       // Renaming comes first, so that a crash cannot leave part of the data listed as a copy.
-      const deleted = (isInside ? inside : beside)(service, DELETED)
+      const deleted = (isInside ? inside : siblingPath)(service, DELETED)
       await replace(path, deleted)
       await remove(deleted)
     },

@@ -22,15 +22,15 @@ export interface StoredCopy {
 /** Finds the directories with data at, next to and inside a data directory. Their names are the only record of them. */
 export async function storedCopies(service: string, directory: string): Promise<StoredCopy[]> {
   const parent = dirname(directory)
-  const [beside, inside] = await Promise.all([namesIfAny(parent), namesIfAny(directory)])
+  const [siblings, inside] = await Promise.all([namesIfAny(parent), namesIfAny(directory)])
   const named = (names: readonly string[], below: string, prefix: string, kind: CopyKind) =>
     names
       .filter((name) => name.startsWith(prefix) && !name.startsWith(PACKED) && /^[\w.-]+$/.test(name))
       .map((name) => ({ kind, path: join(below, name), isInside: below === directory }))
   const candidates = [
     ...(inside.every(isOfDisk) ? [] : [{ kind: 'left-behind' as const, path: directory, isInside: false }]),
-    ...named(beside, parent, ASIDE, 'unfinished-move'),
-    ...named(beside, parent, REPLACED, 'replaced'),
+    ...named(siblings, parent, ASIDE, 'unfinished-move'),
+    ...named(siblings, parent, REPLACED, 'replaced'),
     ...named(inside, directory, INSIDE + REPLACED, 'replaced'),
   ]
   const copies: StoredCopy[] = []

@@ -8,13 +8,13 @@ import type { EngineFiles } from '../../service/index.ts'
 import { ByteReader } from '../bundle/byte-reader.ts'
 import { TAR_BLOCK_BYTES } from '../bundle/tar-header.ts'
 import { disksOf, removeData } from './data-disks.ts'
-import { type BytePath, bytePathOf, namesIn, pathIn, quoted } from './data-entries.ts'
-import { archiveError, decompressed, headers, innerPath } from './read-archive.ts'
+import { type BytePath, bytePathOf, namesIn, pathIn, quote } from './data-entries.ts'
+import { archiveError, decompress, headers, innerPath } from './read-archive.ts'
 import { encodeHeaders, invalidArchive, paddingOf, TAR_TYPES, type TarEntry } from './tar-format.ts'
 
 /** Measuring reads all the data, so it stops early and returns a lower bound. */
 const MEASURE_MS_MAX = 20_000
-const KEPT_TYPES: readonly string[] = [TAR_TYPES.file, TAR_TYPES.directory, TAR_TYPES.link, TAR_TYPES.hardlink]
+const SUPPORTED_TYPES: readonly string[] = [TAR_TYPES.file, TAR_TYPES.directory, TAR_TYPES.link, TAR_TYPES.hardlink]
 const END = Buffer.alloc(2 * TAR_BLOCK_BYTES)
 
 type Owner = Pick<TarEntry, 'uid' | 'gid'>
@@ -66,12 +66,12 @@ export class VolumeData {
         const path = inner(entry.path)
         missing.delete(path)
         const target = entry.type === TAR_TYPES.hardlink ? inner(entry.target) : entry.target
-        if (!KEPT_TYPES.includes(entry.type)) onNote(`Not copied: special file ${quoted(path)}`)
-        else yield* copied(reader, { ...entry, ...(await ownerOf?.(path)), path, target })
+        if (!SUPPORTED_TYPES.includes(entry.type)) onNote(`Not copied: special file ${quote(path)}`)
+        else yield* copyEntryContent(reader, { ...entry, ...(await ownerOf?.(path)), path, target })
       }
       for (const name of missing) {
         if ((await lstat(pathIn(directory, name))).isDirectory())
-          throw new Error(`the container engine left out ${quoted(name)}. Check that it runs on this machine`)
+          throw new Error(`the container engine left out ${quote(name)}. Check that it runs on this machine`)
       }
       yield END
     } catch (error) {
@@ -92,28 +92,28 @@ export class VolumeData {
     directory: string,
     onFile: (sizeBytes: number) => void,
   ): Promise<void> {
-    async function* checked(): AsyncGenerator<Uint8Array> {
-      const reader = new ByteReader(decompressed(source))
+    async function* verifiedChunks(): AsyncGenerator<Uint8Array> {
+      const reader = new ByteReader(decompress(source))
       const links = new Set<BytePath>()
       const safe = (written: BytePath): BytePath => {
         const path = innerPath(written)
-        for (let above = path; above !== '.'; above = posix.dirname(above)) {
-          if (links.has(above))
-            throw invalidArchive(`${quoted(path)} passes through the symbolic link ${quoted(above)}`)
+        for (let parent = path; parent !== '.'; parent = posix.dirname(parent)) {
+          if (links.has(parent))
+            throw invalidArchive(`${quote(path)} passes through the symbolic link ${quote(parent)}`)
         }
         return path
       }
       for await (const entry of headers(reader)) {
         const path = safe(entry.path)
-        if (!KEPT_TYPES.includes(entry.type))
+        if (!SUPPORTED_TYPES.includes(entry.type))
           throw invalidArchive(
-            `${quoted(path)} is a special or sparse file. Create the archive without it, and without --sparse`,
+            `${quote(path)} is a special or sparse file. Create the archive without it, and without --sparse`,
           )
         // The data directory itself belongs to the node.
         if (path === '') continue
         if (entry.type === TAR_TYPES.link) links.add(path)
         onFile(entry.sizeBytes)
-        yield* copied(reader, {
+        yield* copyEntryContent(reader, {
           ...entry,
           path,
           target: entry.type === TAR_TYPES.hardlink ? safe(entry.target) : entry.target,
@@ -124,7 +124,7 @@ export class VolumeData {
     try {
       await this.remove(directory)
       await mkdir(directory, { mode: 0o700 })
-      await this.#engine.write(directory, checked())
+      await this.#engine.write(directory, verifiedChunks())
       await promisify(execFile)('sync', ['-f', directory])
     } catch (error) {
       throw failure(archiveError(error))
@@ -162,7 +162,7 @@ export class VolumeData {
   }
 }
 
-async function* copied(reader: ByteReader, entry: TarEntry): AsyncGenerator<Uint8Array> {
+async function* copyEntryContent(reader: ByteReader, entry: TarEntry): AsyncGenerator<Uint8Array> {
   const sizeBytes = entry.type === TAR_TYPES.file ? entry.sizeBytes : 0
   yield encodeHeaders({
     ...entry,

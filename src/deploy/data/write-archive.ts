@@ -3,7 +3,7 @@ import { posix } from 'node:path'
 import { DeployError } from '../../base/errors.ts'
 import { CHUNK_BYTES_MAX } from '../artifacts/artifact-source.ts'
 import { TAR_BLOCK_BYTES } from '../bundle/tar-header.ts'
-import { attributesOf, type BytePath, bytePathOf, dataEntries, fileError, pathIn, quoted } from './data-entries.ts'
+import { attributesOf, type BytePath, bytePathOf, dataEntries, fileError, pathIn, quote } from './data-entries.ts'
 import { isLinkInside } from './read-archive.ts'
 import type { SendOptions } from './send-data.ts'
 import { encodeHeaders, paddingOf, TAR_TYPES, type TarEntry } from './tar-format.ts'
@@ -22,7 +22,7 @@ export async function* writeArchive(
   const real = bytePathOf(await realpath(root))
   yield header({ type: TAR_TYPES.directory, path: './', ...attributesOf(await stat(root, { bigint: true })) })
   for await (const entry of dataEntries(root, walk)) {
-    if (entry.kind === 'skipped') onNote?.(`Not exported: ${entry.what} ${quoted(entry.path)}`)
+    if (entry.kind === 'skipped') onNote?.(`Not exported: ${entry.what} ${quote(entry.path)}`)
     else if (entry.kind === 'directory') yield header({ ...entry, type: TAR_TYPES.directory, path: `${entry.path}/` })
     else if (entry.kind === 'hardlink') yield header({ ...entry, type: TAR_TYPES.hardlink })
     else if (entry.kind === 'link') {
@@ -30,7 +30,7 @@ export async function* writeArchive(
       const isOwn = `${entry.target}/`.startsWith(`${real}/`)
       const target = isOwn ? posix.relative(posix.dirname(`${real}/${entry.path}`), entry.target) || '.' : entry.target
       if (isLinkInside(entry.path, target)) yield header({ ...entry, type: TAR_TYPES.link, target })
-      else onNote?.(`Not exported: link ${quoted(entry.path)} to ${quoted(target)}, outside the data directory`)
+      else onNote?.(`Not exported: link ${quote(entry.path)} to ${quote(target)}, outside the data directory`)
     } else {
       yield header({ ...entry, type: TAR_TYPES.file })
       yield* content(root, entry.path, entry.sizeBytes)
@@ -53,6 +53,6 @@ async function* content(root: string, path: BytePath, sizeBytes: number): AsyncG
     throw fileError('read', path, error)
   }
   if (readBytes === sizeBytes) return
-  const message = `${quoted(path)} changed during the export. Stop the process that writes to the data directory`
+  const message = `${quote(path)} changed during the export. Stop the process that writes to the data directory`
   throw new DeployError('P2P_DEPLOY_INVALID', message)
 }

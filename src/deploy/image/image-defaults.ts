@@ -51,14 +51,14 @@ export function withImageDefaults(
     )
   }
   for (const [name, outer] of Object.entries(manifest.ports ?? {})) {
-    const given = (name === main ? choice.port : undefined) ?? container.ports?.[name] ?? (outer || undefined)
-    const inner = given ?? (tcp.length === 1 ? tcp[0] : undefined)
+    const provided = (name === main ? choice.port : undefined) ?? container.ports?.[name] ?? (outer || undefined)
+    const inner = provided ?? (tcp.length === 1 ? tcp[0] : undefined)
     if (inner === undefined) {
       const fix = name === main ? '--port N' : `"ports": { "${name}": N } in "container" in manifest.json`
       const found = exposed.length === 0 ? 'no port' : exposed.join(', ')
       throw invalid(`Cannot tell which port the program listens on: the image exposes ${found}. Specify it with ${fix}`)
     }
-    if (given === undefined) notes.push(`Port ${name} is ${inner} in the container, because the image exposes it`)
+    if (provided === undefined) notes.push(`Port ${name} is ${inner} in the container, because the image exposes it`)
     container.ports = { ...container.ports, [name]: inner }
   }
   const taken = Object.keys({ ...container.volumes, ...container.mounts }).map((path) => posix.resolve('/', path))

@@ -2,7 +2,7 @@ import { utf8 } from '../../base/bytes.ts'
 import { messageOf } from '../../base/errors.ts'
 import { type ContainerProgram, type Manifest, manifestNotes, parseManifest } from '../../service/index.ts'
 import { bundleError } from '../bundle/bundle-error.ts'
-import { generated } from '../bundle/packed-file.ts'
+import { generatedFile } from '../bundle/packed-file.ts'
 import { protectPrivateFiles } from '../bundle/private-files.ts'
 import { type PackedBundle, packFiles } from '../bundle/write-bundle.ts'
 import type { StoredLayer } from '../contract/artifact-uploads.ts'
@@ -43,8 +43,8 @@ export async function packContainer(
   output: string,
   options: ContainerOptions,
 ): Promise<PackedBundle> {
-  const { name: service = '', version = '', container = {} } = checked(withAssumedPort(written))
-  const texts = Object.entries(options.texts ?? {}).map(([path, text]) => generated(path, utf8(text)))
+  const { name: service = '', version = '', container = {} } = checkManifest(withAssumedPort(written))
+  const texts = Object.entries(options.texts ?? {}).map(([path, text]) => generatedFile(path, utf8(text)))
   const selection = await mountedFiles(folder, written, texts)
   const local = await options.imageOf(container, service, folder)
   const { config, port, isJob } = local
@@ -52,7 +52,7 @@ export async function packContainer(
   const { manifest, notes } = withImageDefaults(written, parseImageConfig(config), { port, wantsPort, isJob })
   // Build arguments may be confidential, and the paths differ from one machine to the next.
   delete manifest.container?.build
-  checked(manifest)
+  checkManifest(manifest)
   notes.push(
     ...(await protectPrivateFiles(selection, manifest, true, options.credentialFix)),
     ...manifestNotes(manifest),
@@ -73,7 +73,7 @@ export function withAssumedPort(manifest: Manifest): Manifest {
   return manifest.permissions?.net ? { ports: { http: 0 }, ...manifest } : manifest
 }
 
-function checked(manifest: Manifest): Manifest {
+function checkManifest(manifest: Manifest): Manifest {
   try {
     return parseManifest(manifest, String(manifest.name))
   } catch (cause) {

@@ -40,12 +40,12 @@ export function releaseNode(
 ): { nodeId: NodeId } | { reason: string } {
   if (plan.move?.state === 'copying') return { reason: 'the service is being moved' }
   const deployment = deploymentOf(plan)
-  const able = nodes.filter((node) => node.status === 'alive' && outdatedText(node, deployment) === undefined)
+  const capableNodes = nodes.filter((node) => node.status === 'alive' && outdatedText(node, deployment) === undefined)
   const { data = [] } = plan
   const withData = data.filter(({ isLost }) => !isLost).map(({ nodeId }) => nodeId)
-  const suitable = able.filter((node) => suits(node, deployment)).map(({ nodeId }) => nodeId)
+  const suitable = capableNodes.filter((node) => suits(node, deployment)).map(({ nodeId }) => nodeId)
   const choices = data.length > 0 ? withData : targets.length > 0 ? targets : suitable
-  const nodeId = choices.find((id) => able.some((node) => node.nodeId === id))
+  const nodeId = choices.find((id) => capableNodes.some((node) => node.nodeId === id))
   if (nodeId !== undefined) return { nodeId }
   const places = data.map((place) => place.nodeId).join(', ')
   return { reason: data.length > 0 ? `the data on ${places} is unavailable` : 'no node is available' }

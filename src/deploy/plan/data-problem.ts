@@ -22,25 +22,29 @@ export function lostData(service: string, nodeId: NodeId): DataProblem {
 
 /**
  * Explains how a service's data pins it to an unsuitable node or prevents it from starting.
- * @param dataRooms nodes that have both instances and data of the service
+ * @param dataNodes nodes that have both instances and data of the service
  * @returns undefined if all of those nodes are suitable
  */
 export function dataProblemOf(
   deployment: Deployment,
-  dataRooms: ReadonlyMap<NodeCapacity, 'there' | 'lost'>,
-  rooms: ReadonlyMap<NodeId, NodeCapacity>,
+  dataNodes: ReadonlyMap<NodeCapacity, 'there' | 'lost'>,
+  capacities: ReadonlyMap<NodeId, NodeCapacity>,
 ): DataProblem | undefined {
   const { service, placement } = deployment
-  const lost = [...dataRooms].find(([room, data]) => data === 'lost' && isPresent(room.node))
+  const lost = [...dataNodes].find(([capacity, data]) => data === 'lost' && isPresent(capacity.node))
   if (lost) return lostData(service, lost[0].node.nodeId)
-  const lacking = (room: NodeCapacity): string => room.missingLabels(placement.labels).join(', ')
-  const suits = (room: NodeCapacity): boolean => !room.node.isDraining && lacking(room) === ''
-  const wrong = [...dataRooms.keys()].find((room) => isGone(room.node) || !suits(room))
+  const missingLabels = (capacity: NodeCapacity): string => capacity.missingLabels(placement.labels).join(', ')
+  const isEligible = (capacity: NodeCapacity): boolean => !capacity.node.isDraining && missingLabels(capacity) === ''
+  const wrong = [...dataNodes.keys()].find((capacity) => isGone(capacity.node) || !isEligible(capacity))
   if (!wrong) return undefined
   const { nodeId, isDraining } = wrong.node
-  const [other] = [...rooms.values()]
+  const [other] = [...capacities.values()]
     .filter(
-      (room) => !dataRooms.has(room) && room.node.status === 'alive' && suits(room) && hasCapacityFor(deployment, room),
+      (capacity) =>
+        !dataNodes.has(capacity) &&
+        capacity.node.status === 'alive' &&
+        isEligible(capacity) &&
+        hasCapacityFor(deployment, capacity),
     )
     .sort((a, b) => a.load - b.load)
   const move = `p2p move ${service} ${other?.node.nodeId ?? 'NODE'}`
@@ -52,13 +56,13 @@ export function dataProblemOf(
       remedy: `start ${nodeId} again, or start elsewhere without the data: ${move} --without-data`,
     }
   }
-  const why = isDraining ? 'is being drained' : `has no label ${lacking(wrong)}`
+  const why = isDraining ? 'is being drained' : `has no label ${missingLabels(wrong)}`
   const text = `${service} stays on ${nodeId}, which ${why}, because its data is there`
   return { nodeId, text, remedy: `run ${move} to move it with its data` }
 }
 
 /** Whether the service would fit on the given node after leaving its current node. The two nodes may be on the same machine and share ports. */
-function hasCapacityFor(deployment: Deployment, room: NodeCapacity): boolean {
-  const isOwnPort = room.takenPort(deployment)?.service === deployment.service
-  return room.fits(isOwnPort ? { ...deployment, ports: [] } : deployment)
+function hasCapacityFor(deployment: Deployment, capacity: NodeCapacity): boolean {
+  const isOwnPort = capacity.takenPort(deployment)?.service === deployment.service
+  return capacity.fits(isOwnPort ? { ...deployment, ports: [] } : deployment)
 }

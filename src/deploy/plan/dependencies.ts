@@ -56,13 +56,13 @@ const JOB_TEXTS = {
 } as const
 
 /** Returns a human-readable reason why a service cannot start yet, or undefined if it can. */
-export function unmetDependency({ dependsOn }: Dependent, present: ReadonlyMap<string, Presence>): string | undefined {
+export function unmetDependency({ dependsOn }: Dependent, current: ReadonlyMap<string, Presence>): string | undefined {
   for (const { service, healthy } of dependsOn) {
-    const is = present.get(service)
-    if (is?.job === 'succeeded') continue
-    if (is?.job) return `waiting for job ${service}, ${JOB_TEXTS[is.job]}`
-    if (!is || is.running === 0) return `waiting for ${service}, which is not running`
-    if (healthy && is.healthy === 0) return `waiting for ${service}, which is running but not healthy`
+    const presence = current.get(service)
+    if (presence?.job === 'succeeded') continue
+    if (presence?.job) return `waiting for job ${service}, ${JOB_TEXTS[presence.job]}`
+    if (!presence || presence.running === 0) return `waiting for ${service}, which is not running`
+    if (healthy && presence.healthy === 0) return `waiting for ${service}, which is running but not healthy`
   }
   return undefined
 }

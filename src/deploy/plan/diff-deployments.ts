@@ -29,13 +29,13 @@ export function diffDeployments(before: Deployment | undefined, after: Deploymen
   const paths = new Set([...to.keys(), ...from.keys()])
   return [...paths]
     .filter((path) => from.get(path) !== to.get(path))
-    .map((path) => ({ path, from: shown(path, from.get(path)), to: shown(path, to.get(path)) }))
+    .map((path) => ({ path, from: displayText(path, from.get(path)), to: displayText(path, to.get(path)) }))
 }
 
 /** Abbreviates a value. Hides a variable that looks like a secret, because plans end up in build logs. */
-function shown(path: string, value: string | undefined): string | undefined {
+function displayText(path: string, value: string | undefined): string | undefined {
   const isHidden = value !== undefined && path.startsWith('env.') && looksLikeSecret(path.slice('env.'.length), value)
-  return isHidden ? '(hidden)' : short(value)
+  return isHidden ? '(hidden)' : shorten(value)
 }
 
 function fieldsOf(deployment: Deployment): Map<string, string> {
@@ -110,6 +110,6 @@ function sorted(values: object): [name: string, value: unknown][] {
   return Object.entries(values).sort(([a], [b]) => (a < b ? -1 : 1))
 }
 
-function short(value: string | undefined): string | undefined {
+function shorten(value: string | undefined): string | undefined {
   return value !== undefined && value.length > TEXT_MAX ? `${value.slice(0, TEXT_MAX - 1)}…` : value
 }

@@ -25,13 +25,13 @@ export function handOver({ target, wanted, leaving, healthy, keepsUntilPlaced }:
     placed += instances
     good += Math.min(instances, healthy.get(nodeId) ?? 0)
   }
-  const kept = new Map<NodeId, number>()
+  const retained = new Map<NodeId, number>()
   for (const [nodeId, instances] of leaving) {
     const due = keepsUntilPlaced.has(nodeId) ? Math.max(wanted, placed) : placed
     const extra = Math.min(instances - (target.get(nodeId) ?? 0), due - good)
     if (extra <= 0) continue
-    kept.set(nodeId, extra)
+    retained.set(nodeId, extra)
     good += extra
   }
-  return kept
+  return retained
 }

@@ -45,12 +45,12 @@ export function restartCount(report: AssignmentReport | undefined, processGenera
  */
 export function healthOf(
   report: AssignmentReport | undefined,
-  wanted: DesiredInstances,
+  desired: DesiredInstances,
   planFailure: string | undefined,
   restartsMax: number | undefined,
 ): Health {
   // The node has not accepted its plan yet. This does not mean that the version is faulty.
-  if (!report || report.generation !== wanted.generation) {
+  if (!report || report.generation !== desired.generation) {
     return {
       kind: 'fetching',
       ...(planFailure !== undefined && { reason: `it did not accept its plan: ${planFailure}` }),
@@ -68,17 +68,17 @@ export function healthOf(
   if (report.failure !== undefined) return { kind: 'bad', reason: report.failure, isFinal: true }
   if (report.waitsForLease) return { kind: 'stopping', reason: 'waiting for the singleton lease' }
   if (report.waitsFor !== undefined) return { kind: 'starting', reason: `waiting for ${report.waitsFor}` }
-  const own = report.instances.filter(({ generation }) => generation === wanted.processGeneration)
+  const own = report.instances.filter(({ generation }) => generation === desired.processGeneration)
   const failed = own.find(({ state }) => state === 'failed')
   if (failed) return { kind: 'bad', reason: failed.reason ?? 'it crashed too many times', isFinal: true }
   if (restartsMax !== undefined) {
     const ended = own.find(({ state }) => state === 'backoff')
-    if (ended || restartCount(report, wanted.processGeneration) > restartsMax) {
+    if (ended || restartCount(report, desired.processGeneration) > restartsMax) {
       const reason = ended?.reason ?? own.find(({ restarts }) => restarts > 0)?.reason
       return { kind: 'bad', reason: reason ?? 'it exited unexpectedly (exit code unknown)', isFinal: true }
     }
   }
-  if (healthyCount(report, wanted.processGeneration) >= wanted.instances) return { kind: 'good' }
+  if (healthyCount(report, desired.processGeneration) >= desired.instances) return { kind: 'good' }
   const failing = own.find(({ state, health }) => state === 'running' && health === 'failing')
   if (failing)
     return {

@@ -50,25 +50,25 @@ export function quorumOf({ witnesses }: Lease): number {
  */
 export function stepLeases(before: LeaseTable, input: LeaseInput): LeaseTable {
   const table = afterRestore(before, input)
-  const wanted = new Map(input.plans.map((plan) => [plan.service, wantedHolder(plan, table, input)]))
+  const desired = new Map(input.plans.map((plan) => [plan.service, desiredHolder(plan, table, input)]))
   const leases = table.leases
-    .map((lease) => (isNeeded(lease, wanted.get(lease.service), table, input) ? lease : revoked(lease)))
+    .map((lease) => (isNeeded(lease, desired.get(lease.service), table, input) ? lease : revoked(lease)))
     .filter((lease) => !lease.isRevoked || !hasExpired(lease, input))
   for (const plan of input.plans) {
     const { service } = plan
-    const holder = wanted.get(service)
+    const holder = desired.get(service)
     if (holder === undefined || !input.reports.get(holder)?.leases) continue
     if (obstacle({ ...table, leases }, service, holder, input.reports) !== undefined) continue
     const active = leases.filter((lease) => lease.service === service && !lease.isRevoked)
-    const [present] = active
-    const witnesses = witnessesFor(plan, holder, present, input)
+    const [current] = active
+    const witnesses = witnessesFor(plan, holder, current, input)
     // The witnesses are changed by a second lease for the same holder, one change at a time. A coordinator that has only just taken over does
     // not know all nodes yet, so it adds witnesses but drops none.
-    const mayChange = input.uptimeMs >= AWAY_GRACE_MS || present?.witnesses.every((one) => witnesses.includes(one))
+    const mayChange = input.uptimeMs >= AWAY_GRACE_MS || current?.witnesses.every((one) => witnesses.includes(one))
     const isOutdated =
       active.length === 1 &&
-      (present?.recovery !== table.recovery || (mayChange && present.witnesses.join() !== witnesses.join()))
-    if (!present || isOutdated) leases.push({ id: input.newId(), service, holder, witnesses, recovery: table.recovery })
+      (current?.recovery !== table.recovery || (mayChange && current.witnesses.join() !== witnesses.join()))
+    if (!current || isOutdated) leases.push({ id: input.newId(), service, holder, witnesses, recovery: table.recovery })
   }
   return { ...table, leases }
 }
@@ -118,23 +118,23 @@ export function obstacle(
 }
 
 /** Returns the node that should run the singleton now. While a service changes nodes, its plan lists both. */
-function wantedHolder(plan: ServicePlan, { leases }: LeaseTable, input: LeaseInput): NodeId | undefined {
+function desiredHolder(plan: ServicePlan, { leases }: LeaseTable, input: LeaseInput): NodeId | undefined {
   const planned = plan.nodes.filter(({ generation }) => deploymentOf(plan, generation).isSingleton)
   const running = planned.filter(({ runId }) => runId !== undefined)
   const candidates = (running.length > 0 ? running : planned).map(({ nodeId }) => nodeId)
-  const present = leases.find(({ service, isRevoked }) => service === plan.service && !isRevoked)?.holder
-  return candidates.find((nodeId) => nodeId === present) ?? candidates.find((nodeId) => input.reports.has(nodeId))
+  const current = leases.find(({ service, isRevoked }) => service === plan.service && !isRevoked)?.holder
+  return candidates.find((nodeId) => nodeId === current) ?? candidates.find((nodeId) => input.reports.has(nodeId))
 }
 
-function isNeeded(lease: Lease, wanted: NodeId | undefined, { leases }: LeaseTable, input: LeaseInput): boolean {
+function isNeeded(lease: Lease, desired: NodeId | undefined, { leases }: LeaseTable, input: LeaseInput): boolean {
   const { service, holder } = lease
   const newest = leases.findLast((other) => other.service === service && !other.isRevoked) ?? lease
   const isReplaced = newest.id !== lease.id && (stateOn(holder, newest, input) ?? 'listed') !== 'listed'
   if (isReplaced) return false
-  if (holder === wanted) return true
+  if (holder === desired) return true
   // A node that follows its plans stops the service by itself. It keeps the lease until then, so that a slow shutdown is not cut short.
-  const isObedient = input.nodes.find(({ nodeId }) => nodeId === holder)?.planFailure === undefined
-  return isObedient && stateOn(holder, lease, input) === 'used'
+  const acceptsPlans = input.nodes.find(({ nodeId }) => nodeId === holder)?.planFailure === undefined
+  return acceptsPlans && stateOn(holder, lease, input) === 'used'
 }
 
 function revoked(lease: Lease): LeaseTable['leases'][number] {
@@ -160,7 +160,7 @@ function stateOn(nodeId: NodeId, { id }: Lease, { reports }: LeaseInput): LeaseR
  * Chooses the witnesses, preferring coordinators and then the present witnesses. A lease has none, and so never lapses, if no other node could
  * take the service over automatically.
  */
-function witnessesFor(plan: ServicePlan, holder: NodeId, present: Lease | undefined, input: LeaseInput): NodeId[] {
+function witnessesFor(plan: ServicePlan, holder: NodeId, current: Lease | undefined, input: LeaseInput): NodeId[] {
   const deployment = deploymentOf(plan)
   const others = input.nodes.filter(({ nodeId }) => nodeId !== holder)
   const isPinned = isPinnedToData(deployment) && plan.data?.some(({ nodeId }) => nodeId === holder)
@@ -169,7 +169,7 @@ function witnessesFor(plan: ServicePlan, holder: NodeId, present: Lease | undefi
     others.every(({ role }) => role !== 'coordinator')
   const hasSuccessor = others.some((node) => suits(node, deployment))
   if (isPinned || isOnlyCoordinator || !hasSuccessor) return []
-  const isWitness = ({ nodeId }: PlanNode): boolean => present?.witnesses.includes(nodeId) ?? false
+  const isWitness = ({ nodeId }: PlanNode): boolean => current?.witnesses.includes(nodeId) ?? false
   const rank = (node: PlanNode): number => (node.role === 'coordinator' ? 0 : isWitness(node) ? 1 : 2)
   return others
     .filter((node) =>

@@ -37,10 +37,10 @@ export function usesDataOn({ nodes, data = [] }: ServicePlan, nodeId: NodeId): b
 }
 
 function withLabelMoved(plan: ServicePlan, route: Route): ServicePlan {
-  return { ...plan, deployments: plan.deployments.map((deployment) => relabelled(deployment, route)) }
+  return { ...plan, deployments: plan.deployments.map((deployment) => relabel(deployment, route)) }
 }
 
-function relabelled(deployment: Deployment, { from, to }: Route): Deployment {
+function relabel(deployment: Deployment, { from, to }: Route): Deployment {
   const { placement } = deployment
   if (placement.labels['node'] !== from) return deployment
   return { ...deployment, placement: { ...placement, labels: { ...placement.labels, node: to } } }
@@ -83,7 +83,7 @@ export interface MoveCheck {
 /** Returns a human-readable reason why a service cannot move between two nodes, or undefined if it can. */
 export function moveRefusal({ plan, from, to, plans, nodes, withoutData }: MoveCheck): string | undefined {
   const { service, move } = plan
-  const deployment = relabelled(deploymentOf(plan), { from, to })
+  const deployment = relabel(deploymentOf(plan), { from, to })
   const { placement, count } = deployment
   const node = nodes.find(({ nodeId }) => nodeId === to)
   if (plan.job) return 'jobs are not tied to a node; they run wherever there is capacity'
@@ -115,14 +115,14 @@ export function moveRefusal({ plan, from, to, plans, nodes, withoutData }: MoveC
   const used = new Set(plans.flatMap((other) => usedServices(deploymentOf(other))))
   const tooOld = outdatedText(node, withUseRequirement(deployment, used))
   if (tooOld !== undefined) return `${tooOld}. Run p2p upgrade`
-  const room = new NodeCapacity(node)
-  const missing = room.missingLabels(placement.labels).join(', ')
+  const capacity = new NodeCapacity(node)
+  const missing = capacity.missingLabels(placement.labels).join(', ')
   if (missing !== '') return `${to} lacks the required label ${missing}`
   for (const other of plans) {
     const { instances = 0 } = other.nodes.find(({ nodeId }) => nodeId === to) ?? {}
-    for (let i = 0; i < instances; i++) room.take(deploymentOf(other))
+    for (let i = 0; i < instances; i++) capacity.take(deploymentOf(other))
   }
-  const taken = room.takenPort(deployment)
+  const taken = capacity.takenPort(deployment)
   if (taken) return `port ${taken.port} on ${to} is in use by ${taken.service ?? 'the node itself'}`
-  return room.fits(deployment) ? undefined : `${to} lacks ${room.lack(deployment).join(' and ')}`
+  return capacity.fits(deployment) ? undefined : `${to} lacks ${capacity.lack(deployment).join(' and ')}`
 }

@@ -51,14 +51,14 @@ export class NodeCapacity {
   }
 
   /** Lists the required labels that are missing or have a different value on this node. */
-  missingLabels(wanted: Readonly<Record<string, string>>): string[] {
+  missingLabels(required: Readonly<Record<string, string>>): string[] {
     const missing: string[] = []
-    for (const name in wanted) if (this.#labels[name] !== wanted[name]) missing.push(`${name}=${wanted[name]}`)
+    for (const name in required) if (this.#labels[name] !== required[name]) missing.push(`${name}=${required[name]}`)
     return missing
   }
 
-  hasLabels(wanted: Readonly<Record<string, string>>): boolean {
-    for (const name in wanted) if (this.#labels[name] !== wanted[name]) return false
+  hasLabels(required: Readonly<Record<string, string>>): boolean {
+    for (const name in required) if (this.#labels[name] !== required[name]) return false
     return true
   }
 
@@ -110,16 +110,16 @@ export class NodeCapacity {
     const lacks: string[] = []
     if (cpus > 0 && freeMillicores < cpus * MILLI) {
       lacks.push(
-        `${figure(cpus - freeMillicores / MILLI)} cores (it needs ${cpus}, ${figure(freeMillicores / MILLI)} free)`,
+        `${formatAmount(cpus - freeMillicores / MILLI)} cores (it needs ${cpus}, ${formatAmount(freeMillicores / MILLI)} free)`,
       )
     }
     if (memoryMb > 0 && freeMb < memoryMb) {
-      lacks.push(`${figure(memoryMb - freeMb)} MB of memory (it needs ${memoryMb}, ${freeMb} free)`)
+      lacks.push(`${formatAmount(memoryMb - freeMb)} MB of memory (it needs ${memoryMb}, ${freeMb} free)`)
     }
     return lacks
   }
 }
 
-function figure(value: number): string {
+function formatAmount(value: number): string {
   return String(Math.round(value * MILLI) / MILLI)
 }

@@ -4,7 +4,7 @@ import type { DataProblem, Deployment } from '../contract/deployment.ts'
 import { isPinnedToData, dataProblemOf } from './data-problem.ts'
 import { NodeCapacity, type PortTable } from './node-capacity.ts'
 import { AWAY_GRACE_MS, isGone, isPresent, outdatedText, type PlanNode } from './plan-node.ts'
-import { compareBest, compareRank, type Ranked, RankedQueue } from './ranked-queue.ts'
+import { compareBest, compareRank, type RankedNode, RankedQueue } from './ranked-queue.ts'
 import { placementProblems } from './placement-problems.ts'
 import { usedServices, withUseRequirement } from './uses.ts'
 
@@ -45,12 +45,12 @@ export interface Placement {
  */
 export function place({ deployments, nodes, placed }: PlacementInput): Placement {
   const localPorts: PortTable = new Map()
-  const rooms = new Map(
+  const capacities = new Map(
     nodes.map((node) => [node.nodeId, new NodeCapacity(node, node.isLocal ? localPorts : new Map())]),
   )
   const before = Map.groupBy(placed, ({ service }) => service)
   const used = new Set(deployments.flatMap(usedServices))
-  const drafts = deployments.map((deployment) => new Draft(withUseRequirement(deployment, used), rooms))
+  const drafts = deployments.map((deployment) => new Draft(withUseRequirement(deployment, used), capacities))
   const inTurn = [...drafts].sort((a, b) => compareNeed(a.deployment, b.deployment))
   for (const draft of inTurn) draft.keep(before.get(draft.deployment.service) ?? [])
   for (const draft of inTurn) draft.fill()
@@ -86,9 +86,9 @@ class Draft {
   #total = 0
   #wanted = 0
 
-  constructor(deployment: Deployment, rooms: ReadonlyMap<NodeId, NodeCapacity>) {
+  constructor(deployment: Deployment, capacities: ReadonlyMap<NodeId, NodeCapacity>) {
     this.deployment = deployment
-    this.#capacities = rooms
+    this.#capacities = capacities
     // For a job, each instance is one run, and a node executes at most one run at a time.
     const isOne = deployment.count === 'every' || deployment.job !== undefined
     const { perNodeMax } = DEPLOYED_SERVICE
@@ -100,12 +100,12 @@ class Draft {
     const { count, isStopped } = this.deployment
     if (isStopped) return
     for (const { nodeId, instances, data } of before) {
-      const room = this.#capacities.get(nodeId)
-      if (!room) continue
-      if (data && isPinnedToData(this.deployment)) this.#dataNodes.set(room, data)
-      else if (isGone(room.node)) continue
-      const max = Math.min(instances, this.#perNodeMax - this.#countOn(room))
-      for (let i = 0; i < max && this.#mayStay(room); i++) this.#put(room)
+      const capacity = this.#capacities.get(nodeId)
+      if (!capacity) continue
+      if (data && isPinnedToData(this.deployment)) this.#dataNodes.set(capacity, data)
+      else if (isGone(capacity.node)) continue
+      const max = Math.min(instances, this.#perNodeMax - this.#countOn(capacity))
+      for (let i = 0; i < max && this.#mayStay(capacity); i++) this.#put(capacity)
     }
     if (count === 'every') return
     this.#wanted = count
@@ -118,12 +118,15 @@ class Draft {
     if (isStopped || (count !== 'every' && this.#total >= count)) return
     const candidates = [...this.#capacities.values()]
       .filter(({ node }) => node.status === 'alive' && !node.isDraining)
-      .filter((room) => room.hasLabels(placement.labels) && outdatedText(room.node, this.deployment) === undefined)
+      .filter(
+        (capacity) =>
+          capacity.hasLabels(placement.labels) && outdatedText(capacity.node, this.deployment) === undefined,
+      )
     if (count === 'every') return this.#fillEvery(candidates)
     // Prefer nodes that are accepting their plans. A node that cannot accept its plan, for example because its disk is full, would not start
     // the instance.
-    const isWilling = ({ node }: NodeCapacity): boolean => node.planFailure === undefined
-    this.#fillCount(candidates.filter(isWilling), count)
+    const acceptsPlans = ({ node }: NodeCapacity): boolean => node.planFailure === undefined
+    this.#fillCount(candidates.filter(acceptsPlans), count)
     this.#fillCount(candidates, count)
   }
 
@@ -141,18 +144,18 @@ class Draft {
             missing,
           })
         : []
-    const dataRooms = new Map([...this.#dataNodes].filter(([room]) => this.#countOn(room) > 0))
-    const dataProblem = dataProblemOf(this.deployment, dataRooms, this.#capacities)
+    const dataNodes = new Map([...this.#dataNodes].filter(([capacity]) => this.#countOn(capacity) > 0))
+    const dataProblem = dataProblemOf(this.deployment, dataNodes, this.#capacities)
     if (dataProblem) problems.unshift(`${dataProblem.text}: ${dataProblem.remedy}.`)
     return { service, nodes: this.#counts, wanted: this.#wanted, problems, ...(dataProblem && { dataProblem }) }
   }
 
   #fillEvery(candidates: readonly NodeCapacity[]): void {
     this.#wanted = this.#total
-    for (const room of candidates) {
-      if (this.#countOn(room) > 0) continue
+    for (const capacity of candidates) {
+      if (this.#countOn(capacity) > 0) continue
       this.#wanted++
-      if (room.fits(this.deployment)) this.#put(room)
+      if (capacity.fits(this.deployment)) this.#put(capacity)
     }
   }
 
@@ -160,9 +163,14 @@ class Draft {
     if (this.#total >= count) return
     const { placement } = this.deployment
     // Placing an instance changes only its own node's rank, so only that node is reinserted.
-    const groups = Map.groupBy(candidates, (room) => (placement.spreadBy ? (room.label(placement.spreadBy) ?? '') : ''))
+    const groups = Map.groupBy(candidates, (capacity) =>
+      placement.spreadBy ? (capacity.label(placement.spreadBy) ?? '') : '',
+    )
     const queues = new Map(
-      [...groups].map(([value, rooms]) => [value, new RankedQueue(rooms.map((room) => this.#rank(room)))]),
+      [...groups].map(([value, capacities]) => [
+        value,
+        new RankedQueue(capacities.map((capacity) => this.#rank(capacity))),
+      ]),
     )
     while (this.#total < count && queues.size > 0) {
       const value = this.#emptiestGroup(queues)
@@ -176,11 +184,11 @@ class Draft {
     }
   }
 
-  #hasPlace(room: NodeCapacity): boolean {
-    return this.#countOn(room) < this.#perNodeMax && room.fits(this.deployment)
+  #hasPlace(capacity: NodeCapacity): boolean {
+    return this.#countOn(capacity) < this.#perNodeMax && capacity.fits(this.deployment)
   }
 
-  #rank(room: NodeCapacity): Ranked {
+  #rank(room: NodeCapacity): RankedNode {
     return {
       room,
       count: this.#countOn(room),
@@ -198,53 +206,53 @@ class Draft {
     }, first as string)
   }
 
-  #mayStay(room: NodeCapacity): boolean {
+  #mayStay(capacity: NodeCapacity): boolean {
     // An offline node's state is unknown, so it keeps its instances.
-    if (!isPresent(room.node) || this.#dataNodes.has(room)) return true
-    if (room.node.isDraining || !room.hasLabels(this.deployment.placement.labels)) return false
-    if (outdatedText(room.node, this.deployment) !== undefined) return false
-    if (this.deployment.job && room.node.planFailure !== undefined) return false
-    return room.fits(this.deployment)
+    if (!isPresent(capacity.node) || this.#dataNodes.has(capacity)) return true
+    if (capacity.node.isDraining || !capacity.hasLabels(this.deployment.placement.labels)) return false
+    if (outdatedText(capacity.node, this.deployment) !== undefined) return false
+    if (this.deployment.job && capacity.node.planFailure !== undefined) return false
+    return capacity.fits(this.deployment)
   }
 
   /** Finds the best node from which to remove a surplus instance. */
   #leastNeeded(): NodeCapacity {
     const [first, ...others] = [...this.#counts.keys()].map((nodeId) => this.#capacities.get(nodeId) as NodeCapacity)
-    return others.reduce((worst, room) => {
+    return others.reduce((worst, capacity) => {
       const order =
-        presence(room.node) - presence(worst.node) ||
-        this.#groupOf(worst) - this.#groupOf(room) ||
-        compareRank(this.#rank(worst), this.#rank(room))
-      return order < 0 ? room : worst
+        presence(capacity.node) - presence(worst.node) ||
+        this.#groupOf(worst) - this.#groupOf(capacity) ||
+        compareRank(this.#rank(worst), this.#rank(capacity))
+      return order < 0 ? capacity : worst
     }, first as NodeCapacity)
   }
 
-  #countOn(room: NodeCapacity): number {
-    return this.#counts.get(room.node.nodeId) ?? 0
+  #countOn(capacity: NodeCapacity): number {
+    return this.#counts.get(capacity.node.nodeId) ?? 0
   }
 
-  #groupOf(room: NodeCapacity): number {
+  #groupOf(capacity: NodeCapacity): number {
     const { spreadBy } = this.deployment.placement
-    return spreadBy === undefined ? 0 : (this.#groups.get(room.label(spreadBy) ?? '') ?? 0)
+    return spreadBy === undefined ? 0 : (this.#groups.get(capacity.label(spreadBy) ?? '') ?? 0)
   }
 
-  #put(room: NodeCapacity): void {
-    this.#count(room, 1)
+  #put(capacity: NodeCapacity): void {
+    this.#count(capacity, 1)
   }
 
-  #remove(room: NodeCapacity): void {
-    this.#count(room, -1)
+  #remove(capacity: NodeCapacity): void {
+    this.#count(capacity, -1)
   }
 
-  #count(room: NodeCapacity, by: 1 | -1): void {
-    const count = this.#countOn(room) + by
-    if (count > 0) this.#counts.set(room.node.nodeId, count)
-    else this.#counts.delete(room.node.nodeId)
+  #count(capacity: NodeCapacity, by: 1 | -1): void {
+    const count = this.#countOn(capacity) + by
+    if (count > 0) this.#counts.set(capacity.node.nodeId, count)
+    else this.#counts.delete(capacity.node.nodeId)
     this.#total += by
-    room.take(this.deployment, by)
+    capacity.take(this.deployment, by)
     const { spreadBy } = this.deployment.placement
     if (spreadBy === undefined) return
-    const value = room.label(spreadBy) ?? ''
+    const value = capacity.label(spreadBy) ?? ''
     this.#groups.set(value, (this.#groups.get(value) ?? 0) + by)
   }
 }

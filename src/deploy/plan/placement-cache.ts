@@ -16,15 +16,15 @@ export interface CachedPlacement extends Placement {
 export class PlacementCache {
   #last: { plans: readonly ServicePlan[]; nodesText: string; placement: CachedPlacement } | undefined
 
-  place(plans: readonly ServicePlan[], given: readonly PlanNode[]): CachedPlacement {
+  place(plans: readonly ServicePlan[], provided: readonly PlanNode[]): CachedPlacement {
     // Beyond the grace period, it makes no difference how long a node has been offline.
-    const nodes = given.map((node) => ({ ...node, awayForMs: Math.min(node.awayForMs, AWAY_GRACE_MS) }))
+    const nodes = provided.map((node) => ({ ...node, awayForMs: Math.min(node.awayForMs, AWAY_GRACE_MS) }))
     const nodesText = JSON.stringify(nodes)
     const last = this.#last
     const isSame =
       last?.nodesText === nodesText &&
       last.plans.length === plans.length &&
-      plans.every((plan, i) => isPlacedAlike(plan, last.plans[i] as ServicePlan))
+      plans.every((plan, i) => hasSamePlacement(plan, last.plans[i] as ServicePlan))
     const placement = isSame ? last.placement : placeAll(plans, nodes)
     this.#last = { plans, nodesText, placement }
     return placement
@@ -40,7 +40,7 @@ function placeAll(plans: readonly ServicePlan[], nodes: readonly PlanNode[]): Ca
   }
 }
 
-function isPlacedAlike(a: ServicePlan, b: ServicePlan): boolean {
+function hasSamePlacement(a: ServicePlan, b: ServicePlan): boolean {
   if (a === b) return true
   return (
     deploymentOf(a) === deploymentOf(b) &&

@@ -29,7 +29,7 @@ export function placementProblems({
 }: PlacementProblemsInput): string[] {
   const { placement, service } = deployment
   if (rooms.length === 0) return [`Cannot place ${service}: the cluster has no nodes. Add a node.`]
-  const away: NodeCapacity[] = []
+  const absent: NodeCapacity[] = []
   const suspected: NodeCapacity[] = []
   const draining: NodeCapacity[] = []
   const full: NodeCapacity[] = []
@@ -40,18 +40,18 @@ export function placementProblems({
   const { [ENGINE_LABEL]: platform, ...others } = placement.labels
   const isContainer = deployment.requires?.includes('containers') === true
   const wrongEngine: NodeCapacity[] = []
-  for (const room of rooms) {
-    const lacking = room.missingLabels(isContainer ? others : placement.labels).join(', ')
-    const tooOld = outdatedText(room.node, deployment)
-    if (lacking !== '') unlabelled.set(lacking, [...(unlabelled.get(lacking) ?? []), room])
-    else if (!isPresent(room.node)) away.push(room)
+  for (const capacity of rooms) {
+    const missingLabels = capacity.missingLabels(isContainer ? others : placement.labels).join(', ')
+    const tooOld = outdatedText(capacity.node, deployment)
+    if (missingLabels !== '') unlabelled.set(missingLabels, [...(unlabelled.get(missingLabels) ?? []), capacity])
+    else if (!isPresent(capacity.node)) absent.push(capacity)
     else if (tooOld !== undefined) outdated.push(tooOld)
-    else if (isContainer && room.node.labels[ENGINE_LABEL] !== platform) wrongEngine.push(room)
-    else if (room.node.isDraining) draining.push(room)
-    else if (room.node.status === 'suspect') suspected.push(room)
-    else if ((counts.get(room.node.nodeId) ?? 0) >= perNodeMax) full.push(room)
-    else if (room.takenPort(deployment)) taken.push(takenText(room, deployment))
-    else if (!room.fits(deployment)) small.push(room)
+    else if (isContainer && capacity.node.labels[ENGINE_LABEL] !== platform) wrongEngine.push(capacity)
+    else if (capacity.node.isDraining) draining.push(capacity)
+    else if (capacity.node.status === 'suspect') suspected.push(capacity)
+    else if ((counts.get(capacity.node.nodeId) ?? 0) >= perNodeMax) full.push(capacity)
+    else if (capacity.takenPort(deployment)) taken.push(usedCapacityText(capacity, deployment))
+    else if (!capacity.fits(deployment)) small.push(capacity)
   }
   const causes = [
     wanted === 0
@@ -77,47 +77,47 @@ export function placementProblems({
       `${names(without)} ${without.length === 1 ? 'has' : 'have'} no label ${labels}. Add the label to a suitable node's configuration, or require different labels.`,
     )
   }
-  for (const room of small.slice(0, NAMES_MAX)) {
-    causes.push(`${room.node.nodeId} lacks ${room.lack(deployment).join(' and ')}.`)
+  for (const capacity of small.slice(0, NAMES_MAX)) {
+    causes.push(`${capacity.node.nodeId} lacks ${capacity.lack(deployment).join(' and ')}.`)
   }
   if (small.length > NAMES_MAX) causes.push(`${small.length - NAMES_MAX} more nodes lack capacity.`)
   if (small.length > 0) causes.push('Add a node, stop another service, or lower `reserve`.')
   if (full.length > 0 && deployment.count !== 'every') {
     const why = deployment.job ? 'A job runs at most once per node' : `The limit is ${perNodeMax} per node (perNodeMax)`
     const remedy = perNodeMax < DEPLOYED_SERVICE.perNodeMax ? 'Raise the limit or add a node' : 'Add a node'
-    causes.push(`${why}, and ${names(full)} ${are(full)} at that limit. ${remedy}.`)
+    causes.push(`${why}, and ${names(full)} ${pluralVerb(full)} at that limit. ${remedy}.`)
   }
   if (draining.length > 0)
-    causes.push(`${names(draining)} ${are(draining)} being drained. Run p2p undrain ${first(draining)}.`)
-  if (suspected.length > 0) causes.push(`${names(suspected)} ${are(suspected)} not responding.`)
-  if (away.length > 0)
-    causes.push(`${names(away)} ${are(away)} offline. Start ${away.length === 1 ? 'it' : 'them'} again.`)
+    causes.push(`${names(draining)} ${pluralVerb(draining)} being drained. Run p2p undrain ${firstNames(draining)}.`)
+  if (suspected.length > 0) causes.push(`${names(suspected)} ${pluralVerb(suspected)} not responding.`)
+  if (absent.length > 0)
+    causes.push(`${names(absent)} ${pluralVerb(absent)} offline. Start ${absent.length === 1 ? 'it' : 'them'} again.`)
   return causes
 }
 
 /** Describes a port conflict, for example `Port 9090 on worker-1 is in use by shop.` */
-function takenText(room: NodeCapacity, deployment: Deployment): string {
-  const { port, service, nodeId } = room.takenPort(deployment) as NonNullable<ReturnType<NodeCapacity['takenPort']>>
+function usedCapacityText(capacity: NodeCapacity, deployment: Deployment): string {
+  const { port, service, nodeId } = capacity.takenPort(deployment) as NonNullable<ReturnType<NodeCapacity['takenPort']>>
   const holder =
     service === undefined
       ? 'the node itself'
       : service === deployment.service
         ? 'another instance of this service'
         : service
-  const where = nodeId === room.node.nodeId ? '' : ` on ${nodeId}, which is on the same machine`
-  return `Port ${port} on ${room.node.nodeId} is in use by ${holder}${where}.`
+  const where = nodeId === capacity.node.nodeId ? '' : ` on ${nodeId}, which is on the same machine`
+  return `Port ${port} on ${capacity.node.nodeId} is in use by ${holder}${where}.`
 }
 
-function names(rooms: readonly NodeCapacity[]): string {
-  const listed = rooms.slice(0, NAMES_MAX).map(({ node }) => node.nodeId)
-  const more = rooms.length - listed.length
+function names(capacities: readonly NodeCapacity[]): string {
+  const listed = capacities.slice(0, NAMES_MAX).map(({ node }) => node.nodeId)
+  const more = capacities.length - listed.length
   return more > 0 ? `${listed.join(', ')} and ${more} more` : listed.join(' and ').replace(/ and (?=.* and )/g, ', ')
 }
 
-function are(rooms: readonly NodeCapacity[]): string {
-  return rooms.length === 1 ? 'is' : 'are'
+function pluralVerb(capacities: readonly NodeCapacity[]): string {
+  return capacities.length === 1 ? 'is' : 'are'
 }
 
-function first(rooms: readonly NodeCapacity[]): string {
-  return (rooms[0] as NodeCapacity).node.nodeId
+function firstNames(capacities: readonly NodeCapacity[]): string {
+  return (capacities[0] as NodeCapacity).node.nodeId
 }

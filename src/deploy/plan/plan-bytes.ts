@@ -60,8 +60,16 @@ const known = new WeakMap<Deployment, number>()
 function bytesOf(deployment: Deployment): number {
   const measured = known.get(deployment)
   if (measured !== undefined) return measured
-  const asked = { ...deployment, generation: 0, processGeneration: 0, secretVersions: {}, by: '', atMs: 0, reason: '' }
-  const bytes = Buffer.byteLength(JSON.stringify(asked)) + REMARKS_BYTES
+  const requested = {
+    ...deployment,
+    generation: 0,
+    processGeneration: 0,
+    secretVersions: {},
+    by: '',
+    atMs: 0,
+    reason: '',
+  }
+  const bytes = Buffer.byteLength(JSON.stringify(requested)) + REMARKS_BYTES
   known.set(deployment, bytes)
   return bytes
 }

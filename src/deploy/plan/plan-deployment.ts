@@ -105,14 +105,14 @@ function placementOf(
 ): { moves: Move[]; problems: string[]; isNowhere: boolean } {
   const others = plans.filter(({ service }) => service !== next.service)
   const deployments = [...others.map((plan) => deploymentOf(plan)), next]
-  const mine = place({ deployments, nodes, placed: placedInstances(plans) }).services.at(-1)
-  const to = mine?.nodes ?? new Map<string, number>()
-  const present = plans.find(({ service }) => service === next.service)?.nodes ?? []
-  const from = new Map(present.map(({ nodeId, instances }) => [nodeId, instances]))
+  const ownPlacement = place({ deployments, nodes, placed: placedInstances(plans) }).services.at(-1)
+  const to = ownPlacement?.nodes ?? new Map<string, number>()
+  const current = plans.find(({ service }) => service === next.service)?.nodes ?? []
+  const from = new Map(current.map(({ nodeId, instances }) => [nodeId, instances]))
   const nodeIds = [...new Set([...from.keys(), ...to.keys()])].sort()
   return {
     moves: nodeIds.map((nodeId) => ({ nodeId, from: from.get(nodeId) ?? 0, to: to.get(nodeId) ?? 0 })),
-    problems: mine?.problems ?? [],
+    problems: ownPlacement?.problems ?? [],
     isNowhere: to.size === 0 && !next.isStopped && next.count !== 0,
   }
 }

@@ -1,7 +1,7 @@
 import type { NodeCapacity } from './node-capacity.ts'
 
 /** A node with the values that decide whether it gets the next instance. */
-export interface Ranked {
+export interface RankedNode {
   room: NodeCapacity
   /** Number of instances of the service on the node. */
   count: number
@@ -10,31 +10,31 @@ export interface Ranked {
 }
 
 /** Compares two nodes. @returns a negative number if the first is the better choice for another instance */
-export function compareRank(a: Ranked, b: Ranked): number {
+export function compareRank(a: RankedNode, b: RankedNode): number {
   return a.count - b.count || a.load - b.load || a.tie - b.tie
 }
 
 /** Queue of nodes, best candidate first. */
 export class RankedQueue {
-  readonly #sorted: Ranked[]
+  readonly #sorted: RankedNode[]
 
-  constructor(ranked: Ranked[]) {
+  constructor(ranked: RankedNode[]) {
     this.#sorted = ranked.sort(compareRank)
   }
 
-  get best(): Ranked | undefined {
+  get best(): RankedNode | undefined {
     return this.#sorted[0]
   }
 
-  take(): Ranked | undefined {
+  take(): RankedNode | undefined {
     return this.#sorted.shift()
   }
 
-  insert(ranked: Ranked): void {
+  insert(ranked: RankedNode): void {
     let [low, high] = [0, this.#sorted.length]
     while (low < high) {
       const middle = (low + high) >> 1
-      if (compareRank(this.#sorted[middle] as Ranked, ranked) < 0) low = middle + 1
+      if (compareRank(this.#sorted[middle] as RankedNode, ranked) < 0) low = middle + 1
       else high = middle
     }
     this.#sorted.splice(low, 0, ranked)

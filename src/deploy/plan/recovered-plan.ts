@@ -30,40 +30,40 @@ export function recoveredPlan(
     return assignment ? [{ nodeId, isNewer, ...assignment }] : []
   })
   // The source or target node of a move may have no instances.
-  const here = assigned.filter(({ instances }) => instances > 0)
+  const local = assigned.filter(({ instances }) => instances > 0)
   const move = assigned.find((assignment) => assignment.move)?.move
   const isSame = known.every(({ nodeId, isNewer }) => {
     const before = plan?.nodes.find((node) => node.nodeId === nodeId)
-    const now = here.find((node) => node.nodeId === nodeId)
+    const now = local.find((node) => node.nodeId === nodeId)
     return !isNewer || isSameNode(before, now && plannedNode(now))
   })
   // A node with a newer plan has already executed the runs that were due since the backup.
-  const hasRun = (plan?.job?.nextRunMs ?? wallMs) < wallMs && here.some(({ isNewer }) => isNewer)
+  const hasRun = (plan?.job?.nextRunMs ?? wallMs) < wallMs && local.some(({ isNewer }) => isNewer)
   if (isSame && !hasRun) return plan
-  const newer = here.filter(({ isNewer }) => isNewer).map(({ deployment }) => deployment)
-  const wanted = newer.sort(byGeneration).at(-1) ?? (plan && deploymentOf(plan))
-  if (!wanted) return undefined
-  const heard = new Set(known.map(({ nodeId }) => nodeId))
-  const away = (plan?.nodes ?? []).filter(({ nodeId }) => !heard.has(nodeId))
+  const newer = local.filter(({ isNewer }) => isNewer).map(({ deployment }) => deployment)
+  const desired = newer.sort(byGeneration).at(-1) ?? (plan && deploymentOf(plan))
+  if (!desired) return undefined
+  const reportedNodes = new Set(known.map(({ nodeId }) => nodeId))
+  const absent = (plan?.nodes ?? []).filter(({ nodeId }) => !reportedNodes.has(nodeId))
   // An offline node is assumed to run the same generation as the online nodes.
-  const nodes = [...here.map(plannedNode), ...away.map((node) => ({ ...node, generation: wanted.generation }))]
+  const nodes = [...local.map(plannedNode), ...absent.map((node) => ({ ...node, generation: desired.generation }))]
   if (plan && nodes.length === 0) return stopped(plan, wallMs)
-  const after = planFor(wanted, { plan, nodes, deployments: here.map(({ deployment }) => deployment), wallMs })
+  const after = planFor(desired, { plan, nodes, deployments: local.map(({ deployment }) => deployment), wallMs })
   return move ? { ...after, move } : after
 }
 
 /** Marks a service as stopped because no node runs it: it was stopped or removed after the backup. */
 function stopped(plan: ServicePlan, wallMs: number): ServicePlan {
-  const present = deploymentOf(plan)
-  if (present.isStopped) return plan
+  const current = deploymentOf(plan)
+  if (current.isStopped) return plan
   const generation = Math.max(plan.rollout.to, ...plan.deployments.map((deployment) => deployment.generation)) + 1
   const reason = 'not running on any node when the backup was restored'
   const { move: _over, ...rest } = plan
-  return changeTo({ ...rest, nodes: [] }, { ...present, generation, isStopped: true, atMs: wallMs, reason }, wallMs)
+  return changeTo({ ...rest, nodes: [] }, { ...current, generation, isStopped: true, atMs: wallMs, reason }, wallMs)
 }
 
 function planFor(
-  wanted: Deployment,
+  desired: Deployment,
   {
     plan,
     nodes,
@@ -71,12 +71,12 @@ function planFor(
     wallMs,
   }: { plan: ServicePlan | undefined; nodes: PlannedNode[]; deployments: Deployment[]; wallMs: number },
 ): ServicePlan {
-  const { service, generation, job } = wanted
+  const { service, generation, job } = desired
   const used = new Set([generation, ...nodes.map((node) => node.generation)])
-  const all = new Map([...(plan?.deployments ?? []), ...found, wanted].map((each) => [each.generation, each]))
+  const all = new Map([...(plan?.deployments ?? []), ...found, desired].map((each) => [each.generation, each]))
   const deployments = [...all.values()].filter((each) => used.has(each.generation)).sort(byGeneration)
   const from = deployments.findLast((each) => each.generation !== generation)
-  const beginning = { to: wanted, from, nodes, wallMs }
+  const beginning = { to: desired, from, nodes, wallMs }
   return {
     service,
     generation,
@@ -85,7 +85,7 @@ function planFor(
     rollout: from && !job ? beginRollout(beginning) : immediateRollout(beginning),
     nodes: nodes.sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1)),
     ...(plan?.data && { data: plan.data }),
-    ...(job && { job: resumeJob(wanted, nodes, wallMs, plan?.job) }),
+    ...(job && { job: resumeJob(desired, nodes, wallMs, plan?.job) }),
   }
 }
 

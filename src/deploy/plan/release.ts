@@ -43,7 +43,7 @@ export function stepRelease(before: ReleaseRun, input: ReleaseInput): ReleaseRun
   const { reason: _earlier, ...rest } = before
   // In the first step, the elapsed time predates the deploy, so it is not counted.
   const isFirst = before.nodeId === undefined && before.reason === undefined
-  const run = progressed({ ...rest, pendingMs: before.pendingMs + (isFirst ? 0 : input.elapsedMs) }, input)
+  const run = advanceRelease({ ...rest, pendingMs: before.pendingMs + (isFirst ? 0 : input.elapsedMs) }, input)
   if (!isReleasing(run) || releaseDueMs(run) > 0) return run
   const what = run.state === 'waiting' ? 'did not start in time' : 'did not report a result in time'
   return { ...run, state: 'failed', reason: run.reason === undefined ? what : `${what}: ${run.reason}` }
@@ -61,7 +61,7 @@ export function releaseText({ state, nodeId, reason }: ReleaseRun): string {
   return `${command} is ${state === 'running' ? 'running' : 'starting'}${reason === undefined ? '' : `: ${reason}`}`
 }
 
-function progressed(run: ReleaseRun, input: ReleaseInput): ReleaseRun {
+function advanceRelease(run: ReleaseRun, input: ReleaseInput): ReleaseRun {
   const { nodeId } = run
   if (nodeId === undefined) return { ...run, ...input.releaseNode() }
   if (input.isGone(nodeId)) {

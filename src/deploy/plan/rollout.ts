@@ -85,7 +85,7 @@ export function waitingNode(nodeId: NodeId, generation: number | undefined): Rol
   }
 }
 
-export interface RolloutBeginning {
+export interface RolloutStart {
   to: Deployment
   /** The last known good deployment. */
   from: Deployment | undefined
@@ -94,7 +94,7 @@ export interface RolloutBeginning {
   wallMs: number
 }
 
-export function beginRollout({ to, from, nodes, wallMs }: RolloutBeginning): Rollout {
+export function beginRollout({ to, from, nodes, wallMs }: RolloutStart): Rollout {
   const isSamePlace = from !== undefined && JSON.stringify(from.placement) === JSON.stringify(to.placement)
   return {
     to: to.generation,
@@ -117,7 +117,7 @@ export function beginRollout({ to, from, nodes, wallMs }: RolloutBeginning): Rol
 }
 
 /** Creates the rollout for a change that takes effect immediately: a stop or a job. */
-export function immediateRollout(beginning: RolloutBeginning): Rollout {
+export function immediateRollout(beginning: RolloutStart): Rollout {
   return { ...beginRollout({ ...beginning, nodes: [] }), state: 'succeeded', endedAtMs: beginning.wallMs }
 }
 

@@ -177,7 +177,7 @@ class Step {
       case 'fetching':
         node.state = 'fetching'
         if (node.fetchingMs < FETCH_MS_MAX) return undefined
-        return `it did not receive its plan and artifact within ${seconds(FETCH_MS_MAX)}${because(health.reason)}`
+        return `it did not receive its plan and artifact within ${seconds(FETCH_MS_MAX)}${reasonSuffix(health.reason)}`
       case 'stopping':
         node.state = 'starting'
         if (node.fetchingMs < FETCH_MS_MAX) return undefined
@@ -192,7 +192,7 @@ class Step {
     if (node.pendingMs < deadlineMs) return undefined
     // A longer deadline would not help an instance that started in time but fails its health check.
     const remedy = health.kind === 'starting' ? '; if it needs longer to start, deploy it with a longer --deadline' : ''
-    return `not healthy after ${seconds(deadlineMs)}${because(health.reason)}${remedy}`
+    return `not healthy after ${seconds(deadlineMs)}${reasonSuffix(health.reason)}${remedy}`
   }
 
   /** Updates the node's timers. @returns undefined while the node is offline */
@@ -212,8 +212,8 @@ class Step {
     const elapsedMs = node.isAway ? 0 : this.#input.elapsedMs
     node.isAway = false
     const instances = this.#input.target.get(node.nodeId) ?? 0
-    const wanted = { generation, processGeneration, instances }
-    const health = healthOf(this.#input.report(node.nodeId), wanted, this.#input.planFailure(node.nodeId), restartsMax)
+    const desired = { generation, processGeneration, instances }
+    const health = healthOf(this.#input.report(node.nodeId), desired, this.#input.planFailure(node.nodeId), restartsMax)
     // Steps are triggered by reports and may be a minute apart, so the elapsed time is attributed to the node's previous state.
     const isWatched = node.state === 'watching' || node.state === 'done'
     node.healthyForMs = health.kind === 'good' && isWatched ? node.healthyForMs + elapsedMs : 0
@@ -283,7 +283,7 @@ class Step {
         node.state = 'returned'
       } else if (node.pendingMs >= rollout.deadlineMs || node.fetchingMs >= FETCH_MS_MAX) {
         node.state = 'failed'
-        rollout.reason = `${rollout.reason}; the rollback to version ${rollout.fromVersion} also failed on ${node.nodeId}${because(health.reason)}`
+        rollout.reason = `${rollout.reason}; the rollback to version ${rollout.fromVersion} also failed on ${node.nodeId}${reasonSuffix(health.reason)}`
         end(rollout, 'failed', this.#input.wallMs)
         return
       }
@@ -382,6 +382,6 @@ function seconds(ms: number): string {
   return `${Math.round(ms / 100) / 10} s`
 }
 
-function because(reason: string | undefined): string {
+function reasonSuffix(reason: string | undefined): string {
   return reason === undefined ? '' : `: ${reason}`
 }

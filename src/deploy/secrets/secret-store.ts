@@ -68,9 +68,9 @@ export class SecretStore {
   }
 
   /** Returns the requested version if it is still stored, otherwise the latest. @returns undefined if the secret does not exist */
-  version(name: string, wanted?: number): number | undefined {
+  version(name: string, requested?: number): number | undefined {
     const { versions = [] } = this.#secrets.get(name) ?? {}
-    return (versions.find(({ version }) => version === wanted) ?? versions[0])?.version
+    return (versions.find(({ version }) => version === requested) ?? versions[0])?.version
   }
 
   value(name: string, version: number): string | undefined {
@@ -100,8 +100,8 @@ export class SecretStore {
       throw invalid(`Secret ${name} is ${bytes} bytes; the limit is ${SECRET_BYTES_MAX}`, name)
     const unchanged = this.isLatest(name, value) && this.facts().find((facts) => facts.name === name)
     if (unchanged) return unchanged
-    const present = this.#secrets.get(name)
-    const { lastVersion = 0, versions = [] } = present ?? {}
+    const existing = this.#secrets.get(name)
+    const { lastVersion = 0, versions = [] } = existing ?? {}
     if (versions.length === 0 && this.facts().length >= SECRETS_MAX) {
       throw invalid(`The limit of ${SECRETS_MAX} secrets has been reached. Delete an unused secret`, name)
     }

@@ -8,7 +8,7 @@ import { bundleError } from '../bundle/bundle-error.ts'
 import { BUNDLE_LIMITS } from '../bundle/bundle-limits.ts'
 import { checkNames } from '../bundle/entry-name.ts'
 import { type PackedBundle, packFiles } from '../bundle/write-bundle.ts'
-import { generated, type PackedFile } from '../bundle/packed-file.ts'
+import { generatedFile, type PackedFile } from '../bundle/packed-file.ts'
 import { PACKAGE_NAME } from './upgrade.ts'
 
 /** Maximum total size of a release's files, which are held in memory. A typical release is about a tenth of this size. */
@@ -50,7 +50,7 @@ async function readTarball(tarball: string, signal: AbortSignal): Promise<Packed
         const sentence = `is not a regular file under ${ROOT}, so it was not packed by npm. Do not use this tarball.`
         throw bundleError('P2P_BUNDLE_ENTRY_FORBIDDEN', 'not-packed-by-npm', name, sentence)
       }
-      files.push(generated(name.slice(ROOT.length), await bytesOf(entry), (mode & 0o111) !== 0))
+      files.push(generatedFile(name.slice(ROOT.length), await bytesOf(entry), (mode & 0o111) !== 0))
     }
   }
   const ends = await Promise.allSettled([
@@ -80,19 +80,19 @@ async function readPackage(files: readonly PackedFile[], tarball: string): Promi
   const file = files.find(({ path }) => path === 'package.json')
   const parts: Uint8Array[] = []
   for await (const part of file?.content() ?? []) parts.push(part)
-  let about: { name?: unknown; version?: unknown } | null
+  let packageJson: { name?: unknown; version?: unknown } | null
   try {
-    about = JSON.parse(Buffer.concat(parts).toString('utf8')) as typeof about
+    packageJson = JSON.parse(Buffer.concat(parts).toString('utf8')) as typeof packageJson
   } catch (error) {
     throw refused('no-package', `has no readable package.json: ${messageOf(error)}.`)
   }
-  if (about?.name !== PACKAGE_NAME) {
+  if (packageJson?.name !== PACKAGE_NAME) {
     throw refused(
       'not-the-program',
-      `contains ${JSON.stringify(about?.name)}, not ${PACKAGE_NAME}. To deploy a service, use p2p deploy.`,
+      `contains ${JSON.stringify(packageJson?.name)}, not ${PACKAGE_NAME}. To deploy a service, use p2p deploy.`,
     )
   }
-  const { version } = about
+  const { version } = packageJson
   if (typeof version !== 'string' || valid(version) !== version) {
     throw refused('version', `has version ${JSON.stringify(version)}, which is not a semantic version.`)
   }

@@ -38,7 +38,7 @@ export function prepareUpgrade(request: UpgradeRequest, members: readonly Member
   for (const id of nodes ?? []) {
     if (!members.some(({ record }) => record.nodeId === id)) refuse(`unknown node ${id}`)
   }
-  const asked = members.filter(({ record, status }) => {
+  const requested = members.filter(({ record, status }) => {
     if (nodes && !nodes.includes(record.nodeId)) return false
     const why = reasonToSkip(record, status)
     if (why === undefined) return true
@@ -46,7 +46,7 @@ export function prepareUpgrade(request: UpgradeRequest, members: readonly Member
     else leftOut.push({ nodeId: record.nodeId, why })
     return false
   })
-  const targets = asked.filter(({ record }) => {
+  const targets = requested.filter(({ record }) => {
     if (force || record.softwareVersion !== version) return true
     leftOut.push({ nodeId: record.nodeId, why: `already runs ${version}` })
     return false

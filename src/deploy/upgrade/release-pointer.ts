@@ -138,6 +138,6 @@ export function switchedTo(
 }
 
 /** Returns the pointer with its current release marked as confirmed. */
-export function confirmed(pointer: ReleasePointer): ReleasePointer {
+export function confirmPointer(pointer: ReleasePointer): ReleasePointer {
   return { ...pointer, attempts: 0, isConfirmed: true, failed: undefined }
 }

@@ -12,10 +12,10 @@ const isBad = (state: RolloutNodeState): boolean => state === 'failed' || state 
 const isOpen = (state: RolloutNodeState): boolean => state !== 'waiting' && state !== 'done' && !isBad(state)
 
 /** Applies a node's report to the upgrade. If the report is about a different upgrade, the node has lost track of the current upgrade. */
-export function withReport(upgrade: Upgrade, { nodeId, upgrade: told }: ReleaseReport): Upgrade {
-  if (told?.key === upgrade.key) return withState(upgrade, nodeId, told.state, told.reason)
-  const present = upgrade.nodes.find((node) => node.nodeId === nodeId)
-  return present && isOpen(present.state) ? withState(upgrade, nodeId, 'waiting') : upgrade
+export function withReport(upgrade: Upgrade, { nodeId, upgrade: report }: ReleaseReport): Upgrade {
+  if (report?.key === upgrade.key) return withState(upgrade, nodeId, report.state, report.reason)
+  const current = upgrade.nodes.find((node) => node.nodeId === nodeId)
+  return current && isOpen(current.state) ? withState(upgrade, nodeId, 'waiting') : upgrade
 }
 
 /** Sets the state of one node, if it is part of the upgrade and has not finished. */

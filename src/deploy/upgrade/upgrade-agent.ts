@@ -15,7 +15,7 @@ import type { ArtifactDigest } from '../contract/deployment.ts'
 import { contextOfNode } from '../node-call.ts'
 import { UPGRADE_AGENT_SERVICE } from './prepare-upgrade.ts'
 import type { ReleaseControl } from './release-control.ts'
-import { confirmed, type ReleaseVersion, switchedTo } from './release-pointer.ts'
+import { confirmPointer, type ReleaseVersion, switchedTo } from './release-pointer.ts'
 import type { ReleaseReport } from './upgrade.ts'
 import { UPGRADES_SERVICE } from './upgrades-service.ts'
 
@@ -39,7 +39,7 @@ export interface UpgradeAgentNeeds {
   /** Unpacked releases on this node's disk. */
   programs: {
     unpacked(digest: ArtifactDigest, signal: AbortSignal, onProgress: () => void): Promise<UnpackedBundle>
-    keepOnly(wanted: () => ReadonlySet<ArtifactDigest>): Promise<void>
+    keepOnly(required: () => ReadonlySet<ArtifactDigest>): Promise<void>
   }
 }
 
@@ -51,7 +51,7 @@ export interface UpgradeAgent extends Component {
   ready(): void
 }
 
-interface Order extends ReleaseVersion {
+interface UpgradeRequest extends ReleaseVersion {
   upgrade: string
 }
 
@@ -74,7 +74,7 @@ class SwitchingUpgradeAgent implements UpgradeAgent {
   readonly #unsubscribe: (() => void)[] = []
   #leadership: string | undefined
   /** The current upgrade request. A request that failed before changing anything stays here, together with the reason. */
-  #order: (Order & { failure?: string }) | undefined
+  #request: (UpgradeRequest & { failure?: string }) | undefined
   #work: Promise<void> = Promise.resolve()
   #isReady = false
   #confirming: Timer | undefined
@@ -103,7 +103,7 @@ class SwitchingUpgradeAgent implements UpgradeAgent {
 
   async stop(): Promise<void> {
     this.#stopped.abort(new DeployError('P2P_ARTIFACT_UNAVAILABLE', 'The node is stopping'))
-    for (const unlisten of this.#unsubscribe.splice(0)) unlisten()
+    for (const unsubscribe of this.#unsubscribe.splice(0)) unsubscribe()
     this.#confirming?.cancel()
     await this.#work
     await this.#reports.stop()
@@ -131,9 +131,9 @@ class SwitchingUpgradeAgent implements UpgradeAgent {
             digest: z.string().regex(/^[0-9a-f]{64}$/),
             version: z.string().max(64),
           }),
-          handler: (order, { caller }) => {
+          handler: (request, { caller }) => {
             requireLeader(caller, `${UPGRADE_AGENT_SERVICE}/switch`, UPGRADES_SERVICE, this.#needs.membership)
-            this.#accept(order)
+            this.#accept(request)
             return {}
           },
         }),
@@ -160,20 +160,20 @@ class SwitchingUpgradeAgent implements UpgradeAgent {
   }
 
   /** Accepts an upgrade request. Idempotent, because a restarted coordinator may send the same request again. */
-  #accept(order: Order): void {
-    const isKnown = this.#order?.upgrade === order.upgrade && this.#order.failure === undefined
-    if (isKnown || this.#needs.control.pointer()?.upgrade === order.upgrade) return
+  #accept(request: UpgradeRequest): void {
+    const isKnown = this.#request?.upgrade === request.upgrade && this.#request.failure === undefined
+    if (isKnown || this.#needs.control.pointer()?.upgrade === request.upgrade) return
     this.#needs.control.requireReplaceable()
-    if (this.#order && this.#order.failure === undefined) {
-      throw new DeployError('P2P_DEPLOY_BUSY', `The node is already upgrading to ${this.#order.version}`)
+    if (this.#request && this.#request.failure === undefined) {
+      throw new DeployError('P2P_DEPLOY_BUSY', `The node is already upgrading to ${this.#request.version}`)
     }
-    this.#order = order
-    this.#work = this.#execute(order)
+    this.#request = request
+    this.#work = this.#execute(request)
   }
 
   /** Executes an upgrade request. Never rejects. */
-  async #execute(order: Order): Promise<void> {
-    this.#log.info('Switching release', { version: order.version, digest: order.digest })
+  async #execute(request: UpgradeRequest): Promise<void> {
+    this.#log.info('Switching release', { version: request.version, digest: request.digest })
     this.#reports.request()
     const late = (): Error =>
       new DeployError(
@@ -183,32 +183,32 @@ class SwitchingUpgradeAgent implements UpgradeAgent {
     try {
       const limits = { signal: this.#stopped.signal, late }
       await abortAfter(this.#needs.clock, FETCH_MS_MAX, limits, (signal, onProgress) =>
-        this.#switch(order, signal, onProgress),
+        this.#switch(request, signal, onProgress),
       )
     } catch (error) {
       if (this.#stopped.signal.aborted) return
-      this.#order = { ...order, failure: messageOf(error).slice(0, REASON_CHARACTERS_MAX) }
-      this.#log.error('Failed to switch release', { version: order.version, reason: messageOf(error) })
+      this.#request = { ...request, failure: messageOf(error).slice(0, REASON_CHARACTERS_MAX) }
+      this.#log.error('Failed to switch release', { version: request.version, reason: messageOf(error) })
     }
     this.#reports.request()
   }
 
-  async #switch(order: Order, signal: AbortSignal, onProgress: () => void): Promise<void> {
+  async #switch(request: UpgradeRequest, signal: AbortSignal, onProgress: () => void): Promise<void> {
     const { clock, control, membership, programs } = this.#needs
     let reportedMs = clock.nowMs()
-    const { folder, manifest } = await programs.unpacked(order.digest, signal, () => {
+    const { folder, manifest } = await programs.unpacked(request.digest, signal, () => {
       onProgress()
       if (clock.nowMs() - reportedMs < PROGRESS_INTERVAL_MS) return
       reportedMs = clock.nowMs()
       this.#reports.request()
     })
-    if (manifest.kind !== 'program' || manifest.version !== order.version) {
+    if (manifest.kind !== 'program' || manifest.version !== request.version) {
       const what = `${manifest.service} ${manifest.version} of kind ${manifest.kind}`
-      throw new DeployError('P2P_BUNDLE_INVALID', `The bundle contains ${what}, not P2P Core ${order.version}`)
+      throw new DeployError('P2P_BUNDLE_INVALID', `The bundle contains ${what}, not P2P Core ${request.version}`)
     }
     await control.prepare(folder)
     signal.throwIfAborted()
-    const { upgrade, digest, version } = order
+    const { upgrade, digest, version } = request
     const { installed, running } = control
     const hadCompany = this.#hasPeers(membership)
     control.save(switchedTo({ digest, version }, { installed, upgrade, running, hadCompany }))
@@ -218,9 +218,9 @@ class SwitchingUpgradeAgent implements UpgradeAgent {
   #report(): ReleaseReport {
     const report = { nodeId: this.#identity.nodeId, version: this.#version }
     const pointer = this.#needs.control.pointer()
-    const order = this.#order
-    if (order && order.upgrade !== pointer?.upgrade) {
-      const { upgrade: key, failure } = order
+    const request = this.#request
+    if (request && request.upgrade !== pointer?.upgrade) {
+      const { upgrade: key, failure } = request
       const upgrade = failure === undefined ? { key, state: 'fetching' } : { key, state: 'failed', reason: failure }
       return { ...report, upgrade: upgrade as NonNullable<ReleaseReport['upgrade']> }
     }
@@ -272,7 +272,7 @@ class SwitchingUpgradeAgent implements UpgradeAgent {
     const pointer = control.pointer()
     if (!pointer) return
     try {
-      control.save(confirmed(pointer))
+      control.save(confirmPointer(pointer))
     } catch (error) {
       // Only log the error. The release stays unconfirmed and will be rolled back. That is safer than continuing to run it when the
       // confirmation cannot be stored.
@@ -281,9 +281,11 @@ class SwitchingUpgradeAgent implements UpgradeAgent {
     }
     this.#log.info('Release confirmed healthy', { version: this.#version })
     this.#reports.request()
-    const kept = new Set([pointer.current, pointer.previous].flatMap((program) => (program ? [program.digest] : [])))
+    const retained = new Set(
+      [pointer.current, pointer.previous].flatMap((program) => (program ? [program.digest] : [])),
+    )
     this.#work = this.#work
-      .then(() => programs.keepOnly(() => kept))
+      .then(() => programs.keepOnly(() => retained))
       .catch((error: unknown) => this.#log.warning('Failed to remove old releases', { reason: messageOf(error) }))
   }
 

@@ -78,7 +78,7 @@ class StoredUpgradeCoordinator implements UpgradeCoordinator {
   #isRecheckDue = false
   #upgrade: Upgrade | undefined
   /** Serialises changes to the stored upgrade. */
-  readonly #turns = new SerialQueue()
+  readonly #queue = new SerialQueue()
 
   constructor(
     needs: UpgradeCoordinatorNeeds,
@@ -111,7 +111,7 @@ class StoredUpgradeCoordinator implements UpgradeCoordinator {
     for (const timer of [...this.#deadlines.values(), ...this.#retries]) timer.cancel()
     this.#notify()
     await Promise.allSettled(this.#requests.values())
-    await this.#turns.settled
+    await this.#queue.settled
   }
 
   artifactInUse(): ArtifactDigest | undefined {
@@ -123,12 +123,12 @@ class StoredUpgradeCoordinator implements UpgradeCoordinator {
   }
 
   #begin(request: BeginRequest, by: string): Promise<RolloutStatus> {
-    return this.#turns.run(async () => {
+    return this.#queue.run(async () => {
       const { digest, version } = request
-      const present = this.#upgrade
-      if (present?.state === 'running') {
-        const message = `An upgrade to ${present.version} is already in progress. Wait for it to finish`
-        throw new DeployError('P2P_DEPLOY_BUSY', message, { version: present.version })
+      const current = this.#upgrade
+      if (current?.state === 'running') {
+        const message = `An upgrade to ${current.version} is already in progress. Wait for it to finish`
+        throw new DeployError('P2P_DEPLOY_BUSY', message, { version: current.version })
       }
       const facts = this.#needs.artifacts.get(digest)
       if (!facts) throw new DeployError('P2P_DEPLOY_ARTIFACT_UNKNOWN', `Bundle ${digest} not found. Upload it first`)
@@ -145,7 +145,7 @@ class StoredUpgradeCoordinator implements UpgradeCoordinator {
       const startedAtMs = this.#needs.clock.wallMs()
       const nodes = waves.flat().map((nodeId) => ({ nodeId, state: 'waiting' as const }))
       const key = toHex(this.#needs.random.bytes(KEY_BYTES))
-      const number = (present?.number ?? 0) + 1
+      const number = (current?.number ?? 0) + 1
       const upgrade: Upgrade = {
         key,
         number,
@@ -179,7 +179,7 @@ class StoredUpgradeCoordinator implements UpgradeCoordinator {
 
   /** Updates the upgrade after a node reports or misses its deadline. */
   #change(next: (upgrade: Upgrade) => Upgrade): Promise<void> {
-    return this.#turns.run(() => this.#changeNow(next))
+    return this.#queue.run(() => this.#changeNow(next))
   }
 
   async #changeNow(next: (upgrade: Upgrade) => Upgrade): Promise<void> {
@@ -192,12 +192,12 @@ class StoredUpgradeCoordinator implements UpgradeCoordinator {
 
   /**
    * Sends the upgrade request to the nodes that are next in order, and marks the upgrade as finished once all nodes are done. Must run inside
-   * `#turns`.
+   * `#queue`.
    */
   async #advance(): Promise<void> {
-    const present = this.#upgrade
-    if (!present || this.#stopped.signal.aborted) return
-    const { upgrade, ask } = stepUpgrade(present, this.#needs.clock.wallMs())
+    const current = this.#upgrade
+    if (!current || this.#stopped.signal.aborted) return
+    const { upgrade, ask } = stepUpgrade(current, this.#needs.clock.wallMs())
     const work = new Map(ask.map((nodeId) => [nodeId, upgrade.interrupts ? '' : this.#workOn(nodeId)]))
     for (const nodeId of this.#busySinceMs.keys()) if (!work.get(nodeId)) this.#busySinceMs.delete(nodeId)
     for (const [nodeId, what] of work) {
@@ -205,7 +205,7 @@ class StoredUpgradeCoordinator implements UpgradeCoordinator {
       else await this.#postpone(nodeId, what)
     }
     this.#watchDeadlines(upgrade)
-    if (upgrade !== present) await this.#end(upgrade)
+    if (upgrade !== current) await this.#end(upgrade)
   }
 
   /** Describes the jobs and commands that would be killed if the node were restarted. Returns an empty string if there are none. */
@@ -217,9 +217,9 @@ class StoredUpgradeCoordinator implements UpgradeCoordinator {
     return work.join(', ')
   }
 
-  /** Postpones the upgrade of a busy node, records the reason, and schedules another check. Must run inside `#turns`. */
+  /** Postpones the upgrade of a busy node, records the reason, and schedules another check. Must run inside `#queue`. */
   async #postpone(nodeId: NodeId, work: string): Promise<void> {
-    const present = this.#upgrade as Upgrade
+    const current = this.#upgrade as Upgrade
     const nowMs = this.#needs.clock.nowMs()
     const sinceMs = this.#busySinceMs.get(nodeId) ?? nowMs
     this.#busySinceMs.set(nodeId, sinceMs)
@@ -227,15 +227,15 @@ class StoredUpgradeCoordinator implements UpgradeCoordinator {
       this.#isRecheckDue = true
       this.#later(() => {
         this.#isRecheckDue = false
-        void this.#changeUntilStored(present.key, (upgrade) => upgrade)
+        void this.#changeUntilStored(current.key, (upgrade) => upgrade)
       })
     }
     const late = `${work} is still running after an hour. Retry the upgrade later, or use --interrupt`
     const next =
       nowMs - sinceMs < BUSY_MS_MAX
-        ? withState(present, nodeId, 'waiting', `${work} is still running`)
-        : withState(present, nodeId, 'failed', late)
-    if (JSON.stringify(next) !== JSON.stringify(present)) await this.#save(next)
+        ? withState(current, nodeId, 'waiting', `${work} is still running`)
+        : withState(current, nodeId, 'failed', late)
+    if (JSON.stringify(next) !== JSON.stringify(current)) await this.#save(next)
   }
 
   async #end(upgrade: Upgrade): Promise<void> {
@@ -254,16 +254,16 @@ class StoredUpgradeCoordinator implements UpgradeCoordinator {
       const context = contextOfNode(this.#needs, this.#identity, UPGRADES_SERVICE, REQUEST_TIMEOUT_MS, signal)
       return calls.call(`${UPGRADE_AGENT_SERVICE}/switch`, { upgrade: key, digest, version }, context, nodeId)
     }
-    const asking = request().then(
+    const pendingRequest = request().then(
       () => this.#onResponse(key, nodeId, 'fetching'),
       (error: unknown) => this.#onRequestFailed(key, nodeId, error),
     )
-    this.#requests.set(nodeId, asking)
+    this.#requests.set(nodeId, pendingRequest)
   }
 
   #onResponse(key: string, nodeId: NodeId, state: 'fetching' | 'failed', reason?: string): Promise<void> {
     // This step is queued so that the request is not sent to the node again before the node's response has been processed.
-    void this.#turns.run(async () => void this.#requests.delete(nodeId))
+    void this.#queue.run(async () => void this.#requests.delete(nodeId))
     return this.#changeUntilStored(key, (upgrade) => {
       // A report that arrived in the meantime is newer than this response.
       const isWaiting = upgrade.nodes.some((node) => node.nodeId === nodeId && node.state === 'waiting')

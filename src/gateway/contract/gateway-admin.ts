@@ -181,7 +181,7 @@ export interface GatewayAdmin {
    * @returns the certificate's details, with a warning if browsers may reject it
    * @throws {RpcError} P2P_GATEWAY_CERTIFICATE_INVALID
    */
-  addCertificate(given: {
+  addCertificate(provided: {
     certificate: string
     key: string
     by: string

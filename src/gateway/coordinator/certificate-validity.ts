@@ -14,12 +14,12 @@ const known = new Map<string, Validity>()
 
 /** Returns a certificate's validity period in Unix milliseconds. @param chainPem leaf certificate first */
 export function validityOf(chainPem: string): Validity {
-  let life = known.get(chainPem)
-  if (!life) {
+  let lifetime = known.get(chainPem)
+  if (!lifetime) {
     const { validFromDate, validToDate } = new X509Certificate(chainPem)
-    life = { beganMs: validFromDate.getTime(), endsMs: validToDate.getTime() }
+    lifetime = { beganMs: validFromDate.getTime(), endsMs: validToDate.getTime() }
     if (known.size >= 2 * HOSTS_MAX) known.clear()
-    known.set(chainPem, life)
+    known.set(chainPem, lifetime)
   }
-  return life
+  return lifetime
 }

@@ -34,15 +34,15 @@ export class CustomCertificates {
   }
 
   /** Adds a certificate, replacing any certificate whose first hostname is the same. @throws {RpcError} P2P_GATEWAY_CERTIFICATE_INVALID */
-  async add(given: {
+  async add(provided: {
     certificate: string
     key: string
     by: string
   }): Promise<CustomCertificate & { warning?: string }> {
     const { store, clock } = this.#needs
     const atMs = clock.wallMs()
-    const { warning, ...read } = readCustomCertificate(given.certificate, given.key, atMs)
-    const stored = { ...read, by: given.by, atMs }
+    const { warning, ...read } = readCustomCertificate(provided.certificate, provided.key, atMs)
+    const stored = { ...read, by: provided.by, atMs }
     const [name] = read.names as [string]
     await put(store, PREFIX + name, jsonValue(stored))
     this.#byName.set(name, stored)

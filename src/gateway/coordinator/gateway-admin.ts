@@ -66,7 +66,7 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
   readonly #own: OwnCertificates
   #thumbprint = ''
   #renewal: Timer | undefined
-  #unlisten: (() => void)[] = []
+  #unsubscribe: (() => void)[] = []
 
   constructor(needs: GatewayAdminNeeds, identity: NodeIdentity) {
     this.#needs = needs
@@ -105,14 +105,14 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
     await this.#public?.start()
     await this.#custom.start()
     this.#thumbprint = publicAuthority?.thumbprint ?? (await this.#ownThumbprint())
-    this.#unlisten = [authority.onTrustChange(() => this.#sendAll()), recovery.onChange(() => this.#sendAll())]
+    this.#unsubscribe = [authority.onTrustChange(() => this.#sendAll()), recovery.onChange(() => this.#sendAll())]
     this.#renewal = clock.every(RENEWAL_CHECK_MS, () => this.#sendAll())
     this.#gateways.start()
     this.#sendAll()
   }
 
   async stop(): Promise<void> {
-    for (const unlisten of this.#unlisten) unlisten()
+    for (const unsubscribe of this.#unsubscribe) unsubscribe()
     this.#renewal?.cancel()
     await this.#public?.stop()
     await this.#gateways.stop()
@@ -173,9 +173,9 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
   }
 
   async addCertificate(
-    given: Parameters<GatewayAdmin['addCertificate']>[0],
+    provided: Parameters<GatewayAdmin['addCertificate']>[0],
   ): Promise<CustomCertificate & { warning?: string }> {
-    const added = await this.#custom.add(given)
+    const added = await this.#custom.add(provided)
     this.#sendAll()
     return added
   }
@@ -190,16 +190,16 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
     return this.#public?.renew(name) ?? false
   }
 
-  async check(asked: Pick<Host, 'name' | 'path'>, signal: AbortSignal): Promise<HostFinding[] | undefined> {
-    const host = this.#hosts.get(asked)
+  async check(requested: Pick<Host, 'name' | 'path'>, signal: AbortSignal): Promise<HostFinding[] | undefined> {
+    const host = this.#hosts.get(requested)
     if (!host) return undefined
     const { probes, membership } = this.#needs
-    const living = membership.members().filter(({ status }) => status === 'alive')
+    const alive = membership.members().filter(({ status }) => status === 'alive')
     const nodes = isDashboard(host)
       ? [membership.self()]
-      : living.filter(({ record }) => record.services.some(({ name }) => name === host.service))
+      : alive.filter(({ record }) => record.services.some(({ name }) => name === host.service))
     const gateways = this.gateways().flatMap((gateway) => {
-      const { record } = living.find((member) => member.record.nodeId === gateway.nodeId) ?? {}
+      const { record } = alive.find((member) => member.record.nodeId === gateway.nodeId) ?? {}
       // In a cloud, clients reach the gateway at its public address. A DNS record needs an IP address, so hostnames are skipped.
       const hosts = [...(record?.publicAddresses ?? []), ...(record?.addresses ?? [])].flatMap(
         (text) => parseHostPort(text)?.host ?? [],
@@ -234,10 +234,10 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
 
   certificateOf(name: string): ReturnType<GatewayAdmin['certificateOf']> {
     if (isAddress(name)) return undefined
-    const given = this.#custom.for(name)
-    if (given) {
+    const provided = this.#custom.for(name)
+    if (provided) {
       const problem = this.#custom.problem(name)
-      return { ...validityOf(given.chainPem), isPublic: true, ...(problem !== undefined && { problem }) }
+      return { ...validityOf(provided.chainPem), isPublic: true, ...(problem !== undefined && { problem }) }
     }
     const isPublic = this.#public?.get(name) !== undefined
     const chainPem = this.#public?.get(name)?.chainPem ?? this.#own.chainOf(name)

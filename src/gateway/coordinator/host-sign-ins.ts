@@ -85,7 +85,7 @@ export class CodedSignIns implements HostSignIns {
   }
 
   /** @returns the hostname without its port */
-  #requireAllowed({ name: person, role }: SignedInUser, host: string): string {
+  #requireAllowed({ name: user, role }: SignedInUser, host: string): string {
     const gatewayAdmin = this.#needs.gatewayAdmin()
     const name = requestedName(host)
     const login = name === undefined ? undefined : new HostTable(gatewayAdmin.hosts()).loginOf(name)
@@ -97,7 +97,7 @@ export class CodedSignIns implements HostSignIns {
       })
     }
     if (includesRole(role, login)) return name
-    const message = `${name} requires the ${login} role, but ${person} has the ${role} role`
+    const message = `${name} requires the ${login} role, but ${user} has the ${role} role`
     throw new RpcError('P2P_RPC_ACCESS_DENIED', message, { host: name, role: login })
   }
 }

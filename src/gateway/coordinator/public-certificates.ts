@@ -124,11 +124,11 @@ export class PublicCertificates {
     for (const name of names) {
       if (this.#managed.has(name)) continue
       const jitter = this.#needs.random.float()
-      const wanted = { renewAtMs: 0, notBeforeMs: 0, checkAtMs: Infinity, jitter, failures: {}, earlyRenewals: 0 }
+      const desired = { renewAtMs: 0, notBeforeMs: 0, checkAtMs: Infinity, jitter, failures: {}, earlyRenewals: 0 }
       const { account, ...pause } = this.#pauses.get(name) ?? {}
-      if (account === this.#account()) Object.assign(wanted, pause)
-      this.#managed.set(name, wanted)
-      this.#plan(name, wanted)
+      if (account === this.#account()) Object.assign(desired, pause)
+      this.#managed.set(name, desired)
+      this.#plan(name, desired)
     }
     this.#schedule()
   }
@@ -148,10 +148,10 @@ export class PublicCertificates {
 
   /** Orders a new certificate immediately. @returns false if the name is not managed here */
   renew(name: string): boolean {
-    const wanted = this.#managed.get(name)
-    if (!wanted) return false
-    wanted.isRequested = true
-    wanted.notBeforeMs = 0
+    const desired = this.#managed.get(name)
+    if (!desired) return false
+    desired.isRequested = true
+    desired.notBeforeMs = 0
     this.#schedule()
     return true
   }
@@ -165,11 +165,11 @@ export class PublicCertificates {
 
   /** Returns why the name's certificate is missing, overdue for renewal or untrusted. */
   problem(name: string): string | undefined {
-    const wanted = this.#managed.get(name)
+    const desired = this.#managed.get(name)
     const stored = this.#stored.get(name)
-    if (!wanted || !stored) return wanted?.problem
-    if (!this.#needsReplacing(stored)) return wanted.problem
-    return `issued by the previous directory, not replaced yet${wanted.problem === undefined ? '' : `: ${wanted.problem}`}`
+    if (!desired || !stored) return desired?.problem
+    if (!this.#needsReplacing(stored)) return desired.problem
+    return `issued by the previous directory, not replaced yet${desired.problem === undefined ? '' : `: ${desired.problem}`}`
   }
 
   #isFromOtherDirectory({ directory }: Stored): boolean {
@@ -186,14 +186,14 @@ export class PublicCertificates {
   }
 
   /** Schedules the renewal of the stored certificate, and the next request to the CA for renewal information. */
-  #plan(name: string, wanted: RenewalState): void {
+  #plan(name: string, desired: RenewalState): void {
     const { log, authority } = this.#needs
     const stored = this.#stored.get(name)
     if (!stored) return
     const isForeign = this.#isFromOtherDirectory(stored)
     const isReplaced = this.#needsReplacing(stored)
-    wanted.renewAtMs = isReplaced ? 0 : defaultRenewalMs(stored.chainPem)
-    wanted.checkAtMs = isForeign ? Infinity : 0
+    desired.renewAtMs = isReplaced ? 0 : defaultRenewalMs(stored.chainPem)
+    desired.checkAtMs = isForeign ? Infinity : 0
     const fields = { host: name, directory: authority.directory }
     if (isReplaced) log.info('Replacing certificate issued by previous ACME directory', fields)
     else if (isForeign) {
@@ -208,7 +208,9 @@ export class PublicCertificates {
     this.#timer?.cancel()
     if (this.#managed.size === 0 || this.#stopped.signal.aborted) return
     const { clock } = this.#needs
-    const nextMs = Math.min(...[...this.#managed.values()].map((wanted) => Math.min(dueMs(wanted), wanted.checkAtMs)))
+    const nextMs = Math.min(
+      ...[...this.#managed.values()].map((desired) => Math.min(dueMs(desired), desired.checkAtMs)),
+    )
     const pauseMs = Math.min(Math.max(0, nextMs - clock.wallMs()), TIMER_MS_MAX)
     this.#timer = clock.after(pauseMs, () => void this.#orders.run(() => this.#runDue()))
   }
@@ -220,17 +222,17 @@ export class PublicCertificates {
   async #runDue(): Promise<void> {
     const { clock } = this.#needs
     const { signal } = this.#stopped
-    for (const [name, wanted] of this.#managed) {
-      if (!signal.aborted && wanted.checkAtMs <= clock.wallMs()) await this.#check(name, wanted)
+    for (const [name, desired] of this.#managed) {
+      if (!signal.aborted && desired.checkAtMs <= clock.wallMs()) await this.#check(name, desired)
     }
-    for (const [name, wanted] of this.#managed) {
-      if (!signal.aborted && dueMs(wanted) <= clock.wallMs()) await this.#order(name, wanted)
+    for (const [name, desired] of this.#managed) {
+      if (!signal.aborted && dueMs(desired) <= clock.wallMs()) await this.#order(name, desired)
     }
     this.#schedule()
   }
 
   /** Asks the CA when to renew. For a certificate stored by an earlier release, first checks whether this CA issued it. */
-  async #check(name: string, wanted: RenewalState): Promise<void> {
+  async #check(name: string, desired: RenewalState): Promise<void> {
     const { clock, random, log, authority, onChange } = this.#needs
     const { signal } = this.#stopped
     const stored = this.#stored.get(name) as Stored
@@ -241,7 +243,7 @@ export class PublicCertificates {
         const isIssuer = mayBeIssuer && (await authority.hasIssued(chainPem, signal))
         await this.#store({ ...stored, directory: isIssuer ? authority.directory : 'other' })
         if (!isIssuer) {
-          this.#plan(name, wanted)
+          this.#plan(name, desired)
           onChange()
           return
         }
@@ -249,24 +251,24 @@ export class PublicCertificates {
       // RFC 9773 forbids requesting renewal information for an expired certificate.
       const isExpired = validityOf(chainPem).endsMs <= clock.wallMs()
       const info = isExpired ? undefined : await authority.renewalInfo?.(chainPem, signal)
-      if (info) wanted.renewAtMs = suggestedRenewalMs(chainPem, info, wanted.jitter)
-      wanted.checkAtMs = clock.wallMs() + checkIntervalMs(info)
-      wanted.failures.check = 0
+      if (info) desired.renewAtMs = suggestedRenewalMs(chainPem, info, desired.jitter)
+      desired.checkAtMs = clock.wallMs() + checkIntervalMs(info)
+      desired.failures.check = 0
     } catch (error) {
       if (signal.aborted) return
-      const failures = (wanted.failures.check = (wanted.failures.check ?? 0) + 1)
-      wanted.checkAtMs = clock.wallMs() + backoffMs(CHECK_RETRY, failures, random.float())
+      const failures = (desired.failures.check = (desired.failures.check ?? 0) + 1)
+      desired.checkAtMs = clock.wallMs() + backoffMs(CHECK_RETRY, failures, random.float())
       if (failures > 1) return
       log.warning('Failed to fetch certificate renewal information', { host: name, reason: messageOf(error) })
     }
   }
 
-  async #order(name: string, wanted: RenewalState): Promise<void> {
+  async #order(name: string, desired: RenewalState): Promise<void> {
     const { clock, random, log, authority, onChange } = this.#needs
     const { signal } = this.#stopped
     const { directory } = authority
     const current = this.#stored.get(name)
-    const problemBefore = wanted.problem
+    const problemBefore = desired.problem
     let isReachable = false
     try {
       await this.#requireReachable(name)
@@ -275,20 +277,20 @@ export class PublicCertificates {
       const certificate = { name, isPublic: true, ...(await authority.order(name, signal, replacesPem)), directory }
       await this.#store(certificate)
       const nowMs = clock.wallMs()
-      const { issuedAtMs = -Infinity, isRequested } = wanted
+      const { issuedAtMs = -Infinity, isRequested } = desired
       const isEarly = !isRequested && nowMs - issuedAtMs < EARLY_RENEWAL_MS
-      const earlyRenewals = isEarly ? wanted.earlyRenewals + 1 : 0
+      const earlyRenewals = isEarly ? desired.earlyRenewals + 1 : 0
       const notBeforeMs = earliestRenewalMs(certificate.chainPem, earlyRenewals, nowMs)
-      Object.assign(wanted, {
+      Object.assign(desired, {
         earlyRenewals,
         notBeforeMs,
         issuedAtMs: nowMs,
         failures: {},
       } satisfies Partial<RenewalState>)
-      wanted.isRequested = false
-      wanted.problem = undefined
+      desired.isRequested = false
+      desired.problem = undefined
       await this.#setPause(name, undefined)
-      this.#plan(name, wanted)
+      this.#plan(name, desired)
       if (isStagingCertificate(certificate)) {
         log.warning('Browsers do not trust this staging certificate. Set acme.directory to the production URL', {
           host: name,
@@ -297,19 +299,24 @@ export class PublicCertificates {
     } catch (error) {
       if (signal.aborted) return
       const kind = isReachable ? failureKindOf(error) : 'probe'
-      const failures = (wanted.failures[kind] = (wanted.failures[kind] ?? 0) + 1)
+      const failures = (desired.failures[kind] = (desired.failures[kind] ?? 0) + 1)
       const nowMs = clock.wallMs()
-      wanted.notBeforeMs = nowMs + retryDelayMs({ kind, error, failures }, current?.chainPem, nowMs, random.float())
-      wanted.problem = messageOf(error)
+      desired.notBeforeMs = nowMs + retryDelayMs({ kind, error, failures }, current?.chainPem, nowMs, random.float())
+      desired.problem = messageOf(error)
       if (kind === 'refusal') {
-        const { notBeforeMs, problem } = wanted
-        await this.#setPause(name, { notBeforeMs, failures: { ...wanted.failures }, problem, account: this.#account() })
+        const { notBeforeMs, problem } = desired
+        await this.#setPause(name, {
+          notBeforeMs,
+          failures: { ...desired.failures },
+          problem,
+          account: this.#account(),
+        })
       }
       if (isReachable) {
-        const fields = { host: name, reason: wanted.problem, retry_at: isoSecond(wanted.notBeforeMs) }
+        const fields = { host: name, reason: desired.problem, retry_at: isoSecond(desired.notBeforeMs) }
         log.warning('Failed to order certificate', fields)
       }
-      if (wanted.problem === problemBefore) return
+      if (desired.problem === problemBefore) return
     }
     onChange()
   }
@@ -345,8 +352,8 @@ export class PublicCertificates {
     const addresses = await probes.resolve(name, signal).catch(() => [])
     if (addresses.length === 0) throw new Error('waiting for DNS: the name does not resolve yet')
     const question = { name, port: 80, thumbprint: authority.thumbprint }
-    const asked = addresses.map((address) => probes.ask(address, question, signal))
-    await Promise.any(asked).catch((error: AggregateError) => {
+    const requests = addresses.map((address) => probes.ask(address, question, signal))
+    await Promise.any(requests).catch((error: AggregateError) => {
       throw new Error(`port 80 of ${addresses[0]}: ${messageOf(error.errors[0])}; see p2p hosts check ${name}`)
     })
   }

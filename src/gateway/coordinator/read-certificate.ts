@@ -90,10 +90,10 @@ function readKey(text: string): KeyObject {
 }
 
 /** Returns the leaf followed by each issuer. The root is omitted, because browsers either have it already or do not trust it. */
-function chainOf(leaf: X509Certificate, given: readonly X509Certificate[]): X509Certificate[] {
+function chainOf(leaf: X509Certificate, provided: readonly X509Certificate[]): X509Certificate[] {
   const chain = [leaf]
-  for (let last = leaf; chain.length <= given.length; ) {
-    const issuer = given.find((each) => !chain.includes(each) && last.checkIssued(each) && !each.checkIssued(each))
+  for (let last = leaf; chain.length <= provided.length; ) {
+    const issuer = provided.find((each) => !chain.includes(each) && last.checkIssued(each) && !each.checkIssued(each))
     if (!issuer) break
     chain.push(issuer)
     last = issuer

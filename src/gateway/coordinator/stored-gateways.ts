@@ -64,7 +64,7 @@ export class StoredGateways {
   readonly #unsaved = new Map<NodeId, { sinceMs: number; reason: string }>()
   readonly #deliveries = new Map<NodeId, Delivery>()
   readonly #changes = new SerialQueue()
-  #unlisten: (() => void)[] = []
+  #unsubscribe: (() => void)[] = []
 
   constructor(needs: StoredGatewaysNeeds, identity: NodeIdentity) {
     this.#needs = needs
@@ -79,7 +79,7 @@ export class StoredGateways {
 
   start(): void {
     const { authority, drains, membership } = this.#needs
-    this.#unlisten = [
+    this.#unsubscribe = [
       authority.onRevocation(() => this.#removeRevoked()),
       drains.onChange(() => this.#applyDrains()),
       membership.onChange(({ member, previous }) => {
@@ -91,7 +91,7 @@ export class StoredGateways {
   }
 
   async stop(): Promise<void> {
-    for (const unlisten of this.#unlisten) unlisten()
+    for (const unsubscribe of this.#unsubscribe) unsubscribe()
     await Promise.all([...this.#deliveries.values()].map((delivery) => delivery.stop()))
   }
 
@@ -210,9 +210,9 @@ export class StoredGateways {
 
   #send(nodeId: NodeId): void {
     const { clock, random, log } = this.#needs
-    const present = this.#deliveries.get(nodeId)
+    const existing = this.#deliveries.get(nodeId)
     const delivery =
-      present ??
+      existing ??
       new Delivery({
         clock,
         random,

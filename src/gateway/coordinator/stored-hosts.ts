@@ -30,26 +30,26 @@ export class StoredHosts {
     return [...this.#hosts.values()].sort((a, b) => (formatHost(a) < formatHost(b) ? -1 : 1))
   }
 
-  get(asked: Pick<Host, 'name' | 'path'>): Host | undefined {
-    return this.#hosts.get(formatHost(asked))
+  get(requested: Pick<Host, 'name' | 'path'>): Host | undefined {
+    return this.#hosts.get(formatHost(requested))
   }
 
   /** @see GatewayAdmin.setHost */
   set(change: HostChange, { move = false, dryRun = false }: SetHostOptions = {}): Promise<Host> {
     const key = formatHost(change)
     return this.#changes.run(async () => {
-      const present = this.#hosts.get(key)
-      if (!present && this.#hosts.size >= HOSTS_MAX) {
+      const existing = this.#hosts.get(key)
+      if (!existing && this.#hosts.size >= HOSTS_MAX) {
         throw new RpcError('P2P_GATEWAY_LIMIT', `Host limit reached: a cluster can have at most ${HOSTS_MAX} hosts`)
       }
-      const host = changedHost(present, change)
+      const host = changedHost(existing, change)
       validateHost(
         host,
         [...this.#hosts].flatMap(([other, each]) => (other === key ? [] : each)),
       )
-      if (!move && present?.service !== undefined && present.service !== host.service) {
-        const message = `${key} already routes to ${present.service}. To move it: p2p hosts set ${key} --service ${host.service ?? 'NAME'}`
-        throw new RpcError('P2P_GATEWAY_HOST_TAKEN', message, { host: key, service: present.service })
+      if (!move && existing?.service !== undefined && existing.service !== host.service) {
+        const message = `${key} already routes to ${existing.service}. To move it: p2p hosts set ${key} --service ${host.service ?? 'NAME'}`
+        throw new RpcError('P2P_GATEWAY_HOST_TAKEN', message, { host: key, service: existing.service })
       }
       if (dryRun) return host
       await put(this.#store, HOSTS + key, jsonValue(host))
@@ -89,17 +89,17 @@ export class StoredHosts {
 }
 
 /** @throws {RpcError} P2P_GATEWAY_HOST_INVALID */
-function changedHost(present: Host | undefined, { settings = {}, ...change }: HostChange): Host {
-  const { service: _, redirect: __, ...rest } = { ...present, ...change }
-  const { service, redirect } = (change.service ?? change.redirect) === undefined ? (present ?? {}) : change
+function changedHost(existing: Host | undefined, { settings = {}, ...change }: HostChange): Host {
+  const { service: _, redirect: __, ...rest } = { ...existing, ...change }
+  const { service, redirect } = (change.service ?? change.redirect) === undefined ? (existing ?? {}) : change
   if ((service ?? redirect) === undefined) {
     const name = formatHost(change)
     const message = `${name} does not route to a service yet. Set one: p2p hosts set ${name} --service NAME`
     throw new RpcError('P2P_GATEWAY_HOST_INVALID', message, { host: name })
   }
-  const kept = Object.entries({ ...rest, ...settings }).filter(([, value]) => value !== null)
+  const retained = Object.entries({ ...rest, ...settings }).filter(([, value]) => value !== null)
   return {
-    ...(Object.fromEntries(kept) as typeof rest),
+    ...(Object.fromEntries(retained) as typeof rest),
     ...(service === undefined ? { redirect } : { service }),
   } as Host
 }

@@ -36,18 +36,23 @@ export class Compression {
 
   /** Adjusts the headers. @returns the stream to write the body to, or undefined if the body is sent uncompressed */
   encoderFor(hostName: string, response: Response, { status, headers, length }: ResponseHead): Writable | undefined {
-    const { method, headers: asked } = response.req
+    const { method, headers: requestHeaders } = response.req
     if (status === 304) {
       // A 304 must repeat the validator of the response that the client has cached.
-      if (asked['if-none-match']?.includes(`W/${String(headers.get('etag'))}`)) weakenEtag(headers)
+      if (requestHeaders['if-none-match']?.includes(`W/${String(headers.get('etag'))}`)) weakenEtag(headers)
       addVary(headers)
       return undefined
     }
     if (!isCompressible(status, headers) || (method !== 'HEAD' && (length ?? Infinity) < BODY_BYTES_MIN))
       return undefined
     addVary(headers)
-    const encoding = preferredEncoding(asked['accept-encoding'] ?? '')
-    if (!encoding || method === 'HEAD' || asked.range !== undefined || forbidsChange(asked['cache-control']))
+    const encoding = preferredEncoding(requestHeaders['accept-encoding'] ?? '')
+    if (
+      !encoding ||
+      method === 'HEAD' ||
+      requestHeaders.range !== undefined ||
+      forbidsChange(requestHeaders['cache-control'])
+    )
       return undefined
     const host = this.#hosts.get(hostName) ?? { encoders: 0, turns: new SerialQueue() }
     if (host.encoders >= HOST_ENCODERS_MAX || this.#encoders >= ENCODERS_MAX) return undefined
@@ -134,8 +139,8 @@ function preferredEncoding(accepted: string): Encoding | undefined {
 }
 
 function addVary(headers: ResponseHeaders): void {
-  const present = [headers.get('vary') ?? []].flat()
-  if (!/\*|\baccept-encoding\b/i.test(present.join())) headers.set('vary', [...present, 'Accept-Encoding'].join(', '))
+  const current = [headers.get('vary') ?? []].flat()
+  if (!/\*|\baccept-encoding\b/i.test(current.join())) headers.set('vary', [...current, 'Accept-Encoding'].join(', '))
 }
 
 function weakenEtag(headers: ResponseHeaders): void {

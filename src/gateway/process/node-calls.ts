@@ -10,7 +10,7 @@ const WAITING_MAX = 200
 export class NodeCalls {
   readonly #clock: Clock
   readonly #send: (report: GatewayReport) => void
-  readonly #waiting = new Map<number, (answer: Extract<GatewayCommand, { type: 'answer' }>) => void>()
+  readonly #waiting = new Map<number, (response: Extract<GatewayCommand, { type: 'answer' }>) => void>()
   #last = 0
 
   constructor(clock: Clock, send: (report: GatewayReport) => void) {
@@ -40,7 +40,7 @@ export class NodeCalls {
     return answer as GatewayCalls[Method]['answer']
   }
 
-  answer(answer: Extract<GatewayCommand, { type: 'answer' }>): void {
-    this.#waiting.get(answer.id)?.(answer)
+  answer(response: Extract<GatewayCommand, { type: 'answer' }>): void {
+    this.#waiting.get(response.id)?.(response)
   }
 }

@@ -60,18 +60,18 @@ export async function passSocket(
     const passed = ['connection', 'Upgrade', 'upgrade', 'websocket', ...headers]
     traffic.forwarded(socket, tunnel.nodeId, passed)
     const { timeoutMs = FIRST_BYTE_MS_MAX } = host
-    const answer = await handshake(clock, tunnel.stream, { path, headers: passed }, timeoutMs)
-    traffic.responded(socket, answer.statusCode as number)
-    const sent = withHostHeaders(pairsOf(answer), host)
-    if (answer.statusCode === 101) {
-      socket.off('end', onClientEnd).write(headText(answer, sent), 'latin1')
+    const response = await handshake(clock, tunnel.stream, { path, headers: passed }, timeoutMs)
+    traffic.responded(socket, response.statusCode as number)
+    const sent = withHostHeaders(pairsOf(response), host)
+    if (response.statusCode === 101) {
+      socket.off('end', onClientEnd).write(headText(response, sent), 'latin1')
       if (head.length > 0) tunnel.stream.write(head)
       tunnel.stream.once('close', close).pipe(socket).pipe(tunnel.stream)
     } else {
       // Node.js has already removed the chunked encoding, so the end of the body is signalled by closing the connection.
-      const kept = sent.filter(([name]) => !/^(?:connection|keep-alive|transfer-encoding)$/i.test(name))
-      socket.write(headText(answer, [...kept, ['connection', 'close']]), 'latin1')
-      pipeline(answer, socket.resume(), () => socket.destroy())
+      const retained = sent.filter(([name]) => !/^(?:connection|keep-alive|transfer-encoding)$/i.test(name))
+      socket.write(headText(response, [...retained, ['connection', 'close']]), 'latin1')
+      pipeline(response, socket.resume(), () => socket.destroy())
     }
   } catch (error) {
     if (socket.destroyed) return
@@ -94,9 +94,9 @@ function handshake(
   httpRequest({ ...request, createConnection: () => tunnel, maxHeaderSize: RESPONSE_HEAD_BYTES_MAX })
     .on('error', reject)
     .once('response', resolve)
-    .once('upgrade', (answer, _tunnel, rest) => {
+    .once('upgrade', (response, _tunnel, rest) => {
       if (rest.length > 0) tunnel.unshift(rest)
-      resolve(answer)
+      resolve(response)
     })
     .end()
   const timer = clock.after(timeoutMs, () => reject(new ResponseTimeout()))

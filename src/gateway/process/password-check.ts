@@ -43,7 +43,7 @@ export class PasswordCheck {
   readonly #accepted = new LRUCache<string, true>({ max: CLIENTS_MAX })
   readonly #failures = new LRUCache<string, { count: number; untilMs: number }>({ max: CLIENTS_MAX })
   readonly #pending = new Map<PasswordHash, number>()
-  readonly #checks = new Semaphore(CHECKS_MAX, { waitingMax: WAITING_MAX, full: overloaded })
+  readonly #checks = new Semaphore(CHECKS_MAX, { waitingMax: WAITING_MAX, full: overloadedError })
 
   constructor({ random, clock }: { random: Random; clock: Clock }) {
     this.#key = random.bytes(32)
@@ -58,20 +58,20 @@ export class PasswordCheck {
   async check(authorization: string | undefined, hash: PasswordHash, address: string): Promise<PasswordResult> {
     const [, encoded] = /^basic +([\w+/=-]+)$/i.exec(authorization ?? '') ?? []
     if (encoded === undefined || encoded.length > HEADER_LENGTH_MAX) return 'wrong'
-    const given = Buffer.from(encoded, 'base64').toString()
-    const colonAt = given.indexOf(':')
+    const provided = Buffer.from(encoded, 'base64').toString()
+    const colonAt = provided.indexOf(':')
     if (colonAt === -1) return 'wrong'
 
     const client = `${networkOf(address)} ${hash}`
     const failures = this.#failuresOf(client)
-    const credentials = this.#digest(`${client}\n${given}`)
+    const credentials = this.#digest(`${client}\n${provided}`)
     if (failures.count < ATTEMPTS_MAX && this.#accepted.get(credentials)) return 'right'
     if (failures.count >= FAILURES_MAX) {
       failures.count++
       return 'throttled'
     }
 
-    const password = given.slice(colonAt + 1)
+    const password = provided.slice(colonAt + 1)
     const key = this.#digest(`${hash}\n${password}`)
     const known = this.#results.get(key)
     const result = known ?? this.#verify(key, password, hash)
@@ -94,7 +94,7 @@ export class PasswordCheck {
 
   #verify(key: string, password: string, hash: PasswordHash): Promise<boolean> {
     const pending = this.#pending.get(hash) ?? 0
-    if (pending >= PENDING_PER_HASH_MAX) throw overloaded()
+    if (pending >= PENDING_PER_HASH_MAX) throw overloadedError()
     this.#pending.set(hash, pending + 1)
     const result = this.#checks.run(() => matchesPassword(password, hash))
     this.#results.set(key, result)
@@ -113,7 +113,7 @@ export class PasswordCheck {
   }
 }
 
-function overloaded(): RpcError {
+function overloadedError(): RpcError {
   return new RpcError('P2P_RPC_RATE_LIMITED', 'Too many concurrent password checks')
 }
 

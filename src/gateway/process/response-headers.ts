@@ -30,9 +30,9 @@ export function responseHeaders(
   if (!('stream' in response)) return headers
   if (status === 205) headers.delete('content-length')
   for (const [name, value] of headers) {
-    if (typeof value === 'string') headers.set(name, trimmed(value))
-    else if (!SINGLE_VALUE.has(name)) headers.set(name, value.map(trimmed))
-    else headers.set(name, trimmed(LISTS.has(name) ? value.join(', ') : (value[0] as string)))
+    if (typeof value === 'string') headers.set(name, trimValue(value))
+    else if (!SINGLE_VALUE.has(name)) headers.set(name, value.map(trimValue))
+    else headers.set(name, trimValue(LISTS.has(name) ? value.join(', ') : (value[0] as string)))
   }
   return headers
 }
@@ -41,7 +41,7 @@ export function responseHeaders(
  * Strips spaces and tabs, because HTTP/2 clients reject a value that ends with either. `trim` is not used, because it would also strip the
  * byte 0xA0 from UTF-8 text.
  */
-function trimmed(value: string): string {
+function trimValue(value: string): string {
   let end = value.length
   while (value[end - 1] === ' ' || value[end - 1] === '\t') end--
   return value.slice(0, end)

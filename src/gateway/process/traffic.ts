@@ -75,14 +75,14 @@ export class Traffic {
   }
 
   /** Records the request body that is being forwarded to an instance. */
-  passesBody(answer: ResponseTarget, body: { readonly bytes: number }): void {
-    const visit = this.#requests.get(answer)
+  passesBody(response: ResponseTarget, body: { readonly bytes: number }): void {
+    const visit = this.#requests.get(response)
     if (visit) visit.body = body
   }
 
   /** Records that the request had to wait for an instance. */
-  waits(answer: ResponseTarget): void {
-    const visit = this.#requests.get(answer)
+  waits(response: ResponseTarget): void {
+    const visit = this.#requests.get(response)
     if (visit) this.#of(visit.host).waits++
   }
 
@@ -90,8 +90,8 @@ export class Traffic {
    * Records which node the request was sent to.
    * @param headers alternating names and values, including `traceparent`
    */
-  forwarded(answer: ResponseTarget, nodeId: NodeId, headers: readonly string[]): void {
-    const visit = this.#requests.get(answer)
+  forwarded(response: ResponseTarget, nodeId: NodeId, headers: readonly string[]): void {
+    const visit = this.#requests.get(response)
     if (!visit) return
     visit.nodeId = nodeId
     visit.traceId = headers[headers.indexOf('traceparent') + 1]?.split('-')[1] ?? ''
@@ -106,8 +106,8 @@ export class Traffic {
   }
 
   /** Records that no instance responded, or that the response was truncated. */
-  failed(answer: ResponseTarget, reason: string): void {
-    const visit = this.#requests.get(answer)
+  failed(response: ResponseTarget, reason: string): void {
+    const visit = this.#requests.get(response)
     if (visit) visit.failure = reason
   }
 
@@ -125,7 +125,7 @@ export class Traffic {
     return taken
   }
 
-  #begin(host: Host, answer: ResponseTarget, client: string): TrackedRequest {
+  #begin(host: Host, response: ResponseTarget, client: string): TrackedRequest {
     const visit = {
       host: formatHost(host),
       isPaused: host.pause !== undefined,
@@ -134,7 +134,7 @@ export class Traffic {
       beganMs: this.#clock.nowMs(),
       sentBytes: 0,
     }
-    this.#requests.set(answer, visit)
+    this.#requests.set(response, visit)
     this.#of(visit.host).open++
     return visit
   }

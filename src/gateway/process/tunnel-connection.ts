@@ -28,7 +28,7 @@ import { TunnelWindows, WIDE_WINDOW_BYTES } from './tunnel-windows.ts'
 
 const DIAL_MS_MAX = 5_000
 /** Head start of dialling over dial-back, and of dial-back over forwarding. */
-const NEXT_WAY_DELAY_MS = 1_000
+const NEXT_ROUTE_DELAY_MS = 1_000
 /** How often a forwarded connection is checked for a direct alternative. */
 const DIRECT_RETRY_MS = 60_000
 const NEVER = new AbortController().signal
@@ -39,7 +39,7 @@ const CHECK_MS = 1_000
  * Keepalive thresholds, measured in `CHECK_MS` intervals. They detect a hung or disconnected machine soon enough to retry the request on
  * another node.
  */
-const KEEPALIVE = { idleChecks: 1, answerChecks: 3 }
+const KEEPALIVE = { idleChecks: 1, responseChecks: 3 }
 
 /** Asks a node to dial this gateway. */
 export type DialBack = (nodeId: NodeId, addresses: readonly string[], signal: AbortSignal) => Promise<Duplex>
@@ -56,13 +56,13 @@ interface OpenTunnel {
   pulse: LivenessCheck
 }
 
-interface Dialled {
+interface DialResult {
   session: ClientHttp2Session
   /** Whether the connection runs through the gateway's own node. */
   isForwarded: boolean
 }
 
-interface Connected {
+interface OpenConnection {
   session: ClientHttp2Session
   pulse: LivenessCheck
   windows: TunnelWindows
@@ -73,7 +73,7 @@ export class TunnelConnection {
   readonly #clock: Clock
   readonly #node: ServiceNode
   readonly #onDraining: (instance: string) => void
-  #connection: Promise<Connected> | undefined
+  #connection: Promise<OpenConnection> | undefined
 
   readonly #dialBack: DialBack
 
@@ -131,11 +131,11 @@ export class TunnelConnection {
     this.#connection = undefined
   }
 
-  #connected(settings: GatewaySettings): Promise<Connected> {
+  #connected(settings: GatewaySettings): Promise<OpenConnection> {
     return this.#connection ?? this.#use(this.#dial(settings, true), settings)
   }
 
-  #use(dialling: Promise<Dialled>, settings: GatewaySettings): Promise<Connected> {
+  #use(dialling: Promise<DialResult>, settings: GatewaySettings): Promise<OpenConnection> {
     const connection = dialling.then(({ session }) => {
       const windows = new TunnelWindows(session)
       watchLinkRate(session, this.#clock, (limitBytes) => windows.limit(limitBytes))
@@ -191,30 +191,30 @@ export class TunnelConnection {
    * Dials the node. A node that does not respond may be behind NAT, so the gateway also asks it to dial back, and finally goes through its own
    * node. Whichever connection is established first is used.
    */
-  async #dial(settings: GatewaySettings, mayForward: boolean): Promise<Dialled> {
+  async #dial(settings: GatewaySettings, mayForward: boolean): Promise<DialResult> {
     const { nodeId } = this.#node
     const { addresses = [], ownNodeAddress, plan } = settings
-    const ways = new Map<string, (signal: AbortSignal) => Promise<Duplex>>([
+    const routes = new Map<string, (signal: AbortSignal) => Promise<Duplex>>([
       ['', (signal) => this.#dialAddresses(settings, signal)],
       ['dial-back failed: ', (signal) => this.#dialBack(nodeId, addresses, signal)],
     ])
     const forward = (signal: AbortSignal): Promise<Duplex> => this.#dialThrough(ownNodeAddress ?? '', settings, signal)
-    if (mayForward && ownNodeAddress && nodeId !== plan.gateway.nodeId) ways.set('relaying failed: ', forward)
+    if (mayForward && ownNodeAddress && nodeId !== plan.gateway.nodeId) routes.set('relaying failed: ', forward)
     try {
-      return await raceAddresses<Dialled, typeof forward>(
+      return await raceAddresses<DialResult, typeof forward>(
         this.#clock,
-        [...ways.values()],
-        NEXT_WAY_DELAY_MS,
-        async (way, signal) => ({
-          session: connectTunnels(await way(signal), WIDE_WINDOW_BYTES),
-          isForwarded: way === forward,
+        [...routes.values()],
+        NEXT_ROUTE_DELAY_MS,
+        async (route, signal) => ({
+          session: connectTunnels(await route(signal), WIDE_WINDOW_BYTES),
+          isForwarded: route === forward,
         }),
         (late) => late.session.close(),
         NEVER,
       )
     } catch (error) {
       const { errors } = error as AggregateError
-      throw noTunnel(this.#node, [...ways.keys()].map((label, at) => label + messageOf(errors[at])).join('; '))
+      throw noTunnel(this.#node, [...routes.keys()].map((label, at) => label + messageOf(errors[at])).join('; '))
     }
   }
 

@@ -67,7 +67,7 @@ class GuardedTunnelServer implements TunnelServer {
   readonly #connections = new Set<Duplex>()
   /** Connections that this node has dialled, each with the serial numbers of the gateway's certificates. */
   readonly #dialled = new Map<Duplex, readonly string[]>()
-  #unlisten: (() => void) | undefined
+  #unsubscribe: (() => void) | undefined
 
   constructor(needs: TunnelServerNeeds, { cluster }: { cluster: string }) {
     this.#needs = needs
@@ -77,7 +77,7 @@ class GuardedTunnelServer implements TunnelServer {
   async start(): Promise<void> {
     const { transport, trust } = this.#needs
     transport.onUpgrade(this.#onUpgrade, TUNNELS_PROTOCOL)
-    this.#unlisten = trust.revocations.onChange(() => {
+    this.#unsubscribe = trust.revocations.onChange(() => {
       for (const [socket, serials] of this.#dialled) {
         if (serials.some((serial) => trust.revocations.isRevoked(serial))) socket.destroy()
       }
@@ -107,7 +107,7 @@ class GuardedTunnelServer implements TunnelServer {
   }
 
   async stop(): Promise<void> {
-    this.#unlisten?.()
+    this.#unsubscribe?.()
     for (const connection of this.#connections) connection.destroy()
   }
 
@@ -138,8 +138,8 @@ class GuardedTunnelServer implements TunnelServer {
 
   #reportDraining(stream: ServerHttp2Stream): void {
     stream.respond({ ':status': 200 })
-    const unlisten = this.#needs.open.onDraining((instance) => stream.write(`${instance}\n`))
-    stream.once('close', unlisten)
+    const unsubscribe = this.#needs.open.onDraining((instance) => stream.write(`${instance}\n`))
+    stream.once('close', unsubscribe)
   }
 
   /** Handles a gateway's request to open a tunnel. Never rejects. */

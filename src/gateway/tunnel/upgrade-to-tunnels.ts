@@ -35,25 +35,25 @@ export function upgradeToTunnels(
   protocol = TUNNELS_PROTOCOL,
 ): Promise<Duplex> {
   return new Promise((resolve, reject) => {
-    const asked = request({
+    const incoming = request({
       createConnection: () => socket,
       path: TUNNELS_PATH,
       headers: { ...headers, connection: 'Upgrade', upgrade: protocol },
       signal,
     })
-    asked.once('error', reject)
-    asked.once('response', (response) => {
+    incoming.once('error', reject)
+    incoming.once('response', (response) => {
       socket.destroy()
       reject(new Error(`the peer refused the tunnel upgrade (${response.statusCode}); it may run an older version`))
     })
-    asked.once('upgrade', (_response, upgraded, head) => {
+    incoming.once('upgrade', (_response, upgraded, head) => {
       if (head.length > 0) upgraded.unshift(head)
       if (upgraded.writableLength === 0) return resolve(upgraded)
       // Inside a channel, the response can arrive before the request's write has completed. Node.js aborts if HTTP/2 writes in that state.
       upgraded.once('error', reject)
       upgraded.write('', (error) => (error ? reject(error) : resolve(upgraded)))
     })
-    asked.end()
+    incoming.end()
   })
 }
 

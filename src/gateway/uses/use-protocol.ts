@@ -14,7 +14,7 @@ export const USE_STATUS = { open: 200, expired: 401, forbidden: 403, unavailable
 
 const CHECK_MS = 1_000
 /** A silent connection is pinged after 5 s and closed after 20 s, which resets its tunnels and so releases a lost client's locks. */
-const KEEPALIVE = { idleChecks: 5, answerChecks: 15 }
+const KEEPALIVE = { idleChecks: 5, responseChecks: 15 }
 
 /** Destroys the connection if the other node stops responding. */
 export function watchSession(clock: Clock, session: Http2Session): void {

@@ -26,7 +26,7 @@ import {
   writeReply,
   writeTruncated,
 } from './message.ts'
-import { framed, MessageSplitter } from './message-splitter.ts'
+import { frameMessage, MessageSplitter } from './message-splitter.ts'
 import { Zone, type ZoneNeeds } from './zone.ts'
 
 export interface DnsServerNeeds extends ZoneNeeds {
@@ -169,7 +169,7 @@ class MembershipDnsServer implements DnsServer, Component {
 
   #onDatagram(udp: UdpSocket, packet: Buffer, from: RemoteInfo): void {
     this.#stats.udpQueries++
-    const reply = this.#answer(packet, (query) => this.#udpReply(query, from))
+    const reply = this.#respond(packet, (query) => this.#udpReply(query, from))
     // Replies cannot be sent to port 0. Send errors are ignored, because clients retry.
     if (reply && from.port !== 0) udp.send(reply, from.port, from.address, () => {})
   }
@@ -203,10 +203,10 @@ class MembershipDnsServer implements DnsServer, Component {
     if (socket.destroyed) return
     this.#stats.tcpQueries++
     this.#touch(socket)
-    const reply = this.#answer(message, (query) => this.#tcpReply(query, socket))
+    const reply = this.#respond(message, (query) => this.#tcpReply(query, socket))
     // After an unparseable message, the rest of the stream is unusable.
     if (!reply || socket.writableLength > UNSENT_BYTES_MAX) socket.destroy()
-    else socket.write(framed(reply))
+    else socket.write(frameMessage(reply))
   }
 
   #tcpReply(query: DnsQuery, socket: Socket): Buffer | undefined {
@@ -233,7 +233,7 @@ class MembershipDnsServer implements DnsServer, Component {
   }
 
   /** @returns undefined if the message gets no response */
-  #answer(packet: Buffer, reply: (query: DnsQuery) => Buffer | undefined): Buffer | undefined {
+  #respond(packet: Buffer, reply: (query: DnsQuery) => Buffer | undefined): Buffer | undefined {
     const received = readQuery(packet)
     switch (received.kind) {
       case 'dropped':

@@ -23,7 +23,7 @@ export class MessageSplitter {
 }
 
 /** Adds the length prefix to a message. */
-export function framed(message: Buffer): Buffer {
+export function frameMessage(message: Buffer): Buffer {
   const length = Buffer.alloc(LENGTH_BYTES)
   length.writeUInt16BE(message.length)
   return Buffer.concat([length, message])

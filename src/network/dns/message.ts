@@ -52,7 +52,7 @@ export function refusal(rcode: Rcode): Resolution {
 }
 
 /**
- * The result of parsing a message. `refused` means that the question is unreadable, so the response has only a response code. `dropped` means
+ * The result of parsing a message. `refusalResponse` means that the question is unreadable, so the response has only a response code. `dropped` means
  * that no response is sent.
  */
 export type ReceivedMessage =
@@ -83,17 +83,17 @@ export function readQuery(packet: Buffer): ReceivedMessage {
   const flags = packet.readUInt16BE(2)
   // Never reply to a response, or two servers could loop forever.
   if ((flags & RESPONSE) !== 0) return DROPPED
-  if ((flags & OPCODE_MASK) !== 0) return refused(packet, 'NOTIMP')
+  if ((flags & OPCODE_MASK) !== 0) return refusalResponse(packet, 'NOTIMP')
   const [questions, answers, authorities, additionals] = [4, 6, 8, 10].map((offset) => packet.readUInt16BE(offset))
   const isQuery = questions === 1 && answers === 0 && authorities === 0
-  if (!isQuery || (additionals as number) > ADDITIONALS_MAX) return refused(packet, 'FORMERR')
+  if (!isQuery || (additionals as number) > ADDITIONALS_MAX) return refusalResponse(packet, 'FORMERR')
   const decoded = decodeOrUndefined(packet)
   const question = decoded?.questions?.[0] as DnsQuestion | undefined
   if (!decoded || !question) return DROPPED
   const questionBytes = bytesOf(question, packet)
   const opts = (decoded.additionals ?? []).filter((record): record is OptAnswer => record.type === 'OPT')
   const [opt] = opts
-  if (!questionBytes || opts.length > 1 || (opt && opt.name !== '.')) return refused(packet, 'FORMERR')
+  if (!questionBytes || opts.length > 1 || (opt && opt.name !== '.')) return refusalResponse(packet, 'FORMERR')
   return {
     kind: 'query',
     query: {
@@ -129,11 +129,11 @@ function bytesOf({ name }: DnsQuestion, packet: Buffer): Buffer | undefined {
 }
 
 /** Builds a header-only response, for a question that could not be parsed. */
-function refused(packet: Buffer, rcode: Rcode): ReceivedMessage {
+function refusalResponse(packet: Buffer, rcode: Rcode): ReceivedMessage {
   const reply = Buffer.alloc(HEADER_BYTES)
   packet.copy(reply, 0, 0, 2)
-  const kept = packet.readUInt16BE(2) & (OPCODE_MASK | RECURSION_DESIRED)
-  reply.writeUInt16BE(RESPONSE | kept | RCODES[rcode], 2)
+  const retained = packet.readUInt16BE(2) & (OPCODE_MASK | RECURSION_DESIRED)
+  reply.writeUInt16BE(RESPONSE | retained | RCODES[rcode], 2)
   return { kind: 'refused', rcode, reply }
 }
 
@@ -147,13 +147,13 @@ export function writeReply(
   bytesMax: number,
 ): { bytes: Buffer; isTruncated: boolean } {
   const overhead = HEADER_BYTES + query.questionBytes.length + (query.edns ? OPT_BYTES : 0)
-  let room = bytesMax - overhead
+  let available = bytesMax - overhead
   const fitting = (records: readonly Answer[]): Answer[] => {
     const taken: Answer[] = []
     for (const record of records) {
       const size = encodingLength({ answers: [record] }) - HEADER_BYTES
-      if (size > room) return taken
-      room -= size
+      if (size > available) return taken
+      available -= size
       taken.push(record)
     }
     return taken
@@ -164,7 +164,7 @@ export function writeReply(
   const additionals = isTruncated ? [] : fitting(resolution.additionals)
   const { rcode, isAuthoritative } = resolution
   return {
-    bytes: assembled(query, { rcode, isAuthoritative, answers, authorities, additionals }, isTruncated),
+    bytes: assembleResponse(query, { rcode, isAuthoritative, answers, authorities, additionals }, isTruncated),
     isTruncated,
   }
 }
@@ -175,10 +175,10 @@ export function writeReply(
  */
 export function writeTruncated(query: DnsQuery): Buffer {
   const nothing = { answers: [], authorities: [], additionals: [] }
-  return assembled(query, { rcode: 'NOERROR', isAuthoritative: true, ...nothing }, true)
+  return assembleResponse(query, { rcode: 'NOERROR', isAuthoritative: true, ...nothing }, true)
 }
 
-function assembled(query: DnsQuery, resolution: Resolution, isTruncated: boolean): Buffer {
+function assembleResponse(query: DnsQuery, resolution: Resolution, isTruncated: boolean): Buffer {
   const rcode = RCODES[resolution.rcode]
   const message = encode({
     type: 'response',

@@ -53,14 +53,14 @@ export class Zone {
     const records = this.#find(relative)
     if (!records) return this.#negative('NXDOMAIN')
     const found = type === 'ANY' ? { answers: [minimalAny(name)] } : records(name, type)
-    return found.answers.length > 0 ? positive(found) : this.#negative('NOERROR')
+    return found.answers.length > 0 ? positiveResolution(found) : this.#negative('NOERROR')
   }
 
   /** Returns the name relative to the zone: an empty string for the zone itself, or undefined for a name outside the zone. */
-  #relative(asked: string): string | undefined {
+  #relative(requested: string): string | undefined {
     const zone = this.#cluster.toLowerCase()
-    if (asked === zone) return ''
-    return asked.endsWith(`.${zone}`) ? asked.slice(0, -zone.length - 1) : undefined
+    if (requested === zone) return ''
+    return requested.endsWith(`.${zone}`) ? requested.slice(0, -zone.length - 1) : undefined
   }
 
   /** @returns undefined when there is no such name */
@@ -192,7 +192,7 @@ export class Zone {
   }
 }
 
-function positive({ answers, additionals = [] }: Records): Resolution {
+function positiveResolution({ answers, additionals = [] }: Records): Resolution {
   return { rcode: 'NOERROR', isAuthoritative: true, answers, authorities: [], additionals }
 }
 

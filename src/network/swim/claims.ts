@@ -51,7 +51,7 @@ export class Claims {
   readonly #awareness: Awareness
   readonly #profile: SwimProfile
   readonly #isConnected: (nodeId: NodeId) => boolean
-  readonly #heardMs: (member: MemberState) => number
+  readonly #lastHeardMs: (member: MemberState) => number
   readonly #emit: (output: ClaimOutput) => void
   readonly #selfId: NodeId
   readonly #suspicions = new Map<NodeId, Suspicion>()
@@ -64,7 +64,7 @@ export class Claims {
     this.#awareness = needs.awareness
     this.#profile = needs.profile
     this.#isConnected = needs.isConnected
-    this.#heardMs = needs.heardMs
+    this.#lastHeardMs = needs.heardMs
     this.#emit = needs.emit
     this.#selfId = selfId
   }
@@ -153,7 +153,7 @@ export class Claims {
     // A suspicion needs a timer, so add the member as alive. The suspicion is applied afterwards.
     if (!this.#members.add(signed, { incarnation, status: status === 'suspect' ? 'alive' : status })) return false
     const { nodeId } = signed.record
-    this.#broadcastIfLiving(nodeId)
+    this.#broadcastIfAlive(nodeId)
     this.#emit({ type: 'changed', nodeId, previous: undefined })
     return true
   }
@@ -161,7 +161,7 @@ export class Claims {
   setRecord(nodeId: NodeId, signed: SignedRecord): void {
     this.#unwitnessed.delete(nodeId)
     this.#members.change(nodeId, { signed })
-    this.#broadcastIfLiving(nodeId)
+    this.#broadcastIfAlive(nodeId)
     this.#emit({ type: 'changed', nodeId, previous: this.#members.get(nodeId)?.status })
   }
 
@@ -184,8 +184,8 @@ export class Claims {
       if (!member || nowMs < this.#dueOf(suspicion)) continue
       if (suspicion.lastProbeMs === undefined) {
         suspicion.lastProbeMs = nowMs
-        this.#emit({ type: 'last-probe', nodeId, isPathSilent: this.#heardMs(member) < suspicion.startedMs })
-      } else if (this.#heardMs(member) >= suspicion.lastProbeMs) suspicion.extend(nowMs)
+        this.#emit({ type: 'last-probe', nodeId, isPathSilent: this.#lastHeardMs(member) < suspicion.startedMs })
+      } else if (this.#lastHeardMs(member) >= suspicion.lastProbeMs) suspicion.extend(nowMs)
       else this.#settle(member, suspicion.incarnation, 'dead')
     }
   }
@@ -226,20 +226,20 @@ export class Claims {
     this.#members.change(this.#selfId, { incarnation: Math.max(self.incarnation, claimedIncarnation) + 1 })
     this.#refutations++
     this.#awareness.applyDelta(1)
-    this.#broadcastIfLiving(this.#selfId)
+    this.#broadcastIfAlive(this.#selfId)
     this.#emit({ type: 'changed', nodeId: this.#selfId, previous: self.status })
   }
 
   #isInTouch(nowMs: number, member: MemberState): boolean {
     const quietMsMax = IN_TOUCH_PERIODS * this.#profile.protocolPeriodMs
-    return !isGone(member.status) && this.#isConnected(member.nodeId) && nowMs - this.#heardMs(member) <= quietMsMax
+    return !isGone(member.status) && this.#isConnected(member.nodeId) && nowMs - this.#lastHeardMs(member) <= quietMsMax
   }
 
   /**
    * Broadcasts a member's new gossip record only if the member is live. The records of dead and departed members spread through the state
    * exchange instead.
    */
-  #broadcastIfLiving(nodeId: NodeId): void {
+  #broadcastIfAlive(nodeId: NodeId): void {
     const member = this.#members.get(nodeId)
     if (member && !isGone(member.status)) this.#broadcast(this.#aliveRumour(member))
   }

@@ -60,7 +60,7 @@ export class Members {
   #ranks = new Uint8Array(ROWS_MIN)
   #buckets = new Uint16Array(ROWS_MIN)
   #incarnations = new Float64Array(ROWS_MIN)
-  #heardMs = new Float64Array(ROWS_MIN)
+  #lastHeardMs = new Float64Array(ROWS_MIN)
   #sinceMs = new Float64Array(ROWS_MIN)
 
   /** @param membersMax table capacity; beyond it, the oldest dead or departed members are evicted */
@@ -114,7 +114,7 @@ export class Members {
     this.#ranks[row] = RANK[claim.status]
     this.#buckets[row] = known.bucket
     this.#incarnations[row] = claim.incarnation
-    this.#heardMs[row] = Number.NEGATIVE_INFINITY
+    this.#lastHeardMs[row] = Number.NEGATIVE_INFINITY
     this.#sinceMs[row] = 0
     this.#counts[claim.status]++
     this.#hash.toggle(known)
@@ -148,7 +148,7 @@ export class Members {
 
   heard(nodeId: NodeId, activeMs: number): void {
     const row = this.#rows.get(nodeId)
-    if (row !== undefined) this.#heardMs[row] = activeMs
+    if (row !== undefined) this.#lastHeardMs[row] = activeMs
   }
 
   noteSince(nodeId: NodeId, wallMs: number): void {
@@ -211,7 +211,7 @@ export class Members {
       signed,
       status: STATUSES[this.#ranks[row] as number] as MemberStatus,
       incarnation: this.#incarnations[row] as number,
-      heardMs: this.#heardMs[row] as number,
+      heardMs: this.#lastHeardMs[row] as number,
       sinceMs: this.#sinceMs[row] as number,
     }
   }
@@ -225,7 +225,8 @@ export class Members {
     let oldest: number | undefined
     for (let row = 1; row < this.#rows.size; row++) {
       if (!isGone(this.#at(row).status)) continue
-      if (oldest === undefined || (this.#heardMs[row] as number) < (this.#heardMs[oldest] as number)) oldest = row
+      if (oldest === undefined || (this.#lastHeardMs[row] as number) < (this.#lastHeardMs[oldest] as number))
+        oldest = row
     }
     if (oldest === undefined) return false
     this.remove(this.#at(oldest).nodeId)
@@ -242,7 +243,7 @@ export class Members {
   }
 
   #columns() {
-    return [this.#ranks, this.#buckets, this.#incarnations, this.#heardMs, this.#sinceMs]
+    return [this.#ranks, this.#buckets, this.#incarnations, this.#lastHeardMs, this.#sinceMs]
   }
 
   #grow(): void {
@@ -257,7 +258,7 @@ export class Members {
     this.#ranks = larger(this.#ranks, Uint8Array)
     this.#buckets = larger(this.#buckets, Uint16Array)
     this.#incarnations = larger(this.#incarnations, Float64Array)
-    this.#heardMs = larger(this.#heardMs, Float64Array)
+    this.#lastHeardMs = larger(this.#lastHeardMs, Float64Array)
     this.#sinceMs = larger(this.#sinceMs, Float64Array)
   }
 }

@@ -20,16 +20,16 @@ export class ProbeOrder {
   }
 
   /**
-   * @param living called at the start of each round
+   * @param alive called at the start of each round
    * @param fits whether a member should be probed now
    */
-  next(living: () => NodeId[], fits: (nodeId: NodeId) => boolean): NodeId | undefined {
+  next(alive: () => NodeId[], fits: (nodeId: NodeId) => boolean): NodeId | undefined {
     for (let rounds = 0; rounds < 2; rounds++) {
       while (this.#next < this.#round.length) {
         const nodeId = this.#round[this.#next++] as NodeId
         if (fits(nodeId)) return nodeId
       }
-      this.#round = shuffle(this.#random, living())
+      this.#round = shuffle(this.#random, alive())
       this.#next = 0
     }
     return undefined

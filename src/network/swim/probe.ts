@@ -83,14 +83,14 @@ export class Probe {
     const seq = this.#nextSeq++
     const periodMs = this.#profile.protocolPeriodMs
     const dialMs = isConnected ? 0 : periodMs
-    const answerMs = kind === 'periodic' ? this.#awareness.scaleTimeout(periodMs) + dialMs : periodMs
+    const responseTimeoutMs = kind === 'periodic' ? this.#awareness.scaleTimeout(periodMs) + dialMs : periodMs
     this.#pending.set(seq, {
       target,
       kind,
       startedMs: nowMs,
       indirectMs: nowMs + this.#profile.probeTimeoutMs,
       redialMs: Number.POSITIVE_INFINITY,
-      deadlineMs: nowMs + answerMs,
+      deadlineMs: nowMs + responseTimeoutMs,
       refusedMs: undefined,
       isRefusedAgain: false,
       helpers: new Set(),
@@ -154,7 +154,7 @@ export class Probe {
     const running = this.#find(target)
     if (!running) return outputs
     const { seq, pending } = running
-    outputs.push(...this.#askOthers(seq, pending))
+    outputs.push(...this.#probeIndirectly(seq, pending))
     if (!isRefused) return outputs
     if (pending.refusedMs === undefined) {
       pending.refusedMs = nowMs
@@ -175,7 +175,7 @@ export class Probe {
         outputs.push(this.#conclude(seq, pending))
         continue
       }
-      if (nowMs >= pending.indirectMs) outputs.push(...this.#askOthers(seq, pending))
+      if (nowMs >= pending.indirectMs) outputs.push(...this.#probeIndirectly(seq, pending))
       if (nowMs >= pending.redialMs) {
         pending.redialMs = Number.POSITIVE_INFINITY
         outputs.push({ type: 'send', to: pending.target, message: { type: 'ping', seq } })
@@ -202,7 +202,7 @@ export class Probe {
     return undefined
   }
 
-  #askOthers(seq: number, pending: Pending): ProbeOutput[] {
+  #probeIndirectly(seq: number, pending: Pending): ProbeOutput[] {
     if (pending.indirectMs === Number.POSITIVE_INFINITY) return []
     pending.indirectMs = Number.POSITIVE_INFINITY
     // The last probe is direct only, so that it does not depend on other members.

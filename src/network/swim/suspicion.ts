@@ -74,8 +74,8 @@ export class Suspicion {
   /** Records a confirmation. Returns true if it is new and still counts, in which case it should be rebroadcast. */
   confirm(from: NodeId): boolean {
     const { k, witnesses } = this.#times
-    const wanted = witnesses === Number.POSITIVE_INFINITY ? k : witnesses
-    if (this.#confirmers.size >= wanted || from === this.#accuser || this.#confirmers.has(from)) return false
+    const desired = witnesses === Number.POSITIVE_INFINITY ? k : witnesses
+    if (this.#confirmers.size >= desired || from === this.#accuser || this.#confirmers.has(from)) return false
     this.#confirmers.add(from)
     return true
   }

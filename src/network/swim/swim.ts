@@ -75,7 +75,7 @@ export interface SwimOptions {
 }
 
 /** A member that is known from the start of a simulation. */
-export interface Acquaintance {
+export interface KnownMember {
   signed: SignedRecord
   incarnation: number
   /** The member's {@link claimHash} for the `alive` status. */
@@ -125,7 +125,7 @@ export class Swim {
     this.#choice = new PeerChoice(needs.random, this.#members, this.#selfId)
     const isConnected = (nodeId: NodeId): boolean => this.#choice.isConnected(nodeId)
     const shared = { ...needs, members: this.#members, queue: this.#queue, awareness: this.#awareness, profile }
-    const heardMs = (member: MemberState): number => this.#heardMs(member)
+    const heardMs = (member: MemberState): number => this.#lastHeardMs(member)
     this.#claims = new Claims(
       { ...shared, isConnected, heardMs, emit: (output) => this.#onClaim(output) },
       this.#selfId,
@@ -174,7 +174,7 @@ export class Swim {
   }
 
   /** Adds members as alive, without announcing them. */
-  acquaint(members: Iterable<Acquaintance>): void {
+  introduce(members: Iterable<KnownMember>): void {
     for (const { signed, incarnation, hash } of members) {
       if (!this.#members.has(signed.record.nodeId)) this.#members.add(signed, { incarnation, status: 'alive' }, hash)
     }
@@ -415,7 +415,7 @@ export class Swim {
   }
 
   /** When the member last sent a gossip frame or any other data. */
-  #heardMs({ nodeId, heardMs }: MemberState): number {
+  #lastHeardMs({ nodeId, heardMs }: MemberState): number {
     return Math.max(heardMs, this.#nowMs - (this.#silentMs?.(nodeId) ?? Number.POSITIVE_INFINITY))
   }
 
@@ -436,7 +436,7 @@ export class Swim {
    */
   #onSilentPath({ target, kind, startedMs }: Extract<ProbeOutput, { type: 'answered' }>): void {
     const member = this.#members.get(target)
-    if (!member || !this.#choice.isConnected(target) || this.#heardMs(member) >= startedMs) return
+    if (!member || !this.#choice.isConnected(target) || this.#lastHeardMs(member) >= startedMs) return
     if (kind === 'periodic') this.#probeAgain(target)
     else this.#outputs.push({ type: 'disconnect', nodeId: target }, { type: 'connect', nodeId: target })
   }

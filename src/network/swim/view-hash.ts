@@ -65,9 +65,9 @@ export class ViewHash {
     for (let bucket = 0; bucket < 2 ** bits; bucket++) {
       let high = 0
       let low = 0
-      for (let fine = bucket * span; fine < (bucket + 1) * span; fine++) {
-        high ^= this.#high[fine] as number
-        low ^= this.#low[fine] as number
+      for (let fineBucket = bucket * span; fineBucket < (bucket + 1) * span; fineBucket++) {
+        high ^= this.#high[fineBucket] as number
+        low ^= this.#low[fineBucket] as number
       }
       bytes.writeUInt32BE(high >>> 0, bucket * BUCKET_HASH_BYTES)
       bytes.writeUInt32BE(low >>> 0, bucket * BUCKET_HASH_BYTES + 4)

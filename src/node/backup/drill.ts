@@ -57,7 +57,7 @@ export async function drillBackup(
     const rootKey = await store.get(rootKeyEntry)
     const root = new X509Certificate(ca.trust.ca_certificate)
     if (!rootKey || !keyMatches(root, rootKey.value)) {
-      throw damaged(`the root private key (${rootKeyEntry}) is missing`)
+      throw damagedError(`the root private key (${rootKeyEntry}) is missing`)
     }
     await certify(stack, ca, store)
     return { ...report, cluster: ca.cluster, fingerprint: ca.trust.ca_fingerprint }
@@ -87,7 +87,7 @@ async function certify(
     .map((pem) => new X509Certificate(pem))
   const root = new X509Certificate(ca.trust.ca_certificate)
   if (leaf && issuer && leaf.verify(issuer.publicKey) && issuer.verify(root.publicKey)) return
-  throw damaged('its certificate authority cannot issue valid certificates because the keys do not match')
+  throw damagedError('its certificate authority cannot issue valid certificates because the keys do not match')
 }
 
 function keyMatches(certificate: X509Certificate, keyPem: Uint8Array): boolean {
@@ -98,6 +98,6 @@ function keyMatches(certificate: X509Certificate, keyPem: Uint8Array): boolean {
   }
 }
 
-function damaged(why: string): StorageError {
+function damagedError(why: string): StorageError {
   return new StorageError('P2P_STORAGE_DAMAGED', `Cannot restore a coordinator from this backup: ${why}`)
 }

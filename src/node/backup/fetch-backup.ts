@@ -33,7 +33,7 @@ export async function withNewestBackup<T>(
     { files: systemFiles, secretValue: () => undefined },
   )
   const unasked: string[] = []
-  const asked = targets.map(async (target) => {
+  const requests = targets.map(async (target) => {
     try {
       const place = openPlace(target)
       return [{ place, from: target.name, ...newestBackup(await place.list(), cluster) }]
@@ -42,7 +42,7 @@ export async function withNewestBackup<T>(
       return []
     }
   })
-  const [newest] = (await Promise.all(asked)).flat().sort((a, b) => b.number - a.number)
+  const [newest] = (await Promise.all(requests)).flat().sort((a, b) => b.number - a.number)
   if (!newest) throw new StorageError('P2P_STORAGE_NOT_FOUND', `No backup was found. ${unasked.join('. ')}`)
   const { place, name, from } = newest
   const folder = await mkdtemp(join(tmpdir(), 'p2p-restore-'))

@@ -23,7 +23,7 @@ export async function withCredentials(
     try {
       const text = secretName === undefined ? await readText(needs.files, file ?? '') : needs.secretValue(secretName)
       if (text === undefined)
-        throw missing(`secret ${secretName} does not exist. Set it with: p2p secrets set ${secretName}`)
+        throw missingCredentialsError(`secret ${secretName} does not exist. Set it with: p2p secrets set ${secretName}`)
       return (
         parseCredentials(text) ?? {
           problem: `${secretName ?? file} must contain both aws_access_key_id and aws_secret_access_key`,
@@ -41,7 +41,7 @@ async function readText(files: Pick<Files, 'readFile'>, path: string): Promise<s
   try {
     return Buffer.from(await files.readFile(path)).toString()
   } catch (error) {
-    throw missing(`cannot read ${path}: ${messageOf(error)}`)
+    throw missingCredentialsError(`cannot read ${path}: ${messageOf(error)}`)
   }
 }
 
@@ -62,6 +62,6 @@ function parseCredentials(
   return { accessKeyId, secretAccessKey, sessionToken: values.get('aws_session_token') }
 }
 
-function missing(why: string): StorageError {
+function missingCredentialsError(why: string): StorageError {
   return new StorageError('P2P_STORAGE_PERMISSIONS', `No credentials for S3: ${why}`)
 }

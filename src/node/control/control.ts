@@ -28,7 +28,7 @@ interface RunningTerm {
 export class Control {
   readonly #storage: NodeStorage
   readonly #options: NodeOptions
-  readonly #turns = new SerialQueue()
+  readonly #queue = new SerialQueue()
   readonly #listeners = new Listeners()
   #node: BuiltNode | undefined
   #isJoined = false
@@ -75,7 +75,7 @@ export class Control {
 
   /** Begins a term, and resolves once all parts that can run in the node's current startup phase have started. */
   lead(term: Term): Promise<void> {
-    return this.#turns.run(async () => {
+    return this.#queue.run(async () => {
       await this.#stopTerm()
       this.#running = { term, stack: new ComponentStack(this.#options.signal) }
       await this.#advance()
@@ -83,7 +83,7 @@ export class Control {
   }
 
   /** Begins a term on this node's vault, as the only coordinator. */
-  leadAlone(): Promise<void> {
+  leadAsSoleCoordinator(): Promise<void> {
     const { vault, rootKeyEntry } = this.#storage
     return this.lead({
       ...closableStore(vault.store),
@@ -98,7 +98,7 @@ export class Control {
 
   /** Stops the control plane, if it is running. */
   stepDown(): Promise<void> {
-    return this.#turns.run(() => this.#stopTerm())
+    return this.#queue.run(() => this.#stopTerm())
   }
 
   /** Call this once the node's services have been created. */
@@ -115,7 +115,7 @@ export class Control {
 
   /** Starts or stops parts to match the role in the node's certificate. */
   followRole(): Promise<void> {
-    return this.#turns.run(() => this.#advance())
+    return this.#queue.run(() => this.#advance())
   }
 
   /** Stops the control plane for good. The coordinator's stores stay open until {@link stop}. */
@@ -126,7 +126,7 @@ export class Control {
 
   async stop(): Promise<void> {
     await this.retire()
-    await this.#turns.run(() => this.#stopCoordinator())
+    await this.#queue.run(() => this.#stopCoordinator())
   }
 
   async #advance(): Promise<void> {

@@ -28,7 +28,7 @@ export class LazyCoordination implements Component {
 
   constructor(storage: NodeStorage, control: Control, options: NodeOptions) {
     // A coordinator that is alone again may still have to revoke the certificates of the others.
-    this.#isInvolved = storage.hasSeat || storage.storedRole?.role === 'coordinator'
+    this.#isInvolved = storage.hasEtcdMembership || storage.storedRole?.role === 'coordinator'
     this.#create = async () => {
       const { Coordination } = await whileLoading(() => import('../coordinators/coordination.ts'))
       return new Coordination(storage, control, options)

@@ -4,7 +4,7 @@ import type { IdentityEntries } from '../../pki/index.ts'
 
 export const ROLE_KEY = 'node/role'
 /** Exists while the node is one of several coordinators, or a voter. */
-export const SEAT_KEY = 'etcd/seat'
+export const ETCD_MEMBERSHIP_KEY = 'etcd/seat'
 
 /** The role of a node that has been part of a group of coordinators. It overrides `coordinator_mode`. */
 export interface StoredRole {

@@ -4,9 +4,9 @@ import type { MemberOptions, SeenChanges } from '../../storage/etcd/index.ts'
 import type { OperatorFile } from '../trust/state-files.ts'
 import type { PeerAddress, Roster, SharedStore } from './roster.ts'
 import type { SettingDigests } from './shared-settings.ts'
-import type { StoredSeat } from './stored-seat.ts'
+import type { StoredEtcdMembership } from './stored-seat.ts'
 
-type Nothing = Record<string, never>
+type EmptyObject = Record<string, never>
 
 /** A problem with its fix. `kind` stays the same while the text changes, so that the problem raises one alert. */
 export interface Problem {
@@ -44,15 +44,15 @@ export interface Actions {
   inspect: [{ store: SharedStore }, Readiness]
   /** Dials peer ports. Returns a problem, or null, for each. */
   reach: [{ peers: PeerAddress[] }, (string | null)[]]
-  release: [Nothing, null]
+  release: [EmptyObject, null]
   /** Takes a seat. `member` is absent if the node needs no new etcd member. */
-  join: [{ seat: StoredSeat; member?: Omit<MemberOptions, 'bindAddress'> }, null]
+  join: [{ seat: StoredEtcdMembership; member?: Omit<MemberOptions, 'bindAddress'> }, null]
   /** Fetches the roster from the caller and acts on it. With `bundles`, also waits until the missing bundles have been fetched. */
   sync: [{ bundles?: boolean }, null]
-  status: [Nothing, MemberStatus]
+  status: [EmptyObject, MemberStatus]
   fetch: [{ digest: ArtifactDigest }, null]
   /** Served by the leader. Null while a restored state is unconfirmed. */
-  roster: [Nothing, { roster: Roster; bundles: ArtifactDigest[] } | null]
+  roster: [EmptyObject, { roster: Roster; bundles: ArtifactDigest[] } | null]
   /** Served by the leader: the contents of the calling standby's operator credential file. */
   operator: [{ current?: string }, Omit<OperatorFile, 'url'>]
   /** Served by the leader: a revocation list in base64url. */
@@ -62,7 +62,7 @@ export interface Actions {
 export type Action = keyof Actions
 
 /** Runs an action on a node, which may be this node. */
-export type Ask = <A extends Action>(
+export type SendAction = <A extends Action>(
   nodeId: NodeId,
   action: A,
   params: Actions[A][0],

@@ -13,7 +13,7 @@ import { clockProblem, survey } from './status.ts'
 const MEMBERS_MAX = 7
 const CHECK_MS = 20_000
 
-export interface Addition {
+export interface AddRequest {
   nodes: readonly NodeId[]
   voters: readonly NodeId[]
 }
@@ -23,7 +23,7 @@ export interface Addition {
  * @returns the roster entries of the nodes that are not members yet, and of this node if it is the only coordinator
  * @throws {StorageError} P2P_CLUSTER_REFUSED with all problems
  */
-export async function checkAddition(group: Group, store: SharedStore, addition: Addition): Promise<Roster> {
+export async function checkAddition(group: Group, store: SharedStore, addition: AddRequest): Promise<Roster> {
   const { gossip } = group.node
   const self = group.config.nodeId
   const roster = group.leadership?.roster ?? []
@@ -32,26 +32,26 @@ export async function checkAddition(group: Group, store: SharedStore, addition: 
     return { ...entryOf(roster, nodeId), nodeId, isVoter, state: nodeId === self ? 'active' : 'joining', address }
   }
   const isDone = ({ nodeId, isVoter }: RosterEntry): boolean => {
-    const present = entryOf(roster, nodeId)
+    const existing = entryOf(roster, nodeId)
     const hasRole = isVoter || gossip.get(nodeId)?.record.role !== 'worker'
-    return nodeId === self ? !isVoter : present?.state === 'active' && present.isVoter === isVoter && hasRole
+    return nodeId === self ? !isVoter : existing?.state === 'active' && existing.isVoter === isVoter && hasRole
   }
   const named = [...addition.nodes.map((id) => entry(id, false)), ...addition.voters.map((id) => entry(id, true))]
   const joiners = named.filter((one) => !isDone(one))
   if (joiners.length === 0) return []
   const entering = roster.length === 0 ? withEntries([entry(self, false)], joiners) : joiners
-  const staying = roster.filter(({ nodeId, state }) => state === 'active' && !entryOf(entering, nodeId))
+  const remaining = roster.filter(({ nodeId, state }) => state === 'active' && !entryOf(entering, nodeId))
   const usable = entering.filter(({ nodeId }) => isPresent(group, nodeId) && isCapable(gossip.get(nodeId)?.record))
 
   const problems = [
     ...joiners.flatMap((joiner) => joinerProblem(group, joiner) ?? []),
     ...releaseProblems(group),
-    ...sizeProblems(store, [...staying, ...entering]),
+    ...sizeProblems(store, [...remaining, ...entering]),
     ...placementProblems(group, joiners),
   ]
   try {
     const inspected = await inspectAll(group, store, usable, problems)
-    const peers = store === 'etcd' ? await choosePeers(group, staying, inspected, problems) : undefined
+    const peers = store === 'etcd' ? await choosePeers(group, remaining, inspected, problems) : undefined
     if (problems.length > 0) throw refusal(`add ${joiners.map(({ nodeId }) => nodeId).join(', ')}`, problems)
     return entering.map((one) => {
       const peer = peers?.get(one.nodeId)
@@ -67,12 +67,12 @@ function isCapable(record: NodeRecord | undefined): boolean {
 }
 
 function joinerProblem(group: Group, { nodeId, isVoter }: RosterEntry): string | undefined {
-  const present = entryOf(group.leadership?.roster ?? [], nodeId)
+  const existing = entryOf(group.leadership?.roster ?? [], nodeId)
   if (!group.node.gossip.get(nodeId)) return `${nodeId} is not a node of this cluster. List the nodes with: p2p nodes`
   if (!isPresent(group, nodeId)) return `${nodeId} is not running. Start it first`
-  if (present?.state === 'leaving')
+  if (existing?.state === 'leaving')
     return `${nodeId} is being removed. Finish that first: p2p coordinators remove ${nodeId}`
-  if (isVoter && (nodeId === group.config.nodeId || present?.isVoter === false)) {
+  if (isVoter && (nodeId === group.config.nodeId || existing?.isVoter === false)) {
     return `${nodeId} is a coordinator. To make it a voter, remove it first`
   }
   return undefined
@@ -163,12 +163,12 @@ async function inspectAll(
 /** Finds, for each new member, the best address that every other member can dial. etcd's peers cannot use relays. */
 async function choosePeers(
   group: Group,
-  staying: Roster,
+  remaining: Roster,
   inspected: ReadonlyMap<NodeId, Readiness>,
   problems: string[],
 ): Promise<Map<NodeId, PeerAddress>> {
   const offers = [
-    ...staying.flatMap(({ nodeId, peer }) => (peer && isPresent(group, nodeId) ? [{ nodeId, peers: [peer] }] : [])),
+    ...remaining.flatMap(({ nodeId, peer }) => (peer && isPresent(group, nodeId) ? [{ nodeId, peers: [peer] }] : [])),
     ...[...inspected].map(([nodeId, { peers }]) => ({ nodeId, peers })),
   ]
   const roster = group.leadership?.roster ?? []

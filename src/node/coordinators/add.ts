@@ -9,7 +9,7 @@ import { contextOfNode } from '../../deploy/index.ts'
 import { dashboardOrigin } from '../../gateway/index.ts'
 import { createPeerAuthority, issuePeerCertificate } from '../../pki/coordinator/index.ts'
 import { addLearner, moveIn, peerUrl, promoteMember } from '../../storage/etcd/index.ts'
-import { type Addition, checkAddition } from './add-checks.ts'
+import { type AddRequest, checkAddition } from './add-checks.ts'
 import { type Group, refusal, requireControl, requireLeadership, waitUntil } from './group.ts'
 import { storeRoster } from './leadership.ts'
 import {
@@ -23,7 +23,7 @@ import {
   withEntries,
 } from './roster.ts'
 import { coordinatorsView, survey, type SurveyedMember } from './status.ts'
-import type { StoredSeat } from './stored-seat.ts'
+import type { StoredEtcdMembership } from './stored-seat.ts'
 
 const DATA_KEY_BYTES = 32
 /** Time limit for each step that takes a second or two when all is well. */
@@ -37,7 +37,7 @@ const RESUME_MS = 1_000
 type PeerAuthority = Awaited<ReturnType<typeof createPeerAuthority>>
 
 /** Makes workers coordinators or voters. Every step can be repeated, so a second call finishes an interrupted one. */
-export async function addCoordinators(group: Group, addition: Addition): Promise<ChangedCoordinators> {
+export async function addCoordinators(group: Group, addition: AddRequest): Promise<ChangedCoordinators> {
   const { seat, config } = group
   requireConfirmed(requireControl(group).authority.recovery, 'Coordinators cannot be added yet')
   const store = seat.stored?.store ?? (config.etcd.endpoints.length > 0 ? 'external-etcd' : 'etcd')
@@ -89,7 +89,7 @@ async function moveToEtcd(group: Group, store: SharedStore, roster: Roster): Pro
     await seat.discard().finally(async () => {
       if (control.term) return
       await delay(group.clock, RESUME_MS, signal)
-      await control.leadAlone()
+      await control.leadAsSoleCoordinator()
     })
     throw error
   }
@@ -114,9 +114,9 @@ async function admit(group: Group, joiner: RosterEntry): Promise<void> {
   const { nodeId, isVoter, peer } = joiner
   const { term, roster } = requireLeadership(group)
   const { client, stored } = group.seat
-  if (!client || !stored) throw unfinished(nodeId, 'the node is stopping')
+  if (!client || !stored) throw unfinishedError(nodeId, 'the node is stopping')
   const { dataKey, ...shared } = stored
-  const seat: StoredSeat = { ...shared, roster, ...(!isVoter && dataKey !== undefined && { dataKey }) }
+  const seat: StoredEtcdMembership = { ...shared, roster, ...(!isVoter && dataKey !== undefined && { dataKey }) }
   const authority = await getJson<PeerAuthority>(term.store, PEER_CA_KEY)
   const member = peer && authority && (await memberOf(group, authority, nodeId, peer))
   try {
@@ -129,7 +129,7 @@ async function admit(group: Group, joiner: RosterEntry): Promise<void> {
     requireLeadership(group)
     const status = await group.ask(nodeId, 'status', {}).catch(() => undefined)
     const etcd = status?.problems.find(({ kind }) => kind === 'etcd')
-    throw unfinished(nodeId, [messageOf(error), etcd?.text ?? []].flat().join('. '))
+    throw unfinishedError(nodeId, [messageOf(error), etcd?.text ?? []].flat().join('. '))
   }
   await updateRoster(group, [{ ...joiner, state: 'active' }])
   group.log.info(isVoter ? 'Voter added' : 'Coordinator added', { node: nodeId })
@@ -168,7 +168,7 @@ async function awaitReadiness(group: Group, joiners: Roster): Promise<string[]> 
     (await survey(group)).find(({ nodeId, isHealthy }) => entryOf(joiners, nodeId) && !isHealthy)
   await waitUntil(group, STEP_MS, async () => !(await unready()))
   const late = await unready()
-  if (late) throw unfinished(late.nodeId, late.problems[0]?.text ?? 'it is not ready to take over')
+  if (late) throw unfinishedError(late.nodeId, late.problems[0]?.text ?? 'it is not ready to take over')
   return notes.flat()
 }
 
@@ -189,7 +189,7 @@ async function requireHealthy(group: Group, nodes: readonly NodeId[]): Promise<v
   )
 }
 
-function unfinished(nodeId: NodeId, reason: string): StorageError {
+function unfinishedError(nodeId: NodeId, reason: string): StorageError {
   const message = `Failed to add ${nodeId}: ${reason.replace(/\.$/, '')}. Repeat the command to finish, or undo it with: p2p coordinators remove ${nodeId}`
   return new StorageError('P2P_CLUSTER_ETCD_UNAVAILABLE', message, { node: nodeId })
 }

@@ -23,9 +23,9 @@ import type { Control } from '../control/control.ts'
 import { closableStore } from '../control/term.ts'
 import type { NodeStorage } from '../open-storage.ts'
 import type { NodeOptions } from '../options.ts'
-import type { Action, Actions, Ask } from './actions.ts'
+import type { Action, Actions, SendAction } from './actions.ts'
 import { addCoordinators } from './add.ts'
-import type { Addition } from './add-checks.ts'
+import type { AddRequest } from './add-checks.ts'
 import { replicateBundle } from './bundle-mirror.ts'
 import { DiskCheck } from './disk-check.ts'
 import { type Group, requireLeadership, waitUntil } from './group.ts'
@@ -35,7 +35,7 @@ import { MemberActions } from './member-actions.ts'
 import { finishRemoval, removeCoordinators } from './remove.ts'
 import { retireFormerCoordinators } from './retire.ts'
 import { canLead, entryOf, JOIN_KEY, type Roster, ROSTER_KEY } from './roster.ts'
-import { Seat } from './seat.ts'
+import { EtcdParticipant } from './seat.ts'
 import { coordinatorsView, isClockOutvoted, survey, type SurveyedMember } from './status.ts'
 
 /** How often a member asks for the roster, and how often the leader checks the members. */
@@ -60,7 +60,7 @@ export class Coordination {
   readonly #control: Control
   readonly #options: NodeOptions
   readonly #needs: EtcdNeeds
-  readonly #seat: Seat
+  readonly #participant: EtcdParticipant
   readonly #stopped = new AbortController()
   /** Changes to the roster run one at a time. */
   readonly #changes = new SerialQueue()
@@ -69,7 +69,7 @@ export class Coordination {
   #joined: { group: Group; actions: MemberActions } | undefined
   #isCertified = (): boolean => true
   #isClockWrong = false
-  #isDiskUnfit = false
+  #isDiskUnhealthy = false
   #leadership: Leadership | undefined
   #problems: AttentionItem[] = []
   #rounds: Promise<void> | undefined
@@ -80,11 +80,11 @@ export class Coordination {
     this.#control = control
     this.#options = options
     this.#needs = { clock, files, random, log: options.log.child('Coordinators') }
-    this.#seat = new Seat(
+    this.#participant = new EtcdParticipant(
       {
         ...this.#needs,
         storage,
-        isFit: () => this.#isCertified() && !this.#isClockWrong && !this.#isDiskUnfit,
+        isFit: () => this.#isCertified() && !this.#isClockWrong && !this.#isDiskUnhealthy,
         lead: (term, keyspace) => this.#lead(term, keyspace),
       },
       options,
@@ -93,20 +93,20 @@ export class Coordination {
 
   /** Why this node cannot take part in elections. */
   get obstacle(): string | undefined {
-    return this.#seat.problem
+    return this.#participant.problem
   }
 
   /** Starts etcd and runs for leader, if the node has a seat. The node needs no certificate for this. */
   async start(): Promise<void> {
     // An interrupted move leaves entries behind. They are never read, so a full disk need not stop the node.
-    if (this.#storage.hasSeat) await this.#seat.dropVaultState().catch(() => {})
-    await this.#seat.load()
+    if (this.#storage.hasEtcdMembership) await this.#participant.dropVaultState().catch(() => {})
+    await this.#participant.load()
   }
 
   /** Makes the candidacy depend on the node's certificate. Call this again whenever the result of `isCertified` may have changed. */
   certified(isCertified: () => boolean): void {
     this.#isCertified = isCertified
-    void this.#seat.updateCandidacy()
+    void this.#participant.updateCandidacy()
   }
 
   /** Call this once gossip has started. */
@@ -116,7 +116,7 @@ export class Coordination {
       ...this.#needs,
       config: this.#options.config,
       node,
-      seat: this.#seat,
+      seat: this.#participant,
       disk: new DiskCheck(this.#needs, this.#options.config.stateDirectory),
       ask: this.#ask,
       signal: this.#stopped.signal,
@@ -131,21 +131,21 @@ export class Coordination {
   /** Ends any change in progress and hands over to another coordinator. The etcd member keeps its vote until {@link stop}. */
   async withdraw(): Promise<void> {
     this.#stopped.abort(new StorageError('P2P_CLUSTER_NO_LEADER', 'The node is stopping'))
-    await this.#seat.withdraw()
+    await this.#participant.withdraw()
   }
 
   async stop(): Promise<void> {
     await this.withdraw()
     await Promise.all([this.#rounds, this.#changes.settled, this.#joined?.actions.stop()])
-    await this.#seat.disconnect()
-    await this.#seat.saveChanges()
+    await this.#participant.disconnect()
+    await this.#participant.saveChanges()
   }
 
   view(): Promise<Coordinators> {
     return coordinatorsView(this.#active.group)
   }
 
-  add(addition: Addition): Promise<ChangedCoordinators> {
+  add(addition: AddRequest): Promise<ChangedCoordinators> {
     return this.#changes.run(() => addCoordinators(this.#active.group, addition))
   }
 
@@ -191,7 +191,7 @@ export class Coordination {
     throw new RpcError('P2P_HTTP_STARTING', 'The node is starting')
   }
 
-  readonly #ask: Ask = async (nodeId, action, params, timeoutMs = CALL_MS) => {
+  readonly #ask: SendAction = async (nodeId, action, params, timeoutMs = CALL_MS) => {
     const { group, actions } = this.#active
     const { identity, services } = group.node
     if (nodeId === identity.nodeId) return actions.handlers[action](params, nodeId)
@@ -205,9 +205,9 @@ export class Coordination {
     const { unlock, rootKeyEntry } = this.#storage
     const roster = await getJson<Roster>(term.store, ROSTER_KEY)
     assert(roster, 'the roster must be moved into etcd with the state')
-    await this.#seat.noteRoster(roster)
+    await this.#participant.noteRoster(roster)
     // The roster in the vault may be out of date, for example if the node was removed while it was down.
-    if (!canLead(entryOf(roster, config.nodeId))) return void this.#seat.updateCandidacy()
+    if (!canLead(entryOf(roster, config.nodeId))) return void this.#participant.updateCandidacy()
     if (await noticeRestore(this.#needs, term, keyspace)) return
     const leadership = new Leadership(term, roster)
     const failure = Promise.withResolvers<unknown>()
@@ -267,18 +267,19 @@ export class Coordination {
     const { signal, log, node } = group
     while (!signal.aborted) {
       const leader = leaderOf(node.gossip)?.record.nodeId
-      if (this.#seat.stored) void group.disk.run()
-      void this.#seat.saveChanges()
+      if (this.#participant.stored) void group.disk.run()
+      void this.#participant.saveChanges()
       try {
         if (this.#control.serving) await this.#leaderRound(group)
         else if (leader !== undefined && leader !== node.identity.nodeId) await actions.sync(leader)
       } catch (error) {
         log.debug('Failed to synchronise with the other coordinators', { reason: messageOf(error) })
       }
-      const isStandby = !this.#control.term && canLead(entryOf(this.#seat.stored?.roster ?? [], node.identity.nodeId))
+      const isStandby =
+        !this.#control.term && canLead(entryOf(this.#participant.stored?.roster ?? [], node.identity.nodeId))
       if (isStandby) this.#checkFitness(await survey(group))
-      await this.#seat.updateCandidacy()
-      if (this.#seat.election) await preloadControlPlane()
+      await this.#participant.updateCandidacy()
+      if (this.#participant.election) await preloadControlPlane()
       await delay(clock, ROUND_MS, signal).catch(() => {})
     }
   }
@@ -295,8 +296,8 @@ export class Coordination {
       canLead(member) && member.isHealthy && !member.problems.some(({ kind }) => kind === 'disk')
     const others = members.filter(({ nodeId }) => nodeId !== this.#options.config.nodeId)
     const isUnfit = problem !== undefined && others.some(isSuccessor)
-    if (isUnfit === this.#isDiskUnfit) return
-    this.#isDiskUnfit = isUnfit
+    if (isUnfit === this.#isDiskUnhealthy) return
+    this.#isDiskUnhealthy = isUnfit
     if (!isUnfit) return this.#needs.log.info('Standing for leader again')
     this.#needs.log.warning('Disk accepts no writes; not standing for leader', { reason: problem })
     void this.#leadership?.term.resign('its disk accepts no writes')
@@ -353,7 +354,7 @@ export class Coordination {
         }
       }),
     )
-    const { keyspace } = this.#seat
+    const { keyspace } = this.#participant
     const term = this.#leadership?.term
     if (keyspace && term) await noticeRestore(this.#needs, term, keyspace, members)
   }

@@ -7,10 +7,10 @@ import type { EtcdNeeds } from '../../storage/etcd/index.ts'
 import type { BuiltNode } from '../build-services.ts'
 import type { ControlPlane } from '../control/control-plane.ts'
 import type { Authority } from '../trust/authority.ts'
-import type { Ask } from './actions.ts'
+import type { SendAction } from './actions.ts'
 import type { DiskCheck } from './disk-check.ts'
 import type { Leadership } from './leadership.ts'
-import type { Seat } from './seat.ts'
+import type { EtcdParticipant } from './seat.ts'
 
 const POLL_MS = 100
 
@@ -18,9 +18,9 @@ const POLL_MS = 100
 export interface Group extends EtcdNeeds {
   config: NodeConfig
   node: BuiltNode
-  seat: Seat
+  seat: EtcdParticipant
   disk: DiskCheck
-  ask: Ask
+  ask: SendAction
   /** Set while this node is the elected leader. */
   readonly leadership: Leadership | undefined
   /** Aborted when the node stops. */

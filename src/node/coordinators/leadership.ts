@@ -28,14 +28,18 @@ export class Leadership {
 }
 
 /** Stores the roster together with the list of nodes whose certificates must be revoked once they leave it. */
-export async function storeRoster(store: ControlStore, roster: Roster, also: Operation[] = []): Promise<void> {
+export async function storeRoster(
+  store: ControlStore,
+  roster: Roster,
+  extraOperations: Operation[] = [],
+): Promise<void> {
   const before = (await getJson<NodeId[]>(store, CERTIFIED_KEY)) ?? []
   const certified = new Set([...before, ...roster.filter(({ isVoter }) => !isVoter).map(({ nodeId }) => nodeId)])
   await store.transact({
     operations: [
       { type: 'put', key: ROSTER_KEY, value: jsonValue(roster) },
       { type: 'put', key: CERTIFIED_KEY, value: jsonValue([...certified]) },
-      ...also,
+      ...extraOperations,
     ],
   })
 }

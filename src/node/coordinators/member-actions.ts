@@ -24,7 +24,7 @@ const HOLD_MS = 180_000
 export class MemberActions {
   readonly #group: Group
   /** A roster that was requested before a `join` must not be applied after it. */
-  readonly #turns = new SerialQueue()
+  readonly #queue = new SerialQueue()
   #held: { release: () => Promise<void>; timer: Timer } | undefined
   /** The roots and the URL for which the operator credential file was last written. */
   #operatorFileFor = ''
@@ -34,11 +34,11 @@ export class MemberActions {
   }
 
   readonly handlers: Handlers = {
-    inspect: ({ store }) => this.#turns.run(() => this.#inspect(store)),
+    inspect: ({ store }) => this.#queue.run(() => this.#inspect(store)),
     reach: ({ peers }) =>
       Promise.all(peers.map(async ({ host, port }) => (await peerPortProblem(this.#group, host, port)) ?? null)),
-    release: () => this.#turns.run(() => this.#releasePort()).then(() => null),
-    join: (params) => this.#turns.run(() => this.#join(params)).then(() => null),
+    release: () => this.#queue.run(() => this.#releasePort()).then(() => null),
+    join: (params) => this.#queue.run(() => this.#join(params)).then(() => null),
     sync: async ({ bundles }, leader) => {
       await this.sync(leader)
       if (bundles) await this.#group.node.deployments.mirror.settled
@@ -61,7 +61,7 @@ export class MemberActions {
   /** Fetches the leader's roster. A node that is no longer in it gives up its seat and its coordinator's certificate. */
   sync(leader: NodeId): Promise<void> {
     const { seat, config, node, ask, log, files } = this.#group
-    return this.#turns.run(async () => {
+    return this.#queue.run(async () => {
       const response = seat.stored && !node.control.term ? await ask(leader, 'roster', {}) : null
       if (!response) return
       const entry = entryOf(response.roster, config.nodeId)
@@ -84,7 +84,7 @@ export class MemberActions {
   }
 
   async stop(): Promise<void> {
-    await this.#turns.run(() => this.#releasePort())
+    await this.#queue.run(() => this.#releasePort())
   }
 
   async #roster(): Promise<Actions['roster'][1]> {
@@ -155,11 +155,11 @@ export class MemberActions {
   async #writeOperatorFile(leader: NodeId): Promise<void> {
     const { node, config, files, ask } = this.#group
     const url = node.url()
-    const wanted = `${node.trust.credentials.trust().roots.join()} ${url}`
-    if (wanted === this.#operatorFileFor) return
+    const desired = `${node.trust.credentials.trust().roots.join()} ${url}`
+    if (desired === this.#operatorFileFor) return
     const current = (await readOperatorFile(files, config.stateDirectory))?.credential
     const content = await ask(leader, 'operator', current === undefined ? {} : { current })
     await writeOperatorFile(files, config.stateDirectory, { url, ...content })
-    this.#operatorFileFor = wanted
+    this.#operatorFileFor = desired
   }
 }

@@ -12,25 +12,25 @@ import {
 } from '../../platform/index.ts'
 import { type Keyspace, moveOut, withRecoveredCopy, writeClusterBackup } from '../../storage/etcd/index.ts'
 import { createRecovery, createVault, type UnlockKey, type VaultReport } from '../../storage/index.ts'
-import { SEAT_KEY } from '../control/stored-role.ts'
+import { ETCD_MEMBERSHIP_KEY } from '../control/stored-role.ts'
 import { ComponentStack } from '../lifecycle.ts'
 import { rootKeyEntryOf } from '../trust/identity-options.ts'
 import { CERTIFIED_KEY, entryOf } from './roster.ts'
-import { connectToEtcd, etcdDirectory, keyspaceOf, type StoredSeat } from './stored-seat.ts'
+import { connectToEtcd, etcdDirectory, keyspaceOf, type StoredEtcdMembership } from './stored-seat.ts'
 
 const needs = { clock, files, random, log }
 
 /**
  * Writes a backup of the cluster's state in etcd, from a process other than the node.
- * @param storedSeat the vault's seat entry
+ * @param storedMembership the vault's seat entry
  * @returns undefined if this node has no access to that state
  */
 export async function backUpFromEtcd(
   config: NodeConfig,
-  storedSeat: Uint8Array,
+  storedMembership: Uint8Array,
   { unlock, targetPath }: { unlock: UnlockKey; targetPath: string },
 ): Promise<VaultReport | undefined> {
-  const seat = parseJsonValue(storedSeat) as StoredSeat
+  const seat = parseJsonValue(storedMembership) as StoredEtcdMembership
   if (!isCoordinator(seat, config.nodeId)) return undefined
   if (seat.store === 'external-etcd') trustSystemAuthorities()
   const client = connectToEtcd(needs, seat.store, config)
@@ -49,7 +49,7 @@ export async function recoverCoordinator(config: NodeConfig, unlock: UnlockKey):
   try {
     const vault = await stack.start(createVault(needs, { path: config.storagePath, unlock, createIfMissing: false }))
     const { store } = vault
-    const seat = await getJson<StoredSeat>(store, SEAT_KEY)
+    const seat = await getJson<StoredEtcdMembership>(store, ETCD_MEMBERSHIP_KEY)
     if (!seat || !isCoordinator(seat, config.nodeId)) {
       const message = `${config.nodeId} is not one of several coordinators, so it has no state in etcd to recover. Run this command on a surviving coordinator`
       throw new StorageError('P2P_CLUSTER_REFUSED', message)
@@ -69,7 +69,7 @@ export async function recoverCoordinator(config: NodeConfig, unlock: UnlockKey):
     const isOther = (nodeId: NodeId): boolean => nodeId !== config.nodeId
     const certified = (await getJson<NodeId[]>(store, CERTIFIED_KEY)) ?? []
     for (const nodeId of certified.filter(isOther)) await ca.revokeCoordinator(nodeId)
-    await store.transact({ operations: [{ type: 'delete', key: SEAT_KEY }] })
+    await store.transact({ operations: [{ type: 'delete', key: ETCD_MEMBERSHIP_KEY }] })
     await files.removeTree(directory)
     return { removed: seat.roster.map(({ nodeId }) => nodeId).filter(isOther) }
   } finally {
@@ -78,6 +78,6 @@ export async function recoverCoordinator(config: NodeConfig, unlock: UnlockKey):
 }
 
 /** A node that is still joining may have a worker's certificate, with which it could not run the cluster. */
-function isCoordinator({ dataKey, roster }: StoredSeat, nodeId: NodeId): boolean {
+function isCoordinator({ dataKey, roster }: StoredEtcdMembership, nodeId: NodeId): boolean {
   return dataKey !== undefined && entryOf(roster, nodeId)?.state !== 'joining'
 }

@@ -69,13 +69,13 @@ export async function finishRemoval(group: Group): Promise<void> {
   const sync = async (nodeId: NodeId): Promise<void> => {
     if (isPresent(group, nodeId)) await group.ask(nodeId, 'sync', {}).catch(() => {})
   }
-  const tell = (nodeId: NodeId): Promise<void> => {
+  const report = (nodeId: NodeId): Promise<void> => {
     log.info('Coordinator removed', { node: nodeId })
     return sync(nodeId)
   }
   if (roster.length - leaving.length === 1) {
     await moveToVault(group)
-    await Promise.all(leaving.map(({ nodeId }) => tell(nodeId)))
+    await Promise.all(leaving.map(({ nodeId }) => report(nodeId)))
     return
   }
   for (const { nodeId } of leaving) {
@@ -84,7 +84,7 @@ export async function finishRemoval(group: Group): Promise<void> {
     if (seat.member) await removeMember(group, seat.member.client, nodeId, term.signal)
     await leadership.save(leadership.roster.filter((entry) => entry.nodeId !== nodeId))
     await seat.noteRoster(leadership.roster)
-    await tell(nodeId)
+    await report(nodeId)
   }
 }
 
@@ -94,19 +94,19 @@ async function preview(
   nodes: readonly NodeId[],
 ): Promise<{ members: SurveyedMember[]; successor: SurveyedMember | undefined; obstacles: string[] }> {
   const members = await survey(group)
-  const staying = members.filter(({ nodeId, state }) => state !== 'leaving' && !nodes.includes(nodeId))
-  const successor = staying.find((member) => canLead(member) && member.isHealthy)
+  const remaining = members.filter(({ nodeId, state }) => state !== 'leaving' && !nodes.includes(nodeId))
+  const successor = remaining.find((member) => canLead(member) && member.isHealthy)
   if (nodes.includes(group.config.nodeId) && !successor) {
-    const obstacle = 'No healthy coordinator would remain to lead. Add or start another coordinator first'
-    return { members, successor, obstacles: [obstacle] }
+    const blocker = 'No healthy coordinator would remain to lead. Add or start another coordinator first'
+    return { members, successor, obstacles: [blocker] }
   }
-  return { members, successor, obstacles: group.seat.member ? quorumProblems(staying) : [] }
+  return { members, successor, obstacles: group.seat.member ? quorumProblems(remaining) : [] }
 }
 
-function quorumProblems(staying: readonly SurveyedMember[]): string[] {
-  const voting = staying.filter(({ state }) => state === 'active')
+function quorumProblems(remaining: readonly SurveyedMember[]): string[] {
+  const voting = remaining.filter(({ state }) => state === 'active')
   const down = voting.filter(({ status }) => !status?.hasQuorum).map(({ nodeId }) => nodeId)
-  if (staying.length === 1 || voting.length - down.length >= quorumOf(voting.length)) return []
+  if (remaining.length === 1 || voting.length - down.length >= quorumOf(voting.length)) return []
   return [`The remaining members would have no quorum without ${down.join(', ')}. Start or remove those first`]
 }
 
@@ -133,7 +133,7 @@ async function moveToVault(group: Group): Promise<void> {
   }
   log.info('Cluster state moved to the vault')
   await standAgain()
-  await control.leadAlone()
+  await control.leadAsSoleCoordinator()
   if (stored.store === 'external-etcd') {
     await clearKeyspace(keyspace).catch((error: unknown) => {
       log.warning('Failed to delete keys from etcd', { prefix: `/p2p/${stored.cluster}/`, reason: messageOf(error) })

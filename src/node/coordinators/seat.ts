@@ -20,17 +20,17 @@ import {
   type SeenChanges,
   type Term as ElectedTerm,
 } from '../../storage/etcd/index.ts'
-import { SEAT_KEY, storeRole } from '../control/stored-role.ts'
+import { ETCD_MEMBERSHIP_KEY, storeRole } from '../control/stored-role.ts'
 import type { NodeStorage } from '../open-storage.ts'
 import type { NodeOptions } from '../options.ts'
 import { identityOptions } from '../trust/identity-options.ts'
 import { canLead, entryOf, type Roster, type SharedStore } from './roster.ts'
-import { connectToEtcd, etcdDirectory, keyspaceOf, type StoredSeat } from './stored-seat.ts'
+import { connectToEtcd, etcdDirectory, keyspaceOf, type StoredEtcdMembership } from './stored-seat.ts'
 
 /** Separate from the seat, so that a late write cannot bring back a seat that was released. */
 const SEEN_CHANGES_KEY = 'etcd/seen-changes'
 
-export interface SeatNeeds extends EtcdNeeds {
+export interface EtcdParticipantNeeds extends EtcdNeeds {
   storage: NodeStorage
   /** Whether the node's certificate and clock allow it to lead. */
   isFit: () => boolean
@@ -38,22 +38,22 @@ export interface SeatNeeds extends EtcdNeeds {
 }
 
 /** This node's place among several coordinators: its etcd member or client, and its candidacy in elections. */
-export class Seat {
+export class EtcdParticipant {
   /** Undefined while the node is a worker or the only coordinator. */
-  stored: StoredSeat | undefined
+  stored: StoredEtcdMembership | undefined
   member: (EtcdMember & Component) | undefined
   client: EtcdClient | undefined
   election: (Election & Component) | undefined
   /** Set on a coordinator that uses an external etcd. */
   changes: ChangeCounter | undefined
-  readonly #needs: SeatNeeds
+  readonly #needs: EtcdParticipantNeeds
   readonly #options: NodeOptions
-  readonly #turns = new SerialQueue()
+  readonly #queue = new SerialQueue()
   #withdrawals = 0
   #savedChanges: SeenChanges | undefined
   #connectProblem: string | undefined
 
-  constructor(needs: SeatNeeds, options: NodeOptions) {
+  constructor(needs: EtcdParticipantNeeds, options: NodeOptions) {
     this.#needs = needs
     this.#options = options
   }
@@ -72,7 +72,7 @@ export class Seat {
   async load(): Promise<void> {
     const { store } = this.#needs.storage.vault
     this.#savedChanges = await getJson<SeenChanges>(store, SEEN_CHANGES_KEY)
-    this.#use(await getJson<StoredSeat>(store, SEAT_KEY))
+    this.#use(await getJson<StoredEtcdMembership>(store, ETCD_MEMBERSHIP_KEY))
     if (!this.stored) return
     await this.connect(this.stored.store).catch((error: unknown) => {
       this.#connectProblem = messageOf(error)
@@ -84,7 +84,7 @@ export class Seat {
   /** Starts the etcd member, or creates the client of an external etcd. @param fresh replaces the member and all its data */
   connect(store: SharedStore, fresh?: Omit<MemberOptions, 'bindAddress'>): Promise<EtcdClient> {
     const { config, signal } = this.#options
-    return this.#turns.run(async () => {
+    return this.#queue.run(async () => {
       signal.throwIfAborted()
       // The member may be needed for the quorum, so it keeps running unless it is replaced.
       if (this.member && store === 'etcd' && !fresh) return this.member.client
@@ -101,13 +101,13 @@ export class Seat {
 
   /** Stops the etcd member and the candidacy. The data stays. */
   disconnect(): Promise<void> {
-    return this.#turns.run(() => this.#disconnect())
+    return this.#queue.run(() => this.#disconnect())
   }
 
   /** Stores the seat. From then on, the node never uses its vault for the cluster's state. */
-  async take(seat: StoredSeat): Promise<void> {
+  async take(seat: StoredEtcdMembership): Promise<void> {
     const role = seat.dataKey === undefined ? 'worker' : 'coordinator'
-    await this.#commit([{ type: 'put', key: SEAT_KEY, value: jsonValue(seat) }, CA_GUARD], role)
+    await this.#commit([{ type: 'put', key: ETCD_MEMBERSHIP_KEY, value: jsonValue(seat) }, CA_GUARD], role)
     this.#use(seat)
   }
 
@@ -121,7 +121,7 @@ export class Seat {
   /** Deletes the stored seat. @param role `coordinator` only if the vault now holds the cluster's state */
   async release(role: NodeRole): Promise<void> {
     await this.#commit(
-      [SEAT_KEY, SEEN_CHANGES_KEY].map((key) => ({ type: 'delete', key })),
+      [ETCD_MEMBERSHIP_KEY, SEEN_CHANGES_KEY].map((key) => ({ type: 'delete', key })),
       role,
     )
     this.#use(undefined)
@@ -137,7 +137,7 @@ export class Seat {
     const { stored } = this
     if (!stored || JSON.stringify(roster) === JSON.stringify(stored.roster)) return
     this.stored = { ...stored, roster }
-    const operations: Operation[] = [{ type: 'put', key: SEAT_KEY, value: jsonValue(this.stored) }]
+    const operations: Operation[] = [{ type: 'put', key: ETCD_MEMBERSHIP_KEY, value: jsonValue(this.stored) }]
     // The roster in etcd is authoritative, so a full disk must not stop the node from following it.
     await this.#needs.storage.vault.store.transact({ operations }).catch((error: unknown) => {
       this.#needs.log.warning('Failed to save the list of coordinators', { reason: messageOf(error) })
@@ -157,7 +157,7 @@ export class Seat {
   /** Runs for leader if, and only if, this node is eligible. Must not be awaited during this node's own term. */
   updateCandidacy(): Promise<void> {
     const { config, signal } = this.#options
-    return this.#turns.run(async () => {
+    return this.#queue.run(async () => {
       const { keyspace, stored } = this
       const isEligible = canLead(stored && entryOf(stored.roster, config.nodeId)) && this.#needs.isFit()
       if (!keyspace || !isEligible || this.#withdrawals > 0) return this.#stopElection()
@@ -178,7 +178,7 @@ export class Seat {
     }
   }
 
-  #use(seat: StoredSeat | undefined): void {
+  #use(seat: StoredEtcdMembership | undefined): void {
     this.stored = seat
     const dataKey = seat?.store === 'external-etcd' ? seat.dataKey : undefined
     this.changes = seat && dataKey ? new ChangeCounter({ ...seat, dataKey: fromBase64Url(dataKey) }) : undefined

@@ -36,7 +36,7 @@ export async function ownStatus({ seat, disk, node, config, clock, leadership }:
   const health = seat.client && (await inspectEtcd(seat.client))
   const entry = seat.stored && entryOf(seat.stored.roster, config.nodeId)
   const problems: Problem[] = []
-  const readd = readdAdvice(config.nodeId)
+  const readd = addAgainAdvice(config.nodeId)
   const etcd = seat.problem ?? health?.problems[0]
   if (etcd !== undefined) problems.push({ kind: 'etcd', text: etcd })
   if (disk.problem !== undefined) problems.push({ kind: 'disk', text: disk.problem })
@@ -198,10 +198,10 @@ export async function publicPeerProblem(
 ): Promise<string | undefined> {
   if (!peer || !record?.publicAddresses?.some((one) => parseHostPort(one)?.host === peer.host)) return undefined
   const problem = await peerPortProblem(needs, peer.host, peer.port)
-  return problem && `${problem}. If its address has changed: ${readdAdvice(nodeId)}`
+  return problem && `${problem}. If its address has changed: ${addAgainAdvice(nodeId)}`
 }
 
-function readdAdvice(nodeId: NodeId): string {
+function addAgainAdvice(nodeId: NodeId): string {
   return `Run "p2p coordinators remove ${nodeId}", then add it again`
 }
 

@@ -6,7 +6,7 @@ import { createEtcdClient, type EtcdClient, type EtcdNeeds, type Keyspace } from
 import type { Roster, SharedStore } from './roster.ts'
 
 /** What a coordinator or voter keeps in its own vault. While this entry exists, the cluster's state is in etcd and not in the vault. */
-export interface StoredSeat {
+export interface StoredEtcdMembership {
   cluster: string
   store: SharedStore
   /** Seals the values in etcd; base64url. Absent on a voter. */
@@ -30,6 +30,6 @@ export function connectToEtcd(needs: EtcdNeeds, store: SharedStore, config: Node
 }
 
 /** @returns undefined on a voter */
-export function keyspaceOf({ cluster, dataKey }: StoredSeat, client: EtcdClient): Keyspace | undefined {
+export function keyspaceOf({ cluster, dataKey }: StoredEtcdMembership, client: EtcdClient): Keyspace | undefined {
   return dataKey === undefined ? undefined : { client, cluster, dataKey: fromBase64Url(dataKey) }
 }

@@ -56,19 +56,19 @@ export async function loadKnownCoordinators(store: ControlStore, log: Logger): P
   return {
     addresses: () => known,
     follow(gossip) {
-      let unlisten: (() => void) | undefined
+      let unsubscribe: (() => void) | undefined
       return {
         name: 'known coordinators',
         async start() {
           learn(gossip)
-          unlisten = gossip.onChange(({ member }) => {
+          unsubscribe = gossip.onChange(({ member }) => {
             const { role, addresses } = member.record
             // A worker at a known address is a former coordinator.
             if (role === 'coordinator' || addresses.some((address) => known.includes(address))) learn(gossip)
           })
         },
         async stop() {
-          unlisten?.()
+          unsubscribe?.()
           await saving
         },
       }

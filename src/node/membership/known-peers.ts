@@ -24,7 +24,7 @@ type KnownPeer = Required<PeerTarget>
 export function createKnownPeers({ store, membership, peers, log }: KnownPeersNeeds): Component {
   const stopped = new AbortController()
   const self = membership.self().record.nodeId
-  let unlisten: (() => void) | undefined
+  let unsubscribe: (() => void) | undefined
   let saved: readonly KnownPeer[] = []
   let writing: Promise<void> | undefined
   let dialling: Promise<unknown> | undefined
@@ -53,10 +53,10 @@ export function createKnownPeers({ store, membership, peers, log }: KnownPeersNe
       saved = (await getJson<KnownPeer[]>(store, KEY)) ?? []
       // Failures are ignored: gossip keeps dialling the coordinators, and the other nodes dial too.
       dialling = Promise.allSettled(saved.map((peer) => peers.open(peer, stopped.signal)))
-      unlisten = membership.onChange(scheduleWrite)
+      unsubscribe = membership.onChange(scheduleWrite)
     },
     async stop() {
-      unlisten?.()
+      unsubscribe?.()
       stopped.abort(new Error('This node is stopping.'))
       await Promise.all([dialling, writing])
     },
@@ -68,12 +68,12 @@ export function createKnownPeers({ store, membership, peers, log }: KnownPeersNe
  * cause no write.
  */
 function peersToSave(members: readonly Member[], self: string, saved: readonly KnownPeer[]): KnownPeer[] {
-  const living = members.filter(({ record, status }) => status === 'alive' && record.nodeId !== self)
+  const alive = members.filter(({ record, status }) => status === 'alive' && record.nodeId !== self)
   // If no other member is alive, keep the last known peers.
-  if (living.length === 0) return [...saved]
+  if (alive.length === 0) return [...saved]
   const wasSaved = new Set(saved.map(({ nodeId }) => nodeId))
   const savedFirst = ({ record }: Member): number => (wasSaved.has(record.nodeId) ? 0 : 1)
-  return living
+  return alive
     .sort((a, b) => savedFirst(a) - savedFirst(b))
     .slice(0, SAVED_MAX)
     .map(({ record: { nodeId, addresses } }) => ({ nodeId, addresses }))

@@ -29,7 +29,7 @@ export function createSavedMembers({ store, gossip, clock, log }: SavedMembersNe
   /** The stored state of each member, without fields that change often. */
   const stored = new Map<NodeId, string>()
   const due = new Map<NodeId, Operation>()
-  const unlisten: (() => void)[] = []
+  const unsubscribe: (() => void)[] = []
   let writing: Promise<void> | undefined
 
   /** Runs one write at a time. Changes made during a write are batched into the next write. A failed write is retried after the next change. */
@@ -89,13 +89,13 @@ export function createSavedMembers({ store, gossip, clock, log }: SavedMembersNe
         if (status === 'dead' || status === 'left') gossip.recall({ ...former, status })
         else awaited.set(nodeId, former)
       }
-      unlisten.push(gossip.onChange(onChange))
+      unsubscribe.push(gossip.onChange(onChange))
       gossip.members().forEach(save)
       const timer = clock.after(REJOIN_GRACE_MS, () => markMissingDead(awaited, startedMs))
-      unlisten.push(() => timer.cancel())
+      unsubscribe.push(() => timer.cancel())
     },
     async stop() {
-      for (const stop of unlisten.splice(0)) stop()
+      for (const stop of unsubscribe.splice(0)) stop()
       await writing
     },
   }

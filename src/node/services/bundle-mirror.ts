@@ -31,7 +31,7 @@ export class BundleMirror implements Component {
   #timer: Timer | undefined
   /** When each failed bundle is next requested. */
   readonly #retries = new Map<ArtifactDigest, number>()
-  #wanted: ReadonlySet<ArtifactDigest> = new Set()
+  #required: ReadonlySet<ArtifactDigest> = new Set()
   #running: Promise<void> | undefined
 
   constructor(needs: BundleMirrorNeeds) {
@@ -60,8 +60,8 @@ export class BundleMirror implements Component {
 
   /** Fetches the missing bundles in the background. A standby also deletes those that are no longer named. */
   want(digests: readonly ArtifactDigest[]): void {
-    this.#wanted = new Set(digests)
-    for (const digest of this.#retries.keys()) if (!this.#wanted.has(digest)) this.#retries.delete(digest)
+    this.#required = new Set(digests)
+    for (const digest of this.#retries.keys()) if (!this.#required.has(digest)) this.#retries.delete(digest)
     this.#running ??= this.#pass()
       .catch((error: unknown) => this.#needs.log.warning('Failed to remove old bundles', { reason: messageOf(error) }))
       .finally(() => {
@@ -75,9 +75,9 @@ export class BundleMirror implements Component {
     const isDue = (digest: ArtifactDigest): boolean =>
       (!store.get(digest) || store.lacksLayers(digest)) && (this.#retries.get(digest) ?? 0) <= clock.nowMs()
     for (
-      let digest = [...this.#wanted].find(isDue);
+      let digest = [...this.#required].find(isDue);
       digest && !signal.aborted;
-      digest = [...this.#wanted].find(isDue)
+      digest = [...this.#required].find(isDue)
     ) {
       const isFirstAttempt = !this.#retries.has(digest)
       try {
@@ -88,7 +88,7 @@ export class BundleMirror implements Component {
       }
       this.#retries.set(digest, clock.nowMs() + RETRY_MS)
     }
-    const hasSurplus = store.list().some(({ digest }) => !this.#wanted.has(digest))
-    if (hasSurplus && !isLeading() && !signal.aborted) await store.collect(this.#wanted)
+    const hasSurplus = store.list().some(({ digest }) => !this.#required.has(digest))
+    if (hasSurplus && !isLeading() && !signal.aborted) await store.collect(this.#required)
   }
 }

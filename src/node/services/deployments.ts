@@ -163,7 +163,7 @@ export async function createDeployments(
             })
           return artifact
         },
-        keepOnly: (wanted) => artifacts.keepOnly(wanted).then(() => engine?.keepOnly(wanted)),
+        keepOnly: (required) => artifacts.keepOnly(required).then(() => engine?.keepOnly(required)),
       },
       verifier,
       data,
@@ -210,7 +210,7 @@ export async function createDeployments(
     ready: () => upgradeAgent.ready(),
     store,
     describe,
-    keepSpares: (isWanted) => folders.keepSpares(isWanted),
+    keepSpares: (isNeeded) => folders.keepSpares(isNeeded),
     mirror,
     fetchBundle,
   }

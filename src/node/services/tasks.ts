@@ -22,9 +22,9 @@ export function createTasks(
   const key = async (): Promise<Uint8Array> => {
     const stored = await store.get(KEY)
     if (stored) return stored.value
-    const made = random.bytes(KEY_BYTES)
-    await put(store, KEY, made)
-    return made
+    const created = random.bytes(KEY_BYTES)
+    await put(store, KEY, created)
+    return created
   }
   const directory = join(stateDirectory, 'tasks')
   return createTaskQueue(

@@ -3,11 +3,11 @@ import { messageOf, NetworkError, RpcError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { PeerChannel, PeerTarget } from '../../base/peer.ts'
 import { PING_COUNT_MAX, PING_RESULT, type PingResult } from '../../network/contract/ping.ts'
-import { rounded } from '../../base/rounded.ts'
+import { roundTo } from '../../base/rounded.ts'
 import { abortAfter, type Clock } from '../../base/time.ts'
 import type { Gossip } from '../../network/index.ts'
 import { method } from '../../service/index.ts'
-import { answersSmallRequest, type MovablePeers, parseHostPort } from '../../transport/index.ts'
+import { respondsToSmallRequest, type MovablePeers, parseHostPort } from '../../transport/index.ts'
 
 export interface PingNeeds {
   clock: Clock
@@ -65,7 +65,7 @@ async function pingChannel(
   const times: (number | null)[] = []
   while (times.length < count && !signal.aborted) {
     const startedMs = clock.nowMs()
-    times.push((await peers.ping(channel, REPLY_MS_MAX)) ? rounded(clock.nowMs() - startedMs) : null)
+    times.push((await peers.ping(channel, REPLY_MS_MAX)) ? roundTo(clock.nowMs() - startedMs) : null)
   }
   if (channel.relay !== undefined) return { path: 'relayed', relay: channel.relay, round_trips_ms: times }
   return {
@@ -95,7 +95,7 @@ async function testAddress(
   const timeout = new Error('the connection timed out')
   const inTime = <T>(task: (signal: AbortSignal) => Promise<T>): Promise<T> =>
     abortAfter(clock, DIAL_MS_MAX, { signal, late: () => timeout }, task)
-  const small = inTime((ended) => answersSmallRequest(address, ended))
+  const small = inTime((ended) => respondsToSmallRequest(address, ended))
   try {
     const { socket } = await inTime((ended) => peers.paths.direct({ nodeId, addresses: [address] }, ['h2'], ended))
     socket.destroy()

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { USER_ROLES } from '../../base/identity.ts'
 import { RpcError } from '../../base/errors.ts'
-import { rounded } from '../../base/rounded.ts'
+import { roundTo } from '../../base/rounded.ts'
 import type { Clock } from '../../base/time.ts'
 import { defineService, method, type ServiceDefinition, type ServiceDirectory } from '../../service/index.ts'
 import { gossipStatsMethod, type GossipStatsNeeds } from './gossip-stats.ts'
@@ -182,7 +182,7 @@ export function createSystemService(needs: SystemServiceNeeds, options: SystemSe
         async handler() {
           const { totalBytes, availableBytes } = host.memory()
           return {
-            cpu_percent: rounded(host.cpuPercent()),
+            cpu_percent: roundTo(host.cpuPercent()),
             cpu_count: host.cpuCount,
             memory: {
               percent: percent(totalBytes - availableBytes, totalBytes),
@@ -190,7 +190,7 @@ export function createSystemService(needs: SystemServiceNeeds, options: SystemSe
               used: totalBytes - availableBytes,
               total: totalBytes,
             },
-            memory_usage_mb: rounded(host.processMemoryBytes() / 1_048_576),
+            memory_usage_mb: roundTo(host.processMemoryBytes() / 1_048_576),
             disk: await diskUsage(host, options.statePath),
             load_average: host.loadAverage(),
             uptime_seconds: host.uptimeSeconds(),
@@ -326,6 +326,6 @@ async function diskUsage(host: MachineFacts, path: string): Promise<z.infer<type
   return { percent: percent(used, totalBytes), free: freeBytes, used, total: totalBytes }
 }
 
-function percent(part: number, whole: number): number {
-  return whole === 0 ? 0 : rounded((100 * part) / whole)
+function percent(part: number, total: number): number {
+  return total === 0 ? 0 : roundTo((100 * part) / total)
 }

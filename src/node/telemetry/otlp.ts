@@ -35,13 +35,13 @@ export function headersOf(text: string): Record<string, string> {
   const pairs = text.split(',').map((pair) => /^\s*([!#$%&'*+.^_`|~\w-]+)\s*=\s*(.*?)\s*$/.exec(pair))
   return Object.fromEntries(
     pairs.flatMap((pair): [string, string][] => {
-      const value = decoded(pair?.[2] ?? '')
+      const value = percentDecode(pair?.[2] ?? '')
       return pair?.[1] !== undefined && /^[\t\x20-\x7e]+$/.test(value) ? [[pair[1].toLowerCase(), value]] : []
     }),
   )
 }
 
-function decoded(text: string): string {
+function percentDecode(text: string): string {
   try {
     return decodeURIComponent(text)
   } catch {

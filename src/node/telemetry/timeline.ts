@@ -121,7 +121,7 @@ function recordBackups(
 ): void {
   for (const { to, entries } of places.filter(({ failure }) => failure === undefined)) {
     const title = `Backup to ${to} completed and verified`
-    const about = { timeMs, kind: 'health', type: 'backup-made', severity: 'info' } as const
-    recorder.record({ ...about, title, detail: `${entries} entries.` })
+    const common = { timeMs, kind: 'health', type: 'backup-made', severity: 'info' } as const
+    recorder.record({ ...common, title, detail: `${entries} entries.` })
   }
 }

@@ -127,12 +127,12 @@ export async function startAuthority(
       const publishTokens = (): void => gossip.update({ tokenKeys: tokenIssuer.publicKeys() })
       const publishServiceAccounts = (): void =>
         gossip.update({ programs: recovery.pendingSinceMs === undefined ? people.users.serviceAccounts() : [] })
-      const unlisten: (() => void)[] = []
+      const unsubscribe: (() => void)[] = []
       return {
         name: 'authority record',
         async start() {
           for (const publish of [publishRevocations, publishIssuer, publishTokens, publishServiceAccounts]) publish()
-          unlisten.push(
+          unsubscribe.push(
             ca.revocations.onChange(publishRevocations),
             bans.onChange(publishRevocations),
             ca.onTrustChange(publishIssuer),
@@ -142,7 +142,7 @@ export async function startAuthority(
           )
         },
         async stop() {
-          for (const stop of unlisten.splice(0)) stop()
+          for (const stop of unsubscribe.splice(0)) stop()
         },
       }
     },
@@ -155,8 +155,8 @@ export async function startAuthority(
           'Failed to write local join secret: the disk is full. New workers on this machine need a join token',
         )
       })
-      const present = await readOperatorFile(files, config.stateDirectory)
-      const credential = await tokenIssuer.ensureOperatorCredential(present?.credential, group && config.nodeId)
+      const current = await readOperatorFile(files, config.stateDirectory)
+      const credential = await tokenIssuer.ensureOperatorCredential(current?.credential, group && config.nodeId)
       await writeOperatorFile(files, config.stateDirectory, { url, cluster, ca_certificate, credential })
     },
   }

@@ -13,7 +13,7 @@ export interface CaFollowerNeeds {
  * leader is marked dead, because the CA may have changed while the worker or the coordinator was offline.
  */
 export function createCaFollower({ membership, credentials }: CaFollowerNeeds): Component {
-  let unlisten: (() => void) | undefined
+  let unsubscribe: (() => void) | undefined
 
   function checkMember({ record, status }: Member): void {
     if (record.role !== 'coordinator' || !mayLead(membership, record.nodeId)) return
@@ -26,11 +26,11 @@ export function createCaFollower({ membership, credentials }: CaFollowerNeeds): 
   return {
     name: 'CA of the cluster',
     async start() {
-      unlisten = membership.onChange(({ member }) => checkMember(member))
+      unsubscribe = membership.onChange(({ member }) => checkMember(member))
       credentials.trustMayHaveChanged()
     },
     async stop() {
-      unlisten?.()
+      unsubscribe?.()
     },
   }
 }

@@ -34,7 +34,7 @@ export interface CertificatePublisherNeeds {
 export function createCertificatePublisher({ gossip, peers, clock, log, trust }: CertificatePublisherNeeds): Component {
   const { credentials, revocations } = trust
   const ended = new AbortController()
-  const unlisten: (() => void)[] = []
+  const unsubscribe: (() => void)[] = []
   const addressesOf = (nodeId: string): readonly string[] => gossip.targetOf(nodeId)?.addresses ?? []
   let renewing: Promise<void> = Promise.resolve()
   let isRenewing = false
@@ -71,14 +71,14 @@ export function createCertificatePublisher({ gossip, peers, clock, log, trust }:
   return {
     name: 'certificate record',
     async start() {
-      unlisten.push(credentials.onChange(publish), credentials.onChange(renew), revocations.onChange(renew))
-      unlisten.push(gossip.onChange(onMember))
+      unsubscribe.push(credentials.onChange(publish), credentials.onChange(renew), revocations.onChange(renew))
+      unsubscribe.push(gossip.onChange(onMember))
       const watch = clock.every(EXPIRY_CHECK_MS, renewExpired)
-      unlisten.push(() => watch.cancel())
+      unsubscribe.push(() => watch.cancel())
       publish()
     },
     async stop() {
-      for (const stop of unlisten.splice(0)) stop()
+      for (const stop of unsubscribe.splice(0)) stop()
       ended.abort(new Error('The node is stopping.'))
       await renewing
     },

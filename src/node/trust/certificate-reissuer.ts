@@ -31,14 +31,14 @@ export function createCertificateReissuer({
    * renewal was requested.
    */
   const named = new Map<string, string>()
-  const asked = new Map<string, string>()
-  let unlisten: (() => void) | undefined
+  const requests = new Map<string, string>()
+  let unsubscribe: (() => void) | undefined
 
   async function checkMember({ record: { nodeId, role, certificateSerial: serial }, status }: Member): Promise<void> {
     if (role !== 'worker' || status !== 'alive') return
     if (ca.issued(serial)) {
       named.delete(nodeId)
-      asked.delete(nodeId)
+      requests.delete(nodeId)
       return
     }
     // Only revocations after the restore count. If the backup lists the node as revoked, it must have been readmitted after the backup was
@@ -57,13 +57,13 @@ export function createCertificateReissuer({
         { nodeId, serial },
       )
     }
-    if (asked.get(nodeId) === serial) return
-    asked.set(nodeId, serial)
+    if (requests.get(nodeId) === serial) return
+    requests.set(nodeId, serial)
     try {
       await renew(nodeId, ended.signal)
     } catch (error) {
       // Retry when the node's gossip record next changes. Even without a retry, the node renews its certificate on its normal schedule.
-      asked.delete(nodeId)
+      requests.delete(nodeId)
       log.debug('Failed to request certificate renewal from node', { nodeId, reason: messageOf(error) })
     }
   }
@@ -71,11 +71,11 @@ export function createCertificateReissuer({
   return {
     name: 'unrecorded certificates',
     async start() {
-      unlisten = membership.onChange(({ member }) => void checkMember(member))
+      unsubscribe = membership.onChange(({ member }) => void checkMember(member))
       for (const member of membership.members()) void checkMember(member)
     },
     async stop() {
-      unlisten?.()
+      unsubscribe?.()
       ended.abort(new Error('The node is stopping.'))
     },
   }

@@ -65,8 +65,8 @@ export function createRevocationSource(needs: {
     clock,
     log,
     async fetch(coordinator, known, signal) {
-      const answer = await ask('list_revoked_certificates', { known }, coordinator, signal)
-      const { revoked, records = [] } = answer as { revoked: string[]; records?: string[] }
+      const response = await ask('list_revoked_certificates', { known }, coordinator, signal)
+      const { revoked, records = [] } = response as { revoked: string[]; records?: string[] }
       await writing
         .run(() => saveRecords(revoked, records))
         .catch((error: unknown) => log.error('Failed to save revocation records', { error }))

@@ -30,7 +30,7 @@ export interface RevocationSaverNeeds {
 /** Saves revocations, so that a worker that starts while no coordinator is reachable still rejects revoked certificates. */
 export function createRevocationSaver({ store, clock, revocations, log }: RevocationSaverNeeds): Component {
   const saved = new Set(revocations.serials())
-  let unlisten: (() => void) | undefined
+  let unsubscribe: (() => void) | undefined
   let retry: Timer | undefined
   let last: Promise<unknown> = Promise.resolve()
 
@@ -62,10 +62,10 @@ export function createRevocationSaver({ store, clock, revocations, log }: Revoca
   return {
     name: 'kept revocations',
     async start() {
-      unlisten = revocations.onChange(saveSoon)
+      unsubscribe = revocations.onChange(saveSoon)
     },
     async stop() {
-      unlisten?.()
+      unsubscribe?.()
       await last
       retry?.cancel()
     },

@@ -11,7 +11,7 @@ export function createStateFileWriter(
   const { ca } = authority
   const contents = (): string => `${ca.trust.ca_fingerprint} ${url()}`
   let written = ''
-  const unlisten: (() => void)[] = []
+  const unsubscribe: (() => void)[] = []
   let last: Promise<unknown> = Promise.resolve()
 
   function write(): void {
@@ -28,7 +28,7 @@ export function createStateFileWriter(
       written = contents()
       await authority.writeStateFiles(url())
       const own = membership.self().record.nodeId
-      unlisten.push(
+      unsubscribe.push(
         ca.onTrustChange(write),
         // When this machine's address changes, so does the node's own gossip record.
         membership.onChange(({ member }) => {
@@ -38,7 +38,7 @@ export function createStateFileWriter(
       write()
     },
     async stop() {
-      for (const stop of unlisten.splice(0)) stop()
+      for (const stop of unsubscribe.splice(0)) stop()
       await last
     },
   }

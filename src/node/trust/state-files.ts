@@ -93,9 +93,9 @@ export function keepOutOfRepository(path: string): Promise<void> {
  * succeeds even on a full disk.
  */
 async function writePrivately(files: Files, path: string, text: string): Promise<void> {
-  const present = await files.readFile(path).catch(() => undefined)
+  const existing = await files.readFile(path).catch(() => undefined)
   const isPrivate = (((await files.facts(path))?.mode ?? 0o777) & 0o077) === 0
-  if (isPrivate && present && Buffer.from(present).equals(utf8(text))) return
+  if (isPrivate && existing && Buffer.from(existing).equals(utf8(text))) return
   const temporary = `${path}.new`
   await files.remove(temporary).catch(() => {})
   const file = await files.open(temporary, 'wx')

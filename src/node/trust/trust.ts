@@ -93,13 +93,13 @@ function followOwnAuthority(
   const listeners = new Listeners()
   let current: Authority | undefined
   let own: RevocationList | undefined
-  let unlisten: (() => void)[] = []
+  let unsubscribe: (() => void)[] = []
 
   function update(): void {
     const { authority, term } = control
     if (authority === current) return
     current = authority
-    for (const stop of unlisten.splice(0)) stop()
+    for (const stop of unsubscribe.splice(0)) stop()
     // The list of the last term stays in use, because a revocation is never undone.
     if (!authority) return
     const { ca } = authority
@@ -109,7 +109,7 @@ function followOwnAuthority(
       if (term?.group) followed.learn(ca.revokedSerials())
       listeners.emit()
     }
-    unlisten = [authority.certify(credentials), own.onChange(onRevoked)]
+    unsubscribe = [authority.certify(credentials), own.onChange(onRevoked)]
     onRevoked()
   }
 

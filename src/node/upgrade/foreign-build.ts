@@ -81,8 +81,8 @@ async function fetchNode(architecture: Architecture, folder: string, signal: Abo
 
 /** Returns the dependencies at the versions that this coordinator runs. */
 async function dependencies(): Promise<string[]> {
-  const about = await readOwnFile<{ dependencies: Record<string, string> }>('package.json')
-  return Object.entries(about.dependencies).map(
+  const packageJson = await readOwnFile<{ dependencies: Record<string, string> }>('package.json')
+  return Object.entries(packageJson.dependencies).map(
     ([name, range]) => `${name}@${installedPackage(name)?.version ?? range}`,
   )
 }

@@ -89,8 +89,8 @@ class ArchiveInstaller implements MachineInstaller, Component {
   }
 
   async script(address: string): Promise<string> {
-    const obstacle = await this.obstacle()
-    if (obstacle !== undefined) return `echo '${obstacle}' >&2; exit 1\n`
+    const blocker = await this.obstacle()
+    if (blocker !== undefined) return `echo '${blocker}' >&2; exit 1\n`
     const [archive, pins, text] = await Promise.all([
       this.#machine === undefined ? TYPICAL_ARCHIVE : this.#archiveOnce(),
       this.#needs.identity.keyPins(),

@@ -62,7 +62,7 @@ export async function writeReleaseArchive(
   const archive = pack()
   const hash = createHash('sha256')
   let sizeBytes = 0
-  async function* counted(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  async function* countBytes(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     for await (const piece of source) {
       hash.update(piece)
       sizeBytes += piece.length
@@ -78,7 +78,7 @@ export async function writeReleaseArchive(
   }
   // Maximum compression would take four times as long and save only 10%.
   const gzip = createGzip({ level: constants.Z_BEST_SPEED, chunkSize: PIECE_BYTES })
-  const written = pipeline(archive, gzip, counted, createWriteStream(file, { mode: 0o600 }), { signal })
+  const written = pipeline(archive, gzip, countBytes, createWriteStream(file, { mode: 0o600 }), { signal })
   await Promise.all([
     written,
     fill().catch((error: unknown) => {
@@ -93,7 +93,7 @@ export async function writeReleaseArchive(
 async function archiveEntries(parts: ArchiveRuntime): Promise<ArchiveEntry[]> {
   const { node = process.execPath, packages, beside = [], runtime = [] } = parts
   const program = releaseDirectory()
-  const about = await readPackage(program)
+  const packageJson = await readPackage(program)
   const sources = new Map([
     ['bin/p2p', join(program, 'bin', 'p2p.sh')],
     ['lib/node', node],
@@ -101,7 +101,7 @@ async function archiveEntries(parts: ArchiveRuntime): Promise<ArchiveEntry[]> {
   ])
   for (const [place, library] of beside) sources.set(posix.join('lib', place), library)
   for (const library of runtime) sources.set(`lib/shared/${basename(library)}`, library)
-  for (const pattern of about.files.filter((each) => each !== NOT_PACKED)) {
+  for (const pattern of packageJson.files.filter((each) => each !== NOT_PACKED)) {
     for await (const found of glob(pattern, { cwd: program }))
       await addFiles(sources, program, found.replaceAll(sep, '/'), 'lib/p2p-core')
   }
@@ -124,8 +124,8 @@ async function addFiles(sources: Map<string, string>, folder: string, path: stri
     return
   }
   for (const entry of await readdir(source, { withFileTypes: true })) {
-    const isWanted = entry.isDirectory() ? entry.name !== 'node_modules' : entry.isFile()
-    if (isWanted) await addFiles(sources, folder, path === '' ? entry.name : `${path}/${entry.name}`, at)
+    const isNeeded = entry.isDirectory() ? entry.name !== 'node_modules' : entry.isFile()
+    if (isNeeded) await addFiles(sources, folder, path === '' ? entry.name : `${path}/${entry.name}`, at)
   }
 }
 

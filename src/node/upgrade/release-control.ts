@@ -173,16 +173,16 @@ function writePointer(path: string, pointer: ReleasePointer): void {
  */
 export async function linkDependencies(folder: string): Promise<void> {
   const { dependencies = {}, engines = {}, version } = await readPackage(folder)
-  const wanted = engines['node']
+  const required = engines['node']
   const faults =
-    wanted === undefined || satisfies(process.versions.node, wanted)
+    required === undefined || satisfies(process.versions.node, required)
       ? []
-      : [`Node.js ${wanted} (found ${process.versions.node})`]
+      : [`Node.js ${required} (found ${process.versions.node})`]
   const links = new Map<string, string>()
   for (const [name, range] of Object.entries(dependencies)) {
-    const there = installedPackage(name)
-    if (there && satisfies(there.version, range)) links.set(name, there.folder)
-    else faults.push(`${name} ${range} (${there ? `found ${there.version}` : 'not installed'})`)
+    const existing = installedPackage(name)
+    if (existing && satisfies(existing.version, range)) links.set(name, existing.folder)
+    else faults.push(`${name} ${range} (${existing ? `found ${existing.version}` : 'not installed'})`)
   }
   if (faults.length > 0) {
     const remedy = `Stop this node, install ${version} with npm, and start it again`

@@ -151,14 +151,14 @@ export class AcmeOrders {
     challengeAt(order, place.index, place.type)
     onKnown({ names: authorizationAt(order, place.index).identifier.value })
     if (payload !== undefined) {
-      let isBegun = false
+      let hasStarted = false
       order = await records.changeOrder(order.id, (current) => {
-        const begun = beginChallenge(current, place.index, place.type, clock.wallMs())
-        isBegun = begun !== undefined
-        return begun
+        const started = beginChallenge(current, place.index, place.type, clock.wallMs())
+        hasStarted = started !== undefined
+        return started
       })
       const key = `${order.id}/${place.index}`
-      if (isBegun) this.#startValidation(key, account, order, place, request)
+      if (hasStarted) this.#startValidation(key, account, order, place, request)
       await this.#outcomeOf(key, request.signal)
       order = await this.#own(account, order.id)
     }
@@ -247,11 +247,11 @@ export class AcmeOrders {
   }
 
   async #outcomeOf(key: string, signal: AbortSignal): Promise<void> {
-    const looking = this.#validations.get(key)
-    if (!looking) return
+    const validation = this.#validations.get(key)
+    if (!validation) return
     const waitAbort = new AbortController()
     const late = delay(this.#context.clock, CHALLENGE_WAIT_MS, AbortSignal.any([waitAbort.signal, signal]))
-    await Promise.race([looking, late.catch(() => {})])
+    await Promise.race([validation, late.catch(() => {})])
     waitAbort.abort()
   }
 

@@ -116,10 +116,11 @@ async function probeTls({ address, port }: Endpoint, question: ChallengeQuestion
     const certificate = socket.getPeerX509Certificate()
     if (!certificate) throw new AcmeProblem('tls', `${where} did not present a certificate`)
     const { readAcmeTlsCertificate } = await import('../x509/acme-tls-certificate.ts')
-    const shown = readAcmeTlsCertificate(certificate.raw)
+    const displayText = readAcmeTlsCertificate(certificate.raw)
     const digest = createHash('sha256').update(question.keyAuthorization).digest()
-    const isOurs = shown?.digest.length === digest.length && timingSafeEqual(shown.digest, digest)
-    if (shown && isOurs && shown.names.length === 1 && shown.names[0] === question.identifier.value) return
+    const isOurs = displayText?.digest.length === digest.length && timingSafeEqual(displayText.digest, digest)
+    if (displayText && isOurs && displayText.names.length === 1 && displayText.names[0] === question.identifier.value)
+      return
     throw new AcmeProblem(
       'incorrectResponse',
       `The certificate presented by ${where} does not satisfy the challenge (RFC 8737)`,

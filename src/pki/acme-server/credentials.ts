@@ -39,9 +39,9 @@ export function createAcmeCredentials(context: AcmeContext): AcmeAdmin {
     async createCredential(options) {
       const names = checkOptions(context, options)
       // Serialised, so that concurrent calls cannot exceed the limit.
-      const made = lastCreation.then(() => create(options, names))
-      lastCreation = made.catch(() => {})
-      return made
+      const created = lastCreation.then(() => create(options, names))
+      lastCreation = created.catch(() => {})
+      return created
     },
     async listCredentials() {
       return (await records.credentials()).map(factsOf)

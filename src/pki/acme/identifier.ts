@@ -83,19 +83,22 @@ function checkedIdentifier(item: unknown, rules: NameRules): AcmeIdentifier {
       }
       throw new AcmeProblem(
         'rejectedIdentifier',
-        `"${shown(value)}" is not a valid hostname. Use the ASCII (Punycode) form of the name`,
+        `"${displayText(value)}" is not a valid hostname. Use the ASCII (Punycode) form of the name`,
       )
     }
     case 'ip': {
       const address = rules.canonicalAddress(value)
       if (address !== undefined) return { type, value: address }
-      throw new AcmeProblem('malformed', `"${shown(value)}" is not a valid IP address`)
+      throw new AcmeProblem('malformed', `"${displayText(value)}" is not a valid IP address`)
     }
     default:
-      throw new AcmeProblem('unsupportedIdentifier', `Unsupported identifier type "${shown(type)}": expected dns or ip`)
+      throw new AcmeProblem(
+        'unsupportedIdentifier',
+        `Unsupported identifier type "${displayText(type)}": expected dns or ip`,
+      )
   }
 }
 
-function shown(text: string): string {
+function displayText(text: string): string {
   return text.slice(0, 100).replace(/[^\x20-\x7e]/g, '?')
 }

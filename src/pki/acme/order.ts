@@ -152,10 +152,10 @@ export function deactivateAuthorization(order: AcmeOrder, index: number): AcmeOr
 export function beginFinalize(order: AcmeOrder, csrNames: readonly AcmeIdentifier[], nowMs: number): AcmeOrder {
   const status = orderStatus(order, nowMs)
   if (status !== 'ready') throw new AcmeProblem('orderNotReady', `The order is ${status}, not ready`)
-  const asked = new Set(csrNames.map(identifierKey))
+  const requested = new Set(csrNames.map(identifierKey))
   const ordered = new Set(order.identifiers.map(identifierKey))
-  const missing = [...ordered].filter((key) => !asked.has(key))
-  const foreign = [...asked].filter((key) => !ordered.has(key))
+  const missing = [...ordered].filter((key) => !requested.has(key))
+  const foreign = [...requested].filter((key) => !ordered.has(key))
   if (missing.length > 0 || foreign.length > 0) {
     const parts = [
       missing.length > 0 ? `it is missing ${missing.join(', ')}` : '',

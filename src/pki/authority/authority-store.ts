@@ -87,7 +87,7 @@ export interface StoredRotation {
   oldRootPem?: string
 }
 
-interface Loaded {
+interface LoadedAuthority {
   root: StoredRoot
   issuing: CaMaterial
   earlier: StoredEarlier
@@ -100,7 +100,7 @@ interface Loaded {
 export class AuthorityStore {
   readonly #needs: AuthorityStoreNeeds
   readonly #options: AuthorityStoreOptions
-  #loaded: Loaded | undefined
+  #loaded: LoadedAuthority | undefined
   #fingerprint: { rootPem: string; text: string } | undefined
 
   constructor(needs: AuthorityStoreNeeds, options: AuthorityStoreOptions) {
@@ -211,8 +211,8 @@ export class AuthorityStore {
 
   trust(): TrustResponse {
     const { root, issuing, earlier, rotation } = this.#ready()
-    const coming = rotation?.next && { root: root.certificatePem, link: rotation.next.link }
-    const succession = [...earlier.succession, ...(coming ? [coming] : [])]
+    const upcoming = rotation?.next && { root: root.certificatePem, link: rotation.next.link }
+    const succession = [...earlier.succession, ...(upcoming ? [upcoming] : [])]
     const roots = this.trustedRoots()
     return {
       cluster: root.cluster,
@@ -279,9 +279,9 @@ export class AuthorityStore {
     assert(rotation, 'a rotation must exist before it can advance')
     const phase = change.phase ?? rotation.phase
     const leftBehind = [...new Set([...rotation.leftBehind, ...(change.leftBehind ?? [])])]
-    const { next, oldRootPem: _, ...kept } = rotation
+    const { next, oldRootPem: _, ...retained } = rotation
     const phaseSinceMs = phase === rotation.phase ? rotation.phaseSinceMs : this.#needs.clock.wallMs()
-    const moved: StoredRotation = { ...kept, phase, leftBehind, phaseSinceMs }
+    const moved: StoredRotation = { ...retained, phase, leftBehind, phaseSinceMs }
     if (phase === rotation.phase) return this.#commit({ ...rotation, leftBehind }, [])
     if (phase === 'renewing') {
       assert(next, 'the rotation must hold the new root')
@@ -320,8 +320,8 @@ export class AuthorityStore {
   #withEarlier(endsAtMs: number): StoredEarlier {
     const { issuing, earlier } = this.#ready()
     const nowMs = this.#needs.clock.wallMs()
-    const kept = earlier.issuing.filter((material) => material.endsAtMs > nowMs)
-    return { ...earlier, issuing: [...kept, { ...issuing, endsAtMs, isDropped: false }] }
+    const retained = earlier.issuing.filter((material) => material.endsAtMs > nowMs)
+    return { ...earlier, issuing: [...retained, { ...issuing, endsAtMs, isDropped: false }] }
   }
 
   async #commit(rotation: StoredRotation, operations: Operation[]): Promise<void> {
@@ -373,7 +373,7 @@ export class AuthorityStore {
     if (succeeded) log.info('Certificate authority created', { cluster })
   }
 
-  #ready(): Loaded {
+  #ready(): LoadedAuthority {
     assert(this.#loaded, 'the certificate authority must be started before use')
     return this.#loaded
   }

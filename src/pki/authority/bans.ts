@@ -75,7 +75,12 @@ export class Bans implements Component {
       )
     }
     const keys = [...new Set([...(earlier?.key_fingerprints ?? []), ...ban.key_fingerprints])]
-    const merged = { ...earlier, ...ban, key_fingerprints: keys, banned_at_ms: after(before, ban.banned_at_ms) }
+    const merged = {
+      ...earlier,
+      ...ban,
+      key_fingerprints: keys,
+      banned_at_ms: timestampAfter(before, ban.banned_at_ms),
+    }
     await this.#put(merged)
     return merged
   }
@@ -86,7 +91,7 @@ export class Bans implements Component {
     if (!ban || !isInForce(ban)) {
       throw new PkiError('P2P_PKI_REQUEST_UNKNOWN', `${nodeId} is not banned`, { nodeId })
     }
-    await this.#put({ ...ban, lifted_at_ms: after(ban, nowMs) })
+    await this.#put({ ...ban, lifted_at_ms: timestampAfter(ban, nowMs) })
     return ban
   }
 
@@ -151,10 +156,10 @@ export class Bans implements Component {
       { type: 'delete', key: other + record.node_id },
     ]
     const lifted = [...this.#records.values()].filter((one) => !isInForce(one))
-    const forgotten = lifted.length >= BANS_MAX ? lifted[0] : undefined
-    if (forgotten) operations.unshift({ type: 'delete', key: LIFTED_PREFIX + forgotten.node_id })
+    const evicted = lifted.length >= BANS_MAX ? lifted[0] : undefined
+    if (evicted) operations.unshift({ type: 'delete', key: LIFTED_PREFIX + evicted.node_id })
     await this.#needs.store.transact({ operations })
-    if (forgotten) this.#forget(forgotten)
+    if (evicted) this.#forget(evicted)
     this.#remember(record)
     this.#indexKeys()
     this.#listeners.emit()
@@ -188,7 +193,7 @@ function changedAtMs(record: BanRecord | undefined): number {
 }
 
 /** Returns a timestamp later than the previous change, even if the clock was set back. */
-function after(last: BanRecord | undefined, nowMs: number): number {
+function timestampAfter(last: BanRecord | undefined, nowMs: number): number {
   return Math.max(nowMs, changedAtMs(last) + 1)
 }
 

@@ -30,7 +30,7 @@ export function createCoordinatorCredentials(
 
 class CoordinatorCredentials extends CredentialRenewer {
   readonly #ca: CertificateAuthority
-  #unfollow: (() => void) | undefined
+  #unsubscribe: (() => void) | undefined
 
   constructor(needs: CoordinatorCredentialsNeeds, options: CredentialRenewerOptions) {
     super(needs, authoritySource(needs.ca, options.nodeId), options)
@@ -39,11 +39,11 @@ class CoordinatorCredentials extends CredentialRenewer {
 
   override async start(signal: AbortSignal): Promise<void> {
     await super.start(signal)
-    this.#unfollow = followAuthority(this.#ca, this)
+    this.#unsubscribe = followAuthority(this.#ca, this)
   }
 
   override async stop(): Promise<void> {
-    this.#unfollow?.()
+    this.#unsubscribe?.()
     await super.stop()
   }
 }
@@ -53,11 +53,14 @@ export function followAuthority(ca: CertificateAuthority, credentials: Renewable
   const renewIfRevoked = (): void => {
     if (ca.revocations.isRevoked(credentials.certificate().serial)) credentials.renewNow()
   }
-  const unlisten = [ca.revocations.onChange(renewIfRevoked), ca.onTrustChange(() => credentials.trustMayHaveChanged())]
+  const unsubscribe = [
+    ca.revocations.onChange(renewIfRevoked),
+    ca.onTrustChange(() => credentials.trustMayHaveChanged()),
+  ]
   // Either may have happened just before the previous process exited.
   renewIfRevoked()
   credentials.trustMayHaveChanged()
-  return () => unlisten.forEach((stop) => stop())
+  return () => unsubscribe.forEach((stop) => stop())
 }
 
 /** Returns the source from which a coordinator that runs the CA gets its own certificate. */
@@ -65,13 +68,15 @@ export function authoritySource(ca: CertificateAuthority, nodeId: NodeId): Certi
   return {
     token: undefined,
     addresses: [],
-    obtain: async (wanted) => {
-      const addresses = [...wanted.ipAddresses, ...LOCAL_NAMES.ipAddresses].flatMap(
+    obtain: async (requested) => {
+      const addresses = [...requested.ipAddresses, ...LOCAL_NAMES.ipAddresses].flatMap(
         (text) => canonicalAddress(text) ?? [],
       )
-      const names = [...wanted.dnsNames, ...LOCAL_NAMES.dnsNames].map((name) => name.toLowerCase()).filter(isHostName)
+      const names = [...requested.dnsNames, ...LOCAL_NAMES.dnsNames]
+        .map((name) => name.toLowerCase())
+        .filter(isHostName)
       const issued = await ca.issue({
-        csr: await ca.readCsr(wanted.csrPem),
+        csr: await ca.readCsr(requested.csrPem),
         identity: { nodeId, role: 'coordinator' },
         dnsNames: [...new Set(names)],
         ipAddresses: [...new Set(addresses)],

@@ -24,12 +24,12 @@ export class RevocationLog {
   /** Appends the changes made since the last call. @returns all serials to publish now, highest priority first */
   update(): string[] {
     const { ca, bans } = this.#needs
-    const present = ca.revokedSerials()
-    const all = [...present, ...ca.revokedServerSerials(), ...bans.ids()]
+    const current = ca.revokedSerials()
+    const all = [...current, ...ca.revokedServerSerials(), ...bans.ids()]
     const added = all.filter((id) => !this.#known.has(id)).reverse()
     for (const id of added) this.#known.add(id)
     this.#ids = [...this.#ids, ...added]
-    return present
+    return current
   }
 
   get count(): number {

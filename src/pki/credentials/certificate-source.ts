@@ -20,7 +20,7 @@ export interface Rejoin {
   /** Roots that the node trusts. The coordinator's certificate must chain to one of them, regardless of the join method. */
   trustPem?: string
   /** Whether to request manual approval, because no other method admitted the node. */
-  asksPerson: boolean
+  needsApproval: boolean
 }
 
 export type CertificateOutcome =
@@ -46,7 +46,7 @@ export interface CertificateSource {
    * Makes one attempt to get a certificate.
    * @throws {PkiError} a permanent rejection or a retryable failure; errors of any other type are treated as retryable
    */
-  obtain(wanted: RequestedCertificate, signal: AbortSignal): Promise<CertificateOutcome>
+  obtain(requested: RequestedCertificate, signal: AbortSignal): Promise<CertificateOutcome>
   /**
    * Makes one attempt to fetch the roots that the node should now trust. `current` holds the node's present credentials.
    * @throws the same errors as {@link obtain}

@@ -30,9 +30,9 @@ export const listenChallenge: ListenChallenge = async ({ port, address }) => {
   const server = createServer(
     { headersTimeout: 5_000, requestTimeout: 5_000, maxHeaderSize: 4_096, keepAlive: false },
     (request, response) => {
-      const isAsked = request.method === 'GET' && current !== undefined && request.url === current.path
-      const body = isAsked && current ? current.body : ''
-      response.writeHead(isAsked ? 200 : 404, { 'content-type': 'text/plain', connection: 'close' }).end(body)
+      const isRequested = request.method === 'GET' && current !== undefined && request.url === current.path
+      const body = isRequested && current ? current.body : ''
+      response.writeHead(isRequested ? 200 : 404, { 'content-type': 'text/plain', connection: 'close' }).end(body)
     },
   )
   server.maxConnections = CONNECTIONS_MAX

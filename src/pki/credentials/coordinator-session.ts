@@ -125,9 +125,9 @@ export class CoordinatorSession {
       this.#session.request(method, path, json, until),
     )
     if (status >= 400) throw this.#refusal(status, path, body)
-    const answer = schema.safeParse(body)
-    if (!answer.success) throw this.#retryableError(`returned an invalid response for ${path}`)
-    return answer.data
+    const result = schema.safeParse(body)
+    if (!result.success) throw this.#retryableError(`returned an invalid response for ${path}`)
+    return result.data
   }
 
   #refusal(status: number, path: string, body: unknown): Error {

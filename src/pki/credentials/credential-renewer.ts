@@ -169,7 +169,7 @@ export class CredentialRenewer implements RenewableCredentials, Component {
     if (this.#acceptance.refusal) return
     this.#acceptance.refuse({ reason })
     this.#needs.log.warning('Node rejected by the cluster', { reason })
-    if (isCopy) this.#rejoin = { trustPem: this.#now().stored.trustPem, asksPerson: true }
+    if (isCopy) this.#rejoin = { trustPem: this.#now().stored.trustPem, needsApproval: true }
     this.renewNow()
   }
 
@@ -282,9 +282,9 @@ export class CredentialRenewer implements RenewableCredentials, Component {
   /** Sleeps, waking early if something changes. */
   async #sleep(ms: number, signal: AbortSignal): Promise<void> {
     const { clock } = this.#needs
-    const woken = new AbortController()
-    this.#wake = () => woken.abort()
-    await delay(clock, ms, AbortSignal.any([signal, woken.signal])).catch(() => {})
+    const wakeUp = new AbortController()
+    this.#wake = () => wakeUp.abort()
+    await delay(clock, ms, AbortSignal.any([signal, wakeUp.signal])).catch(() => {})
     this.#wake = undefined
   }
 
@@ -345,8 +345,8 @@ export class CredentialRenewer implements RenewableCredentials, Component {
         this.#needs.log.warning(message, { reason, notAfterMs })
       } else throw error
       // After a revocation, only a newly configured token can readmit the node without manual approval.
-      const asksPerson = code === 'P2P_PKI_REVOKED' && !this.#hasNewToken(current)
-      this.#rejoin = { trustPem: current.trustPem, asksPerson }
+      const needsApproval = code === 'P2P_PKI_REVOKED' && !this.#hasNewToken(current)
+      this.#rejoin = { trustPem: current.trustPem, needsApproval }
       return this.#join(this.#rejoin, signal)
     }
   }
@@ -363,9 +363,9 @@ export class CredentialRenewer implements RenewableCredentials, Component {
       // The ban revoked the certificate. Go back to attempting renewals, because the responses show when the ban has been lifted.
       if (code === 'P2P_PKI_BANNED') this.#rejoin = undefined
       const mayRequestApproval = code === 'P2P_PKI_REVOKED' || (rejoin && FALLS_BACK_TO_APPROVAL.has(code))
-      if (rejoin?.asksPerson || !mayRequestApproval) throw error
+      if (rejoin?.needsApproval || !mayRequestApproval) throw error
       this.#needs.log.warning('Node requires manual approval to join', { reason: messageOf(error) })
-      this.#rejoin = { ...rejoin, asksPerson: true }
+      this.#rejoin = { ...rejoin, needsApproval: true }
       return this.#joinOnce(this.#rejoin, signal)
     }
   }
@@ -449,14 +449,14 @@ export class CredentialRenewer implements RenewableCredentials, Component {
 
   /** Logs a failure once rather than on every attempt. */
   #report(error: unknown): void {
-    const obstacle = codeOf(error) ?? 'other'
-    if (obstacle === this.#lastFailure) return
-    this.#lastFailure = obstacle
+    const blocker = codeOf(error) ?? 'other'
+    if (blocker === this.#lastFailure) return
+    this.#lastFailure = blocker
     this.#needs.log.warning('Failed to obtain certificate; retrying', {
       code: codeOf(error),
       reason: messageOf(error),
     })
-    if (!this.#active && obstacle !== 'P2P_PKI_CHALLENGE_FAILED')
+    if (!this.#active && blocker !== 'P2P_PKI_CHALLENGE_FAILED')
       this.#options.onWaiting?.({ type: 'unreachable', addresses: this.#source.addresses, reason: messageOf(error) })
   }
 

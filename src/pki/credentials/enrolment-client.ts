@@ -105,8 +105,8 @@ export class EnrolmentClient implements CertificateSource {
     this.token = token && { id: tokenId(token.secret), caFingerprint: token.caFingerprint }
   }
 
-  obtain(wanted: RequestedCertificate, signal: AbortSignal): Promise<CertificateOutcome> {
-    return this.#tryEach((address, limit) => this.#obtainFrom(address, wanted, { signal, ...limit }), signal)
+  obtain(requested: RequestedCertificate, signal: AbortSignal): Promise<CertificateOutcome> {
+    return this.#tryEach((address, limit) => this.#obtainFrom(address, requested, { signal, ...limit }), signal)
   }
 
   /** Does not present a client certificate. The response is public and is trusted only on the basis of its signatures. */
@@ -125,7 +125,7 @@ export class EnrolmentClient implements CertificateSource {
     // After a round in which no address worked, the cause may be a slow link.
     const limit = addresses.size > 1 && !this.#hasRoundFailed ? { timeoutMs: DIAL_MS_MAX } : {}
     let wrongAddress: unknown
-    let obstacle: unknown
+    let blocker: unknown
     let hasMetCoordinator = known.length > 0
     for (const address of addresses) {
       try {
@@ -134,22 +134,22 @@ export class EnrolmentClient implements CertificateSource {
         return result
       } catch (error) {
         signal.throwIfAborted()
-        if (!(error instanceof PkiError)) obstacle ??= error
+        if (!(error instanceof PkiError)) blocker ??= error
         else if (typeof error.details.leader === 'string' || error.code === 'P2P_CLUSTER_NO_LEADER') {
           hasMetCoordinator = true
-          obstacle ??= new PkiError('P2P_CLUSTER_NO_LEADER', error.message, error.details)
+          blocker ??= new PkiError('P2P_CLUSTER_NO_LEADER', error.message, error.details)
           if (typeof error.details.leader === 'string' && addresses.size < addressesMax)
             addresses.add(error.details.leader)
         }
         // A coordinator's old address may now belong to another machine, or the coordinator may have become a worker.
         else if (WRONG_ADDRESS.has(error.code)) wrongAddress ??= error
-        else if (error.facts.retryable) obstacle ??= error
+        else if (error.facts.retryable) blocker ??= error
         else throw error
       }
     }
     this.#hasRoundFailed = true
     // A node that has reached its coordinators before keeps retrying. A new node fails immediately if it was given a wrong address.
-    const failure = hasMetCoordinator ? (obstacle ?? wrongAddress) : (wrongAddress ?? obstacle)
+    const failure = hasMetCoordinator ? (blocker ?? wrongAddress) : (wrongAddress ?? blocker)
     throw failure ?? new PkiError('P2P_CLUSTER_NO_LEADER', 'This node knows no address of another coordinator')
   }
 
@@ -185,20 +185,20 @@ export class EnrolmentClient implements CertificateSource {
 
   async #obtainFrom(
     address: string,
-    wanted: RequestedCertificate,
+    requested: RequestedCertificate,
     { signal, ...limit }: Attempt,
   ): Promise<CertificateOutcome> {
     const connection = await this.#needs.dial(address, {
       signal,
       ...limit,
-      ...(wanted.current && { clientCertificate: wanted.current }),
+      ...(requested.current && { clientCertificate: requested.current }),
     })
     try {
       const session = new CoordinatorSession(address, connection, this.#needs.clock)
-      const recognised = await this.#recognise(session, wanted, signal)
-      const answer = await this.#request(recognised, wanted, signal)
-      if (answer.status === 'issued') return this.#accept(answer, recognised, wanted)
-      this.#notePending(answer.fingerprint, recognised.trust.ca_fingerprint, address)
+      const recognised = await this.#recognise(session, requested, signal)
+      const response = await this.#request(recognised, requested, signal)
+      if (response.status === 'issued') return this.#accept(response, recognised, requested)
+      this.#notePending(response.fingerprint, recognised.trust.ca_fingerprint, address)
       return { status: 'pending', rootPem: recognised.trust.ca_certificate }
     } catch (error) {
       if (error instanceof PkiError && error.code === 'P2P_PKI_CHALLENGE_FAILED') this.#noteChallengeFailure(error)
@@ -211,14 +211,14 @@ export class EnrolmentClient implements CertificateSource {
   /** Checks that the coordinator belongs to the right cluster. @throws {PkiError} P2P_PKI_UNTRUSTED_COORDINATOR, P2P_PKI_CLOCK_SKEW */
   async #recognise(
     session: CoordinatorSession,
-    wanted: RequestedCertificate,
+    requested: RequestedCertificate,
     signal: AbortSignal,
   ): Promise<RecognisedCoordinator> {
     const trust = await session.trust(signal)
     const clientNonce = toBase64Url(this.#needs.random.bytes(24))
     const nonce = await session.nonce(clientNonce, signal)
     const fingerprint = fingerprintOf(trust, session.address)
-    const trustReason = await this.#trustReason(session, wanted, { trust, fingerprint, clientNonce, nonce })
+    const trustReason = await this.#trustReason(session, requested, { trust, fingerprint, clientNonce, nonce })
     const roots = trustableRoots(trust, trustReason.trusted)
     const leaf = this.#checkCoordinator(session, trust, roots)
     this.#checkTime(leaf, nonce.time_ms, `the certificate of coordinator ${session.address}`)
@@ -241,29 +241,29 @@ export class EnrolmentClient implements CertificateSource {
   /** Determines the basis for trusting this root. A node that requests manual approval sends no proof. */
   async #trustReason(
     session: CoordinatorSession,
-    wanted: RequestedCertificate,
+    requested: RequestedCertificate,
     seen: UnverifiedResponses,
   ): Promise<TrustReason> {
-    const reason = await this.#strongestReason(session, wanted, seen)
-    return wanted.rejoin?.asksPerson ? { ...reason, prove: () => ({ kind: 'none' }) } : reason
+    const reason = await this.#strongestReason(session, requested, seen)
+    return requested.rejoin?.needsApproval ? { ...reason, prove: () => ({ kind: 'none' }) } : reason
   }
 
   /** Uses the strongest available basis for trust. A mismatch fails the attempt instead of falling back. */
   async #strongestReason(
     session: CoordinatorSession,
-    wanted: RequestedCertificate,
+    requested: RequestedCertificate,
     seen: UnverifiedResponses,
   ): Promise<TrustReason> {
     const { token, plotJoinKey, hostJoinSecret } = this.#options
     // Whether the coordinator's root is a trusted root or a successor of a trusted root.
     const chainsToCoordinator = (trusted: string[]): boolean => trustableRoots(seen.trust, trusted).length > 0
-    if (wanted.current) {
-      const trusted = rootFingerprints(wanted.current.trustPem)
+    if (requested.current) {
+      const trusted = rootFingerprints(requested.current.trustPem)
       if (!chainsToCoordinator(trusted))
         throw otherCluster(session.address, 'this node belongs to', trusted.join(', '), seen)
       return { how: 'certificate', trusted, prove: () => ({ kind: 'none' }) }
     }
-    const known = wanted.rejoin?.trustPem === undefined ? undefined : rootFingerprints(wanted.rejoin.trustPem)
+    const known = requested.rejoin?.trustPem === undefined ? undefined : rootFingerprints(requested.rejoin.trustPem)
     if (known && !chainsToCoordinator(known))
       throw otherCluster(session.address, 'this node belongs to', known.join(', '), seen)
     if (token) {
@@ -289,7 +289,7 @@ export class EnrolmentClient implements CertificateSource {
       return { how: 'host', trusted, prove: (facts) => ({ kind: 'host', mac: joinMac(secret.key, facts) }) }
     }
     if (known) return { how: 'certificate', trusted: known, prove: () => ({ kind: 'none' }) }
-    const first = wanted.firstUseRootPem === undefined ? shown : [rootFingerprint(wanted.firstUseRootPem)]
+    const first = requested.firstUseRootPem === undefined ? shown : [rootFingerprint(requested.firstUseRootPem)]
     if (!chainsToCoordinator(first))
       throw otherCluster(session.address, 'this node is awaiting approval from', first.join(', '), seen)
     return { how: 'first use', trusted: first, prove: () => ({ kind: 'none' }) }
@@ -297,24 +297,24 @@ export class EnrolmentClient implements CertificateSource {
 
   async #request(
     recognised: RecognisedCoordinator,
-    wanted: RequestedCertificate,
+    requested: RequestedCertificate,
     signal: AbortSignal,
   ): Promise<CertificateResponse> {
     const { session, trustReason, nonce } = recognised
     const { nodeId, role } = this.#options
     const server = await this.#challengeListener()
     const challenge = toBase64Url(this.#needs.random.bytes(32))
-    const publicKeyDer = createPublicKey(wanted.key).export({ type: 'spki', format: 'der' })
+    const publicKeyDer = createPublicKey(requested.key).export({ type: 'spki', format: 'der' })
     server.answer(challenge, keyAuthorization(challenge, publicKeyDer))
-    const csrDer = fromPem('CERTIFICATE REQUEST', wanted.csrPem)
+    const csrDer = fromPem('CERTIFICATE REQUEST', requested.csrPem)
     assert(csrDer, 'the generated CSR must be valid PEM')
     return session.certificate(
       {
         node_id: nodeId,
         role,
-        csr: wanted.csrPem,
-        ip_addresses: [...wanted.ipAddresses],
-        dns_names: [...wanted.dnsNames],
+        csr: requested.csrPem,
+        ip_addresses: [...requested.ipAddresses],
+        dns_names: [...requested.dnsNames],
         challenge,
         challenge_port: server.port,
         nonce: nonce.nonce,
@@ -326,23 +326,23 @@ export class EnrolmentClient implements CertificateSource {
 
   /** Accepts a certificate only if it matches the request and chains to a verified root. */
   #accept(
-    answer: CertificateResponse & { status: 'issued' },
+    response: CertificateResponse & { status: 'issued' },
     { session, trustReason, trust, roots, nonce }: RecognisedCoordinator,
-    wanted: RequestedCertificate,
+    requested: RequestedCertificate,
   ): CertificateOutcome {
-    const chain = splitCertificates(answer.certificate_chain).slice(0, CHAIN_LENGTH_MAX)
+    const chain = splitCertificates(response.certificate_chain).slice(0, CHAIN_LENGTH_MAX)
     const [leafPem = '', issuingPem = ''] = chain
     // The response repeats the roots, because a rotation may have advanced. Only roots that were already verified are accepted.
-    const named = [answer.ca_certificate, ...(answer.trusted_roots ?? [])]
+    const named = [response.ca_certificate, ...(response.trusted_roots ?? [])]
     const known = new Set(roots.map(rootFingerprint))
     const trusted = named.filter((pem, index) => known.has(rootFingerprint(pem)) && named.indexOf(pem) === index)
     const leaf = verifyChainToOneOf({ leafPem, issuingPem }, trusted)
     const { nodeId, role } = this.#options
     const isOurs =
-      leaf.keyFingerprint === keyFingerprint(createPublicKey(wanted.key)) &&
+      leaf.keyFingerprint === keyFingerprint(createPublicKey(requested.key)) &&
       leaf.identity.nodeId === nodeId &&
       // The leader promotes or demotes a node by renewing its certificate with the other role.
-      (leaf.identity.role === role || wanted.current !== undefined) &&
+      (leaf.identity.role === role || requested.current !== undefined) &&
       leaf.identity.cluster === trust.cluster
     if (!isOurs) throw untrusted(session.address, 'it returned a certificate for a different key or name')
     this.#checkTime(leaf, nonce.time_ms, 'the new certificate')
@@ -435,10 +435,10 @@ function fingerprintOf(trust: TrustResponse, address: string): string {
   }
 }
 
-function otherCluster(address: string, whose: string, expected: string, seen: { fingerprint: string }): PkiError {
+function otherCluster(address: string, owner: string, expected: string, seen: { fingerprint: string }): PkiError {
   return untrusted(
     address,
-    `${whose} the cluster with CA ${expected}, but this coordinator has CA ${seen.fingerprint}. Check the address and the token. If the cluster was recreated, this node must join it as a new node`,
+    `${owner} the cluster with CA ${expected}, but this coordinator has CA ${seen.fingerprint}. Check the address and the token. If the cluster was recreated, this node must join it as a new node`,
   )
 }
 

@@ -8,10 +8,10 @@ const LONG_MARGIN_MS = 30 * DAY_MS
  * Returns when to renew a certificate, in Unix milliseconds. This is 30 days before expiry or, if the lifetime is shorter than 90 days, after
  * two thirds of the lifetime. Jitter brings the renewal forward by up to a tenth of the remaining time, so that nodes that joined together do
  * not renew together.
- * @param chance random value in [0, 1)
+ * @param jitter random value in [0, 1)
  */
-export function renewalTimeMs(validity: { notBeforeMs: number; notAfterMs: number }, chance: number): number {
+export function renewalTimeMs(validity: { notBeforeMs: number; notAfterMs: number }, jitter: number): number {
   const lifetimeMs = validity.notAfterMs - validity.notBeforeMs
   const marginMs = lifetimeMs >= LONG_LIFETIME_MS ? LONG_MARGIN_MS : lifetimeMs / 3
-  return validity.notAfterMs - marginMs * (1 + chance / 10)
+  return validity.notAfterMs - marginMs * (1 + jitter / 10)
 }

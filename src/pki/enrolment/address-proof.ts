@@ -75,12 +75,12 @@ export class AddressProver {
    */
   async proveNames(
     remoteAddress: string,
-    wanted: { ipAddresses: readonly string[]; dnsNames: readonly string[]; approvedDnsNames: readonly string[] },
+    requested: { ipAddresses: readonly string[]; dnsNames: readonly string[]; approvedDnsNames: readonly string[] },
     challenge: Challenge,
     signal: AbortSignal,
   ): Promise<ProvenNames> {
     const isSameHost = isLoopback(remoteAddress)
-    const others = wanted.ipAddresses
+    const others = requested.ipAddresses
       .flatMap((text) => canonicalAddress(text) ?? [])
       .filter((address) => mayBeCalledBack(address, isSameHost))
     const candidates = [...new Set([remoteAddress, ...others])]
@@ -93,21 +93,21 @@ export class AddressProver {
     // A request through an SSH tunnel or a local proxy also arrives over loopback, but fails the challenge there.
     const isLocal = isSameHost && passed.includes(remoteAddress)
     const addresses = new Set(isLocal ? [remoteAddress, '127.0.0.1', '::1', ...passed] : passed)
-    const names = await this.#proveDnsNames(wanted, addresses, isLocal, signal)
+    const names = await this.#proveDnsNames(requested, addresses, isLocal, signal)
     const proven = { ipAddresses: [...addresses], dnsNames: [...names] }
-    this.#logOmitted(wanted, proven)
+    this.#logOmitted(requested, proven)
     return proven
   }
 
   async #proveDnsNames(
-    wanted: { dnsNames: readonly string[]; approvedDnsNames: readonly string[] },
+    requested: { dnsNames: readonly string[]; approvedDnsNames: readonly string[] },
     addresses: ReadonlySet<string>,
     isSameHost: boolean,
     signal: AbortSignal,
   ): Promise<Set<string>> {
     const proved = new Set(isSameHost ? ['localhost'] : [])
-    const approved = new Set(wanted.approvedDnsNames)
-    const hostNames = wanted.dnsNames.map((name) => name.toLowerCase()).filter(isHostName)
+    const approved = new Set(requested.approvedDnsNames)
+    const hostNames = requested.dnsNames.map((name) => name.toLowerCase()).filter(isHostName)
     await Promise.all(
       hostNames.map(async (name) => {
         if (approved.has(name)) proved.add(name)
@@ -152,9 +152,11 @@ export class AddressProver {
     }
   }
 
-  #logOmitted(wanted: { ipAddresses: readonly string[]; dnsNames: readonly string[] }, proven: ProvenNames): void {
-    const addresses = wanted.ipAddresses.filter((text) => !proven.ipAddresses.includes(canonicalAddress(text) ?? text))
-    const names = wanted.dnsNames.filter((name) => !proven.dnsNames.includes(name.toLowerCase()))
+  #logOmitted(requested: { ipAddresses: readonly string[]; dnsNames: readonly string[] }, proven: ProvenNames): void {
+    const addresses = requested.ipAddresses.filter(
+      (text) => !proven.ipAddresses.includes(canonicalAddress(text) ?? text),
+    )
+    const names = requested.dnsNames.filter((name) => !proven.dnsNames.includes(name.toLowerCase()))
     if (addresses.length === 0 && names.length === 0) return
     this.#needs.log.info('Some names and addresses could not be verified and were omitted from the certificate', {
       addresses,

@@ -78,9 +78,9 @@ export class JoinTokenStore {
   async create(options: TokenOptions): Promise<{ secret: Uint8Array; facts: JoinTokenFacts }> {
     checkOptions(options)
     // Serialised, so that concurrent calls cannot exceed the limit.
-    const made = this.#lastCreation.then(() => this.#create(options))
-    this.#lastCreation = made.catch(() => {})
-    return made
+    const created = this.#lastCreation.then(() => this.#create(options))
+    this.#lastCreation = created.catch(() => {})
+    return created
   }
 
   async #create(options: TokenOptions): Promise<{ secret: Uint8Array; facts: JoinTokenFacts }> {
@@ -187,7 +187,7 @@ export class JoinTokenStore {
     const token = (await this.#store.range(PREFIX)).map(parse).find(({ download_hash }) => download_hash === hash)
     if (!token || this.#isVoid(token)) throw unknownToken()
     this.#requireUnexpired(token)
-    if (token.uses_left === 0) throw usedUp()
+    if (token.uses_left === 0) throw tokenExhaustedError()
   }
 
   #isVoid({ is_revoked: isRevoked, created_at_ms: createdAtMs }: StoredToken): boolean {
@@ -212,7 +212,7 @@ function unknownToken(): PkiError {
   )
 }
 
-function usedUp(): PkiError {
+function tokenExhaustedError(): PkiError {
   return new PkiError(
     'P2P_PKI_TOKEN_USED_UP',
     'The join token has reached its use limit. Create another with: p2p token create (add --uses N for several nodes)',
@@ -220,7 +220,7 @@ function usedUp(): PkiError {
 }
 
 function redemptionOf(token: StoredToken, compare: { key: string; revision: number }, redeemer: string): Transaction {
-  if (token.uses_left === 0) throw usedUp()
+  if (token.uses_left === 0) throw tokenExhaustedError()
   const used: StoredToken = { ...token, uses_left: token.uses_left - 1 }
   return {
     compares: [compare],

@@ -38,7 +38,7 @@ class Driver implements CaRotationDriver {
   readonly #needs: CaRotationNeeds
   #membership: Membership | undefined
   /** Serialises changes, so that each sees the result of the previous one. */
-  readonly #turns = new SerialQueue()
+  readonly #queue = new SerialQueue()
 
   constructor(needs: CaRotationNeeds) {
     this.#needs = needs
@@ -65,7 +65,7 @@ class Driver implements CaRotationDriver {
   }
 
   begin(kind: StoredRotation['kind']): Promise<CaRotation> {
-    return this.#turns.run(async () => {
+    return this.#queue.run(async () => {
       await this.#needs.ca.beginRotation(kind)
       this.#needs.log.warning('CA rotation started', { kind, phase: this.#needs.ca.rotation?.phase })
       return this.status() as CaRotation
@@ -73,19 +73,19 @@ class Driver implements CaRotationDriver {
   }
 
   finish({ force }: { force: boolean }): Promise<CaRotation> {
-    return this.#turns.run(async () => {
+    return this.#queue.run(async () => {
       const { ca, log, nodeId } = this.#needs
-      const present = this.status()
-      if (!present)
+      const current = this.status()
+      if (!current)
         throw new PkiError('P2P_PKI_REQUEST_UNKNOWN', 'No CA rotation has been started. Start one with: p2p ca rotate')
-      if (present.phase === 'done') return present
-      const others = present.waiting_for.map(({ node_id: id }) => id).filter((id) => id !== nodeId)
+      if (current.phase === 'done') return current
+      const others = current.waiting_for.map(({ node_id: id }) => id).filter((id) => id !== nodeId)
       if (!force) {
-        const names = present.waiting_for.map(({ node_id: id, status }) => `${id} (${status})`).join(', ')
+        const names = current.waiting_for.map(({ node_id: id, status }) => `${id} (${status})`).join(', ')
         throw new PkiError(
           'P2P_PKI_ROTATION_WAITS',
           `The rotation is waiting for these nodes: ${names || 'none'}. It will continue automatically when they are ready. Use --force to skip them. Skipped nodes are disconnected until they obtain a new certificate`,
-          { waitingFor: present.waiting_for.map(({ node_id: id }) => id) },
+          { waitingFor: current.waiting_for.map(({ node_id: id }) => id) },
         )
       }
       log.warning('Continuing the CA rotation without some nodes', { nodes: others })
@@ -103,7 +103,7 @@ class Driver implements CaRotationDriver {
         this.#membership = membership
         const { ca, clock } = this.#needs
         const check = (): void => {
-          if (isInProgress(ca.rotation)) void this.#turns.run(() => this.#advance())
+          if (isInProgress(ca.rotation)) void this.#queue.run(() => this.#advance())
         }
         unsubscribe.push(membership.onChange(check), ca.onTrustChange(check), ca.revocations.onChange(check))
         timer = clock.every(CHECK_INTERVAL_MS, check)
@@ -112,7 +112,7 @@ class Driver implements CaRotationDriver {
       stop: async () => {
         timer?.cancel()
         for (const stop of unsubscribe.splice(0)) stop()
-        await this.#turns.settled
+        await this.#queue.settled
         this.#membership = undefined
       },
     }

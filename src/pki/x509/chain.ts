@@ -61,6 +61,6 @@ function parse(pem: string): X509Certificate {
   }
 }
 
-function requireChain(condition: unknown, complaint: string): asserts condition {
-  if (!condition) throw new PkiError('P2P_PKI_UNTRUSTED_COORDINATOR', `The coordinator is not trusted: ${complaint}`)
+function requireChain(condition: unknown, message: string): asserts condition {
+  if (!condition) throw new PkiError('P2P_PKI_UNTRUSTED_COORDINATOR', `The coordinator is not trusted: ${message}`)
 }

@@ -128,7 +128,7 @@ export function createLeafSigner(issuing: CaMaterial): LeafSigner {
           der(DER.integer, Buffer.from(serial, 'hex')),
           time(revokedAtMs),
           // The "unspecified" reason is expressed by omitting the extension (section 5.3.1).
-          ...(reason ? [der(DER.sequence, extension(EXTENSION.reasonCode, enumerated(reason)))] : []),
+          ...(reason ? [der(DER.sequence, extension(EXTENSION.reasonCode, derEnumerated(reason)))] : []),
         ),
       )
       const extensions = der(DER.sequence, authority, extension(EXTENSION.crlNumber, derInteger(number)))
@@ -158,7 +158,7 @@ function keyPurpose(arc: number): Uint8Array {
   return der(DER.oid, Uint8Array.of(0x2b, 0x06, 0x01, 0x05, 0x05, 0x07, 0x03, arc))
 }
 
-function enumerated(value: number): Uint8Array {
+function derEnumerated(value: number): Uint8Array {
   return Uint8Array.of(DER.enumerated, 1, value)
 }
 

@@ -34,27 +34,28 @@ const CURVES: ReadonlySet<string | undefined> = new Set(['prime256v1', 'secp384r
  * @throws {PkiError} P2P_PKI_CSR_REJECTED
  */
 export function readCsr(pem: string): CertificateSigningRequest {
-  if (pem.length > CSR_PEM_CHARACTERS_MAX) throw rejected(`it is longer than ${CSR_PEM_CHARACTERS_MAX} characters`)
+  if (pem.length > CSR_PEM_CHARACTERS_MAX)
+    throw invalidCsrError(`it is longer than ${CSR_PEM_CHARACTERS_MAX} characters`)
   const der = fromPem('CERTIFICATE REQUEST', pem)
-  if (!der) throw rejected('it is not a single PEM block labelled CERTIFICATE REQUEST')
+  if (!der) throw invalidCsrError('it is not a single PEM block labelled CERTIFICATE REQUEST')
   try {
-    const [info, algorithm, signature] = childrenOf(only(readDer(der), DER.sequence), 3)
+    const [info, algorithm, signature] = childrenOf(onlyElement(readDer(der), DER.sequence), 3)
     const [version, , publicKeyInfo] = childrenOf(ofTag(info, DER.sequence), 4)
-    if (toHex(version.encoded) !== '020100') throw rejected('its version is not supported')
+    if (toHex(version.encoded) !== '020100') throw invalidCsrError('its version is not supported')
     const key = readKey(ofTag(publicKeyInfo, DER.sequence).encoded)
     const hash = HASHES.get(toHex(ofTag(algorithm, DER.sequence).contents))
-    if (hash === undefined) throw rejected('it is not signed with ECDSA using SHA-256, SHA-384 or SHA-512')
+    if (hash === undefined) throw invalidCsrError('it is not signed with ECDSA using SHA-256, SHA-384 or SHA-512')
     const bits = ofTag(signature, DER.bitString).contents
     const isSigned = bits[0] === 0 && verify(hash, info.encoded, key, bits.subarray(1))
-    if (!isSigned) throw rejected('its signature does not match its key')
+    if (!isSigned) throw invalidCsrError('its signature does not match its key')
     const publicKeyDer = new Uint8Array(publicKeyInfo.encoded)
     return { der, publicKeyDer, keyFingerprint: createHash('sha256').update(publicKeyDer).digest('hex') }
   } catch (error) {
-    throw error instanceof PkiError ? error : rejected(messageOf(error))
+    throw error instanceof PkiError ? error : invalidCsrError(messageOf(error))
   }
 }
 
-export function rejected(reason: string): PkiError {
+export function invalidCsrError(reason: string): PkiError {
   return new PkiError('P2P_PKI_CSR_REJECTED', `Certificate request rejected: ${reason}`)
 }
 
@@ -63,14 +64,14 @@ function readKey(publicKeyInfo: Uint8Array): KeyObject {
   const { namedCurve, modulusLength } = key.asymmetricKeyDetails ?? {}
   if (!CURVES.has(namedCurve)) {
     const shown = namedCurve ?? `${key.asymmetricKeyType} ${modulusLength ?? ''}`.trim()
-    throw rejected(`its key is ${shown}; use an EC key on P-256 or P-384`)
+    throw invalidCsrError(`its key is ${shown}; use an EC key on P-256 or P-384`)
   }
   // Keys are identified by the hash of their bytes, so only the canonical encoding is accepted.
   if (key.export({ type: 'spki', format: 'der' }).equals(publicKeyInfo)) return key
-  throw rejected('its key is not canonically encoded')
+  throw invalidCsrError('its key is not canonically encoded')
 }
 
-function only(elements: readonly DerElement[], tag: number): DerElement {
+function onlyElement(elements: readonly DerElement[], tag: number): DerElement {
   if (elements.length !== 1) throw new RangeError('it has leading or trailing data')
   return ofTag(elements[0] as DerElement, tag)
 }

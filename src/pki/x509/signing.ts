@@ -22,7 +22,7 @@ import {
 import { messageOf, PkiError } from '../../base/errors.ts'
 import { type CrlUrl, crlUrlsOf } from './crl-url.ts'
 import { fromPem, toPem } from './pem.ts'
-import { type CertificateSigningRequest, CSR_PEM_CHARACTERS_MAX, rejected } from './read-csr.ts'
+import { type CertificateSigningRequest, CSR_PEM_CHARACTERS_MAX, invalidCsrError } from './read-csr.ts'
 
 /*
  * Creates all certificates other than node certificates, using @peculiar/x509. Load this file lazily with `import()`: the library costs 0.1 s
@@ -69,26 +69,28 @@ export interface ServerSigningRequest extends CertificateSigningRequest {
  * @throws {PkiError} P2P_PKI_CSR_REJECTED
  */
 export async function readServerCsr(der: Uint8Array): Promise<ServerSigningRequest> {
-  if (der.length > CSR_PEM_CHARACTERS_MAX) throw rejected(`it is longer than ${CSR_PEM_CHARACTERS_MAX} bytes`)
+  if (der.length > CSR_PEM_CHARACTERS_MAX) throw invalidCsrError(`it is longer than ${CSR_PEM_CHARACTERS_MAX} bytes`)
   try {
     const request = new Pkcs10CertificateRequest(der as Uint8Array<ArrayBuffer>, CSR_LIMITS)
     checkServerKey(new Uint8Array(request.publicKey.rawData))
-    if (!(await request.verify())) throw rejected('its signature does not match its key')
+    if (!(await request.verify())) throw invalidCsrError('its signature does not match its key')
     const publicKeyDer = new Uint8Array(request.publicKey.rawData)
     for (const extension of request.extensions) checkRequestedExtension(extension)
     const extension = request.extensions.find((candidate) => candidate instanceof SubjectAlternativeNameExtension)
     const names = extension?.names.items ?? []
     const foreign = names.find(({ type }) => type !== 'dns' && type !== 'ip')
     if (foreign)
-      throw rejected(`it requests a name of type ${foreign.type}, but only DNS names and IP addresses are supported`)
-    const ofType = (wanted: string): string[] =>
-      names.filter(({ type }) => type === wanted).map(({ value }) => value.toLowerCase())
+      throw invalidCsrError(
+        `it requests a name of type ${foreign.type}, but only DNS names and IP addresses are supported`,
+      )
+    const ofType = (requested: string): string[] =>
+      names.filter(({ type }) => type === requested).map(({ value }) => value.toLowerCase())
     const commonNames = request.subjectName.getField('CN').map((name) => name.toLowerCase())
     const ipAddresses = ofType('ip')
     const dnsNames = new Set([...ofType('dns'), ...commonNames.filter((name) => !ipAddresses.includes(name))])
     return { der, publicKeyDer, keyFingerprint: keyIdOf(publicKeyDer), dnsNames: [...dnsNames], ipAddresses }
   } catch (error) {
-    throw error instanceof PkiError ? error : rejected(messageOf(error))
+    throw error instanceof PkiError ? error : invalidCsrError(messageOf(error))
   }
 }
 
@@ -114,7 +116,7 @@ function checkRequestedExtension(extension: Extension): void {
       extension.usages.every((usage) => usage === ExtendedKeyUsage.serverAuth))
   if (isGranted) return
   const name = EXTENSION_NAMES[extension.type] ?? `the extension ${extension.type}`
-  throw rejected(
+  throw invalidCsrError(
     `it requests ${name}, but this CA only issues plain TLS server certificates. Remove that extension from the request`,
   )
 }
@@ -136,7 +138,7 @@ function checkServerKey(publicKeyDer: Uint8Array): void {
   const isSound = modulusLength >= RSA_BITS.min && modulusLength <= RSA_BITS.max && publicExponent >= 65_537n
   if (key.asymmetricKeyType === 'rsa' && isSound) return
   const shown = namedCurve ?? `${key.asymmetricKeyType} ${modulusLength || ''}`.trim()
-  throw rejected(`its key is ${shown}; use an EC key on P-256 or P-384, or RSA with 2048 to 4096 bits`)
+  throw invalidCsrError(`its key is ${shown}; use an EC key on P-256 or P-384, or RSA with 2048 to 4096 bits`)
 }
 
 /** Creates a self-signed root, which may sign only issuing CAs (pathLen 1). @param crlUrl base URL of the CRLs, without the issuer */

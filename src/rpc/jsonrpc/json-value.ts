@@ -22,33 +22,34 @@ export function toJsonValue(value: unknown, charactersMax: number): unknown {
   return partOf(value, charactersMax, [])
 }
 
-function partOf(value: unknown, room: number, above: readonly object[]): unknown {
-  if (room < ITEM_CHARACTERS) return undefined
+function partOf(value: unknown, available: number, ancestors: readonly object[]): unknown {
+  if (available < ITEM_CHARACTERS) return undefined
   try {
-    if (typeof value === 'string') return cutText(value, room)
-    if (typeof value === 'bigint') return cutText(String(value), room)
+    if (typeof value === 'string') return cutText(value, available)
+    if (typeof value === 'bigint') return cutText(String(value), available)
     if (typeof value === 'number' || typeof value === 'boolean' || value === null) return value
-    if (typeof value !== 'object' || above.length >= RPC_LIMITS.depthMax || above.includes(value)) return undefined
+    if (typeof value !== 'object' || ancestors.length >= RPC_LIMITS.depthMax || ancestors.includes(value))
+      return undefined
     const { toJSON } = value as { toJSON?: unknown }
-    const inside = [...above, value]
-    if (typeof toJSON === 'function') return partOf(toJSON.call(value, ''), room, inside)
-    return Array.isArray(value) ? itemsOf(value, room, inside) : fieldsOf(value, room, inside)
+    const inside = [...ancestors, value]
+    if (typeof toJSON === 'function') return partOf(toJSON.call(value, ''), available, inside)
+    return Array.isArray(value) ? itemsOf(value, available, inside) : fieldsOf(value, available, inside)
   } catch {
     return undefined
   }
 }
 
-function itemsOf(items: readonly unknown[], room: number, above: readonly object[]): unknown[] {
-  const kept = items.slice(0, room / ITEM_CHARACTERS)
-  return kept.map((item) => partOf(item, room / kept.length, above) ?? null)
+function itemsOf(items: readonly unknown[], available: number, ancestors: readonly object[]): unknown[] {
+  const retained = items.slice(0, available / ITEM_CHARACTERS)
+  return retained.map((item) => partOf(item, available / retained.length, ancestors) ?? null)
 }
 
 /** Gives each field an equal share of the space, so that a long field cannot crowd out the others. */
-function fieldsOf(value: object, room: number, above: readonly object[]): object {
-  const names = Object.keys(value).slice(0, room / ITEM_CHARACTERS)
+function fieldsOf(value: object, available: number, ancestors: readonly object[]): object {
+  const names = Object.keys(value).slice(0, available / ITEM_CHARACTERS)
   const members = names.flatMap((name): [string, unknown][] => {
-    const left = room / names.length - name.length
-    const converted = left < 0 ? undefined : partOf(readField(value, name), left, above)
+    const left = available / names.length - name.length
+    const converted = left < 0 ? undefined : partOf(readField(value, name), left, ancestors)
     return converted === undefined ? [] : [[name, converted]]
   })
   return Object.fromEntries(members)

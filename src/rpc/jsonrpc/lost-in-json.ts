@@ -19,7 +19,7 @@ export interface LostPart {
 /** Finds a value that JSON would mangle: bytes, a Map, an unawaited Promise, an error, or another object without enumerable content. */
 export function lostInJson(value: unknown): LostPart | undefined {
   const parts: [path: string, part: unknown][] = [['', value]]
-  for (let looked = 0; looked < PARTS_MAX; looked++) {
+  for (let visited = 0; visited < PARTS_MAX; visited++) {
     const [path, part] = parts.pop() ?? []
     if (path === undefined) return undefined
     if (typeof part !== 'object' || part === null || typeof (part as { toJSON?: unknown }).toJSON === 'function')
@@ -35,8 +35,9 @@ export function lostInJson(value: unknown): LostPart | undefined {
     if (members.length === 0 && kind !== undefined) {
       return { path, kind, remedy: REMEDIES[kind] ?? 'return the fields that the caller needs as a plain object' }
     }
-    const room = PARTS_MAX - parts.length
-    for (const [name, member] of members.slice(0, room)) parts.push([path === '' ? name : `${path}.${name}`, member])
+    const available = PARTS_MAX - parts.length
+    for (const [name, member] of members.slice(0, available))
+      parts.push([path === '' ? name : `${path}.${name}`, member])
   }
   return undefined
 }

@@ -28,22 +28,22 @@ const decoder = new TextDecoder('utf-8', { fatal: true })
 export function parseRpcBody(bytes: Uint8Array): RpcBody {
   const { bodyBytesMax, depthMax, batchMax } = RPC_LIMITS
   if (bytes.length > bodyBytesMax)
-    return refused(invalid(`the body has ${bytes.length} bytes, but the limit is ${bodyBytesMax}`))
+    return refusalResponse(invalid(`the body has ${bytes.length} bytes, but the limit is ${bodyBytesMax}`))
   let text: string
   try {
     text = decoder.decode(bytes)
   } catch {
-    return refused(new RpcError('P2P_RPC_PARSE_ERROR', 'Parse error: the body is not UTF-8'))
+    return refusalResponse(new RpcError('P2P_RPC_PARSE_ERROR', 'Parse error: the body is not UTF-8'))
   }
-  if (isTooDeep(text, depthMax)) return refused(invalid(`the body nests deeper than ${depthMax} levels`))
+  if (isTooDeep(text, depthMax)) return refusalResponse(invalid(`the body nests deeper than ${depthMax} levels`))
   let value: unknown
   try {
     value = JSON.parse(text)
   } catch (error) {
-    return refused(new RpcError('P2P_RPC_PARSE_ERROR', `Parse error: ${messageOf(error)}`))
+    return refusalResponse(new RpcError('P2P_RPC_PARSE_ERROR', `Parse error: ${messageOf(error)}`))
   }
   const key = forbiddenKeyIn(text, value)
-  if (key !== undefined) return refused(invalid(`the key "${key}" is not allowed anywhere in a body`))
+  if (key !== undefined) return refusalResponse(invalid(`the key "${key}" is not allowed anywhere in a body`))
   const lost = lostInteger(text)
   const checked = (entry: RpcEntry): RpcEntry =>
     lost !== undefined && entry.kind === 'call'
@@ -54,9 +54,9 @@ export function parseRpcBody(bytes: Uint8Array): RpcBody {
         }
       : entry
   if (!Array.isArray(value)) return { kind: 'single', entry: checked(entryOf(value)) }
-  if (value.length === 0) return refused(invalid('the batch is empty'))
+  if (value.length === 0) return refusalResponse(invalid('the batch is empty'))
   if (value.length > batchMax)
-    return refused(invalid(`the batch has ${value.length} entries, but the limit is ${batchMax}`))
+    return refusalResponse(invalid(`the batch has ${value.length} entries, but the limit is ${batchMax}`))
   return { kind: 'batch', entries: value.map((item) => checked(asVersion2(entryOf(item)))) }
 }
 
@@ -97,6 +97,6 @@ function invalid(reason: string): RpcError {
   return new RpcError('P2P_RPC_INVALID_REQUEST', `Invalid Request: ${reason}`)
 }
 
-function refused(error: RpcError): RpcBody {
+function refusalResponse(error: RpcError): RpcBody {
   return { kind: 'refused', error }
 }

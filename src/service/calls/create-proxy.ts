@@ -38,8 +38,8 @@ export function createServiceProxy(
   runtime: () => ServiceRuntime,
 ): ServiceProxy {
   const invoke: Invoke = (method, params, options, target) => {
-    const answer = needs.caller.call(method, params, requestOf(needs, principal, options), target)
-    return options && 'fallback' in options ? answer.catch((error) => fallback(options, error)) : answer
+    const response = needs.caller.call(method, params, requestOf(needs, principal, options), target)
+    return options && 'fallback' in options ? response.catch((error) => fallback(options, error)) : response
   }
   return namedMembers({}, (service) => serviceHandle(invoke, service), runtime) as ServiceProxy
 }
@@ -61,26 +61,26 @@ function serviceHandle(invoke: Invoke, service: string): object {
 
 /** Returns an object whose properties are created on first access. */
 function namedMembers(target: object, make: (name: string) => object, runtime?: () => ServiceRuntime): object {
-  const made = new Map<string, object>()
+  const created = new Map<string, object>()
   return new Proxy(target, {
     get(_target, name) {
       if (name === ATTACH) return runtime?.()
       // `await proxy.svc` reads `then`. Returning undefined keeps the proxy from being treated as a promise.
       if (typeof name === 'symbol' || name === 'then') return undefined
-      const known = made.get(name)
+      const known = created.get(name)
       if (known) return known
-      if (made.size >= HANDLES_MAX) made.clear()
+      if (created.size >= HANDLES_MAX) created.clear()
       const member = make(name)
-      made.set(name, member)
+      created.set(name, member)
       return member
     },
   })
 }
 
 /** @throws the original error if the caller cancelled the call */
-function fallback({ fallback: given, signal }: CallOptions, error: unknown): unknown {
+function fallback({ fallback: provided, signal }: CallOptions, error: unknown): unknown {
   if (signal?.aborted) throw error
-  return typeof given === 'function' ? (given as (error: unknown) => unknown)(error) : given
+  return typeof provided === 'function' ? (provided as (error: unknown) => unknown)(error) : provided
 }
 
 function requestOf(

@@ -1,5 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
-import type { Indexed } from '../../base/swap-remove-list.ts'
+import type { IndexedItem } from '../../base/swap-remove-list.ts'
 import { type Call, Cancellation, newSpanId, type ReceivedCall, type Reply } from '../../rpc/index.ts'
 import type { NodeId, Principal, Subject } from '../../base/identity.ts'
 import type { Random } from '../../base/random.ts'
@@ -18,7 +18,7 @@ export interface Abortable {
  * An in-flight call to a local method. The method receives this object as its `call` argument. The signal and span ID are created lazily,
  * because most methods never read them.
  */
-export class Invocation implements MethodCall, Indexed, Cause {
+export class Invocation implements MethodCall, IndexedItem, Cause {
   readonly method: LocalMethod
   readonly caller: Principal
   readonly subject: Subject | undefined

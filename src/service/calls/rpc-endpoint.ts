@@ -51,19 +51,21 @@ export async function handleRpcBody(
     case 'single': {
       const { entry } = parsed
       if (entry.kind === 'invalid') return { status: entry.error.facts.http, body: invalidText(entry, request) }
-      const answer = await handleCall(needs, entry, request, textOf)
-      if (answer === undefined) return { status: NO_CONTENT, body: undefined }
-      return typeof answer === 'string' ? { status: OK, body: answer } : { status: OK, body: undefined, lines: answer }
+      const response = await handleCall(needs, entry, request, textOf)
+      if (response === undefined) return { status: NO_CONTENT, body: undefined }
+      return typeof response === 'string'
+        ? { status: OK, body: response }
+        : { status: OK, body: undefined, lines: response }
     }
     case 'batch': {
       const inBatch = { ...request, cancellation: request.cancellation, acceptsStream: false }
-      const answerOne = async (entry: RpcEntry): Promise<string | undefined> => {
+      const handleOne = async (entry: RpcEntry): Promise<string | undefined> => {
         if (entry.kind === 'invalid') return invalidText(entry, request)
-        const answer = await handleCall(needs, entry, inBatch, lineOf)
-        assert(typeof answer !== 'object', 'batch entries never stream')
-        return answer
+        const response = await handleCall(needs, entry, inBatch, lineOf)
+        assert(typeof response !== 'object', 'batch entries never stream')
+        return response
       }
-      const texts = await Promise.all(parsed.entries.map(answerOne))
+      const texts = await Promise.all(parsed.entries.map(handleOne))
       const answers = texts.filter((text) => text !== undefined)
       if (answers.length === 0) return { status: NO_CONTENT, body: undefined }
       return { status: OK, body: `[${answers.join(',')}]` }
@@ -93,7 +95,7 @@ async function handleCall(
     const result = await needs.caller.callUnread(method, params, request, target)
     if (isStream(result)) {
       if (request.acceptsStream && id !== undefined) return linesOf(result, id, method, traceId)
-      const text = await collected(result, method)
+      const text = await collectItems(result, method)
       return id === undefined ? undefined : resultText(envelope, id, text)
     }
     return id === undefined ? undefined : resultText(envelope, id, write(method, result))
@@ -121,7 +123,7 @@ async function* linesOf(
 }
 
 /** @throws {RpcError} P2P_RPC_TOO_MANY_ITEMS */
-async function collected(items: AsyncIterable<unknown>, method: string): Promise<string> {
+async function collectItems(items: AsyncIterable<unknown>, method: string): Promise<string> {
   const texts: string[] = []
   let length = 0
   for await (const item of items) {
@@ -134,8 +136,8 @@ async function collected(items: AsyncIterable<unknown>, method: string): Promise
 }
 
 /** Serialises a stream item. Binary items become base64 strings. */
-function itemText(given: unknown, method: string): string {
-  const item = given instanceof RawItem ? given.content : given
+function itemText(provided: unknown, method: string): string {
+  const item = provided instanceof RawItem ? provided.content : provided
   if (!(item instanceof Uint8Array)) return lineOf(method, item)
   return `"${Buffer.from(item.buffer, item.byteOffset, item.byteLength).toString('base64')}"`
 }

@@ -60,14 +60,14 @@ export class ChildChannel implements RpcChannel {
   }
 
   send(payload: Uint8Array, rest?: Uint8Array): void {
-    this.#checkRoom(payload.length + (rest?.length ?? 0))
+    this.#checkCapacity(payload.length + (rest?.length ?? 0))
     this.#writer.write(CALL, payload, rest)
   }
 
   /** @throws the same errors as `send` */
   sendControl(message: object): void {
     const payload = Buffer.from(JSON.stringify(message))
-    this.#checkRoom(payload.length)
+    this.#checkCapacity(payload.length)
     this.#unsent ??= []
     this.#unsent.push(message)
     this.#writer.write(CONTROL, payload)
@@ -104,7 +104,7 @@ export class ChildChannel implements RpcChannel {
   /** Writes all buffered data. A thread must call this before it exits. */
   readonly flush = (): void => this.#writer.drain()
 
-  #checkRoom(bytes: number): void {
+  #checkCapacity(bytes: number): void {
     if (this.#closed.signal.aborted) throw this.#closed.signal.reason
     if (bytes > FRAME_BYTES_MAX) throw this.#tooLarge(bytes)
     const queued = this.#writer.backlogBytes

@@ -45,7 +45,7 @@ export interface LoadOrder {
 }
 
 /** Replaces the settings. The response repeats `number`, so that it can be matched to this request. */
-export interface ReconfigureOrder extends Settings {
+export interface ReconfigureRequest extends Settings {
   type: 'reconfigure'
   number: number
 }
@@ -56,7 +56,7 @@ export type ChildCommand =
   | { type: 'initialize' }
   /** Requests only the service's methods and configuration errors. The process responds with `ready` without initialising the service. */
   | { type: 'describe' }
-  | ReconfigureOrder
+  | ReconfigureRequest
   /**
    * Asks the process to hand back the events that it has not started handling. Once all calls to the process have finished, the node sends
    * `stop`.

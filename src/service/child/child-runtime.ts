@@ -29,7 +29,7 @@ import { webOpener } from '../web/open-web.ts'
 import { withinLimit } from '../within-limit.ts'
 import { permissionRemedy } from '../definition/permission-remedy.ts'
 import type { ChildChannel } from './child-channel.ts'
-import type { ChildCommand, ChildReport, LoadOrder, ReconfigureOrder } from './child-message.ts'
+import type { ChildCommand, ChildReport, LoadOrder, ReconfigureRequest } from './child-message.ts'
 import { createChildLogger } from './child-logger.ts'
 
 export interface ChildRuntimeNeeds {
@@ -53,7 +53,7 @@ export class ChildRuntime {
   readonly #events: ChildEvents
   readonly #log: Logger
   #dispatch: MethodDispatcher | undefined
-  #order: LoadOrder | undefined
+  #request: LoadOrder | undefined
   #source: ServiceSource | undefined
   #instance: ServiceLifecycle | undefined
   #isExiting = false
@@ -79,7 +79,7 @@ export class ChildRuntime {
   /** Exits after an uncaught exception, because the service's state can no longer be trusted. */
   crashed(error: unknown): void {
     if (this.#isExiting) return
-    const folder = this.#order?.folder
+    const folder = this.#request?.folder
     this.#log.critical('Uncaught exception; service is exiting', { error })
     this.#report({ type: 'crashed', reason: reasonOf(error, folder) })
     this.#exit(1)
@@ -91,10 +91,10 @@ export class ChildRuntime {
   }
 
   /** Executes a command from the node. Errors are reported, never thrown. */
-  #handleCommand(order: ChildCommand): void {
-    switch (order.type) {
+  #handleCommand(request: ChildCommand): void {
+    switch (request.type) {
       case 'load':
-        void this.#load(order)
+        void this.#load(request)
         break
       case 'initialize':
         void this.#initialize()
@@ -103,7 +103,7 @@ export class ChildRuntime {
         void this.#describe()
         break
       case 'reconfigure':
-        void this.#reconfigure(order)
+        void this.#reconfigure(request)
         break
       case 'drain':
         this.#events.close()
@@ -121,24 +121,24 @@ export class ChildRuntime {
     }
   }
 
-  async #load(order: LoadOrder): Promise<void> {
+  async #load(request: LoadOrder): Promise<void> {
     const { clock } = this.#needs
-    this.#order = order
-    this.#dispatch = new MethodDispatcher({ clock, random: this.#needs.random, log: this.#log }, order.nodeId)
-    const { translated } = order
-    Object.assign(process.env, order.env)
+    this.#request = request
+    this.#dispatch = new MethodDispatcher({ clock, random: this.#needs.random, log: this.#log }, request.nodeId)
+    const { translated } = request
+    Object.assign(process.env, request.env)
     // Source maps are also needed for a bundled main.js, which contains its own source map.
     showSourceLines()
     const loader = createModuleLoader({
-      sdkUrl: order.sdkUrl,
+      sdkUrl: request.sdkUrl,
       translate(url) {
         const path = translated[fileURLToPath(url)]
         return path === undefined ? undefined : readFileSync(path, 'utf8')
       },
     })
     try {
-      const limit = { limitMs: order.startTimeoutMs, what: 'loading', setting: 'startTimeoutMs' }
-      const { main, manifest, folder } = order
+      const limit = { limitMs: request.startTimeoutMs, what: 'loading', setting: 'startTimeoutMs' }
+      const { main, manifest, folder } = request
       this.#source =
         main === undefined
           ? sourceOfSite(manifest, basename(folder))
@@ -182,19 +182,20 @@ export class ChildRuntime {
     }
   }
 
-  async #reconfigure({ number, config, secrets }: ReconfigureOrder): Promise<void> {
+  async #reconfigure({ number, config, secrets }: ReconfigureRequest): Promise<void> {
     try {
       await this.#instance?.reconfigure({ config, secrets })
       this.#report({ type: 'reconfigured', number })
     } catch (error) {
-      this.#report({ type: 'reconfigured', number, reason: messageWithLocation(error, this.#order?.folder) })
+      this.#report({ type: 'reconfigured', number, reason: messageWithLocation(error, this.#request?.folder) })
     }
   }
 
   #instanceOf(source: ServiceSource): ServiceLifecycle {
     const { clock, random } = this.#needs
-    const order = this.#order as LoadOrder
-    const { nodeId, role, folder, config, secrets, dataDirectory, callTimeoutMs, startTimeoutMs, stopTimeoutMs } = order
+    const request = this.#request as LoadOrder
+    const { nodeId, role, folder, config, secrets, dataDirectory, callTimeoutMs, startTimeoutMs, stopTimeoutMs } =
+      request
     const principal: Principal = { kind: 'node', nodeId, role, service: source.name }
     return new ServiceLifecycle(
       {
@@ -205,8 +206,8 @@ export class ChildRuntime {
           createServiceProxy({ clock, random, caller: new ChildCaller(this.#link), callTimeoutMs }, principal, runtime),
         createEvents: () => this.#events,
         onChange: () => this.#reportHealth(),
-        openWeb: webOpener(random, order.site),
-        onForgetResults: () => this.#report({ type: 'forget-results' }),
+        openWeb: webOpener(random, request.site),
+        onInvalidateCache: () => this.#report({ type: 'forget-results' }),
       },
       source.name,
       { isBuiltin: false, folder, startTimeoutMs, stopTimeoutMs, config, secrets, dataDirectory },
@@ -236,10 +237,10 @@ export class ChildRuntime {
   }
 
   #failed(error: unknown, isHopeless: boolean): void {
-    const folder = this.#order?.folder as string
+    const folder = this.#request?.folder as string
     this.#report({
       type: 'failed',
-      reason: reasonOf(error, folder, this.#order?.isOnlyDescribed === true),
+      reason: reasonOf(error, folder, this.#request?.isOnlyDescribed === true),
       isHopeless,
       isUnparsable: error instanceof SyntaxError && locationOf(error, folder) === undefined,
     })

@@ -7,7 +7,7 @@ import type { Logger } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import { ExecFiles } from '../processes/exec-files.ts'
-import { type Guarded, guardContainers, STOP_LABEL, stopScript } from './container-guard.ts'
+import { type GuardedContainer, guardContainers, STOP_LABEL, stopScript } from './container-guard.ts'
 import { EngineClient, ignoring } from './engine-client.ts'
 import { EngineImages } from './engine-images.ts'
 import { EngineNetworks, INSTALLATION_LABEL } from './engine-networks.ts'
@@ -46,7 +46,7 @@ export class ContainerEngine implements Component {
   readonly #containers = new Set<string>()
   #swept: Promise<void> | undefined
   #retry: Timer | undefined
-  #unguard: (() => void) | undefined
+  #removeGuard: (() => void) | undefined
   #isClosing = false
 
   constructor(
@@ -89,7 +89,7 @@ export class ContainerEngine implements Component {
     this.beginClosing()
     await this.#swept?.catch(() => {})
     if (this.#containers.size > 0) return
-    this.#unguard?.()
+    this.#removeGuard?.()
     if (this.#stopFile !== undefined) await rm(this.#stopFile, { force: true })
   }
 
@@ -112,18 +112,18 @@ export class ContainerEngine implements Component {
     await this.ready()
     const guarded = await this.guarded(PROCESS_LABEL, this.labels[PROCESS_LABEL] as string)
     const guard = (): void => {
-      this.#unguard = guardContainers(guarded, () => {
-        this.#unguard = () => again.cancel()
+      this.#removeGuard = guardContainers(guarded, () => {
+        this.#removeGuard = () => again.cancel()
         const again = this.#needs.clock.after(RETRY_MS, guard)
       })
     }
-    if (!this.#unguard) guard()
+    if (!this.#removeGuard) guard()
     const name = `p2p-${purpose.replace(/[^\w.-]/g, '-')}-${toHex(this.#needs.random.bytes(4))}`
     this.#containers.add(name)
     return name
   }
 
-  async guarded(label: string, value: string): Promise<Guarded> {
+  async guarded(label: string, value: string): Promise<GuardedContainer> {
     const { prefix } = await this.client.version()
     return { socketPath: this.client.socketPath, prefix, label: `${label}=${value}` }
   }
@@ -138,9 +138,9 @@ export class ContainerEngine implements Component {
   }
 
   /** Removes this node's unused networks, and its images except those of the wanted bundles. @throws {EngineError} */
-  async keepOnly(wanted: () => ReadonlySet<string>): Promise<void> {
+  async keepOnly(required: () => ReadonlySet<string>): Promise<void> {
     await this.ready()
-    await this.images.keepOnly(wanted)
+    await this.images.keepOnly(required)
     await this.networks.removeUnused()
   }
 

@@ -43,7 +43,7 @@ setInterval(() => require('node:os').uptime() * 1000 < Number(untilMs) || stop()
 const WAIT = `trap '' HUP INT TERM; read -r line; exec "$@"`
 
 /** Selects the containers to guard. */
-export interface Guarded {
+export interface GuardedContainer {
   socketPath: string
   /** Path prefix of the API version. */
   prefix: string
@@ -57,7 +57,7 @@ export interface Guarded {
  * @returns a function that ends the process and leaves the containers alone
  */
 export function guardContainers(
-  { socketPath, prefix, label }: Guarded,
+  { socketPath, prefix, label }: GuardedContainer,
   onLost: () => void,
   lease?: RunLease,
 ): () => void {
@@ -79,7 +79,7 @@ export function guardContainers(
 }
 
 /** Returns a shell script that stops the containers immediately. */
-export function stopScript({ socketPath, prefix, label }: Guarded): string {
+export function stopScript({ socketPath, prefix, label }: GuardedContainer): string {
   const words = [process.execPath, '-e', SCRIPT, socketPath, prefix, label, '0']
   return `exec ${words.map((word) => `'${word.replaceAll("'", `'\\''`)}'`).join(' ')}\n`
 }

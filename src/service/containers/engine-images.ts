@@ -77,12 +77,12 @@ export class EngineImages {
   }
 
   /** Removes this node's tags, except those of the wanted bundles. An image that has other tags or a container stays in the engine. */
-  keepOnly(wanted: () => ReadonlySet<string>): Promise<void> {
+  keepOnly(required: () => ReadonlySet<string>): Promise<void> {
     return this.#changes.run(async () => {
       const images = await this.#client.call<{ RepoTags: string[] | null }[]>('GET', '/images/json')
       for (const name of new Set(images.flatMap(({ RepoTags }) => RepoTags ?? []))) {
         const [repository, tag] = name.split(':')
-        if (repository !== this.#repository || tag === EMPTY_TAG || [...wanted()].map(tagOf).includes(tag ?? ''))
+        if (repository !== this.#repository || tag === EMPTY_TAG || [...required()].map(tagOf).includes(tag ?? ''))
           continue
         await this.#client.call('DELETE', `/images/${name}`, { query: { noprune: true } }).catch(ignoring(404, 409))
       }

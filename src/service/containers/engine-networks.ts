@@ -91,9 +91,9 @@ export class EngineNetworks {
     // Podman 4 isolates a network only from others that have this option too. From version 6, `strict` is the default.
     const options = { isolate: major < 5 ? 'true' : 'strict' }
     const isIsolated = (network: PodmanNetwork): boolean => major >= 6 || network.options?.isolate !== undefined
-    const create = (wanted: string) =>
+    const create = (desired: string) =>
       this.#client.call<PodmanNetwork>('POST', '/libpod/networks/create', {
-        body: { name: wanted, driver: 'bridge', dns_enabled: isNamed, options, labels: this.#labels },
+        body: { name: desired, driver: 'bridge', dns_enabled: isNamed, options, labels: this.#labels },
       })
     const inspect = () => this.#client.call<PodmanNetwork>('GET', `/libpod/networks/${name}/json`)
     let network = (await inspect().catch(ignoring(404))) ?? (await create(name))
@@ -111,8 +111,8 @@ export class EngineNetworks {
 
   /** @returns the node's address */
   async #ensureInDocker(name: string, isNamed: boolean, prefixLength: number): Promise<string | undefined> {
-    const inspect = (wanted: string) =>
-      this.#client.call<DockerNetwork>('GET', `/networks/${wanted}`).catch(ignoring(404))
+    const inspect = (desired: string) =>
+      this.#client.call<DockerNetwork>('GET', `/networks/${desired}`).catch(ignoring(404))
     if (!(await inspect(name))) await this.#createInDocker(name, prefixLength)
     // Some programs store the address of their database, and the address of the default bridge never changes.
     return (isNamed ? undefined : gatewayOf(await inspect('bridge'))) ?? gatewayOf(await inspect(name))

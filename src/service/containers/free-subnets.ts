@@ -40,7 +40,7 @@ export function freeSubnet(
     const length = Math.max(prefixLength, Size)
     const size = sizeOf(length)
     const block = sizeOf(Size)
-    const blocked = [...own, ...other.map((range) => widened(range, block))].sort((a, b) => a.start - b.start)
+    const blocked = [...own, ...other.map((range) => widenRange(range, block))].sort((a, b) => a.start - b.start)
     for (const pool of rangeOf(Base)) {
       let next = pool.start
       for (const { start, end } of blocked) if (start < next + size && next < end) next = Math.ceil(end / size) * size
@@ -71,11 +71,11 @@ function rangeOf(subnet: string): Range[] {
   const [, address, length] = /^([\d.]+)\/(\d+)$/.exec(subnet) ?? []
   if (address === undefined) return []
   const start = address.split('.').reduce((sum, byte) => sum * 256 + Number(byte), 0)
-  return [widened({ start, end: start + 1 }, sizeOf(Number(length)))]
+  return [widenRange({ start, end: start + 1 }, sizeOf(Number(length)))]
 }
 
 /** Extends a range to whole blocks of the given size. */
-function widened({ start, end }: Range, size: number): Range {
+function widenRange({ start, end }: Range, size: number): Range {
   return { start: Math.floor(start / size) * size, end: Math.ceil(end / size) * size }
 }
 

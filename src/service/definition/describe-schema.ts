@@ -114,8 +114,8 @@ async function zod3Converter(): Promise<Converter> {
       override(definition) {
         const { typeName, effect } = definition as { typeName: string; effect?: { type: string } }
         const type = effect?.type ?? typeName.replace(/^Zod/, '').toLowerCase()
-        const isTold = type === 'transform' && side === 'input'
-        return UNREPRESENTABLE.has(type) && !isTold ? (substituteFor(type) as never) : ignoreOverride
+        const isTransformInput = type === 'transform' && side === 'input'
+        return UNREPRESENTABLE.has(type) && !isTransformInput ? (substituteFor(type) as never) : ignoreOverride
       },
     })
 }

@@ -63,14 +63,14 @@ export function sourceOfModule(
     ? sourceOfDefinition(definitionOf(found, manifest, folderName))
     : sourceOf(found, manifest, folderName)
   if (manifest.name !== undefined && manifest.name !== source.name) {
-    throw failed(
+    throw loadError(
       `the service is named ${manifest.name} in manifest.json but ${source.name} in its code. Use the same name in both places`,
     )
   }
   const { version } = manifest
   return version === undefined
     ? source
-    : { ...source, create: (...tools) => versioned(source.create(...tools), version) }
+    : { ...source, create: (...tools) => withVersion(source.create(...tools), version) }
 }
 
 /** Returns the name that `p2p deploy --name` gave to the service that the code calls `name`. */
@@ -79,7 +79,7 @@ function deployedName<Name>(name: Name, { name: deployed, renamedFrom }: Manifes
 }
 
 /** Overrides the version in the code with the version in the manifest, which the deployment also uses. */
-function versioned(service: LoadedService, version: string): LoadedService {
+function withVersion(service: LoadedService, version: string): LoadedService {
   return { ...service, info: () => ({ ...service.info(), version }) }
 }
 
@@ -118,15 +118,16 @@ export function sourceOfDefinition(definition: ServiceDefinition): ServiceSource
 
 function sourceOfClass(value: unknown, manifest: Manifest, folderName: string): ServiceSource {
   if (typeof value !== 'function') {
-    throw failed(
+    throw loadError(
       'no service exported. Export a class Run that extends BaseService. Alternatively, make the default export either the result of defineService or an object with a fetch method',
     )
   }
   const Run = value as RunClass
-  if (!(SERVICE_CLASS in (Run.prototype ?? {}))) throw failed('class Run must extend BaseService from p2p-core/service')
+  if (!(SERVICE_CLASS in (Run.prototype ?? {})))
+    throw loadError('class Run must extend BaseService from p2p-core/service')
   // A deployed service's directory is named after the bundle's digest, but the manifest always contains the service's name.
   const name = deployedName(Run.SERVICE_NAME ?? manifest.name ?? folderName, manifest)
-  if (typeof name !== 'string') throw failed('static SERVICE_NAME of class Run must be a string')
+  if (typeof name !== 'string') throw loadError('static SERVICE_NAME of class Run must be a string')
   checkServiceName(name)
   return {
     name,
@@ -155,7 +156,7 @@ function sourceOfClass(value: unknown, manifest: Manifest, folderName: string): 
 function configOf(value: unknown, member: string): ConfigSchema | undefined {
   const schema = value as Partial<ConfigSchema> | null | undefined
   if (schema === undefined || typeof schema?.of === 'function') return schema as ConfigSchema | undefined
-  throw failed(`${member} must be created with defineConfig`)
+  throw loadError(`${member} must be created with defineConfig`)
 }
 
 /** Returns the methods marked with `serviceMethod`, including inherited ones. An unmarked override is not callable. */
@@ -166,16 +167,21 @@ function markedMethods(service: object, serviceName: string): LoadedMethod[] {
       if (methods.has(name)) continue
       methods.set(
         name,
-        typeof value === 'function' ? markedMethod(service, serviceName, name, value as Marked) : undefined,
+        typeof value === 'function' ? markedMethod(service, serviceName, name, value as MarkedMethod) : undefined,
       )
     }
   }
   return [...methods.values()].filter((method) => method !== undefined)
 }
 
-type Marked = ((params: unknown, call: MethodCall) => unknown) & { [SERVICE_METHOD]?: MethodOptions }
+type MarkedMethod = ((params: unknown, call: MethodCall) => unknown) & { [SERVICE_METHOD]?: MethodOptions }
 
-function markedMethod(service: object, serviceName: string, name: string, value: Marked): LoadedMethod | undefined {
+function markedMethod(
+  service: object,
+  serviceName: string,
+  name: string,
+  value: MarkedMethod,
+): LoadedMethod | undefined {
   const options = value[SERVICE_METHOD]
   if (!options) return undefined
   checkMethod(serviceName, name, options)
@@ -187,7 +193,7 @@ function surround(service: string, methods: LoadedMethod[], aroundCall: AroundCa
   if (!aroundCall) return methods
   return methods.map(({ name, options, invoke }) => {
     if (options.cacheTtlMs) {
-      throw failed(
+      throw loadError(
         `method ${name} of service ${service} sets cacheTtlMs, but cached results would bypass aroundCall. Remove cacheTtlMs or aroundCall`,
       )
     }
@@ -240,17 +246,19 @@ function isDefinition(value: unknown): value is ServiceDefinition {
 
 function checkServiceName(name: string): void {
   if (isServiceName(name)) return
-  throw failed(`invalid service name "${name}": expected 1 to 63 letters, digits, "_" or "-", starting with a letter`)
+  throw loadError(
+    `invalid service name "${name}": expected 1 to 63 letters, digits, "_" or "-", starting with a letter`,
+  )
 }
 
 function checkMethod(service: string, name: string, options: MethodOptions): void {
   const method = `method ${name} of service ${service}`
   if (!isMethodName(name)) {
-    throw failed(
+    throw loadError(
       `invalid method name "${name}" in service ${service}: expected 1 to 63 letters, digits, "_" or "-", starting with a letter`,
     )
   }
-  if (RESERVED.has(name)) throw failed(`${method}: this name is reserved for a built-in method. Choose another name`)
+  if (RESERVED.has(name)) throw loadError(`${method}: this name is reserved for a built-in method. Choose another name`)
   checkMethodOptions(method, options)
 }
 
@@ -262,6 +270,6 @@ function text(value: unknown): string {
   return typeof value === 'string' ? value : ''
 }
 
-function failed(reason: string): RpcError {
+function loadError(reason: string): RpcError {
   return new RpcError('P2P_SERVICE_LOAD_FAILED', reason)
 }

@@ -87,7 +87,7 @@ const RESTART = z.strictObject({
   /** Delay before the first restart. It doubles with each restart, up to `backoffMsMax`. */
   backoffMs: MILLISECONDS.default(100),
   backoffMsMax: MILLISECONDS.default(30_000),
-  /** After this many crashes within `windowMs`, the instance is marked `failed` and not restarted. Default: unlimited. */
+  /** After this many crashes within `windowMs`, the instance is marked `manifestError` and not restarted. Default: unlimited. */
   attempts: z.int().min(1).max(100).optional(),
   windowMs: MILLISECONDS.default(300_000),
   /** The delay is reset to `backoffMs` once the instance has run this long. */
@@ -252,14 +252,16 @@ export async function readManifest(files: Files, path: string): Promise<Manifest
   const facts = await files.facts(path)
   if (!facts) return {}
   if (facts.sizeBytes > MANIFEST_BYTES_MAX) {
-    throw failed(path, `file is too large (${facts.sizeBytes} bytes; the limit is ${MANIFEST_BYTES_MAX})`)
+    throw manifestError(path, `file is too large (${facts.sizeBytes} bytes; the limit is ${MANIFEST_BYTES_MAX})`)
   }
   let value: unknown
   try {
     value = parseJsonText(decodeText(await files.readFile(path)), path)
   } catch (error) {
     const reason = messageOf(error)
-    throw reason.startsWith(path) ? new RpcError('P2P_SERVICE_LOAD_FAILED', reason, { path }) : failed(path, reason)
+    throw reason.startsWith(path)
+      ? new RpcError('P2P_SERVICE_LOAD_FAILED', reason, { path })
+      : manifestError(path, reason)
   }
   return isWebAppManifest(value) ? {} : parseManifest(value, path)
 }
@@ -272,7 +274,7 @@ export async function readManifest(files: Files, path: string): Promise<Manifest
 export function parseManifest(value: unknown, path = 'manifest.json'): Manifest {
   const checked = MANIFEST.safeParse(value)
   if (checked.success) return checked.data
-  throw failed(path, checked.error.issues.map((issue) => issueText(issue, value)).join('; '))
+  throw manifestError(path, checked.error.issues.map((issue) => issueText(issue, value)).join('; '))
 }
 
 /**
@@ -281,8 +283,8 @@ export function parseManifest(value: unknown, path = 'manifest.json'): Manifest 
  */
 export function parseStoredManifest(value: Readonly<Record<string, unknown>>): Manifest {
   const invalid = MANIFEST.safeParse(value).error?.issues.map(({ path }) => path[0]) ?? []
-  const kept = Object.entries(value).filter(([key]) => !(LATER_FIELDS.includes(key) && invalid.includes(key)))
-  return parseManifest(Object.fromEntries(kept))
+  const retained = Object.entries(value).filter(([key]) => !(LATER_FIELDS.includes(key) && invalid.includes(key)))
+  return parseManifest(Object.fromEntries(retained))
 }
 
 /** Returns the section that describes the service's program: `exec` or `container`. Undefined for a TypeScript service or a static site. */
@@ -419,8 +421,8 @@ function issueText(issue: z.core.$ZodIssue, manifest: unknown): string {
   const path = issue.path.map(String).join('.')
   const at = path === '' ? '' : `${path}: `
   if (issue.code === 'invalid_type') {
-    const given = issue.path.reduce<unknown>((part, key) => (part as Record<PropertyKey, unknown>)[key], manifest)
-    return `${at}${wrongTypeText(issue.expected, given)}`
+    const provided = issue.path.reduce<unknown>((part, key) => (part as Record<PropertyKey, unknown>)[key], manifest)
+    return `${at}${wrongTypeText(issue.expected, provided)}`
   }
   if (issue.code === 'invalid_key') return `${at}${issue.issues[0]?.message ?? issue.message}`
   if (issue.code !== 'unrecognized_keys') return `${at}${issue.message}`
@@ -445,11 +447,11 @@ const TYPE_WORDS: Readonly<Record<string, string>> = {
   record: 'an object',
 }
 
-function wrongTypeText(expected: string, given: unknown): string {
-  if (given === undefined) return 'is missing'
-  const written = JSON.stringify(given)
-  if (expected === 'string' && typeof given === 'number') return `must be a string: put ${written} in quotes`
-  const isQuoted = typeof given === 'string' && /^(?:-?\d+(?:\.\d+)?|true|false)$/.test(given)
+function wrongTypeText(expected: string, provided: unknown): string {
+  if (provided === undefined) return 'is missing'
+  const written = JSON.stringify(provided)
+  if (expected === 'string' && typeof provided === 'number') return `must be a string: put ${written} in quotes`
+  const isQuoted = typeof provided === 'string' && /^(?:-?\d+(?:\.\d+)?|true|false)$/.test(provided)
   return `must be ${TYPE_WORDS[expected] ?? expected}, not ${written.length > 60 ? `${written.slice(0, 60)}…` : written}${isQuoted ? '; remove the quotes' : ''}`
 }
 
@@ -471,6 +473,6 @@ const NESTED_FIELDS: Readonly<Record<string, readonly string[]>> = {
   'container.network': Object.keys(CONTAINER.shape.network.unwrap().shape),
 }
 
-function failed(path: string, reason: string): RpcError {
+function manifestError(path: string, reason: string): RpcError {
   return new RpcError('P2P_SERVICE_LOAD_FAILED', `${path}: ${reason}`, { path })
 }

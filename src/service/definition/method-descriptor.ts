@@ -58,30 +58,30 @@ export function undescribedValues(methods: readonly MethodDescriptor[]): string[
  */
 export function checkMethodOptions(method: string, options: MethodOptions): void {
   const { description, timeoutMs = 1, cacheTtlMs = 0, callers = [], concurrency = 1, queue = 0, rate } = options
-  if (typeof description !== 'string') throw failed(`${method} needs a description`)
-  if (!(timeoutMs > 0)) throw failed(`timeoutMs of ${method} must be greater than 0`)
-  if (!(cacheTtlMs >= 0)) throw failed(`cacheTtlMs of ${method} must not be negative`)
+  if (typeof description !== 'string') throw loadError(`${method} needs a description`)
+  if (!(timeoutMs > 0)) throw loadError(`timeoutMs of ${method} must be greater than 0`)
+  if (!(cacheTtlMs >= 0)) throw loadError(`cacheTtlMs of ${method} must not be negative`)
   if (!Array.isArray(callers) || !callers.every((name) => typeof name === 'string' && isServiceName(name))) {
-    throw failed(`the callers option of ${method} must be an array of service names`)
+    throw loadError(`the callers option of ${method} must be an array of service names`)
   }
   if (!(Number.isInteger(concurrency) && concurrency > 0)) {
-    throw failed(`concurrency of ${method} must be a positive integer`)
+    throw loadError(`concurrency of ${method} must be a positive integer`)
   }
   if (!(Number.isInteger(queue) && queue >= 0))
-    throw failed(`the queue option of ${method} must be a non-negative integer`)
+    throw loadError(`the queue option of ${method} must be a non-negative integer`)
   if (options.queue !== undefined && options.concurrency === undefined) {
-    throw failed(`the queue option of ${method} has no effect without concurrency`)
+    throw loadError(`the queue option of ${method} has no effect without concurrency`)
   }
   if (rate && !(rate.perMinute > 0 && rate.burst >= 1)) {
-    throw failed(`the rate option of ${method} needs a perMinute greater than 0 and a burst of at least 1`)
+    throw loadError(`the rate option of ${method} needs a perMinute greater than 0 and a burst of at least 1`)
   }
   if (options.stream && options.result)
-    throw failed(`${method} is a streaming method: use the item option instead of the result option`)
+    throw loadError(`${method} is a streaming method: use the item option instead of the result option`)
   if (options.stream && cacheTtlMs > 0)
-    throw failed(`${method} is a streaming method, and streams cannot be cached: remove cacheTtlMs`)
-  if (options.item && !options.stream) throw failed(`${method} sets the item option, which requires stream: true`)
+    throw loadError(`${method} is a streaming method, and streams cannot be cached: remove cacheTtlMs`)
+  if (options.item && !options.stream) throw loadError(`${method} sets the item option, which requires stream: true`)
 }
 
-function failed(reason: string): RpcError {
+function loadError(reason: string): RpcError {
   return new RpcError('P2P_SERVICE_LOAD_FAILED', reason)
 }

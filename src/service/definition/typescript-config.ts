@@ -3,7 +3,7 @@ import { dirname, join, resolve } from 'node:path'
 
 const CONFIG = 'tsconfig.json'
 /** Matches a string, a comment or a trailing comma. Unlike plain JSON, tsconfig.json allows comments and trailing commas. */
-const BESIDE_JSON = /("(?:[^"\\]|\\.)*")|\/\/.*|\/\*[^]*?\*\/|,(?=\s*(?:(?:\/\/.*|\/\*[^]*?\*\/)\s*)*[}\]])/g
+const JSONC_SYNTAX = /("(?:[^"\\]|\\.)*")|\/\/.*|\/\*[^]*?\*\/|,(?=\s*(?:(?:\/\/.*|\/\*[^]*?\*\/)\s*)*[}\]])/g
 
 interface Config {
   extends?: string | string[]
@@ -103,7 +103,7 @@ function firstIn<Setting>(
 /** Treats an unreadable config file as empty, because the user's editor already reports that error. */
 function readConfig(path: string): Config {
   try {
-    return JSON.parse(readFileSync(path, 'utf8').replace(BESIDE_JSON, '$1')) as Config
+    return JSON.parse(readFileSync(path, 'utf8').replace(JSONC_SYNTAX, '$1')) as Config
   } catch {
     return {}
   }

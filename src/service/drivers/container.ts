@@ -65,7 +65,7 @@ export class Container {
   readonly name: string
   readonly #needs: MountNeeds
   readonly #engine: ContainerEngine
-  readonly #order: RunOrder
+  readonly #runSpec: RunOrder
   readonly #program: ContainerProgram
   /** The container's IP addresses, which are known only after it has started. */
   readonly #addresses = Promise.withResolvers<string[]>()
@@ -74,11 +74,11 @@ export class Container {
   #files: ExecFiles | undefined
   #values: Placeholders
 
-  constructor(needs: MountNeeds, order: RunOrder, name: string) {
-    const { spec, id } = order
+  constructor(needs: MountNeeds, runSpec: RunOrder, name: string) {
+    const { spec, id } = runSpec
     this.#needs = needs
     this.#engine = needs.engine
-    this.#order = order
+    this.#runSpec = runSpec
     this.#program = spec.manifest.container ?? {}
     this.name = name
     this.#values = {
@@ -98,9 +98,9 @@ export class Container {
    * @throws {RpcError} P2P_SERVICE_LOAD_FAILED; {EngineError}
    */
   async create(ports: Readonly<Record<string, number>>, signal: AbortSignal, oneOff?: OneOff): Promise<void> {
-    const { spec, stopTimeoutMs } = this.#order
+    const { spec, stopTimeoutMs } = this.#runSpec
     const { user, stopSignal, limits = {}, web } = spec.manifest
-    const { cwd, init = false, portVariables = true, shmMb, domainname, network: wanted } = this.#program
+    const { cwd, init = false, portVariables = true, shmMb, domainname, network: desired } = this.#program
     const image = await this.#engine.images.ensure(imageOf(spec), signal)
     const { isPodman } = await this.#engine.client.version()
     const network = spec.permissions.net ? await this.#engine.networks.join(this.name, spec) : undefined
@@ -149,8 +149,8 @@ export class Container {
         ...(limits.cpus && { CpuPeriod: CPU_PERIOD_US, CpuQuota: Math.round(limits.cpus * CPU_PERIOD_US) }),
       },
       ...(network &&
-        wanted &&
-        !oneOff && { NetworkingConfig: { EndpointsConfig: { [network.name]: { Aliases: wanted.aliases } } } }),
+        desired &&
+        !oneOff && { NetworkingConfig: { EndpointsConfig: { [network.name]: { Aliases: desired.aliases } } } }),
     }
     signal.throwIfAborted()
     await this.#engine.client.call('POST', '/containers/create', { query: { name: this.name }, body })
@@ -173,7 +173,7 @@ export class Container {
   /** @throws {RpcError} P2P_SERVICE_LOAD_FAILED; {EngineError} */
   async start(): Promise<ContainerFacts> {
     // The engine mounts only now, and follows any link that has replaced a path since the container was created.
-    if (!isDeepStrictEqual(await mountBinds(this.#needs, this.#order.spec), this.#mounts))
+    if (!isDeepStrictEqual(await mountBinds(this.#needs, this.#runSpec.spec), this.#mounts))
       throw new EngineError('container.mounts: a path was replaced while the container was being created')
     await this.#engine.client.call('POST', `/containers/${this.name}/start`)
     const facts = await this.inspect()
@@ -222,7 +222,7 @@ export class Container {
   }
 
   #hostname(oneOff: OneOff | undefined): string {
-    const { spec, slot = 0 } = this.#order
+    const { spec, slot = 0 } = this.#runSpec
     // A container resolves its own name to itself, so a release command would not reach the instance that has this name as an alias.
     if (oneOff?.isRelease && this.#program.network) return hostnameOf(spec.name, this.#program, '-release')
     return hostnameOf(spec.name, this.#program, slot === 0 || this.#program.hostname ? '' : `-${slot + 1}`)
@@ -248,7 +248,7 @@ export class Container {
     const { publishOn = '127.0.0.1' } = this.#program
     const addresses = ['127.0.0.1', '0.0.0.0', '::1', '::'].includes(publishOn) ? [publishOn] : [publishOn, '127.0.0.1']
     const bindings: Record<string, { HostIp: string; HostPort: string }[]> = {}
-    for (const [name, { number, protocol }] of Object.entries(innerPorts(this.#order.spec))) {
+    for (const [name, { number, protocol }] of Object.entries(innerPorts(this.#runSpec.spec))) {
       if (ports[name] === undefined) continue
       ;(bindings[`${number}/${protocol}`] ??= []).push(
         ...addresses.map((HostIp) => ({ HostIp, HostPort: String(ports[name]) })),
@@ -263,7 +263,7 @@ export class Container {
     // Podman creates a network's interface only when its first container starts.
     const host = gateway !== undefined && (isUp || !isPodman) ? gateway : '0.0.0.0'
     const accepts = async (from: string): Promise<boolean> => (await this.#addresses.promise).includes(from)
-    const opened = Object.entries((await this.#order.uses?.open({ host, accepts })) ?? {})
+    const opened = Object.entries((await this.#runSpec.uses?.open({ host, accepts })) ?? {})
     if (gateway !== undefined)
       return Object.fromEntries(opened.map(([name, { port }]) => [name, { host: gateway, port }]))
     if (opened.length === 0) return {}
@@ -292,7 +292,7 @@ export class Container {
   /** Only a named volume receives the image's files and owner, so a new directory is mounted through one. Removing it deletes nothing. */
   async #volumeBinds(): Promise<string[]> {
     const binds: string[] = []
-    for (const { path, target, isNew } of await volumeFolders(this.#engine.stateDirectory, this.#order.spec)) {
+    for (const { path, target, isNew } of await volumeFolders(this.#engine.stateDirectory, this.#runSpec.spec)) {
       const volume = `${this.name}-${binds.length}`
       binds.push(`${isNew ? volume : path}:${target}:z`)
       if (!isNew) continue

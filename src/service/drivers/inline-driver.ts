@@ -45,15 +45,15 @@ export class InlineDriver implements Driver {
     this.#options = options
   }
 
-  start(order: RunOrder, events: RunEvents): InstanceRun {
-    return new InlineRun(this.#needs, this.#options, order, events)
+  start(runSpec: RunOrder, events: RunEvents): InstanceRun {
+    return new InlineRun(this.#needs, this.#options, runSpec, events)
   }
 }
 
 class InlineRun implements InstanceRun {
   readonly #needs: InlineDriverNeeds
   readonly #options: InlineDriverOptions
-  readonly #order: RunOrder
+  readonly #runSpec: RunOrder
   readonly #events: RunEvents
   readonly #stopping = new AbortController()
   readonly #ended = Promise.withResolvers<void>()
@@ -66,10 +66,10 @@ class InlineRun implements InstanceRun {
   readonly callsUnderWay = 0
   readonly isComputing = false
 
-  constructor(needs: InlineDriverNeeds, options: InlineDriverOptions, order: RunOrder, events: RunEvents) {
+  constructor(needs: InlineDriverNeeds, options: InlineDriverOptions, runSpec: RunOrder, events: RunEvents) {
     this.#needs = needs
     this.#options = options
-    this.#order = order
+    this.#runSpec = runSpec
     this.#events = events
     void this.#run()
   }
@@ -77,7 +77,7 @@ class InlineRun implements InstanceRun {
   forward(method: string, params: unknown, call: MethodCall, reply: Reply): void {
     const found = this.#methods.find(({ name }) => name === method)
     if (!found?.invoke)
-      throw new RpcError('P2P_RPC_METHOD_NOT_FOUND', `${this.#order.id} has no method ${method}`, { method })
+      throw new RpcError('P2P_RPC_METHOD_NOT_FOUND', `${this.#runSpec.id} has no method ${method}`, { method })
     Promise.try(found.invoke, params, call).then(
       (value) => reply.resolve(value),
       (error: unknown) => reply.reject(error),
@@ -86,15 +86,15 @@ class InlineRun implements InstanceRun {
 
   openWeb(): Duplex {
     const web = this.#instance?.web
-    if (!web) throw new RpcError('P2P_RPC_NO_INSTANCE', `${this.#order.id} is not running`)
+    if (!web) throw new RpcError('P2P_RPC_NO_INSTANCE', `${this.#runSpec.id} is not running`)
     const [own, other] = duplexPair()
     web.accept(other)
     return own
   }
 
   async idle(): Promise<void> {
-    await this.#needs.visitors?.idle(this.#order.id)
-    return this.#needs.dispatch.drain(this.#methods, this.#order.stopTimeoutMs)
+    await this.#needs.visitors?.idle(this.#runSpec.id)
+    return this.#needs.dispatch.drain(this.#methods, this.#runSpec.stopTimeoutMs)
   }
 
   async ping(): Promise<void> {}
@@ -132,7 +132,7 @@ class InlineRun implements InstanceRun {
 
   async #runUntilExit(): Promise<RunExit> {
     const { clock, files, loader, log } = this.#needs
-    const { spec, mask, startTimeoutMs, stopTimeoutMs } = this.#order
+    const { spec, mask, startTimeoutMs, stopTimeoutMs } = this.#runSpec
     const { signal } = this.#stopping
     const main = isWholeSite(spec.manifest) ? undefined : await findMain(files, spec.folder)
     if (main === undefined && spec.manifest.web?.files === undefined) {
@@ -187,7 +187,7 @@ class InlineRun implements InstanceRun {
   }
 
   async #endOf(error: unknown): Promise<RunExit> {
-    const { folder } = this.#order.spec
+    const { folder } = this.#runSpec.spec
     const isUnplaced = error instanceof SyntaxError && locationOf(error, folder) === undefined
     const main = isUnplaced ? await findMain(this.#needs.files, folder) : undefined
     const found = (main !== undefined ? await syntaxErrorOf(main) : undefined) ?? error
@@ -202,7 +202,7 @@ class InlineRun implements InstanceRun {
   async #dataDirectory(): Promise<string> {
     const { stateDirectory } = this.#options
     if (stateDirectory === undefined) return ''
-    const directory = dataDirectoryOf(stateDirectory, this.#order.spec.name)
+    const directory = dataDirectoryOf(stateDirectory, this.#runSpec.spec.name)
     await this.#needs.files.makeDirectory(directory)
     return directory
   }

@@ -56,13 +56,13 @@ function validValues<T>(value: z.ZodType<T>) {
     .record(z.string(), z.unknown())
     .catch({})
     .transform((values) => {
-      const sound: [string, T][] = []
+      const valid: [string, T][] = []
       for (const name in values) {
-        if (sound.length >= METRIC_NAMES_MAX + 2) break
+        if (valid.length >= METRIC_NAMES_MAX + 2) break
         const { success, data } = value.safeParse(values[name])
-        if (success && name.length <= METRIC_NAME_CHARACTERS_MAX) sound.push([name, data])
+        if (success && name.length <= METRIC_NAME_CHARACTERS_MAX) valid.push([name, data])
       }
-      return Object.fromEntries(sound)
+      return Object.fromEntries(valid)
     })
 }
 

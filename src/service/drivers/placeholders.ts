@@ -33,23 +33,23 @@ const USE_PLACEHOLDER = /\{uses:([\w.-]+)\}/g
  * @throws {RpcError} P2P_SERVICE_LOAD_FAILED if a placeholder has no value
  */
 export function expandPlaceholders(text: string, values: Placeholders, where: string): string {
-  const expanded = text.replace(PLACEHOLDER, (whole, kind: string, name: string | undefined) => {
+  const expanded = text.replace(PLACEHOLDER, (match, kind: string, name: string | undefined) => {
     const value = valueOf(kind, name, values)
-    return value ?? noValue(whole, where)
+    return value ?? noValue(match, where)
   })
   return expandUses(expanded, values.uses, where)
 }
 
 /** Protects text that was not written for P2P Core, such as `${file}` in a shell command, from {@link expandPlaceholders}. */
 export function escapePlaceholders(text: string): string {
-  return text.replace(PLACEHOLDER, (whole) => `{brace}${whole.slice(1)}`)
+  return text.replace(PLACEHOLDER, (match) => `{brace}${match.slice(1)}`)
 }
 
 /** Expands only `{uses:…}`. @throws the same errors as {@link expandPlaceholders} */
 export function expandUses(text: string, uses: UseAddresses, where: string): string {
-  return text.replace(USE_PLACEHOLDER, (whole, written: string) => {
+  return text.replace(USE_PLACEHOLDER, (match, written: string) => {
     const name = written.replace(/\.(host|port)$/, '')
-    const { host, port } = ownValue(uses, name) ?? noValue(whole, where)
+    const { host, port } = ownValue(uses, name) ?? noValue(match, where)
     if (written === name) return `${host.includes(':') ? `[${host}]` : host}:${port}`
     return written.endsWith('.host') ? host : String(port)
   })

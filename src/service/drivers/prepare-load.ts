@@ -23,9 +23,9 @@ export async function prepareLoad(
   { files, identity }: DriverNeeds,
   { sdkUrl, stateDirectory, callTimeoutMs }: DriverOptions,
   translations: TranspileCache,
-  order: RunOrder,
+  runSpec: RunOrder,
 ): Promise<LoadOrder> {
-  const { spec, startTimeoutMs, stopTimeoutMs } = order
+  const { spec, startTimeoutMs, stopTimeoutMs } = runSpec
   const folder = realpathSync(spec.folder)
   const site = siteOf(spec.manifest, folder, earlierFolderOf(spec))
   const main = isWholeSite(spec.manifest) ? undefined : await findMain(files, spec.folder)
@@ -37,8 +37,8 @@ export async function prepareLoad(
   const { name, renamedFrom, version, description, web, ports = {} } = spec.manifest
   const { config, secrets } = spec
   const data = realpathSync(dataDirectory)
-  const uses = (order.isOnlyDescribed ? undefined : await order.uses?.open()) ?? {}
-  const instance = order.id.slice(order.id.indexOf('#') + 1)
+  const uses = (runSpec.isOnlyDescribed ? undefined : await runSpec.uses?.open()) ?? {}
+  const instance = runSpec.id.slice(runSpec.id.indexOf('#') + 1)
   return {
     type: 'load',
     nodeId: identity.nodeId,
@@ -50,17 +50,17 @@ export async function prepareLoad(
     sdkUrl,
     ...(main === undefined
       ? { translated: {}, shared: [] }
-      : await translations.of(spec.folder, main, usesNeighbours(order))),
+      : await translations.of(spec.folder, main, usesNeighbours(runSpec))),
     config,
     secrets,
     // Code that is loaded only to list its methods has no secrets, so the placeholders could not be expanded.
-    env: order.isOnlyDescribed
+    env: runSpec.isOnlyDescribed
       ? { ...spec.manifest.env, ...spec.env }
       : serviceVariables(spec, { ports, folder, data, instance, config, secrets, files: {}, uses }),
     dataDirectory: data,
     callTimeoutMs,
     startTimeoutMs,
     stopTimeoutMs,
-    ...(order.isOnlyDescribed && { isOnlyDescribed: true }),
+    ...(runSpec.isOnlyDescribed && { isOnlyDescribed: true }),
   }
 }

@@ -25,7 +25,7 @@ type ServicePart = Pick<SpawnOrder, 'instance' | 'command' | 'cwd' | 'env' | 'co
  * files, user and permissions.
  */
 export class ProgramEnvironment {
-  readonly #order: RunOrder
+  readonly #runSpec: RunOrder
   readonly #stateDirectory: string
   readonly #user: ProgramUser | undefined
   readonly #files: ExecFiles | undefined
@@ -34,7 +34,7 @@ export class ProgramEnvironment {
   #values: Required<Placeholders>
 
   private constructor(
-    order: RunOrder,
+    runSpec: RunOrder,
     values: Required<Placeholders>,
     own: {
       stateDirectory: string
@@ -43,7 +43,7 @@ export class ProgramEnvironment {
       ownFile: string | undefined
     },
   ) {
-    this.#order = order
+    this.#runSpec = runSpec
     this.#values = values
     this.#stateDirectory = own.stateDirectory
     this.#user = own.user
@@ -59,19 +59,19 @@ export class ProgramEnvironment {
   static async prepare(
     files: Files,
     stateDirectory: string,
-    order: RunOrder,
+    runSpec: RunOrder,
     ports: Readonly<Record<string, number>>,
   ): Promise<ProgramEnvironment> {
-    const { spec, id } = order
+    const { spec, id } = runSpec
     const state = realpathSync(stateDirectory)
     const folder = realpathSync(spec.folder)
     const data = dataDirectoryOf(state, spec.name)
     await files.makeDirectory(data)
     const user = await programUser(spec.manifest.user)
     if (user) await Promise.all([chownTree(user, data), makeWorldReadable(folder)])
-    const uses = (await order.uses?.open()) ?? {}
+    const uses = (await runSpec.uses?.open()) ?? {}
     const names = Object.keys(spec.manifest.exec?.files ?? {})
-    const made = names.length > 0 ? await ExecFiles.create(state, user) : undefined
+    const created = names.length > 0 ? await ExecFiles.create(state, user) : undefined
     const values: Required<Placeholders> = {
       ports,
       folder,
@@ -80,10 +80,10 @@ export class ProgramEnvironment {
       config: spec.config,
       secrets: spec.secrets,
       uses,
-      files: Object.fromEntries(names.map((name) => [name, made?.pathOf(name) ?? ''])),
+      files: Object.fromEntries(names.map((name) => [name, created?.pathOf(name) ?? ''])),
     }
     const ownFile = spec.generation === undefined ? undefined : await ownFileIn(folder)
-    const setting = new ProgramEnvironment(order, values, { stateDirectory: state, user, files: made, ownFile })
+    const setting = new ProgramEnvironment(runSpec, values, { stateDirectory: state, user, files: created, ownFile })
     try {
       await setting.#write(values)
     } catch (error) {
@@ -99,7 +99,7 @@ export class ProgramEnvironment {
    * directory
    */
   program(): ServicePart {
-    const { exec } = this.#order.spec.manifest
+    const { exec } = this.#runSpec.spec.manifest
     if (!exec) throw new RpcError('P2P_SERVICE_LOAD_FAILED', 'manifest.json is missing "exec": { "command": … }')
     // Every user of the machine can read a process's arguments, but not its environment.
     const open = { ...this.#values, secrets: {} }
@@ -114,8 +114,8 @@ export class ProgramEnvironment {
    */
   beside(command: string, args: readonly string[]): ServicePart {
     const { config, secrets, data } = this.#values
-    const told = { P2P_CONFIG: JSON.stringify(config), P2P_SECRETS: JSON.stringify(secrets), P2P_DATA: data }
-    return this.#part(this.#find(command, 'command'), args, { ...told, ...this.#variables() })
+    const variables = { P2P_CONFIG: JSON.stringify(config), P2P_SECRETS: JSON.stringify(secrets), P2P_DATA: data }
+    return this.#part(this.#find(command, 'command'), args, { ...variables, ...this.#variables() })
   }
 
   /** Expands `{uses:…}` in the arguments of a release command. @throws {RpcError} P2P_SERVICE_LOAD_FAILED */
@@ -139,7 +139,7 @@ export class ProgramEnvironment {
   }
 
   async #write(values: Placeholders): Promise<void> {
-    const texts = Object.entries(this.#order.spec.manifest.exec?.files ?? {}).map(
+    const texts = Object.entries(this.#runSpec.spec.manifest.exec?.files ?? {}).map(
       ([name, text]) => [name, expandPlaceholders(text, values, `exec.files.${name}`)] as const,
     )
     await this.#files?.write(Object.fromEntries(texts))
@@ -149,12 +149,12 @@ export class ProgramEnvironment {
     const { name, home } = this.#user ?? {}
     const ofUser: Record<string, string> =
       name === undefined || home === undefined ? {} : { USER: name, LOGNAME: name, HOME: home }
-    return { ...ofUser, ...this.#webVariables(), ...serviceVariables(this.#order.spec, this.#values) }
+    return { ...ofUser, ...this.#webVariables(), ...serviceVariables(this.#runSpec.spec, this.#values) }
   }
 
   /** Returns the variables that most web frameworks read to choose their listen address. */
   #webVariables(): Record<string, string> {
-    const { web } = this.#order.spec.manifest
+    const { web } = this.#runSpec.spec.manifest
     const port = web && portOf(this.#values.ports, web.port)
     return port === undefined ? {} : { PORT: port, HOST: '127.0.0.1' }
   }
@@ -176,7 +176,7 @@ export class ProgramEnvironment {
   }
 
   #part(program: string, args: readonly string[], env: Record<string, string>): ServicePart {
-    const { id, spec } = this.#order
+    const { id, spec } = this.#runSpec
     const { limits, exec } = spec.manifest
     const { folder, data } = this.#values
     return {

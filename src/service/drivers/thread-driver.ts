@@ -23,9 +23,9 @@ export class ThreadDriver implements Driver {
     this.#options = options
   }
 
-  start(order: RunOrder, events: RunEvents): InstanceRun {
+  start(runSpec: RunOrder, events: RunEvents): InstanceRun {
     const { clock, log, logBudget, identity, caller, events: hub, translations, visitors } = this.#needs
-    const serviceLog = new ServiceLog(clock, log.child(`Service.${order.spec.name}`), logBudget.of(order.spec.name))
+    const serviceLog = new ServiceLog(clock, log.child(`Service.${runSpec.spec.name}`), logBudget.of(runSpec.spec.name))
     return new ChildRun(
       {
         clock,
@@ -35,10 +35,10 @@ export class ThreadDriver implements Driver {
         hub,
         visitors,
         serviceLog,
-        prepare: () => prepareLoad(this.#needs, this.#options, translations, order),
-        launch: (handlers) => this.#launch(order, serviceLog, handlers),
+        prepare: () => prepareLoad(this.#needs, this.#options, translations, runSpec),
+        launch: (handlers) => this.#launch(runSpec, serviceLog, handlers),
       },
-      order,
+      runSpec,
       events,
     )
   }

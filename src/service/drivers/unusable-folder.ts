@@ -19,7 +19,7 @@ export function holdsService({ files, manifest = '' }: FolderContents): boolean 
   return [...MAIN_FILES, SITE_PAGE].some((name) => files.includes(name)) || /"(exec|web)"/.test(manifest)
 }
 
-export interface Unusable {
+export interface UnusableFolder {
   why: string
   remedy: string
 }
@@ -28,7 +28,7 @@ export interface Unusable {
  * Explains why a directory is not a valid service, and how to fix the problem. Returns undefined for directories that are not meant to be
  * services.
  */
-export function whyNoService(folder: string, { files, manifest }: FolderContents): Unusable | undefined {
+export function whyNoService(folder: string, { files, manifest }: FolderContents): UnusableFolder | undefined {
   if (folder.startsWith('.') || TOOL_FOLDERS.has(folder)) return undefined
   const python = files.find((name) => name === 'main.py') ?? files.find((name) => name.endsWith('.py'))
   if (python !== undefined)
@@ -38,16 +38,16 @@ export function whyNoService(folder: string, { files, manifest }: FolderContents
     }
   const scripts = files.filter((name) => SCRIPT.test(name) && !NO_MAIN.test(name))
   const found = scripts.find((name) => LIKELY.test(name)) ?? scripts[0]
-  const wanted = MAIN_FILES.join(' or ')
+  const expected = MAIN_FILES.join(' or ')
   if (found !== undefined)
     return {
-      why: `the entry file must be ${wanted}, but found ${found}`,
+      why: `the entry file must be ${expected}, but found ${found}`,
       remedy: `rename it to main.${/tsx?$/i.test(found) ? 'ts' : 'js'}`,
     }
   if (manifest !== undefined)
     return {
-      why: `it has no ${wanted}, and its manifest.json has no "exec"`,
+      why: `it has no ${expected}, and its manifest.json has no "exec"`,
       remedy: 'add one of those files, or set "exec": { "command": … }',
     }
-  return { why: `it has no ${wanted}`, remedy: 'add one of those files, or remove the folder' }
+  return { why: `it has no ${expected}`, remedy: 'add one of those files, or remove the folder' }
 }

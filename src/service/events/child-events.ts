@@ -20,7 +20,7 @@ import { checkPattern, checkTopic } from './event-topic.ts'
 
 const TIMEOUT_MS = 30_000
 
-interface Handled {
+interface HandledEvent {
   readonly data: unknown
   readonly event: ServiceEvent
   readonly hops: number
@@ -31,7 +31,7 @@ interface Handled {
 /** The event API of a service in its own process. The node does the actual publishing and delivery. */
 export class ChildEvents implements ServiceEvents {
   readonly #needs: { link: RpcConnection; clock: Clock; random: Random; log: Logger }
-  readonly #queues = new Map<number, EventQueue<Handled>>()
+  readonly #queues = new Map<number, EventQueue<HandledEvent>>()
   #lastNumber = 0
 
   constructor(needs: { link: RpcConnection; clock: Clock; random: Random; log: Logger }) {
@@ -53,7 +53,7 @@ export class ChildEvents implements ServiceEvents {
     checkPattern(pattern)
     const number = ++this.#lastNumber
     const handle = checkedHandler(handler, data)
-    const take = (handled: Handled): Promise<boolean> => this.#handle(handled, handle)
+    const take = (handled: HandledEvent): Promise<boolean> => this.#handle(handled, handle)
     this.#queues.set(number, new EventQueue(1, take, ({ event }) => event.from.nodeId))
     this.#send(SUBSCRIBE_METHOD, { number, pattern, delivery }, causeOf(this.#needs.random))
     return () => {
@@ -94,7 +94,7 @@ export class ChildEvents implements ServiceEvents {
   }
 
   /** Never rejects. */
-  async #handle({ data, event, hops, answer }: Handled, handler: EventHandler): Promise<boolean> {
+  async #handle({ data, event, hops, answer }: HandledEvent, handler: EventHandler): Promise<boolean> {
     try {
       await handleFor({ ...event, hops }, () => handler(data, event))
     } catch (error) {

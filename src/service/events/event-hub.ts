@@ -164,12 +164,12 @@ export class EventHub {
   }
 
   #send(nodeId: NodeId, event: PublishedEvent, balanced: string[]): void {
-    const onTheWay = this.#inFlight.get(nodeId) ?? 0
-    if (onTheWay >= EVENTS_IN_FLIGHT_MAX) {
+    const inFlight = this.#inFlight.get(nodeId) ?? 0
+    if (inFlight >= EVENTS_IN_FLIGHT_MAX) {
       this.#lost.add(nodeId, 'too many events in flight to the node', 1)
       return
     }
-    this.#inFlight.set(nodeId, onTheWay + 1)
+    this.#inFlight.set(nodeId, inFlight + 1)
     this.#sendNow(nodeId, event, balanced)
       .catch((error: unknown) => {
         this.#lost.add(nodeId, 'node unreachable', 1)

@@ -19,7 +19,7 @@ export class EventQueue<Event> {
   readonly #waiting: FairQueue<Event>
   /** Events that the subscriber handed back unhandled. They are redelivered before the queued events. */
   #returned: Event[] = []
-  #taking = 0
+  #handlersInFlight = 0
   /** Undefined while delivery is paused. */
   #take: TakeEvent<Event> | undefined
   #idle: (() => void)[] = []
@@ -40,7 +40,7 @@ export class EventQueue<Event> {
   /** Pauses delivery until `resume`. Resolves when no event is being handled. */
   pause(): Promise<void> {
     this.#take = undefined
-    return this.#taking === 0 ? Promise.resolve() : new Promise((resolve) => this.#idle.push(resolve))
+    return this.#handlersInFlight === 0 ? Promise.resolve() : new Promise((resolve) => this.#idle.push(resolve))
   }
 
   resume(take: TakeEvent<Event>): void {
@@ -54,22 +54,22 @@ export class EventQueue<Event> {
   }
 
   #next(): void {
-    while (this.#take && this.#taking < this.#atOnce) {
+    while (this.#take && this.#handlersInFlight < this.#atOnce) {
       const event = this.#returned.shift() ?? this.#waiting.shift()
       if (event === undefined) return
-      this.#taking++
-      void this.#hand(event, this.#take)
+      this.#handlersInFlight++
+      void this.#deliver(event, this.#take)
     }
   }
 
-  async #hand(event: Event, take: TakeEvent<Event>): Promise<void> {
+  async #deliver(event: Event, take: TakeEvent<Event>): Promise<void> {
     const isTaken = await take(event)
-    this.#taking--
+    this.#handlersInFlight--
     if (!isTaken) {
       this.#returned.push(event)
       if (this.#take === take) this.#take = undefined
     }
-    if (this.#taking === 0) for (const resolve of this.#idle.splice(0)) resolve()
+    if (this.#handlersInFlight === 0) for (const resolve of this.#idle.splice(0)) resolve()
     this.#next()
   }
 }

@@ -49,11 +49,11 @@ export class EventRelay {
   /** @returns undefined if the method is not an event method */
   serve(method: string, params: RawJson | undefined, context: CallHeader, reply: Reply): ServedCall | undefined {
     if (method !== SUBSCRIBE_METHOD && method !== UNSUBSCRIBE_METHOD && method !== PUBLISH_METHOD) return undefined
-    const given = readParams(method, params ?? {}) as Record<string, unknown>
-    if (method === PUBLISH_METHOD) this.#publish(given, context)
-    else if (method === SUBSCRIBE_METHOD) this.#subscribe(given)
-    else if (given.isLeaving) void this.#subscriptions.get(given.number as number)?.leave()
-    else this.#end(given.number as number)
+    const provided = readParams(method, params ?? {}) as Record<string, unknown>
+    if (method === PUBLISH_METHOD) this.#publish(provided, context)
+    else if (method === SUBSCRIBE_METHOD) this.#subscribe(provided)
+    else if (provided.isLeaving) void this.#subscriptions.get(provided.number as number)?.leave()
+    else this.#end(provided.number as number)
     reply.resolve(null)
     return { cancel: () => {} }
   }
@@ -85,13 +85,13 @@ export class EventRelay {
         const giveBack = this.#subjects.lend(subject)
         const handling = this.#silence.followEvent()
         try {
-          const answer = await this.#link.call({ method: EVENT_METHOD, params, deadlineMs, context })
-          return !(answer instanceof RawJson && answer.text === GIVEN_BACK)
+          const response = await this.#link.call({ method: EVENT_METHOD, params, deadlineMs, context })
+          return !(response instanceof RawJson && response.text === GIVEN_BACK)
         } catch (error) {
           // A process handles events one at a time, so when it exited, it can have started only the first pending event.
-          const isBegun = !isCutOff
+          const hasStarted = !isCutOff
           isCutOff ||= codeOf(error) === 'P2P_TRANSPORT_CHANNEL_CLOSED'
-          if (isBegun) throw error
+          if (hasStarted) throw error
           return false
         } finally {
           handling.ended()

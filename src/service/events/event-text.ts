@@ -12,14 +12,14 @@ const DEPTH_MAX = RPC_LIMITS.depthMax - 1
 export function eventText(topic: string, data: unknown): string {
   const text = data instanceof RawJson ? data.text : jsonOf(topic, data)
   if (Buffer.byteLength(text) > EVENT_BYTES_MAX) {
-    throw unpublished(
+    throw publishError(
       topic,
       `the data exceeds ${EVENT_BYTES_MAX} bytes. Store the data elsewhere and publish a reference to it instead`,
     )
   }
-  if (isTooDeep(text, DEPTH_MAX)) throw unpublished(topic, `the data is nested more than ${DEPTH_MAX} levels deep`)
+  if (isTooDeep(text, DEPTH_MAX)) throw publishError(topic, `the data is nested more than ${DEPTH_MAX} levels deep`)
   const key = forbiddenKeyIn(text)
-  if (key !== undefined) throw unpublished(topic, `the key "${key}" is not allowed anywhere in the data`)
+  if (key !== undefined) throw publishError(topic, `the key "${key}" is not allowed anywhere in the data`)
   return text
 }
 
@@ -28,10 +28,10 @@ function jsonOf(topic: string, data: unknown): string {
     // Despite its declared type, `JSON.stringify` returns undefined for values such as functions.
     return (JSON.stringify(data) as string | undefined) ?? 'null'
   } catch (error) {
-    throw unpublished(topic, `the data cannot be serialised as JSON: ${messageOf(error)}`)
+    throw publishError(topic, `the data cannot be serialised as JSON: ${messageOf(error)}`)
   }
 }
 
-function unpublished(topic: string, reason: string): RpcError {
+function publishError(topic: string, reason: string): RpcError {
   return new RpcError('P2P_RPC_INVALID_PARAMS', `Cannot publish ${topic}: ${reason}`, { topic })
 }

@@ -8,13 +8,13 @@ const PATTERN = /^(?:\*|[A-Za-z0-9_-]+(?:\.[A-Za-z0-9_-]+)*(?:\.\*)?)$/
 /** @throws {RpcError} P2P_RPC_INVALID_PARAMS */
 export function checkTopic(topic: string): void {
   if (topic.length <= LENGTH_MAX && TOPIC.test(topic)) return
-  throw wrong('topic', topic, 'dot-separated words of letters, digits, "_" and "-", such as orders.created')
+  throw invalidTopicError('topic', topic, 'dot-separated words of letters, digits, "_" and "-", such as orders.created')
 }
 
 /** @throws {RpcError} P2P_RPC_INVALID_PARAMS */
 export function checkPattern(pattern: string): void {
   if (pattern.length <= LENGTH_MAX && PATTERN.test(pattern)) return
-  throw wrong('pattern', pattern, 'a topic, a prefix such as orders.*, or * for all topics')
+  throw invalidTopicError('pattern', pattern, 'a topic, a prefix such as orders.*, or * for all topics')
 }
 
 /** `orders.*` matches every topic below `orders`, and `*` matches all topics. */
@@ -23,6 +23,9 @@ export function matchesTopic(pattern: string, topic: string): boolean {
   return pattern.endsWith('.*') && topic.startsWith(pattern.slice(0, -1))
 }
 
-function wrong(kind: string, given: string, expected: string): RpcError {
-  return new RpcError('P2P_RPC_INVALID_PARAMS', `Invalid ${kind} "${given.slice(0, LENGTH_MAX)}": expected ${expected}`)
+function invalidTopicError(kind: string, provided: string, expected: string): RpcError {
+  return new RpcError(
+    'P2P_RPC_INVALID_PARAMS',
+    `Invalid ${kind} "${provided.slice(0, LENGTH_MAX)}": expected ${expected}`,
+  )
 }

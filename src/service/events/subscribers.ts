@@ -83,9 +83,9 @@ export class Subscribers {
    */
   patternsOf(service: string, isExpected = false): string[] {
     const own = [...this.#all].filter(({ subscription }) => subscription.service === service)
-    const [present, away] = [own.filter(({ absence }) => !absence), own.filter(({ absence }) => absence)]
-    const told = isExpected ? [...present, ...away] : present
-    const forms = new Set(told.map(({ subscription }) => recordForm(subscription)))
+    const [current, absent] = [own.filter(({ absence }) => !absence), own.filter(({ absence }) => absence)]
+    const recipients = isExpected ? [...current, ...absent] : current
+    const forms = new Set(recipients.map(({ subscription }) => recordForm(subscription)))
     return [...forms].slice(0, PATTERNS_MAX).sort()
   }
 
@@ -134,7 +134,7 @@ export class Subscribers {
       if (delivery === 'all') delivered += this.#push(subscriber, waiting)
       else if (balanced.has(service)) turns.set(service, [...(turns.get(service) ?? []), subscriber])
     }
-    for (const instances of turns.values()) delivered += this.#push(this.#inTurn(instances), waiting)
+    for (const instances of turns.values()) delivered += this.#push(this.#serialise(instances), waiting)
     return delivered
   }
 
@@ -153,7 +153,7 @@ export class Subscribers {
 
   /** Transfers the subscription and queued events of an exited instance to its replacement. */
   #takenOver(subscription: Subscription): Subscriber | undefined {
-    const subscriber = this.#like(subscription).find(({ absence }) => absence !== undefined)
+    const subscriber = this.#matching(subscription).find(({ absence }) => absence !== undefined)
     if (!subscriber) return undefined
     subscriber.absence?.cancel()
     subscriber.absence = undefined
@@ -163,7 +163,7 @@ export class Subscribers {
   }
 
   /** Returns the subscribers that have the same service, pattern and delivery mode. */
-  #like({ service, pattern, delivery }: Subscription): Subscriber[] {
+  #matching({ service, pattern, delivery }: Subscription): Subscriber[] {
     return [...this.#all].filter(
       ({ subscription: other }) =>
         other.service === service && other.pattern === pattern && other.delivery === delivery,
@@ -173,7 +173,7 @@ export class Subscribers {
   async #leave(subscriber: Subscriber): Promise<void> {
     const { subscription, queue } = subscriber
     if (!this.#all.has(subscriber) || subscriber.absence) return
-    const hasOthers = this.#like(subscription).length > 1
+    const hasOthers = this.#matching(subscription).length > 1
     if (hasOthers) this.#all.delete(subscriber)
     else {
       const reason = `service did not restart within ${ABSENCE_MS_MAX / 60_000} minutes`
@@ -186,8 +186,8 @@ export class Subscribers {
   }
 
   #handOn(subscription: Subscription, waiting: Waiting): void {
-    const others = this.#like(subscription)
-    if (subscription.delivery === 'balanced' && others.length > 0) this.#push(this.#inTurn(others), waiting)
+    const others = this.#matching(subscription)
+    if (subscription.delivery === 'balanced' && others.length > 0) this.#push(this.#serialise(others), waiting)
     // The other instances already received the event, unless they subscribed after it was published.
     else for (const other of others.filter(({ since }) => since > waiting.number)) this.#push(other, waiting)
   }
@@ -199,9 +199,9 @@ export class Subscribers {
   }
 
   /** Picks an instance round-robin. An exited instance is chosen only if no instance is running. */
-  #inTurn(instances: readonly Subscriber[]): Subscriber {
-    const present = instances.filter(({ absence }) => absence === undefined)
-    const choice = present.length > 0 ? present : instances
+  #serialise(instances: readonly Subscriber[]): Subscriber {
+    const current = instances.filter(({ absence }) => absence === undefined)
+    const choice = current.length > 0 ? current : instances
     return choice[this.#rotation++ % choice.length] as Subscriber
   }
 

@@ -8,13 +8,13 @@ import type { ServiceSpec } from '../definition/service-spec.ts'
  * @throws {RpcError} P2P_SERVICE_PERMISSION_DENIED, P2P_SERVICE_LOAD_FAILED
  */
 export function checkSpec({ name, manifest, folder, permissions, secrets }: ServiceSpec): void {
-  const asked = requestedPermissions(manifest, folder)
+  const requested = requestedPermissions(manifest, folder)
   const missing = [
-    ...(asked.net && !permissions.net ? ['net'] : []),
-    ...(asked.childProcess && !permissions.childProcess ? ['childProcess'] : []),
-    ...(asked.subject && !permissions.subject ? ['subject'] : []),
-    ...notCovered(asked.read, [...permissions.read, ...permissions.write]).map((path) => `read ${path}`),
-    ...notCovered(asked.write, permissions.write).map((path) => `write ${path}`),
+    ...(requested.net && !permissions.net ? ['net'] : []),
+    ...(requested.childProcess && !permissions.childProcess ? ['childProcess'] : []),
+    ...(requested.subject && !permissions.subject ? ['subject'] : []),
+    ...notCovered(requested.read, [...permissions.read, ...permissions.write]).map((path) => `read ${path}`),
+    ...notCovered(requested.write, permissions.write).map((path) => `write ${path}`),
   ]
   if (missing.length > 0) {
     const message = `Service ${name} requests permissions that were not granted: ${missing.join(', ')}. Grant them, or remove them from "permissions" in manifest.json`
@@ -26,8 +26,8 @@ export function checkSpec({ name, manifest, folder, permissions, secrets }: Serv
   throw new RpcError('P2P_SERVICE_LOAD_FAILED', message, { service: name, secrets: lacking })
 }
 
-function notCovered(asked: readonly string[], granted: readonly string[]): string[] {
+function notCovered(requested: readonly string[], granted: readonly string[]): string[] {
   const covers = (directory: string, path: string): boolean =>
     path === directory || path.startsWith(directory.endsWith(sep) ? directory : directory + sep)
-  return asked.filter((path) => !granted.some((directory) => covers(resolve(directory), path)))
+  return requested.filter((path) => !granted.some((directory) => covers(resolve(directory), path)))
 }

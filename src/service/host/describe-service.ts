@@ -19,8 +19,8 @@ export function describeService(
   limitMs = DESCRIBE_MS_MAX,
 ): Promise<ServiceContract> {
   const failed = (code: ErrorCode, reason: string): RpcError => new RpcError(code, reason, { service: spec.name })
-  const told = Promise.withResolvers<ServiceContract>()
-  const order: RunOrder = {
+  const contract = Promise.withResolvers<ServiceContract>()
+  const runSpec: RunOrder = {
     id: `${spec.name}#0`,
     spec: { ...spec, kind: 'process', instances: 1, secrets: {}, permissions: NO_PERMISSIONS },
     processStartMs: limitMs,
@@ -28,7 +28,7 @@ export function describeService(
     stopTimeoutMs: limitMs,
     isOnlyDescribed: true,
   }
-  const run = driver.start(order, {
+  const run = driver.start(runSpec, {
     loaded(name) {
       if (name === spec.name) return
       throw new RpcError(
@@ -36,17 +36,17 @@ export function describeService(
         `the service is named ${name} in its code, but ${spec.name} was expected`,
       )
     },
-    ready: ({ methods, configIssues }) => told.resolve({ methods, ...(configIssues && { configIssues }) }),
+    ready: ({ methods, configIssues }) => contract.resolve({ methods, ...(configIssues && { configIssues }) }),
     health: () => {},
     forgetResults: () => {},
     ended({ cause, reason }) {
       limit.cancel()
-      told.reject(failed(cause === 'hopeless' ? 'P2P_SERVICE_LOAD_FAILED' : 'P2P_SERVICE_START_FAILED', reason))
+      contract.reject(failed(cause === 'hopeless' ? 'P2P_SERVICE_LOAD_FAILED' : 'P2P_SERVICE_START_FAILED', reason))
     },
   })
   const limit = clock.after(limitMs, () => {
-    told.reject(failed('P2P_SERVICE_START_FAILED', `the code did not load within ${limitMs} ms`))
+    contract.reject(failed('P2P_SERVICE_START_FAILED', `the code did not load within ${limitMs} ms`))
     run.kill()
   })
-  return told.promise
+  return contract.promise
 }

@@ -32,25 +32,25 @@ export class HealthLoop {
   readonly #probe: (signal: AbortSignal) => Promise<void>
   readonly #isPatient: boolean
   readonly #isSilenceExplained: () => boolean
-  readonly #onAnswer: (loop: HealthLoop) => void
+  readonly #onResponse: (loop: HealthLoop) => void
   readonly #meter: HealthMeter
   #timer: Timer | undefined
-  #asking: AbortController | undefined
+  #currentCheck: AbortController | undefined
   #hasSucceeded = false
   #lastFailure: string | undefined
 
   constructor(
     clock: Clock,
-    rhythm: HealthSchedule,
+    schedule: HealthSchedule,
     { probe, isPatient, isSilenceExplained, onAnswer }: HealthLoopOptions,
   ) {
     this.#isPatient = isPatient
     this.#isSilenceExplained = isSilenceExplained ?? (() => false)
     this.#clock = clock
-    this.#schedule = rhythm
+    this.#schedule = schedule
     this.#probe = probe
-    this.#onAnswer = onAnswer
-    this.#meter = new HealthMeter(rhythm)
+    this.#onResponse = onAnswer
+    this.#meter = new HealthMeter(schedule)
   }
 
   /** Why the instance is failing; undefined while it is healthy. */
@@ -78,40 +78,40 @@ export class HealthLoop {
 
   stop(): void {
     this.#timer?.cancel()
-    this.#asking?.abort(new RpcError('P2P_RPC_CANCELLED', 'Health check cancelled'))
-    this.#asking = undefined
+    this.#currentCheck?.abort(new RpcError('P2P_RPC_CANCELLED', 'Health check cancelled'))
+    this.#currentCheck = undefined
   }
 
   #check(): void {
-    const asking = new AbortController()
+    const check = new AbortController()
     const { timeoutMs } = this.#schedule
-    this.#asking = asking
+    this.#currentCheck = check
     const limit = this.#clock.after(timeoutMs, () => {
-      asking.abort(new RpcError('P2P_RPC_DEADLINE_EXCEEDED', `no response within ${timeoutMs} ms`))
+      check.abort(new RpcError('P2P_RPC_DEADLINE_EXCEEDED', `no response within ${timeoutMs} ms`))
     })
     const answered = (take: () => void): void => {
       limit.cancel()
-      if (this.#asking !== asking) return
+      if (this.#currentCheck !== check) return
       take()
       this.#timer = this.#clock.after(this.#delayMs(), () => this.#check())
-      this.#onAnswer(this)
+      this.#onResponse(this)
     }
-    this.#probe(asking.signal).then(
+    this.#probe(check.signal).then(
       () =>
         answered(() => {
           this.#hasSucceeded = true
           this.#meter.succeeded()
         }),
       (error: unknown) => {
-        const isExcused = asking.signal.aborted && this.#isSilenceExplained()
-        answered(() => this.#failed(messageOf(error), isExcused))
+        const isFailureIgnored = check.signal.aborted && this.#isSilenceExplained()
+        answered(() => this.#failed(messageOf(error), isFailureIgnored))
       },
     )
   }
 
-  #failed(reason: string, isExcused: boolean): void {
+  #failed(reason: string, isFailureIgnored: boolean): void {
     this.#lastFailure = reason
-    if (!this.#isWaited) this.#meter.failed(reason, isExcused)
+    if (!this.#isWaited) this.#meter.failed(reason, isFailureIgnored)
   }
 
   get #isWaited(): boolean {

@@ -286,7 +286,7 @@ export class InstancePool implements InstanceOwner {
   changed(): void {
     const tookCalls = this.#ready.length > 0
     this.#ready = this.#instances.filter((instance) => instance.isReady)
-    this.#followGap(tookCalls)
+    this.#updateCallGap(tookCalls)
     // While a replacement is expected, the methods stay published and calls wait.
     const facts = this.#ready[0]?.runFacts ?? (this.#gap.isOpen ? this.#facts : undefined)
     if (facts !== this.#facts) {
@@ -297,7 +297,7 @@ export class InstancePool implements InstanceOwner {
     this.#needs.onChange()
   }
 
-  #followGap(tookCalls: boolean): void {
+  #updateCallGap(tookCalls: boolean): void {
     if (this.#ready.length > 0) this.#gap.instanceReady()
     else if (this.#isStopped || !this.#instances.some(({ isSoonBack }) => isSoonBack)) this.#gap.restartFailed()
     else if (tookCalls && !this.#gap.isOpen && !this.#facts?.direct) this.#gap.open('restart', () => this.changed())
@@ -383,7 +383,7 @@ export class InstancePool implements InstanceOwner {
     this.#instances = [...this.#instances.slice(0, spec.instances), ...fresh]
     for (const instance of fresh) instance.start()
     this.changed()
-    await Promise.all([this.#allReady(this.#instances, options), this.#retireApart(tooMany)])
+    await Promise.all([this.#allReady(this.#instances, options), this.#retireInBackground(tooMany)])
   }
 
   /**
@@ -393,14 +393,14 @@ export class InstancePool implements InstanceOwner {
   async #reconfigure(spec: ServiceSpec): Promise<void> {
     this.#methods.forgetResults()
     const before = this.#spec
-    const told: InstanceSupervisor[] = []
+    const notified: InstanceSupervisor[] = []
     try {
       for (const instance of this.#instances) {
         await instance.reconfigure(spec)
-        told.push(instance)
+        notified.push(instance)
       }
     } catch (error) {
-      for (const instance of told) await instance.reconfigure(before).catch(() => instance.relabel(before))
+      for (const instance of notified) await instance.reconfigure(before).catch(() => instance.relabel(before))
       const message = `Service ${this.#name} rejected its new settings: ${messageOf(error)}`
       throw new RpcError('P2P_SERVICE_START_FAILED', message, { service: this.#name }, { cause: error })
     }
@@ -423,7 +423,7 @@ export class InstancePool implements InstanceOwner {
     this.#instances = fresh
     for (const instance of fresh) this.#others.delete(instance)
     this.changed()
-    await this.#retireApart(old)
+    await this.#retireInBackground(old)
   }
 
   /**
@@ -445,7 +445,7 @@ export class InstancePool implements InstanceOwner {
       this.#gap.oldHaveExited()
     }
     try {
-      await this.#bringUp(fresh, options)
+      await this.#startInstances(fresh, options)
     } catch (error) {
       if (isStopFirst) for (const instance of old) instance.start()
       throw error
@@ -461,7 +461,7 @@ export class InstancePool implements InstanceOwner {
    * Starts instances alongside the running ones.
    * @throws {RpcError} P2P_SERVICE_START_FAILED after stopping the new instances
    */
-  async #bringUp(fresh: readonly InstanceSupervisor[], options: DeployOptions): Promise<void> {
+  async #startInstances(fresh: readonly InstanceSupervisor[], options: DeployOptions): Promise<void> {
     for (const instance of fresh) {
       this.#others.add(instance)
       instance.start()
@@ -469,7 +469,7 @@ export class InstancePool implements InstanceOwner {
     try {
       await this.#allReady(fresh, options)
     } catch (error) {
-      await this.#retireApart(fresh)
+      await this.#retireInBackground(fresh)
       throw error
     }
   }
@@ -479,8 +479,8 @@ export class InstancePool implements InstanceOwner {
       Promise.all(instances.map((instance) => instance.settled(until)))
     const late = (): Error => {
       const reason = instances.map((instance) => instance.facts().reason).find((found) => found !== undefined)
-      const because = reason === undefined ? '' : `: ${reason}`
-      return this.#startFailed(`timed out after ${readyTimeoutMs} ms${because}`)
+      const reasonSuffix = reason === undefined ? '' : `: ${reason}`
+      return this.#startFailed(`timed out after ${readyTimeoutMs} ms${reasonSuffix}`)
     }
     // This timeout comes from the deployment. Each instance also has its own start timeout.
     const failures = await (readyTimeoutMs === undefined
@@ -495,7 +495,7 @@ export class InstancePool implements InstanceOwner {
   }
 
   /** Stops instances that are not in `#instances`. */
-  async #retireApart(instances: readonly InstanceSupervisor[]): Promise<void> {
+  async #retireInBackground(instances: readonly InstanceSupervisor[]): Promise<void> {
     for (const instance of instances) this.#others.add(instance)
     await this.#retire(instances)
     for (const instance of instances) this.#others.delete(instance)

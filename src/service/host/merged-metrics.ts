@@ -22,7 +22,7 @@ export function mergedMetrics(snapshots: readonly ServiceMetricsSnapshot[]): Ser
     ),
     timers: merged(
       snapshots.map(({ timers }) => timers),
-      together,
+      mergeTimers,
     ),
   }
 }
@@ -38,7 +38,7 @@ function merged<T>(parts: readonly Record<string, T>[], add: (a: T, b: T) => T):
   return Object.fromEntries(values)
 }
 
-function together(a: Timer, b: Timer): Timer {
+function mergeTimers(a: Timer, b: Timer): Timer {
   const count = a.count + b.count
   return {
     count,

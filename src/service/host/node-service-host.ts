@@ -123,9 +123,9 @@ export class NodeServiceHost implements ServiceHost {
 
   /** Starts services in new folders and removes services whose folder is gone. Other services are not touched. */
   async rescan(): Promise<void> {
-    const present = new Set(await this.#folders())
+    const current = new Set(await this.#folders())
     const gone = [...this.#pools.values()].filter(
-      (pool) => pool.origin === 'folder' && pool.folder !== undefined && !present.has(pool.folder),
+      (pool) => pool.origin === 'folder' && pool.folder !== undefined && !current.has(pool.folder),
     )
     await Promise.all(gone.map((pool) => this.#removePool(pool)))
     const added = await this.#addFolders()
@@ -140,8 +140,8 @@ export class NodeServiceHost implements ServiceHost {
   }
 
   takeCallers(): ReadonlyMap<string, MethodCallers> {
-    const told = this.pools().map((pool) => [pool.name, pool.takeCallers()] as const)
-    return new Map(told.filter(([, methods]) => Object.keys(methods).length > 0))
+    const reported = this.pools().map((pool) => [pool.name, pool.takeCallers()] as const)
+    return new Map(reported.filter(([, methods]) => Object.keys(methods).length > 0))
   }
 
   async describe(spec: ServiceSpec): Promise<ServiceContract> {
@@ -238,11 +238,13 @@ export class NodeServiceHost implements ServiceHost {
     const { spec, ports, run } = idle
       ? { spec: idle, ports: idle.manifest.ports ?? {}, run: undefined }
       : this.#requirePool(name)
-    const order = this.#orderOf(spec, `${name}#0`)
+    const runSpec = this.#runSpecOf(spec, `${name}#0`)
     const mask = new SecretMask(Object.values(spec.secrets))
-    const { exit } = await this.#drivers.runBeside(order, { ...command, ports, mask }, run).catch((error: unknown) => {
-      throw mask.error(error)
-    })
+    const { exit } = await this.#drivers
+      .runBeside(runSpec, { ...command, ports, mask }, run)
+      .catch((error: unknown) => {
+        throw mask.error(error)
+      })
     return exit
   }
 
@@ -321,10 +323,10 @@ export class NodeServiceHost implements ServiceHost {
       {
         clock,
         dispatch,
-        createInstance: (wanted, owner, slot) => this.#createInstance(wanted, owner, slot),
+        createInstance: (desired, owner, slot) => this.#createInstance(desired, owner, slot),
         dataFolder: (onChange) =>
           outside && new DataFolder(files, dataDirectoryOf(outside.stateDirectory, spec.name), onChange),
-        claim: (claiming, wanted) => this.#claim(claiming, wanted),
+        claim: (claiming, desired) => this.#claim(claiming, desired),
         onChange: () => this.#changed(),
       },
       spec,
@@ -345,11 +347,11 @@ export class NodeServiceHost implements ServiceHost {
         ({ spec, name }) =>
           needed.has(spec.manifest.name ?? name) && ![pool, ...waiting].some((one) => one.name === name),
       )
-      const begun =
+      const started =
         starts.get(pool) ??
         Promise.all(others.map((other) => start(other, [pool, ...waiting]))).then(() => this.#startQuietly(pool))
-      starts.set(pool, begun)
-      return begun
+      starts.set(pool, started)
+      return started
     }
     await Promise.all(pools.map((pool) => start(pool, [])))
   }
@@ -386,9 +388,9 @@ export class NodeServiceHost implements ServiceHost {
     if (this.#needs.isBuiltin(name)) throw nameTaken(name, 'a built-in service')
     if (holder && holder !== pool) {
       if (holder.origin === 'deployed') throw this.#renameOnConflict(pool, name, 'a deployed service')
-      const [mine, other] = [basename(pool.folder ?? ''), basename(holder.folder ?? '')]
-      if (other < mine) throw this.#renameOnConflict(pool, name, `the service in folder ${other}`)
-      holder.refuse(nameTaken(name, `the service in folder ${mine}`).message)
+      const [ownFolder, other] = [basename(pool.folder ?? ''), basename(holder.folder ?? '')]
+      if (other < ownFolder) throw this.#renameOnConflict(pool, name, `the service in folder ${other}`)
+      holder.refuse(nameTaken(name, `the service in folder ${ownFolder}`).message)
       this.#rename(holder, `${name}@${other}`)
     }
     this.#rename(pool, name)
@@ -419,15 +421,15 @@ export class NodeServiceHost implements ServiceHost {
         log: log.child('Services'),
         driver: this.#drivers.of(spec),
         visitors: this.#needs.visitors,
-        probe: (check, run, order) =>
+        probe: (check, run, runSpec) =>
           healthProbe(
             {
               clock,
               random,
               identity,
               runBeside: (script) => {
-                const beside = { ...script, mask: order.mask }
-                return run.container?.runCheck(beside) ?? this.#drivers.runBeside(order, beside)
+                const request = { ...script, mask: runSpec.mask }
+                return run.container?.runCheck(request) ?? this.#drivers.runBeside(runSpec, request)
               },
             },
             check,
@@ -435,12 +437,12 @@ export class NodeServiceHost implements ServiceHost {
             run,
           ),
       },
-      { ...this.#orderOf(spec, `${spec.name}#${number}`), slot },
+      { ...this.#runSpecOf(spec, `${spec.name}#${number}`), slot },
       owner,
     )
   }
 
-  #orderOf(spec: ServiceSpec, id: string): RunOrder {
+  #runSpecOf(spec: ServiceSpec, id: string): RunOrder {
     const { processStartMs, startTimeoutMs, stopTimeoutMs } = { ...this.#options, ...timesOf(spec) }
     return { id, spec, processStartMs, startTimeoutMs, stopTimeoutMs }
   }

@@ -25,7 +25,7 @@ export interface CallForwarder {
 /** The methods that a node publishes for a service. Their statistics are kept when the service's instances are replaced. */
 export class PublishedMethods {
   readonly #dispatch: MethodDispatcher
-  readonly #taker: CallForwarder
+  readonly #forwarder: CallForwarder
   readonly #results: ResultsEpoch
   readonly #stats = new Map<string, MethodStats>()
   readonly #callers = new CallerTracker()
@@ -33,7 +33,7 @@ export class PublishedMethods {
 
   constructor({ clock, dispatch }: { clock: Clock; dispatch: MethodDispatcher }, taker: CallForwarder) {
     this.#dispatch = dispatch
-    this.#taker = taker
+    this.#forwarder = taker
     this.#results = new ResultsEpoch(clock)
   }
 
@@ -80,8 +80,8 @@ export class PublishedMethods {
         result: undefined,
         parameterNames: parameterNames(descriptor.params),
         stats: this.#statsOf(descriptor.name),
-        isAwaited: () => this.#taker.isAwaited(),
-        forward: (params, call, reply) => this.#taker.forward(name, params, call, reply),
+        isAwaited: () => this.#forwarder.isAwaited(),
+        forward: (params, call, reply) => this.#forwarder.forward(name, params, call, reply),
       }
     })
   }

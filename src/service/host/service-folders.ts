@@ -8,7 +8,7 @@ import { requestedPermissions, type Manifest, readManifest } from '../definition
 import { isPlainSite, SITE_PAGE } from '../definition/plain-site.ts'
 import { findServerCode, SITE_OR_PROGRAM, serverCodeText } from '../definition/server-code.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
-import { type FolderContents, holdsService, type Unusable, whyNoService } from '../drivers/unusable-folder.ts'
+import { type FolderContents, holdsService, type UnusableFolder, whyNoService } from '../drivers/unusable-folder.ts'
 
 /** Maximum number of service folders. More than this suggests that `services_directory` points to the wrong directory. */
 const SERVICES_MAX = 256
@@ -17,7 +17,7 @@ export interface ServiceFolders {
   /** Paths of the folders that hold a service, sorted by name. */
   services: string[]
   /** Directories that were probably meant to be services, with the reason why each cannot run. */
-  unusable: ReadonlyMap<string, Unusable>
+  unusable: ReadonlyMap<string, UnusableFolder>
 }
 
 /** @param directory the services directory; a missing directory is treated as empty */
@@ -34,7 +34,7 @@ export async function findServiceFolders(
   const paths = names.slice(0, SERVICES_MAX).map((name) => join(directory, name))
   const contents = await Promise.all(paths.map((path) => contentsOf(files, path)))
   const services: string[] = []
-  const unusable = new Map<string, Unusable>()
+  const unusable = new Map<string, UnusableFolder>()
   for (const [index, path] of paths.entries()) {
     const found = contents[index]
     if (!found) continue

@@ -47,10 +47,10 @@ export class ControlGroups {
     if (uid === undefined) return undefined
     try {
       const lines = (await readFile(places.own, 'utf8')).split('\n')
-      const present = lines.find((line) => line.startsWith('0::'))?.slice('0::'.length)
-      if (present === undefined) return undefined
+      const current = lines.find((line) => line.startsWith('0::'))?.slice('0::'.length)
+      if (current === undefined) return undefined
       // After an upgrade, the node is already in the subgroup that it created for itself.
-      const path = basename(present) === OWN ? dirname(present) : present
+      const path = basename(current) === OWN ? dirname(current) : current
       const directory = join(places.hierarchy, path)
       const controllers = (await readFile(join(directory, 'cgroup.controllers'), 'utf8')).trim().split(' ')
       if (!controllers.includes('memory') || !controllers.includes('cpu')) return undefined

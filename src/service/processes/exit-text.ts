@@ -64,19 +64,19 @@ const LINES_SHOWN_MAX = 3
  */
 function reasonIn(tail: readonly LastLine[]): string | undefined {
   const lines = tail.filter(({ text }) => !CLOSING_LINE.test(text))
-  const said = (isMeant: (line: LastLine) => boolean): string | undefined => {
+  const findLine = (matches: (line: LastLine) => boolean): string | undefined => {
     const index = lines.findLastIndex(
-      (line) => isMeant(line) && !DETAIL.test(line.text) && !(isAnnouncement(line) && line === lines.at(-1)),
+      (line) => matches(line) && !DETAIL.test(line.text) && !(isAnnouncement(line) && line === lines.at(-1)),
     )
     const found = lines[index]
     return found && (isAnnouncement(found) ? `${found.text} ${lines[index + 1]?.text.trim()}` : found.text)
   }
   const reason =
-    said(({ level }) => level === 'CRITICAL') ??
-    said(({ level, hasTrace }) => level === 'ERROR' && hasTrace === true) ??
-    said(({ level }) => level === 'ERROR') ??
-    said(({ text }) => COMPLAINT.test(text)) ??
-    said(({ level }) => level === 'WARNING')
+    findLine(({ level }) => level === 'CRITICAL') ??
+    findLine(({ level, hasTrace }) => level === 'ERROR' && hasTrace === true) ??
+    findLine(({ level }) => level === 'ERROR') ??
+    findLine(({ text }) => COMPLAINT.test(text)) ??
+    findLine(({ level }) => level === 'WARNING')
   if (reason !== undefined) return reason
   const last = lines.slice(-LINES_SHOWN_MAX).map(({ text }) => text.trim())
   return last.length === 0 ? undefined : last.join(' | ')

@@ -103,14 +103,14 @@ export async function isGroupAlive(group: number): Promise<boolean> {
 }
 
 /** Finds processes by the value of an environment variable. Skips processes whose environment this user cannot read. */
-export async function processesWith(variable: string, isWanted: (value: string) => boolean): Promise<number[]> {
+export async function processesWith(variable: string, isNeeded: (value: string) => boolean): Promise<number[]> {
   const prefix = `${variable}=`
   const found: number[] = []
   for (const name of await readdir('/proc').catch(() => [])) {
     if (!/^\d+$/.test(name)) continue
     const environment = await readProc(`${name}/environ`)
     const value = environment?.split('\0').find((entry) => entry.startsWith(prefix))
-    if (value !== undefined && isWanted(value.slice(prefix.length))) found.push(Number(name))
+    if (value !== undefined && isNeeded(value.slice(prefix.length))) found.push(Number(name))
   }
   return found
 }

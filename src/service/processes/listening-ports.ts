@@ -57,7 +57,7 @@ interface WaitingSocket {
 }
 
 async function waitingSockets(protocol: Protocol, proc = '/proc'): Promise<WaitingSocket[]> {
-  const tables = await Promise.all([`${proc}/net/${protocol}`, `${proc}/net/${protocol}6`].map(beginningOf))
+  const tables = await Promise.all([`${proc}/net/${protocol}`, `${proc}/net/${protocol}6`].map(readHead))
   return tables
     .flatMap((table) => table.split('\n'))
     .map((line) => line.trim().split(/\s+/))
@@ -78,7 +78,7 @@ async function socketsOf(pid: number): Promise<string[]> {
   return targets.flatMap((target) => /^socket:\[(\d+)\]$/.exec(target)?.[1] ?? [])
 }
 
-async function beginningOf(path: string): Promise<string> {
+async function readHead(path: string): Promise<string> {
   try {
     await using file = await open(path)
     const { bytesRead, buffer } = await file.read(Buffer.alloc(READ_BYTES))

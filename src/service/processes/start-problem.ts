@@ -30,7 +30,8 @@ export function startProblem(
   const start = startOf(path)
   const name = basename(path)
   const platform = platformOf(start)
-  const runs = (wanted: string): boolean => machine.startsWith(wanted) || ALSO_RUNS[machine]?.test(wanted) === true
+  const runs = (expected: string): boolean =>
+    machine.startsWith(expected) || ALSO_RUNS[machine]?.test(expected) === true
   if (platform !== undefined && !runs(platform) && !interpreters.some((each) => EMULATOR.test(each))) {
     return `${name} was compiled for ${platform}, but this machine is ${machine}. Rebuild it for ${machine}`
   }

@@ -28,8 +28,8 @@ type Sent<T> = T extends NotChanged | Collection
     ? Date | string
     : { [Key in keyof T]: Sent<T[Key]> }
 
-type SchemaIn<Method, Key extends 'params' | 'result' | 'item'> = Method extends { [K in Key]?: infer Found }
-  ? Extract<Found, Schema>
+type SchemaIn<Method, Key extends 'params' | 'result' | 'item'> = Method extends { [K in Key]?: infer LookupResult }
+  ? Extract<LookupResult, Schema>
   : never
 
 type ParamsOf<Method> = [SchemaIn<Method, 'params'>] extends [never]

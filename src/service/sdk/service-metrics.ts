@@ -50,7 +50,7 @@ class BoundedServiceMetrics implements ServiceMetrics {
 
   increment(name: string, by = 1): void {
     const step = this.#numberOf(name, by)
-    if (step === undefined || !this.#hasRoom(this.#counters, name)) return
+    if (step === undefined || !this.#hasCapacity(this.#counters, name)) return
     this.#counters.set(name, (this.#counters.get(name) ?? 0) + step)
   }
 
@@ -58,11 +58,11 @@ class BoundedServiceMetrics implements ServiceMetrics {
     const current = this.#numberOf(name, value)
     // Remove the gauge if the new value is invalid. Otherwise its old value would be mistaken for the current value.
     if (current === undefined) this.#gauges.delete(name)
-    else if (this.#hasRoom(this.#gauges, name)) this.#gauges.set(name, current)
+    else if (this.#hasCapacity(this.#gauges, name)) this.#gauges.set(name, current)
   }
 
   timing(name: string, durationMs: number): void {
-    if (this.#numberOf(name, durationMs) === undefined || !this.#hasRoom(this.#timers, name)) return
+    if (this.#numberOf(name, durationMs) === undefined || !this.#hasCapacity(this.#timers, name)) return
     const timer = this.#timers.get(name)
     if (!timer) {
       this.#timers.set(name, { count: 1, totalMs: durationMs, minMs: durationMs, maxMs: durationMs })
@@ -105,7 +105,7 @@ class BoundedServiceMetrics implements ServiceMetrics {
     return undefined
   }
 
-  #hasRoom(names: Map<string, unknown>, name: string): boolean {
+  #hasCapacity(names: Map<string, unknown>, name: string): boolean {
     if (names.has(name)) return true
     if (names.size < METRIC_NAMES_MAX && name.length <= METRIC_NAME_CHARACTERS_MAX) return true
     this.#counters.set(NAMES_DROPPED, (this.#counters.get(NAMES_DROPPED) ?? 0) + 1)

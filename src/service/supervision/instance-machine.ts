@@ -119,24 +119,24 @@ export class InstanceMachine {
   }
 
   #spawn(nowMs: number): InstanceAction[] {
-    this.#become('starting', nowMs + this.#times.startTimeoutMs)
+    this.#transitionTo('starting', nowMs + this.#times.startTimeoutMs)
     this.#readyMs = undefined
     return ['spawn']
   }
 
   #ready(nowMs: number): InstanceAction[] {
     if (this.#state !== 'starting') return []
-    this.#become('running', undefined)
+    this.#transitionTo('running', undefined)
     this.#readyMs = nowMs
     this.#reason = undefined
     return []
   }
 
   #onExit(nowMs: number, end: { cause: ExitCause; reason: string; chance: number }): InstanceAction[] {
-    const wasAsked = this.#state === 'stopping' && this.#fault === undefined
+    const wasStopRequested = this.#state === 'stopping' && this.#fault === undefined
     if (this.#state === 'stopped' || this.#state === 'failed' || this.#state === 'backoff') return []
-    if (wasAsked) {
-      this.#become('stopped', undefined)
+    if (wasStopRequested) {
+      this.#transitionTo('stopped', undefined)
       return []
     }
     const cause = this.#fault === undefined ? end.cause : 'fault'
@@ -148,13 +148,13 @@ export class InstanceMachine {
       case 'again':
         this.#isKnownLoop = verdict.loop?.isKnown ?? false
         this.#reason = verdict.loop?.reason ?? this.#reason
-        this.#become('backoff', nowMs + verdict.delayMs)
+        this.#transitionTo('backoff', nowMs + verdict.delayMs)
         break
       case 'done':
-        this.#become('stopped', undefined)
+        this.#transitionTo('stopped', undefined)
         break
       case 'give-up':
-        this.#become('failed', undefined)
+        this.#transitionTo('failed', undefined)
         this.#isKnownLoop = false
         this.#reason = verdict.reason
         break
@@ -173,14 +173,14 @@ export class InstanceMachine {
     const { drainTimeoutMs, visitorsTimeoutMs } = this.#times
     switch (this.#state) {
       case 'running':
-        this.#become('stopping', nowMs + (hasVisitors ? visitorsTimeoutMs : drainTimeoutMs))
+        this.#transitionTo('stopping', nowMs + (hasVisitors ? visitorsTimeoutMs : drainTimeoutMs))
         this.#isDraining = true
         return ['drain']
       case 'starting':
         return this.#end(nowMs)
       case 'backoff':
       case 'failed':
-        this.#become('stopped', undefined)
+        this.#transitionTo('stopped', undefined)
         return []
       case 'stopping':
         // The instance was already being stopped for a restart. Cancel the restart, so that the instance stays stopped.
@@ -211,17 +211,17 @@ export class InstanceMachine {
 
   #end(nowMs: number): InstanceAction[] {
     this.#isDraining = false
-    this.#become('stopping', nowMs + this.#times.endTimeoutMs)
+    this.#transitionTo('stopping', nowMs + this.#times.endTimeoutMs)
     return ['end']
   }
 
   #kill(): InstanceAction[] {
     this.#isDraining = false
-    this.#become('stopping', undefined)
+    this.#transitionTo('stopping', undefined)
     return ['kill']
   }
 
-  #become(state: MachineState, wakeAtMs: number | undefined): void {
+  #transitionTo(state: MachineState, wakeAtMs: number | undefined): void {
     this.#state = state
     this.#wakeAtMs = wakeAtMs
   }

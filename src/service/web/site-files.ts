@@ -133,7 +133,7 @@ class Site implements WebFiles {
         // Turn off the caching headers that `send` adds, and keep the headers set above. The `etag` from `send` is based on the modification
         // time, which differs between nodes.
         const own = { index: false, dotfiles: 'allow', etag: false, lastModified: false, cacheControl: false } as const
-        send(request, encoded(file), { ...own, root: this.#folder, acceptRanges: status === 200 }).pipe(response)
+        send(request, encodePath(file), { ...own, root: this.#folder, acceptRanges: status === 200 }).pipe(response)
         return
       }
       const { encoding, body } = packed
@@ -208,8 +208,8 @@ function isRead({ method }: IncomingMessage): boolean {
 function placeOf({ url = '/', headers }: IncomingMessage): { prefix: string; path: string; query: string } {
   const [whole = '', ...more] = url.split('?')
   const query = more.length === 0 ? '' : `?${more.join('?')}`
-  const told = headers['x-forwarded-prefix']?.toString() ?? ''
-  const prefix = whole === told || whole.startsWith(`${told}/`) ? told : ''
+  const prefixHeader = headers['x-forwarded-prefix']?.toString() ?? ''
+  const prefix = whole === prefixHeader || whole.startsWith(`${prefixHeader}/`) ? prefixHeader : ''
   return { prefix, path: whole.slice(prefix.length), query }
 }
 
@@ -223,6 +223,6 @@ function isKnown(etag: string, { headers }: IncomingMessage): boolean {
   return known.includes(etag) || known.includes('*')
 }
 
-function encoded(path: string): string {
+function encodePath(path: string): string {
   return path.split('/').map(encodeURIComponent).join('/')
 }

@@ -12,7 +12,7 @@ const WELL_KNOWN = '.well-known'
 const OF_SERVICE: ReadonlySet<string> = new Set(['package.json', 'package-lock.json', 'node_modules'])
 
 /** Result of a lookup: a file, or the canonical URL path to redirect to. */
-export type Found = { file: string } | { address: string }
+export type LookupResult = { file: string } | { address: string }
 
 /**
  * Maps a site's URL paths to files. `about.html` is also served as `about`, and `docs/index.html` as `docs/`. Only files inside the site's
@@ -47,8 +47,8 @@ export class SiteIndex {
   }
 
   /** @param address percent-encoded URL path, with its leading "/" */
-  find(address: string): Found | undefined {
-    const path = decoded(address)
+  find(address: string): LookupResult | undefined {
+    const path = percentDecode(address)
     if (path === undefined) return undefined
     const file = this.#files.get(path)
     if (file !== undefined) return { file }
@@ -92,7 +92,7 @@ function fold(address: string): string {
   return address.toLowerCase()
 }
 
-function decoded(address: string): string | undefined {
+function percentDecode(address: string): string | undefined {
   try {
     return decodeURIComponent(address.slice(1)).normalize('NFC')
   } catch {

@@ -41,7 +41,7 @@ export class WebServer {
   static async create({ random, service, handlers, files }: WebServerNeeds): Promise<WebServer> {
     const server = new ServiceServer(random, files)
     if (handlers.fetch) {
-      server.on('request', (request, response) => void answer({ service, handlers, files }, request, response))
+      server.on('request', (request, response) => void result({ service, handlers, files }, request, response))
     }
     await handlers.serve?.(server, service)
     return new WebServer(server)
@@ -91,15 +91,15 @@ class ServiceServer extends Server {
 
   override emit(event: string, ...args: unknown[]): boolean {
     if (event !== 'request' && event !== 'upgrade') return super.emit(event as 'close', ...(args as []))
-    const [request, answer] = args as [IncomingMessage, ServerResponse | Duplex]
+    const [request, reply] = args as [IncomingMessage, ServerResponse | Duplex]
     const visit = new RequestScope(request, this.#random)
-    answer.once('close', () => visit.end())
+    reply.once('close', () => visit.end())
     return callScope.run(visit, () => {
       if (event === 'upgrade') return super.emit(event as 'close', ...(args as []))
-      const response = answer as ServerResponse
+      const response = reply as ServerResponse
       if (this.#files?.answer(request, response)) return true
       if (super.emit(event as 'close', ...(args as []))) return true
-      answerMissing(this.#files, request, response)
+      respondNotFound(this.#files, request, response)
       return true
     })
   }
@@ -129,11 +129,11 @@ class RequestScope implements Cause {
   }
 }
 
-type Answering = Pick<WebServerNeeds, 'service' | 'handlers' | 'files'>
+type HandlerNeeds = Pick<WebServerNeeds, 'service' | 'handlers' | 'files'>
 
 /** Passes the request to the service's `fetch` handler. Never rejects. */
-async function answer(
-  { service, handlers, files }: Answering,
+async function result(
+  { service, handlers, files }: HandlerNeeds,
   incoming: IncomingMessage,
   outgoing: ServerResponse,
 ): Promise<void> {
@@ -155,7 +155,7 @@ async function answer(
       service,
     })
     if (response) await sendResponse(outgoing, response)
-    else answerMissing(files, incoming, outgoing)
+    else respondNotFound(files, incoming, outgoing)
   } catch (error) {
     // The client has disconnected.
     if (request.signal.aborted) return
@@ -169,7 +169,7 @@ async function answer(
   }
 }
 
-function answerMissing(files: WebFiles | undefined, request: IncomingMessage, response: ServerResponse): void {
+function respondNotFound(files: WebFiles | undefined, request: IncomingMessage, response: ServerResponse): void {
   if (files) files.answerMissing(request, response)
   else response.writeHead(404, { 'content-type': 'text/plain' }).end('Not found\n')
 }

@@ -11,7 +11,7 @@ import { messageOf, StorageError } from '../../base/errors.ts'
 import { retryAfterMsOf } from '../../base/retry-after.ts'
 import { systemCode } from '../../base/system-errors.ts'
 import { VERSION } from '../../base/version.ts'
-import { xmlRoot, xmlTexts } from './s3-xml.ts'
+import { xmlRoot, xmlValues } from './s3-xml.ts'
 
 export interface S3ClientOptions {
   bucket: string
@@ -255,10 +255,10 @@ function failureOf({ status, headers, body }: S3Response): S3Failure | undefined
   const text = body.toString('utf8', 0, ERROR_BYTES_READ)
   const isError = xmlRoot(text) === 'Error'
   if (status < 300 && !isError) return undefined
-  const [code = ''] = xmlTexts(text, 'Code')
-  const [message = isError ? '' : text.replace(/<[^<>]*>/g, ' ')] = xmlTexts(text, 'Message')
+  const [code = ''] = xmlValues(text, 'Code')
+  const [message = isError ? '' : text.replace(/<[^<>]*>/g, ' ')] = xmlValues(text, 'Message')
   const region =
-    headers['x-amz-bucket-region']?.toString() ?? xmlTexts(text, 'Region')[0] ?? /expecting '(.+?)'/.exec(message)?.[1]
+    headers['x-amz-bucket-region']?.toString() ?? xmlValues(text, 'Region')[0] ?? /expecting '(.+?)'/.exec(message)?.[1]
   return { status, headers, code, message, region }
 }
 

@@ -1,7 +1,7 @@
 import { StorageError } from '../../base/errors.ts'
 import type { BackupDestination } from './backup-destination.ts'
 import { S3Client, type S3ClientOptions } from './s3-client.ts'
-import { xmlRoot, xmlTexts } from './s3-xml.ts'
+import { xmlRoot, xmlValues } from './s3-xml.ts'
 
 export interface S3Options extends S3ClientOptions {
   /** No leading or trailing slash. May be empty. */
@@ -31,13 +31,13 @@ export function s3Destination({ folder, ...options }: S3Options): BackupDestinat
             'the response is not a complete S3 listing. Check that endpoint= is the S3 API, not a web console',
           )
         }
-        const page = xmlTexts(xml, 'Key')
+        const page = xmlValues(xml, 'Key')
         for (const key of page) if (key.startsWith(prefix)) keys.add(key)
-        const [token] = xmlTexts(xml, 'NextContinuationToken')
-        const [truncated = String(Boolean(token))] = xmlTexts(xml, 'IsTruncated')
+        const [token] = xmlValues(xml, 'NextContinuationToken')
+        const [truncated = String(Boolean(token))] = xmlValues(xml, 'IsTruncated')
         if (truncated.trim().toLowerCase() !== 'true') return [...keys].map((key) => key.slice(prefix.length))
         // Servers that only support ListObjects v1 paginate with a marker.
-        const next = token || xmlTexts(xml, 'NextMarker')[0] || page.at(-1)
+        const next = token || xmlValues(xml, 'NextMarker')[0] || page.at(-1)
         if (next === undefined || cursors.has(next)) throw unlisted('the server does not return the next page')
         cursors.add(next)
         cursor = token ? { 'continuation-token': next } : { marker: next, 'start-after': next }

@@ -7,7 +7,7 @@ export function xmlRoot(xml: string): string | undefined {
 }
 
 /** The decoded text of every element with this name that has no children. That is all the XML that S3 responses need. */
-export function xmlTexts(xml: string, name: string): string[] {
+export function xmlValues(xml: string, name: string): string[] {
   const element = new RegExp(`<(?:[\\w.-]+:)?${name}(?:\\s[^<>]*)?>(?:<!\\[CDATA\\[(.*?)\\]\\]>|([^<]*))</`, 'gs')
   return [...xml.matchAll(element)].map(([, literal, text = '']) => literal ?? text.replace(/&(#?\w+);/g, decodeEntity))
 }

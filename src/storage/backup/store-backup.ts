@@ -29,7 +29,9 @@ export async function storeBackup(
   bytes: Uint8Array,
   { cluster, keep, nowMs, drill, onWarning }: StoreBackupOptions,
 ): Promise<string> {
-  const earlier = (await place.list()).flatMap((name) => numbered(cluster, name)).sort((a, b) => a.number - b.number)
+  const earlier = (await place.list())
+    .flatMap((name) => numberedBackups(cluster, name))
+    .sort((a, b) => a.number - b.number)
   const number = String((earlier.at(-1)?.number ?? 0) + 1).padStart(NUMBER_DIGITS, '0')
   const time = new Date(nowMs).toISOString().slice(0, 16).replace(':', '')
   const name = `${cluster}-${number}-${time}.vault`
@@ -70,12 +72,12 @@ export function newestBackup(names: readonly string[], cluster?: string): { name
     const message = `found backups of several clusters; choose one with --cluster ${clusters.join(' | ')}`
     throw new StorageError('P2P_STORAGE_NOT_FOUND', message)
   }
-  const [newest] = names.flatMap((name) => numbered(only ?? '', name)).sort((a, b) => b.number - a.number)
+  const [newest] = names.flatMap((name) => numberedBackups(only ?? '', name)).sort((a, b) => b.number - a.number)
   if (newest) return newest
   throw new StorageError('P2P_STORAGE_NOT_FOUND', `no backup${cluster === undefined ? '' : ` of ${cluster}`} was found`)
 }
 
-function numbered(cluster: string, name: string): { name: string; number: number }[] {
+function numberedBackups(cluster: string, name: string): { name: string; number: number }[] {
   if (!name.startsWith(`${cluster}-`) || !name.endsWith('.vault')) return []
   const [, number] = /^(\d+)-[\dT-]+\.vault$/.exec(name.slice(cluster.length + 1)) ?? []
   return number === undefined ? [] : [{ name, number: Number(number) }]

@@ -75,12 +75,12 @@ export class Endpoint extends Agent {
 export function localEndpoint(directory: string): Endpoint {
   return new Endpoint('the local member', 'localhost', async () => {
     const path = join(directory, CLIENT_SOCKET)
-    if (Buffer.byteLength(path) <= SOCKET_PATH_BYTES_MAX) return connected(connect(path), 'connect')
+    if (Buffer.byteLength(path) <= SOCKET_PATH_BYTES_MAX) return waitForConnect(connect(path), 'connect')
     if (process.platform !== 'linux')
       throw notSent(`the socket path ${path} is too long. Use a shorter state_directory`)
     const folder = await open(directory, 'r')
     try {
-      return await connected(connect(`/proc/self/fd/${folder.fd}/${CLIENT_SOCKET}`), 'connect')
+      return await waitForConnect(connect(`/proc/self/fd/${folder.fd}/${CLIENT_SOCKET}`), 'connect')
     } finally {
       await folder.close()
     }
@@ -103,7 +103,7 @@ export function remoteEndpoint(files: Files, address: string, tls: TlsFiles): En
     const cert = await read('etcd_cert_file', tls.certFile)
     const key = await read('etcd_key_file', tls.keyFile)
     const target = { host, port: Number(url.port || 443), ...(isIP(host) === 0 && { servername: host }) }
-    return connected(connectTls({ ...target, ca, cert, key }).setNoDelay(), 'secureConnect')
+    return waitForConnect(connectTls({ ...target, ca, cert, key }).setNoDelay(), 'secureConnect')
   })
 }
 
@@ -111,7 +111,7 @@ function notSent(reason: string): EtcdError {
   return new EtcdError(reason, { kind: 'other', reason, isRejected: true })
 }
 
-async function connected(socket: Socket, event: 'connect' | 'secureConnect'): Promise<Socket> {
+async function waitForConnect(socket: Socket, event: 'connect' | 'secureConnect'): Promise<Socket> {
   const giveUp = (): void => void socket.destroy(new Error(`no connection within ${CONNECT_MS / 1000} s`))
   socket.setTimeout(CONNECT_MS, giveUp)
   await once(socket, event)

@@ -8,7 +8,7 @@ import type { EtcdClient } from './client.ts'
 import { CLIENT_SOCKET } from './endpoint.ts'
 import { etcdUnavailable } from './errors.ts'
 import type { EtcdNeeds } from './needs.ts'
-import { etcdEnvironment, type EtcdProgram, OLDEST_BESIDE_3_6 } from './program.ts'
+import { etcdEnvironment, type EtcdProgram, OLDEST_COMPATIBLE_WITH_3_6 } from './program.ts'
 import type { StatusResponse } from './wire.ts'
 
 /**
@@ -53,7 +53,7 @@ const CAUSES: readonly [RegExp, string][] = [
   ],
   [
     /discovery failed.*too many learner members/,
-    `its data is from a release that cannot be upgraded to 3.6 directly. Run etcd 3.5 (${OLDEST_BESIDE_3_6} or later) on every member first`,
+    `its data is from a release that cannot be upgraded to 3.6 directly. Run etcd 3.5 (${OLDEST_COMPATIBLE_WITH_3_6} or later) on every member first`,
   ],
 ]
 
@@ -92,10 +92,10 @@ export async function startEtcd(
   if (child.pid !== undefined) {
     createInterface({ input: child.stderr as Readable }).on('line', (line) => {
       knownCause = causeIn(line) ?? knownCause
-      const said = summaryOf(line)
-      if (said === undefined) return
-      lastLine = said
-      log.debug('etcd output', { line: said })
+      const message = summaryOf(line)
+      if (message === undefined) return
+      lastLine = message
+      log.debug('etcd output', { line: message })
     })
   }
   return {

@@ -107,12 +107,12 @@ class SupervisedMember implements EtcdMember, Component {
     const gone = new AbortController()
     void etcd.exited.then(() => gone.abort())
     const running = AbortSignal.any([signal, gone.signal])
-    const tending = this.#tend(running)
+    const supervision = this.#tend(running)
     // Requests that wait for a busy member can occupy all connections of the shared client.
     const watchdog = createEtcdClient(this.#needs, { directory })
     const frozen = await untilFrozen(this.#needs.clock, watchdog, running)
     watchdog.close()
-    await Promise.all([etcd.stop(), tending])
+    await Promise.all([etcd.stop(), supervision])
     return frozen ?? etcd.exited
   }
 

@@ -48,7 +48,7 @@ export async function addLearner(
       `Cannot add ${name} at ${peerUrl}: ${same.name} is a member at ${same.peerUrl}. Run "p2p coordinators remove ${same.name}" first`,
     )
   }
-  return persistently(needs, `add ${name} to etcd`, signal, async () => {
+  return withRetries(needs, `add ${name} to etcd`, signal, async () => {
     for (const { id, isLearner } of await listMembers(client)) {
       if (isLearner) await client.call('cluster/member/remove', { ID: id }, { signal })
     }
@@ -65,7 +65,7 @@ export async function addLearner(
 
 /** Makes a learner a voting member once it has caught up. @throws {StorageError} P2P_CLUSTER_ETCD_UNAVAILABLE */
 export function promoteMember(needs: Needs, client: EtcdClient, peerUrl: string, signal: AbortSignal): Promise<void> {
-  return persistently(needs, `promote the etcd member at ${peerUrl}`, signal, async () => {
+  return withRetries(needs, `promote the etcd member at ${peerUrl}`, signal, async () => {
     const member = (await listMembers(client)).find((one) => one.peerUrl === peerUrl)
     if (!member) throw new Error('it is not a member. Repeat the command')
     // etcd compares only log positions, which says little while the log is short. A name proves that the member has run.
@@ -80,15 +80,15 @@ export function promoteMember(needs: Needs, client: EtcdClient, peerUrl: string,
  * @throws {StorageError} P2P_CLUSTER_ETCD_UNAVAILABLE, also if the remaining members would have no quorum
  */
 export function removeMember(needs: Needs, client: EtcdClient, name: string, signal: AbortSignal): Promise<void> {
-  return persistently(needs, `remove ${name} from etcd`, signal, async () => {
+  return withRetries(needs, `remove ${name} from etcd`, signal, async () => {
     for (const member of await listMembers(client)) {
-      const isMeant = member.name === name || (member.name === '' && member.isLearner)
-      if (isMeant) await client.call('cluster/member/remove', { ID: member.id }, { signal })
+      const matches = member.name === name || (member.name === '' && member.isLearner)
+      if (matches) await client.call('cluster/member/remove', { ID: member.id }, { signal })
     }
   })
 }
 
-async function persistently<T>(
+async function withRetries<T>(
   { clock }: Needs,
   action: string,
   signal: AbortSignal,

@@ -7,7 +7,7 @@ import { refused } from './errors.ts'
 /** Earlier releases fail to return ranges above 4 MiB through the JSON interface. */
 const OLDEST_VERSION = '3.4.23'
 /** Earlier releases can leave an outdated member list in the database. 3.6 relies on that list, and then mistakes voting members for learners. */
-export const OLDEST_BESIDE_3_6 = '3.5.26'
+export const OLDEST_COMPATIBLE_WITH_3_6 = '3.5.26'
 const INSTALL = 'Install it (apt install etcd-server), or set etcd_path'
 
 export interface EtcdProgram {
@@ -55,11 +55,11 @@ export function versionProblem(version: string, clusterVersions: readonly string
   }
   const clash = clusterVersions.find((other) => isUnsafeMix(version, other) || isUnsafeMix(other, version))
   if (clash === undefined) return undefined
-  return `etcd ${version} cannot join members that run ${clash}. Install the same minor version on all of them, or upgrade those on 3.5 to ${OLDEST_BESIDE_3_6} or later`
+  return `etcd ${version} cannot join members that run ${clash}. Install the same minor version on all of them, or upgrade those on 3.5 to ${OLDEST_COMPATIBLE_WITH_3_6} or later`
 }
 
 function isUnsafeMix(older: string, newer: string): boolean {
-  return compareVersions(older, OLDEST_BESIDE_3_6) < 0 && compareVersions(newer, '3.6.0') >= 0
+  return compareVersions(older, OLDEST_COMPATIBLE_WITH_3_6) < 0 && compareVersions(newer, '3.6.0') >= 0
 }
 
 export function compareVersions(a: string, b: string): number {

@@ -1,7 +1,7 @@
 import type { ChangeEvent } from '../../base/control-store.ts'
 import { HISTORY_BYTES_MAX, HISTORY_COMMITS_MAX } from './limits.ts'
 
-interface Past {
+interface PastState {
   revision: number
   events: ChangeEvent[]
   bytes: number
@@ -12,19 +12,19 @@ interface Past {
  * they do not need individual queues. The history is limited by count and size, and the oldest changes are evicted first.
  */
 export class ChangeHistory {
-  #past: Past[] = []
+  #past: PastState[] = []
   #firstIndex = 0
   #bytes = 0
-  #forgottenRevision = 0
+  #compactedRevision = 0
 
   /** Changes up to and including this revision have been evicted. */
   get forgottenRevision(): number {
-    return this.#forgottenRevision
+    return this.#compactedRevision
   }
 
   /** @param revision the last revision before the history starts */
   constructor(revision: number) {
-    this.#forgottenRevision = revision
+    this.#compactedRevision = revision
   }
 
   /** Revisions must be added consecutively. */
@@ -43,7 +43,7 @@ export class ChangeHistory {
 
   /** Returns the events of exactly this revision. The revision must already exist and be later than `forgottenRevision`. */
   at(revision: number): readonly ChangeEvent[] {
-    return this.#past[this.#firstIndex + revision - this.#forgottenRevision - 1]?.events ?? []
+    return this.#past[this.#firstIndex + revision - this.#compactedRevision - 1]?.events ?? []
   }
 
   #evictOldest(): void {
@@ -51,7 +51,7 @@ export class ChangeHistory {
     if (!oldest) return
     this.#firstIndex++
     this.#bytes -= oldest.bytes
-    this.#forgottenRevision = oldest.revision
+    this.#compactedRevision = oldest.revision
   }
 }
 

@@ -17,7 +17,7 @@ export interface LastGood {
  * Creates the error for a corrupt or tampered vault. The message gives the location and the recovery options.
  * @param lastGood absent if there is no intact commit before the corruption
  */
-export function damaged(place: DamagePlace, what: string, lastGood?: LastGood, cause?: unknown): StorageError {
+export function damagedError(place: DamagePlace, what: string, lastGood?: LastGood, cause?: unknown): StorageError {
   const { path, offset } = place
   const repair = lastGood
     ? `, or run "p2p storage repair --to-seq ${lastGood.lastGoodSeq}" to keep everything up to revision ${lastGood.lastGoodRevision}`

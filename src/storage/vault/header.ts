@@ -3,7 +3,7 @@ import { crc32 } from 'node:zlib'
 import { StorageError } from '../../base/errors.ts'
 import { ByteReader } from './byte-reader.ts'
 import { ByteWriter } from './byte-writer.ts'
-import { damaged } from './damage.ts'
+import { damagedError } from './damage.ts'
 
 /** Kind of secret that opens a slot; a vault has at most one slot of each kind. */
 export type SlotKind = 'plot' | 'password' | 'recovery'
@@ -74,28 +74,31 @@ export function encodeHeader(header: VaultHeader, masterKey: Uint8Array): Uint8A
  */
 export function decodeHeader(path: string, bytes: Uint8Array): ReadHeader {
   const magic = new TextDecoder('latin1').decode(bytes.subarray(0, MAGIC.length))
-  if (bytes.length < FIXED_BYTES) throw damaged({ path, offset: 0 }, 'the file ends inside its header')
+  if (bytes.length < FIXED_BYTES) throw damagedError({ path, offset: 0 }, 'the file ends inside its header')
   if (magic !== MAGIC) throw notAVault(path)
   const reader = new ByteReader(bytes.subarray(MAGIC.length))
   const version = reader.u16()
   const slotCount = reader.u8()
   const length = FIXED_BYTES + slotCount * SLOT_BYTES + MAC_BYTES + CRC_BYTES
   if (version === VERSION && (slotCount === 0 || slotCount > SLOT_KINDS.length || length > bytes.length)) {
-    throw damaged({ path, offset: MAGIC.length + 2 }, 'the header is truncated or has an invalid number of key slots')
+    throw damagedError(
+      { path, offset: MAGIC.length + 2 },
+      'the header is truncated or has an invalid number of key slots',
+    )
   }
   if (version !== VERSION) throw unsupported(path, version)
-  const whole = new Uint8Array(bytes.subarray(0, length))
-  const checksum = new ByteReader(whole.subarray(length - CRC_BYTES)).u32()
-  if (crc32(whole.subarray(0, length - CRC_BYTES)) !== checksum) {
-    throw damaged({ path, offset: 0 }, 'the checksum of the header does not match')
+  const complete = new Uint8Array(bytes.subarray(0, length))
+  const checksum = new ByteReader(complete.subarray(length - CRC_BYTES)).u32()
+  if (crc32(complete.subarray(0, length - CRC_BYTES)) !== checksum) {
+    throw damagedError({ path, offset: 0 }, 'the checksum of the header does not match')
   }
   try {
     const generation = reader.u64()
     const storageId = reader.raw(STORAGE_ID_BYTES)
     const slots = Array.from({ length: slotCount }, () => readSlot(reader))
-    return { path, bytes: whole, generation, storageId, slots }
+    return { path, bytes: complete, generation, storageId, slots }
   } catch (cause) {
-    throw damaged({ path, offset: 0 }, 'the header contains a number that is out of range', undefined, cause)
+    throw damagedError({ path, offset: 0 }, 'the header contains a number that is out of range', undefined, cause)
   }
 }
 
@@ -104,7 +107,7 @@ export function verifyHeader(header: ReadHeader, masterKey: Uint8Array): void {
   const end = header.bytes.length - CRC_BYTES - MAC_BYTES
   const expected = headerMac(header.bytes.subarray(0, end), header.storageId, masterKey)
   if (timingSafeEqual(expected, header.bytes.subarray(end, end + MAC_BYTES))) return
-  throw damaged({ path: header.path, offset: 0 }, 'the header was changed by someone who does not have the key')
+  throw damagedError({ path: header.path, offset: 0 }, 'the header was changed by someone who does not have the key')
 }
 
 /** Returns the header's HMAC, which starts the chain of records. */

@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib'
 import type { ChangeEvent } from '../../base/control-store.ts'
 import type { StorageError } from '../../base/errors.ts'
-import { damaged } from './damage.ts'
+import { damagedError } from './damage.ts'
 import {
   containsFrame,
   decodeFrameHeader,
@@ -166,7 +166,7 @@ export class VaultLoader {
     const lastGood = this.#isSnapshotComplete
       ? { lastGoodSeq: this.position.seq - 1, lastGoodRevision: this.state.revision }
       : undefined
-    return damaged({ path: this.#path, offset: this.#offset }, what, lastGood, cause)
+    return damagedError({ path: this.#path, offset: this.#offset }, what, lastGood, cause)
   }
 }
 

@@ -106,13 +106,17 @@ export class TaskTable {
 
   retry({ filter, nowMs }: TaskCalls['retry']['request']): TaskCalls['retry']['answer'] {
     const { changes } = this.#db
-      .prepare(`UPDATE tasks SET state = 'waiting', attempts = 0, due = :now WHERE ${where(filter)}`)
-      .run({ ...bound(filter), now: Math.round(nowMs) })
+      .prepare(`UPDATE tasks SET state = 'waiting', attempts = 0, due = :now WHERE ${whereClause(filter)}`)
+      .run({ ...queryParameters(filter), now: Math.round(nowMs) })
     return { changed: Number(changes) }
   }
 
   drop({ filter }: TaskCalls['drop']['request']): TaskCalls['drop']['answer'] {
-    return { changed: Number(this.#db.prepare(`DELETE FROM tasks WHERE ${where(filter)}`).run(bound(filter)).changes) }
+    return {
+      changed: Number(
+        this.#db.prepare(`DELETE FROM tasks WHERE ${whereClause(filter)}`).run(queryParameters(filter)).changes,
+      ),
+    }
   }
 
   list({
@@ -123,13 +127,18 @@ export class TaskTable {
     const tasks = this.#db
       .prepare(`
         SELECT id, state, method, attempts, added AS addedMs, due AS dueMs, reason FROM tasks WHERE id IN (
-          SELECT id FROM tasks WHERE ${where(filter)} AND state >= :afterState AND (state > :afterState OR +id < :afterId)
+          SELECT id FROM tasks WHERE ${whereClause(filter)} AND state >= :afterState AND (state > :afterState OR +id < :afterId)
           ORDER BY state, id DESC LIMIT :limit
         ) ORDER BY state, id DESC`)
-      .all({ ...bound(filter), afterState: after.state, afterId: after.id, limit: limit + 1 }) as unknown as TaskFacts[]
+      .all({
+        ...queryParameters(filter),
+        afterState: after.state,
+        afterId: after.id,
+        limit: limit + 1,
+      }) as unknown as TaskFacts[]
     const counts = this.#db
-      .prepare(`SELECT state, count(*) AS count FROM tasks WHERE ${where(filter)} GROUP BY state`)
-      .all(bound(filter)) as { state: TaskState; count: number }[]
+      .prepare(`SELECT state, count(*) AS count FROM tasks WHERE ${whereClause(filter)} GROUP BY state`)
+      .all(queryParameters(filter)) as { state: TaskState; count: number }[]
     const count = (state: TaskState): number => counts.find((row) => row.state === state)?.count ?? 0
     const last = tasks.length > limit ? tasks[limit - 1] : undefined
     return {
@@ -162,8 +171,8 @@ function marks(values: readonly unknown[]): string {
   return values.map(() => '?').join()
 }
 
-/** Returns the SQL condition for a filter. {@link bound} returns its parameters. */
-function where({ id, state, method }: TaskFilter): string {
+/** Returns the SQL condition for a filter. {@link queryParameters} returns its parameters. */
+function whereClause({ id, state, method }: TaskFilter): string {
   return [
     'TRUE',
     ...(id === undefined ? [] : ['id = :id']),
@@ -172,7 +181,7 @@ function where({ id, state, method }: TaskFilter): string {
   ].join(' AND ')
 }
 
-function bound({ id, state, method }: TaskFilter): Record<string, string | number> {
+function queryParameters({ id, state, method }: TaskFilter): Record<string, string | number> {
   return {
     ...(id !== undefined && { id }),
     ...(state !== undefined && { state }),

@@ -180,14 +180,14 @@ export type AttentionItem = z.infer<typeof ATTENTION_ITEM>
 
 /** Returns a schema for a display string. A string that is too long is truncated instead of rejected. */
 function text(charactersMax: number) {
-  return z.string().transform((given) => cutText(given, charactersMax))
+  return z.string().transform((provided) => cutText(provided, charactersMax))
 }
 
 /** Returns a schema for a map keyed by name. The schema drops invalid entries and entries beyond the limit instead of rejecting the whole map. */
 function validEntries<T extends z.ZodType>(value: T, isName: (name: string) => boolean, entriesMax: number) {
   return z.record(z.string(), z.union([value, z.unknown().transform(() => undefined)])).transform((entries) => {
-    const sound = Object.entries(entries).filter(([name, entry]) => entry !== undefined && isName(name))
-    return Object.fromEntries(sound.slice(0, entriesMax)) as Record<string, z.output<T>>
+    const valid = Object.entries(entries).filter(([name, entry]) => entry !== undefined && isName(name))
+    return Object.fromEntries(valid.slice(0, entriesMax)) as Record<string, z.output<T>>
   })
 }
 

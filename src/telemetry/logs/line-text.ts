@@ -66,18 +66,18 @@ export function boundedFields(fields: Record<string, unknown>): string {
     return '{"…":"[fields cannot be serialised as JSON]"}'
   }
   if (json.length <= FIELDS_CHARACTERS_MAX) return json
-  const kept = withoutLarge(fields)
-  return kept.length <= FIELDS_CHARACTERS_MAX ? kept : `{"…":"[fields omitted: ${json.length} characters]"}`
+  const retained = withoutLarge(fields)
+  return retained.length <= FIELDS_CHARACTERS_MAX ? retained : `{"…":"[fields omitted: ${json.length} characters]"}`
 }
 
 function withoutLarge(fields: Record<string, unknown>): string {
   const entries = Object.entries(fields)
   const share = FIELDS_CHARACTERS_MAX / entries.length / 2
-  const kept = entries.map(([name, value]) => {
+  const retained = entries.map(([name, value]) => {
     const { length } = JSON.stringify(value) ?? ''
     return [name, length <= share ? value : `[${length} characters omitted]`]
   })
-  return JSON.stringify(Object.fromEntries(kept))
+  return JSON.stringify(Object.fromEntries(retained))
 }
 
 /** Matches C0, DEL and C1 control characters, line and paragraph separators, bidirectional overrides and unpaired surrogates. */
@@ -87,10 +87,10 @@ const ALL_UNSAFE = new RegExp(UNSAFE, 'gu')
 
 function safeText(value: unknown, max: number): string {
   if (typeof value !== 'string') return value === undefined ? '' : '[not a string]'
-  return boundedText(value, max).replace(ALL_UNSAFE, escaped)
+  return boundedText(value, max).replace(ALL_UNSAFE, escapeCharacter)
 }
 
-function escaped(character: string): string {
+function escapeCharacter(character: string): string {
   return `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
 }
 
@@ -102,7 +102,7 @@ function safeFields(value: unknown): string {
     if (typeof fields !== 'object' || fields === null || Array.isArray(fields)) throw new TypeError('not an object')
     // Once the fields are serialised again, unsafe characters can occur only inside JSON strings. Escaping them there does not change the
     // value.
-    return UNSAFE.test(value) ? JSON.stringify(fields).replace(ALL_UNSAFE, escaped) : value
+    return UNSAFE.test(value) ? JSON.stringify(fields).replace(ALL_UNSAFE, escapeCharacter) : value
   } catch {
     return '{"…":"[fields are not a JSON object]"}'
   }

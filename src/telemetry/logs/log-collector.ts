@@ -98,7 +98,7 @@ export function createLogCollectorService(needs: LogCollectorNeeds, options: Log
 
   const admit = (caller: Principal, name: string): void => {
     if (caller.kind !== 'node' || caller.nodeId === nodeId || caller.role === 'coordinator') return
-    throw denied(caller, name, `only users and coordinators may read the log of node ${nodeId}`)
+    throw deniedError(caller, name, `only users and coordinators may read the log of node ${nodeId}`)
   }
 
   const clearLines = async (owner: NodeId | undefined, { caller, relayedBy }: MethodCall) => {
@@ -195,7 +195,7 @@ function addLogs(store: LogStore) {
     result: ADDED,
     async handler({ node_id: claimed, epoch, first, lost, sent_at: sentAtMs, logs: lines }, { caller }) {
       if (caller.kind !== 'node' || caller.service !== undefined || caller.nodeId !== claimed) {
-        throw denied(caller, 'add_logs', 'only a node itself may submit its log lines')
+        throw deniedError(caller, 'add_logs', 'only a node itself may submit its log lines')
       }
       const { added, total } = await store.add(caller.nodeId, { epoch, first, lost, sentAtMs, lines })
       return { success: true as const, added, total_stored: total }
@@ -213,15 +213,15 @@ function storeStats(store: LogStore) {
   return { total_logs: total, nodes, added, duplicates, lost, removed, subscribers, failing: isFailing }
 }
 
-function denied(caller: Principal, name: string, why: string): RpcError {
+function deniedError(caller: Principal, name: string, why: string): RpcError {
   const message = `${principalLabel(caller)} may not call log_collector/${name}: ${why}`
   return new RpcError('P2P_RPC_ACCESS_DENIED', message, { method: `log_collector/${name}` })
 }
 
-function refuseOthers(asked: NodeId | undefined, nodeId: NodeId): void {
-  if (asked === undefined || asked === nodeId) return
-  const message = `Node ${nodeId} stores only its own logs. Query a coordinator for the logs of ${asked}`
-  throw new RpcError('P2P_HTTP_COORDINATOR_ONLY', message, { node: asked })
+function refuseOthers(requested: NodeId | undefined, nodeId: NodeId): void {
+  if (requested === undefined || requested === nodeId) return
+  const message = `Node ${nodeId} stores only its own logs. Query a coordinator for the logs of ${requested}`
+  throw new RpcError('P2P_HTTP_COORDINATOR_ONLY', message, { node: requested })
 }
 
 /** Converts an entry to its API form, which uses the same field names as P2P Core 2. */

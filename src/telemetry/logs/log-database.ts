@@ -83,7 +83,7 @@ export class LogDatabase {
     request: ReaderCalls[Type]['request'],
   ): Promise<ReaderCalls[Type]['answer']> {
     try {
-      return await this.#askOnce(type, request)
+      return await this.#queryOnce(type, request)
     } catch (error) {
       const code = codeOf(error)
       if (code !== 'P2P_STORAGE_DAMAGED' && code !== 'P2P_STORAGE_CLOSED') throw error
@@ -95,7 +95,7 @@ export class LogDatabase {
           await this.#needs.files.remove(this.#wordsPath + suffix).catch(() => {})
         await (await this.#needs.files.open(this.#wordsPath, 'rw')).close()
       }
-      return this.#askOnce(type, request)
+      return this.#queryOnce(type, request)
     }
   }
 
@@ -161,7 +161,7 @@ export class LogDatabase {
     this.#needs.log.critical('Log store is damaged; moved it aside and starting a new one', { file: aside })
   }
 
-  async #askOnce<Type extends 'query' | 'after' | 'sources'>(
+  async #queryOnce<Type extends 'query' | 'after' | 'sources'>(
     type: Type,
     request: ReaderCalls[Type]['request'],
   ): Promise<ReaderCalls[Type]['answer']> {

@@ -2,7 +2,7 @@ import { backoffMs } from '../../base/backoff.ts'
 import { toHex } from '../../base/bytes.ts'
 import { codeOf, messageOf } from '../../base/errors.ts'
 import type { NodeId } from '../../base/identity.ts'
-import { livingCoordinators } from '../../base/leader.ts'
+import { liveCoordinators } from '../../base/leader.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Membership } from '../../base/member.ts'
 import type { Random } from '../../base/random.ts'
@@ -101,7 +101,7 @@ export class LogSender {
   async #run(signal: AbortSignal): Promise<void> {
     const { spool, membership, clock } = this.#needs
     const { coordinator } = this.#options
-    const unlisten = [
+    const unsubscribe = [
       spool.onLine(() => this.#wakeUp()),
       membership.onChange(({ member }) => {
         if (member.record.role === 'coordinator') this.#wakeUp()
@@ -128,7 +128,7 @@ export class LogSender {
       const waitMs = isBehind ? 0 : nextMs - clock.nowMs()
       if (waitMs > 0) await delay(clock, waitMs, signal).catch(() => {})
     }
-    for (const release of unlisten) release()
+    for (const release of unsubscribe) release()
   }
 
   #wakeUp(): void {
@@ -148,21 +148,21 @@ export class LogSender {
   async #backOff(signal: AbortSignal): Promise<void> {
     if (this.#isStopping) this.#stop.abort()
     const { clock, random, membership } = this.#needs
-    const over = new AbortController()
-    const unlisten = membership.onChange(({ member }) => {
-      if (member.record.role === 'coordinator' && member.status === 'alive') over.abort()
+    const finished = new AbortController()
+    const unsubscribe = membership.onChange(({ member }) => {
+      if (member.record.role === 'coordinator' && member.status === 'alive') finished.abort()
     })
     await delay(
       clock,
       backoffMs(RETRY, ++this.#failures, random.float()),
-      AbortSignal.any([signal, over.signal]),
+      AbortSignal.any([signal, finished.signal]),
     ).catch(() => {})
-    unlisten()
+    unsubscribe()
   }
 
   #target(): NodeId | undefined {
     const { nodeId, coordinator } = this.#options
-    const alive = livingCoordinators(this.#needs.membership)
+    const alive = liveCoordinators(this.#needs.membership)
     if (coordinator !== undefined)
       return alive.some(({ record }) => record.nodeId === coordinator) ? coordinator : undefined
     if (this.#needs.membership.self().record.role === 'coordinator') return nodeId

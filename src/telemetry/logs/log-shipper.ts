@@ -36,7 +36,7 @@ class LogShipper implements Component {
   /** By coordinator. The key is undefined for the sender to a single coordinator. */
   readonly #senders = new Map<NodeId | undefined, LogSender>()
   readonly #cancelled = new Set<Promise<void>>()
-  #unlisten: (() => void) | undefined
+  #unsubscribe: (() => void) | undefined
   #discovery: Timer | undefined
   #isDiscovered = false
 
@@ -46,7 +46,7 @@ class LogShipper implements Component {
   }
 
   async start(_signal: AbortSignal): Promise<void> {
-    this.#unlisten = this.#needs.membership.onChange(({ member: { record } }) => {
+    this.#unsubscribe = this.#needs.membership.onChange(({ member: { record } }) => {
       if (record.role === 'coordinator' || this.#senders.has(record.nodeId)) this.#update()
     })
     this.#update()
@@ -54,7 +54,7 @@ class LogShipper implements Component {
 
   /** Sends the queued lines within a short grace period. */
   async stop(): Promise<void> {
-    this.#unlisten?.()
+    this.#unsubscribe?.()
     this.#discovery?.cancel()
     await Promise.all([...this.#cancelled, ...[...this.#senders.values()].map((sender) => sender.stop())])
   }
@@ -73,14 +73,14 @@ class LogShipper implements Component {
     if (coordinators.length === 0 && spool.cursors().includes(remaining)) spool.keepCursors([remaining])
     const isHeld = coordinators.length > 0 && !this.#isDiscovered
     spool.keepCursors(isHeld ? [...coordinators, HOLD] : coordinators)
-    const wanted = new Set(coordinators.length > 0 ? coordinators : [undefined])
+    const desired = new Set(coordinators.length > 0 ? coordinators : [undefined])
     for (const [coordinator, sender] of this.#senders) {
-      if (wanted.has(coordinator)) continue
+      if (desired.has(coordinator)) continue
       this.#senders.delete(coordinator)
       const cancelled = sender.cancel().finally(() => this.#cancelled.delete(cancelled))
       this.#cancelled.add(cancelled)
     }
-    for (const coordinator of wanted) {
+    for (const coordinator of desired) {
       if (!this.#senders.has(coordinator))
         this.#senders.set(coordinator, new LogSender(this.#needs, { nodeId: this.#nodeId, coordinator }))
     }

@@ -185,14 +185,14 @@ class NumberedSpool implements LogSpool {
   }
 
   async read(limits: BatchLimits, cursor?: string): Promise<SpoolBatch | undefined> {
-    const wanted = this.#positionOf(cursor) + 1
-    if (wanted < this.#memory.first && this.#segments) {
-      const found = await this.#readDisk(this.#segments, wanted, limits)
-      if (found) return { ...found, lost: found.first - wanted }
+    const desired = this.#positionOf(cursor) + 1
+    if (desired < this.#memory.first && this.#segments) {
+      const found = await this.#readDisk(this.#segments, desired, limits)
+      if (found) return { ...found, lost: found.first - desired }
     }
-    const first = Math.max(wanted, this.#memory.first)
+    const first = Math.max(desired, this.#memory.first)
     const lines = this.#memory.from(first, limits)
-    return lines.length > 0 ? { epoch: this.#epoch, first, lost: first - wanted, lines } : undefined
+    return lines.length > 0 ? { epoch: this.#epoch, first, lost: first - desired, lines } : undefined
   }
 
   acknowledge(seq: number, cursor?: string): void {
@@ -213,9 +213,9 @@ class NumberedSpool implements LogSpool {
   keepCursors(names: readonly string[]): void {
     const { positions } = this.#cursors
     if (names.length === positions.size && names.every((name) => positions.has(name))) return
-    const kept = names.map((name) => [name, this.#positionOf(name)] as const)
+    const retained = names.map((name) => [name, this.#positionOf(name)] as const)
     positions.clear()
-    for (const [name, seq] of kept) positions.set(name, seq)
+    for (const [name, seq] of retained) positions.set(name, seq)
     if (positions.size > 0) this.#release(Math.min(...positions.values()))
     void this.#cursors.save()
   }

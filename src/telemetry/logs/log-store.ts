@@ -185,9 +185,9 @@ class SqliteLogStore implements LogStore {
     const upTo = this.#tail.latest
     let cleared = 0
     for (let isDone = false; !isDone; ) {
-      const answer = await writer.ask('clear', { nodeId, upTo })
-      cleared += this.#count(answer)
-      isDone = answer.isDone
+      const response = await writer.ask('clear', { nodeId, upTo })
+      cleared += this.#count(response)
+      isDone = response.isDone
     }
     this.#tail.clearWindow()
     return cleared
@@ -331,9 +331,9 @@ class SqliteLogStore implements LogStore {
     const beforeMs = Math.floor(this.#needs.clock.wallMs() - this.#options.retentionMs)
     for (let isDone = false; !isDone && !this.#stopped.signal.aborted; ) {
       const writer = await this.#database.writer()
-      const answer = await writer.ask('expire', { beforeMs })
-      this.#counts.removed += this.#count(answer)
-      isDone = answer.isDone
+      const response = await writer.ask('expire', { beforeMs })
+      this.#counts.removed += this.#count(response)
+      isDone = response.isDone
     }
   }
 

@@ -20,7 +20,7 @@ export interface MarkedLines {
   lines: { seq: number; copy: unknown }[]
 }
 
-interface Reception {
+interface ReceiveContext {
   nodeId: NodeId
   receivedMs: number
   /** The last stored sequence number for each of the node's epochs (process IDs). The latest epoch is last. */
@@ -40,7 +40,7 @@ interface NewLines {
 const CLOCK_OFFSET_MS_MIN = 60_000
 
 /** Returns the lines that are not yet stored, preceded by a placeholder for any lines that the node lost. */
-export function newLines(batch: ReceivedBatch, reception: Reception): NewLines {
+export function newLines(batch: ReceivedBatch, reception: ReceiveContext): NewLines {
   const { receivedMs, runs } = reception
   const stored = runs.get(batch.epoch) ?? 0
   const duplicates = Math.min(batch.lines.length, Math.max(0, stored + 1 - batch.first))
@@ -81,11 +81,11 @@ function isMarked(line: unknown): line is { copy: unknown } {
 
 /** Gives the line a plausible timestamp, which is neither in the future nor older than the retention period. */
 function placed(
-  { timeMs: toldMs, level, logger, message, fieldsJson, traceId }: ShippedLine,
+  { timeMs: reportedMs, level, logger, message, fieldsJson, traceId }: ShippedLine,
   { seq, clockOffsetMs }: { seq: number; clockOffsetMs: number },
-  { nodeId, receivedMs, retentionMs }: Reception,
+  { nodeId, receivedMs, retentionMs }: ReceiveContext,
 ): LogLine {
-  const timeMs = toldMs + clockOffsetMs
+  const timeMs = reportedMs + clockOffsetMs
   const isPossible = timeMs <= receivedMs + CLOCK_OFFSET_MS_MIN && timeMs >= receivedMs - retentionMs
   return {
     cursor: 0,
@@ -93,7 +93,7 @@ function placed(
     seq,
     timeMs: isPossible ? timeMs : receivedMs,
     receivedMs,
-    clockOffsetMs: isPossible ? clockOffsetMs : receivedMs - toldMs,
+    clockOffsetMs: isPossible ? clockOffsetMs : receivedMs - reportedMs,
     level,
     logger,
     message,

@@ -79,7 +79,7 @@ class ThreadDatabase<Calls extends AnyCalls> implements StoreThread<Calls> {
 }
 
 interface Waiting {
-  resolve: (answer: never) => void
+  resolve: (response: never) => void
   reject: (error: Error) => void
 }
 
@@ -163,9 +163,9 @@ function closed(why: string, cause?: Error): StorageError {
 }
 
 function errorOf({ kind, message }: ThreadFailure, directory: string): StorageError {
-  const said =
+  const line =
     kind === 'full'
       ? `The disk that holds ${directory} is full. Free some space; no restart is needed`
       : `The database in ${directory} failed: ${message}`
-  return new StorageError(CODES[kind], said, { path: directory })
+  return new StorageError(CODES[kind], line, { path: directory })
 }

@@ -1,4 +1,4 @@
-import { rounded } from '../../base/rounded.ts'
+import { roundTo } from '../../base/rounded.ts'
 import type { HostReport, ServiceReport } from '../contract/dashboard-schemas.ts'
 
 /** Call counts, failures and durations over an interval. */
@@ -49,7 +49,7 @@ export function addCalls(sums: CallSums, { calls, errors, durations }: CompactCa
 /** Returns the call statistics shown on the dashboard. */
 export function callStats({ calls, errors, durations, callsPerS }: Omit<CallSums, 'errorsPerS'>) {
   return {
-    calls_per_s: rounded(callsPerS),
+    calls_per_s: roundTo(callsPerS),
     error_ratio: calls === 0 ? 0 : Math.round((errors / calls) * 10_000) / 10_000,
     p50_ms: quantileMs(durations, 0.5),
     p99_ms: quantileMs(durations, 0.99),
@@ -70,7 +70,7 @@ export function quantileMs(durations: ReadonlyMap<number, number>, q: number): n
     if (before + count >= q * total) {
       const fromMs = bounds[bounds.indexOf(upToMs) - 1] ?? 0
       if (!Number.isFinite(upToMs)) return fromMs
-      return rounded(fromMs + ((upToMs - fromMs) * (q * total - before)) / count)
+      return roundTo(fromMs + ((upToMs - fromMs) * (q * total - before)) / count)
     }
     before += count
   }

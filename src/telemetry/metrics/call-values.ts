@@ -1,4 +1,4 @@
-import { rounded } from '../../base/rounded.ts'
+import { roundTo } from '../../base/rounded.ts'
 import type { ServicePoint } from '../contract/dashboard-schemas.ts'
 import { type CallSums, callStats } from './call-stats.ts'
 import type { MetricKind } from './metric-history.ts'
@@ -20,9 +20,9 @@ function pointOf(timeMs: number, values: MetricValues): ServicePoint {
   const [calls, errors, median, high] = values as readonly [number, number, number, number]
   return {
     timestamp: new Date(timeMs).toISOString(),
-    calls_per_s: rounded(calls, 4),
-    errors_per_s: rounded(errors, 4),
-    p50_ms: Number.isNaN(median) ? null : rounded(median, 4),
-    p99_ms: Number.isNaN(high) ? null : rounded(high, 4),
+    calls_per_s: roundTo(calls, 4),
+    errors_per_s: roundTo(errors, 4),
+    p50_ms: Number.isNaN(median) ? null : roundTo(median, 4),
+    p99_ms: Number.isNaN(high) ? null : roundTo(high, 4),
   }
 }

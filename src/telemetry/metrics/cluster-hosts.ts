@@ -44,10 +44,10 @@ export class ClusterHosts {
   readonly #gateways = new Map<NodeId, KnownGateway>()
   readonly #recent = new RecentRequests(HOSTS_MAX)
 
-  constructor(needs: { clock: Clock; membership: Membership; door: RoutingView }) {
+  constructor(needs: { clock: Clock; membership: Membership; gatewayAdmin: RoutingView }) {
     this.#clock = needs.clock
     this.#membership = needs.membership
-    this.#routing = needs.door
+    this.#routing = needs.gatewayAdmin
   }
 
   /** Records a gateway's report for an interval of `seconds`. */
@@ -57,12 +57,12 @@ export class ClusterHosts {
       return
     }
     const known = new Set(this.#routing.hosts().map(({ host }) => host))
-    const told = Object.entries(report.hosts).filter(([host]) => known.has(host))
-    for (const [host, calls] of told) this.#recent.add(host, this.#clock.wallMs(), calls)
+    const reported = Object.entries(report.hosts).filter(([host]) => known.has(host))
+    for (const [host, calls] of reported) this.#recent.add(host, this.#clock.wallMs(), calls)
     this.#gateways.set(nodeId, {
       problem: report.problem,
       crashes: report.crashes,
-      hosts: new Map(told.map(([host, calls]) => [host, compactCalls(calls)])),
+      hosts: new Map(reported.map(([host, calls]) => [host, compactCalls(calls)])),
       seconds,
       receivedMs: this.#clock.nowMs(),
     })
@@ -85,10 +85,10 @@ export class ClusterHosts {
     const { gateways, hosts } = this.#facts()
     return hosts.map((facts) => {
       const { host, service } = facts
-      const { calls_per_s, ...figures } = callStats(sums.get(host) ?? emptySums())
+      const { calls_per_s, ...stats } = callStats(sums.get(host) ?? emptySums())
       const counts = service === undefined || this.#isHealthyNow(service) ? { running: 1 } : running.get(service)
       const state = hostState(facts, gateways, counts)
-      return { host, ...(service !== undefined && { service }), ...state, requests_per_s: calls_per_s, ...figures }
+      return { host, ...(service !== undefined && { service }), ...state, requests_per_s: calls_per_s, ...stats }
     })
   }
 

@@ -77,14 +77,14 @@ class ReportedMetrics implements ClusterMetrics {
   readonly #startedMs: number
   #reports = 0
   #lastCleanupMs: number | undefined
-  #forecast: { madeMs: number; next: DashboardStats['next_full_disk'] } | undefined
+  #forecast: { computedMs: number; next: DashboardStats['next_full_disk'] } | undefined
 
   constructor(needs: ClusterMetricsNeeds) {
     this.#needs = needs
-    const { gatewayAdmin: door = { gateways: () => [], hosts: () => [] } } = needs
+    const { gatewayAdmin = { gateways: () => [], hosts: () => [] } } = needs
     this.#nodes = new NodeReports(needs)
     this.#attention = new ClusterAttention(needs, this.nodeHistories)
-    this.#hosts = new ClusterHosts({ ...needs, door })
+    this.#hosts = new ClusterHosts({ ...needs, gatewayAdmin })
     this.#startedWallMs = needs.clock.wallMs()
     this.#startedMs = needs.clock.nowMs()
   }
@@ -118,7 +118,9 @@ class ReportedMetrics implements ClusterMetrics {
     const cleared = nodeId === undefined ? this.#nodes.size : this.#nodes.has(nodeId) ? 1 : 0
     await this.nodeHistories.clear(nodeId)
     if (nodeId === undefined) {
-      await Promise.all([this.serviceHistories, this.usageHistories, this.hostHistories].map((kept) => kept.clear()))
+      await Promise.all(
+        [this.serviceHistories, this.usageHistories, this.hostHistories].map((retained) => retained.clear()),
+      )
     }
     return cleared
   }
@@ -178,14 +180,14 @@ class ReportedMetrics implements ClusterMetrics {
 
   #nextFullDisk(): DashboardStats['next_full_disk'] {
     const { clock } = this.#needs
-    if (!this.#forecast || clock.nowMs() - this.#forecast.madeMs >= FORECAST_EVERY_MS) {
+    if (!this.#forecast || clock.nowMs() - this.#forecast.computedMs >= FORECAST_EVERY_MS) {
       const histories = this.#nodes.present().flatMap(({ nodeId }) => {
         const history = this.nodeHistories.get(nodeId)
         return history ? [[nodeId, history] as const] : []
       })
       const found = nextFullDisk(histories, clock.wallMs())
       const next = found && { node_id: found.nodeId, full_at: isoTime(found.fullAtMs) }
-      this.#forecast = { madeMs: clock.nowMs(), next }
+      this.#forecast = { computedMs: clock.nowMs(), next }
     }
     return this.#forecast.next
   }
@@ -220,12 +222,12 @@ class ReportedMetrics implements ClusterMetrics {
   }
 
   services(): ServiceStats[] {
-    const wanted = this.#needs.wanted?.()
+    const desired = this.#needs.wanted?.()
     return [...this.#serviceSums()]
       .map(([name, { versions, nodes, failing: _failing, usage: _usage, starting: _starting, calls, ...counts }]) => ({
         name,
         ...counts,
-        wanted: wanted?.get(name) ?? counts.wanted,
+        wanted: desired?.get(name) ?? counts.wanted,
         versions: [...versions].sort(),
         ...callStats(calls),
         nodes,
@@ -275,15 +277,15 @@ class ReportedMetrics implements ClusterMetrics {
     const isFresh = this.#nodes.isFresh(known)
     const records = this.#needs.membership.get(nodeId)?.record.services ?? []
     const descriptions = new Map(records.map(({ name, description }) => [name, description]))
-    const told = Object.entries(report.services).map(([name, service]): [string, NodeService] => {
+    const reported = Object.entries(report.services).map(([name, service]): [string, NodeService] => {
       const { calls: _calls, errors: _errors, durations: _durations, next_start_in_ms: waitMs, ...facts } = service
       const sums = emptySums()
       if (isFresh) addCalls(sums, service, report.seconds)
-      const about = { installed: true, description: descriptions.get(name) ?? '' }
+      const common = { installed: true, description: descriptions.get(name) ?? '' }
       const next = waitMs === undefined ? {} : { next_start: isoTime(known.receivedWallMs + waitMs) }
-      return [name, { ...facts, ...about, ...next, ...callStats(sums) }]
+      return [name, { ...facts, ...common, ...next, ...callStats(sums) }]
     })
-    return Object.fromEntries(told)
+    return Object.fromEntries(reported)
   }
 
   #sweep(): void {

@@ -97,8 +97,8 @@ export class HistoryTable<Point> {
       history.restore(ring, timeMs, values)
     })
     for (const [name, history] of past) {
-      const present = this.#byName.get(name)
-      if (present) history.addAll(present)
+      const existing = this.#byName.get(name)
+      if (existing) history.addAll(existing)
       else if (this.#byName.size >= this.#namesMax) continue
       this.#byName.set(name, history)
     }

@@ -17,19 +17,23 @@ export function hostState(host: HostFacts, gateways: readonly GatewayFacts[], se
   if (host.isPaused) return { state: 'paused' }
   const [first] = gateways
   if (!first) {
-    return down('gateway', 'No gateway is configured.', 'Add a gateway: p2p gateways add NODE')
+    return downState('gateway', 'No gateway is configured.', 'Add a gateway: p2p gateways add NODE')
   }
   if (!gateways.some(isWorking)) {
     const shown = gateways.find(({ isDrained }) => !isDrained) ?? first
     const text = `Gateway ${shown.nodeId} is not accepting requests: ${shown.isDrained ? 'it is drained' : shown.problem}.`
-    return down('gateway', text, `Run p2p why ${shown.nodeId}, or add another gateway: p2p gateways add NODE`)
+    return downState('gateway', text, `Run p2p why ${shown.nodeId}, or add another gateway: p2p gateways add NODE`)
   }
   if (host.service !== undefined && !service) {
     const remedy = `Deploy the service, or route the host to a different service: p2p hosts set ${host.host} --service NAME`
-    return down('instance', `No node is running ${host.service}.`, remedy)
+    return downState('instance', `No node is running ${host.service}.`, remedy)
   }
   if (service?.running === 0) {
-    return down('instance', `No instance of ${host.service} is running.`, `Find the cause: p2p why ${host.service}`)
+    return downState(
+      'instance',
+      `No instance of ${host.service} is running.`,
+      `Find the cause: p2p why ${host.service}`,
+    )
   }
   const failing = requestProblem(host)
   if (failing) {
@@ -47,6 +51,6 @@ export function hostState(host: HostFacts, gateways: readonly GatewayFacts[], se
   return { state: 'well' }
 }
 
-function down(what: NonNullable<HostState['trouble']>['what'], text: string, remedy: string): HostState {
+function downState(what: NonNullable<HostState['trouble']>['what'], text: string, remedy: string): HostState {
   return { state: 'down', trouble: { what, text, remedy } }
 }

@@ -102,7 +102,7 @@ export class MetricHistory<Point> {
   /** @returns at most `points` points, oldest first. If there are more rows than that, adjacent rows are merged. */
   points(range: HistoryRange, nowMs: number, points: number): Point[] {
     const { ms, ring } = RANGES[range]
-    return this.#pointsOf(downsampled(this.#rings[ring].since(nowMs - ms), points, this.#kind.fields))
+    return this.#pointsOf(downsample(this.#rings[ring].since(nowMs - ms), points, this.#kind.fields))
   }
 
   /** Returns at most `points` of the newest points after `afterMs`, oldest first. */
@@ -116,7 +116,7 @@ export class MetricHistory<Point> {
 }
 
 /** Downsamples to at most `rowsMax` rows by merging equal-sized groups. The last group may be smaller. */
-function downsampled(rows: readonly MetricRow[], rowsMax: number, fields: MetricFields): readonly MetricRow[] {
+function downsample(rows: readonly MetricRow[], rowsMax: number, fields: MetricFields): readonly MetricRow[] {
   if (rows.length <= rowsMax) return rows
   const perRow = Math.ceil(rows.length / rowsMax)
   return Array.from({ length: Math.ceil(rows.length / perRow) }, (_, index) =>

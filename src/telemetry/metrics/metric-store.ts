@@ -79,11 +79,11 @@ class MetricStore implements Component {
     }))
     for (const stored of this.#subjects) {
       stored.histories.restoreWith((restore) => this.#read(stored, restore))
-      const unlisten = stored.histories.onClear((name) => {
+      const unsubscribe = stored.histories.onClear((name) => {
         stored.cleared.add(name)
         void this.#write()
       })
-      this.#unsubscribe.push(unlisten)
+      this.#unsubscribe.push(unsubscribe)
     }
     this.#timer = clock.every(WRITE_EVERY_MS, () => void this.#write())
   }
@@ -92,7 +92,7 @@ class MetricStore implements Component {
     if (!this.#timer) return
     this.#timer.cancel()
     this.#timer = undefined
-    for (const unlisten of this.#unsubscribe) unlisten()
+    for (const unsubscribe of this.#unsubscribe) unsubscribe()
     await this.#writing
     // If the database was never loaded, the node ran too briefly to have complete rows, so skip the final write.
     if (this.#hasRead) await this.#write({ isLast: true })

@@ -5,7 +5,7 @@ export const RECENT_MINUTES = 5
 /** Failures are forgotten early only if there has been none for this long. */
 const RECOVERY_MS = 10_000
 /** They are also kept until the successes since would be this unlikely at the earlier failure rate. Without traffic, nothing proves a recovery. */
-const RECOVERY_CHANCE = 0.05
+const RECOVERY_PROBABILITY = 0.05
 
 export interface RequestCounts {
   requests: number
@@ -39,10 +39,10 @@ export class RecentRequests {
     const history = known ?? { minutes: [] }
     this.#histories.set(name, history)
     history.minutes = history.minutes.filter((one) => isRecent(one, minute))
-    const present = history.minutes.find((one) => one.minute === minute)
-    if (present) {
-      present.requests += calls
-      present.failures += errors
+    const existing = history.minutes.find((one) => one.minute === minute)
+    if (existing) {
+      existing.requests += calls
+      existing.failures += errors
     } else history.minutes.push({ minute, requests: calls, failures: errors })
     if (errors > 0) {
       const { requests, failures } = totalOf(history.minutes)
@@ -66,7 +66,7 @@ export class RecentRequests {
 
 function hasRecovered({ lastFailure }: History, nowMs: number): boolean {
   if (!lastFailure || nowMs - lastFailure.atMs < RECOVERY_MS) return false
-  return (1 - lastFailure.share) ** lastFailure.successes < RECOVERY_CHANCE
+  return (1 - lastFailure.share) ** lastFailure.successes < RECOVERY_PROBABILITY
 }
 
 function totalOf(minutes: readonly Minute[]): RequestCounts {

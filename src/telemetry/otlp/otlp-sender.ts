@@ -134,7 +134,7 @@ export class OtlpSender<Item> {
     const body = JSON.stringify(encode(batch))
     for (let failures = 1; ; failures++) {
       const { answer, why } = await post(path, body, signal).then(
-        (got) => ({ answer: got, why: `it responded with status ${got.status}` }),
+        (received) => ({ answer: received, why: `it responded with status ${received.status}` }),
         (error: unknown) => ({ answer: undefined, why: messageOf(error) }),
       )
       if (answer && answer.status < 300) {
@@ -146,9 +146,11 @@ export class OtlpSender<Item> {
         this.#drop(batch.length, why)
         return
       }
-      const askedMs = answer?.retryAfterMs
+      const requestedMs = answer?.retryAfterMs
       const waitMs =
-        askedMs === undefined ? backoffMs(RETRY, failures, random.float()) : Math.min(askedMs, RETRY_AFTER_MS_MAX)
+        requestedMs === undefined
+          ? backoffMs(RETRY, failures, random.float())
+          : Math.min(requestedMs, RETRY_AFTER_MS_MAX)
       await delay(clock, waitMs, signal).catch(() => {})
     }
   }

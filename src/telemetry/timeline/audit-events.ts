@@ -89,7 +89,7 @@ export function recordAuditEvent(recorder: EventRecorder, record: AuditRecord): 
   // The target lists the route's parameters, and the service comes first.
   const isAboutService = outcome === 'succeeded' && /\/(?:deployments|data)\/\{service\}/.test(act)
   const service = isAboutService ? target?.split(' ')[0] : undefined
-  const about = {
+  const common = {
     timeMs: Date.parse(time),
     kind: 'person',
     type: 'person-acted',
@@ -97,15 +97,15 @@ export function recordAuditEvent(recorder: EventRecorder, record: AuditRecord): 
     ...(service && { service }),
   } as const
   if (outcome === 'succeeded') {
-    recorder.record({ ...about, severity: 'info', title: `${name} ${sentence}`, detail: where || undefined })
+    recorder.record({ ...common, severity: 'info', title: `${name} ${sentence}`, detail: where || undefined })
     return
   }
   const end = isRefused ? 'was refused' : 'failed'
   const why = [where, detail].filter(Boolean).join(': ')
   recorder.record({
-    ...about,
+    ...common,
     severity: 'warning',
-    title: `${name} ${end}: ${actionName(act)}${on(target)}`,
+    title: `${name} ${end}: ${actionName(act)}${targetSuffix(target)}`,
     detail: why || undefined,
   })
 }
@@ -137,13 +137,15 @@ export class RefusalDeduplicator {
 }
 
 function genericActionText(act: string, target: string | undefined): string {
-  return act.startsWith('rpc ') ? `called ${act.slice(4)}${on(target)}` : `requested ${act}${on(target)}`
+  return act.startsWith('rpc ')
+    ? `called ${act.slice(4)}${targetSuffix(target)}`
+    : `requested ${act}${targetSuffix(target)}`
 }
 
 function actionName(act: string): string {
   return ownValue(ACME_REQUESTS, act) ?? act.replace(/^rpc /, '')
 }
 
-function on(target: string | undefined): string {
+function targetSuffix(target: string | undefined): string {
   return target === undefined ? '' : ` (${target})`
 }

@@ -40,16 +40,16 @@ export function moveInProgress(
 export function recordDeploymentEvent(recorder: EventRecorder, deployed: DeployedService, nowMs: number): void {
   const { deployment, rollout } = deployed
   const { service, by, isStopped } = deployment
-  const about = { timeMs: nowMs, kind: 'deploy', service } as const
+  const common = { timeMs: nowMs, kind: 'deploy', service } as const
   let isJustStopped = false
   recorder.observe(`stopped/${service}`, String(isStopped), (previous) => {
     isJustStopped = isStopped
     if (isStopped) {
-      return { ...about, type: 'service-stopped', severity: 'info', title: `${displayName(by)} stopped ${service}` }
+      return { ...common, type: 'service-stopped', severity: 'info', title: `${displayName(by)} stopped ${service}` }
     }
     return previous === undefined
       ? undefined
-      : { ...about, type: 'service-started', severity: 'info', title: `${displayName(by)} started ${service}` }
+      : { ...common, type: 'service-started', severity: 'info', title: `${displayName(by)} started ${service}` }
   })
   if (rollout) {
     const { generation, state } = rollout
@@ -57,8 +57,8 @@ export function recordDeploymentEvent(recorder: EventRecorder, deployed: Deploye
       // A stopped service has no instances to roll out, so only the change itself is an event, and the stop has its own.
       const isEmpty = isStopped && (state === 'running' || state === 'succeeded')
       if (isEmpty && (isJustStopped || previous?.startsWith(`${generation} `))) return undefined
-      const told = rolloutEvent(service, deployment, isEmpty ? { ...rollout, state: 'running' } : rollout)
-      return told && { ...about, ...told }
+      const event = rolloutEvent(service, deployment, isEmpty ? { ...rollout, state: 'running' } : rollout)
+      return event && { ...common, ...event }
     })
   }
   const { lastMove } = deployed
@@ -67,14 +67,14 @@ export function recordDeploymentEvent(recorder: EventRecorder, deployed: Deploye
     recorder.observe(`move/${service}`, id, () =>
       failure === undefined
         ? {
-            ...about,
+            ...common,
             type: 'service-moved',
             severity: 'info',
             title: `${service} moved from ${from} to ${to}`,
             ...(notes && { detail: notes.join('. ') }),
           }
         : {
-            ...about,
+            ...common,
             type: 'move-failed',
             severity: 'warning',
             title: `The move of ${service} to ${to} was rolled back`,
@@ -86,7 +86,7 @@ export function recordDeploymentEvent(recorder: EventRecorder, deployed: Deploye
   // Record only one event for each stuck run, no matter how many later runs it blocks.
   if (leftOut) {
     recorder.observe(`left-out/${service}`, String(leftOut.sinceMs), () => ({
-      ...about,
+      ...common,
       type: 'run-left-out',
       severity: 'warning',
       title: `A run of ${service} was skipped`,

@@ -127,7 +127,7 @@ class SqliteEventStore implements EventStore {
   }
 
   record(event: NewTimelineEvent): void {
-    this.#defer(() => this.#addOwn({ event: bounded(event), state: undefined }))
+    this.#defer(() => this.#addOwn({ event: truncateEvent(event), state: undefined }))
   }
 
   observe(key: string, state: string, eventOf: (previous: string | undefined) => NewTimelineEvent | undefined): void {
@@ -136,7 +136,7 @@ class SqliteEventStore implements EventStore {
       if (previous === state) return
       this.#setState(key, state)
       const event = eventOf(previous)
-      this.#addOwn({ event: event && bounded(event), state: [key, state] })
+      this.#addOwn({ event: event && truncateEvent(event), state: [key, state] })
     })
   }
 
@@ -159,7 +159,7 @@ class SqliteEventStore implements EventStore {
           this.#add({ event: undefined, state: [key, state] })
         }
         this.#setState(position, String(seq))
-        this.#add({ event: event && bounded(event), state: [position, String(seq)] })
+        this.#add({ event: event && truncateEvent(event), state: [position, String(seq)] })
       })
     }
     await this.#writing
@@ -379,14 +379,14 @@ class SqliteEventStore implements EventStore {
   }
 }
 
-function bounded(event: NewTimelineEvent): NewTimelineEvent {
+function truncateEvent(event: NewTimelineEvent): NewTimelineEvent {
   return {
     ...event,
-    title: shortened(event.title, TITLE_CHARACTERS_MAX),
-    ...(event.detail !== undefined && { detail: shortened(event.detail, DETAIL_CHARACTERS_MAX) }),
+    title: truncate(event.title, TITLE_CHARACTERS_MAX),
+    ...(event.detail !== undefined && { detail: truncate(event.detail, DETAIL_CHARACTERS_MAX) }),
   }
 }
 
-function shortened(text: string, charactersMax: number): string {
+function truncate(text: string, charactersMax: number): string {
   return text.length <= charactersMax ? text : `${text.slice(0, charactersMax - 1)}…`
 }

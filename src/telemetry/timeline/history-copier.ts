@@ -3,7 +3,7 @@ import type { AuditCopies, AuditFeed } from '../../base/audit.ts'
 import type { Component } from '../../base/component.ts'
 import { RpcError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/identity.ts'
-import { leaderOf, leadershipOf, livingCoordinators } from '../../base/leader.ts'
+import { leaderOf, leadershipOf, liveCoordinators } from '../../base/leader.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Membership } from '../../base/member.ts'
 import { EVENT_KINDS, EVENT_SEVERITIES, type NewTimelineEvent } from '../contract/timeline.ts'
@@ -62,7 +62,7 @@ const COPY = z.object({
  * nothing.
  */
 export function createHistoryCopier({ log, membership, spool, audit, timeline }: HistoryCopierNeeds): HistoryCopier {
-  const unlisten: (() => void)[] = []
+  const unsubscribe: (() => void)[] = []
   /** The leadership and the coordinators for which all states were last copied. */
   let copiedFor = ''
 
@@ -73,7 +73,7 @@ export function createHistoryCopier({ log, membership, spool, audit, timeline }:
   function sendAllStates(): void {
     const { record } = membership.self()
     if (!record.term) return
-    const audience = [leadershipOf(record), ...livingCoordinators(membership).map((each) => each.record.nodeId)].join()
+    const audience = [leadershipOf(record), ...liveCoordinators(membership).map((each) => each.record.nodeId)].join()
     if (audience === copiedFor) return
     copiedFor = audience
     const states = timeline.states()
@@ -83,7 +83,7 @@ export function createHistoryCopier({ log, membership, spool, audit, timeline }:
   return {
     name: 'history copier',
     async start() {
-      unlisten.push(
+      unsubscribe.push(
         audit.onRecord((record) => send({ audit: record })),
         timeline.onChange(({ event, state }) => send({ event, states: state && [state] })),
         membership.onChange(({ member }) => member.record.role === 'coordinator' && sendAllStates()),
@@ -91,7 +91,7 @@ export function createHistoryCopier({ log, membership, spool, audit, timeline }:
       sendAllStates()
     },
     async stop() {
-      for (const stop of unlisten.splice(0)) stop()
+      for (const stop of unsubscribe.splice(0)) stop()
     },
     async file(nodeId, { epoch, lines }) {
       if (nodeId === membership.self().record.nodeId) return

@@ -53,11 +53,11 @@ export function recordHealthEvent(
   for (const { name, health, version } of services) {
     // A starting service will shortly become either healthy or failing.
     if (health !== 'healthy' && health !== 'failing') continue
-    const about = { timeMs: nowMs, kind: 'health', nodeId, service: name } as const
+    const common = { timeMs: nowMs, kind: 'health', nodeId, service: name } as const
     recorder.observe(`health/${nodeId}/${name}`, health, (previous) => {
       if (health === 'failing') {
         return {
-          ...about,
+          ...common,
           type: 'service-failing',
           severity: 'error',
           title: `${withVersion(name, version)} is failing on ${nodeId}`,
@@ -65,7 +65,7 @@ export function recordHealthEvent(
       }
       if (previous === undefined) return undefined
       return {
-        ...about,
+        ...common,
         type: 'service-healthy',
         severity: 'info',
         title: `${withVersion(name, version)} is healthy again on ${nodeId}`,
@@ -79,21 +79,21 @@ function statusEvent(
   previous: MemberStatus | undefined,
   nowMs: number,
 ): NewTimelineEvent | undefined {
-  const about = { timeMs: nowMs, kind: 'member', nodeId } as const
+  const common = { timeMs: nowMs, kind: 'member', nodeId } as const
   switch (status) {
     case 'alive':
       if (previous === undefined) {
-        return { ...about, type: 'node-joined', severity: 'info', title: `${nodeId} joined as ${role}` }
+        return { ...common, type: 'node-joined', severity: 'info', title: `${nodeId} joined as ${role}` }
       }
       return {
-        ...about,
+        ...common,
         type: 'node-returned',
         severity: 'info',
         title: previous === 'dead' ? `${nodeId} is responding again` : `${nodeId} is back`,
       }
     case 'dead':
       return {
-        ...about,
+        ...common,
         type: 'node-dead',
         severity: 'error',
         title: `${nodeId} stopped responding`,
@@ -103,7 +103,7 @@ function statusEvent(
       // Record nothing for a member that left before this coordinator first saw it.
       return previous === undefined
         ? undefined
-        : { ...about, type: 'node-left', severity: 'info', title: `${nodeId} shut down cleanly` }
+        : { ...common, type: 'node-left', severity: 'info', title: `${nodeId} shut down cleanly` }
     case 'suspect':
       return undefined
   }

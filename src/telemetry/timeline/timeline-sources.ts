@@ -90,7 +90,7 @@ class TimelineSources implements Component {
   }
 
   async stop(): Promise<void> {
-    for (const unlisten of this.#unsubscribe.splice(0)) unlisten()
+    for (const unsubscribe of this.#unsubscribe.splice(0)) unsubscribe()
     for (const timer of this.#settling.values()) timer.cancel()
     this.#stopped.abort()
     await Promise.all(this.#following)
@@ -111,9 +111,9 @@ class TimelineSources implements Component {
   }
 
   /** Catches errors, so that one bad event does not affect later events. */
-  #tryRecord(what: string, tell: () => void): void {
+  #tryRecord(what: string, report: () => void): void {
     try {
-      tell()
+      report()
     } catch (error) {
       this.#log.warning(`Failed to record a ${what} on the timeline`, { error })
     }
@@ -122,14 +122,14 @@ class TimelineSources implements Component {
   /** Records changes until stopped, resubscribing if the store fails. Never rejects. */
   async #follow<Event>(
     watch: (signal: AbortSignal) => AsyncIterable<Event>,
-    tell: (recorder: EventRecorder, event: Event, nowMs: number) => void,
+    report: (recorder: EventRecorder, event: Event, nowMs: number) => void,
   ): Promise<void> {
     const { recorder, clock } = this.#needs
     const { signal } = this.#stopped
     while (!signal.aborted) {
       try {
         for await (const event of watch(signal)) {
-          this.#tryRecord('change', () => tell(recorder, event, clock.wallMs()))
+          this.#tryRecord('change', () => report(recorder, event, clock.wallMs()))
         }
         return
       } catch (error) {

@@ -19,23 +19,23 @@ export function recordTrustEvent(recorder: EventRecorder, event: TrustEvent, now
 function recordCertificate(recorder: EventRecorder, certificate: IssuedCertificate, nowMs: number): void {
   const { serial, node_id: holder, role, names, not_after_ms: notAfterMs, revoked_at_ms: revokedAtMs } = certificate
   const isServer = role === 'server'
-  const whose = isServer ? (names?.join(', ') ?? 'a server') : holder
-  const about = { timeMs: nowMs, kind: 'certificate', ...(!isServer && { nodeId: holder }) } as const
+  const owner = isServer ? (names?.join(', ') ?? 'a server') : holder
+  const common = { timeMs: nowMs, kind: 'certificate', ...(!isServer && { nodeId: holder }) } as const
   if (revokedAtMs !== undefined) {
     recorder.observe(`revoked/${serial}`, 'revoked', () => ({
-      ...about,
+      ...common,
       type: 'certificate-revoked',
       severity: 'warning',
-      title: `The certificate of ${whose} was revoked`,
+      title: `The certificate of ${owner} was revoked`,
       detail: `Serial ${serial}. It is no longer trusted.`,
     }))
     return
   }
-  recorder.observe(`certificate/${isServer ? whose : holder}`, serial, (previous) => ({
-    ...about,
+  recorder.observe(`certificate/${isServer ? owner : holder}`, serial, (previous) => ({
+    ...common,
     type: previous === undefined ? 'certificate-issued' : 'certificate-renewed',
     severity: 'info',
-    title: `The certificate of ${whose} was ${previous === undefined ? 'issued' : 'renewed'}`,
+    title: `The certificate of ${owner} was ${previous === undefined ? 'issued' : 'renewed'}`,
     detail: `Valid until ${new Date(notAfterMs).toISOString().slice(0, 16).replace('T', ' ')} UTC. Serial ${serial}.`,
   }))
 }

@@ -5,7 +5,7 @@ import type { EventRecorder } from './event-store.ts'
 /** Records P2P Core upgrades: their start, their result, and any nodes that rolled back. */
 export function recordUpgradeEvent(recorder: EventRecorder, upgrade: UpgradeStatus, nowMs: number): void {
   const { number, version, fromVersion, nodes, state, reason, by } = upgrade
-  const about = { timeMs: nowMs, kind: 'deploy' } as const
+  const common = { timeMs: nowMs, kind: 'deploy' } as const
   for (const { nodeId, state: ofNode, reason: why } of nodes) {
     if (ofNode !== 'failed' && ofNode !== 'returned') continue
     const title =
@@ -13,7 +13,7 @@ export function recordUpgradeEvent(recorder: EventRecorder, upgrade: UpgradeStat
         ? `${nodeId} rolled back from P2P Core ${version} to the previous release`
         : `${nodeId} failed to upgrade to P2P Core ${version}`
     recorder.observe(`upgrade/${number}/${nodeId}`, ofNode, () => ({
-      ...about,
+      ...common,
       type: 'upgrade-failed',
       severity: 'error',
       title,
@@ -25,7 +25,7 @@ export function recordUpgradeEvent(recorder: EventRecorder, upgrade: UpgradeStat
     if (state === 'running') {
       const title = `${displayName(by)} started an upgrade to P2P Core ${version}`
       return {
-        ...about,
+        ...common,
         type: 'upgrade-started',
         severity: 'info',
         title,
@@ -34,10 +34,10 @@ export function recordUpgradeEvent(recorder: EventRecorder, upgrade: UpgradeStat
     }
     if (state === 'failed') {
       const title = `The upgrade to P2P Core ${version} failed`
-      return { ...about, type: 'upgrade-failed', severity: 'error', title, detail: reason }
+      return { ...common, type: 'upgrade-failed', severity: 'error', title, detail: reason }
     }
     const detail = `Upgraded ${nodes.length} nodes from ${fromVersion}.`
     const title = `All nodes run P2P Core ${version}`
-    return { ...about, type: 'upgrade-succeeded', severity: 'info', title, detail }
+    return { ...common, type: 'upgrade-succeeded', severity: 'info', title, detail }
   })
 }

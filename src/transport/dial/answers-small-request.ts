@@ -5,7 +5,7 @@ import { parseHostPort } from '../host-port.ts'
  * Whether a node's port answers a plain HTTP request. The request and the response each fit in one small packet, whereas a TLS handshake needs
  * full-size packets in both directions. Never rejects.
  */
-export function answersSmallRequest(address: string, signal: AbortSignal): Promise<boolean> {
+export function respondsToSmallRequest(address: string, signal: AbortSignal): Promise<boolean> {
   const target = parseHostPort(address)
   if (!target) return Promise.resolve(false)
   return new Promise((resolve) => {

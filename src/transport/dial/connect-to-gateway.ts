@@ -25,8 +25,8 @@ export async function connectToGateway(
   const certificate = socket.getPeerX509Certificate() as X509Certificate
   const gateway = gatewayOf(certificate)
   const serials = serialsOf(certificate)
-  const isWanted = gateway?.cluster === expected.cluster && gateway.nodeId === expected.nodeId
-  if (isWanted && !serials.some((serial) => trust.revocations.isRevoked(serial))) return { socket, serials }
+  const isNeeded = gateway?.cluster === expected.cluster && gateway.nodeId === expected.nodeId
+  if (isNeeded && !serials.some((serial) => trust.revocations.isRevoked(serial))) return { socket, serials }
   socket.destroy()
   const message = `The server at ${address} is not the gateway of ${expected.nodeId}`
   throw new TransportError('P2P_TRANSPORT_IDENTITY_MISMATCH', message, { address, expected: expected.nodeId })

@@ -72,8 +72,8 @@ export async function connectToPeer(
   const serial = serialOf(certificate)
   const revoked = serialsOf(certificate).find((each) => trust.revocations.isRevoked(each))
   const what = revoked === serial ? 'its certificate' : 'its CA certificate'
-  const objection = revoked ? `${what} ${revoked} has been revoked` : identityMismatch(peer, expected)
-  if (objection === undefined) {
+  const rejection = revoked ? `${what} ${revoked} has been revoked` : identityMismatch(peer, expected)
+  if (rejection === undefined) {
     const remoteAddress = plainAddress(socket.remoteAddress)
     const notAfterMs = certificate.validToDate.getTime()
     const verified = { issuer: certificate.issuerCertificate, notAfterMs, verifiedUnder: trustPem }
@@ -81,7 +81,7 @@ export async function connectToPeer(
     return { socket, peer: peer as NodeIdentity, serial, ...verified, address, remoteAddress, remotePort }
   }
   socket.destroy()
-  const message = `Cannot verify the node at ${address}: ${objection}.`
+  const message = `Cannot verify the node at ${address}: ${rejection}.`
   throw new TransportError('P2P_TRANSPORT_IDENTITY_MISMATCH', message, { address, expected: expected.nodeId })
 }
 

@@ -121,8 +121,8 @@ class Http2Connection implements UnverifiedConnection {
         reject(this.#lost())
       })
       stream.on('error', () => {})
-      stream.once('response', (answer) => {
-        this.#read(stream, answer).then(resolve, (error: unknown) => {
+      stream.once('response', (response) => {
+        this.#read(stream, response).then(resolve, (error: unknown) => {
           stream.close()
           reject(error)
         })
@@ -136,10 +136,10 @@ class Http2Connection implements UnverifiedConnection {
     await this.#ended
   }
 
-  async #read(stream: Readable, answer: ResponseHeaders): Promise<{ status: number; body: unknown }> {
-    const body = await readBody(stream, RESPONSE_BYTES_MAX, answer['content-length'])
+  async #read(stream: Readable, response: ResponseHeaders): Promise<{ status: number; body: unknown }> {
+    const body = await readBody(stream, RESPONSE_BYTES_MAX, response['content-length'])
     if (!body) throw this.#lost()
-    return { status: answer[':status'] ?? 0, body: decode(body, answer['content-type']) }
+    return { status: response[':status'] ?? 0, body: decode(body, response['content-type']) }
   }
 
   #lost(): TransportError {

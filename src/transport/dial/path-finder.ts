@@ -95,8 +95,8 @@ export class PathFinder {
   /** Connects to one of the target's addresses. */
   async direct(target: PeerTarget, protocols: readonly string[], signal: AbortSignal): Promise<PeerConnection> {
     const addresses = target.addresses.slice(0, ADDRESSES_MAX)
-    const whom = target.nodeId ?? 'the peer'
-    if (addresses.length === 0) throw unreachable(whom, 'no known address')
+    const peerName = target.nodeId ?? 'the peer'
+    if (addresses.length === 0) throw unreachable(peerName, 'no known address')
     try {
       const connection = await raceAddresses(
         this.#needs.clock,
@@ -114,7 +114,7 @@ export class PathFinder {
       this.#indirect.delete(connection.peer.nodeId)
       return connection
     } catch (error) {
-      throw error instanceof AggregateError ? noAddress(whom, error.errors) : error
+      throw error instanceof AggregateError ? noAddress(peerName, error.errors) : error
     }
   }
 
@@ -183,12 +183,12 @@ export class PathFinder {
 }
 
 /** Combines the failures of all addresses into one error. If all failures have the same error code, the combined error keeps that code. */
-function noAddress(whom: string, failures: readonly unknown[]): TransportError {
+function noAddress(peerName: string, failures: readonly unknown[]): TransportError {
   const codes = new Set(failures.map(codeOf))
   const code: ErrorCode = (codes.size === 1 ? [...codes][0] : undefined) ?? 'P2P_TRANSPORT_UNREACHABLE'
   const reasons = failures.map(messageOf)
   const message =
-    reasons.length === 1 ? (reasons[0] as string) : `Cannot reach ${whom} at any address: ${reasons.join('; ')}`
+    reasons.length === 1 ? (reasons[0] as string) : `Cannot reach ${peerName} at any address: ${reasons.join('; ')}`
   return new TransportError(code, message, { reasons }, { cause: failures[0] })
 }
 

@@ -1,5 +1,5 @@
 import { constants, type ServerHttp2Session, type ServerHttp2Stream } from 'node:http2'
-import { type Indexed, SwapRemoveList } from '../../base/swap-remove-list.ts'
+import { type IndexedItem, SwapRemoveList } from '../../base/swap-remove-list.ts'
 import type { Clock } from '../../base/time.ts'
 import type { ConnectionFacts } from '../connection-facts.ts'
 import { type ProbeThresholds, SessionProbe } from '../session-probe.ts'
@@ -8,7 +8,7 @@ import { TurnShare } from '../turn-share.ts'
 import { PROGRESS_BYTES_MIN } from './receipt-deadline.ts'
 
 /** Liveness timeouts, expressed as a number of checks. A check runs every `keepAliveMs`. */
-const PROBE_THRESHOLDS: ProbeThresholds = { idleChecks: 1, answerChecks: 1 }
+const PROBE_THRESHOLDS: ProbeThresholds = { idleChecks: 1, responseChecks: 1 }
 /**
  * A PING waits behind the responses in the kernel's buffer, and a client that is downloading may send nothing for minutes. The client is
  * therefore given time to read up to `bytesMax` at `bytesPerCheck`, which is about 50 kbit/s.
@@ -21,7 +21,7 @@ const UNREAD = { bytesMax: 1024 * 1024, bytesPerCheck: 64 * 1024 }
  */
 export const TURN_REQUESTS = 16
 
-interface OpenStream extends Indexed {
+interface OpenStream extends IndexedItem {
   readonly stream: ServerHttp2Stream
   /** When the stream opened or last made progress, or Infinity if its body has no timeout. */
   sinceMs: number

@@ -34,15 +34,15 @@ export class PlainHttp {
 
   /**
    * Inspects the first byte of each connection before passing it to the TLS server.
-   * @param patienceMs timeout for the first byte, and the maximum lifetime of a plain HTTP connection
+   * @param timeoutMs timeout for the first byte, and the maximum lifetime of a plain HTTP connection
    */
-  attach(server: Server, patienceMs: number): void {
+  attach(server: Server, timeoutMs: number): void {
     const [handshake] = server.listeners('connection') as ((socket: Socket) => void)[]
     assert(handshake, 'the TLS server registers a connection listener')
     server.off('connection', handshake)
     server.on('connection', (socket) => {
       const end = (): void => void socket.destroy()
-      socket.setTimeout(patienceMs, end)
+      socket.setTimeout(timeoutMs, end)
       socket.once('error', end)
       socket.once('readable', () => {
         const bytes = socket.read() as Buffer | null
@@ -50,14 +50,14 @@ export class PlainHttp {
         if (bytes === null) return end()
         socket.unshift(bytes)
         if (bytes[0] === TLS_HANDSHAKE) handshake.call(server, socket)
-        else this.#take(socket, patienceMs)
+        else this.#take(socket, timeoutMs)
       })
     })
   }
 
-  #take(socket: Socket, patienceMs: number): void {
+  #take(socket: Socket, timeoutMs: number): void {
     // Node.js only enforces request timeouts on a server that is listening on a port.
-    const late = this.#clock.after(patienceMs, () => socket.destroy())
+    const late = this.#clock.after(timeoutMs, () => socket.destroy())
     socket.once('close', () => late.cancel())
     this.#server.emit('connection', socket)
   }
@@ -78,11 +78,11 @@ export class PlainHttp {
     const isRead = method === 'GET' || method === 'HEAD'
     const handler = this.#routes.get(pathOf(request))
     if (isRead && handler) return handler(new URLSearchParams(url.split('?', 2)[1]))
-    const answer = problem(400, 'HTTPS required', 'This port only accepts HTTPS. Retry with https://.')
+    const response = problem(400, 'HTTPS required', 'This port only accepts HTTPS. Retry with https://.')
     const isPlace = /^[\w.:[\]-]{1,255}$/.test(headers.host ?? '') && /^\/(?!\/)[\x21-\x7e]*$/.test(url)
     // A request with a token or a body gets an error instead of a redirect, so that the sender notices that the data was sent unencrypted.
-    if (!isRead || !isPlace || headers.authorization !== undefined) return answer
-    return { ...answer, status: 308, headers: { ...answer.headers, location: `https://${headers.host}${url}` } }
+    if (!isRead || !isPlace || headers.authorization !== undefined) return response
+    return { ...response, status: 308, headers: { ...response.headers, location: `https://${headers.host}${url}` } }
   }
 }
 

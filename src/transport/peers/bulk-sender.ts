@@ -60,7 +60,7 @@ export class BulkSender {
   send(key: number, kind: number, payload: Uint8Array, rest?: Uint8Array): void {
     const length = payload.length + (rest?.length ?? 0)
     this.#window.wake(this.#needs.clock.nowMs())
-    if (this.#lanes.size === 0 && this.#window.hasRoom && this.#window.fitsWhole(length)) {
+    if (this.#lanes.size === 0 && this.#window.hasRoom && this.#window.fitsEntirely(length)) {
       this.#write(kind, payload, rest)
       this.#markIfDue(false)
       return
@@ -99,8 +99,8 @@ export class BulkSender {
   #writeNext(key: number, lane: Lane, sliceBytes: number): number {
     const frame = lane.frames[0] as Buffer
     const begin = lane.written
-    const isWhole = !this.#needs.acceptsFragments || (begin === 0 && this.#window.fitsWhole(frame.length))
-    const end = isWhole ? frame.length : Math.min(frame.length, begin + sliceBytes)
+    const isComplete = !this.#needs.acceptsFragments || (begin === 0 && this.#window.fitsEntirely(frame.length))
+    const end = isComplete ? frame.length : Math.min(frame.length, begin + sliceBytes)
     if (end - begin === frame.length) this.#write(lane.kind, frame)
     else this.#write(FRAGMENT_KIND, fragmentHeader(key, lane.kind, frame.length), frame.subarray(begin, end))
     lane.written = end

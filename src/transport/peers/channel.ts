@@ -19,8 +19,8 @@ export interface ChannelLimits {
   /** Maximum size of the send queue. Beyond it, `send` throws P2P_TRANSPORT_OVERLOADED. */
   sendQueueBytesMax: number
   /** How long a channel may stay silent before it counts as dead. */
-  patience: ProbeThresholds
-  /** Interval between liveness checks. `patience` is measured in these intervals. */
+  probeThresholds: ProbeThresholds
+  /** Interval between liveness checks. `probeThresholds` is measured in these intervals. */
   checkMs: number
   /** Time a closing channel has to deliver the frames already sent. */
   closeGraceMs: number
@@ -101,7 +101,7 @@ export class Channel implements PeerChannel {
     this.#writer = new FrameWriter(parts.carrier.stream)
     const pings = parts.carrier.pings ?? (this.#framePings = new FramePings((kind) => this.#signal(kind)))
     this.#pings = new TimedPings(pings, parts.clock)
-    this.#probe = new SessionProbe(this.#pings, parts.limits.patience)
+    this.#probe = new SessionProbe(this.#pings, parts.limits.probeThresholds)
     this.#receivedMs = parts.clock.nowMs()
     this.#reassembly = new Reassembly(parts.limits)
     this.#bulk =

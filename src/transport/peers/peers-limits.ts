@@ -43,7 +43,7 @@ export const DEFAULT_PEERS_LIMITS: PeersLimits = {
   // If sent data gets no reply, a PING is sent within 1 s, and the channel is closed 2 s later if it stays silent. By then TCP has
   // retransmitted three times. An idle channel is pinged often enough to keep firewall and NAT entries alive (they last 60 s or more). On idle
   // channels, detecting dead peers is left to gossip.
-  patience: { idleChecks: 30, answerChecks: 2 },
+  probeThresholds: { idleChecks: 30, responseChecks: 2 },
   // Longer than the default call timeout (`read_timeout`, 45 s).
   moveGraceMs: 60_000,
   // A channel is replaced when a certificate is renewed or the network path changes. Paths rarely change, and even a one-minute certificate is

@@ -106,13 +106,13 @@ export function createPeers(needs: PeersNeeds, options: PeersOptions): MovablePe
 interface Registered {
   channel: Channel
   peerDial: DialId
-  verified: Verified
+  verified: VerifiedPeer
   /** The channel to the relay, if this channel is relayed. */
   via: PeerChannel | undefined
 }
 
 /** How the other end of a channel was verified. */
-interface Verified {
+interface VerifiedPeer {
   issuer: X509Certificate | undefined
   /** Expiry of the peer's certificate in Unix milliseconds. */
   notAfterMs: number
@@ -302,11 +302,11 @@ class ChannelRegistry implements MovablePeers, Component {
     const dial = { instance: this.#instance, count: ++this.#dialCount }
     const late = (): Error => unreachable(address, 'the channel request timed out')
     const request = connection.socket.alpnProtocol === CHANNEL_PROTOCOL ? requestOverTls : requestOverHttp2
-    const answer = await abortAfter(this.#clock, this.#limits.dialTimeoutMs, { signal, late }, (inTime) =>
+    const response = await abortAfter(this.#clock, this.#limits.dialTimeoutMs, { signal, late }, (inTime) =>
       request(connection, { dial, isMove }, inTime),
     )
-    if (!answer.isOpen) return this.#onRefusal(peer, address, answer)
-    const { carrier, peerDial } = answer
+    if (!response.isOpen) return this.#onRefusal(peer, address, response)
+    const { carrier, peerDial } = response
     if (isMove && this.#isOtherProcess(peer.nodeId, peerDial)) {
       carrier.destroy()
       throw unreachable(address, `the machine at that address also claims to be ${peer.nodeId}`)
@@ -353,7 +353,7 @@ class ChannelRegistry implements MovablePeers, Component {
     else if (peer.nodeId === this.#nodeId) refuse(request, 403, `${peer.nodeId} cannot open a channel to itself`)
     else if (peer.nodeId === connection.via?.peer.nodeId) refuse(request, 400, 'a node cannot relay its own channel')
     else if (this.#isOtherProcess(peer.nodeId, asked.dial)) void this.#acceptUnlessCopied(request, peer)
-    else this.#acceptInTurn(request, peer, asked)
+    else this.#acceptSerially(request, peer, asked)
   }
 
   #isOtherProcess(nodeId: NodeId, dial: DialId): boolean {
@@ -381,10 +381,10 @@ class ChannelRegistry implements MovablePeers, Component {
   }
 
   /** If two nodes dial each other simultaneously, the request from the smaller node ID takes precedence. */
-  #acceptInTurn(request: IncomingRequest, peer: NodeIdentity, asked: ChannelRequest): void {
+  #acceptSerially(request: IncomingRequest, peer: NodeIdentity, requested: ChannelRequest): void {
     const own = this.#requests.get(peer.nodeId)
     if (!own || peer.nodeId < this.#nodeId) {
-      this.#accept(request, peer, asked)
+      this.#accept(request, peer, requested)
       return
     }
     // Only the peer's latest request can still be relevant.
@@ -446,7 +446,7 @@ class ChannelRegistry implements MovablePeers, Component {
   #register(
     channel: Channel,
     peerDial: DialId,
-    { issuer, notAfterMs, verifiedUnder, via }: Verified & { via?: PeerChannel | undefined },
+    { issuer, notAfterMs, verifiedUnder, via }: VerifiedPeer & { via?: PeerChannel | undefined },
     isMove: boolean,
   ): PeerChannel {
     const peerId = channel.peer.nodeId

@@ -54,7 +54,7 @@ export class SendWindow {
   }
 
   /** Whether a frame of this size is sent in one piece. Splitting costs a copy at each end, which only a small window justifies. */
-  fitsWhole(bytes: number): boolean {
+  fitsEntirely(bytes: number): boolean {
     return bytes <= this.sliceBytes || (this.#bytes >= FAST_WINDOW_BYTES && bytes <= this.#bytes)
   }
 
@@ -63,7 +63,7 @@ export class SendWindow {
     if (nowMs - this.#activeMs >= IDLE_MS && this.#marked === this.#acknowledged) {
       this.#bytes = Math.min(this.#bytes, WINDOW_BYTES_INITIAL)
       this.#acknowledged = this.#marked = this.#sent
-      if (nowMs - this.#measuredMs >= REMEASURE_MS) this.#forgetPath(nowMs)
+      if (nowMs - this.#measuredMs >= REMEASURE_MS) this.#discardPath(nowMs)
     }
     this.#activeMs = nowMs
   }
@@ -103,14 +103,14 @@ export class SendWindow {
     if (nowMs - this.#measuredMs < REMEASURE_MS) return
     // Other traffic may have lengthened the round trip. Without a new measurement, this channel would keep yielding to that traffic.
     this.#isDraining = this.#acknowledged < this.#sent
-    if (!this.#isDraining) this.#forgetPath(nowMs)
+    if (!this.#isDraining) this.#discardPath(nowMs)
   }
 
   #resize(bytes: number): void {
     this.#bytes = Math.min(WINDOW_BYTES_MAX, Math.max(WINDOW_BYTES_MIN, bytes))
   }
 
-  #forgetPath(nowMs: number): void {
+  #discardPath(nowMs: number): void {
     this.#earlierPathMs = this.#pathMs
     this.#pathMs = Number.POSITIVE_INFINITY
     this.#measuredMs = nowMs

@@ -90,9 +90,9 @@ export class Relay {
       if (!isNodeId(target) || target === from.peer.nodeId) throw new Error('invalid relay target')
       const channel = this.#needs.peers.get(target)
       if (!channel || channel.relay !== undefined) throw new Error(`no direct channel to ${target}`)
-      const onward = await this.open(channel, target, closed.signal)
+      const upstream = await this.open(channel, target, closed.signal)
       stream.accept()
-      splice(stream, onward)
+      splice(stream, upstream)
     } catch (error) {
       stream.destroy(new Error(messageOf(error)))
     }

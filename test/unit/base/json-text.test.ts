@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { findJsonMistake, parseJsonText } from '../../../src/base/json-text.ts'
+import { findJsonError, parseJsonText } from '../../../src/base/json-text.ts'
 import { loadConfig, readDataFile } from '../../../src/config/index.ts'
 
 test('rejects invalid JSON with the position and a fix', () => {
@@ -42,7 +42,7 @@ test('agrees with JSON.parse for every single-character edit', () => {
   for (let at = 0; at <= valid.length; at++) {
     for (const sign of ['', ...'{}[],:"\\0 \t'.split('')]) {
       for (const text of [0, 1].map((removed) => valid.slice(0, at) + sign + valid.slice(at + removed))) {
-        if (findJsonMistake(text)) assert.throws(() => JSON.parse(text), text)
+        if (findJsonError(text)) assert.throws(() => JSON.parse(text), text)
         else assert.doesNotThrow(() => JSON.parse(text), text)
       }
     }

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { isLoopback } from '../../../src/base/is-loopback.ts'
 import { isWithin } from '../../../src/base/is-within.ts'
 import { Listeners } from '../../../src/base/listeners.ts'
-import { rounded } from '../../../src/base/rounded.ts'
+import { roundTo } from '../../../src/base/rounded.ts'
 
 test('isWithin compares whole, normalised path segments', () => {
   const within = ['/srv /srv', '/srv/a /srv/', '/srv/..a /srv', '/a /', '/x/../srv//a /srv', 'C:\\Data\\a c:/data']
@@ -39,5 +39,5 @@ test('a listener is called until it is removed', () => {
 })
 
 test('rounded keeps two decimal places by default', () => {
-  assert.deepEqual([rounded(1.23456), rounded(1.23456, 4)], [1.23, 1.2346])
+  assert.deepEqual([roundTo(1.23456), roundTo(1.23456, 4)], [1.23, 1.2346])
 })

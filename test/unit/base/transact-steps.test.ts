@@ -6,10 +6,10 @@ import { killedAfter } from '../killed-after.ts'
 import { MemoryStore } from '../../support/memory-store.ts'
 
 const putOf = (key: string, bytes = 1): Operation => ({ type: 'put', key, value: new Uint8Array(bytes) })
-const puts = (count: number, told: string[] = [], bytes?: number): Step[] =>
+const puts = (count: number, callbacks: string[] = [], bytes?: number): Step[] =>
   Array.from({ length: count }, (_, i) => `k/${String(i).padStart(5, '0')}`).map((key) => ({
     operations: [putOf(key, bytes)],
-    onDurable: () => told.push(key),
+    onDurable: () => callbacks.push(key),
   }))
 
 test('commits a few steps together, and the last operation on each key wins', async () => {
@@ -25,10 +25,10 @@ test('commits a few steps together, and the last operation on each key wins', as
 
 test('a crash between commits keeps and reports the earlier steps, and the call can be repeated', async () => {
   const store = new MemoryStore()
-  const told: string[] = []
-  await assert.rejects(transactSteps(killedAfter(2, store), puts(1_000, told)), /killed/)
-  assert.equal(told.length, 256)
-  assert.deepEqual(store.keys(''), told)
+  const callbacks: string[] = []
+  await assert.rejects(transactSteps(killedAfter(2, store), puts(1_000, callbacks)), /killed/)
+  assert.equal(callbacks.length, 256)
+  assert.deepEqual(store.keys(''), callbacks)
   await transactSteps(store, puts(1_000))
   assert.equal(store.keys('').length, 1_000)
 })

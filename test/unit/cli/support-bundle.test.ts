@@ -6,7 +6,7 @@ import { before, suite, test, type TestContext } from 'node:test'
 import { text } from 'node:stream/consumers'
 import { createGunzip } from 'node:zlib'
 import { extract } from 'tar-stream'
-import { redacted, redactedText } from '../../../src/cli/support/redact.ts'
+import { redactValue, redactedText } from '../../../src/cli/support/redact.ts'
 import { type FakeUser, fakeUser, NOW_MS } from './fake-context.ts'
 import {
   problem,
@@ -207,7 +207,7 @@ suite('redaction', () => {
       tokenId: 'public',
       passwordFile: '/etc/x',
     }
-    assert.deepEqual(redacted(value), {
+    assert.deepEqual(redactValue(value), {
       a: [{ clientSecret: '[redacted]' }],
       pin_password: '[redacted]',
       tokenId: 'public',
@@ -216,7 +216,7 @@ suite('redaction', () => {
   })
 
   test('redacts a name that only resembles a harmless suffix', () => {
-    assert.deepEqual(redacted({ secretItems: 'x', password_void: 'y', token_ttl_ms: 5, cookieCount: 2 }), {
+    assert.deepEqual(redactValue({ secretItems: 'x', password_void: 'y', token_ttl_ms: 5, cookieCount: 2 }), {
       secretItems: '[redacted]',
       password_void: '[redacted]',
       token_ttl_ms: 5,
@@ -225,7 +225,7 @@ suite('redaction', () => {
   })
 
   test('redacts by pattern, including in keys and URLs', () => {
-    assert.deepEqual(redacted({ 'https://u:pw@h/x': 1 }), { 'https://u:[redacted]@h/x': 1 })
+    assert.deepEqual(redactValue({ 'https://u:pw@h/x': 1 }), { 'https://u:[redacted]@h/x': 1 })
     assert.equal(redactedText('https://h/?api_key=abcdef&x=1'), 'https://h/?api_key=[redacted]&x=1')
     assert.equal(redactedText('{"password":"abc def"}'), '{"password":[redacted]}')
     assert.equal(
@@ -236,12 +236,12 @@ suite('redaction', () => {
   })
 
   test('keeps only the names of environment variables', () => {
-    assert.deepEqual(redacted({ env: { PATH: '/bin', DB: 'x' } }), { env: { PATH: '[redacted]', DB: '[redacted]' } })
-    assert.deepEqual(redacted({ environment: ['A=b=c'] }), { environment: ['A=[redacted]'] })
+    assert.deepEqual(redactValue({ env: { PATH: '/bin', DB: 'x' } }), { env: { PATH: '[redacted]', DB: '[redacted]' } })
+    assert.deepEqual(redactValue({ environment: ['A=b=c'] }), { environment: ['A=[redacted]'] })
   })
 
   test('leaves other values unchanged', () => {
     const value = { node_id: 'w1', count: 3, when: null, ok: true, text: 'Call of inventory/find took 3 ms' }
-    assert.deepEqual(redacted(value), value)
+    assert.deepEqual(redactValue(value), value)
   })
 })

@@ -12,7 +12,7 @@ import { NEVER, startTestNode, type TestNode } from '../transport/nodes.ts'
 const authority = await createTestAuthority('test')
 
 async function start(t: TestContext, nodeId: string): Promise<TestNode> {
-  const peerLimits = { dialTimeoutMs: 60_000, patience: { idleChecks: 600, answerChecks: 600 } }
+  const peerLimits = { dialTimeoutMs: 60_000, probeThresholds: { idleChecks: 600, responseChecks: 600 } }
   const node = await startTestNode(authority, nodeId, { peerLimits, limits: { stopGraceMs: 50 } })
   t.after(node.stop)
   return node

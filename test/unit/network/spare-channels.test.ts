@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { NodeRole } from '../../../src/base/identity.ts'
 import type { PeerChannel, ReleasablePeers } from '../../../src/base/peer.ts'
-import { CHANNELS_KEPT, releaseSpareChannels } from '../../../src/network/spare-channels.ts'
+import { CHANNELS_RETAINED, releaseSpareChannels } from '../../../src/network/spare-channels.ts'
 import { SimulatedRandom } from '../../../src/testing/index.ts'
 
 interface Options {
@@ -39,14 +39,14 @@ function setUp(groups: readonly (Options & { count: number })[]) {
 }
 
 test('releases nothing at the channel limit', () => {
-  const { open } = setUp([{ count: CHANNELS_KEPT - 1 }, { count: 1, dialled: false }])
+  const { open } = setUp([{ count: CHANNELS_RETAINED - 1 }, { count: 1, dialled: false }])
   assert.deepEqual(open(), [])
 })
 
 test('releases surplus channels at random, never the one just opened', () => {
   const first = new Set<string>()
   for (let seed = 1; seed <= 50; seed++) {
-    const { open, last } = setUp([{ count: 10, dialled: false }, { count: CHANNELS_KEPT - 8 }])
+    const { open, last } = setUp([{ count: 10, dialled: false }, { count: CHANNELS_RETAINED - 8 }])
     const released = open(seed)
     assert.equal(released.length, 2)
     assert.ok(!released.includes(last as string))
@@ -67,11 +67,15 @@ test('keeps channels that carry calls, go to coordinators or were opened by the 
 })
 
 test('releases nothing without inbound channels, since the node may only be able to dial out', () => {
-  const { open } = setUp([{ count: CHANNELS_KEPT * 3 }])
+  const { open } = setUp([{ count: CHANNELS_RETAINED * 3 }])
   assert.deepEqual(open(), [])
 })
 
 test('releases only relayed channels on a node that nobody dials directly', () => {
-  const { open } = setUp([{ count: 2, relay: 'c' }, { count: 5, relay: 'c', dialled: false }, { count: CHANNELS_KEPT }])
+  const { open } = setUp([
+    { count: 2, relay: 'c' },
+    { count: 5, relay: 'c', dialled: false },
+    { count: CHANNELS_RETAINED },
+  ])
   assert.deepEqual(open().sort(), ['0-0', '0-1'])
 })

@@ -9,7 +9,7 @@ import { systemFiles, systemRandom } from '../../../src/platform/index.ts'
 import type { CallRequest } from '../../../src/rpc/index.ts'
 import { defineService } from '../../../src/service/index.ts'
 import { createTaskQueue, type TaskList, taskMethods } from '../../../src/tasks/index.ts'
-import { sealOrder } from '../../../src/tasks/sealed-order.ts'
+import { sealTask } from '../../../src/tasks/sealed-order.ts'
 import type { TaskStore } from '../../../src/tasks/task-disk.ts'
 import { ATTEMPTS_MAX } from '../../../src/tasks/task-queue.ts'
 import { createHandlers } from '../../../src/telemetry/logs/thread/handlers.ts'
@@ -275,7 +275,7 @@ test('a file without the method index opens intact, and keeps its schema version
     CREATE INDEX tasks_due ON tasks (state, due);
     PRAGMA user_version = 1;`)
   const insert = db.prepare("INSERT INTO tasks VALUES (?, ?, 'mail/send', 3, 5, 6, 'no route', ?)")
-  const sealed = sealOrder(ORDER, new Uint8Array(32).fill(7), systemRandom)
+  const sealed = sealTask(ORDER, new Uint8Array(32).fill(7), systemRandom)
   insert.run(1, 'waiting', sealed)
   insert.run(2, 'aside', sealed)
   const queue = await node.start()

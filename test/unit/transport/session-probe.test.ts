@@ -9,12 +9,12 @@ function stubSession() {
 }
 
 function probeOf(stub: ReturnType<typeof stubSession>): SessionProbe {
-  const probe = new SessionProbe(stub, { idleChecks: 4, answerChecks: 2 })
+  const probe = new SessionProbe(stub, { idleChecks: 4, responseChecks: 2 })
   assert.equal(probe.check(), true)
   return probe
 }
 
-test('pings an idle session after idleChecks and declares it dead after answerChecks more', () => {
+test('pings an idle session after idleChecks and declares it dead after responseChecks more', () => {
   const stub = stubSession()
   const probe = probeOf(stub)
   for (let check = 1; check <= 3; check++) assert.equal(probe.check(), true)

@@ -31,14 +31,14 @@ export function ProblemHeader(props: {
   others?: readonly Problem[]
   status: DeploymentStatus | undefined
   crumb?: { to: '/nodes' | '/services'; text: string }
-  /** Additional buttons. Buttons for destructive actions (`harms`) are placed at the far end. */
+  /** Additional buttons. Buttons for destructive actions (`dangerousActions`) are placed at the far end. */
   acts?: ReactNode
-  harms?: ReactNode
+  dangerousActions?: ReactNode
   /** Rarely used buttons, for a drop-down. If there is one, it also gets the alert's buttons and the rollback. */
   more?: ReactNode
   hasWords?: boolean
 }) {
-  const { trouble, others = [], status, crumb, acts, harms, more, hasWords = false } = props
+  const { trouble, others = [], status, crumb, acts, dangerousActions, more, hasWords = false } = props
   const { name, headline, service, node, since, tone, alert, hitServices } = trouble
   const { session } = useLive()
   const now = useNow()
@@ -107,7 +107,7 @@ export function ProblemHeader(props: {
       apart={
         <>
           {!more && alertButtons}
-          {harms}
+          {dangerousActions}
         </>
       }
     >
@@ -159,9 +159,9 @@ function useDeployBefore(
 ): { version: string; atMs: number } | undefined {
   const service = status?.deployment.service ?? ''
   const history = useHistory(service, status !== undefined)
-  const [present, earlier] = versionsOf(history.data ?? [])
-  if (!present || !earlier || since === undefined) return undefined
-  const passedMs = toUnixMs(since) - present.fromMs
+  const [current, earlier] = versionsOf(history.data ?? [])
+  if (!current || !earlier || since === undefined) return undefined
+  const passedMs = toUnixMs(since) - current.fromMs
   if (passedMs < 0 || passedMs > AFTER_DEPLOY_MS) return undefined
-  return { version: present.entry.deployment.version, atMs: present.fromMs }
+  return { version: current.entry.deployment.version, atMs: current.fromMs }
 }

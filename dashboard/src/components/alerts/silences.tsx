@@ -65,8 +65,8 @@ function scheduleText({ from, until, recurrence }: Silence, nowMs: number): stri
     const long = seconds < HOUR_S ? counted(Math.round(seconds / 60), 'minute') : counted(seconds / HOUR_S, 'hour')
     return `${repeatText(schedule)} (${zone}) for ${long}`
   }
-  const begins = from !== undefined && Date.parse(from) > nowMs ? `from ${shortTime(from, nowMs)} ` : ''
-  return `${begins}until ${shortTime(until, nowMs)}`
+  const startText = from !== undefined && Date.parse(from) > nowMs ? `from ${shortTime(from, nowMs)} ` : ''
+  return `${startText}until ${shortTime(until, nowMs)}`
 }
 
 const WEEKDAYS = ['Sunday', 'Monday', 'Tuesday', 'Wednesday', 'Thursday', 'Friday', 'Saturday']
@@ -172,6 +172,6 @@ function requestOf(form: {
 /** Parses a start time. A time without a date means its next occurrence, because silences are planned ahead. */
 function parseStartTime(text: string, nowMs: number): number | undefined {
   const found = parseTime(text, nowMs)
-  const isTimeAlone = /^\d{1,2}:\d\d$/.test(text.trim())
-  return found !== undefined && isTimeAlone && found < nowMs ? found + DAY_S * 1_000 : found
+  const isTimeOnly = /^\d{1,2}:\d\d$/.test(text.trim())
+  return found !== undefined && isTimeOnly && found < nowMs ? found + DAY_S * 1_000 : found
 }

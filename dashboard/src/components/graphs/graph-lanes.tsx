@@ -115,7 +115,7 @@ export function GraphLanes<A extends Point, B extends Point>(props: {
           const values = points.map((point) => (point[field] as unknown as number | null | undefined) ?? null)
           return { name, values: isCounter ? counterIncrease(values) : values }
         })
-        const most = Math.max(...(series[0]?.values.map((value) => value ?? 0) ?? []))
+        const max = Math.max(...(series[0]?.values.map((value) => value ?? 0) ?? []))
         return (
           <Graph
             key={graph.title}
@@ -124,7 +124,7 @@ export function GraphLanes<A extends Point, B extends Point>(props: {
             times={times}
             series={series}
             onChoose={toLog}
-            end={end ?? (isCounter ? '' : `max ${graph.format(most)}`)}
+            end={end ?? (isCounter ? '' : `max ${graph.format(max)}`)}
           >
             {troubleMs !== undefined && troubleMs > axis.fromMs && <Shade fromMs={troubleMs} />}
             {withSpacedLabels(marks, axis).map(({ atMs, text }) => (

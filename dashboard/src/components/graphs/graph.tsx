@@ -21,11 +21,11 @@ function lonePoints({ data }: UPlot, seriesIndex: number): number[] {
 
 /** Returns a round upper bound for the values. @param base 1,024 for bytes, whose units are powers of 1,024 */
 function topOf(series: readonly Series[], base: number): number {
-  const most = Math.max(0, ...series.flatMap(({ values }) => values.map((value) => value ?? 0)))
-  if (most <= 0) return 1
-  const unit = base ** Math.floor(Math.log(most) / Math.log(base))
-  const digits = 10 ** Math.floor(Math.log10(most / unit))
-  return ([1, 2, 5, 10].find((step) => step * digits * unit >= most) ?? 10) * digits * unit
+  const max = Math.max(0, ...series.flatMap(({ values }) => values.map((value) => value ?? 0)))
+  if (max <= 0) return 1
+  const unit = base ** Math.floor(Math.log(max) / Math.log(base))
+  const digits = 10 ** Math.floor(Math.log10(max / unit))
+  return ([1, 2, 5, 10].find((step) => step * digits * unit >= max) ?? 10) * digits * unit
 }
 
 /** A time series graph that fills one row of a graph stack. Shows the value under the pointer, or else the latest value. */
@@ -67,7 +67,7 @@ export function Graph(props: {
     const style = getComputedStyle(document.documentElement)
     const strong = style.getPropertyValue(tone ? `--${tone}` : '--graph').trim()
     const strokes = [strong, `${style.getPropertyValue('--graph').trim()}80`]
-    const made = new UPlot(
+    const created = new UPlot(
       {
         width: element.clientWidth,
         height: element.clientHeight,
@@ -100,18 +100,18 @@ export function Graph(props: {
       [[], ...names.split('|').map(() => [])],
       element,
     )
-    plot.current = made
-    made.over.addEventListener('click', () => {
-      const time = made.data[0][made.cursor.idx ?? -1]
+    plot.current = created
+    created.over.addEventListener('click', () => {
+      const time = created.data[0][created.cursor.idx ?? -1]
       if (time !== undefined) choose.current?.(time)
     })
     const resized = new ResizeObserver(() => {
-      made.setSize({ width: element.clientWidth, height: element.clientHeight })
+      created.setSize({ width: element.clientWidth, height: element.clientHeight })
     })
     resized.observe(element)
     return () => {
       resized.disconnect()
-      made.destroy()
+      created.destroy()
       plot.current = undefined
     }
   }, [scheme, names, tone])
@@ -127,16 +127,16 @@ export function Graph(props: {
     const step = { ArrowLeft: -1, ArrowRight: 1, PageUp: -10, PageDown: 10, Home: -last, End: last }[event.key]
     const time = times[at ?? last]
     if (event.key === 'Enter' && time !== undefined) choose.current?.(time)
-    const made = plot.current
-    if (step === undefined || !made) return
+    const created = plot.current
+    if (step === undefined || !created) return
     event.preventDefault()
     const index = Math.min(last, Math.max(0, (at ?? last) + step))
-    made.setCursor({ left: made.valToPos(times[index] ?? 0, 'x'), top: 10 })
+    created.setCursor({ left: created.valToPos(times[index] ?? 0, 'x'), top: 10 })
   }
 
   const shown = Math.min(at ?? last, last)
   const time = times[shown]
-  const [figure = '', ...others] = series.map(({ values }) => format(values[shown] ?? null))
+  const [stat = '', ...others] = series.map(({ values }) => format(values[shown] ?? null))
   const text = series
     .map(({ name, values }) => `${series.length > 1 ? `${name} ` : ''}${format(values[shown] ?? null)}`)
     .join(' · ')
@@ -147,7 +147,7 @@ export function Graph(props: {
         <>
           <span className="muted">{title}</span>
           <p>
-            <b className={tone ? `figure ${tone}` : 'figure'}>{figure}</b>{' '}
+            <b className={tone ? `figure ${tone}` : 'figure'}>{stat}</b>{' '}
             <span className="muted small">
               {series.length > 1 &&
                 `${series[0]?.name}, ${others.map((other, index) => `${other} ${series[index + 1]?.name}`).join(', ')}`}

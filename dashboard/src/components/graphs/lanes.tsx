@@ -36,9 +36,9 @@ export function ticksOf(axis: Axis): { atMs: number; text: string }[] {
   const ticks: { atMs: number; text: string }[] = []
   for (let whole = Math.ceil((fromMs - lastZoneMs) / stepMs) * stepMs; whole < toMs - lastZoneMs; whole += stepMs) {
     // Use the time zone offset that applied at this tick, because daylight saving time may start or end within the range.
-    const at = whole + zoneMs(whole + lastZoneMs)
-    if (at > fromMs + rangeMs * 0.18 && at < toMs - rangeMs * 0.14)
-      ticks.push({ atMs: at, text: textOf(at, stepMs >= DAY_MS) })
+    const positionStyle = whole + zoneMs(whole + lastZoneMs)
+    if (positionStyle > fromMs + rangeMs * 0.18 && positionStyle < toMs - rangeMs * 0.14)
+      ticks.push({ atMs: positionStyle, text: textOf(positionStyle, stepMs >= DAY_MS) })
   }
   return [{ atMs: fromMs, text: textOf(fromMs, rangeMs > DAY_MS) }, ...ticks, { atMs: toMs, text: 'now' }]
 }

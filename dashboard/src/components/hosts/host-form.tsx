@@ -55,10 +55,14 @@ function HostForm({ host, onDone }: { host: Host | undefined; onDone: () => void
           // A user who edits an existing host has already seen which service it routes to, so switching to another service needs no further
           // confirmation.
           move: host !== undefined,
-          ...changed('login', host?.login, login === '' ? undefined : (login as PersonRole)),
+          ...changedField('login', host?.login, login === '' ? undefined : (login as PersonRole)),
           ...(isUnlocked ? { password: null } : password !== '' && { password }),
-          ...changed('timeout_ms', host?.timeout_ms, Number(seconds) === 60 ? undefined : Number(seconds) * 1_000),
-          ...changed('body_bytes_max', host?.body_bytes_max, megabytes === '' ? undefined : Number(megabytes) * MB),
+          ...changedField('timeout_ms', host?.timeout_ms, Number(seconds) === 60 ? undefined : Number(seconds) * 1_000),
+          ...changedField(
+            'body_bytes_max',
+            host?.body_bytes_max,
+            megabytes === '' ? undefined : Number(megabytes) * MB,
+          ),
         },
       }),
     onSuccess: () => {
@@ -155,6 +159,6 @@ function HostForm({ host, onDone }: { host: Host | undefined; onDone: () => void
 }
 
 /** Returns the field only if it changed. Null resets a setting to its default. */
-function changed<T>(field: string, before: T | undefined, after: T | undefined): Record<string, T | null> {
+function changedField<T>(field: string, before: T | undefined, after: T | undefined): Record<string, T | null> {
   return before === after ? {} : { [field]: after ?? null }
 }

@@ -95,7 +95,7 @@ const LOGINS = { viewer: 'signed-in users', operator: 'operators and admins', ad
 function Settings({ host }: { host: Host }) {
   const gateways = useGateways().data ?? []
   const { certificate, login, has_password: hasPassword } = host
-  const guests = hasPassword ? 'anyone with the password' : undefined
+  const guestAccess = hasPassword ? 'anyone with the password' : undefined
   const inherited = (rule: string): string[] =>
     (host.inherits ?? []).filter((each) => each.rule === rule).map(({ from }) => visible(from))
   const guardedBy = [
@@ -122,7 +122,7 @@ function Settings({ host }: { host: Host }) {
                 )),
           ],
           ['Certificate', <CertificateText certificate={certificate} />],
-          ['Access', [login && LOGINS[login], guests, ...guardedBy].filter(Boolean).join(', or ') || 'public'],
+          ['Access', [login && LOGINS[login], guestAccess, ...guardedBy].filter(Boolean).join(', or ') || 'public'],
           ['Allowed addresses', [host.allow?.join(', '), ...limitedBy].filter(Boolean).join('; ') || 'any'],
           ['Options', optionsText(host)],
           [

@@ -31,14 +31,14 @@ export function LogAround(props: {
   const now = useNow()
   const { lines, isPending, error, onEarlier, onLater } = useLinesAround(filter, at)
   const first = useMemo(() => lines.find(({ timestamp }) => timestamp >= at) ?? lines.at(-1), [lines, at])
-  const happened = useEventAt(at, filter)
+  const event = useEventAt(at, filter)
   const moment = dateTime(at)
   const isToday = moment.slice(0, 10) === dateTime(now).slice(0, 10)
   return (
     <>
       <PageHeader
         title={`Logs at ${isToday ? moment.slice(11) : shortTime(at, now)}`}
-        {...(happened !== undefined && { since: visible(happened) })}
+        {...(event !== undefined && { since: visible(event) })}
         action={
           <>
             <Button variant="default" disabled={lines.length === 0} onClick={() => saveLines(lines)}>

@@ -51,14 +51,14 @@ function pathsOf(lines: readonly LogLine[], fromMs: number, spanMs: number): { a
     bar.all++
     if (level === 'ERROR' || level === 'CRITICAL') bar.errors++
   }
-  const most = Math.max(1, ...counts.map(({ all }) => all))
+  const max = Math.max(1, ...counts.map(({ all }) => all))
   const mostErrors = Math.max(1, ...counts.map(({ errors }) => errors))
   const bars = (heightOf: (bar: (typeof counts)[number]) => number): string =>
     counts
       .map((bar, x) => (heightOf(bar) === 0 ? '' : `M${x + 0.1} ${UP}h.8v${heightOf(bar).toFixed(1)}h-.8z`))
       .join('')
   return {
-    all: bars(({ all }) => (-all / most) * (UP - 1)),
+    all: bars(({ all }) => (-all / max) * (UP - 1)),
     errors: bars(({ errors }) => (errors / mostErrors) * (DOWN - 1)),
   }
 }

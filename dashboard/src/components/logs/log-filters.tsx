@@ -14,7 +14,7 @@ export function TimeField({ at, onChange }: { at: string | undefined; onChange: 
   const shown = at === undefined ? '' : dateTime(at)
   const [typed, setTyped] = useState<string>()
   const [isWrong, setWrong] = useState(false)
-  const go = (): void => {
+  const apply = (): void => {
     if (typed === undefined || typed.trim() === '') return
     const timeMs = parseTime(typed, Date.now())
     setWrong(timeMs === undefined)
@@ -32,8 +32,8 @@ export function TimeField({ at, onChange }: { at: string | undefined; onChange: 
         value={typed ?? shown}
         error={isWrong && 'Invalid time. Use 03:06 or 2026-11-12 03:06:12'}
         onChange={(event) => setTyped(event.currentTarget.value)}
-        onKeyDown={(event) => event.key === 'Enter' && go()}
-        onBlur={go}
+        onKeyDown={(event) => event.key === 'Enter' && apply()}
+        onBlur={apply}
       />
       {at !== undefined && (
         <>

@@ -26,14 +26,14 @@ const SHOWN_MAX = 8
 
 /** A node's disk usage, largest first. Renders nothing for older nodes, which do not report it. */
 export function DiskUseSection({ nodeId }: { nodeId: string }) {
-  const asked = useQuery({
+  const query = useQuery({
     queryKey: ['disk-use', nodeId],
     queryFn: async () => {
       return (await callMethod<DiskUse>(nodeId, 'metrics_reporter/get_disk_use', {})).result ?? null
     },
     retry: false,
   })
-  const parts = asked.data?.parts ?? []
+  const parts = query.data?.parts ?? []
   if (parts.length === 0) return null
   const shown = parts.slice(0, SHOWN_MAX)
   const rest = parts.slice(SHOWN_MAX).reduce((sum, part) => sum + part.bytes, 0)
@@ -41,7 +41,7 @@ export function DiskUseSection({ nodeId }: { nodeId: string }) {
   return (
     <Section
       title="Disk usage"
-      note={`${asked.data?.is_whole ? '' : 'at least '}${bytes(total)} used by P2P Core and its services`}
+      note={`${query.data?.is_whole ? '' : 'at least '}${bytes(total)} used by P2P Core and its services`}
     >
       <DataTable
         label="Disk usage"

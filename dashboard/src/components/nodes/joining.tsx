@@ -55,7 +55,7 @@ function JoinCommands({ made }: { made: CreatedJoinToken }) {
     token,
     facts,
     key_pins: keyPins,
-    install_obstacle: obstacle,
+    install_obstacle: blocker,
     addresses = [],
     public_addresses: found = [],
   } = made
@@ -75,7 +75,7 @@ function JoinCommands({ made }: { made: CreatedJoinToken }) {
           </div>
         </>
       )}
-      {obstacle !== undefined && <span>{obstacle}</span>}
+      {blocker !== undefined && <span>{blocker}</span>}
       <span>If p2p is already installed:</span>
       <code className="wrap">{joining}</code>
       <div>

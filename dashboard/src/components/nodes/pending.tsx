@@ -5,7 +5,7 @@ import { call } from '../../api/http.ts'
 import { hasRole } from '../../api/session.ts'
 import { useCluster, useLive } from '../../live/use-live.ts'
 import { ConfirmButton } from '../confirm-button.tsx'
-import { grouped } from '../format.ts'
+import { groupHexDigits } from '../format.ts'
 import { Facts } from '../section.tsx'
 import { visible } from '../visible-text.ts'
 
@@ -57,7 +57,7 @@ export function ApproveButton({ node, isLink = false }: { node: PendingNode; isL
         Compare this fingerprint with the one shown on the machine. If they differ, the request came from another
         machine and you should reject it.
       </p>
-      <p className="fingerprint note">{grouped(node.fingerprint)}</p>
+      <p className="fingerprint note">{groupHexDigits(node.fingerprint)}</p>
       <Facts
         facts={[
           ['Role', node.role],

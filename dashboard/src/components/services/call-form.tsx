@@ -34,8 +34,8 @@ export function CallForm(props: {
     },
   })
   const result = useMemo(() => {
-    const answer = call.data?.answer
-    return answer && !answer.error ? (JSON.stringify(answer.result, null, 2) ?? 'no result') : undefined
+    const response = call.data?.answer
+    return response && !response.error ? (JSON.stringify(response.result, null, 2) ?? 'no result') : undefined
   }, [call.data])
   const submit = (event: FormEvent): void => {
     event.preventDefault()

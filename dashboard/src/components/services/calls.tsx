@@ -16,11 +16,11 @@ export function Calls({ calls, nodes }: { calls: readonly CallEdge[]; nodes: rea
   const shown = calls.filter(({ from, to, calls_per_s: rate }) => rate > 0 && from !== to)
   if (shown.length === 0) return null
   const total = shown.reduce((sum, { calls_per_s: rate }) => sum + rate, 0)
-  const most = Math.max(...shown.map(({ calls_per_s: rate }) => rate))
+  const max = Math.max(...shown.map(({ calls_per_s: rate }) => rate))
   return (
     <Section title="Calls between nodes" note={`${amount(total)}/s`}>
       <div className="split">
-        {nodes.length <= ARCS_UP_TO ? <Arcs calls={shown} nodes={nodes} most={most} /> : <span className="wide" />}
+        {nodes.length <= ARCS_UP_TO ? <Arcs calls={shown} nodes={nodes} most={max} /> : <span className="wide" />}
         <DataTable
           label="Calls between nodes"
           rows={shown.slice(0, LISTED_MAX)}
@@ -41,7 +41,7 @@ export function Calls({ calls, nodes }: { calls: readonly CallEdge[]; nodes: rea
               kind: 'num',
               cell: ({ calls_per_s: rate }) => (
                 <>
-                  <Meter percent={(100 * rate) / most} />
+                  <Meter percent={(100 * rate) / max} />
                   {amount(rate)}
                 </>
               ),

@@ -31,10 +31,10 @@ export function Instances({ service, status }: { service: string; status: Deploy
   const running = rows.filter(
     ({ state, health }) => health === 'healthy' && (state === 'running' || state === 'healthy'),
   )
-  const wanted = status?.wanted ?? rows.length
+  const desired = status?.wanted ?? rows.length
   const statsOn = (nodeId: string) => nodeServices[nodeId]?.[service]
   return (
-    <Section title="Instances" note={`${running.length} of ${wanted} running`}>
+    <Section title="Instances" note={`${running.length} of ${desired} running`}>
       <DataTable
         label="Instances"
         rows={rows}

@@ -12,14 +12,14 @@ import { Section } from '../section.tsx'
 export function Methods({ service }: { service: string }) {
   const { session } = useLive()
   const [chosen, setChosen] = useState<string>()
-  const [wished, setTarget] = useState('')
+  const [selected, setTarget] = useState('')
   const nodes = useCluster((view) => view.nodes)
   const connectedNode = useCluster((view) => view.cluster?.node_id)
   const owners = nodes
     .filter((node) => node.status === 'alive' && acceptsCalls(node, service))
     .map((node) => node.node_id)
   // The service may have been stopped on the selected node after the user selected that node.
-  const target = owners.includes(wished) ? wished : ''
+  const target = owners.includes(selected) ? selected : ''
   const details = useQuery({
     queryKey: ['methods', service, owners[0]],
     queryFn: ({ signal }) => {

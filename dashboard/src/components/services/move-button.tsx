@@ -91,7 +91,9 @@ export function MoveButton({ status }: { status: DeploymentStatus }) {
 export function moveText({ move }: DeploymentStatus): string | undefined {
   if (move?.state !== 'copying') return undefined
   const { to, copied_bytes: copied, size_bytes: size, reason } = move
-  const way = `Moving to ${visible(to)}`
-  if (reason !== undefined) return `${way} (waiting): ${visible(reason)}.`
-  return copied < size ? `${way}: ${bytes(copied)} of ${bytes(size)} copied.` : `${way}: data copied, starting.`
+  const progressText = `Moving to ${visible(to)}`
+  if (reason !== undefined) return `${progressText} (waiting): ${visible(reason)}.`
+  return copied < size
+    ? `${progressText}: ${bytes(copied)} of ${bytes(size)} copied.`
+    : `${progressText}: data copied, starting.`
 }

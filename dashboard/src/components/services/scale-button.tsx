@@ -15,15 +15,15 @@ export function ScaleButton({ deployment, data }: Pick<DeploymentStatus, 'deploy
   const { onDone } = useServiceAction(service)
   const [count, setCount] = useState(instanceCountOf(deployment))
   if (!hasRole(session.me, 'operator')) return null
-  const wanted = desiredCount(count)
+  const desired = desiredCount(count)
   // Instances do not share their data, so scaling a service with data needs confirmation, as it does in the CLI.
-  const splits = data !== undefined && wanted !== 0 && wanted !== deployment.count
+  const splits = data !== undefined && desired !== 0 && desired !== deployment.count
   return (
     <ConfirmButton
       text="Scale…"
       title={`Scale ${service}`}
       {...(splits && { confirm: 'Scale anyway', isDangerous: true })}
-      act={() => call('POST /api/deployments/{service}/scale', { params: { service }, body: { count: wanted } })}
+      act={() => call('POST /api/deployments/{service}/scale', { params: { service }, body: { count: desired } })}
       onDone={onDone}
     >
       <div className="form">

@@ -56,10 +56,10 @@ export function Shell() {
   const urgent = troubles.filter((trouble) => !isQuiet(trouble))
   const bad = urgent.filter(({ tone }) => tone === 'bad').length
   const isKnown = useCluster(({ isLoaded, connection }) => isLoaded && connection !== 'offline')
-  const [isHelping, setHelping] = useState(false)
+  const [isHelpOpen, setHelpOpen] = useState(false)
   const [isOpen, setOpen] = useState(false)
   usePageTitle(name, bad, !isKnown ? 'off' : bad > 0 ? 'bad' : urgent.length > 0 ? 'warn' : 'ok')
-  useKeys(() => setHelping(true))
+  useKeys(() => setHelpOpen(true))
   const needs = badgesOf(useServices(), urgent, usePending().length)
   const links = LINKS.filter(({ to }) => to !== '/people' || hasRole(session.me, 'admin'))
   return (
@@ -101,7 +101,7 @@ export function Shell() {
       <main className="main" id="main" tabIndex={-1} onClick={() => setOpen(false)}>
         <Outlet />
       </main>
-      <Dialog title="Keyboard shortcuts" isOpen={isHelping} onClose={() => setHelping(false)}>
+      <Dialog title="Keyboard shortcuts" isOpen={isHelpOpen} onClose={() => setHelpOpen(false)}>
         <dl className="facts">
           {links.map(({ key, text }) => (
             <KeyRow key={text} keys={key} what={text} />
@@ -161,7 +161,7 @@ function Brand({ name, troubles }: { name: string | undefined; troubles: readonl
   const pending = usePending()
   const members = nodes.filter(({ status }) => status !== 'left')
   const { word, title } = CONNECTIONS[connection]
-  const teeth = [
+  const bars = [
     ...members.map(
       ({ node_id: id, status }): NodeBar => ({
         id,
@@ -175,7 +175,7 @@ function Brand({ name, troubles }: { name: string | undefined; troubles: readonl
   return (
     <Link to="/nodes" className="brand" title={title}>
       <b>P2P Core</b>
-      <ClusterChart teeth={teeth} isOffline={connection === 'offline'} />
+      <ClusterChart bars={bars} isOffline={connection === 'offline'} />
       <span className="brand-name small" data-connection={connection}>
         {[name, members.length > 0 ? counted(members.length, 'node') : undefined].filter(Boolean).join(' · ')}
         {name !== undefined && ', '}

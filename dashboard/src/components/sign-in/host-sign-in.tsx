@@ -3,12 +3,12 @@ import { useMutation } from '@tanstack/react-query'
 import { useEffect } from 'react'
 import { goToHost, type HostSignIn } from '../../api/host-sign-in.ts'
 import { messageOf } from '../../api/http.ts'
-import type { Me } from '../../api/session.ts'
+import type { CurrentUser } from '../../api/session.ts'
 import { ErrorMessage } from '../empty.tsx'
 
 interface HostSignInProps {
   visit: HostSignIn
-  me: Me
+  me: CurrentUser
   onLogout: () => void
   onStay: () => void
 }

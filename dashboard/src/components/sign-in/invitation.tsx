@@ -11,7 +11,7 @@ export function Invitation(props: { secret: string; onSession: (session: Session
   const { secret, onSession, onLogin } = props
   const [password, setPassword] = useState('')
   const invited = useQuery({ queryKey: ['invitation'], queryFn: () => readInvitation(secret) })
-  const taking = useMutation({ mutationFn: () => acceptInvitation(secret, password), onSuccess: onSession })
+  const acceptance = useMutation({ mutationFn: () => acceptInvitation(secret, password), onSuccess: onSession })
   if (invited.isPending) return <div aria-busy="true" />
   if (invited.error) {
     return (
@@ -31,17 +31,17 @@ export function Invitation(props: { secret: string; onSession: (session: Session
       <form
         onSubmit={(event) => {
           event.preventDefault()
-          taking.mutate()
+          acceptance.mutate()
         }}
       >
         <div>
           <h1>Welcome, {name}</h1>
           <p className="muted">You have been invited with the {role} role. Set a password to sign in.</p>
         </div>
-        {taking.error && <ErrorMessage>{messageOf(taking.error)}</ErrorMessage>}
+        {acceptance.error && <ErrorMessage>{messageOf(acceptance.error)}</ErrorMessage>}
         <input type="text" autoComplete="username" value={name} readOnly hidden />
         <NewPassword label="Password" size="sm" value={password} onChange={setPassword} autoFocus />
-        <Button type="submit" size="sm" fullWidth loading={taking.isPending} disabled={password === ''}>
+        <Button type="submit" size="sm" fullWidth loading={acceptance.isPending} disabled={password === ''}>
           Set password
         </Button>
       </form>

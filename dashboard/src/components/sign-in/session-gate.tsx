@@ -47,7 +47,7 @@ window.addEventListener('hashchange', () => {
 /** Renders its children for signed-in users, and the sign-in page for everyone else. */
 export function SessionGate({ children }: { children: ReactNode }) {
   const [gate, setGate] = useState<Gate>({ state: 'asking' })
-  const [wanted, setWanted] = useState(visit)
+  const [desired, setWanted] = useState(visit)
   const queries = useQueryClient()
   const cluster = useMemo(() => new LiveCluster(), [])
 
@@ -66,13 +66,13 @@ export function SessionGate({ children }: { children: ReactNode }) {
 
   useEffect(() => {
     if (gate.state !== 'unreachable') return
-    const again = setTimeout(() => void opened(link).then(setGate), RETRY_MS)
-    return () => clearTimeout(again)
+    const retryTimer = setTimeout(() => void opened(link).then(setGate), RETRY_MS)
+    return () => clearTimeout(retryTimer)
   }, [gate])
 
   const session = gate.state === 'inside' ? gate.session : undefined
   useEffect(() => {
-    if (!session || wanted) return
+    if (!session || desired) return
     cluster.start(session.hasCookie)
     const renewal = setInterval(() => session.hasCookie && void renewSession(), RENEW_EVERY_MS)
     return () => {
@@ -80,7 +80,7 @@ export function SessionGate({ children }: { children: ReactNode }) {
       cluster.stop()
       queries.clear()
     }
-  }, [cluster, queries, session, wanted])
+  }, [cluster, queries, session, desired])
 
   const leave = useCallback(() => {
     if (!session) return
@@ -93,9 +93,9 @@ export function SessionGate({ children }: { children: ReactNode }) {
   }, [])
   const live = useMemo(() => (session ? { cluster, session, logout: leave } : undefined), [cluster, session, leave])
 
-  const isIn = session !== undefined && !wanted
+  const isIn = session !== undefined && !desired
   const isAsking = gate.state === 'asking' || gate.state === 'unreachable'
-  const { part: waysIn, error } = useLazyModule(loadSignInPages, !isIn && !isAsking)
+  const { part: signInPages, error } = useLazyModule(loadSignInPages, !isIn && !isAsking)
   if (gate.state === 'asking') return CONNECTING
   if (gate.state === 'unreachable') {
     return (
@@ -111,17 +111,17 @@ export function SessionGate({ children }: { children: ReactNode }) {
   }
   if (isIn) return <LiveContext value={live}>{children}</LiveContext>
   if (error !== undefined) return <LoadFailed error={error} secret={gate.state === 'invited' && gate.secret} />
-  if (!waysIn) return CONNECTING
-  const { HostSignInPage: HostVisitPage, Invitation, Login } = waysIn
+  if (!signInPages) return CONNECTING
+  const { HostSignInPage: HostVisitPage, Invitation, Login } = signInPages
   const onSession = (found: Session): void => setGate({ state: 'inside', session: found })
   if (gate.state === 'invited') {
     return <Invitation secret={gate.secret} onSession={onSession} onLogin={() => setGate({ state: 'outside' })} />
   }
-  if (gate.state === 'inside' && wanted) {
-    return <HostVisitPage visit={wanted} me={gate.session.me} onLogout={leave} onStay={stay} />
+  if (gate.state === 'inside' && desired) {
+    return <HostVisitPage visit={desired} me={gate.session.me} onLogout={leave} onStay={stay} />
   }
   return (
-    <Login refusal={gate.state === 'outside' ? gate.refusal : undefined} host={wanted?.host} onSession={onSession} />
+    <Login refusal={gate.state === 'outside' ? gate.refusal : undefined} host={desired?.host} onSession={onSession} />
   )
 }
 
@@ -139,7 +139,7 @@ const loadSignInPages = () => import('./ways-in.tsx')
  * invitation in the URL is preserved.
  */
 function LoadFailed({ error, secret }: { error: unknown; secret: string | false }) {
-  const again = (): void => {
+  const retryTimer = (): void => {
     if (secret === false) window.location.reload()
     else window.location.hash = `invitation=${encodeURIComponent(secret)}`
   }
@@ -147,7 +147,7 @@ function LoadFailed({ error, secret }: { error: unknown; secret: string | false 
     <main className="login">
       <Empty title="Failed to load the sign-in page">
         <p>{messageOf(error)}</p>
-        <Button mt={12} onClick={again}>
+        <Button mt={12} onClick={retryTimer}>
           Reload page
         </Button>
       </Empty>

@@ -98,23 +98,23 @@ export function registerOidcRoutes(app: App, { oidc, people, membership, transpo
       const { state, code, iss } = query
       const login = provider()
       void reply.header('set-cookie', `${STATE_COOKIE}=; Max-Age=0; ${STATE_ATTRIBUTES}`)
-      const begun = STATE_FORM.exec(headers.cookie ?? '')?.[1]
+      const started = STATE_FORM.exec(headers.cookie ?? '')?.[1]
       // Pass only an error code to the page and let the page supply the wording, because anyone could forge message text in a URL.
-      if (state !== undefined && begun === state && query.error !== undefined) {
+      if (state !== undefined && started === state && query.error !== undefined) {
         const { error, error_description: description } = query
         request.actFailure = Object.hasOwn(PROVIDER_ERRORS, error) ? error : 'rejected by the provider'
         log.warning('OpenID Connect provider rejected a sign-in', { error, description })
         return toPage(reply, ownValue(PROVIDER_ERRORS, error) ?? '#oidc=refused')
       }
-      if (state === undefined || code === undefined || begun !== state) {
+      if (state === undefined || code === undefined || started !== state) {
         request.actFailure = 'started elsewhere'
         return toPage(reply, '#oidc=refused')
       }
       try {
-        const person = await login.finish({ state, code, issuer: iss })
+        const user = await login.finish({ state, code, issuer: iss })
         const from = transport.facts(raw).remoteAddress
         const { recordAct: record } = request
-        const signedIn = await people?.signIns.byProvider(person, {
+        const signedIn = await people?.signIns.byProvider(user, {
           from,
           kind: 'browser',
           ttlS: SESSION_TTL_S,
@@ -122,8 +122,8 @@ export function registerOidcRoutes(app: App, { oidc, people, membership, transpo
         })
         if (!signedIn) throw coordinatorOnly(membership, 'sign users in')
         request.actNote = signedIn.name
-        const { access_token: token, expires_in: lifeS } = signedIn.token
-        void reply.header('set-cookie', sessionCookie(token, lifeS))
+        const { access_token: token, expires_in: lifetimeS } = signedIn.token
+        void reply.header('set-cookie', sessionCookie(token, lifetimeS))
         return toPage(reply, '')
       } catch (error) {
         const code = codeOf(error)

@@ -37,21 +37,21 @@ export class ProviderUsers {
    * @param commit durably commits the given operations together with the caller's own operations
    */
   async signIn<T>(
-    { issuer, subject, name: told }: ProviderIdentity,
+    { issuer, subject, name: reported }: ProviderIdentity,
     nowMs: number,
     commit: (name: string, operations: Operation[]) => Promise<T>,
   ): Promise<T> {
     const id = createHash('sha256')
       .update(JSON.stringify([issuer, subject]))
       .digest('base64url')
-    const name = this.#users.get(id)?.name ?? this.#freeName(issuer, told)
-    const person: StoredProviderUser = { issuer, subject, name, seen_at_ms: nowMs }
+    const name = this.#users.get(id)?.name ?? this.#freeName(issuer, reported)
+    const user: StoredProviderUser = { issuer, subject, name, seen_at_ms: nowMs }
     const surplus = this.#surplus(id)
     const result = await commit(name, [
-      { type: 'put', key: PREFIX + id, value: jsonValue(person) },
+      { type: 'put', key: PREFIX + id, value: jsonValue(user) },
       ...surplus.map((other): Operation => ({ type: 'delete', key: PREFIX + other })),
     ])
-    this.#users.set(id, person)
+    this.#users.set(id, user)
     for (const other of surplus) this.#users.delete(other)
     return result
   }
@@ -60,10 +60,10 @@ export class ProviderUsers {
    * Returns a name that no other user of this issuer has. A name that was used under a previously configured issuer may be reused, because
    * configuring a new issuer means trusting that issuer with the existing names.
    */
-  #freeName(issuer: string, told: string): string {
+  #freeName(issuer: string, reported: string): string {
     const taken = new Set([...this.#users.values()].filter((one) => one.issuer === issuer).map(({ name }) => name))
-    let name = told
-    for (let number = 2; taken.has(name); number++) name = `${told}-${number}`
+    let name = reported
+    for (let number = 2; taken.has(name); number++) name = `${reported}-${number}`
     return name
   }
 

@@ -61,9 +61,9 @@ export function registerPasskeyRoutes(app: App, { people: known, membership, tra
       response: responses({ 201: PASSKEY }),
     },
     handler: async ({ caller, body, headers }, reply) => {
-      const made = { label: body.label, registration: body.passkey }
+      const created = { label: body.label, registration: body.passkey }
       const { accounts } = people()
-      const passkey = await accounts.addPasskey(userNameOf(accounts, caller), made, relyingPartyOf(headers))
+      const passkey = await accounts.addPasskey(userNameOf(accounts, caller), created, relyingPartyOf(headers))
       return reply.code(201).send(toSnakeCase(passkey))
     },
   })

@@ -195,22 +195,22 @@ export async function readComposeFile(cli: CliContext, file: string): Promise<Co
 
 /** @throws {CliError} P2P_CLI_USAGE naming every key that is not supported */
 export function parseComposeProject(json: string, file: string): ComposeProject {
-  const { data, error } = PROJECT.safeParse(normalised(JSON.parse(json)))
+  const { data, error } = PROJECT.safeParse(normalise(JSON.parse(json)))
   if (data) return data
-  throw refusal(file, error.issues.flatMap(issueTexts))
+  throw refusal(file, error.issues.flatMap(issueMessages))
 }
 
 /** Removes extension keys, which Compose ignores too, and undoes its escaping of `$`. Names that the user chose may start with `x-`. */
-function normalised(value: unknown, parent = ''): unknown {
+function normalise(value: unknown, parent = ''): unknown {
   if (typeof value === 'string') return value.replaceAll('$$', '$')
-  if (Array.isArray(value)) return value.map((item) => normalised(item))
+  if (Array.isArray(value)) return value.map((item) => normalise(item))
   if (typeof value !== 'object' || value === null) return value
   const hasNames = /^(services|environment|args|depends_on|networks|volumes|secrets|configs)$/.test(parent)
   const entries = Object.entries(value).filter(([key]) => hasNames || !key.startsWith('x-'))
-  return Object.fromEntries(entries.map(([key, inner]) => [key, normalised(inner, hasNames ? '' : key)]))
+  return Object.fromEntries(entries.map(([key, inner]) => [key, normalise(inner, hasNames ? '' : key)]))
 }
 
-function issueTexts(issue: z.core.$ZodIssue): string[] {
+function issueMessages(issue: z.core.$ZodIssue): string[] {
   if (issue.code !== 'unrecognized_keys') return [`${issue.path.join('.')}: ${issue.message}`]
   return issue.keys.map((key) => `${[...issue.path, key].join('.')}: this key is not supported; remove it`)
 }

@@ -110,10 +110,10 @@ async function readProject(cli: CliContext, file: string, flags: Flags) {
 }
 
 /** Parses `--host SERVICE=NAME`. @returns the hosts by Compose service */
-function hostsOf(services: readonly ProjectService[], given: readonly string[]): Map<string, string[]> {
+function hostsOf(services: readonly ProjectService[], provided: readonly string[]): Map<string, string[]> {
   const routable = services.filter(({ manifest, request }) => manifest.web && !request.job).map(({ key }) => key)
   const hosts = new Map<string, string[]>()
-  for (const text of given) {
+  for (const text of provided) {
     const [, key = routable.length === 1 ? routable[0] : undefined, host = ''] =
       /^(?:([\w.-]+)=)?(.*)$/s.exec(text) ?? []
     if (key === undefined || !routable.includes(key)) {
@@ -132,7 +132,7 @@ async function prepare(
   project: Project,
   requested: DeployRequest,
   flags: Flags,
-  mayAsk = false,
+  mayPrompt = false,
 ): Promise<Step[] | undefined> {
   const deployed = await deployedServices(session, project.name)
   const left = deployed
@@ -140,10 +140,10 @@ async function prepare(
     .filter((service) => !project.services.some(({ name }) => name === service))
   if (left.length > 0)
     cli.stderr.write(`No longer in the file, but still deployed: ${left.join(', ')}. To remove one, use p2p remove\n`)
-  const { engine: _engine, ...present } = deployed[0]?.placement.labels ?? {}
+  const { engine: _engine, ...existing } = deployed[0]?.placement.labels ?? {}
   const labels: Record<string, string> = {
-    ...(present['node'] && { node: present['node'] }),
-    ...(requested.placement?.labels ?? present),
+    ...(existing['node'] && { node: existing['node'] }),
+    ...(requested.placement?.labels ?? existing),
   }
   const steps: Step[] = []
   for (const service of project.services) {
@@ -177,7 +177,7 @@ async function prepare(
     }
     body.placement = { labels: { ...labels } }
     let step = await planStep(session, service, body)
-    const grant = mayAsk ? await askGrants(cli, service.name, step.plan) : undefined
+    const grant = mayPrompt ? await askGrants(cli, service.name, step.plan) : undefined
     if (grant) step = await planStep(session, service, { ...body, granted: grantedOf(grant) })
     steps.push(step)
   }

@@ -48,11 +48,11 @@ export async function localImage(
   const stored =
     current &&
     (await session.call('GET /api/artifacts/{digest}', { params: { digest: current.artifact } }).catch(() => undefined))
-  const keptPort = container.ports ? undefined : stored?.artifact?.container?.port
-  if (flags.port === undefined && keptPort !== undefined) cli.stderr.write(`Keeping --port ${keptPort}\n`)
+  const storedPort = container.ports ? undefined : stored?.artifact?.container?.port
+  if (flags.port === undefined && storedPort !== undefined) cli.stderr.write(`Keeping --port ${storedPort}\n`)
   return {
     config: image.config,
-    port: flags.port ?? keptPort,
+    port: flags.port ?? storedPort,
     isJob: flags.once === true || flags.cron !== undefined || (flags.job && current?.job !== undefined),
     upload: () => uploadLayers(needs, image, container.image ?? service),
   }
@@ -62,10 +62,10 @@ export async function localImage(
 async function platformOf(
   { session, flags }: ImageNeeds,
   service: string,
-  { [ENGINE_LABEL]: present, ...kept }: Readonly<Record<string, string>>,
+  { [ENGINE_LABEL]: current, ...retained }: Readonly<Record<string, string>>,
 ): Promise<string> {
   const { nodes } = await session.call('GET /cluster/nodes')
-  const required = flags.label ?? Object.entries(kept).map((pair) => pair.join('='))
+  const required = flags.label ?? Object.entries(retained).map((pair) => pair.join('='))
   const withEngine = nodes.filter(({ metadata, status }) => ENGINE_LABEL in metadata.labels && status !== 'left')
   const suitable = withEngine.filter(({ metadata, role, node_id: node }) => {
     const labels = Object.entries({ ...metadata.labels, role, node }).map((pair) => pair.join('='))
@@ -88,7 +88,7 @@ async function platformOf(
     const message = `Cannot place ${service}: no eligible node has an engine for ${flags.platform}. Choose one of these platforms: ${platforms}`
     throw new CliError('P2P_DEPLOY_REFUSED', message)
   }
-  const platform = found.length === 1 ? found[0] : found.find((each) => each === present)
+  const platform = found.length === 1 ? found[0] : found.find((each) => each === current)
   if (platform !== undefined) return platform
   throw new CliError('P2P_CLI_USAGE', `The nodes have different platforms (${platforms}). Choose one with --platform`)
 }

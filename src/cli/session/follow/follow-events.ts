@@ -35,12 +35,12 @@ export async function* followEvents(
     lastEventId: url === last?.url ? last.id : undefined,
   })
   let wasOpen = false
-  let told: string | undefined
+  let lastReason: string | undefined
   for (;;) {
     try {
       for await (const event of session.events(requestAt, signal)) {
         wasOpen = true
-        told = undefined
+        lastReason = undefined
         if (event.id !== undefined) last = { url: session.url, id: event.id }
         yield event
       }
@@ -49,8 +49,8 @@ export async function* followEvents(
       const isRetryable = error instanceof P2PError && error.facts.retryable
       if (!wasOpen || !isRetryable) throw error
       const why = messageOf(error)
-      if (why !== told) onLost(why)
-      told = why
+      if (why !== lastReason) onLost(why)
+      lastReason = why
     }
     await pause(RETRY_MS, signal).catch(() => {})
     if (signal.aborted) return

@@ -11,7 +11,7 @@ import { followEvents } from './follow-events.ts'
 export const INTERRUPTED = 130
 
 /** The result of following a rollout. */
-export interface Followed {
+export interface FollowResult {
   /** The last reported state. */
   rollout: Rollout
   /** 0 if the rollout succeeded, 1 if it did not, 130 if the user interrupted. */
@@ -19,24 +19,26 @@ export interface Followed {
 }
 
 /** Shows a rollout's progress until it finishes or the user interrupts. Interrupting does not cancel the rollout. */
-export async function followRollout(cli: CliContext, session: Session, begun: Rollout): Promise<Followed> {
+export async function followRollout(cli: CliContext, session: Session, started: Rollout): Promise<FollowResult> {
   const style = styler(cli.stderr, cli.environment)
   const view = rolloutView(cli)
   const interruption = cli.interruption()
-  let rollout = begun
+  let rollout = started
   try {
     view.show(rollout)
-    const { path } = requestFor('GET /api/deployments/{service}/rollout/events', { params: { service: begun.service } })
+    const { path } = requestFor('GET /api/deployments/{service}/rollout/events', {
+      params: { service: started.service },
+    })
     const { signal } = interruption
     const events = followEvents(session, path, { signal, pause: cli.pause, onLost: view.lost })
     if (rollout.state === 'running') {
       for await (const { event, data } of events) {
         if (event !== 'rollout') continue
-        const told = JSON.parse(data) as Rollout
-        if (told.generation < begun.generation) continue
+        const update = JSON.parse(data) as Rollout
+        if (update.generation < started.generation) continue
         // A newer rollout has superseded this one.
-        if (told.generation > begun.generation) rollout = { ...rollout, state: 'superseded' }
-        else rollout = told
+        if (update.generation > started.generation) rollout = { ...rollout, state: 'superseded' }
+        else rollout = update
         view.show(rollout)
         if (rollout.state !== 'running') break
       }
@@ -73,21 +75,21 @@ export function rolloutView(cli: CliContext): RolloutProgress {
 /** Prints the progress and output of a release command. The returned function tells whether the instances are still waiting for it. */
 function releaseView(cli: CliContext): (rollout: Rollout) => boolean {
   // Spaces are preserved, because they align tables and stack traces.
-  const say = (text: string): void => void cli.stderr.write(`${text.split(' ').map(plain).join(' ')}\n`)
+  const print = (text: string): void => void cli.stderr.write(`${text.split(' ').map(plain).join(' ')}\n`)
   let printed = 0
   let status: string | undefined
   return ({ service, release, reason, state }) => {
     if (!release) return false
     const announce = (text: string | undefined): void => {
-      if (text !== undefined && text !== status) say(text)
+      if (text !== undefined && text !== status) print(text)
       status = text
     }
     const isUnfinished = release.state === 'waiting' || release.state === 'running'
     if (isUnfinished && state === 'running') announce(reason && `Waiting: ${reason}`)
     const { lines = [], total = 0 } = release.output ?? {}
     const missed = total - printed - lines.length
-    if (missed > 0) say(`  (${missed} lines omitted; see p2p logs ${service})`)
-    if (total > printed) for (const line of lines.slice(printed - total)) say(`  | ${line}`)
+    if (missed > 0) print(`  (${missed} lines omitted; see p2p logs ${service})`)
+    if (total > printed) for (const line of lines.slice(printed - total)) print(`  | ${line}`)
     printed = Math.max(printed, total)
     if (release.state === 'succeeded') announce('The release command succeeded')
     return release.state !== 'succeeded'

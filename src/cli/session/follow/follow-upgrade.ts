@@ -5,22 +5,22 @@ import { outcomeText } from '../../output/rollout-text.ts'
 import { styler } from '../../output/style.ts'
 import { callMethod } from '../call-method.ts'
 import type { Session } from '../connect.ts'
-import { type Followed, INTERRUPTED, rolloutView } from './follow-rollout.ts'
+import { type FollowResult, INTERRUPTED, rolloutView } from './follow-rollout.ts'
 
 /** Delay before reconnecting. The coordinator is unavailable for a few seconds during its own upgrade. */
 const RETRY_MS = 2_000
 
 /** Shows an upgrade's progress until it finishes or the user interrupts. Interrupting does not cancel the upgrade. */
-export async function followUpgrade(cli: CliContext, session: Session, begun: Rollout): Promise<Followed> {
+export async function followUpgrade(cli: CliContext, session: Session, started: Rollout): Promise<FollowResult> {
   const view = rolloutView(cli)
   const interruption = cli.interruption()
   const { signal } = interruption
-  let rollout = begun
+  let rollout = started
   const onStatus = (item: unknown): void => {
-    const told = item as Rollout
-    if (told.generation < begun.generation) return
+    const update = item as Rollout
+    if (update.generation < started.generation) return
     // If a newer upgrade has started, we missed the end of the upgrade that we were following.
-    rollout = told.generation > begun.generation ? { ...rollout, state: 'superseded' } : told
+    rollout = update.generation > started.generation ? { ...rollout, state: 'superseded' } : update
     view.show(rollout)
   }
   try {

@@ -14,17 +14,17 @@ import { followRollout, followHint } from './follow-rollout.ts'
 export async function reportRollout(
   cli: CliContext,
   session: Session,
-  begun: Rollout,
+  started: Rollout,
   flags: { detach?: boolean; output: OutputFormat },
 ): Promise<number> {
   if (flags.detach) {
     cli.stderr.write(
-      `Rolling out ${plain(withVersion(begun.service, begun.to_version))}. ${followHint(begun.service)}\n`,
+      `Rolling out ${plain(withVersion(started.service, started.to_version))}. ${followHint(started.service)}\n`,
     )
-    await show(cli, flags.output, begun, () => '')
+    await show(cli, flags.output, started, () => '')
     return 0
   }
-  const { rollout, exitCode } = await followRollout(cli, session, begun)
+  const { rollout, exitCode } = await followRollout(cli, session, started)
   await show(cli, flags.output, rollout, () => '')
   return exitCode
 }

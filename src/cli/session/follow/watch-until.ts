@@ -26,10 +26,10 @@ export async function watchUntil<Route extends WatchedRoute>(
     params,
     signal,
     isEnough,
-  }: CallOptions<Route> & { signal: AbortSignal; isEnough: (answer: ApiResult<Route>) => boolean },
+  }: CallOptions<Route> & { signal: AbortSignal; isEnough: (response: ApiResult<Route>) => boolean },
 ): Promise<ApiResult<Route>> {
   let index: string | undefined
-  let told: string | undefined
+  let lastReason: string | undefined
   const ask = (): Promise<ApiResult<Route>> =>
     session.call<WatchedRoute>(route, {
       params: params as CallOptions<WatchedRoute>['params'],
@@ -39,15 +39,15 @@ export async function watchUntil<Route extends WatchedRoute>(
     }) as Promise<ApiResult<Route>>
   for (;;) {
     try {
-      const answer = await ask()
-      told = undefined
-      if (isEnough(answer)) return answer
+      const response = await ask()
+      lastReason = undefined
+      if (isEnough(response)) return response
       await cli.pause(PAUSE_MS, signal)
     } catch (error) {
       if (signal.aborted || !(error instanceof P2PError) || !error.facts.retryable) throw error
       const why = messageOf(error)
-      if (why !== told) cli.stderr.write(`${plain(why)}; retrying\n`)
-      told = why
+      if (why !== lastReason) cli.stderr.write(`${plain(why)}; retrying\n`)
+      lastReason = why
       await cli.pause(RETRY_MS, signal)
     }
   }

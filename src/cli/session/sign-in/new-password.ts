@@ -27,8 +27,8 @@ async function readPassword(
   { descriptor, isNew }: { descriptor: number | undefined; isNew: boolean },
 ): Promise<string> {
   if (descriptor !== undefined) return readSecretFrom(cli, descriptor, '--password-fd')
-  const given = cli.environment[VARIABLE]
-  if (given !== undefined) return given
+  const provided = cli.environment[VARIABLE]
+  if (provided !== undefined) return provided
   if (!cli.input.isTTY) {
     throw new CliError(
       'P2P_CLI_USAGE',

@@ -20,13 +20,13 @@ const LOCK_OLD_MS = 30_000
 
 /** Extracts the login fields from a token response. */
 export function tokensOf(
-  answer: AccessToken,
+  response: AccessToken,
   nowMs: number,
 ): Partial<Login> &
   Pick<Login, 'access_token' | 'role'> & {
     expires_at_ms: number
   } {
-  const { access_token, expires_in, role, refresh_token, refresh_expires_in } = answer
+  const { access_token, expires_in, role, refresh_token, refresh_expires_in } = response
   return {
     access_token,
     role,
@@ -52,10 +52,10 @@ export async function refreshLogin(cli: CliContext, profile: string, stale: Logi
     const finder = new LeaderFinder(cli, { url, profile })
     const body = { refresh_token, ttl_s: USER_TOKEN_TTL_S }
     const ask = () => finder.call({ caCertificate, accessToken: undefined }, 'POST /auth/refresh', { body })
-    const answer = await withinLimit(cli, ask).catch((error: unknown) => {
+    const response = await withinLimit(cli, ask).catch((error: unknown) => {
       throw codeOf(error)?.startsWith('P2P_AUTH_TOKEN_') ? sessionExpired(stored) : error
     })
-    const renewed: Login = { ...stored, ...tokensOf(answer, cli.wallMs()) }
+    const renewed: Login = { ...stored, ...tokensOf(response, cli.wallMs()) }
     writeLogin(cli, profile, renewed)
     return renewed
   } finally {

@@ -46,16 +46,16 @@ export async function signInByName(
     await finder.call(target, 'POST /auth/token', {
       body: { name: flags.name, password, ttl_s: USER_TOKEN_TTL_S, ...(code !== undefined && { code }) },
     })
-  const answer = await ask().catch(async (error: unknown) => {
+  const response = await ask().catch(async (error: unknown) => {
     if (codeOf(error) !== 'P2P_AUTH_CODE_REQUIRED' || !cli.input.isTTY) throw error
     return ask(await askSecret(cli, 'Authenticator code'))
   })
-  const status = await finder.call({ ...target, accessToken: answer.access_token }, 'GET /api/status')
+  const status = await finder.call({ ...target, accessToken: response.access_token }, 'GET /api/status')
   return {
     url: target.url,
     cluster: status.cluster,
     ca_certificate: target.caCertificate,
-    ...tokensOf(answer, cli.wallMs()),
+    ...tokensOf(response, cli.wallMs()),
     name: flags.name,
     credential_file: '',
     credential_url: target.url,
@@ -114,15 +114,15 @@ function readRoot(cli: CliContext, file: string): string {
  * this check has passed.
  */
 async function rootOf(url: string, fingerprint: string): Promise<string> {
-  const wanted = fingerprint.toLowerCase().replace(/[\s:]/g, '')
-  if (!/^[\da-f]{64}$/.test(wanted)) {
+  const expected = fingerprint.toLowerCase().replace(/[\s:]/g, '')
+  if (!/^[\da-f]{64}$/.test(expected)) {
     throw new CliError(
       'P2P_CLI_USAGE',
       'Invalid fingerprint: expected 64 hexadecimal digits, as shown by "p2p ca show"',
     )
   }
   const { ca_certificate: pem } = JSON.parse(await fetchUnverified(new URL('/internal/ca-cert', url))) as Trust
-  if (rootFingerprint(pem) === wanted) return pem
+  if (rootFingerprint(pem) === expected) return pem
   throw new PkiError(
     'P2P_PKI_UNTRUSTED_COORDINATOR',
     `${url} belongs to a different cluster: its root certificate does not match the fingerprint`,

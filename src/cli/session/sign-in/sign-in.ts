@@ -18,14 +18,14 @@ export async function signIn(
   const body = { credential: operator.credential, ttl_s: TOKEN_TTL_S }
   const finder = new LeaderFinder(cli, { url: target.url, profile })
   const ask = () => finder.call(target, 'POST /auth/token', { body })
-  const answer = await withinLimit(cli, ask)
+  const response = await withinLimit(cli, ask)
   return {
     url: target.url,
     cluster: operator.cluster,
     ca_certificate: operator.ca_certificate,
-    access_token: answer.access_token,
-    expires_at_ms: cli.wallMs() + answer.expires_in * 1_000,
-    role: answer.role,
+    access_token: response.access_token,
+    expires_at_ms: cli.wallMs() + response.expires_in * 1_000,
+    role: response.role,
     credential_file: credentialFile,
     credential_url: operator.url,
   }

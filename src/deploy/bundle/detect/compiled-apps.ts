@@ -1,7 +1,7 @@
 import { basename } from 'node:path'
-import { type Found, has, type KnownProgram, names, statsOf, text } from './project.ts'
+import { type LookupResult, has, type KnownProgram, names, statsOf, text } from './project.ts'
 
-export function goProgram(folder: string): Found {
+export function goProgram(folder: string): LookupResult {
   const name = 'a Go program'
   const module = /^module\s+(\S+)/m.exec(text(folder, 'go.mod'))?.[1]
   const isHugo = names(folder, '.').some((file) => /^hugo\.(toml|ya?ml|json)$/.test(file))
@@ -42,14 +42,14 @@ function archiveProgram(jar: string, why: string): KnownProgram {
  * Detects a folder that contains a single JAR but no Java project. The other files in the folder, such as application.properties, are packed
  * too.
  */
-export function loneArchive(folder: string): Found {
+export function loneArchive(folder: string): LookupResult {
   const [jar, ...others] = names(folder, '.').filter((file) => file.endsWith('.jar') && !SIDE_ARCHIVE.test(file))
   return jar === undefined || others.length > 0 ? undefined : archiveProgram(jar, `${jar} is its only JAR`)
 }
 
-export function javaProgram(folder: string): Found {
+export function javaProgram(folder: string): LookupResult {
   const name = JAVA_PROGRAM
-  const run = (jar: string, why: string): Found => ({ ...archiveProgram(jar, why), files: [jar] })
+  const run = (jar: string, why: string): LookupResult => ({ ...archiveProgram(jar, why), files: [jar] })
   const quarkus = QUARKUS.find((path) => has(folder, `${path}/quarkus-run.jar`))
   if (quarkus !== undefined) {
     const env = { QUARKUS_HTTP_PORT: '{port}', QUARKUS_HTTP_HOST: '127.0.0.1' }

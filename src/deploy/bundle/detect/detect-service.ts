@@ -19,7 +19,7 @@ import { knownProgram, projectsBelow } from './known-program.ts'
 import { builtSite, packagedApp } from './node-apps.ts'
 import { phpServer } from './php-site.ts'
 import { procfileOf, procfileRelease } from './procfile.ts'
-import { type Found, has, isRunnable, type KnownProgram, names, text } from './project.ts'
+import { type LookupResult, has, isRunnable, type KnownProgram, names, text } from './project.ts'
 
 /** The result of detection. `described` means that the manifest or main file defines how the folder runs. */
 export type Detection =
@@ -54,7 +54,7 @@ export async function detectService(folder: string, raw: Record<string, unknown>
   const archive = loneArchive(folder)
   if (archive) return programOf(folder, archive)
   if (Object.keys(raw).length > 0) return { kind: 'described' }
-  throw refused('no-service', basename(folder), unrecognised(folder))
+  throw refusalError('no-service', basename(folder), unrecognisedText(folder))
 }
 
 /** Whether the folder has a main.ts, or a main.js that exports a service. Either takes precedence over a Dockerfile. */
@@ -75,7 +75,7 @@ async function detectWithPage(folder: string, raw: Record<string, unknown>, page
   const code = await findServerCode(Array.from(files.values(), readable), page)
   const found = knownProgram(folder)
   const conflict = (signs: string): Error =>
-    refused('site-or-program', basename(folder), `has both ${SITE_PAGE} and ${signs}. ${SITE_OR_PROGRAM}.`)
+    refusalError('site-or-program', basename(folder), `has both ${SITE_PAGE} and ${signs}. ${SITE_OR_PROGRAM}.`)
   if (code.length === 0) {
     checkBuilt(folder, page)
     // Only a runnable program conflicts with a static site. This is because a site's build output often includes a package.json that refers to
@@ -96,9 +96,9 @@ async function detectWithPage(folder: string, raw: Record<string, unknown>, page
   throw conflict(`server code: ${serverCodeText(code)}${found ? `. ${found.first}` : ''}`)
 }
 
-function programOf(folder: string, found: NonNullable<Found>): Detection {
+function programOf(folder: string, found: NonNullable<LookupResult>): Detection {
   if (isRunnable(found)) return { kind: 'program', program: found }
-  throw refused('not-built', basename(folder), `is ${found.name}. ${found.first}.`)
+  throw refusalError('not-built', basename(folder), `is ${found.name}. ${found.first}.`)
 }
 
 /**
@@ -108,15 +108,16 @@ function programOf(folder: string, found: NonNullable<Found>): Detection {
 function checkBuilt(folder: string, page: string): void {
   const fix = `${builtSite(folder)?.first ?? 'Build the site (npm run build) and deploy the output folder, such as dist'}.`
   const source = sourceOfPage(page)
-  if (source !== undefined) throw refused('not-built', SITE_PAGE, `loads ${source}, which browsers cannot run. ${fix}`)
+  if (source !== undefined)
+    throw refusalError('not-built', SITE_PAGE, `loads ${source}, which browsers cannot run. ${fix}`)
   const usesVite = /\bvite build\b/.test(String(readPackageJson(folder).scripts?.['build']))
   if (usesVite && /\ssrc=["']?\/src\//.test(page))
-    throw refused('not-built', SITE_PAGE, `is the source of a Vite project. ${fix}`)
+    throw refusalError('not-built', SITE_PAGE, `is the source of a Vite project. ${fix}`)
 }
 
 const PROJECTS_SHOWN_MAX = 8
 
-function unrecognised(folder: string): string {
+function unrecognisedText(folder: string): string {
   const start = procfileOf(folder).get('web') ?? readPackageJson(folder).scripts?.['start']
   const below = projectsBelow(folder).slice(0, PROJECTS_SHOWN_MAX)
   return [
@@ -183,6 +184,6 @@ const APP_SHELL = /<div id=["']?(root|app)["']?>\s*<\/div>|<app-root[\s>]/
 
 const SERVES_ITSELF = /\.static\((__dirname|['"]\.\/?['"]|process\.cwd\(\))\s*[,)]|static_folder\s*=\s*['"]\.\/?['"]/
 
-function refused(reason: string, entry: string, sentence: string): Error {
+function refusalError(reason: string, entry: string, sentence: string): Error {
   return bundleError('P2P_BUNDLE_FOLDER_INVALID', reason, entry, sentence)
 }

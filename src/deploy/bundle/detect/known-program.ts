@@ -3,7 +3,7 @@ import { goProgram, javaProgram } from './compiled-apps.ts'
 import { builtApp, nextApp, nodeApp } from './node-apps.ts'
 import { phpSite } from './php-site.ts'
 import { procfileApp } from './procfile.ts'
-import { type Found, has, isRunnable, names } from './project.ts'
+import { type LookupResult, has, isRunnable, names } from './project.ts'
 import { pythonApp } from './python-apps.ts'
 
 /**
@@ -12,7 +12,7 @@ import { pythonApp } from './python-apps.ts'
  * @param folder an absolute path
  * @returns undefined if no server is recognised
  */
-export function knownProgram(folder: string): Found {
+export function knownProgram(folder: string): LookupResult {
   // A framework's build output takes precedence over the start commands that the project defines.
   const built = nextApp(folder) ?? builtApp(folder)
   if (isRunnable(built)) return built
@@ -29,7 +29,7 @@ export function knownProgram(folder: string): Found {
   return { name: 'ambiguous', first }
 }
 
-function rubyApp(folder: string): Found {
+function rubyApp(folder: string): LookupResult {
   if (!has(folder, 'config.ru')) return undefined
   const first = 'Specify its server in a Procfile, such as "web: bundle exec puma -b tcp://127.0.0.1:$PORT"'
   return { name: 'a Ruby program', first }

@@ -1,13 +1,13 @@
 import { sep } from 'node:path'
 import { commandsOf, dependenciesOf, findPackage, readPackageJson } from '../installed-packages.ts'
-import { type Found, has, type KnownProgram, names, parseCommand, text, type UnreadyProgram } from './project.ts'
+import { type LookupResult, has, type KnownProgram, names, parseCommand, text, type UnreadyProgram } from './project.ts'
 
 export const NODE_ENV = { NODE_ENV: 'production' }
 const BUILD = 'Build it (npm run build) and deploy again'
 const NODE_PROGRAM = 'a Node.js program'
 
 /** Detects a server produced by a framework's build. */
-export function builtApp(folder: string): Found {
+export function builtApp(folder: string): LookupResult {
   const node = (...args: string[]): KnownProgram['exec'] => ({ command: 'node', args, env: { ...NODE_ENV } })
   const nitro = '.output/server/index.mjs'
   if (has(folder, nitro)) return { name: 'a Nuxt app', why: `it has ${nitro}`, exec: node(nitro), files: ['.output'] }
@@ -27,7 +27,7 @@ export function builtApp(folder: string): Found {
   return { name: 'an Astro app', why: `it has ${astro}`, exec: node(astro), hint }
 }
 
-export function nextApp(folder: string): Found {
+export function nextApp(folder: string): LookupResult {
   const name = 'a Next.js app'
   const config = ['js', 'mjs', 'ts'].map((end) => `next.config.${end}`).find((path) => has(folder, path))
   const settings = config === undefined ? '' : text(folder, config).replaceAll(/^\s*\/\/.*/gm, '')
@@ -77,7 +77,7 @@ const APP_SERVER = /^(next|tsx|ts-node|fastify|nest|remix-serve|react-router-ser
  * Detects an app whose start script runs either `node` or an application server from an npm package. Examples are Express, Fastify and NestJS
  * apps.
  */
-export function nodeApp(folder: string): Found {
+export function nodeApp(folder: string): LookupResult {
   const { why, exec } = startScript(folder)
   if (APP_SERVER.test(exec.command)) return packagedApp(folder)
   if (exec.command !== 'node') return undefined
@@ -86,7 +86,7 @@ export function nodeApp(folder: string): Found {
 }
 
 /** Detects an app whose start script runs a command provided by one of the app's dependencies. */
-export function packagedApp(folder: string): Found {
+export function packagedApp(folder: string): LookupResult {
   const { why, exec } = startScript(folder)
   const { command, args } = exec
   const isInstalled = dependenciesOf(readPackageJson(folder)).some((dependency) => {

@@ -1,7 +1,7 @@
 import { posix } from 'node:path'
 import { utf8 } from '../../../base/bytes.ts'
-import { generated, type PackedFile } from '../packed-file.ts'
-import { type Found, has, type KnownProgram } from './project.ts'
+import { generatedFile, type PackedFile } from '../packed-file.ts'
+import { type LookupResult, has, type KnownProgram } from './project.ts'
 
 /**
  * Common document roots, in the order they are tried: `public` for Laravel and Symfony, `webroot` for CakePHP, `.` for plain sites, `web` for
@@ -9,7 +9,7 @@ import { type Found, has, type KnownProgram } from './project.ts'
  */
 const ROOTS = ['public', 'webroot', '.', 'web', 'public_html', 'htdocs', 'www']
 
-export function phpSite(folder: string): Found {
+export function phpSite(folder: string): LookupResult {
   const root = ROOTS.find((path) => has(folder, `${path}/index.php`))
   if (root === undefined) return undefined
   const site = phpServer(root, `it has ${posix.join(root, 'index.php')}`)
@@ -80,5 +80,5 @@ http_response_code(404);
 header('Content-Type: text/plain');
 echo "Not found\n";
 `
-  return generated(ROUTER_PATH, utf8(source))
+  return generatedFile(ROUTER_PATH, utf8(source))
 }

@@ -23,9 +23,9 @@ export interface UnreadyProgram {
   first: string
 }
 
-export type Found = KnownProgram | UnreadyProgram | undefined
+export type LookupResult = KnownProgram | UnreadyProgram | undefined
 
-export function isRunnable(found: Found): found is KnownProgram {
+export function isRunnable(found: LookupResult): found is KnownProgram {
   return found !== undefined && 'exec' in found
 }
 

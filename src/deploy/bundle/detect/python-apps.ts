@@ -1,10 +1,10 @@
-import { type Found, has, type KnownProgram, names, text } from './project.ts'
+import { type LookupResult, has, type KnownProgram, names, text } from './project.ts'
 
-export function pythonApp(folder: string): Found {
+export function pythonApp(folder: string): LookupResult {
   return djangoSite(folder) ?? pythonModule(folder)
 }
 
-function djangoSite(folder: string): Found {
+function djangoSite(folder: string): LookupResult {
   const settings = /DJANGO_SETTINGS_MODULE['"](?:,|\]\s*=)\s*['"](\w+\.[\w.]+)/.exec(text(folder, 'manage.py'))?.[1]
   if (settings === undefined) return undefined
   // wsgi.py is in one of the parent packages of the settings module. For example, `config.settings.production` implies `config.wsgi`.
@@ -31,7 +31,7 @@ const REFERENCE =
   /^(server)(?= = \w+\.server$)|^(app|application)\b[^=\n.[(]*=\s*[\w.]*(?:app|App|API|Dash)\w*\(|^from [\w.]+ import (app|application)$|^def (app|application)\(environ/m
 const ASGI = /\b(fastapi|starlette|quart|litestar)\b/i
 
-function pythonModule(folder: string): Found {
+function pythonModule(folder: string): LookupResult {
   const top = names(folder, '.').filter((name) => !NOT_AN_APP.test(name))
   const nested = top.flatMap((name) => ['main.py', 'app.py', '__init__.py'].map((file) => `${name}/${file}`))
   // An app in a subfolder is a separate project unless the parent folder is a Python project.

@@ -2,7 +2,7 @@ import { ownValue } from '../../../base/own-value.ts'
 import type { Budget } from './budget.ts'
 import {
   isTypeWithin,
-  type Located,
+  type LocatedSchema,
   names,
   number,
   resolve,
@@ -33,7 +33,12 @@ const NOT_EVALUATED = [
 ]
 
 /** Whether a schema accepts a value; undefined when that cannot be determined. */
-export function accepts({ schema, root }: Located, value: unknown, budget: Budget, depth = 0): boolean | undefined {
+export function accepts(
+  { schema, root }: LocatedSchema,
+  value: unknown,
+  budget: Budget,
+  depth = 0,
+): boolean | undefined {
   if (!budget.spend(depth)) return undefined
   const resolved = resolve({ schema, root })
   if (!resolved) return undefined
@@ -98,7 +103,7 @@ export function isMultiple(value: number, step: number): boolean {
 }
 
 /** Whether the two schemas provably have no value in common. */
-export function areDisjoint(a: Located, b: Located, budget: Budget, depth = 0): boolean {
+export function areDisjoint(a: LocatedSchema, b: LocatedSchema, budget: Budget, depth = 0): boolean {
   if (!budget.spend(depth)) return false
   const [first, second] = [resolve(a), resolve(b)]
   if (!first || !second) return false
@@ -111,11 +116,11 @@ export function areDisjoint(a: Located, b: Located, budget: Budget, depth = 0): 
   ] as const) {
     const at = one.schema as Exclude<SchemaValue, boolean>
     const branches = [...schemas(at.anyOf), ...schemas(at.oneOf)]
-    const isApart = (branch: SchemaValue): boolean => {
+    const isDisjoint = (branch: SchemaValue): boolean => {
       const part = { schema: branch, root: one.root }
       return isSwapped ? areDisjoint(other, part, budget, depth + 1) : areDisjoint(part, other, budget, depth + 1)
     }
-    if (branches.length > 0) return branches.every(isApart)
+    if (branches.length > 0) return branches.every(isDisjoint)
   }
   const [listedX, listedY] = [valuesOf(x), valuesOf(y)]
   if (listedX) return listedX.every((value) => accepts(second, value, budget) === false)

@@ -52,7 +52,7 @@ const KNOWN = new Set([
 export type SchemaValue = JsonSchema | boolean
 
 /** A schema, together with the root document against which its references are resolved. */
-export interface Located {
+export interface LocatedSchema {
   schema: SchemaValue
   root: SchemaValue
 }
@@ -79,7 +79,7 @@ export function acceptsNothing(schema: SchemaValue): boolean {
 }
 
 /** Follows `$ref` within the same document. @returns undefined if the reference cannot be resolved */
-export function resolve({ schema, root }: Located): Located | undefined {
+export function resolve({ schema, root }: LocatedSchema): LocatedSchema | undefined {
   let current = schema
   // A longer chain of references is treated as a cycle.
   for (let i = 0; i < 32; i++) {

@@ -33,8 +33,8 @@ function mergeValues(keyword: string, a: unknown, b: unknown): unknown {
   if (keyword !== 'properties') return undefined
   const properties = new Map<string, SchemaValue>(Object.entries(schemaMap(a)))
   for (const [name, schema] of Object.entries(schemaMap(b))) {
-    const present = properties.get(name)
-    properties.set(name, present === undefined ? schema : { allOf: [present, schema] })
+    const existing = properties.get(name)
+    properties.set(name, existing === undefined ? schema : { allOf: [existing, schema] })
   }
   return Object.fromEntries(properties)
 }

@@ -9,7 +9,7 @@ export interface Bound {
 }
 
 /** Returns the lower bound, which is always inclusive for integers. */
-export function lowest(schema: JsonSchema, type: 'integer' | 'number'): Bound {
+export function lowerBound(schema: JsonSchema, type: 'integer' | 'number'): Bound {
   const [inclusive, exclusive] = [number(schema.minimum) ?? -Infinity, number(schema.exclusiveMinimum) ?? -Infinity]
   if (type === 'integer') {
     return { value: Math.max(Math.ceil(inclusive), Math.floor(exclusive) + 1, Number.MIN_SAFE_INTEGER), isOpen: false }
@@ -20,7 +20,7 @@ export function lowest(schema: JsonSchema, type: 'integer' | 'number'): Bound {
 }
 
 /** Returns the upper bound, which is always inclusive for integers. */
-export function highest(schema: JsonSchema, type: 'integer' | 'number'): Bound {
+export function upperBound(schema: JsonSchema, type: 'integer' | 'number'): Bound {
   const [inclusive, exclusive] = [number(schema.maximum) ?? Infinity, number(schema.exclusiveMaximum) ?? Infinity]
   if (type === 'integer') {
     return { value: Math.min(Math.floor(inclusive), Math.ceil(exclusive) - 1, Number.MAX_SAFE_INTEGER), isOpen: false }

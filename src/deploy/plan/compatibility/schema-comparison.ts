@@ -18,7 +18,7 @@ import {
   valuesOf,
 } from './keywords.ts'
 import { merge } from './merge.ts'
-import { highest, lowest } from './number-bounds.ts'
+import { upperBound, lowerBound } from './number-bounds.ts'
 
 export interface Finding {
   /** Human-readable description. */
@@ -76,10 +76,11 @@ class Comparison {
   }
 
   within(subHere: SchemaValue, supHere: SchemaValue, path: string, depth: number): Finding[] {
-    if (!this.#budget.spend(depth)) return [unclear('the schema is too large to compare')]
+    if (!this.#budget.spend(depth)) return [inconclusiveFinding('the schema is too large to compare')]
     const sub = resolve({ schema: subHere, root: this.#subRoot })?.schema
     const sup = resolve({ schema: supHere, root: this.#supRoot })?.schema
-    if (sub === undefined || sup === undefined) return [unclear(`${path} refers to a schema that does not exist`)]
+    if (sub === undefined || sup === undefined)
+      return [inconclusiveFinding(`${path} refers to a schema that does not exist`)]
     if (acceptsAll(sup) || acceptsNothing(sub)) return []
     if (acceptsNothing(sup) || typeof sup === 'boolean') return [this.#breaks(path, 'any value')]
     const open = this.#open.get(sub) ?? new Set()
@@ -99,7 +100,9 @@ class Comparison {
     // Zod never generates both `anyOf` and `oneOf`. If a schema does have both, the union of all branches still covers every value that the
     // schema accepts.
     if (branches.length > 0) {
-      return branches.flatMap((branch) => this.within(acceptsAll(rest) ? branch : both(rest, branch), sup, path, depth))
+      return branches.flatMap((branch) =>
+        this.within(acceptsAll(rest) ? branch : intersectSchemas(rest, branch), sup, path, depth),
+      )
     }
     const values = valuesOf(sub)
     if (values) return this.#valuesWithin(values, sup, path)
@@ -111,9 +114,10 @@ class Comparison {
   #valuesWithin(values: readonly unknown[], sup: JsonSchema, path: string): Finding[] {
     const findings: Finding[] = []
     for (const value of values) {
-      const answer = accepts({ schema: sup, root: this.#supRoot }, value, this.#budget)
-      if (answer === false) findings.push(this.#breaks(path, text(value)))
-      else if (answer === undefined) findings.push(unclear(`cannot determine whether ${path} may be ${text(value)}`))
+      const result = accepts({ schema: sup, root: this.#supRoot }, value, this.#budget)
+      if (result === false) findings.push(this.#breaks(path, text(value)))
+      else if (result === undefined)
+        findings.push(inconclusiveFinding(`cannot determine whether ${path} may be ${text(value)}`))
     }
     return findings
   }
@@ -147,7 +151,7 @@ class Comparison {
     })
     if (possible.length === 0) return [this.#breaks(path, this.#kindOf(sub, type))]
     if (possible.length === 1) return possible[0] as Finding[]
-    return [unclear(`cannot determine whether any variant of ${path} still accepts ${TYPE_WORDS[type]}`)]
+    return [inconclusiveFinding(`cannot determine whether any variant of ${path} still accepts ${TYPE_WORDS[type]}`)]
   }
 
   /** Compares against the keywords of `sup` itself, ignoring keywords that combine other schemas. */
@@ -169,7 +173,9 @@ class Comparison {
     if (parts.length > 0) return this.#intersectionWithin(sub, parts, sup, path, depth)
     const findings = this.#keywordsWithin(sub, type, sup, path, depth)
     const unknown = unknownKeywords(sup).filter((keyword) => !isSameJson(sub[keyword], sup[keyword]))
-    findings.push(...unknown.map((keyword) => unclear(`cannot compare the unknown keyword \`${keyword}\` in ${path}`)))
+    findings.push(
+      ...unknown.map((keyword) => inconclusiveFinding(`cannot compare the unknown keyword \`${keyword}\` in ${path}`)),
+    )
     // An unknown keyword may restrict `sub` enough that `sup` accepts all of its values.
     const isNarrowed = unknownKeywords(sub).length > 0
     return isNarrowed ? findings.map(({ what }) => ({ what, isCertain: false })) : findings
@@ -193,7 +199,9 @@ class Comparison {
       if (this.within(typed, sup, path, depth).length === 0) return []
     }
     const merged = merge(all, (schema) => resolve({ schema, root: this.#subRoot })?.schema)
-    return merged ? this.within(merged, sup, path, depth) : [unclear(`cannot combine the allOf parts of ${path}`)]
+    return merged
+      ? this.within(merged, sup, path, depth)
+      : [inconclusiveFinding(`cannot combine the allOf parts of ${path}`)]
   }
 
   #keywordsWithin(sub: JsonSchema, type: TypeName, sup: JsonSchema, path: string, depth: number): Finding[] {
@@ -215,11 +223,11 @@ class Comparison {
 
   #numbersWithin(sub: JsonSchema, type: 'integer' | 'number', sup: JsonSchema, path: string): Finding[] {
     const findings: Finding[] = []
-    const [low, supLow] = [lowest(sub, type), lowest(sup, type)]
+    const [low, supLow] = [lowerBound(sub, type), lowerBound(sup, type)]
     if (supLow.value > low.value || (supLow.value === low.value && supLow.isOpen && !low.isOpen)) {
       findings.push(this.#breaks(path, `a number ${supLow.isOpen ? 'up to' : 'below'} ${supLow.value}`))
     }
-    const [high, supHigh] = [highest(sub, type), highest(sup, type)]
+    const [high, supHigh] = [upperBound(sub, type), upperBound(sup, type)]
     if (supHigh.value < high.value || (supHigh.value === high.value && supHigh.isOpen && !high.isOpen)) {
       findings.push(this.#breaks(path, `a number ${supHigh.isOpen ? 'of at least' : 'above'} ${supHigh.value}`))
     }
@@ -243,7 +251,7 @@ class Comparison {
       findings.push(
         isNew
           ? this.#breaks(path, `a string that does not match ${text(sup.pattern)}`)
-          : unclear(`cannot determine whether the new pattern of ${path} accepts the same strings`),
+          : inconclusiveFinding(`cannot determine whether the new pattern of ${path} accepts the same strings`),
       )
     }
     return findings
@@ -268,9 +276,9 @@ class Comparison {
   #objectsWithin(sub: JsonSchema, sup: JsonSchema, path: string, depth: number): Finding[] {
     const [subProperties, supProperties] = [schemaMap(sub.properties), schemaMap(sup.properties)]
     const findings: Finding[] = []
-    const always = new Set(names(sub.required))
+    const alwaysRequired = new Set(names(sub.required))
     for (const name of names(sup.required)) {
-      if (always.has(name)) continue
+      if (alwaysRequired.has(name)) continue
       const how = this.#side === 'params' ? 'is now required' : 'is no longer always present'
       findings.push({ what: `${path}.${name} ${how}`, isCertain: true })
     }
@@ -281,7 +289,7 @@ class Comparison {
       else if (isTyped(sub.additionalProperties)) {
         findings.push(...this.within(sub.additionalProperties as SchemaValue, property, `${path}.${name}`, depth))
       } else if (this.#side === 'result' && !required.has(name)) {
-        findings.push(unclear(`optional property ${path}.${name} is no longer returned`))
+        findings.push(inconclusiveFinding(`optional property ${path}.${name} is no longer returned`))
       }
     }
     for (const [name, property] of Object.entries(subProperties)) {
@@ -309,7 +317,7 @@ class Comparison {
     if (this.#side === 'result' && after === false) return []
     if (isTyped(before)) return [this.#breaks(path, 'an object with arbitrary property names')]
     // Properties that used to be ignored are now rejected or validated.
-    return [unclear(`${path} now validates properties that it used to ignore`)]
+    return [inconclusiveFinding(`${path} now validates properties that it used to ignore`)]
   }
 
   #namesWithin(sub: JsonSchema, sup: JsonSchema, path: string, depth: number): Finding[] {
@@ -340,11 +348,11 @@ class Comparison {
   }
 }
 
-function unclear(what: string): Finding {
+function inconclusiveFinding(what: string): Finding {
   return { what, isCertain: false }
 }
 
-function both(a: JsonSchema, b: SchemaValue): JsonSchema {
+function intersectSchemas(a: JsonSchema, b: SchemaValue): JsonSchema {
   return { ...a, allOf: [...schemas(a.allOf), b] }
 }
 

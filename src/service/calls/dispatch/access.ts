@@ -17,16 +17,16 @@ export function refusalOf(method: MethodDescriptor, caller: Principal, self: Nod
       return unauthenticated(method)
     case 'node':
       if (!method.isPublic && caller.nodeId !== self)
-        return denied(caller, method, `only services on node ${self} may call it`)
+        return deniedError(caller, method, `only services on node ${self} may call it`)
       // A service may always call itself. Events that trigger its methods rely on this.
       if (!method.callers || caller.service === method.service) return undefined
       if (caller.service !== undefined && method.callers.includes(caller.service)) return undefined
-      return denied(caller, method, onlyServices(method.callers))
+      return deniedError(caller, method, onlyServices(method.callers))
     case 'person':
-      if (method.callers) return denied(caller, method, onlyServices(method.callers))
-      if (!method.isPublic) return denied(caller, method, `only services on node ${self} may call it`)
+      if (method.callers) return deniedError(caller, method, onlyServices(method.callers))
+      if (!method.isPublic) return deniedError(caller, method, `only services on node ${self} may call it`)
       if (RANK[caller.role] >= RANK[method.requiredRole]) return undefined
-      return denied(
+      return deniedError(
         caller,
         method,
         `it requires the ${method.requiredRole} role, but the caller has the ${caller.role} role`,
@@ -69,21 +69,21 @@ export function builtInRefusalOf(
   if (!isPrivilegedBuiltIn(method)) return undefined
   const { descriptor } = method
   if (caller.kind !== 'node') {
-    if (WORKER_METHODS.has(method.name)) return denied(caller, descriptor, 'only nodes may call it')
+    if (WORKER_METHODS.has(method.name)) return deniedError(caller, descriptor, 'only nodes may call it')
     if (peerRole !== 'worker') return undefined
     const reason = `worker ${relayedBy} may not relay this call for a user. Send the call to a coordinator or directly to this node`
-    return denied(caller, descriptor, reason)
+    return deniedError(caller, descriptor, reason)
   }
   const isNodeItself = caller.service === undefined || isReservedName(caller.service)
   if (isNodeItself && (caller.role === 'coordinator' || WORKER_METHODS.has(method.name))) return undefined
-  return denied(caller, descriptor, `only users may call it, and they need the ${descriptor.requiredRole} role`)
+  return deniedError(caller, descriptor, `only users may call it, and they need the ${descriptor.requiredRole} role`)
 }
 
 function onlyServices(callers: readonly string[]): string {
   return callers.length === 0 ? 'no service may call it' : `only these services may call it: ${callers.join(', ')}`
 }
 
-function denied(caller: Principal, descriptor: MethodDescriptor, reason: string): RpcError {
+function deniedError(caller: Principal, descriptor: MethodDescriptor, reason: string): RpcError {
   const method = nameOf(descriptor)
   return new RpcError('P2P_RPC_ACCESS_DENIED', `${principalLabel(caller)} may not call ${method}: ${reason}`, {
     method,

@@ -35,8 +35,10 @@ export class ActiveSubjects {
   /** @throws {RpcError} P2P_RPC_ACCESS_DENIED if the service is not handling a call for this subject */
   check(subject: Subject | undefined): void {
     if (!subject || this.#mayChoose || this.#running.has(keyOf(subject))) return
-    const whom = SUBJECT_FIELDS.flatMap((field) => (subject[field] === undefined ? [] : [`${field} ${subject[field]}`]))
-    const message = `Service ${this.#service} may not call on behalf of ${whom.join(', ')}: it is not handling a call for that subject (end user). To let the service choose any subject, set "permissions": { "subject": true } in manifest.json`
+    const subjects = SUBJECT_FIELDS.flatMap((field) =>
+      subject[field] === undefined ? [] : [`${field} ${subject[field]}`],
+    )
+    const message = `Service ${this.#service} may not call on behalf of ${subjects.join(', ')}: it is not handling a call for that subject (end user). To let the service choose any subject, set "permissions": { "subject": true } in manifest.json`
     throw new RpcError('P2P_RPC_ACCESS_DENIED', message, { service: this.#service })
   }
 }

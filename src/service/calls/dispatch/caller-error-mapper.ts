@@ -38,8 +38,8 @@ export class CallerErrorMapper {
       return new RpcError('P2P_RPC_SERVICE_FAILED', error.message, details, { cause: error })
     }
     if (error instanceof P2PError) {
-      const isKept = method.forward || method.isBuiltin || PASSED_ON.has(error.code)
-      if (isKept) return error
+      const isRetained = method.forward || method.isBuiltin || PASSED_ON.has(error.code)
+      if (isRetained) return error
       // An error from a nested call must not look like an error of this call.
       const message = `${method.name} failed because a nested call failed: ${error.message}`
       return new RpcError(

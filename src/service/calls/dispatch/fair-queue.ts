@@ -2,13 +2,13 @@
  * A bounded FIFO queue that no single owner can monopolise. When the queue is full, an owner with few items can still add an item. To make
  * room, the owner with the most items loses its newest item.
  */
-export class FairQueue<Thing> {
+export class FairQueue<Item> {
   readonly #max: number
-  readonly #ownerOf: (thing: Thing) => string
-  readonly #items: Thing[] = []
+  readonly #ownerOf: (item: Item) => string
+  readonly #items: Item[] = []
   readonly #counts = new Map<string, number>()
 
-  constructor(max: number, ownerOf: (thing: Thing) => string) {
+  constructor(max: number, ownerOf: (item: Item) => string) {
     this.#max = max
     this.#ownerOf = ownerOf
   }
@@ -18,30 +18,30 @@ export class FairQueue<Thing> {
   }
 
   /** @returns the dropped item, which may be the new one; undefined if nothing was dropped */
-  push(thing: Thing): Thing | undefined {
-    const owner = this.#ownerOf(thing)
+  push(item: Item): Item | undefined {
+    const owner = this.#ownerOf(item)
     const last = this.isFull ? this.#lastOfLargest(owner) : -1
-    if (this.isFull && last < 0) return thing
+    if (this.isFull && last < 0) return item
     const [displaced] = last < 0 ? [] : this.#items.splice(last, 1)
     if (displaced !== undefined) this.#uncount(displaced)
-    this.#items.push(thing)
+    this.#items.push(item)
     this.#counts.set(owner, (this.#counts.get(owner) ?? 0) + 1)
     return displaced
   }
 
-  shift(): Thing | undefined {
-    const thing = this.#items.shift()
-    if (thing !== undefined) this.#uncount(thing)
-    return thing
+  shift(): Item | undefined {
+    const item = this.#items.shift()
+    if (item !== undefined) this.#uncount(item)
+    return item
   }
 
   /** Removes and returns the items that match the predicate. */
-  takeOut(isUnwanted: (thing: Thing) => boolean): Thing[] {
+  takeOut(isUnwanted: (item: Item) => boolean): Item[] {
     const unwanted = this.#items.filter(isUnwanted)
     if (unwanted.length === 0) return unwanted
-    const left = this.#items.filter((thing) => !isUnwanted(thing))
+    const left = this.#items.filter((item) => !isUnwanted(item))
     this.#items.splice(0, this.#items.length, ...left)
-    for (const thing of unwanted) this.#uncount(thing)
+    for (const item of unwanted) this.#uncount(item)
     return unwanted
   }
 
@@ -51,15 +51,15 @@ export class FairQueue<Thing> {
    */
   #lastOfLargest(owner: string): number {
     let largest = owner
-    let most = (this.#counts.get(owner) ?? 0) + 1
+    let max = (this.#counts.get(owner) ?? 0) + 1
     for (const [other, count] of this.#counts) {
-      if (count > most) [largest, most] = [other, count]
+      if (count > max) [largest, max] = [other, count]
     }
-    return largest === owner ? -1 : this.#items.findLastIndex((thing) => this.#ownerOf(thing) === largest)
+    return largest === owner ? -1 : this.#items.findLastIndex((item) => this.#ownerOf(item) === largest)
   }
 
-  #uncount(thing: Thing): void {
-    const owner = this.#ownerOf(thing)
+  #uncount(item: Item): void {
+    const owner = this.#ownerOf(item)
     const left = (this.#counts.get(owner) ?? 1) - 1
     if (left === 0) this.#counts.delete(owner)
     else this.#counts.set(owner, left)

@@ -35,14 +35,14 @@ export class LocalStream implements AsyncIterableIterator<unknown, undefined> {
   readonly #inScope: <T>(work: () => T) => T
   #reader: Reader | undefined
   /** Whether an item has been requested from the method and is still pending. */
-  #isAsked = false
+  #isRequested = false
   #hasEnded = false
   #failure: { error: unknown } | undefined
 
-  constructor(invocation: Invocation, items: AsyncIterable<unknown>, keeper: StreamHooks) {
+  constructor(invocation: Invocation, items: AsyncIterable<unknown>, tracker: StreamHooks) {
     this.#invocation = invocation
     this.#items = items[Symbol.asyncIterator]()
-    this.#hooks = keeper
+    this.#hooks = tracker
     this.#inScope = callScope.run(invocation, () => AsyncLocalStorage.snapshot())
   }
 
@@ -83,18 +83,18 @@ export class LocalStream implements AsyncIterableIterator<unknown, undefined> {
   }
 
   #ask(): void {
-    this.#isAsked = true
-    let asked: Promise<IteratorResult<unknown>>
+    this.#isRequested = true
+    let pending: Promise<IteratorResult<unknown>>
     try {
-      asked = this.#inScope(() => this.#items.next())
+      pending = this.#inScope(() => this.#items.next())
     } catch (error) {
-      asked = Promise.reject(error)
+      pending = Promise.reject(error)
     }
-    asked.then(this.#take, this.#failed)
+    pending.then(this.#take, this.#failed)
   }
 
   readonly #take = (next: IteratorResult<unknown>): void => {
-    this.#isAsked = false
+    this.#isRequested = false
     if (this.#hasEnded) return
     if (next.done) {
       this.#finish()
@@ -118,8 +118,8 @@ export class LocalStream implements AsyncIterableIterator<unknown, undefined> {
   readonly #failed = (error: unknown): void => {
     // Ignore errors once the stream has no reader.
     if (this.#hasEnded) return
-    const hasReturned = this.#isAsked
-    this.#isAsked = false
+    const hasReturned = this.#isRequested
+    this.#isRequested = false
     this.#hasEnded = true
     const reader = this.#takeReader()
     if (hasReturned) {

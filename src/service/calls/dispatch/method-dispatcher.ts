@@ -160,12 +160,12 @@ export class MethodDispatcher {
     const ended = open.map((invocation) => new Promise<void>((resolve) => invocation.whenEnded(resolve)))
     await Promise.race([Promise.all(ended), limit])
     waiting.abort()
-    for (const invocation of open) this.cancel(invocation, stopping(invocation.method.name))
+    for (const invocation of open) this.cancel(invocation, stoppingError(invocation.method.name))
   }
 
   stop(): void {
     this.#timer.stop()
-    for (const invocation of this.#open.list()) this.cancel(invocation, stopping(invocation.method.name))
+    for (const invocation of this.#open.list()) this.cancel(invocation, stoppingError(invocation.method.name))
   }
 
   #begin(invocation: Invocation, params: unknown, guard: MethodGuard | undefined): void {
@@ -200,7 +200,7 @@ export class MethodDispatcher {
    */
   #admissionError(invocation: Invocation): RpcError | undefined {
     const { method, hops, share } = invocation
-    if (invocation.deadlineMs <= invocation.startedMs) return exceeded(invocation)
+    if (invocation.deadlineMs <= invocation.startedMs) return deadlineExceededError(invocation)
     if (hops > HOPS_MAX) {
       const message = `Call to ${method.name} rejected: more than ${HOPS_MAX} nested calls. Check for services that call each other in a loop`
       return new RpcError('P2P_RPC_TOO_MANY_HOPS', message, { method: method.name, hops })
@@ -272,7 +272,7 @@ export class MethodDispatcher {
   #end(invocation: Invocation, outcome: unknown): void {
     const value = invocation.method.forward && isStream(outcome) ? this.#stream(invocation, outcome) : outcome
     if (value instanceof LocalStream) {
-      if (invocation.hasEnded) value.abort(stopping(invocation.method.name))
+      if (invocation.hasEnded) value.abort(stoppingError(invocation.method.name))
       else invocation.resolveStream(value)
       return
     }
@@ -407,7 +407,7 @@ export class MethodDispatcher {
   #cancelExpired(nowMs: number): number {
     let nextMs = Infinity
     for (const invocation of this.#open.list()) {
-      if (invocation.deadlineMs <= nowMs) this.cancel(invocation, exceeded(invocation))
+      if (invocation.deadlineMs <= nowMs) this.cancel(invocation, deadlineExceededError(invocation))
       else if (invocation.deadlineMs < nextMs) nextMs = invocation.deadlineMs
     }
     return nextMs
@@ -431,7 +431,7 @@ function isThenable(value: unknown): value is PromiseLike<unknown> {
   return typeof value === 'object' && value !== null && typeof (value as { then?: unknown }).then === 'function'
 }
 
-function exceeded(invocation: Invocation): RpcError {
+function deadlineExceededError(invocation: Invocation): RpcError {
   const { method, startedMs, deadlineMs, idleMs } = invocation
   if (idleMs !== undefined) return idle(method.name, idleMs)
   const waitedMs = Math.max(0, Math.round(deadlineMs - startedMs))
@@ -439,6 +439,6 @@ function exceeded(invocation: Invocation): RpcError {
   return new RpcError('P2P_RPC_DEADLINE_EXCEEDED', message, { method: method.name, waitedMs })
 }
 
-function stopping(method: string): RpcError {
+function stoppingError(method: string): RpcError {
   return new RpcError('P2P_RPC_CANCELLED', `Call to ${method} was cancelled: the service is stopping`, { method })
 }

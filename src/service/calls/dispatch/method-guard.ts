@@ -11,7 +11,7 @@ const QUEUE_MAX = 100
 const CALLERS_MAX = 1_000
 
 /** A queued call. */
-export interface Queued {
+export interface QueuedCall {
   /** Key for fair queueing. It identifies the node that sent the call or, for a local call, the caller. */
   readonly owner: string
   /** Whether the call was cancelled while queued. */
@@ -29,7 +29,7 @@ export class MethodGuard {
   readonly #limiter: RateLimiter | undefined
   readonly #concurrency: number
   readonly #queueMax: number
-  readonly #queue: FairQueue<Queued>
+  readonly #queue: FairQueue<QueuedCall>
   #running = 0
   #isAdmitting = false
 
@@ -57,7 +57,7 @@ export class MethodGuard {
    * Starts or queues the call. If the queue is full, this call is rejected, unless another owner has more than a fair share of the queue. In
    * that case, one of that owner's calls is evicted instead.
    */
-  enter(call: Queued): void {
+  enter(call: QueuedCall): void {
     if (this.#running < this.#concurrency) {
       this.#running++
       call.begin()

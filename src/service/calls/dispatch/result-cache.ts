@@ -15,20 +15,20 @@ export const RESULT_SCOPE = 'rpc'
 /** Identifies the current generation of a service's cached results. New code, new settings, a restart or `forgetResults` starts a new epoch. */
 export class ResultsEpoch {
   readonly #clock: Pick<Clock, 'wallMs'>
-  #beganMs: number
+  #startedMs: number
   #count = 0
 
   constructor(clock: Pick<Clock, 'wallMs'>) {
     this.#clock = clock
-    this.#beganMs = clock.wallMs()
+    this.#startedMs = clock.wallMs()
   }
 
   get id(): string {
-    return `${this.#beganMs}.${this.#count}`
+    return `${this.#startedMs}.${this.#count}`
   }
 
   renew(): void {
-    this.#beganMs = this.#clock.wallMs()
+    this.#startedMs = this.#clock.wallMs()
     this.#count++
   }
 }

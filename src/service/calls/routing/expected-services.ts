@@ -10,7 +10,7 @@ const EXPECTED_MS_MAX = 30_000
 /** Maximum number of waiting calls per service. Additional calls are rejected as retryable. */
 const WAITING_MAX = 4_096
 
-interface Expected {
+interface ExpectedService {
   limit: Timer
   /** Ends the wait. */
   settle: () => void
@@ -22,7 +22,7 @@ interface Expected {
 export class ExpectedServices {
   readonly #clock: Clock
   readonly #onChange: () => void
-  readonly #expected = new Map<string, Expected>()
+  readonly #expected = new Map<string, ExpectedService>()
 
   /** @param onChange called when {@link names} has changed */
   constructor(clock: Clock, onChange: () => void = () => {}) {
@@ -48,7 +48,7 @@ export class ExpectedServices {
       for (const begin of expected.waiting) begin()
       this.#onChange()
     }
-    const expected: Expected = { limit: this.#clock.after(limitMs, settle), settle, waiting: [] }
+    const expected: ExpectedService = { limit: this.#clock.after(limitMs, settle), settle, waiting: [] }
     this.#expected.set(service, expected)
     this.#onChange()
     return settle

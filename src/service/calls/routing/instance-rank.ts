@@ -6,7 +6,7 @@ export function acceptsCalls(health: ServiceRecord['health']): boolean {
 }
 
 /** Whether a call sent to this service now will get a response, possibly after waiting for a new instance. */
-export function answersCalls({ health, isAwaited }: ServiceRecord): boolean {
+export function isCallable({ health, isAwaited }: ServiceRecord): boolean {
   return isAwaited === true || acceptsCalls(health)
 }
 

@@ -79,7 +79,7 @@ interface RoutedCall {
 /** A node that did not run a call, and whether that node's gossip record advertises the method. */
 interface Refuser {
   nodeId: NodeId
-  isTold: boolean
+  isAdvertised: boolean
 }
 
 /** Runs calls that come from the processes of local services. */
@@ -106,12 +106,12 @@ export class Router implements Caller, UnreadCaller, OwnCaller {
   /** @returns a function that unsubscribes from membership changes */
   follow(): () => void {
     const { membership } = this.#needs
-    const unfollow = this.#routes.follow()
+    const unwatch = this.#routes.follow()
     const unsubscribe = membership.onChange(() => {
       for (const service of this.#returning.names()) if (this.#routes.isUp(service)) this.#returning.settle(service)
     })
     return () => {
-      unfollow()
+      unwatch()
       unsubscribe()
     }
   }
@@ -136,13 +136,13 @@ export class Router implements Caller, UnreadCaller, OwnCaller {
   startLocal(method: string, params: unknown, origin: ReceivedCall, reply: Reply): ServedCall {
     const { local, expected } = this.#needs
     const found = local.find(method)
-    if (!found && expected.has(serviceOf(method))) return this.#startWhenThere(method, params, origin, reply)
+    if (!found && expected.has(serviceOf(method))) return this.#startWhenAvailable(method, params, origin, reply)
     if (!found) throw this.#routes.notHere(method)
     const invocation = local.start(found, params, origin, reply)
     return { cancel: (reason) => local.cancel(invocation, reason) }
   }
 
-  #startWhenThere(method: string, params: unknown, origin: ReceivedCall, reply: Reply): ServedCall {
+  #startWhenAvailable(method: string, params: unknown, origin: ReceivedCall, reply: Reply): ServedCall {
     const { local, expected } = this.#needs
     const cancellation = new Cancellation()
     expected.wait(serviceOf(method), origin, reply, () => {
@@ -248,7 +248,7 @@ export class Router implements Caller, UnreadCaller, OwnCaller {
       },
       reject: (error) => {
         breaker.failed(error, clock.nowMs())
-        void this.#retry(call, { nodeId, isTold: route.isTold }, route.isIdempotent, error)
+        void this.#retry(call, { nodeId, isAdvertised: route.isAdvertised }, route.isIdempotent, error)
       },
     }
     const reply = spanId === undefined ? ended : watchedReply(ended, this.#spanOf(call, spanId, nodeId))
@@ -287,7 +287,7 @@ export class Router implements Caller, UnreadCaller, OwnCaller {
     const { clock } = this.#needs
     // An unreachable node may be restarting. Gossip will mark it as down shortly.
     const mayReturn = call.target === undefined && isUnreachable(error)
-    if ((failedOn === undefined || failedOn.isTold) && (hasLeft(error) || mayReturn)) {
+    if ((failedOn === undefined || failedOn.isAdvertised) && (hasLeft(error) || mayReturn)) {
       await this.#retryAfterMove(call, error)
       return
     }

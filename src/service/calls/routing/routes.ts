@@ -8,7 +8,7 @@ import type { Clock } from '../../../base/time.ts'
 import type { ServiceDescription, ServiceDirectory } from '../../definition/descriptor.ts'
 import { type CallTarget, parseMethodName, type PeerRpc } from '../../../rpc/index.ts'
 import { CircuitBreaker } from './circuit-breaker.ts'
-import { answersCalls, instanceRank } from './instance-rank.ts'
+import { isCallable, instanceRank } from './instance-rank.ts'
 import { malformedMethod, unknownMethod } from '../../definition/missing-method.ts'
 import { RECORD_MS_MAX, RESTART_MS_MAX } from './resilience.ts'
 import { RetryBudget } from './retry-budget.ts'
@@ -37,7 +37,7 @@ export interface Route {
   readonly candidates: readonly Candidate[]
   readonly isIdempotent: boolean
   /** Whether the candidates advertise the method and the caller did not name a node. */
-  readonly isTold: boolean
+  readonly isAdvertised: boolean
   readonly budget: RetryBudget
 }
 
@@ -88,18 +88,21 @@ export class Routes {
     if (!parts) throw malformedMethod(method)
     if (target === 'local' || target === this.#self.nodeId) throw this.notHere(method)
     const isChoice = target === undefined || target === 'remote' || target === 'coordinator' || target === 'worker'
-    const told = isChoice ? this.#bestInstances(parts.service, parts.method, target) : [this.#named(target, method)]
-    const members = told.length > 0 ? told : this.#mayHave(parts.service, target)
-    if (members.length === 0) throw this.#nowhere(method, parts.service, target)
+    const advertised = isChoice
+      ? this.#bestInstances(parts.service, parts.method, target)
+      : [this.#named(target, method)]
+    const members = advertised.length > 0 ? advertised : this.#mayHave(parts.service, target)
+    if (members.length === 0) throw this.#noRouteError(method, parts.service, target)
     const route: Route = {
       candidates: members.map(({ record }) => this.#candidate(record, parts)),
       isIdempotent: members.every(({ record }) => isIdempotent(record, parts.service, parts.method)),
-      isTold: isChoice && (told.length > 0 || members.every(({ record }) => isAwaited(record, parts.service))),
+      isAdvertised:
+        isChoice && (advertised.length > 0 || members.every(({ record }) => isAwaited(record, parts.service))),
       budget: this.budgetOf(parts.service),
     }
     // Callers can pass any string as a node name. To bound the cache, store a route only if the method exists and the caller did not name a
     // node.
-    if (isChoice && told.length > 0) this.#remember(target, method, route)
+    if (isChoice && advertised.length > 0) this.#remember(target, method, route)
     return route
   }
 
@@ -162,8 +165,8 @@ export class Routes {
   returnsWithinMs({ method, target }: Attempted): number {
     const { service = '' } = parseMethodName(method) ?? {}
     if (target !== undefined || this.isUp(service)) return 0
-    const wentMs = Math.max(...this.#away(service).map(({ sinceMs }) => sinceMs))
-    const leftMs = wentMs + RESTART_MS_MAX - this.#needs.clock.wallMs()
+    const leftAtMs = Math.max(...this.#absentMembers(service).map(({ sinceMs }) => sinceMs))
+    const leftMs = leftAtMs + RESTART_MS_MAX - this.#needs.clock.wallMs()
     return Math.max(0, Math.min(RESTART_MS_MAX, leftMs))
   }
 
@@ -174,10 +177,10 @@ export class Routes {
   }
 
   #candidate({ nodeId, services }: NodeRecord, { service, method }: { service: string; method: string }): Candidate {
-    const told = services.find(({ name }) => name === service)
+    const advertised = services.find(({ name }) => name === service)
     // Callers can pass any name. To bound memory, store no breaker for an unknown service, and share one breaker among unadvertised methods.
-    if (!told) return { nodeId, breaker: new CircuitBreaker() }
-    const key = told.methods.includes(method) ? `${service}/${method}` : service
+    if (!advertised) return { nodeId, breaker: new CircuitBreaker() }
+    const key = advertised.methods.includes(method) ? `${service}/${method}` : service
     let breakers = this.#breakers.get(nodeId)
     if (!breakers) this.#breakers.set(nodeId, (breakers = new Map<string, CircuitBreaker>()))
     let breaker = breakers.get(key)
@@ -231,8 +234,11 @@ export class Routes {
    */
   #mayHave(service: string, target: CallTarget): Member[] {
     const capable = this.#liveMembers().filter(({ record }) => {
-      const told = record.services.find(({ name }) => name === service)
-      return isIn(record, target) && (told ? answersCalls(told) && told.hasMoreMethods : record.hasMoreServices)
+      const advertised = record.services.find(({ name }) => name === service)
+      return (
+        isIn(record, target) &&
+        (advertised ? isCallable(advertised) && advertised.hasMoreMethods : record.hasMoreServices)
+      )
     })
     return bestOf(capable, service)
   }
@@ -240,18 +246,18 @@ export class Routes {
   /** Returns the other members on which the service accepts calls. */
   #instances(service: string): Member[] {
     return this.#liveMembers().filter(({ record }) =>
-      record.services.some((told) => told.name === service && answersCalls(told)),
+      record.services.some((advertised) => advertised.name === service && isCallable(advertised)),
     )
   }
 
   /** Returns the members that were running the service when they died or left. */
-  #away(service: string): Member[] {
+  #absentMembers(service: string): Member[] {
     return this.#needs.membership
       .members()
       .filter(
         ({ record, status }) =>
           (status === 'dead' || status === 'left') &&
-          record.services.some((told) => told.name === service && answersCalls(told)),
+          record.services.some((advertised) => advertised.name === service && isCallable(advertised)),
       )
   }
 
@@ -299,7 +305,7 @@ export class Routes {
     return noInstance(message, method)
   }
 
-  #nowhere(method: string, service: string, target: CallTarget): P2PError {
+  #noRouteError(method: string, service: string, target: CallTarget): P2PError {
     const members = this.#needs.membership.members()
     const local = this.#needs.directory.get(service)
     const isUpSomewhere = this.#instances(service).length > 0 || local?.status === 'running'
@@ -309,21 +315,21 @@ export class Routes {
       const names = [...this.#localNames(), ...members.flatMap(({ record }) => methodNames(record))]
       return unknownMethod(method, [...new Set(names)], 'any node in the cluster', local === undefined)
     }
-    const away = target === undefined && !local ? this.#away(service) : []
-    if (away.length > 0) {
-      const nodes = away.map(
+    const absent = target === undefined && !local ? this.#absentMembers(service) : []
+    if (absent.length > 0) {
+      const nodes = absent.map(
         ({ record, status }) => `${record.nodeId} ${status === 'left' ? 'was shut down' : 'is not responding'}`,
       )
       return noInstance(`Service ${service} is not running on any node: ${shown(nodes)}`, method)
     }
-    const looked = members.filter(
+    const candidates = members.filter(
       ({ record }) => isIn(record, target) && (target !== 'remote' || record.nodeId !== this.#self.nodeId),
     )
-    const where = looked.map(({ record, status }) => `${record.nodeId} (${status})`)
-    const asked = target === undefined ? '' : ` (target ${target})`
+    const where = candidates.map(({ record, status }) => `${record.nodeId} (${status})`)
+    const targetText = target === undefined ? '' : ` (target ${target})`
     const why = local ? `. ${stateOf(local, this.#self.nodeId)}` : ''
     return noInstance(
-      `No instance of service ${service} provides ${method}${asked}. Nodes checked: ${shown(where)}${why}`,
+      `No instance of service ${service} provides ${method}${targetText}. Nodes checked: ${shown(where)}${why}`,
       method,
     )
   }
@@ -344,7 +350,7 @@ function bestOf(members: readonly Member[], service: string): Member[] {
 }
 
 function isAwaited({ services }: NodeRecord, service: string): boolean {
-  return services.some((told) => told.name === service && told.isAwaited === true)
+  return services.some((advertised) => advertised.name === service && advertised.isAwaited === true)
 }
 
 function isIdempotent({ services }: NodeRecord, service: string, method: string): boolean {

@@ -70,13 +70,13 @@ const SEPARATOR = /^(?:[-|:>]+|\u2013)$/
 const SHORT_NAME = /^(?:[A-Z]{1,5}|[A-Z][a-z]{2},?)$/
 
 /** @param value a name or number of a level; any JSON value is accepted */
-export function levelNamed(value: unknown): LogLevel | undefined {
+export function levelFromName(value: unknown): LogLevel | undefined {
   const isName = typeof value === 'string' || typeof value === 'number'
   return isName ? LEVELS.get(String(value).toLowerCase()) : undefined
 }
 
 /** Parses a MongoDB level, such as `"s":"E"` or `"s":"D1"` to `"D5"`. */
-export function levelCoded(value: unknown): LogLevel | undefined {
+export function levelFromCode(value: unknown): LogLevel | undefined {
   return typeof value === 'string' && /^(?:[IWEF]|D\d?)$/.test(value) ? levelOfSign(value[0] as string) : undefined
 }
 
@@ -93,7 +93,7 @@ export function levelOfText(text: string): LogLevel | undefined {
   const code = CODED.map((pattern) => pattern.exec(head)?.[1]).find((found) => found !== undefined)
   if (code !== undefined) return levelOfSign(code)
   if (!ANY_NAME.test(head)) return undefined
-  const keyed = levelNamed(KEYED.exec(head)?.[1])
+  const keyed = levelFromName(KEYED.exec(head)?.[1])
   if (keyed !== undefined) return keyed
   if (FATAL_ERROR.test(head)) return 'ERROR'
   const words = head.trimStart().split(/\s+/, HEAD_WORDS)
@@ -112,9 +112,9 @@ export function levelOfText(text: string): LogLevel | undefined {
 /** Accepts `ERROR`, `[error]`, `error:` and `ERROR:root:text`. A bare lower-case word is treated as prose. */
 function levelOfWord(word: string, isBeforeSeparator: boolean): LogLevel | undefined {
   const [, upper, lower] = AFTER_PART.exec(word) ?? []
-  const ofPart = levelNamed(upper ?? lower)
+  const ofPart = levelFromName(upper ?? lower)
   if (ofPart !== undefined) return ofPart
   const [, before = '', name = '', after = ''] = WORD.exec(word) ?? []
   const isMarked = before !== '' || after.startsWith(':') || isBeforeSeparator
-  return isMarked || name === name.toUpperCase() ? levelNamed(name) : undefined
+  return isMarked || name === name.toUpperCase() ? levelFromName(name) : undefined
 }

@@ -18,7 +18,7 @@ const SERVICE_MAX: LogAmount = { lines: 10_000, characters: 4 * 1_024 * 1_024 }
  * A service may save up unused budget for this many time windows and spend it in a burst. This is needed because on a busy machine, lines
  * arrive late and in batches.
  */
-const WINDOWS_KEPT = 3
+const WINDOWS_RETAINED = 3
 /** Once the budget is used up, errors may still exceed the limit by this fraction. */
 const ERROR_SHARE = 0.2
 
@@ -43,7 +43,7 @@ interface Account {
 export class LogBudget {
   readonly #clock: Clock
   readonly #services = new Map<string, Account>()
-  #windowBeganMs = Number.NEGATIVE_INFINITY
+  #windowStartMs = Number.NEGATIVE_INFINITY
   #level: LogAmount = SERVICE_MAX
 
   constructor(clock: Clock) {
@@ -56,7 +56,7 @@ export class LogBudget {
 
   #take(service: string, characters: number, isError: boolean): boolean {
     const nowMs = this.#clock.nowMs()
-    if (nowMs >= this.#windowBeganMs + WINDOW_MS) this.#begin(nowMs)
+    if (nowMs >= this.#windowStartMs + WINDOW_MS) this.#begin(nowMs)
     const { asked, left } = this.#accountOf(service)
     const isFirst = asked.lines === 0
     asked.lines++
@@ -71,24 +71,24 @@ export class LogBudget {
   }
 
   #begin(nowMs: number): void {
-    const windows = Math.min(WINDOWS_KEPT, (nowMs - this.#windowBeganMs) / WINDOW_MS)
-    const asked = [...this.#services.values()].map((account) => account.asked)
+    const windows = Math.min(WINDOWS_RETAINED, (nowMs - this.#windowStartMs) / WINDOW_MS)
+    const requested = [...this.#services.values()].map((account) => account.asked)
     const level = (of: keyof LogAmount): number =>
       fairLevel(
-        asked.map((amount) => amount[of] / windows),
+        requested.map((amount) => amount[of] / windows),
         { all: NODE_MAX[of], each: SERVICE_MAX[of] },
       )
     this.#level = { lines: level('lines'), characters: level('characters') }
     for (const [service, account] of this.#services) {
       account.idleWindows = account.asked.lines === 0 ? account.idleWindows + windows : 0
-      if (account.idleWindows >= WINDOWS_KEPT) this.#services.delete(service)
+      if (account.idleWindows >= WINDOWS_RETAINED) this.#services.delete(service)
       account.asked = { lines: 0, characters: 0 }
       account.left = {
-        lines: refilled(account.left.lines, this.#level.lines, windows),
-        characters: refilled(account.left.characters, this.#level.characters, windows),
+        lines: refill(account.left.lines, this.#level.lines, windows),
+        characters: refill(account.left.characters, this.#level.characters, windows),
       }
     }
-    this.#windowBeganMs = nowMs
+    this.#windowStartMs = nowMs
   }
 
   #accountOf(service: string): Account {
@@ -100,17 +100,17 @@ export class LogBudget {
   }
 }
 
-function refilled(left: number, level: number, windows: number): number {
-  return Math.min(left + level * windows, level * WINDOWS_KEPT)
+function refill(left: number, level: number, windows: number): number {
+  return Math.min(left + level * windows, level * WINDOWS_RETAINED)
 }
 
 /**
  * Computes a per-service limit so that the total is at most `all`. Services that request less get everything they request, and the rest get
  * equal shares (max-min fairness; Bertsekas and Gallager, Data Networks, section 6.5.2).
  */
-export function fairLevel(asked: readonly number[], { all, each }: { all: number; each: number }): number {
+export function fairLevel(requested: readonly number[], { all, each }: { all: number; each: number }): number {
   let left = all
-  const sorted = asked.toSorted((a, b) => a - b)
+  const sorted = requested.toSorted((a, b) => a - b)
   for (const [index, amount] of sorted.entries()) {
     const share = left / (sorted.length - index)
     if (Math.min(amount, each) > share) return Math.max(1, Math.floor(share))

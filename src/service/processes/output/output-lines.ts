@@ -5,7 +5,7 @@ import { parseExactJson } from '../../../base/exact-number.ts'
 import type { LogEntry, LogLevel } from '../../../base/log.ts'
 import type { Clock, Timer } from '../../../base/time.ts'
 import type { SecretMask } from '../../../base/secret-mask.ts'
-import { levelCoded, levelNamed, levelOfText } from './line-level.ts'
+import { levelFromCode, levelFromName, levelOfText } from './line-level.ts'
 import { OutputText } from './output-text.ts'
 import { continuesTrace, mayStartTrace, parseTrace } from './stack-trace.ts'
 
@@ -54,7 +54,7 @@ export function readLines(stream: Readable, { clock, level, onLine, mask, isRunn
    * Whether the start of the current line has already been logged. If so, the rest is held until the newline, so that progress dots are not
    * logged one per line.
    */
-  let isBegun = false
+  let hasStarted = false
   let windowBytes = 0
   /** Time spent on the lines of this window. Many short lines are slow long before they reach the byte limit. */
   let busyMs = 0
@@ -75,30 +75,30 @@ export function readLines(stream: Readable, { clock, level, onLine, mask, isRunn
   }
   const end = (): void => {
     const visible = visibleText(line)
-    const whole = mask?.text(visible) ?? visible
+    const complete = mask?.text(visible) ?? visible
     line = ''
-    if (whole.trim() === '') return
-    if (!continuesTrace(record, whole, SERIOUS.has(recordLevel))) endRecord()
-    if (record.length === 0) recordLevel = whole.startsWith('{') ? undefined : levelOfText(whole)
-    record.push(whole)
-    if (record.length === 1 && !SERIOUS.has(recordLevel) && !mayStartTrace(whole)) endRecord()
+    if (complete.trim() === '') return
+    if (!continuesTrace(record, complete, SERIOUS.has(recordLevel))) endRecord()
+    if (record.length === 0) recordLevel = complete.startsWith('{') ? undefined : levelOfText(complete)
+    record.push(complete)
+    if (record.length === 1 && !SERIOUS.has(recordLevel) && !mayStartTrace(complete)) endRecord()
   }
   const take = (text: string): void => {
     let from = 0
     for (let to = text.indexOf('\n'); to !== -1; to = text.indexOf('\n', from)) {
       add(text.slice(from, to))
       end()
-      isBegun = false
+      hasStarted = false
       from = to + 1
     }
     add(text.slice(from))
   }
-  const showBegun = (): void => {
+  const flushPartialLine = (): void => {
     // A line with a carriage return is probably a progress bar, so wait until it is complete.
-    if (isBegun || line.includes('\r')) return
+    if (hasStarted || line.includes('\r')) return
     // Neither half of a secret would be recognised.
     if (mask?.endsInsideValue(line)) return
-    isBegun = true
+    hasStarted = true
     end()
     endRecord()
   }
@@ -107,8 +107,8 @@ export function readLines(stream: Readable, { clock, level, onLine, mask, isRunn
     take(decoder.read(chunk))
     busyMs += clock.nowMs() - startedMs
     pause?.cancel()
-    const isNoPause = line === '' || isBegun || chunk.length % BUFFER_BYTES === 0
-    pause = isNoPause ? undefined : afterSilence(clock, PAUSE_MS, showBegun)
+    const isNoPause = line === '' || hasStarted || chunk.length % BUFFER_BYTES === 0
+    pause = isNoPause ? undefined : afterSilence(clock, PAUSE_MS, flushPartialLine)
     recordEnd?.cancel()
     recordEnd = record.length === 0 ? undefined : afterSilence(clock, TRACE_WAIT_MS, endRecord)
     windowBytes += chunk.length
@@ -176,7 +176,7 @@ function parseLine(text: string, level: LogLevel): OutputLine {
   const plain = { level, message: cutText(text, MESSAGE_CHARACTERS_MAX), fields: {} }
   if (!text.startsWith('{')) return plain
   if (text.length >= LINE_CHARACTERS_MAX) {
-    return { ...plain, level: levelNamed(FIRST_LEVEL.exec(text.slice(0, HEAD_CHARACTERS))?.[1]) ?? level }
+    return { ...plain, level: levelFromName(FIRST_LEVEL.exec(text.slice(0, HEAD_CHARACTERS))?.[1]) ?? level }
   }
   if (!text.endsWith('}')) return plain
   let value: Record<string, unknown>
@@ -186,13 +186,13 @@ function parseLine(text: string, level: LogLevel): OutputLine {
     return plain
   }
   const names = new Map(Object.keys(value).map((name) => [name.toLowerCase(), name]))
-  const memberOf = (members: readonly string[], isWanted: (found: unknown) => boolean): string | undefined =>
-    members.map((member) => names.get(member)).find((name) => name !== undefined && isWanted(value[name]))
-  const levelMember = memberOf(LEVEL_FIELDS, (found) => levelNamed(found) !== undefined)
+  const memberOf = (members: readonly string[], isNeeded: (found: unknown) => boolean): string | undefined =>
+    members.map((member) => names.get(member)).find((name) => name !== undefined && isNeeded(value[name]))
+  const levelMember = memberOf(LEVEL_FIELDS, (found) => levelFromName(found) !== undefined)
   const own =
-    levelNamed(levelMember === undefined ? undefined : value[levelMember]) ??
+    levelFromName(levelMember === undefined ? undefined : value[levelMember]) ??
     nestedLevel(value) ??
-    levelCoded(value['s']) ??
+    levelFromCode(value['s']) ??
     level
   const messageMember = memberOf(MESSAGE_FIELDS, (found) => typeof found === 'string')
   if (messageMember === undefined) return { ...plain, level: own }
@@ -209,5 +209,5 @@ function parseLine(text: string, level: LogLevel): OutputLine {
 
 /** Elastic Common Schema may also write `log.level` as a nested object. */
 function nestedLevel({ log }: Record<string, unknown>): LogLevel | undefined {
-  return typeof log === 'object' && log !== null && 'level' in log ? levelNamed(log.level) : undefined
+  return typeof log === 'object' && log !== null && 'level' in log ? levelFromName(log.level) : undefined
 }

@@ -10,13 +10,13 @@ const LATIN_MIN = 0xa0
  */
 export class OutputText {
   #utf16: TextDecoder | undefined
-  #hasBegun = false
+  #hasStarted = false
   /** Leading bytes of an incomplete character. */
   #rest: Buffer = Buffer.alloc(0)
 
   read(chunk: Buffer): string {
-    if (!this.#hasBegun) this.#utf16 = utf16Of(chunk)
-    this.#hasBegun = true
+    if (!this.#hasStarted) this.#utf16 = utf16Of(chunk)
+    this.#hasStarted = true
     if (this.#utf16) return this.#utf16.decode(chunk, { stream: true })
     const bytes = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk])
     const end = bytes.length - unfinishedBytes(bytes)

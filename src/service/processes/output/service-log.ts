@@ -66,13 +66,18 @@ export class ServiceLog {
   }
 
   write(level: LogLevel, message: string, fields: Record<string, unknown>): void {
-    const kept = level === 'DEBUG' || level === 'INFO' ? this.#information : this.#warnings
-    kept.push({ level, text: textWithError(message, fields), hasTrace: hasStack(fields), atMs: this.#clock.nowMs() })
-    if (kept.length > TAIL_LINES) kept.shift()
+    const retained = level === 'DEBUG' || level === 'INFO' ? this.#information : this.#warnings
+    retained.push({
+      level,
+      text: textWithError(message, fields),
+      hasTrace: hasStack(fields),
+      atMs: this.#clock.nowMs(),
+    })
+    if (retained.length > TAIL_LINES) retained.shift()
     const isError = level === 'ERROR' || level === 'CRITICAL'
     if (this.#share.take(lengthOf(message, fields), isError)) this.#log[WRITE[level]](message, fields)
     else this.#count()
-    if (kept === this.#warnings) this.#advise(kept.at(-1)?.text ?? '')
+    if (retained === this.#warnings) this.#advise(retained.at(-1)?.text ?? '')
   }
 
   #advise(line: string): void {

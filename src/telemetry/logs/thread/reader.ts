@@ -188,16 +188,16 @@ export class LineReader {
     const lines = numberFrom(this.#db, 'SELECT coalesce(sum(lines), 0) FROM store.nodes')
     if (words - lines <= Math.max(STEP_LINES, words / 10)) return false
     const from = numberFrom(this.#db, 'SELECT purged FROM progress')
-    const looked = this.#db
+    const rows = this.#db
       .prepare(
         'SELECT d.id AS id, l.id IS NULL AS isGone FROM words_docsize d LEFT JOIN store.lines l ON l.id = d.id WHERE d.id > ? ORDER BY d.id LIMIT ?',
       )
       .all(from, STEP_LINES) as { id: number; isGone: number }[]
     this.#transaction(() => {
       const remove = this.#db.prepare('DELETE FROM words WHERE rowid = ?')
-      const gone = looked.filter(({ isGone }) => isGone)
+      const gone = rows.filter(({ isGone }) => isGone)
       for (const { id } of gone) remove.run(id)
-      const next = looked.length < STEP_LINES ? 0 : (looked.at(-1)?.id ?? 0)
+      const next = rows.length < STEP_LINES ? 0 : (rows.at(-1)?.id ?? 0)
       this.#db.prepare('UPDATE progress SET purged = ?, words = words - ?').run(next, gone.length)
     })
     return true

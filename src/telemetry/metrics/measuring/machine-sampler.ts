@@ -1,7 +1,7 @@
 import type { Component } from '../../../base/component.ts'
 import { messageOf } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/log.ts'
-import { rounded } from '../../../base/rounded.ts'
+import { roundTo } from '../../../base/rounded.ts'
 import type { Clock, Timer } from '../../../base/time.ts'
 import type { HistoryPoint, HistoryRange, MachineMetrics } from '../../contract/machine-metrics.ts'
 import { MACHINE, valuesOf } from '../machine-values.ts'
@@ -135,10 +135,10 @@ class TickingSampler implements MachineSampler, Component {
     const wallMs = clock.wallMs()
     const used = Math.max(0, totalBytes - availableBytes)
     this.#latest = {
-      cpu_percent: rounded(machine.cpuPercent()),
+      cpu_percent: roundTo(machine.cpuPercent()),
       cpu_count: machine.cpuCount,
       memory: { percent: percent(used, totalBytes), available: availableBytes, used, total: totalBytes },
-      memory_usage_mb: rounded(machine.processMemoryBytes() / 1_048_576),
+      memory_usage_mb: roundTo(machine.processMemoryBytes() / 1_048_576),
       disk: this.#disk,
       disk_io: this.#diskIo
         ? {
@@ -156,9 +156,9 @@ class TickingSampler implements MachineSampler, Component {
             tx_bytes_s: this.#network.secondPerS,
           }
         : null,
-      load_average: machine.loadAverage().map(rounded),
+      load_average: machine.loadAverage().map(roundTo),
       process_count: this.#processCount ?? null,
-      loop_lag_ms: rounded(this.#lag?.takeMaxMs() ?? 0),
+      loop_lag_ms: roundTo(this.#lag?.takeMaxMs() ?? 0),
       timestamp: new Date(wallMs).toISOString(),
     }
     this.#history.add(wallMs, valuesOf(this.#latest))
@@ -184,9 +184,9 @@ class TickingSampler implements MachineSampler, Component {
   /** Reads a source. A failure is logged only once, and not again until the source has recovered. */
   async #tryRead<T>(what: string, ask: () => Promise<T>): Promise<T | undefined> {
     try {
-      const answer = await ask()
+      const result = await ask()
       this.#failed.delete(what)
-      return answer
+      return result
     } catch (error) {
       if (!this.#failed.has(what))
         this.#log.warning(`Failed to read this machine's ${what}`, { error: messageOf(error) })
@@ -201,7 +201,8 @@ class TickingSampler implements MachineSampler, Component {
     const readMs = this.#needs.clock.nowMs()
     const seconds = before ? (readMs - before.readMs) / 1_000 : 0
     // A counter that decreased has been reset.
-    const perS = (now: number, then: number): number => (seconds > 0 ? rounded(Math.max(0, now - then) / seconds) : 0)
+    const perS = (now: number, earlier: number): number =>
+      seconds > 0 ? roundTo(Math.max(0, now - earlier) / seconds) : 0
     return {
       first,
       second,
@@ -212,6 +213,6 @@ class TickingSampler implements MachineSampler, Component {
   }
 }
 
-function percent(part: number, whole: number): number {
-  return !(whole > 0) ? 0 : Math.min(100, Math.max(0, rounded((100 * part) / whole)))
+function percent(part: number, total: number): number {
+  return !(total > 0) ? 0 : Math.min(100, Math.max(0, roundTo((100 * part) / total)))
 }

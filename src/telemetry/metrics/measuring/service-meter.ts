@@ -31,8 +31,8 @@ export class ServiceMeter {
   take(): Record<string, ServiceReport> {
     const totals = totalsOf(this.#needs.services.methodMetrics())
     const states = new Map(this.#needs.host.states().map((state) => [state.name, state]))
-    const told = this.#needs.services.list().slice(0, SERVICES_MAX)
-    const reports = told.map((service): [string, ServiceReport] => {
+    const reported = this.#needs.services.list().slice(0, SERVICES_MAX)
+    const reports = reported.map((service): [string, ServiceReport] => {
       const calls = callsSince(this.#before.get(service.name), totals.get(service.name))
       return [service.name, { ...instancesOf(service, states.get(service.name)), ...calls }]
     })

@@ -134,6 +134,6 @@ function sendRequest(
     const onLost = (): void => reject(unreachable(address, 'the connection closed before the peer responded'))
     stream.once('close', onLost)
     stream.on('error', onLost)
-    stream.once('response', (answer) => resolve({ stream, headers: answer }))
+    stream.once('response', (response) => resolve({ stream, headers: response }))
   })
 }

@@ -39,29 +39,29 @@ export async function requestOverTls(
   signal.addEventListener('abort', cut, { once: true })
   if (signal.aborted) cut()
   else socket.write(lineOf({ dial: formatDialId(dial), move: isMove, ...FEATURES }))
-  const answer = await readOpening(socket)
+  const response = await readOpening(socket)
   signal.removeEventListener('abort', cut)
   signal.throwIfAborted()
-  if (!answer) throw unreachable(address, 'the connection closed before the peer responded')
-  const { status } = answer
-  const peerDial = parseDialId(answer['dial'])
-  if (status === 200 && peerDial) return { isOpen: true, carrier: carrierOn(socket, answer), peerDial }
+  if (!response) throw unreachable(address, 'the connection closed before the peer responded')
+  const { status } = response
+  const peerDial = parseDialId(response['dial'])
+  if (status === 200 && peerDial) return { isOpen: true, carrier: carrierOn(socket, response), peerDial }
   cut()
-  return refusalResponse(typeof status === 'number' ? status : 0, answer)
+  return refusalResponse(typeof status === 'number' ? status : 0, response)
 }
 
 /**
  * Reads the channel request from an incoming connection. Never rejects.
- * @param patienceMs how long the peer may take to send its request, and to disconnect after a refusal
+ * @param timeoutMs how long the peer may take to send its request, and to disconnect after a refusal
  * @returns undefined if the connection closed before a request arrived
  */
 export async function incomingOverTls(
   { socket, connection }: ProtocolConnection,
   clock: Clock,
-  patienceMs: number,
+  timeoutMs: number,
 ): Promise<IncomingRequest | undefined> {
   const cut = (): void => void socket.destroy()
-  let late = clock.after(patienceMs, cut)
+  let late = clock.after(timeoutMs, cut)
   socket.setNoDelay(true).once('close', () => late.cancel())
   const request = await readOpening(socket)
   late.cancel()
@@ -78,7 +78,7 @@ export async function incomingOverTls(
     },
     refuse(refusal) {
       if (!socket.writable) return
-      late = clock.after(patienceMs, cut)
+      late = clock.after(timeoutMs, cut)
       socket.end(lineOf(refusal))
     },
   }

@@ -23,7 +23,7 @@ test('a standby names the leader and redirects the dashboard to it', async () =>
 
 test('without a leader, the error names the missing coordinators and the cause', async () => {
   const membership = threeCoordinators().coordinator('c', { term: 0 })
-  await using node = await startStubNode({ membership, leaderObstacle: () => 'etcd has no quorum' })
+  await using node = await startStubNode({ membership, leaderBlocker: () => 'etcd has no quorum' })
   const refusal = await node.ask('/api/secrets', { token: await node.tokenFor('admin') })
   assert.equal(refusal.status, 503)
   assert.equal(refusal.headers.get('p2p-no-leader'), 'true')

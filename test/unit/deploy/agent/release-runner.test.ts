@@ -24,7 +24,7 @@ test('masks secrets in the reported output, even across chunks and where a line 
       return { code: 0, signal: null }
     },
     lastRun: () => undefined,
-    keepRun: async () => {},
+    saveRun: async () => {},
     onChange: () => {},
   })
   runner.setTarget({ id: '1', deployment: { service: 'shop' } as Deployment })

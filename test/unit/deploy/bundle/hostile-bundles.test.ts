@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
 import { pack } from 'tar-stream'
 import { DeployError } from '../../../../src/base/errors.ts'
-import { shown } from '../../../../src/deploy/bundle/bundle-error.ts'
+import { displayText } from '../../../../src/deploy/bundle/bundle-error.ts'
 import { BUNDLE_LIMITS } from '../../../../src/deploy/bundle/bundle-limits.ts'
 import type { BundleFile, BundleManifest } from '../../../../src/deploy/bundle/bundle-manifest.ts'
 import { tarHeader } from '../../../../src/deploy/bundle/tar-header.ts'
@@ -38,7 +38,7 @@ interface Hostile {
 /** A bundle with this file name in both the manifest and the archive. */
 function named(path: string, reason: string): Hostile {
   return {
-    name: `a file named ${shown(path)}`,
+    name: `a file named ${displayText(path)}`,
     code: 'P2P_BUNDLE_ENTRY_FORBIDDEN',
     reason,
     bytes: () => bundleOf(honest([{ path, content: 'evil' }])),
@@ -48,7 +48,7 @@ function named(path: string, reason: string): Hostile {
 /** A bundle whose file names conflict with each other. */
 function together(paths: string[], reason: string): Hostile {
   return {
-    name: `files named ${paths.map(shown).join(' and ')}`,
+    name: `files named ${paths.map(displayText).join(' and ')}`,
     code: 'P2P_BUNDLE_ENTRY_FORBIDDEN',
     reason,
     bytes: () => bundleOf(honest(paths.map((path) => ({ path, content: 'evil' })))),

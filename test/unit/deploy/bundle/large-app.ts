@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises'
 import { utf8 } from '../../../../src/base/bytes.ts'
-import { generated } from '../../../../src/deploy/bundle/packed-file.ts'
+import { generatedFile } from '../../../../src/deploy/bundle/packed-file.ts'
 import { type PackedBundle, packFiles } from '../../../../src/deploy/bundle/write-bundle.ts'
 import type { BaseBundle } from '../../../../src/deploy/contract/artifact-uploads.ts'
 import { sha256 } from './support.ts'
@@ -22,7 +22,7 @@ export async function packApp(
 ): Promise<PackedBundle & { bytes: Buffer }> {
   const sorted = Object.keys(files)
     .sort()
-    .map((path) => generated(path, utf8(files[path] as string), files[path]?.startsWith('#!x')))
+    .map((path) => generatedFile(path, utf8(files[path] as string), files[path]?.startsWith('#!x')))
   const [version, kind] = ['1.2.3', 'process'] as const
   const about = { service, version, kind, manifest: { name: service, version, kind } }
   const packed = await packFiles(sorted, about, output, undefined, { baseOf: async () => base })

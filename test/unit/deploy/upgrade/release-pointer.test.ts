@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { parsePointer, releaseToStart } from '../../../../src/deploy/index.ts'
 import {
-  confirmed,
+  confirmPointer,
   RELEASE_STARTS_MAX,
   type ReleasePointer,
   type StartFacts,
@@ -26,7 +26,7 @@ suite('choosing the release at startup', () => {
     const first = start(switchedTo(NEW, FROM))
     assert.deepEqual(first.run, NEW)
     assert.equal(first.pointer?.attempts, 1)
-    const settled = confirmed(first.pointer as ReleasePointer)
+    const settled = confirmPointer(first.pointer as ReleasePointer)
     const later = start(settled)
     assert.deepEqual([later.run, later.pointer, later.why], [NEW, settled, undefined])
   })
@@ -67,7 +67,7 @@ suite('choosing the release at startup', () => {
   })
 
   test('keeps a confirmed release after a crash, but not if its directory is missing', () => {
-    const settled = confirmed(switchedTo(NEW, FROM))
+    const settled = confirmPointer(switchedTo(NEW, FROM))
     assert.deepEqual(start(settled, { failure: 'exited with code 1' }).run, NEW)
     const gone = start(settled, { isThere: (digest) => digest !== NEW.digest })
     assert.deepEqual(gone.run, OLD)
@@ -75,14 +75,14 @@ suite('choosing the release at startup', () => {
   })
 
   test('runs the installed release if another version has been installed since', () => {
-    const { run, pointer, why } = start(confirmed(switchedTo(NEW, FROM)), { installed: '3.1.0' })
+    const { run, pointer, why } = start(confirmPointer(switchedTo(NEW, FROM)), { installed: '3.1.0' })
     assert.deepEqual([run, pointer], [null, undefined])
     assert.match(why ?? '', /changed from 3\.0\.0 to 3\.1\.0/)
   })
 })
 
 test('round-trips a pointer and rejects anything else', () => {
-  const pointer = confirmed(switchedTo(NEW, FROM))
+  const pointer = confirmPointer(switchedTo(NEW, FROM))
   assert.deepEqual(parsePointer(JSON.stringify(pointer)), JSON.parse(JSON.stringify(pointer)))
   const { digest } = NEW
   const bad = [

@@ -11,7 +11,7 @@ import {
   writeReply,
   writeTruncated,
 } from '../../../../src/network/dns/message.ts'
-import { framed, MessageSplitter } from '../../../../src/network/dns/message-splitter.ts'
+import { frameMessage, MessageSplitter } from '../../../../src/network/dns/message-splitter.ts'
 import { fc } from '../../../support/fast-check.ts'
 import { decodeReply, queryBytes, queryOf, type Reply } from './fixture.ts'
 
@@ -163,7 +163,7 @@ test('never throws on arbitrary bytes and keeps every response within the size l
 
 test('splits a stream into messages regardless of chunk boundaries', () => {
   const messages = [queryBytes('a.c'), queryBytes('bb.c'), queryBytes('ccc.c')]
-  const stream = Buffer.concat(messages.map(framed))
+  const stream = Buffer.concat(messages.map(frameMessage))
   for (const size of [1, 2, 3, 7, 20, stream.length]) {
     const splitter = new MessageSplitter()
     const got: Buffer[] = []

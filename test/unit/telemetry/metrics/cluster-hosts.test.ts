@@ -17,11 +17,11 @@ function start(more: Partial<ReturnType<RoutingView['hosts']>[number]> = {}) {
   const membership = new StubMembership('c1')
   for (const nodeId of ['edge-1', 'edge-2']) membership.set({ cluster: 'blue', role: 'worker', nodeId }, [])
   const gateways: { nodeId: string; isDrained?: boolean }[] = [{ nodeId: 'edge-1' }, { nodeId: 'edge-2' }]
-  const door = {
+  const gatewayAdmin = {
     gateways: () => gateways,
     hosts: () => [{ host: 'shop.example', name: 'shop.example', service: 'shop', ...more }],
   }
-  return { clock, membership, gateways, hosts: new ClusterHosts({ clock, membership, door }) }
+  return { clock, membership, gateways, hosts: new ClusterHosts({ clock, membership, gatewayAdmin }) }
 }
 
 /** Builds a gateway report with the given number of 20 ms requests. */

@@ -16,7 +16,11 @@ const authority = await createTestAuthority('test')
 /** A target without addresses can only be reached through a channel. */
 const hidden = (nodeId: string) => ({ nodeId, addresses: [] })
 /** Long enough that a loaded machine never decides the outcome. */
-const PATIENT = { dialTimeoutMs: 60_000, relayDelayMs: 60_000, patience: { idleChecks: 600, answerChecks: 600 } }
+const PATIENT = {
+  dialTimeoutMs: 60_000,
+  relayDelayMs: 60_000,
+  probeThresholds: { idleChecks: 600, responseChecks: 600 },
+}
 
 async function start(t: TestContext, nodeId: string, options: TestNodeOptions = {}): Promise<TestNode> {
   const peerLimits = { ...PATIENT, ...options.peerLimits }

@@ -304,7 +304,7 @@ function dataIfKnown(cli: CliContext, configurationFile: string | undefined): st
 }
 
 /**
- * Returns the paths of the node's data: its state directory and its plot (key file).
+ * Returns the paths of the node's data: its state directory and its key file.
  * @throws {ConfigError} if the configuration is missing or invalid
  * @throws {CliError} P2P_CLI_USAGE if the state directory also contains other files
  */

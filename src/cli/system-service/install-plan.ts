@@ -43,7 +43,7 @@ export function planInstall(config: NodeConfig, configurationFile: string, userN
   const user = findUser(userName ?? (owner === 0 ? SERVICE_USER : owner))
   const desired: HandOver[] = [
     { path: stateDirectory, isWhole: true },
-    // The plot (key file) is created on first start, in a directory that may also hold other files.
+    // The key file is created on first start, in a directory that may also hold other files.
     { path: existsSync(plotFile) ? plotFile : dirname(plotFile), isWhole: false },
     ...privateFolders(config).map((path) => ({ path, isWhole: false })),
   ]
@@ -62,7 +62,7 @@ export function planInstall(config: NodeConfig, configurationFile: string, userN
 }
 
 /**
- * Returns the directories, such as `data` and `dist`, that contain the state directory and the plot (key file). The node creates them with
+ * Returns the directories, such as `data` and `dist`, that contain the state directory and the key file. The node creates them with
  * owner-only access when it first starts.
  */
 function privateFolders({ homeDirectory, stateDirectory, plotFile, servicesDirectory }: NodeConfig): string[] {
@@ -134,7 +134,7 @@ export function requireReadable(plan: InstallPlan, config: NodeConfig): void {
   const places = new Set(blocked.map(({ closed }) => closed))
   const advice = outside
     ? moveAdvice(outside.path, service.configurationFile, config)
-    : `Grant read access to other users (${commandLine(['chmod', 'o+rX', ...places])}); the vault and the plot (key file) stay private`
+    : `Grant read access to other users (${commandLine(['chmod', 'o+rX', ...places])}); the vault and the key file stay private`
   const { uid } = statSync(first.closed)
   const asOwner = uid === 0 ? '' : `Run the node as the owner with --user ${findUser(uid).name}. Alternatively: `
   refuse(`User ${user.name} cannot read ${first.path}: no access to ${first.closed}. ${asOwner}${advice}`)

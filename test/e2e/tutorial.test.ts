@@ -22,6 +22,25 @@ const STEPS = [...PAGE.matchAll(/^```bash\n([^]*?)^```\n(?:\n```text\n([^]*?)^``
   ([, script = '', shown]) => ({ script, shown }),
 )
 
+const [ROTATE = '', ROTATE_IN_IMAGE = ''] = [
+  ...readFileSync(join(import.meta.dirname, '../../docs/guides/passwords.md'), 'utf8').matchAll(
+    /^```bash\n([^]*?)^```/gm,
+  ),
+].map(([, script]) => script)
+
+/** Deploys `db`, which behaves like the PostgreSQL image: it reads the password only once, and trusts its Unix socket. */
+const DEPLOY_LIKE_IMAGE = `
+cp -r postgres db
+sed -i -e '/ALTER ROLE/,+1d' -e 's/--auth=/--auth-local=trust --auth-host=/' -e 's/-k ..$/-k "$PGHOST"/' db/start.sh
+sed -i 's/"PGPORT"/"PGHOST": "{data}", &/' db/manifest.json
+echo first | p2p secrets set db/password
+p2p deploy ./db --name db --count 1 --grant net --healthy-for 1s --secret password=db/password
+`
+
+/** Logs in to a database with the password that its service has been given. */
+const logIn = (service: string): string =>
+  `p2p exec ${service} -- sh -c 'PGPASSWORD=$(cat "$PASSWORD") psql -U postgres -h 127.0.0.1 -c "select 1"'`
+
 /** The ports on which the nodes of `p2p local` communicate with each other. */
 const NODE_PORTS = 'portrange 8001-8003'
 
@@ -65,7 +84,7 @@ async function responsesUntil(done: Promise<unknown>, home: string): Promise<str
   return [...seen].sort()
 }
 
-test('the tutorial takes a Django app through a migration, a staging copy, a move and a restore', {
+test('the tutorial takes a Django app through a migration, a staging copy, a move, a restore and a new password', {
   skip: reasonToSkip(),
 }, async (t) => {
   const home = mkdtempSync(join(tmpdir(), 'p2p-tutorial-'))
@@ -138,4 +157,16 @@ test('the tutorial takes a Django app through a migration, a staging copy, a mov
     assert.ok(local.includes(plain), `${plain} is readable between a program and its own node`)
     assert.ok(!betweenNodes.includes(plain), `${plain} is not readable between nodes`)
   }
+
+  const run = async (script: string): Promise<string> => {
+    const child = shell(script)
+    const [output, [code]] = await Promise.all([text(child.stdout), once(child, 'close')])
+    assert.equal(code, 0, `${script}\n${output}`)
+    return output
+  }
+  const lastPage = steps.findLast(({ script }) => script.startsWith('curl '))
+  await run(ROTATE)
+  assert.equal(await run(lastPage?.script ?? ''), lastPage?.shown, 'the app logs in with the new password')
+  await run(`p2p rollback postgres\n${logIn('postgres')}`)
+  await run(`${DEPLOY_LIKE_IMAGE}${ROTATE_IN_IMAGE}${logIn('db')}`)
 })

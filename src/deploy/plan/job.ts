@@ -32,6 +32,11 @@ export interface JobPlan {
   nextRunMs?: number
   /** The current or most recent run. */
   run?: JobRun
+  /**
+   * Set while `run` belongs to an earlier generation and this generation's first run waits for it. It is not retried. With `stop`, its nodes
+   * are told to stop it.
+   */
+  handOver?: 'finish' | 'stop'
   /** Number of runs skipped because they became due while `run` was in progress. */
   leftOut?: number
   /** Finished attempts, newest first, at most {@link JOB_HISTORY_MAX}. */
@@ -68,6 +73,8 @@ export interface JobInput {
   planFailure(nodeId: NodeId): string | undefined
   /** Returns an online node's report. */
   report(nodeId: NodeId): AssignmentReport | undefined
+  /** Returns the generation in the node's plan. A run keeps the generation with which it started. */
+  generationOn(nodeId: NodeId): number
   /** Why no run may start now; undefined if runs may start. */
   heldBy: string | undefined
 }
@@ -78,16 +85,31 @@ export interface JobStep {
   nextMs: number | undefined
 }
 
-/** Starts a job. Any run of the previous generation is abandoned, but its history is retained. */
-export function beginJob({ generation, job }: Deployment, wallMs: number, before: JobPlan | undefined): JobPlan {
+/**
+ * Starts a generation of a job. A run in progress continues with its own generation, because only its node can tell how it ends. The history is
+ * retained.
+ */
+export function beginJob(deployment: Deployment, wallMs: number, before: JobPlan | undefined): JobPlan {
+  const { generation, job } = deployment
   assert(job, 'the deployment must be a job')
-  const givenUp = (before?.run?.slots ?? [])
-    .filter(({ state }) => state === 'running')
-    .map((slot) => attemptOf(before?.run as JobRun, { ...slot, exit: 'superseded by a newer generation' }, 'failed'))
-  const ended = [...givenUp, ...(before?.ended ?? [])].slice(0, JOB_HISTORY_MAX)
-  if (job.kind === 'once')
-    return { generation, run: { id: runIdOf(generation, wallMs), atMs: wallMs, slots: [] }, ended }
-  return { generation, ...due(job.schedule, job.timeZone, wallMs), ended }
+  const begun = {
+    generation,
+    ...(job.kind === 'cron' && due(job.schedule, job.timeZone, wallMs)),
+    ended: before?.ended ?? [],
+  }
+  if (!before?.run || !isJobRunning(before)) return { ...begun, ...firstRun(deployment, wallMs) }
+  const continued: JobPlan = {
+    ...begun,
+    run: before.run,
+    ...(before.leftOut !== undefined && { leftOut: before.leftOut }),
+    ...(job.kind === 'once' && { handOver: 'finish' }),
+  }
+  return before.handOver === 'stop' ? dueNow(continued, wallMs) : continued
+}
+
+/** A one-off job has one run for each generation. A cron job has none until it is due. */
+function firstRun({ generation, job }: Deployment, wallMs: number): Pick<JobPlan, 'run'> {
+  return job?.kind === 'once' ? { run: { id: runIdOf(generation, wallMs), atMs: wallMs, slots: [] } } : {}
 }
 
 /**
@@ -125,9 +147,16 @@ export function isJobFinished({ run }: JobPlan, { job, count }: Deployment): boo
   return job?.kind === 'once' && count !== 'every' && run !== undefined && run.slots.length >= count && hasFinished(run)
 }
 
-/** Makes a run of the job due immediately. The normal schedule resumes after that run. A one-off job is always due already. */
+/**
+ * Makes a run of the job due immediately, and stops any run in progress. The normal schedule resumes after that run. A one-off job is always
+ * due already.
+ */
 export function dueNow(job: JobPlan, wallMs: number): JobPlan {
-  return job.nextRunMs === undefined ? job : { ...job, nextRunMs: wallMs }
+  return {
+    ...job,
+    ...(job.nextRunMs !== undefined && { nextRunMs: wallMs }),
+    ...(isJobRunning(job) && { handOver: 'stop' }),
+  }
 }
 
 /** Whether a run is executing, as opposed to waiting for a retry. */
@@ -143,7 +172,8 @@ export function jobStanding({ run }: JobPlan): JobStanding {
 }
 
 /** Returns the ID of the run that the node should be executing. Each attempt has its own ID. */
-export function jobRunOn({ run }: JobPlan, nodeId: NodeId): string | undefined {
+export function jobRunOn({ run, handOver }: JobPlan, nodeId: NodeId): string | undefined {
+  if (handOver === 'stop') return undefined
   const slot = run?.slots.find((slot) => slot.nodeId === nodeId && slot.state === 'running')
   return run && slot && attemptIdOf(run, slot)
 }
@@ -155,8 +185,14 @@ export function jobRunOn({ run }: JobPlan, nodeId: NodeId): string | undefined {
 export function stepJob(before: JobPlan, input: JobInput): JobStep {
   const job = structuredClone(before)
   if (job.run) for (const slot of job.run.slots) settle(job, job.run, slot, input)
+  correctLost(job, input)
+  if (job.handOver && !isJobRunning(job)) {
+    delete job.handOver
+    delete job.run
+    Object.assign(job, firstRun(input.deployment, input.wallMs))
+  }
   undoLeap(job, input)
-  if (input.heldBy === undefined) {
+  if (input.heldBy === undefined && !job.handOver) {
     startDue(job, input)
     if (job.run) fillOnce(job.run, input)
     if (job.run) for (const slot of job.run.slots) retry(job.run, slot, input)
@@ -171,12 +207,28 @@ function settle(job: JobPlan, run: JobRun, slot: JobSlot, input: JobInput): void
   const told = input.report(slot.nodeId)
   const own = told?.run?.id === attemptIdOf(run, slot) ? told.run : undefined
   const refusal = own ? undefined : input.planFailure(slot.nodeId)
+  const hasNotStarted = !own && told?.generation === input.generationOn(slot.nodeId)
   if (input.isGone(slot.nodeId)) endAttempt(job, run, slot, { state: 'failed', exit: `${slot.nodeId} was lost` }, input)
   else if (own && own.state !== 'running') endAttempt(job, run, slot, { ...own, state: own.state }, input)
-  else if (told?.failure !== undefined && told.generation === job.generation && !own) {
+  else if (hasNotStarted && told.failure !== undefined) {
     endAttempt(job, run, slot, { state: 'failed', exit: told.failure }, input)
+  } else if (hasNotStarted && job.handOver === 'stop' && told.generation === job.generation) {
+    endAttempt(job, run, slot, { state: 'failed', exit: 'cancelled before it started' }, input)
   } else if (refusal !== undefined && input.wallMs - slot.startedAtMs >= REFUSED_MS) {
     endAttempt(job, run, slot, { state: 'failed', exit: `${slot.nodeId} did not accept its plan: ${refusal}` }, input)
+  }
+}
+
+/** Corrects the record of an attempt that was given up with its node, if the node returns and reports that it succeeded. */
+function correctLost({ ended, run }: JobPlan, input: JobInput): void {
+  for (const [i, { runId, atMs, nodeId, state }] of ended.entries()) {
+    const reported = state === 'failed' ? input.report(nodeId)?.run : undefined
+    if (reported?.id !== runId || reported.state !== 'succeeded') continue
+    ended[i] = { runId, atMs, nodeId, state: 'succeeded' }
+    const slot = run?.slots.find((each) => each.nodeId === nodeId && attemptIdOf(run, each) === runId)
+    if (!slot) continue
+    slot.state = 'succeeded'
+    delete slot.exit
   }
 }
 

@@ -204,7 +204,13 @@ function plannedNodes(plan: ServicePlan, at: Place, facts: NodeFacts): PlannedNo
 
 function jobPass(before: ServicePlan, at: Place, facts: NodeFacts, elapsedMs: number): PlanStep {
   const deployment = deploymentOf(before)
-  const step = stepJob(before.job as NonNullable<ServicePlan['job']>, {
+  const planned = new Map(before.nodes.map((node) => [node.nodeId, node]))
+  // While a node executes a run, its assignment stays the same, so that a new generation does not interrupt the run.
+  const generationOf = (nodeId: NodeId, runId: string | undefined): number => {
+    const node = planned.get(nodeId)
+    return runId !== undefined && node?.runId === runId ? node.generation : before.generation
+  }
+  const step = stepJob(before.job as JobPlan, {
     deployment,
     elapsedMs,
     wallMs: facts.input.wallMs,
@@ -212,6 +218,7 @@ function jobPass(before: ServicePlan, at: Place, facts: NodeFacts, elapsedMs: nu
     isGone: (nodeId) => facts.isGone(nodeId),
     planFailure: (nodeId) => facts.present(nodeId)?.planFailure,
     report: (nodeId) => facts.report(nodeId, before.service),
+    generationOn: (nodeId) => generationOf(nodeId, jobRunOn(before.job as JobPlan, nodeId)),
     heldBy: at.heldBy,
   })
   const { job } = step
@@ -219,7 +226,7 @@ function jobPass(before: ServicePlan, at: Place, facts: NodeFacts, elapsedMs: nu
   // A run finishes on its node, even if that node is being drained.
   const nodes = [...new Set([...at.nodes.keys(), ...running])].map((nodeId): PlannedNode => {
     const runId = jobRunOn(job, nodeId)
-    return { nodeId, generation: before.generation, instances: 1, ...(runId !== undefined && { runId }) }
+    return { nodeId, generation: generationOf(nodeId, runId), instances: 1, ...(runId !== undefined && { runId }) }
   })
   return { plan: withNodes({ ...before, job }, nodes.sort(byNodeId)), nextMs: step.nextMs }
 }

@@ -56,8 +56,10 @@ export async function followJobRun(
     const isRetried = now.job?.is_retried === true
     for (const run of runs) sayOnce(`${run.node_id} ${run.at_ms} ${run.state}`, runText(run, isRetried))
     if (runs.length === 0) for (const problem of now.problems) sayOnce(problem, problem)
-    // A run starts immediately unless no node is eligible.
-    const hasNoPlace = runs.length === 0 && now.problems.length > 0 && dependsOn.length === 0
+    const isWaiting = runs.length === 0 && now.job?.runs.some(({ state }) => state === 'running') === true
+    if (isWaiting) sayOnce('earlier', 'Waiting for the previous run to end')
+    // Otherwise a run starts immediately unless no node is eligible.
+    const hasNoPlace = runs.length === 0 && !isWaiting && now.problems.length > 0 && dependsOn.length === 0
     return hasNoPlace || (hasEnded(runs) && !isRetried)
   }
   try {

@@ -5,6 +5,7 @@ import type { Deployment } from '../../../../src/deploy/contract/deployment.ts'
 import { nextRunMs, scheduleProblem } from '../../../../src/deploy/plan/index.ts'
 import {
   beginJob,
+  dueNow,
   isJobFinished,
   JOB_HISTORY_MAX,
   type JobPlan,
@@ -77,6 +78,7 @@ class Jobs {
         const run = this.runs.get(nodeId)
         return { service: 'shop', generation: 1, hasArtifact: true, instances: [], ...(run && { run }) }
       },
+      generationOn: () => 1,
       heldBy: this.heldBy,
     })
     this.job = job
@@ -89,6 +91,12 @@ class Jobs {
     const id = jobRunOn(this.job, nodeId)
     assert.ok(id, `${nodeId} has no run`)
     this.runs.set(nodeId, { id, state, ...(exit !== undefined && { exit }) })
+    return this.step()
+  }
+
+  change(fields: Partial<Deployment> = {}): this {
+    this.deployment = { ...this.deployment, ...fields, generation: this.deployment.generation + 1 }
+    this.job = beginJob(this.deployment, this.wallMs, this.job)
     return this.step()
   }
 
@@ -273,12 +281,46 @@ test('starts no run while a dependency is missing', () => {
   assert.ok(jobs.step().on('n1'))
 })
 
-test("abandons the previous generation's run and limits the history", () => {
+for (const job of [CRON, { kind: 'once', retries: 0 }] as const) {
+  test(`records the real result of a ${job.kind} job's run that outlasts its generation`, () => {
+    const jobs = new Jobs({ job }).step(30 * 60_000)
+    const id = jobs.on('n1')
+    assert.equal(jobs.change().change().on('n1'), id)
+    assert.equal(jobs.job.ended.length, 0)
+    jobs.end('n1', 'succeeded')
+    assert.deepEqual(
+      jobs.job.ended.map(({ runId, state }) => [runId, state]),
+      [[id, 'succeeded']],
+    )
+    assert.match(jobs.step(job.kind === 'cron' ? 3_600_000 : 0).on('n1') ?? '', /^3-/)
+  })
+
+  test(`restarts a ${job.kind} job only once the node has reported the end of its run`, () => {
+    const jobs = new Jobs({ job }).step(30 * 60_000)
+    const id = jobs.on('n1') as string
+    jobs.runs.set('n1', { id, state: 'running' })
+    jobs.job = dueNow(jobs.change().job, jobs.wallMs)
+    assert.equal(jobs.change().on('n1'), undefined)
+    assert.equal(jobs.job.ended.length, 0)
+    jobs.runs.set('n1', { id, state: 'failed', exit: 'stopped' })
+    assert.match(jobs.step().on('n1') ?? '', /^3-/)
+    assert.equal(jobs.job.ended[0]?.exit, 'stopped')
+  })
+}
+
+test('corrects the result of a run whose lost node returns, and does not retry it', () => {
+  const jobs = new Jobs({ job: { kind: 'once', retries: 1 } }).step()
+  const id = jobs.on('n1') as string
+  jobs.gone.add('n1')
+  assert.equal(jobs.step().job.ended[0]?.state, 'failed')
+  jobs.gone.clear()
+  jobs.runs.set('n1', { id, state: 'succeeded' })
+  assert.equal(jobs.step(60_000).job.ended[0]?.state, 'succeeded')
+  assert.ok(isJobFinished(jobs.job, jobs.deployment))
+})
+
+test('limits the history', () => {
   const jobs = new Jobs({}).step(30 * 60_000)
-  const next = deployment({ generation: 2, job: CRON })
-  const begun = beginJob(next, jobs.wallMs, jobs.job)
-  assert.equal(begun.ended[0]?.exit, 'superseded by a newer generation')
-  assert.equal(begun.run, undefined)
   for (let i = 0; i < JOB_HISTORY_MAX + 5; i++) jobs.end('n1', 'succeeded').step(3_600_000)
   assert.equal(jobs.job.ended.length, JOB_HISTORY_MAX)
 })

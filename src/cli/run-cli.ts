@@ -56,8 +56,8 @@ function redirectOutput(command: CommandUnknownOpts, cli: CliContext): void {
   command.exitOverride().configureOutput({
     writeOut: (text) => void cli.output.write(text),
     writeErr: (text) => void cli.stderr.write(text),
-    getOutHelpWidth: () => cli.output.columns ?? 100,
-    getErrHelpWidth: () => cli.stderr.columns ?? 100,
+    getOutHelpWidth: () => cli.output.columns || 100,
+    getErrHelpWidth: () => cli.stderr.columns || 100,
     getOutHasColors: () => false,
     getErrHasColors: () => false,
   })
@@ -91,8 +91,9 @@ function pathOf(command: CommandUnknownOpts): string {
  */
 async function refuseUnknownCommand(program: CommandUnknownOpts, argv: readonly string[]): Promise<void> {
   let current = program
-  for (const word of argv) {
-    if (word.startsWith('-') || word === 'help' || current.commands.length === 0) return
+  for (const [i, word] of argv.entries()) {
+    if (word.startsWith('-')) return refuseOptionsBeforeDefault(current, argv.slice(i))
+    if (word === 'help' || current.commands.length === 0) return
     const next = current.commands.find((command) => command.name() === word)
     if (!next && current.registeredArguments.length > 0) return
     if (!next) {
@@ -109,6 +110,21 @@ async function refuseUnknownCommand(program: CommandUnknownOpts, argv: readonly 
   }
 }
 
+/** Rejects `p2p alerts --url U ack ID`. A group without options hands such a line to its default subcommand, which sees only extra arguments. */
+function refuseOptionsBeforeDefault(group: CommandUnknownOpts, words: readonly string[]): void {
+  if (!group.parent || group.options.length > 0) return
+  const options = group.commands.flatMap((command) => command.options)
+  const takesValue = (word = ''): boolean =>
+    options.some(({ long, short, required }) => required && (word === long || word === short))
+  const name = words.find((word, i) => !word.startsWith('-') && !takesValue(words[i - 1]))
+  const child = group.commands.find((command) => command.name() === name)
+  if (child && words[0] !== '--help' && words[0] !== '-h') refuseBefore(child, words[0]?.replace(/=.*/s, '') ?? '')
+}
+
+function refuseBefore(child: CommandUnknownOpts, names: string): void {
+  child.error(`error: ${names} cannot come before "${child.name()}"; put options after "${pathOf(child)}"`)
+}
+
 /**
  * Rejects options placed before a command or subcommand, as in `p2p --config a.yaml nodes` or `p2p tasks --profile staging drop`. Commander
  * gives them to the parent, so the subcommand would run without them, perhaps on another cluster.
@@ -116,9 +132,7 @@ async function refuseUnknownCommand(program: CommandUnknownOpts, argv: readonly 
 function refuseMisplacedOptions(parent: CommandUnknownOpts): void {
   parent.hook('preSubcommand', (_parent, child) => {
     const given = parent.options.filter((option) => parent.getOptionValueSource(option.attributeName()) === 'cli')
-    if (given.length === 0) return
-    const names = given.map((option) => option.long).join(', ')
-    child.error(`error: ${names} cannot come before "${child.name()}"; put options after "${pathOf(child)}"`)
+    if (given.length > 0) refuseBefore(child, given.map((option) => option.long).join(', '))
   })
   parent.commands.forEach(refuseMisplacedOptions)
 }

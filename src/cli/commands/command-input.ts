@@ -97,9 +97,9 @@ export async function hasInput({ input, pause }: Pick<CliContext, 'input' | 'pau
 /** Whether the error comes from a node whose release does not support attaching to a command. */
 export function isTooOld(error: unknown): boolean {
   // A node on an older release fails in one of two ways. If it is the node that we contacted, it rejects the request body. If it is the node
-  // that runs the service, it rejects the RPC parameters.
+  // that runs the service, it rejects the RPC parameters. Either names the unknown key only in its message.
   const isRefusal = codeOf(error) === 'P2P_HTTP_BODY_INVALID' || codeOf(error) === 'P2P_RPC_INVALID_PARAMS'
-  return isRefusal && error instanceof Error && /\battach\b/.test(error.message)
+  return isRefusal && error instanceof Error && /Unrecognized keys?: .*"attach"/.test(error.message)
 }
 
 /** Buffers input until the command has accepted it. */

@@ -15,7 +15,7 @@ import { hasInput, isTooOld, type RemoteCommand, sendInput, sendSignal } from '.
 
 /** Idle timeout. The node sends a heartbeat every few seconds while the command runs. */
 const IDLE_MS_MAX = 60_000
-/** Size to use if the terminal does not report its size. */
+/** Size to use if the terminal reports no size, or 0 as it does under `script` and `ssh -tt`. */
 const TERMINAL = { columns: 80, rows: 24 }
 
 type ExecFlags = FlagsOf<typeof execCommand>
@@ -83,8 +83,9 @@ async function exec(cli: CliContext, service: string, command: string[], flags: 
  */
 function attachment(cli: CliContext, { interactive, terminal }: ExecFlags): NonNullable<ServiceCommand['attach']> {
   if (!terminal) return { input: interactive === true || !cli.input.isTTY }
-  const { columns = TERMINAL.columns, rows = TERMINAL.rows } = cli.output
-  return { input: true, terminal: { columns, rows, type: cli.environment.TERM ?? 'xterm' } }
+  const { columns, rows } = cli.output
+  const type = cli.environment.TERM || 'xterm'
+  return { input: true, terminal: { columns: columns || TERMINAL.columns, rows: rows || TERMINAL.rows, type } }
 }
 
 async function run(

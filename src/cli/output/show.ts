@@ -43,7 +43,7 @@ export async function showRows<Row>(
 
 /** Renders a table sized and styled for stdout. */
 export function table<Row>(cli: CliContext, rows: readonly Row[], columns: readonly Column<Row>[]): string {
-  const width = cli.output.isTTY ? cli.output.columns : undefined
+  const width = cli.output.isTTY ? cli.output.columns || undefined : undefined
   return renderTable(rows, columns, { width, style: styler(cli.output, cli.environment) })
 }
 

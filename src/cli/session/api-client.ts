@@ -6,6 +6,7 @@ import { endInSlices } from '../../base/end-in-slices.ts'
 import { CliError, codeOf, type ErrorCode, isErrorCode, P2PError, PkiError, RpcError } from '../../base/errors.ts'
 import { onlyUriOf, parseSpiffeId } from '../../base/identity.ts'
 import { resolveRoute, type RouteValues } from '../../base/resolve-route.ts'
+import { olderNodeHint } from './older-command.ts'
 
 export interface ApiTarget {
   /** `https://host:port` of a node. */
@@ -115,7 +116,7 @@ function parseResponse(target: ApiTarget, call: ApiRequest, { status, headers, b
       `${target.url} does not appear to be a P2P Core node (status ${status}, ${shown})`,
     )
   }
-  if (status >= 400) throw problemError(status, body, `${call.method} ${call.path}`)
+  if (status >= 400) throw problemError({ status, headers }, body, `${call.method} ${call.path}`)
   return body
 }
 
@@ -281,25 +282,27 @@ const CODE_BY_STATUS: Readonly<Record<number, ErrorCode>> = {
  * Converts an RFC 9457 problem details response to an error. If its error code is unknown (from a newer release), the HTTP status is used
  * instead.
  */
-export function problemError(status: number, body: unknown, what: string): P2PError {
+export function problemError(
+  { status, headers }: Pick<RawResponse, 'status' | 'headers'>,
+  body: unknown,
+  what: string,
+): P2PError {
   const { code, detail, title, trace_id, details, issues } = recordOf(body)
   const text = [detail, title].find((part) => typeof part === 'string') ?? `${what} was refused with status ${status}`
   const lines = Array.isArray(issues)
-    ? issues.map(recordOf).map(({ path, message }) => `\n  ${String(path)}: ${String(message)}`)
+    ? issues
+        .map(recordOf)
+        .map(({ path, message }) => `${String(path)}: ${String(message)}`)
+        .filter((issue) => !(text as string).includes(issue))
+        .map((issue) => `\n  ${issue}`)
     : []
   const facts = { ...recordOf(details), ...(trace_id !== undefined && { trace_id }) }
   const fallback = CODE_BY_STATUS[status] ?? (status >= 500 ? 'P2P_RPC_INTERNAL' : 'P2P_RPC_INVALID_REQUEST')
   return new RpcError(
     knownCode(code) ?? fallback,
-    `${text as string}${lines.join('')}${olderNodeHint(text as string)}`,
+    `${text as string}${lines.join('')}${olderNodeHint(headers, code)}`,
     facts,
   )
-}
-
-/** Returns an upgrade hint if the error suggests that the node does not support the request. */
-function olderNodeHint(text: string): string {
-  const isUnknown = /Unrecognized key|^There is no \/\S+ on this node/.test(text)
-  return isUnknown ? '\nThe node may run an older release that does not support this. Upgrade it with p2p upgrade' : ''
 }
 
 /** Converts the `error` field of a JSON-RPC 2.0 response (section 5.1) to an error. */

@@ -50,7 +50,11 @@ export async function readTasks(session: Session, node: string, query: TaskQuery
     if (codeOf(error) === 'P2P_RPC_METHOD_NOT_FOUND') return { node, waiting: 0, aside: 0, tasks: [] }
     const unknown = (cause: unknown): NodeTasks => ({ node, unknown: messageOf(cause) })
     if (codeOf(error) !== 'P2P_RPC_INVALID_PARAMS' || cursor !== undefined) return unknown(error)
-    return ask({}).then((list) => ({ node, ...filterLocally(list, query) }), unknown)
+    // A node that returns a cursor supports filters, so it has rejected their values.
+    return ask({}).then(
+      (list) => (list.next_cursor === undefined ? { node, ...filterLocally(list, query) } : unknown(error)),
+      unknown,
+    )
   }
 }
 

@@ -21,6 +21,21 @@ export function noticeOlderCommand(cli: CliContext, output: OutputFormat = 'tabl
   }
 }
 
+/** The errors with which a node rejects a route or a field that it does not know. */
+const UNKNOWN_REQUEST: readonly unknown[] = [
+  'P2P_HTTP_NOT_FOUND',
+  'P2P_HTTP_METHOD_NOT_ALLOWED',
+  'P2P_HTTP_BODY_INVALID',
+]
+
+/** Returns a line to add to an error, if a node that reports an older version than the CLI's did not understand the request. */
+export function olderNodeHint({ [VERSION_HEADER]: version }: IncomingHttpHeaders, code: unknown): string {
+  if (typeof version !== 'string' || !UNKNOWN_REQUEST.includes(code)) return ''
+  const release = (text: string): string => text.replace(/[-+].*/, '')
+  if (release(version).localeCompare(release(VERSION), 'en', { numeric: true }) >= 0) return ''
+  return `\nThe node runs ${plain(version)}, an older release than this CLI (${VERSION}), and may not support this. Upgrade it with p2p upgrade`
+}
+
 /** @param file the tarball of that version, if the user has it */
 export function olderCommand(version: string, file = `p2p-core-${version}.tgz`): string {
   return `The p2p CLI is version ${VERSION}, but the cluster runs ${plain(version)}. To update: npm install --global ${plain(file)}`

@@ -64,7 +64,7 @@ async function opened(
     text += chunk
     if (text.length > REFUSAL_BYTES_MAX) break
   }
-  if (statusCode >= 400) throw problemError(statusCode, jsonOrUndefined(text), `GET ${path}`)
+  if (statusCode >= 400) throw problemError({ status: statusCode, headers }, jsonOrUndefined(text), `GET ${path}`)
   throw new CliError(
     'P2P_CLI_UNREACHABLE',
     `${target.url} does not appear to be a P2P Core node (status ${statusCode})`,

@@ -21,7 +21,7 @@ export function topText(cli: CliContext, data: TopData, sort: SortKey): string {
   const lines = room === undefined ? Number.POSITIVE_INFINITY : Math.max(4, room - 9)
   const services = Math.min(data.services.length, Math.max(Math.ceil(lines / 2), lines - data.nodes.length))
   const nodesMax = Math.max(2, lines - services)
-  const isWide = (cli.output.columns ?? WIDE_COLUMNS) >= WIDE_COLUMNS
+  const isWide = (cli.output.columns || WIDE_COLUMNS) >= WIDE_COLUMNS
   const more = (shown: number, all: number): string => (all > shown ? `… and ${all - shown} more\n` : '')
   return [
     titleOf(cli, data, sort),

@@ -1052,13 +1052,30 @@ test('p2p exec falls back for an older node, and fails if input must be forwarde
   const { code, stderr } = await user.run('exec', 'shop', '--', 'psql')
   assert.equal(code, 2)
   assert.match(stderr, /Cannot forward input: an older release .* Upgrade that node with p2p upgrade/)
-  node.answers['POST /services/shop/exec'] = problem('P2P_HTTP_NOT_FOUND', 404, {
-    detail: 'There is no /services/shop/exec on this node; GET /openapi.json lists every path',
+})
+
+test('blames an older release only if the node reports one, and prints a validation error once', async (t) => {
+  const { user, node } = await cluster(t)
+  await user.run('login')
+  const refusal = problem('P2P_HTTP_BODY_INVALID', 400, {
+    detail: 'Invalid request: body/attach/terminal/type: invalid',
+    issues: [{ path: 'body/attach/terminal/type', message: 'invalid' }],
   })
-  assert.match(
-    (await user.run('exec', 'shop', '--', 'ls')).stderr,
-    /older release that does not support this\. Upgrade it with p2p upgrade/,
+  const errorFrom = async (version: string): Promise<string> => {
+    node.answers['POST /services/shop/exec'] = { ...refusal, headers: { ...refusal.headers, 'p2p-version': version } }
+    return (await user.run('exec', '-i', 'shop', '--', 'ls')).stderr
+  }
+  assert.match(await errorFrom('2.9.0'), /The node runs 2\.9\.0, an older release/)
+  assert.equal(
+    await errorFrom('10.0.0'),
+    'error: Invalid request: body/attach/terminal/type: invalid\n(P2P_HTTP_BODY_INVALID)\n',
   )
+})
+
+test('names an option that comes before a subcommand of p2p alerts', async (t) => {
+  const { code, stderr } = await fakeUser(t).run('alerts', '--url', 'test', 'ack', 'a1')
+  assert.equal(code, 2)
+  assert.match(stderr, /--url cannot come before "ack"; put options after "p2p alerts ack"/)
 })
 
 test("p2p exec forwards the command's output and exit code", async (t) => {

@@ -10,6 +10,7 @@ import type {
   MOVE_REQUEST,
   ROLLOUT,
 } from '../deploy/contract/deployment-schemas.ts'
+import type { ROLLBACK_PREVIEW } from '../deploy/contract/rollback.ts'
 import type { DATA_COPIES } from '../deploy/contract/data-copies.ts'
 import type { COMMAND_INPUT_ACK } from '../deploy/contract/service-command.ts'
 import type { ALERT_TEST, ALERTS, SILENCE, SILENCE_REQUEST } from '../telemetry/contract/alert-schemas.ts'
@@ -159,6 +160,10 @@ export interface RouteSchemas {
   'DELETE /api/data/{service}/{id}': object
   'POST /api/deployments/{service}/data/export': { body: typeof servicesIn.TRANSFER_DATA_BODY }
   'POST /api/deployments/{service}/data/import': { body: typeof servicesIn.TRANSFER_DATA_BODY }
+  'GET /api/deployments/{service}/rollback': {
+    query: typeof deployIn.ROLLBACK_PREVIEW_QUERY
+    response: typeof ROLLBACK_PREVIEW
+  }
   'POST /api/deployments/{service}/rollback': {
     body: typeof deployIn.ROLLBACK_DEPLOYMENT_BODY
     response: typeof ROLLOUT

@@ -642,11 +642,11 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     )
     await page.getByRole('button', { name: 'Roll back to 5.0.1' }).click()
     const dialog = page.getByRole('dialog')
-    await dialog.getByRole('row', { name: 'ledger_port 5433 5432' }).waitFor()
+    await dialog.getByRole('row', { name: 'config.ledger_port 5433 5432' }).waitFor()
     assert.deepEqual(own.acts, [], 'sends nothing before confirmation')
     await dialog.getByRole('button', { name: 'Roll back' }).click()
     await dialog.waitFor({ state: 'detached' })
-    assert.deepEqual(own.acts, ['POST /api/deployments/payments/rollback {}'])
+    assert.deepEqual(own.acts, ['POST /api/deployments/payments/rollback {"fingerprint":"f"}'])
 
     // Services that are down at the same time share the headline.
     const inventory = { name: 'inventory', wanted: 1, running: 0, healthy: 0, versions: ['1.3.0'], nodes: [] }
@@ -948,9 +948,10 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     await page.getByText('More actions').click()
     await page.getByRole('button', { name: 'Roll back' }).click()
     await dialog.getByLabel('Roll back to').selectOption('6')
+    await dialog.getByText('shop gets value 1 of the secret shop-card-key').waitFor()
     await dialog.getByRole('button', { name: 'Roll back' }).click()
     await dialog.waitFor({ state: 'detached' })
-    assert.deepEqual(stub.acts.splice(0), ['POST /api/deployments/shop/rollback {"generation":6}'])
+    assert.deepEqual(stub.acts.splice(0), ['POST /api/deployments/shop/rollback {"generation":6,"fingerprint":"f"}'])
     assert.deepEqual(complaints, [])
   })
 

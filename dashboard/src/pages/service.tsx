@@ -14,7 +14,7 @@ import { PageLoading } from '../components/loading.tsx'
 import { JobRuns } from '../components/services/job-runs.tsx'
 import { MoreMenu } from '../components/more-menu.tsx'
 import { Methods } from '../components/services/methods.tsx'
-import { RollBackButton, useHistory, VersionTable } from '../components/deploy/roll-back.tsx'
+import { RollBackButton, useHistory, useRollbackPreview, VersionTable } from '../components/deploy/roll-back.tsx'
 import { RolloutProgress } from '../components/deploy/rollout.tsx'
 import { Section } from '../components/section.tsx'
 import { MoveButton, moveText } from '../components/services/move-button.tsx'
@@ -31,7 +31,7 @@ import type { ShownService } from '../live/shown-service.ts'
 import { useCluster } from '../live/use-live.ts'
 import { useServices } from '../live/use-services.ts'
 import { useWhy } from '../live/use-why.ts'
-import { rollbackTarget, versionsOf } from '../live/version-history.ts'
+import { versionsOf } from '../live/version-history.ts'
 
 const route = getRouteApi('/services/$service')
 const DEPLOYMENT_EVERY_MS = 3_000
@@ -212,6 +212,7 @@ function Now({
   status: DeploymentStatus | undefined
 }) {
   const history = useHistory(name, status !== undefined).data ?? []
+  const rollback = useRollbackPreview(name, '', status !== undefined).data
   return (
     <>
       {status && <JobRuns status={status} />}
@@ -223,7 +224,7 @@ function Now({
             {history.length === 0 ? (
               <Empty title="No changes yet" />
             ) : (
-              <VersionTable history={history} then={rollbackTarget(history)} />
+              <VersionTable history={history} generation={status.deployment.generation} preview={rollback} />
             )}
           </Section>
         </div>

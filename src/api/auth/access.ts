@@ -154,6 +154,7 @@ export const ACCESS = {
   'GET /api/data': OPERATORS, // reads the disks of all nodes
   'POST /api/data/{service}/{id}/restore': ADMINS,
   'DELETE /api/data/{service}/{id}': ADMINS,
+  'GET /api/deployments/{service}/rollback': OPERATORS, // shows the values of variables
   'POST /api/deployments/{service}/rollback': OPERATORS,
   'POST /api/deployments/{service}/start': OPERATORS,
   'POST /api/deployments/{service}/stop': OPERATORS,
@@ -207,6 +208,7 @@ const DEPLOY_ROUTES: ReadonlySet<RouteKey> = new Set<RouteKey>([
   'PUT /api/artifacts/{digest}',
   'POST /api/deployments/{service}/plan',
   'PUT /api/deployments/{service}',
+  'GET /api/deployments/{service}/rollback',
   'POST /api/deployments/{service}/rollback',
   'PUT /api/hosts',
   'POST /api/hosts/{host}/plan',

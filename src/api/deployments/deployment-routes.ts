@@ -15,6 +15,7 @@ import {
   ROLLOUT,
   SERVICE_NAME,
 } from '../../deploy/contract/deployment-schemas.ts'
+import { ROLLBACK_PREVIEW } from '../../deploy/contract/rollback.ts'
 import { isAllowed } from '../auth/access.ts'
 import type { App } from '../server/fastify-app.ts'
 import { toCamelCase, toSnakeCase } from '../../base/field-names.ts'
@@ -24,7 +25,7 @@ import { rolloutEvents } from './rollout-stream.ts'
 import { jittered, waitForChange } from '../server/long-poll.ts'
 import { INDEX_HEADER, WATCH_QUERY } from '../server/watch-query.ts'
 import { responses, bodyOf } from '../server/response-schemas.ts'
-import { ROLLBACK_DEPLOYMENT_BODY, SCALE_DEPLOYMENT_BODY } from './requests.ts'
+import { ROLLBACK_DEPLOYMENT_BODY, ROLLBACK_PREVIEW_QUERY, SCALE_DEPLOYMENT_BODY } from './requests.ts'
 
 const SERVICE = z.object({ service: SERVICE_NAME })
 const tags = ['deployments']
@@ -280,6 +281,31 @@ function registerChangeRoutes(app: App, needs: RouteNeeds, apiFor: (service: str
       reply.code(202).send(toSnakeCase(await apiFor(service).scale(service, count, principalLabel(caller)))),
   })
 
+  const limitsFor = (service: string, caller: Principal): readonly string[] | undefined => {
+    const account = limitsOf(caller, needs.people?.admin)
+    requireOwnService(account, service)
+    return account?.services
+  }
+
+  app.route({
+    method: 'GET',
+    url: '/api/deployments/:service/rollback',
+    schema: {
+      operationId: 'previewRollback',
+      summary: 'Preview what a rollback would change and why it might be rejected',
+      tags,
+      params: SERVICE,
+      querystring: ROLLBACK_PREVIEW_QUERY,
+      response: responses({ 200: ROLLBACK_PREVIEW }),
+    },
+    handler: async ({ params: { service }, query: { generation, force }, caller }) =>
+      apiFor(service).previewRollback(service, {
+        generation,
+        force: force === 'true',
+        limitedTo: limitsFor(service, caller),
+      }),
+  })
+
   app.route({
     method: 'POST',
     url: '/api/deployments/:service/rollback',
@@ -293,10 +319,8 @@ function registerChangeRoutes(app: App, needs: RouteNeeds, apiFor: (service: str
     },
     handler: async ({ params: { service }, body, caller }, reply) => {
       const deployments = apiFor(service)
-      const account = limitsOf(caller, needs.people?.admin)
-      requireOwnService(account, service)
-      const by = principalLabel(caller)
-      const rollout = await deployments.rollback(service, by, body?.generation, body?.force, account?.services)
+      const limitedTo = limitsFor(service, caller)
+      const rollout = await deployments.rollback(service, principalLabel(caller), { ...body, limitedTo })
       return reply.code(202).send(toSnakeCase(rollout))
     },
   })

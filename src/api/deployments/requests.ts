@@ -28,6 +28,15 @@ export const UPLOAD_PART_QUERY = z.strictObject({
 
 export const SCALE_DEPLOYMENT_BODY = z.strictObject({ count: COUNT })
 
+export const ROLLBACK_PREVIEW_QUERY = z.strictObject({
+  generation: z
+    .string()
+    .regex(/^[1-9]\d{0,15}$/, 'must be a whole number, 1 or more')
+    .transform(Number)
+    .optional(),
+  force: z.enum(['true', 'false']).optional(),
+})
+
 export const ROLLBACK_DEPLOYMENT_BODY = z
   .strictObject({
     generation: z
@@ -39,6 +48,9 @@ export const ROLLBACK_DEPLOYMENT_BODY = z
       .boolean()
       .optional()
       .register(SCHEMA_DOCS, { description: "Roll back even if a container's volume would be left unused" }),
+    fingerprint: z.string().max(64).optional().register(SCHEMA_DOCS, {
+      description: 'From a preview. The rollback is refused if it would now do something else',
+    }),
   })
   .nullish()
 

@@ -1,5 +1,6 @@
 import { versionText, withVersion } from '../../deploy/contract/deployment.ts'
 import type { DeployPlan } from '../../api/types.ts'
+import type { RollbackPreview } from '../../deploy/contract/rollback.ts'
 import { type Format, plain } from './style.ts'
 
 const NAME_WIDTH_MAX = 32
@@ -18,6 +19,16 @@ export function planText(plan: DeployPlan, style: Style): string {
     .join('')
 }
 
+/** Formats what a rollback will do. A refused rollback will do nothing, and its error says why. */
+export function rollbackText(preview: RollbackPreview, style: Style): string {
+  if (preview.refusals.length > 0) return ''
+  const warnings = preview.restored.map((text) => `${style('yellow', 'warning:')} ${plain(text)}`)
+  const notes = preview.notes.map((text) => plain(text))
+  return [plain(preview.summary), ...fieldLines(preview, style), ...notes, ...warnings]
+    .map((line) => `${line}\n`)
+    .join('')
+}
+
 function headLine({ service, from_version: from, to_version: to, ...plan }: DeployPlan, style: Style): string {
   const name = style('bold', plain(service))
   const named = (version: string): string => withVersion(name, plain(version))
@@ -26,7 +37,7 @@ function headLine({ service, from_version: from, to_version: to, ...plan }: Depl
   return `${named(to)}${changesAnything({ service, to_version: to, ...plan }) ? '' : ': nothing to change'}`
 }
 
-function fieldLines(plan: DeployPlan, style: Style): string[] {
+function fieldLines(plan: Pick<DeployPlan, 'changes'>, style: Style): string[] {
   const textOf = (path: string, value?: string): string | undefined =>
     value !== undefined && path === 'version' ? versionText(value) : value
   const changes = plan.changes.map(({ path, from, to }) => ({ path, from: textOf(path, from), to: textOf(path, to) }))

@@ -8,6 +8,7 @@ import type {
   MoveRequest,
   RolloutStatus,
 } from './deployment.ts'
+import type { RollbackPreview, RollbackRequest } from './rollback.ts'
 
 /** State of a drain. `drained` means that the node runs no deployed services or is offline. */
 export type DrainState = 'draining' | 'drained'
@@ -36,18 +37,10 @@ export interface Orchestrator {
    */
   deploy(request: DeployRequest, by: string): Promise<RolloutStatus>
   scale(service: string, count: number | 'every', by: string): Promise<RolloutStatus>
-  /**
-   * Rolls back to the given generation, or to the last successful generation before the current one.
-   * @param force allows a generation that would leave a container's volume unused
-   * @throws P2P_DEPLOY_NO_EARLIER, P2P_DEPLOY_REFUSED
-   */
-  rollback(
-    service: string,
-    by: string,
-    generation?: number,
-    force?: boolean,
-    limitedTo?: DeployRequest['limitedTo'],
-  ): Promise<RolloutStatus>
+  /** Returns what `rollback` would do now, or why it would be refused. */
+  previewRollback(service: string, request?: RollbackRequest): Promise<RollbackPreview>
+  /** @throws {DeployError} with the preview's refusals; P2P_DEPLOY_BUSY if the request's fingerprint is outdated */
+  rollback(service: string, by: string, request?: RollbackRequest): Promise<RolloutStatus>
   start(service: string, by: string): Promise<RolloutStatus>
   stop(service: string, by: string): Promise<void>
   /** Performs a rolling restart. */

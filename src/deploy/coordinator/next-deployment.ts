@@ -85,4 +85,8 @@ export function isSameProcess(a: Deployment, b: Deployment): boolean {
   return PROCESS_FIELDS.every((field) => isDeepStrictEqual(a[field] ?? undefined, b[field] ?? undefined))
 }
 
+export function isSameApartFromSecretValues(a: Deployment, b: Deployment): boolean {
+  return isSameProcess({ ...a, secretVersions: b.secretVersions }, b)
+}
+
 const PROCESS_FIELDS = ['artifact', 'config', 'env', 'secrets', 'secretVersions', 'uses', 'granted', 'job'] as const

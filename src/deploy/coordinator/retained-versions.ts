@@ -1,7 +1,7 @@
 import type { ArtifactDigest, Deployment, HistoryEntry } from '../contract/deployment.ts'
 import { deploymentOf, type ServicePlan } from '../plan/index.ts'
 import type { DesiredState } from './desired-state.ts'
-import { isSameProcess } from './next-deployment.ts'
+import { isSameApartFromSecretValues, isSameProcess } from './next-deployment.ts'
 
 /** The bundles that the coordinator retains for one service. */
 interface RetainedVersions {
@@ -55,10 +55,16 @@ function retainedVersions(plan: ServicePlan, history: readonly HistoryEntry[], v
   return { needed, kept: [...needed, ...versions.slice(0, versionsMax)] }
 }
 
-/** Returns the last successful deployment whose version differs from the current one. A restart does not count as a new version. */
+/**
+ * Returns the last successful deployment that differs from the current one. A restart is no difference. A secret's new value counts only if
+ * nothing else has ever changed, so that rotating a key after a bad deploy does not hide the version before it.
+ */
 export function lastOtherVersion(present: Deployment, history: readonly HistoryEntry[]): Deployment | undefined {
-  return history.find(
-    ({ deployment, state }) =>
-      state === 'succeeded' && deployment.generation < present.generation && !isSameProcess(deployment, present),
-  )?.deployment
+  const earlier = history
+    .filter(({ deployment, state }) => state === 'succeeded' && deployment.generation < present.generation)
+    .map(({ deployment }) => deployment)
+  return (
+    earlier.find((deployment) => !isSameApartFromSecretValues(deployment, present)) ??
+    earlier.find((deployment) => !isSameProcess(deployment, present))
+  )
 }

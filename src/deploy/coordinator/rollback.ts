@@ -1,33 +1,214 @@
+import { hash } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
-import { DeployError } from '../../base/errors.ts'
 import { ownValue } from '../../base/own-value.ts'
+import { fixedPorts } from '../artifacts/artifact-facts.ts'
 import { type Deployment, type HistoryEntry, UNVERSIONED } from '../contract/deployment.ts'
-import { deploymentOf, type ServicePlan } from '../plan/index.ts'
+import type { RollbackPreview, RollbackRequest } from '../contract/rollback.ts'
+import { missingGrants } from '../permissions.ts'
+import { cancelChange, deploymentOf, diffDeployments, type ServicePlan } from '../plan/index.ts'
 import type { SecretStore } from '../secrets/secret-store.ts'
+import { unusedVolumes, withEngineLabel } from './container-checks.ts'
+import type { DeploymentPreviewNeeds } from './deployment-preview.ts'
+import { limitRefusals } from './limited-deploy.ts'
+import { isSameApartFromSecretValues } from './next-deployment.ts'
 import { lastOtherVersion } from './retained-versions.ts'
-import { isSameProcess } from './next-deployment.ts'
+import { brokenUses, useRefusals } from './use-checks.ts'
+
+interface RollbackNeeds extends DeploymentPreviewNeeds {
+  /** Number of versions of each service for which the bundle is retained. */
+  versionsKept: number
+}
+
+type Refusals = RollbackPreview['refusals']
+
+export interface PreparedRollback {
+  preview: RollbackPreview
+  /** The plan that cancels the rollout in progress, or the generation to roll out. Absent if there is nothing to return to. */
+  outcome?: { cancelled: ServicePlan } | { deployment: Deployment }
+}
 
 /**
- * Finds the deployment to roll back to.
- * @param generation defaults to the last successful deployment of a different version
- * @throws {DeployError} P2P_DEPLOY_NO_EARLIER
+ * Decides what a rollback does, for both the preview and the rollback itself. Has no side effects.
+ * @param history newest first
  */
-export function earlierDeployment(
+export function prepareRollback(
+  needs: RollbackNeeds,
   plan: ServicePlan,
   history: readonly HistoryEntry[],
-  generation: number | undefined,
-): Deployment {
-  const { service } = plan
-  const found =
+  request: RollbackRequest & { by: string },
+): PreparedRollback {
+  const { state, secrets, artifacts, clock } = needs
+  const { service, rollout } = plan
+  const { generation, by } = request
+  const present = deploymentOf(plan)
+  if (generation === undefined && rollout.state === 'running') {
+    const cancelled = cancelChange(plan, `cancelled by ${by}`, clock.wallMs())
+    const target = rollout.from === undefined ? undefined : deploymentOf(cancelled)
+    const summary = !target
+      ? `Cancel the rollout of ${service} and stop it, because it has no working version to return to`
+      : rollout.isReturning
+        ? `${service} is already returning to ${named(target)}`
+        : `Cancel the rollout of ${service} and return to ${named(target)}`
+    const preview = previewOf(needs, plan, request, { summary, target, result: deploymentOf(cancelled) })
+    return { preview, outcome: { cancelled } }
+  }
+  const target =
     generation === undefined
-      ? lastOtherVersion(deploymentOf(plan), history)
+      ? lastOtherVersion(present, history)
       : history.find(({ deployment }) => deployment.generation === generation)?.deployment
-  if (found) return found
-  const message =
-    generation === undefined
-      ? `Service ${service} has no earlier successful version to roll back to. Deploy the version you want`
-      : `Service ${service} has no generation ${generation} in its history. Run "p2p history ${service}" to list the available generations`
-  throw new DeployError('P2P_DEPLOY_NO_EARLIER', message, { service })
+  if (!target) {
+    const message =
+      generation === undefined
+        ? 'it has no earlier successful version to roll back to. Deploy the version you want'
+        : `it has no generation ${generation} in its history. Run "p2p history ${service}" to list the available generations`
+    const refusals = [{ code: 'P2P_DEPLOY_NO_EARLIER', message }]
+    const summary = `${service} cannot be rolled back`
+    return { preview: previewOf(needs, plan, {}, { summary, target, result: present, refusals }) }
+  }
+  const [running, restored] = [artifacts.get(present.artifact), artifacts.get(target.artifact)]
+  const next = state.lastGeneration(service) + 1
+  const deployment = {
+    ...rolledBackTo(target, present, secrets),
+    ...(restored && { placement: withEngineLabel(present.placement, running, restored) }),
+    ports: fixedPorts(restored),
+    generation: next,
+    processGeneration: next,
+    by,
+    atMs: clock.wallMs(),
+  }
+  const preview = previewOf(needs, plan, request, {
+    summary: `Roll back ${service} to ${named(target)}`,
+    target,
+    result: deployment,
+    refusals: targetRefusals(needs, present, target, request),
+    notes: [
+      ...keptSecrets(deployment, target, present, history),
+      ...(deployment.isStopped ? [`${service} stays stopped until you start it`] : []),
+      ...(deployment.job?.kind === 'once' && !deployment.isStopped ? ['The one-off job runs again'] : []),
+    ],
+  })
+  return { preview, outcome: { deployment } }
+}
+
+interface Decision extends Pick<RollbackPreview, 'summary'>, Partial<Pick<RollbackPreview, 'refusals' | 'notes'>> {
+  target: Deployment | undefined
+  /** The deployment that is desired after the rollback. */
+  result: Deployment
+}
+
+function previewOf(
+  needs: RollbackNeeds,
+  plan: ServicePlan,
+  { limitedTo }: RollbackRequest,
+  { summary, target, result, refusals = [], notes = [] }: Decision,
+): RollbackPreview {
+  const present = deploymentOf(plan)
+  const manifestOf = ({ artifact }: Deployment) => needs.artifacts.get(artifact)?.manifest
+  const deleted = secretsOf(result)
+    .filter((name) => needs.secrets.version(name) === undefined)
+    .map((name) => ({
+      code: 'P2P_DEPLOY_SECRET_UNKNOWN',
+      message: `it would need the secret ${name}, which has been deleted. Run p2p secrets set ${name}, or choose another generation`,
+    }))
+  // A limited token is not told which secrets of other services exist.
+  const denied = limitRefusals(result, { limitedTo, plan, manifestOf }).map(({ code, message }) => ({ code, message }))
+  const changes = diffDeployments(present, result)
+  return {
+    service: plan.service,
+    current: { generation: present.generation, version: present.version },
+    ...(target && { target: { generation: target.generation, version: target.version } }),
+    summary,
+    changes,
+    restored: restoredAccess(needs, present, result),
+    notes,
+    refusals: [refusals, denied, deleted].find((found) => found.length > 0) ?? [],
+    fingerprint: hash('sha256', JSON.stringify([present.generation, summary, changes])),
+  }
+}
+
+/** Returns why an earlier generation cannot run any more. */
+function targetRefusals(
+  { state, artifacts, reconciler, versionsKept }: RollbackNeeds,
+  present: Deployment,
+  target: Deployment,
+  { force }: RollbackRequest,
+): Refusals {
+  const bundle = artifacts.get(target.artifact)
+  if (!bundle && reconciler.holdersOf(target.artifact).length === 0) {
+    const message = `the bundle for ${named(target)} of ${target.service} has been removed: the coordinator keeps only ${versionsKept} versions (service_versions_kept). Deploy that version again`
+    return [{ code: 'P2P_DEPLOY_NO_EARLIER', message }]
+  }
+  const manifestOf = ({ artifact }: Deployment) => artifacts.get(artifact)?.manifest
+  const context = { plans: state.plans(), nodes: reconciler.planNodes(), manifestOf }
+  const messages = [...(target.uses ? useRefusals(target, context) : []), ...brokenUses(target, context)]
+  const unused = force ? [] : unusedVolumes(artifacts.get(present.artifact), bundle)
+  if (unused.length > 0) {
+    messages.push(
+      `${named(target)} would not use the data of ${unused.join(' or ')}. To roll back anyway, use p2p rollback --force; the data stays on the node`,
+    )
+  }
+  return messages.map((message) => ({ code: 'P2P_DEPLOY_REFUSED', message }))
+}
+
+/** Describes the secrets and access that the service gets back. Someone may have taken them away on purpose. */
+function restoredAccess({ state, secrets }: RollbackNeeds, present: Deployment, result: Deployment): string[] {
+  const { service } = result
+  const ofSecrets = secretsOf(result).flatMap((name) => {
+    const [version, latest] = [versionIn(result, name), secrets.version(name)]
+    const isWithdrawn = !secretsOf(present).includes(name)
+    const isReplaced = version !== latest && latest !== undefined && version !== versionIn(present, name)
+    if (!isReplaced) return isWithdrawn ? [`${service} gets the secret ${name} again`] : []
+    const others = state
+      .plans()
+      .map((plan) => deploymentOf(plan))
+      .filter((other) => other.service !== service && versionIn(other, name) === latest)
+      .map((other) => other.service)
+    const split = others.length > 0 ? `, while the current value stays in use by ${others.join(', ')}` : ''
+    return [
+      `${service} gets value ${version} of the secret ${name}, which has been replaced by value ${latest}${split}`,
+    ]
+  })
+  const uses = Object.values(result.uses ?? {}).filter((use) => !Object.values(present.uses ?? {}).includes(use))
+  return [
+    ...ofSecrets,
+    ...missingGrants(result.granted, present.granted).map((grant) => `${service} is granted ${grant} again`),
+    ...uses.map((use) => `${service} can reach ${use} again`),
+  ]
+}
+
+/** Names the secrets whose new values survive the rollback, and how to undo such a change instead. */
+function keptSecrets(
+  result: Deployment,
+  target: Deployment,
+  present: Deployment,
+  history: readonly HistoryEntry[],
+): string[] {
+  return secretsOf(result)
+    .filter((name) => versionIn(result, name) === versionIn(present, name))
+    .filter((name) => versionIn(result, name) !== versionIn(target, name))
+    .map((name) => {
+      const before = history.find(
+        ({ deployment, state }) =>
+          state === 'succeeded' &&
+          isSameApartFromSecretValues(deployment, present) &&
+          versionIn(deployment, name) < versionIn(present, name),
+      )
+      const undo =
+        before && `. To restore only its previous value, roll back to generation ${before.deployment.generation}`
+      return `The secret ${name} keeps its current value${undo ?? ''}`
+    })
+}
+
+function named({ generation, version }: Deployment): string {
+  return `generation ${generation}${version === UNVERSIONED ? '' : ` (${version})`}`
+}
+
+function secretsOf({ secrets }: Pick<Deployment, 'secrets'>): string[] {
+  return [...new Set(Object.values(secrets))]
+}
+
+function versionIn({ secretVersions = {} }: Deployment, secret: string): number {
+  return ownValue(secretVersions, secret) ?? 0
 }
 
 /** Returns the earlier deployment, but with the current count and placement, because a rollback does not change those settings. */
@@ -39,8 +220,7 @@ export function rolledBackTo(
   const { count, placement, isStopped } = present
   const secretVersions = secretsOfRollback(earlier, present, secrets)
   const isFormerValue = !isDeepStrictEqual(secretVersions, secretVersionsOf({ secrets: earlier.secrets }, secrets))
-  const version = earlier.version === UNVERSIONED ? '' : ` (${earlier.version})`
-  const reason = `rollback to generation ${earlier.generation}${version}${isFormerValue ? ', with its original secrets' : ''}`
+  const reason = `rollback to ${named(earlier)}${isFormerValue ? ', with its original secrets' : ''}`
   return { ...earlier, count, placement, isStopped, secretVersions, reason }
 }
 
@@ -53,7 +233,7 @@ function secretsOfRollback(
   present: Deployment,
   secrets: Pick<SecretStore, 'version'>,
 ): Record<string, number> {
-  const isOnlySecrets = isSameProcess({ ...earlier, secretVersions: present.secretVersions }, present)
+  const isOnlySecrets = isSameApartFromSecretValues(earlier, present)
   return secretVersionsOf(isOnlySecrets ? earlier : { secrets: earlier.secrets }, secrets)
 }
 

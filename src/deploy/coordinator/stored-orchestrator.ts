@@ -1,3 +1,4 @@
+import { assert } from '../../base/assert.ts'
 import { DeployError, messageOf, NetworkError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
@@ -13,7 +14,6 @@ import type {
 } from '../contract/deployment.ts'
 import type { DrainState, Orchestrator } from '../contract/orchestrator.ts'
 import {
-  cancelChange,
   changeTo,
   commandNode,
   deploymentOf,
@@ -22,19 +22,17 @@ import {
   isJobRunning,
   type ServicePlan,
 } from '../plan/index.ts'
-import { fixedPorts } from '../artifacts/artifact-facts.ts'
+import type { RollbackPreview, RollbackRequest } from '../contract/rollback.ts'
 import type { RetainedBundles } from './retained-versions.ts'
 import { type BundleContracts, DeploymentPreview, type DeploymentPreviewNeeds } from './deployment-preview.ts'
 import type { EngineCheck } from './engine-check.ts'
-import { splitNetworkWarnings, unusedVolumes, withEngineLabel } from './container-checks.ts'
-import { limitRefusals } from './limited-deploy.ts'
+import { splitNetworkWarnings } from './container-checks.ts'
 import { PlanSizeLimit } from './plan-size-limit.ts'
 import { startsRelease } from './release-command.ts'
-import { rolledBackTo, earlierDeployment, secretVersionsOf } from './rollback.ts'
+import { type PreparedRollback, prepareRollback, secretVersionsOf } from './rollback.ts'
 import type { ServiceMover } from './service-mover.ts'
 import { rolloutStatus, serviceStatus } from './service-status.ts'
 import { singletonRefusal } from './singleton-refusal.ts'
-import { brokenUses, useRefusals } from './use-checks.ts'
 
 export interface StoredOrchestratorNeeds extends DeploymentPreviewNeeds {
   log: Logger
@@ -53,6 +51,7 @@ interface ChangeOptions {
   release?: 'run' | 'skip' | undefined
 }
 
+const ROLLBACK: ChangeOptions = { release: 'skip' }
 /** Maximum time to wait for nodes to apply a plan. On removal, a service gets 5 s to finish its calls and 5 s to clean up. */
 const APPLY_WAIT_MS_MAX = 15_000
 /**
@@ -172,48 +171,35 @@ export class StoredOrchestrator implements Orchestrator {
     return this.#vary(service, by, restarted, { runsJob: true })
   }
 
-  rollback(
-    service: string,
-    by: string,
-    generation?: number,
-    force = false,
-    limitedTo?: readonly string[],
-  ): Promise<RolloutStatus> {
+  previewRollback(service: string, request: RollbackRequest = {}): Promise<RollbackPreview> {
+    return this.#inTurn(async () => (await this.#prepareRollback(service, 'a preview', request)).preview)
+  }
+
+  rollback(service: string, by: string, request: RollbackRequest = {}): Promise<RolloutStatus> {
     return this.#inTurn(async () => {
-      const { state, secrets, artifacts, clock } = this.#needs
-      const plan = this.#known(service)
-      const authorise = (result: Deployment): void => {
-        const manifestOf = ({ artifact }: Deployment) => artifacts.get(artifact)?.manifest
-        refuse({ service, refusals: limitRefusals(result, { limitedTo, plan, manifestOf }) }, 'rolled back')
+      const { preview, outcome } = await this.#prepareRollback(service, by, request)
+      if (request.fingerprint !== undefined && request.fingerprint !== preview.fingerprint) {
+        const message = `Service ${service} was not rolled back, because it has changed since the preview. Review the rollback again`
+        throw new DeployError('P2P_DEPLOY_BUSY', message, { service })
       }
-      if (generation === undefined && plan.rollout.state === 'running') {
-        const cancelled = cancelChange(plan, `cancelled by ${by}`, clock.wallMs())
-        authorise(deploymentOf(cancelled))
-        return this.#save(cancelled)
-      }
-      const earlier = earlierDeployment(plan, await state.history(service), generation)
-      this.#refuseWithoutBundle(earlier)
-      this.#refuseBrokenUses(earlier)
-      const present = deploymentOf(plan)
-      const [running, restored] = [artifacts.get(present.artifact), artifacts.get(earlier.artifact)]
-      const unused = force ? [] : unusedVolumes(running, restored)
-      if (unused.length > 0) {
-        const message = `Cannot roll back ${service} to generation ${earlier.generation}: it would not use the data of ${unused.join(' or ')}. To roll back anyway, use p2p rollback --force; the data stays on the node`
-        throw new DeployError('P2P_DEPLOY_REFUSED', message, { service })
-      }
-      const next = this.#nextGeneration(service)
-      const deployment = {
-        ...rolledBackTo(earlier, present, secrets),
-        ...(restored && { placement: withEngineLabel(present.placement, running, restored) }),
-        ports: fixedPorts(restored),
-        generation: next,
-        processGeneration: next,
-        by,
-        atMs: clock.wallMs(),
-      }
-      authorise(deployment)
-      return this.#change(deployment, { release: 'skip' })
+      refuse(preview, 'rolled back')
+      assert(outcome, 'a rollback without a target must be refused')
+      return 'cancelled' in outcome ? this.#save(outcome.cancelled) : this.#change(outcome.deployment, ROLLBACK)
     })
+  }
+
+  /** Adds the checks that apply to every change. */
+  async #prepareRollback(service: string, by: string, request: RollbackRequest): Promise<PreparedRollback> {
+    const history = await this.history(service)
+    const { preview, outcome } = prepareRollback(this.#needs, this.#known(service), history, { ...request, by })
+    try {
+      if (outcome && 'deployment' in outcome && preview.refusals.length === 0)
+        this.#changedPlan(outcome.deployment, ROLLBACK)
+      return { preview, outcome }
+    } catch (error) {
+      if (!(error instanceof DeployError)) throw error
+      return { preview: { ...preview, refusals: [{ code: error.code, message: error.message }] } }
+    }
   }
 
   async remove(service: string, by: string): Promise<void> {
@@ -371,19 +357,6 @@ export class StoredOrchestrator implements Orchestrator {
     }
   }
 
-  /** @throws {DeployError} P2P_DEPLOY_REFUSED if an earlier generation uses a port that is gone, or lacks a port that is now used */
-  #refuseBrokenUses(earlier: Deployment): void {
-    const { state, reconciler, artifacts } = this.#needs
-    const manifestOf = ({ artifact }: Deployment) => artifacts.get(artifact)?.manifest
-    const context = { plans: state.plans(), nodes: reconciler.planNodes(), manifestOf }
-    const [reason] = [...(earlier.uses ? useRefusals(earlier, context) : []), ...brokenUses(earlier, context)]
-    if (reason === undefined) return
-    const { service, generation } = earlier
-    throw new DeployError('P2P_DEPLOY_REFUSED', `Cannot roll back ${service} to generation ${generation}: ${reason}`, {
-      service,
-    })
-  }
-
   /** Changes some fields of a deployment and keeps the rest. */
   #vary(
     service: string,
@@ -399,7 +372,7 @@ export class StoredOrchestrator implements Orchestrator {
     })
   }
 
-  /** @throws {DeployError} P2P_DEPLOY_BUSY if the job is running, because a new generation would kill the current run */
+  /** @throws {DeployError} P2P_DEPLOY_BUSY if the job is running, because starting a run stops the current one */
   #refuseSecondRun(service: string): void {
     const { job } = this.#known(service)
     if (!job || !isJobRunning(job)) return
@@ -407,16 +380,23 @@ export class StoredOrchestrator implements Orchestrator {
     throw new DeployError('P2P_DEPLOY_BUSY', message, { service })
   }
 
-  async #change(deployment: Deployment, { runsJob = false, release }: ChangeOptions = {}): Promise<RolloutStatus> {
-    const { clock, state, log } = this.#needs
+  async #change(deployment: Deployment, options?: ChangeOptions): Promise<RolloutStatus> {
     const { service, generation, version, by, reason } = deployment
+    const plan = this.#changedPlan(deployment, options)
+    this.#needs.log.info('A deployment was changed', { service, generation, version, by, reason })
+    return this.#save(plan)
+  }
+
+  /** Returns the plan that a change would store. @throws {DeployError} if the change is not possible */
+  #changedPlan(deployment: Deployment, { runsJob = false, release }: ChangeOptions = {}): ServicePlan {
+    const { clock, state } = this.#needs
+    const { service } = deployment
     const refusal = singletonRefusal(deployment)
     if (refusal !== undefined) throw new DeployError('P2P_DEPLOY_INVALID', `Service ${refusal}`, { service })
     const changed = changeTo(state.plan(service), deployment, clock.wallMs(), release)
     const plan = runsJob && changed.job ? { ...changed, job: dueNow(changed.job, clock.wallMs()) } : changed
     this.#sizeLimit.checkChange(plan, `Service ${service} was not changed`)
-    log.info('A deployment was changed', { service, generation, version, by, reason })
-    return this.#save(plan)
+    return plan
   }
 
   async #save(plan: ServicePlan): Promise<RolloutStatus> {
@@ -446,14 +426,6 @@ export class StoredOrchestrator implements Orchestrator {
     } catch (error) {
       log.warning('Failed to remove old bundles', { reason: messageOf(error) })
     }
-  }
-
-  /** @throws {DeployError} P2P_DEPLOY_NO_EARLIER if the bundle has been garbage-collected */
-  #refuseWithoutBundle({ service, generation, version, artifact }: Deployment): void {
-    const { artifacts, reconciler, versionsKept } = this.#needs
-    if (artifacts.get(artifact) || reconciler.holdersOf(artifact).length > 0) return
-    const message = `The bundle for generation ${generation} (${version}) of ${service} has been removed: the coordinator keeps only ${versionsKept} versions (service_versions_kept). Deploy that version again`
-    throw new DeployError('P2P_DEPLOY_NO_EARLIER', message, { service, generation })
   }
 
   async #setDrained(nodeId: NodeId, isDrained: boolean, by: string): Promise<void> {
@@ -550,5 +522,6 @@ const OWN_CODES = [
   'P2P_DEPLOY_BUSY',
   'P2P_DEPLOY_ARTIFACT_UNKNOWN',
   'P2P_DEPLOY_INVALID',
+  'P2P_DEPLOY_NO_EARLIER',
   'P2P_DEPLOY_SECRET_UNKNOWN',
 ] as const

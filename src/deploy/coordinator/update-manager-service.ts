@@ -47,7 +47,7 @@ export function createUpdateManagerService(
         params: z.strictObject({ service_name: SERVICE_NAME, generation: z.int().min(1).optional() }),
         async handler({ service_name: service, generation }, call) {
           const by = user(call, 'rollback')
-          return { success: true, update: toSnakeCase(await orchestrator.rollback(service, by, generation)) }
+          return { success: true, update: toSnakeCase(await orchestrator.rollback(service, by, { generation })) }
         },
       }),
       get_update_status: method({

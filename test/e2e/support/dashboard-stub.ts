@@ -658,6 +658,19 @@ const PLAN = {
   warnings: [],
 }
 
+/** A new bundle of payments is refused until its permissions are granted. */
+function planFor(pathname: string, body: string): object {
+  if (!pathname.includes('/payments/') || body.includes('"granted"')) return PLAN
+  const grant = ['net', 'write=/var/lib/payments']
+  return { ...PLAN, refusals: [{ code: 'P2P_DEPLOY_REFUSED', message: 'permissions are not granted', grant }] }
+}
+
+function rollback(service: string, from: [number, string], to: [number, string], fields: object): object {
+  const [current, target] = [from, to].map(([generation, version]) => ({ generation, version }))
+  const summary = `Roll back ${service} to generation ${to[0]} (${to[1]})`
+  return { service, current, target, summary, restored: [], notes: [], refusals: [], fingerprint: 'f', ...fields }
+}
+
 const STRING = { type: 'string' }
 const SHOP_DETAILS = {
   status: 'running',
@@ -841,6 +854,15 @@ function answersOf(options: StubOptions): Record<string, unknown> {
     '/api/deployments/shop': SHOP_STATUS,
     '/api/deployments/payments': PAYMENTS_STATUS,
     '/api/deployments/payments/history': { history: PAYMENTS_HISTORY },
+    '/api/deployments/payments/rollback': rollback('payments', [3, '5.0.2'], [2, '5.0.1'], {
+      changes: [{ path: 'config.ledger_port', from: '5433', to: '5432' }],
+    }),
+    '/api/deployments/shop/rollback': rollback('shop', [7, '2.5.0'], [6, '2.4.1'], {
+      changes: [
+        { path: 'secrets.CARD_KEY', from: 'secret shop-card-key, value 2', to: 'secret shop-card-key, value 1' },
+      ],
+      restored: ['shop gets value 1 of the secret shop-card-key, which has been replaced by value 2'],
+    }),
     '/api/deployments/shop/history': {
       history: [
         { deployment: deployment(7, '2.5.0', 50, 'faster cart'), state: 'running' },
@@ -1119,7 +1141,7 @@ export async function startDashboardStub(t: Cleanup, chosen: Partial<StubOptions
       if (!isQuestion(pathname, body)) acts.push(`${request.method} ${pathname} ${body}`.trim())
       if (pathname === '/rpc')
         return json(200, { jsonrpc: '2.0', id: 1, result: rpcResult(body, searchParams.get('node')) })
-      if (pathname.endsWith('/plan')) return json(200, PLAN)
+      if (pathname.endsWith('/plan')) return json(200, planFor(pathname, body))
       if (pathname === '/auth/totp') {
         return json(200, {
           secret: 'GEZDGNBVGY3TQOJQGEZDGNBVGY3TQOJQ',

@@ -204,6 +204,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       'PUT /api/artifacts/{digest}',
       'POST /api/deployments/{service}/plan',
       'PUT /api/deployments/{service}',
+      'GET /api/deployments/{service}/rollback',
       'POST /api/deployments/{service}/rollback',
       'PUT /api/hosts',
       'POST /api/hosts/{host}/plan',

@@ -232,6 +232,7 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
     init: jsonBody({ to: 'worker-2' }),
     status: 202,
   }),
+  'GET /api/deployments/{service}/rollback': () => ({ path: '/api/deployments/shop/rollback' }),
   'POST /api/deployments/{service}/rollback': () => ({
     path: '/api/deployments/shop/rollback',
     init: { method: 'POST' },

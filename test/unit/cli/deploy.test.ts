@@ -637,17 +637,48 @@ suite('p2p plan', () => {
   })
 })
 
+const ROLLBACK = {
+  summary: 'Roll back shop to generation 1',
+  changes: [{ path: 'granted.net', from: 'false', to: 'true' }],
+  restored: [],
+  notes: [],
+  refusals: [],
+  fingerprint: 'f',
+}
+
 suite('service changes', () => {
+  test('rollback warns of restored access, and asks only on a terminal', async (t) => {
+    const { user, node } = await shop(t)
+    const route = 'POST /api/deployments/shop/rollback'
+    node.answers[route] = { status: 202, body: ROLLOUT }
+    node.answers['GET /api/deployments/shop/rollback'] = {
+      body: { ...ROLLBACK, restored: ['shop is granted net again'] },
+    }
+    const { code, stderr } = await user.run('rollback', 'shop')
+    assert.equal(code, 0)
+    assert.match(
+      stderr,
+      /^Roll back shop to generation 1\n {2}~ granted\.net {2}false -> true\nwarning: shop is granted net/,
+    )
+    user.typed = ['n\n']
+    assert.equal((await user.run('rollback', 'shop')).code, 2)
+    assert.equal(asked(node, route).length, 1)
+    node.answers['GET /api/deployments/shop/rollback'] = problem('P2P_HTTP_METHOD_NOT_ALLOWED', 405)
+    assert.match((await user.run('rollback', 'shop')).stderr, /cannot preview a rollback[^]*Done/)
+    assert.deepEqual(asked(node, route)[1]?.body, {})
+  })
+
   test('scale, rollback, start and restart send the request and follow the rollout', async (t) => {
     const { user, node } = await shop(t)
+    node.answers['GET /api/deployments/shop/rollback'] = { body: ROLLBACK }
     for (const verb of ['scale', 'rollback', 'start', 'restart']) {
       node.answers[`POST /api/deployments/shop/${verb}`] = { status: 202, body: ROLLOUT }
     }
     for (const [argv, body] of [
       [['scale', 'shop', '3'], { count: 3 }],
       [['scale', 'shop', 'every'], { count: 'every' }],
-      [['rollback', 'shop'], undefined],
-      [['rollback', 'shop', '2'], { generation: 2 }],
+      [['rollback', 'shop'], { fingerprint: 'f' }],
+      [['rollback', 'shop', '2'], { generation: 2, fingerprint: 'f' }],
       [['start', 'shop'], undefined],
       [['restart', 'shop'], undefined],
     ] as const) {

@@ -2,7 +2,7 @@ import { versionText } from '../../../../src/deploy/contract/deployment.ts'
 import { Button, Checkbox, NativeSelect, TextInput } from '@mantine/core'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
-import type { DeploymentStatus, DeployPlan } from '../../../../src/api/types.ts'
+import type { DeploymentStatus, DeployPlan, DeployRequest } from '../../../../src/api/types.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { hasRole } from '../../api/session.ts'
 import { useLive } from '../../live/use-live.ts'
@@ -61,24 +61,15 @@ export function DeployForm(props: {
   const [count, setCount] = useState<InstanceCount>(status ? instanceCountOf(status.deployment) : 1)
   const [reason, setReason] = useState('')
   const [isForced, setForced] = useState(false)
-  const [isAllowed, setAllowed] = useState(false)
+  const [allowed, setAllowed] = useState<string>()
   const digest = chosen ?? kept[0]?.digest
-  const asks = kept.find((one) => one.digest === digest)?.asks ?? []
-  const isNew = asks.some((ask) => !isGranted(ask, status?.deployment.granted))
+  const asked = { artifact: digest, count: desiredCount(count), ...(isForced && { force: true }) }
+  const asks = usePlan(service, asked).data?.refusals.find(({ grant }) => grant)?.grant ?? []
+  const isNew = asks.length > 0
+  const isAllowed = allowed === asks.join()
   // Preview the plan as if the permissions were granted. Nothing is deployed until the user grants them.
-  const wanted = {
-    artifact: digest,
-    count: desiredCount(count),
-    ...(isNew && { granted: grantOf(asks) }),
-    ...(isForced && { force: true }),
-  }
-  const plan = useQuery({
-    queryKey: ['plan', service, wanted],
-    queryFn: () => call('POST /api/deployments/{service}/plan', { params: { service }, body: wanted }),
-    enabled: digest !== undefined,
-    placeholderData: (before) => before,
-    staleTime: 0,
-  })
+  const wanted = { ...asked, ...(isNew && { granted: grantOf(asks) }) }
+  const plan = usePlan(service, wanted)
   const deploying = useMutation({
     mutationFn: () =>
       call('PUT /api/deployments/{service}', {
@@ -135,7 +126,7 @@ export function DeployForm(props: {
           label={`Allow the service to ${asks.map(askText).join(', ')}`}
           description="The service requests this in its manifest.json. Allow it only if you know why it is needed."
           checked={isAllowed}
-          onChange={(event) => setAllowed(event.currentTarget.checked)}
+          onChange={(event) => setAllowed(event.currentTarget.checked ? asks.join() : undefined)}
         />
       )}
       {canForce && (
@@ -150,7 +141,7 @@ export function DeployForm(props: {
         <Button
           type="submit"
           loading={deploying.isPending}
-          disabled={!plan.data || refusals.length > 0 || (isNew && !isAllowed)}
+          disabled={!plan.data || plan.isPlaceholderData || refusals.length > 0 || (isNew && !isAllowed)}
         >
           Deploy
         </Button>
@@ -162,6 +153,17 @@ export function DeployForm(props: {
   )
 }
 
+/** Keeps showing the previous plan while the next one loads. */
+function usePlan(service: string, body: DeployRequest) {
+  return useQuery({
+    queryKey: ['plan', service, body],
+    queryFn: () => call('POST /api/deployments/{service}/plan', { params: { service }, body }),
+    enabled: body.artifact !== undefined,
+    placeholderData: (before) => before,
+    staleTime: 0,
+  })
+}
+
 type Granted = DeploymentStatus['deployment']['granted']
 
 /** Converts permissions such as `net` and `write=/var/lib/shop` to the format of a deployment. */
@@ -171,25 +173,16 @@ function grantOf(asks: readonly string[]): Granted {
   return {
     net: asks.includes('net'),
     child_process: asks.includes('childProcess'),
+    ...(asks.includes('subject') && { subject: true }),
     read: paths('read'),
     write: paths('write'),
   }
 }
 
-function isGranted(ask: string, granted: Granted | undefined): boolean {
-  const { net, child_process: starts, read, write } = grantOf([ask])
-  if (!granted) return false
-  return (
-    (!net || granted.net) &&
-    (!starts || granted.child_process) &&
-    read.every((path) => granted.read.includes(path)) &&
-    write.every((path) => granted.write.includes(path))
-  )
-}
-
 function askText(ask: string): string {
   if (ask === 'net') return 'use the network'
   if (ask === 'childProcess') return 'start child processes'
+  if (ask === 'subject') return 'make calls on behalf of users'
   return visible(ask.replace('=', ' '))
 }
 
@@ -211,8 +204,16 @@ function PlanText({ plan, error }: { plan: DeployPlan | undefined; error: unknow
           ? `, on ${counted(touched.length, 'node')}: ${touched.map(nodeChange).join(', ')}`
           : changes.length === 0 && ': no changes'}
       </p>
-      {refusals.map(({ code, message }) => (
-        <p key={code} className="bad wrap">
+      {from !== undefined &&
+        changes
+          .filter(({ path }) => path !== 'version' && path !== 'artifact')
+          .map((change) => (
+            <p key={change.path} className="wrap">
+              {visible(`${change.path}: ${change.from ?? '–'} → ${change.to ?? '–'}`)}
+            </p>
+          ))}
+      {refusals.map(({ message }) => (
+        <p key={message} className="bad wrap">
           {visible(message)}
         </p>
       ))}

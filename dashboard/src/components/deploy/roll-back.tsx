@@ -3,16 +3,19 @@ import { Button, NativeSelect } from '@mantine/core'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import type { DeploymentHistoryEntry } from '../../../../src/api/types.ts'
+import type { RollbackPreview } from '../../../../src/deploy/contract/rollback.ts'
 import { call, messageOf } from '../../api/http.ts'
+import { pollEvery } from '../../api/polling.ts'
 import { hasRole } from '../../api/session.ts'
 import { useLive } from '../../live/use-live.ts'
-import { changesBetween, rollbackTarget, versionsOf } from '../../live/version-history.ts'
 import { type ButtonStyle, StyledButton } from '../confirm-button.tsx'
 import { Dialog } from '../dialog.tsx'
 import { ErrorMessage } from '../empty.tsx'
-import { duration, shortTime } from '../format.ts'
+import { shortTime } from '../format.ts'
 import { ShortTime, useNow } from '../time.tsx'
 import { visible } from '../visible-text.ts'
+
+const EVERY_MS = 10_000
 
 /** Returns every generation of a service, newest first. */
 export function useHistory(service: string, isWanted = true) {
@@ -21,52 +24,64 @@ export function useHistory(service: string, isWanted = true) {
     queryFn: async ({ signal }) =>
       (await call('GET /api/deployments/{service}/history', { params: { service }, signal })).history,
     enabled: isWanted,
+    refetchInterval: pollEvery(EVERY_MS),
   })
 }
 
-/** Rolls a service back to its previous version. Renders nothing if there is no previous version or the user lacks the operator role. */
-export function RollBackButton({ service, look }: { service: string; look?: ButtonStyle }) {
+/** Returns what the coordinator would do on a rollback. Only operators may ask. @param generation empty for the default target */
+export function useRollbackPreview(service: string, generation = '', isWanted = true) {
   const { session } = useLive()
+  return useQuery({
+    queryKey: ['deployment', service, 'rollback', generation],
+    queryFn: ({ signal }) =>
+      call('GET /api/deployments/{service}/rollback', {
+        params: { service },
+        query: generation === '' ? {} : { generation },
+        signal,
+      }),
+    enabled: isWanted && hasRole(session.me, 'operator'),
+    refetchInterval: pollEvery(EVERY_MS),
+    staleTime: 0,
+  })
+}
+
+/** Renders nothing if there is nothing to return to or the user lacks the operator role. */
+export function RollBackButton({ service, look }: { service: string; look?: ButtonStyle }) {
   const [isOpen, setOpen] = useState(false)
-  const history = useHistory(service).data ?? []
-  const target = rollbackTarget(history)
-  if (!target || !hasRole(session.me, 'operator')) return null
+  const { current, target } = useRollbackPreview(service).data ?? {}
+  if (!target) return null
   return (
     <>
       <StyledButton look={look} onClick={() => setOpen(true)}>
-        Roll back to {visible(versionText(target.deployment.version))}
+        {target.version === current?.version
+          ? 'Roll back the last change'
+          : `Roll back to ${visible(versionText(target.version))}`}
       </StyledButton>
       <Dialog title={`Roll back ${visible(service)}`} isOpen={isOpen} onClose={() => setOpen(false)}>
-        <RollBackForm service={service} history={history} target={target} onClose={() => setOpen(false)} />
+        <RollBackForm service={service} target={target} onClose={() => setOpen(false)} />
       </Dialog>
     </>
   )
 }
 
-function RollBackForm(props: {
-  service: string
-  history: readonly DeploymentHistoryEntry[]
-  target: DeploymentHistoryEntry
-  onClose: () => void
-}) {
-  const { service, history, target, onClose } = props
+function RollBackForm(props: { service: string; target: RollbackPreview['current']; onClose: () => void }) {
+  const { service, target, onClose } = props
   const queries = useQueryClient()
   const now = useNow()
+  const history = useHistory(service).data ?? []
   const [chosen, setChosen] = useState('')
-  const then = history.find(({ deployment }) => String(deployment.generation) === chosen) ?? target
+  const { data: preview, error } = useRollbackPreview(service, chosen)
   const rolling = useMutation({
-    mutationFn: () =>
+    mutationFn: (fingerprint: string) =>
       call('POST /api/deployments/{service}/rollback', {
         params: { service },
-        body: {
-          ...(chosen !== '' && { generation: Number(chosen) }),
-        },
+        body: { ...(chosen !== '' && { generation: Number(chosen) }), fingerprint },
       }),
-    onSuccess: () => {
-      void queries.invalidateQueries()
-      onClose()
-    },
+    onSuccess: onClose,
+    // After a refusal, this shows what the rollback would do now.
+    onSettled: () => void queries.invalidateQueries(),
   })
+  const failure = error ?? rolling.error
   return (
     <div className="form">
       <NativeSelect
@@ -74,18 +89,27 @@ function RollBackForm(props: {
         value={chosen}
         onChange={(event) => setChosen(event.currentTarget.value)}
         data={[
-          { value: '', label: `${versionText(target.deployment.version)} (last successful version)` },
-          ...history.slice(1).map(({ deployment, state }) => ({
-            value: String(deployment.generation),
-            label: `${versionText(deployment.version)}, ${shortTime(deployment.at_ms, now)}, ${state}`,
+          { value: '', label: `${versionText(target.version)}, generation ${target.generation} (default)` },
+          ...history.slice(1).map(({ deployment: { version, generation, at_ms: atMs }, state }) => ({
+            value: String(generation),
+            label: `${versionText(version)}, generation ${generation}, ${shortTime(atMs, now)}, ${state}`,
           })),
         ]}
       />
-      <VersionTable history={history} then={then} />
-      {rolling.error && <ErrorMessage>{messageOf(rolling.error)}</ErrorMessage>}
+      {preview ? (
+        <PreviewText preview={preview} history={history} />
+      ) : (
+        !error && <p className="muted">Computing changes…</p>
+      )}
+      {failure && <ErrorMessage>{messageOf(failure)}</ErrorMessage>}
       <div className="form-row">
-        <Button loading={rolling.isPending} onClick={() => rolling.mutate()} data-autofocus>
-          Roll back
+        <Button
+          loading={rolling.isPending}
+          disabled={!preview || preview.refusals.length > 0}
+          onClick={() => preview && rolling.mutate(preview.fingerprint)}
+          data-autofocus
+        >
+          {preview?.restored.length ? 'Roll back anyway' : 'Roll back'}
         </Button>
         <Button variant="default" onClick={onClose}>
           Cancel
@@ -95,65 +119,71 @@ function RollBackForm(props: {
   )
 }
 
-/** Compares the current deployment with the rollback target. */
-export function VersionTable(props: {
-  history: readonly DeploymentHistoryEntry[]
-  then: DeploymentHistoryEntry | undefined
-}) {
-  const { history, then } = props
-  const now = useNow()
-  const versions = versionsOf(history)
-  const present = versions[0]
-  if (!present) return null
-  const earlier =
-    then && versions.find(({ fromMs, toMs = now }) => fromMs <= then.deployment.at_ms && then.deployment.at_ms < toMs)
-  const ran = ({ fromMs, toMs = now }: { fromMs: number; toMs?: number | undefined }): string => duration(toMs - fromMs)
-  const rows: [name: string, now: React.ReactNode, then: React.ReactNode][] = [
-    [
-      'Version',
-      visible(versionText(present.entry.deployment.version)),
-      then && <b>{visible(versionText(then.deployment.version))}</b>,
-    ],
-    ...(then ? changesBetween(present.entry.deployment, then.deployment) : []).map(
-      (change): [string, string, React.ReactNode] => [
-        visible(change.name),
-        visible(change.now),
-        <b>{visible(change.before)}</b>,
-      ],
-    ),
-    ['Ran for', present.entry.state === 'failed' ? 'never' : ran(present), earlier && ran(earlier)],
-    ['Deployed', <ShortTime at={present.fromMs} />, earlier && <ShortTime at={earlier.fromMs} />],
-    [
-      'Reason',
-      visible(present.entry.deployment.reason) || '–',
-      earlier && (visible(earlier.entry.deployment.reason) || '–'),
-    ],
-  ]
+function PreviewText({ preview, history }: { preview: RollbackPreview; history: readonly DeploymentHistoryEntry[] }) {
+  const lines = (texts: readonly string[], className: string) =>
+    texts.map((text) => (
+      <p key={text} className={`${className} wrap`}>
+        {visible(text)}.
+      </p>
+    ))
   return (
     <>
-      <table className="table change">
-        <thead>
-          <tr>
-            <th scope="col">
-              <span className="hidden-text">Property</span>
-            </th>
-            <th scope="col">Current</th>
-            {then && <th scope="col">After rollback</th>}
-          </tr>
-        </thead>
-        <tbody>
-          {rows.map(([name, nowCell, thenCell]) => (
-            <tr key={name}>
-              <th scope="row" className="fits">
-                {name}
-              </th>
-              <td className="fits">{nowCell}</td>
-              {then && <td className="fits">{thenCell}</td>}
-            </tr>
-          ))}
-        </tbody>
-      </table>
-      {then && <p className="muted small">Everything else is unchanged, including the instance count.</p>}
+      {lines([preview.summary], '')}
+      <VersionTable history={history} generation={preview.current.generation} preview={preview} />
+      {lines(preview.notes, 'muted')}
+      {lines(preview.restored, 'warn')}
+      {lines(
+        preview.refusals.map(({ message }) => `Refused: ${message}`),
+        'bad',
+      )}
     </>
+  )
+}
+
+/** Shows the current generation, and compares it with the result of a rollback if there is a preview. */
+export function VersionTable(props: {
+  history: readonly DeploymentHistoryEntry[]
+  generation: number
+  preview: RollbackPreview | undefined
+}) {
+  const { history, generation, preview } = props
+  const find = (wanted?: number) => history.find(({ deployment }) => deployment.generation === wanted)?.deployment
+  const target = preview?.target
+  const [present, then] = [find(generation), find(target?.generation)]
+  if (!present) return null
+  const changes = preview?.changes.filter(({ path }) => path !== 'version') ?? []
+  const rows: [name: string, now: React.ReactNode, then: React.ReactNode][] = [
+    ['Version', visible(versionText(present.version)), target && <b>{visible(versionText(target.version))}</b>],
+    ...changes.map(({ path, from = '–', to = '–' }): (typeof rows)[number] => [
+      visible(path),
+      visible(from),
+      <b>{visible(to)}</b>,
+    ]),
+    ['Deployed', <ShortTime at={present.at_ms} />, then && <ShortTime at={then.at_ms} />],
+    ['Reason', visible(present.reason) || '–', then && (visible(then.reason) || '–')],
+  ]
+  return (
+    <table className="table change">
+      <thead>
+        <tr>
+          <th scope="col">
+            <span className="hidden-text">Property</span>
+          </th>
+          <th scope="col">Current</th>
+          {target && <th scope="col">After rollback</th>}
+        </tr>
+      </thead>
+      <tbody>
+        {rows.map(([name, nowCell, thenCell]) => (
+          <tr key={name}>
+            <th scope="row" className="fits">
+              {name}
+            </th>
+            <td className="fits">{nowCell}</td>
+            {target && <td className="fits">{thenCell}</td>}
+          </tr>
+        ))}
+      </tbody>
+    </table>
   )
 }

@@ -12,7 +12,8 @@ import { Section } from '../section.tsx'
 import { visible } from '../visible-text.ts'
 import { useServiceAction } from './service-control.tsx'
 
-const REDEPLOYS = 'The service is redeployed with the change, and rolled back if it does not become healthy.'
+const REDEPLOYS =
+  'The service is redeployed with the change, and rolled back if it does not become healthy. A stopped service stays stopped.'
 
 /** A deployment's environment variables. Operators see their values and can change them. */
 export function Variables({ deployment }: Pick<DeploymentStatus, 'deployment'>) {

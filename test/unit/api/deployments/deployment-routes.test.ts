@@ -174,8 +174,8 @@ test('scale, rollback, start, stop, restart, remove, drain and undrain pass on t
   const by = 'person:operator'
   assert.deepEqual(deployments.done, [
     ['scale', 'shop', 5, by],
-    ['rollback', 'shop', by, undefined, undefined, undefined],
-    ['rollback', 'shop', by, 2, true, undefined],
+    ['rollback', 'shop', by, { limitedTo: undefined }],
+    ['rollback', 'shop', by, { generation: 2, force: true, limitedTo: undefined }],
     ['start', 'shop', by],
     ['stop', 'shop', by],
     ['restart', 'shop', by],

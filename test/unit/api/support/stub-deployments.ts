@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto'
 import { DeployError } from '../../../../src/base/errors.ts'
 import { SecretMask } from '../../../../src/base/secret-mask.ts'
+import type { RollbackPreview } from '../../../../src/deploy/contract/rollback.ts'
 import type { ArtifactUploads, StoredArtifact, UploadStatus } from '../../../../src/deploy/contract/artifact-uploads.ts'
 import type {
   Deployment,
@@ -155,6 +156,11 @@ export class StubDeployments implements Orchestrator {
   async prepareCommand(...all: unknown[]): Promise<{ nodeId: string; release(): Promise<void> }> {
     this.done.push(['prepareCommand', ...all])
     return { nodeId: 'worker-1', release: async () => void this.done.push(['release']) }
+  }
+
+  async previewRollback(service: string): Promise<RollbackPreview> {
+    const lists = { changes: [], restored: [], notes: [], refusals: [] }
+    return { service, current: { generation: 2, version: '1.0.0' }, summary: 'Roll back', fingerprint: 'f', ...lists }
   }
 
   async rollback(...all: unknown[]): Promise<RolloutStatus> {

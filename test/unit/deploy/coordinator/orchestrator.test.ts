@@ -458,7 +458,7 @@ describe('an update', () => {
     assert.deepEqual(Object.values(cluster.running('web')), ['1 × 1.0.0', '1 × 1.0.0'])
     const { deployment } = cluster.orchestrator.get('web')
     assert.deepEqual([deployment.generation, deployment.config, deployment.by], [4, { colour: 'red' }, ADA])
-    await cluster.orchestrator.rollback('web', ADA, 2)
+    await cluster.orchestrator.rollback('web', ADA, { generation: 2 })
     assert.equal(await cluster.ended('web'), 'succeeded')
     assert.deepEqual(Object.values(cluster.running('web')), ['1 × 2.0.0', '1 × 2.0.0'])
   })
@@ -479,7 +479,7 @@ describe('an update', () => {
     await deployed('web', '1.0.0')
     const refused = { code: 'P2P_DEPLOY_NO_EARLIER' }
     await assert.rejects(cluster.orchestrator.rollback('web', ADA), refused)
-    await assert.rejects(cluster.orchestrator.rollback('web', ADA, 7), refused)
+    await assert.rejects(cluster.orchestrator.rollback('web', ADA, { generation: 7 }), refused)
     await assert.rejects(cluster.orchestrator.rollback('shop', ADA), { code: 'P2P_DEPLOY_UNKNOWN_SERVICE' })
   })
 
@@ -494,7 +494,7 @@ describe('an update', () => {
     const kept = [...(cluster.kept ?? [])].sort()
     assert.deepEqual(kept, ['web-1.0.0', 'web-2.1.0', 'web-2.2.0', 'web-3.0.0'], `${VERSIONS_KEPT} and the first`)
     cluster.uploaded.delete('web-2.0.0')
-    await assert.rejects(cluster.orchestrator.rollback('web', ADA, 2), {
+    await assert.rejects(cluster.orchestrator.rollback('web', ADA, { generation: 2 }), {
       code: 'P2P_DEPLOY_NO_EARLIER',
       message: /generation 2 \(2\.0\.0\) of web has been removed/,
     })

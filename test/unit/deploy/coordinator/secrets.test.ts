@@ -81,6 +81,9 @@ test('restores the previous value on rollback', async () => {
   await deploy()
   await secrets().set('password', 'two', ADA)
   await cluster.ended('web')
+  assert.deepEqual((await cluster.orchestrator.previewRollback('web')).restored, [
+    'web gets value 1 of the secret password, which has been replaced by value 2',
+  ])
   await cluster.orchestrator.rollback('web', ADA)
   assert.equal(await cluster.ended('web'), 'succeeded')
   assert.deepEqual(given(), { password: 'one' })
@@ -96,11 +99,39 @@ test('keeps the current secrets when rolling back to an earlier version', async 
   await cluster.ended('web')
   await secrets().set('password', 'two', ADA)
   await cluster.ended('web')
-  await cluster.orchestrator.rollback('web', ADA, 1)
+  const { target, restored, notes, fingerprint } = await cluster.orchestrator.previewRollback('web')
+  assert.deepEqual([target, restored], [{ generation: 1, version: '1.0.0' }, []])
+  assert.match(notes.join(), /password keeps its current value.* generation 2$/)
+  await cluster.orchestrator.rollback('web', ADA, { fingerprint })
   assert.equal(await cluster.ended('web'), 'succeeded')
   assert.deepEqual(given(), { password: 'two' })
   const reasons = (await cluster.orchestrator.history('web')).map(({ deployment }) => deployment.reason)
   assert.equal(reasons[0], 'rollback to generation 1 (1.0.0)')
+})
+
+test('previews a cancellation, and refuses it once the rollout has finished', async () => {
+  const { orchestrator } = cluster
+  await secrets().set('password', 'one', ADA)
+  await deploy()
+  await secrets().set('password', 'two', ADA)
+  const { summary, restored, fingerprint } = await orchestrator.previewRollback('web')
+  assert.equal(summary, 'Cancel the rollout of web and return to generation 1 (1.0.0)')
+  assert.match(restored.join(), /value 1 of the secret password/)
+  await cluster.ended('web')
+  await assert.rejects(orchestrator.rollback('web', ADA, { fingerprint }), { code: 'P2P_DEPLOY_BUSY' })
+})
+
+test('announces a withdrawn secret that a rollback brings back, and refuses a deleted one', async () => {
+  const { orchestrator } = cluster
+  await secrets().set('password', 'one', ADA)
+  await deploy()
+  await orchestrator.deploy({ service: 'web', artifact: cluster.upload('web', '2.0.0'), secrets: {} }, ADA)
+  await cluster.ended('web')
+  assert.deepEqual((await orchestrator.previewRollback('web')).restored, ['web gets the secret password again'])
+  await secrets().delete('password', ADA)
+  const code = 'P2P_DEPLOY_SECRET_UNKNOWN'
+  assert.equal((await orchestrator.previewRollback('web')).refusals[0]?.code, code)
+  await assert.rejects(orchestrator.rollback('web', ADA), { code })
 })
 
 test('automatically rolls back a value that makes the service fail', async () => {

@@ -149,7 +149,8 @@ for (const [action, withdraw] of Object.entries(WITHDRAWALS)) {
     const settings = { secrets: { MAIL: 'mail', DB: 'shop/db' }, granted: { ...NO_PERMISSIONS, read: ['/srv'] } }
     await deploy({ artifact: cluster.upload(service, '1.0.0'), placement, ...settings })
     const refused = { code: 'P2P_DEPLOY_REFUSED', message: new RegExp(`cannot ${action}`) }
-    const rollback = (generation?: number) => orchestrator.rollback(service, 'ci', generation, true, [service])
+    const rollback = (generation?: number) =>
+      orchestrator.rollback(service, 'ci', { generation, force: true, limitedTo: [service] })
     await withdraw(cluster)
     await assert.rejects(rollback(), refused, 'by cancelling the rollout')
     const artifact = cluster.upload(service, '1.1.0')
@@ -158,6 +159,9 @@ for (const [action, withdraw] of Object.entries(WITHDRAWALS)) {
     assert.equal(await cluster.ended(service), 'succeeded')
     await assert.rejects(rollback(), refused)
     await assert.rejects(rollback(1), refused)
+    const { refusals, restored } = await orchestrator.previewRollback(service, { limitedTo: [service] })
+    assert.match(refusals[0]?.message ?? '', refused.message)
+    assert.equal(restored.length, 1)
 
     await deploy({ artifact: cluster.upload(service, '1.2.0'), limitedTo: [service] })
     assert.equal((await rollback()).toVersion, '1.0.0', 'its own deploy can be rolled back')

@@ -37,7 +37,7 @@ export function decodeLine(
 ): { record: AuditRecord; mac: string; isChained: boolean } | undefined {
   const match = LINE.exec(text)
   if (!match) return undefined
-  const [, head, mac] = match as unknown as [string, string, string]
+  const [, head = '', mac = ''] = match
   const json = `${head}}`
   try {
     const record = JSON.parse(json) as AuditRecord

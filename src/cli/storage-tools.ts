@@ -1,5 +1,5 @@
 import type { NodeConfig } from '../config/index.ts'
-import type { Unlock } from '../node/index.ts'
+import type { DrillReport, Unlock } from '../node/index.ts'
 
 /** A vault and the key that unlocks it. Paths are absolute. */
 export interface StorageAccess {
@@ -57,15 +57,6 @@ export interface BackupFacts {
   asOfMs: number
 }
 
-/** Result of a restore drill. A worker's vault has no cluster or fingerprint. */
-export interface DrillFacts {
-  entries: number
-  revision: number
-  sizeBytes: number
-  cluster?: string
-  fingerprint?: string
-}
-
 /**
  * Operations on the vault and the key file. Only `verify`, `list` and `backup` may open the vault of a running node. All methods throw
  * StorageError on failure.
@@ -81,7 +72,7 @@ export interface StorageTools {
    * Test-restores a backup, or the vault itself if no file is given, without modifying either.
    * @param rootKeyName the configured file name of the root CA key
    */
-  drill(access: StorageAccess, file: string | undefined, rootKeyName: string | undefined): Promise<DrillFacts>
+  drill(access: StorageAccess, file: string | undefined, rootKeyName: string | undefined): Promise<DrillReport>
   /** Creates the vault from a backup. Fails if the vault exists. */
   restore(access: StorageAccess, file: string): Promise<StorageCheck>
   /** Restores the newest backup from the configured locations. @param cluster selects a cluster if several share a location */

@@ -197,7 +197,7 @@ function parseText(text: string): RpcMessage {
 function parseRequest(header: string, params: RawJson | undefined): RpcMessage | undefined {
   const match = REQUEST_LINE.exec(header)
   if (!match) return undefined
-  const [, id, method, timeoutMs, traceId, spanId, restText] = match as unknown as string[]
+  const [, id, method, timeoutMs, traceId, spanId, restText] = match as string[]
   const rest = parseRest(restText as string)
   if (!rest || timeoutMs === '0') return undefined
   const context: CallHeader = {

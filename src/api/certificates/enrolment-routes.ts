@@ -109,7 +109,7 @@ export function registerEnrolmentRoutes(app: App, needs: RouteNeeds): void {
     },
     handler: async (request, reply) => {
       const der = await authority().crl(request.query.issuer)
-      return reply.type('application/pkix-crl').send(Buffer.from(der) as unknown as string)
+      return reply.type('application/pkix-crl').send(Buffer.from(der))
     },
   })
 }

@@ -22,7 +22,7 @@ export function registerEventRoutes(app: App, needs: RouteNeeds): void {
       const slot = needs.watchers.take(request.caller)
       const events = memberEvents(needs, indexOf(request.headers['last-event-id']))
       events.once('close', () => slot[Symbol.dispose]())
-      return reply.type('text/event-stream; charset=utf-8').send(events as unknown as string)
+      return reply.type('text/event-stream; charset=utf-8').send(events)
     },
   })
 }

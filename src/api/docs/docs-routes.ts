@@ -63,7 +63,7 @@ export function registerDocsRoutes(app: App, needs: RouteNeeds, openApi: OpenApi
         .type(contentType)
         .header('cache-control', 'public, max-age=3600')
         .header('vary', 'accept-encoding')
-        .send(body as unknown as string)
+        .send(body)
     },
   })
 }

@@ -59,7 +59,7 @@ export function registerInstallRoutes(app: App, { machineInstaller, membership }
         .type('application/gzip')
         .header('content-length', sizeBytes)
         .header('p2p-sha256', digest)
-        .send(content as unknown as string)
+        .send(content)
     },
   })
 }

@@ -116,7 +116,7 @@ export function registerLogRoutes(app: App, needs: RouteNeeds): void {
       const from = cursorOf(request.headers['last-event-id']) ?? after
       const events = logEvents({ clock, random, logs, feed }, logFilterOf(choice), from)
       events.once('close', () => slot[Symbol.dispose]())
-      return reply.type('text/event-stream; charset=utf-8').send(events as unknown as string)
+      return reply.type('text/event-stream; charset=utf-8').send(events)
     },
   })
 

@@ -4,24 +4,15 @@ import { ERROR_CODES, type ErrorCode, type ErrorDetails, P2PError } from '../../
 import { jsonDetails } from '../../rpc/index.ts'
 import type { RouteResponse } from '../../transport/index.ts'
 import { SECURITY_HEADERS } from './security-headers.ts'
+import type { z } from 'zod'
+import type { PROBLEM } from './response-schemas.ts'
 
 /**
  * An error response (RFC 9457). `type` identifies the kind of error, and `trace_id` identifies the request in the logs. Never includes a stack
  * trace.
  */
-export interface Problem {
-  type: string
-  title: string
-  status: number
-  detail: string
-  /** The requested path, without the query. */
-  instance: string
+export interface Problem extends z.infer<typeof PROBLEM> {
   code: ErrorCode
-  trace_id: string
-  /** Whether the same request may succeed later. */
-  retryable: boolean
-  /** Invalid fields of the request, by path, such as `body/ttl_s`. */
-  issues?: { path: string; message: string }[]
   details?: ErrorDetails
 }
 

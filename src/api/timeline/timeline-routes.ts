@@ -74,7 +74,7 @@ export function registerTimelineRoutes(app: App, needs: RouteNeeds): void {
         eventText,
       )
       events.once('close', () => slot[Symbol.dispose]())
-      return reply.type('text/event-stream; charset=utf-8').send(events as unknown as string)
+      return reply.type('text/event-stream; charset=utf-8').send(events)
     },
   })
 

@@ -13,7 +13,7 @@ export const PASSKEY = z
   })
   .register(SCHEMA_DOCS, { id: 'Passkey' })
 
-const USER_SESSION = z
+export const USER_SESSION = z
   .object({
     id: z.string(),
     kind: z.enum(['browser', 'program']),

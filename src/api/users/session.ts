@@ -1,4 +1,6 @@
 import type { PersonRole } from '../../base/identity.ts'
+import type { Internal } from '../../base/field-names.ts'
+import type { USER_SESSION } from './schemas.ts'
 
 /** A session groups all tokens that derive from one sign-in. */
 export interface StoredSession {
@@ -26,10 +28,4 @@ export interface SignedInUser {
 }
 
 /** A session as shown to its owner. */
-export interface SessionView {
-  id: string
-  kind: SessionKind
-  from: string
-  createdAtMs: number
-  endsAtMs: number
-}
+export type SessionView = Omit<Internal<typeof USER_SESSION>, 'isCurrent'>

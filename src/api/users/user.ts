@@ -1,6 +1,8 @@
 import type { PersonRole, ServiceAccountRights } from '../../base/identity.ts'
 import type { PasswordHash } from '../../gateway/index.ts'
 import { OPERATOR } from '../auth/operator-credential.ts'
+import type { Internal } from '../../base/field-names.ts'
+import type { PASSKEY, USER } from './schemas.ts'
 
 /** A user or service account as stored in the control store. Secrets are stored only as hashes, except for the TOTP secret. */
 export interface StoredUser {
@@ -50,34 +52,10 @@ export interface StoredPasskey {
 }
 
 /** A passkey as shown to its owner. */
-export interface PasskeyView {
-  id: string
-  label: string
-  /** The dashboard hostname that the passkey is valid for. */
-  host: string
-  createdAtMs: number
-  usedAtMs?: number
-}
+export type PasskeyView = Internal<typeof PASSKEY>
 
 /** A user or service account as shown to admins. */
-export interface User {
-  name: string
-  role: PersonRole
-  createdAtMs: number
-  createdBy: string
-  hasPassword: boolean
-  /** Whether a TOTP second factor is set up. */
-  hasCode: boolean
-  /** Number of passkeys. */
-  passkeys: number
-  /** Number of active sessions. */
-  sessions: number
-  /** When the pending invitation expires. */
-  invitationEndsMs?: number
-  /** Set for a service account, which signs in with a token. */
-  program?: ServiceAccountRights
-  services?: string[]
-}
+export type User = Internal<typeof USER>
 
 /**
  * A user name has up to 63 characters, which may be lower-case letters, digits and `._@-`. These rules allow email addresses and prevent

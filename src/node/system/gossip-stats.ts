@@ -3,29 +3,7 @@ import type { Membership } from '../../base/member.ts'
 import type { Peers } from '../../base/peer.ts'
 import type { Clock } from '../../base/time.ts'
 import { method } from '../../service/index.ts'
-
-/** Gossip counters, cumulative since the node started unless noted otherwise. */
-export interface GossipCounters {
-  framesSent: number
-  bytesSent: number
-  framesReceived: number
-  bytesReceived: number
-  bytesSaved: number
-  /** Number of dropped messages by reason. */
-  dropped: Readonly<Record<string, number>>
-  unsent: number
-  /** Number of rumours queued right now (not cumulative). */
-  rumoursQueued: number
-  rumoursDropped: number
-  /** Current health score, from 0 (healthy) to 7. */
-  healthScore: number
-  probesFailed: number
-  refutations: number
-  stateExchanges: number
-  /** Current interval between state exchanges. */
-  intervalMs: number
-  intervalReason: string
-}
+import type { GossipStats as GossipCounters } from '../../network/index.ts'
 
 export interface GossipStatsNeeds {
   clock: Clock

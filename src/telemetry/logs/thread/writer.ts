@@ -71,7 +71,7 @@ export class LineWriter {
   state(): StoreState {
     const epochs = this.#db
       .prepare('SELECT name AS nodeId, epoch, last FROM epochs JOIN nodes ON nodes.id = node ORDER BY used')
-      .all() as unknown as StoreState['epochs']
+      .all() as StoreState['epochs']
     const latest = Math.max(
       numberFrom(this.#db, 'SELECT coalesce(max(id), 0) FROM lines'),
       // Cursors of deleted lines are never reused, because readers resume after the last cursor they saw.

@@ -54,7 +54,7 @@ const gossip: SystemServiceNeeds['gossip'] = {
     framesReceived: 8,
     bytesReceived: 1_000,
     bytesSaved: 600,
-    dropped: { malformed: 1, record: 0 },
+    dropped: { cluster: 0, oversized: 0, version: 0, malformed: 1, record: 0 },
     unsent: 2,
     rumoursQueued: 3,
     rumoursDropped: 0,
@@ -235,7 +235,7 @@ describe('the system service', () => {
           received: { frames: 8, bytes: 1_000, bytes_per_second: 100 },
           bytes_saved: 600,
           unsent: 2,
-          dropped: { malformed: 1, record: 0 },
+          dropped: { cluster: 0, oversized: 0, version: 0, malformed: 1, record: 0 },
           sessions: [{ node_id: 'n2', address: '10.0.0.8:8002', opened_here: true }],
         })
       }

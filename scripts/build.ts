@@ -108,7 +108,7 @@ const zod3Names: Plugin = {
 }
 
 /** Drops Zod's non-English locales. Its fifty locales make up half of its code. */
-const englishOnly: Plugin = {
+const englishLocaleOnly: Plugin = {
   name: 'zod-english-only',
   setup(pluginBuild) {
     pluginBuild.onLoad({ filter: /zod[\\/]v4[\\/]locales[\\/]index\.js$/ }, () => ({
@@ -144,7 +144,7 @@ const PROGRAM = {
   target: 'node24',
   conditions: ['source'],
   external: EXTERNAL,
-  plugins: [usedOfBuiltins, versionOutside, withoutUnused, englishOnly, namesOfPackages, zod3Names],
+  plugins: [usedOfBuiltins, versionOutside, withoutUnused, englishLocaleOnly, namesOfPackages, zod3Names],
   banner: { js: REQUIRE_BANNER },
   legalComments: 'none',
   minifySyntax: true,

@@ -29,8 +29,8 @@ interface Lock {
 
 /** Installs the current build, unless it is already installed. @returns the installation's `p2p-core` directory */
 export function installedProgram(): string {
-  const given = process.env[PROGRAM_VARIABLE]
-  if (given !== undefined) return given
+  const provided = process.env[PROGRAM_VARIABLE]
+  if (provided !== undefined) return provided
   const ofCheckout = `p2p-core-${digestOf(root)}`
   const name = `${ofCheckout}-${stateOfBuild()}`
   const place = join(tmpdir(), name)

@@ -3,7 +3,7 @@ import type { z } from 'zod'
 
 /** These fields hold user-defined objects, whose keys are not renamed. */
 const OPEN = ['labels', 'config', 'env', 'secrets', 'ports', 'uses'] as const
-type Open = (typeof OPEN)[number]
+type OpenField = (typeof OPEN)[number]
 const isOpen = (key: string): boolean => (OPEN as readonly string[]).includes(key)
 
 type SnakeCase<S extends string> = S extends `${infer First}${infer Rest}`
@@ -14,7 +14,7 @@ type SnakeCase<S extends string> = S extends `${infer First}${infer Rest}`
 export type SnakeCased<T> = T extends readonly (infer Item)[]
   ? SnakeCased<Item>[]
   : T extends object
-    ? { [Key in keyof T as SnakeCase<Key & string>]: Key extends Open ? T[Key] : SnakeCased<T[Key]> }
+    ? { [Key in keyof T as SnakeCase<Key & string>]: Key extends OpenField ? T[Key] : SnakeCased<T[Key]> }
     : T
 
 export function toSnakeCase<T>(value: T): SnakeCased<T> {
@@ -27,7 +27,7 @@ type CamelCase<S extends string> = S extends `${infer Head}_${infer Tail}` ? `${
 type CamelCased<T> = T extends readonly (infer Item)[]
   ? readonly CamelCased<Item>[]
   : T extends object
-    ? { [Key in keyof T as CamelCase<Key & string>]: Key extends Open ? T[Key] : CamelCased<T[Key]> }
+    ? { [Key in keyof T as CamelCase<Key & string>]: Key extends OpenField ? T[Key] : CamelCased<T[Key]> }
     : T
 
 /** The internal type of the values that a schema describes: with `camelCase` field names and read-only arrays. */

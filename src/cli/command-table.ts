@@ -7,7 +7,7 @@ export interface CommandEntry {
   /** The arguments shown after the name in the list of commands. A test checks that they match the command's definition. */
   usage: string
   summary: string
-  load: () => Promise<{ register: (command: Command, action: Act) => void }>
+  load: () => Promise<{ register: (command: Command, wrap: Act) => void }>
 }
 
 /** All top-level commands, grouped and ordered as in the help. */

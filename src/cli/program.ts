@@ -39,7 +39,7 @@ export async function createFullProgram(): Promise<Command> {
   return program
 }
 
-function rootCommand(action: Act): Command {
+function rootCommand(wrap: Act): Command {
   const program = new Command('p2p')
     .description("Run your team's services on your own machines, with mutual TLS, typed RPC and gossip membership.")
     .version(VERSION, '--version', 'show the version')
@@ -53,7 +53,7 @@ function rootCommand(action: Act): Command {
     .enablePositionalOptions()
     .showSuggestionAfterError()
     .usage('--config FILE [options]\n       p2p <command> [options]')
-  registerRun(program, action)
+  registerRun(program, wrap)
   return program
 }
 
@@ -77,9 +77,9 @@ async function addCommands(
 }
 
 /** Whether the arguments consist solely of valid options for running a node, with no command, help flag or unknown option. */
-function runsNode(argv: readonly string[], action: Act): boolean {
+function runsNode(argv: readonly string[], wrap: Act): boolean {
   const run = new Command().exitOverride().configureOutput({ writeErr: () => {} })
-  registerRun(run, action)
+  registerRun(run, wrap)
   try {
     const { operands, unknown } = run.parseOptions([...argv])
     return argv.length > 0 && operands.length === 0 && unknown.length === 0

@@ -65,9 +65,10 @@ export function createStorageTools() {
       const key = await keyOf(access)
       // Read the time before opening the vault, so the copy includes every write acknowledged up to that time.
       const asOfMs = systemClock.wallMs()
-      const [seat] = await readVaultEntries(systemFiles, access.storagePath, key, [ETCD_MEMBERSHIP_KEY])
+      const [membership] = await readVaultEntries(systemFiles, access.storagePath, key, [ETCD_MEMBERSHIP_KEY])
       const fromEtcd =
-        seat && (await (await loadOffline()).backUpFromEtcd(config, seat, { unlock: key, targetPath: file }))
+        membership &&
+        (await (await loadOffline()).backUpFromEtcd(config, membership, { unlock: key, targetPath: file }))
       const report = fromEtcd ?? (await backupVault(needs, access.storagePath, key, file))
       await hideFromRepository(systemFiles, file)
       await updateBackupNotes(systemFiles, access.storagePath, { backupMs: asOfMs })

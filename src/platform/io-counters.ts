@@ -38,9 +38,9 @@ const unknown = async (): Promise<undefined> => undefined
 const linuxCounters = (): IoCounters => {
   let known = { names: '', counted: [] as readonly string[] }
   /** Recomputes the selection when the set of interfaces changes. */
-  const counted = (present: readonly string[]): readonly string[] => {
-    const names = present.join()
-    if (names !== known.names) known = { names, counted: countedInterfaces(present, entriesOfInterface) }
+  const counted = (current: readonly string[]): readonly string[] => {
+    const names = current.join()
+    if (names !== known.names) known = { names, counted: countedInterfaces(current, entriesOfInterface) }
     return known.counted
   }
   return {

@@ -26,7 +26,7 @@ export class Cancellation {
     if (this.#reason) listener(this.#reason)
   }
 
-  unlisten(listener: Listener): void {
+  unsubscribe(listener: Listener): void {
     if (this.#first === listener) this.#first = undefined
     else this.#others?.delete(listener)
   }

@@ -5,7 +5,7 @@ import { errorText, lostInJson } from './jsonrpc/index.ts'
 import { isStream, RawJson, textOf } from './raw-json.ts'
 import type { CallHeader, ReceivedHeader } from './call-header.ts'
 import { CallTable } from './call-table.ts'
-import { cancelled, idle, overloaded, tooManyStreams } from './connection-errors.ts'
+import { cancelledError, idleTimeoutError, overloadedError, tooManyStreams } from './connection-errors.ts'
 import { CALLS_PER_CONNECTION_MAX, CONNECTION_WINDOW_BYTES, STREAMS_PER_CONNECTION_MAX } from './connection-limits.ts'
 import { streamMessage } from './rpc-message.ts'
 import type { MessageWriter } from './message-writer.ts'
@@ -17,12 +17,12 @@ const LOSS_CHECK_INTERVAL_MS = 60_000
 
 /** Receives the outcome of a call. */
 interface Responder {
-  answered(serving: Serving, value: unknown): void
-  failed(serving: Serving, error: unknown): void
+  answered(serving: IncomingCall, value: unknown): void
+  failed(serving: IncomingCall, error: unknown): void
 }
 
 /** An incoming call in progress. */
-class Serving implements Reply {
+class IncomingCall implements Reply {
   readonly id: number
   readonly method: string
   readonly traceId: string
@@ -55,7 +55,7 @@ class Serving implements Reply {
 export class IncomingCalls implements Responder {
   readonly #needs: RpcConnectionNeeds
   readonly #writer: MessageWriter
-  readonly #serving = new CallTable<Serving>()
+  readonly #serving = new CallTable<IncomingCall>()
   readonly #timer: DeadlineTimer
   #streams = 0
   /** Flow control cost, in bytes, of the items that have been sent but not yet acknowledged. */
@@ -78,32 +78,32 @@ export class IncomingCalls implements Responder {
     // Ignore a request that reuses the ID of an open call, because the responses would be ambiguous.
     if (this.#serving.get(id)) return
     const isFull = this.#serving.size >= CALLS_PER_CONNECTION_MAX
-    const serving = new Serving(this, id, method, received)
+    const serving = new IncomingCall(this, id, method, received)
     // Nothing else references this object, so add the deadline in place instead of copying it.
     const context = received as ReceivedHeader
     context.deadlineMs = nowMs + received.timeoutMs
     this.#serving.add(serving)
     try {
-      if (isFull) throw overloaded(method, 'from this caller')
+      if (isFull) throw overloadedError(method, 'from this caller')
       serving.call = this.#needs.serve(method, params, context, serving)
     } catch (error) {
       this.failed(serving, error)
     }
   }
 
-  answered(serving: Serving, value: unknown): void {
+  answered(serving: IncomingCall, value: unknown): void {
     if (isStream(value)) void this.#stream(serving, value)
     else this.#respond(serving, value)
   }
 
-  failed(serving: Serving, error: unknown): void {
+  failed(serving: IncomingCall, error: unknown): void {
     this.#serving.delete(serving.id)
     this.#sendError(serving.id, error, serving.traceId)
   }
 
   cancel(id: number): void {
     const serving = this.#serving.get(id)
-    if (serving) this.#cancel(serving, cancelled(serving.method))
+    if (serving) this.#cancel(serving, cancelledError(serving.method))
   }
 
   takeCredit(id: number, bytes: number): void {
@@ -122,16 +122,16 @@ export class IncomingCalls implements Responder {
   /** Cancels all calls, because their responses can no longer be delivered. */
   end(): void {
     this.#timer.stop()
-    for (const serving of this.#serving.list()) this.#cancel(serving, cancelled(serving.method))
+    for (const serving of this.#serving.list()) this.#cancel(serving, cancelledError(serving.method))
     this.#serving.clear()
   }
 
-  #cancel({ call, stream }: Serving, reason: Error): void {
+  #cancel({ call, stream }: IncomingCall, reason: Error): void {
     stream?.cancel(reason)
     call?.cancel(reason)
   }
 
-  #respond(serving: Serving, value: unknown): void {
+  #respond(serving: IncomingCall, value: unknown): void {
     const { id, method, traceId } = serving
     let result: RawJson
     try {
@@ -173,7 +173,7 @@ export class IncomingCalls implements Responder {
   }
 
   /** Never rejects. */
-  async #stream(serving: Serving, items: AsyncIterable<unknown>): Promise<void> {
+  async #stream(serving: IncomingCall, items: AsyncIterable<unknown>): Promise<void> {
     const { id, method } = serving
     if (this.#streams >= STREAMS_PER_CONNECTION_MAX || !this.#serving.get(id)) {
       const reason = tooManyStreams(method, this.#needs.channel.label)
@@ -199,7 +199,7 @@ export class IncomingCalls implements Responder {
     this.#streams--
   }
 
-  #sinkOf(serving: Serving): StreamSink {
+  #sinkOf(serving: IncomingCall): StreamSink {
     const { id } = serving
     const { lanes } = this.#needs.channel
     const onDrained = (): void => {
@@ -217,7 +217,7 @@ export class IncomingCalls implements Responder {
     }
   }
 
-  #touch(serving: Serving): void {
+  #touch(serving: IncomingCall): void {
     serving.deadlineMs = this.#needs.clock.nowMs() + serving.idleMs
   }
 
@@ -228,7 +228,7 @@ export class IncomingCalls implements Responder {
       if (serving.deadlineMs <= nowMs && this.#needs.channel.lanes?.isSending('rpc', serving.id)) this.#touch(serving)
       if (serving.deadlineMs <= nowMs) {
         serving.deadlineMs = Infinity
-        this.#cancel(serving, idle(serving.method, serving.idleMs))
+        this.#cancel(serving, idleTimeoutError(serving.method, serving.idleMs))
       } else if (serving.deadlineMs < nextMs) nextMs = serving.deadlineMs
     }
     return nextMs

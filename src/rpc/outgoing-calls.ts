@@ -7,7 +7,14 @@ import type { Cancellation } from './cancellation.ts'
 import { CallTable } from './call-table.ts'
 import { IncomingStream } from './incoming-stream.ts'
 import type { RawItem } from './raw-item.ts'
-import { cancelled, closed, exceeded, idle, overloaded, tooManyStreams } from './connection-errors.ts'
+import {
+  cancelledError,
+  closedError,
+  deadlineExceededError,
+  idleTimeoutError,
+  overloadedError,
+  tooManyStreams,
+} from './connection-errors.ts'
 import {
   CALLS_PER_CONNECTION_MAX,
   CONFIRM_BYTES,
@@ -87,10 +94,10 @@ export class OutgoingCalls {
     const { method, deadlineMs, signal, cancellation, context } = call
     const { channel, clock } = this.#needs
     const timeoutMs = deadlineMs - clock.nowMs()
-    if (timeoutMs <= 0) throw exceeded(method, channel.label)
-    if (signal?.aborted || cancellation?.reason) throw cancelled(method, channel.label)
-    if (channel.closed.aborted) throw closed(channel.label, channel.closed.reason)
-    if (this.#pending.size >= CALLS_PER_CONNECTION_MAX) throw overloaded(method, `to ${channel.label}`)
+    if (timeoutMs <= 0) throw deadlineExceededError(method, channel.label)
+    if (signal?.aborted || cancellation?.reason) throw cancelledError(method, channel.label)
+    if (channel.closed.aborted) throw closedError(channel.label, channel.closed.reason)
+    if (this.#pending.size >= CALLS_PER_CONNECTION_MAX) throw overloadedError(method, `to ${channel.label}`)
     const id = this.#nextId++
     // This throws if the channel is closed or full, so register the call only after the request has been written.
     this.#writer.request({ id, method, params: paramsOf(call), timeoutMs, context, isOrdered: call.isOrdered })
@@ -111,7 +118,7 @@ export class OutgoingCalls {
       reading: undefined,
     }
     if (signal || cancellation) {
-      const onAbort = (): void => this.#giveUp(id, cancelled(method, channel.label))
+      const onAbort = (): void => this.#giveUp(id, cancelledError(method, channel.label))
       pending.onAbort = onAbort
       signal?.addEventListener('abort', onAbort, { once: true })
       cancellation?.listen(onAbort)
@@ -177,7 +184,7 @@ export class OutgoingCalls {
   end(reason: unknown): void {
     this.#timer.stop()
     if (this.#pending.size === 0) return
-    const failure = closed(this.#needs.channel.label, reason)
+    const failure = closedError(this.#needs.channel.label, reason)
     for (const { id } of this.#pending.list()) this.#fail(id, failure)
   }
 
@@ -187,7 +194,7 @@ export class OutgoingCalls {
     this.#pending.delete(id)
     if (pending.onAbort) {
       pending.signal?.removeEventListener('abort', pending.onAbort)
-      pending.cancellation?.unlisten(pending.onAbort)
+      pending.cancellation?.unsubscribe(pending.onAbort)
     }
     if (pending.reading) {
       this.#streams--
@@ -252,9 +259,9 @@ export class OutgoingCalls {
       if (pending.deadlineMs <= nowMs) this.#extendIfTransferring(pending)
       if (pending.deadlineMs > nowMs) {
         if (pending.deadlineMs < nextMs) nextMs = pending.deadlineMs
-      } else if (pending.reading) this.#giveUp(id, idle(pending.method, pending.idleMs))
+      } else if (pending.reading) this.#giveUp(id, idleTimeoutError(pending.method, pending.idleMs))
       // The other end enforces the same deadline, so no cancellation is needed.
-      else this.#fail(id, exceeded(pending.method, this.#needs.channel.label))
+      else this.#fail(id, deadlineExceededError(pending.method, this.#needs.channel.label))
     }
     return nextMs
   }

@@ -447,9 +447,9 @@ function respondNotFound(
   request: IncomingMessage | Http2ServerRequest,
   response: ServerResponse | Http2ServerResponse,
 ): void {
-  const answer = problem(404, 'Not found', 'Nothing is served at this path.')
-  if ('stream' in request) respondHttp2(request.stream, answer)
-  else respondHttp1(response as ServerResponse, answer)
+  const result = problem(404, 'Not found', 'Nothing is served at this path.')
+  if ('stream' in request) respondHttp2(request.stream, result)
+  else respondHttp1(response as ServerResponse, result)
 }
 
 function routeKey(method: string, url: string): string {

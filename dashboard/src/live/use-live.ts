@@ -6,17 +6,17 @@ import type { LiveCluster } from './live-cluster.ts'
 import type { LogFilter } from './log-filter.ts'
 
 /** Context available to every page. */
-export interface Live {
+export interface LiveState {
   cluster: LiveCluster
   session: Session
   /** Signs out and shows the sign-in page. */
   logout: () => void
 }
 
-export const LiveContext = createContext<Live | undefined>(undefined)
+export const LiveContext = createContext<LiveState | undefined>(undefined)
 
 /** @throws if called outside a session */
-export function useLive(): Live {
+export function useLive(): LiveState {
   const live = useContext(LiveContext)
   if (!live) throw new Error('useLive() was called outside a session')
   return live

@@ -9,12 +9,12 @@ const cache = new WeakMap<Membership, CacheEntry>()
 interface CacheEntry {
   headers?: Headers
   isReplicated?: boolean
-  unlisten: () => void
+  unsubscribe: () => void
 }
 
 /** Drops the cached headers and their membership listener. Call this when the API stops. */
 export function forgetCoordinatorHeaders(membership: Membership): void {
-  cache.get(membership)?.unlisten()
+  cache.get(membership)?.unsubscribe()
   cache.delete(membership)
 }
 
@@ -94,7 +94,7 @@ function revocationsHeader(membership: Membership, leaderAddress: string | undef
 function entryOf(membership: Membership): CacheEntry {
   const known = cache.get(membership)
   if (known) return known
-  const unlisten = membership.onChange(() => cache.set(membership, { unlisten }))
-  cache.set(membership, { unlisten })
+  const unsubscribe = membership.onChange(() => cache.set(membership, { unsubscribe }))
+  cache.set(membership, { unsubscribe })
   return entryOf(membership)
 }

@@ -10,9 +10,9 @@ import { askSecret } from '../prompt.ts'
 import { connect, type Session } from '../session/connect.ts'
 import { userPassword } from '../session/sign-in/new-password.ts'
 
-export function register(command: Command, action: Act): void {
-  showAccountCommand(command).action(action(showAccount))
-  setUpTotpCommand(command).action(action(setUpTotp))
+export function register(command: Command, wrap: Act): void {
+  showAccountCommand(command).action(wrap(showAccount))
+  setUpTotpCommand(command).action(wrap(setUpTotp))
 }
 
 const showAccountCommand = (command: Command) => withOutput(withConnection(command))

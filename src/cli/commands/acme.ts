@@ -8,10 +8,10 @@ import { relativeTime, spanText } from '../output/relative-time.ts'
 import { show, showRows } from '../output/show.ts'
 import { connect } from '../session/connect.ts'
 
-export function register(command: Command, action: Act): void {
-  createAcmeCredentialCommand(command).action(action(createAcmeCredential))
-  listAcmeCredentialsCommand(command).action(action(listAcmeCredentials))
-  revokeAcmeCredentialCommand(command).action(action(revokeAcmeCredential))
+export function register(command: Command, wrap: Act): void {
+  createAcmeCredentialCommand(command).action(wrap(createAcmeCredential))
+  listAcmeCredentialsCommand(command).action(wrap(listAcmeCredentials))
+  revokeAcmeCredentialCommand(command).action(wrap(revokeAcmeCredential))
 }
 
 const createAcmeCredentialCommand = (command: Command) =>

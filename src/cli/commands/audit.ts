@@ -17,8 +17,8 @@ const OUTCOME_STYLES: Readonly<Record<string, 'green' | 'red' | 'yellow'>> = {
   refused: 'red',
 }
 
-export function register(command: Command, action: Act): void {
-  auditCommand(command).action(action(audit))
+export function register(command: Command, wrap: Act): void {
+  auditCommand(command).action(wrap(audit))
 }
 
 const auditCommand = (command: Command) =>

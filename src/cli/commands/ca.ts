@@ -7,9 +7,9 @@ import { facts, show, table } from '../output/show.ts'
 import { connect } from '../session/connect.ts'
 import { register as registerRotate } from './rotate-ca.ts'
 
-export function register(command: Command, action: Act): void {
-  showCaCommand(command).action(action(showCa))
-  registerRotate(command.command('rotate').description('Rotate the CA without downtime'), action)
+export function register(command: Command, wrap: Act): void {
+  showCaCommand(command).action(wrap(showCa))
+  registerRotate(command.command('rotate').description('Rotate the CA without downtime'), wrap)
 }
 
 const showCaCommand = (command: Command) =>

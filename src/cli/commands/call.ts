@@ -26,9 +26,9 @@ function withParameters(flags: CallFlags, parameters: readonly string[]): CallFl
   return { ...flags, param: [...(flags.param ?? []), ...parameters] }
 }
 
-export function register(command: Command, action: Act): void {
+export function register(command: Command, wrap: Act): void {
   callCommand(command).action(
-    action(async (cli, method: string | undefined, parameters: string[], flags: CallFlags) => {
+    wrap(async (cli, method: string | undefined, parameters: string[], flags: CallFlags) => {
       // Without a method there is nothing to look up, so show the command's own help.
       if (method === undefined) return command.help({ error: flags.help !== true })
       return call(cli, method, withParameters(flags, parameters))

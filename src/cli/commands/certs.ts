@@ -7,11 +7,11 @@ import { plain } from '../output/style.ts'
 import { readTextFile } from '../read-text-file.ts'
 import { connect } from '../session/connect.ts'
 
-export function register(command: Command, action: Act): void {
-  listCertsCommand(command).action(action(listCerts))
-  addCertCommand(command).action(action(addCert))
-  renewCertCommand(command).action(action(renewCert))
-  removeCertCommand(command).action(action(removeCert))
+export function register(command: Command, wrap: Act): void {
+  listCertsCommand(command).action(wrap(listCerts))
+  addCertCommand(command).action(wrap(addCert))
+  renewCertCommand(command).action(wrap(renewCert))
+  removeCertCommand(command).action(wrap(removeCert))
 }
 
 const listCertsCommand = (command: Command) => withOutput(withConnection(command))

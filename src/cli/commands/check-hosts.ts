@@ -8,8 +8,8 @@ import { connect } from '../session/connect.ts'
 
 type CheckedHost = HostFindings & { host: string }
 
-export function register(command: Command, action: Act): void {
-  checkHostsCommand(command).action(action(checkHosts))
+export function register(command: Command, wrap: Act): void {
+  checkHostsCommand(command).action(wrap(checkHosts))
 }
 
 const checkHostsCommand = (command: Command) =>
@@ -39,8 +39,8 @@ async function checkHosts(
 
 function report(cli: CliContext, { host: name, findings }: CheckedHost): string {
   const style = styler(cli.output, cli.environment)
-  const lines = findings.map(({ is_fine: isFine, text, remedy }) => {
-    const mark = isFine ? style('green', 'ok       ') : style('red', 'PROBLEM  ')
+  const lines = findings.map(({ is_fine: isOk, text, remedy }) => {
+    const mark = isOk ? style('green', 'ok       ') : style('red', 'PROBLEM  ')
     return `${mark}${plain(text)}\n${remedy === undefined ? '' : `         ${plain(remedy)}\n`}`
   })
   return `${plain(name)}\n${lines.join('')}`

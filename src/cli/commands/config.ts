@@ -4,9 +4,9 @@ import type { CliContext } from '../context.ts'
 import { type Act, type FlagsOf, withOutput } from '../options.ts'
 import { facts, show, showRows } from '../output/show.ts'
 
-export function register(command: Command, action: Act): void {
-  checkConfigCommand(command).action(action(checkConfig))
-  listKeysCommand(command).action(action(listKeys))
+export function register(command: Command, wrap: Act): void {
+  checkConfigCommand(command).action(wrap(checkConfig))
+  listKeysCommand(command).action(wrap(listKeys))
 }
 
 const checkConfigCommand = (command: Command) =>

@@ -28,11 +28,11 @@ const STORES: Readonly<Record<Coordinators['store'], string>> = {
   'external-etcd': 'an external etcd cluster',
 }
 
-export function register(command: Command, action: Act): void {
-  listCommand(command).action(action(listCoordinators))
-  addCommand(command).action(action(addCoordinators))
-  removeCommand(command).action(action(removeCoordinators))
-  recoverCommand(command).action(action(recoverCoordinator))
+export function register(command: Command, wrap: Act): void {
+  listCommand(command).action(wrap(listCoordinators))
+  addCommand(command).action(wrap(addCoordinators))
+  removeCommand(command).action(wrap(removeCoordinators))
+  recoverCommand(command).action(wrap(recoverCoordinator))
   command.addHelpText(
     'after',
     `

@@ -14,10 +14,10 @@ import { connect, type Session } from '../session/connect.ts'
 const MARGIN_MS = 10_000
 
 /** Adds the parts of `p2p data` that manage unused copies. */
-export function registerCopies(command: Command, action: Act): void {
-  listCommand(command).action(action(listCopies))
-  restoreCommand(command).action(action(restoreCopy))
-  deleteCommand(command).action(action(deleteCopy))
+export function registerCopies(command: Command, wrap: Act): void {
+  listCommand(command).action(wrap(listCopies))
+  restoreCommand(command).action(wrap(restoreCopy))
+  deleteCommand(command).action(wrap(deleteCopy))
 }
 
 const listCommand = (command: Command) => withOutput(withConnection(command.argument('[service]')))

@@ -17,10 +17,10 @@ const IDLE_MS_MAX = 60_000
 
 type DataFlags = FlagsOf<typeof exportCommand>
 
-export function register(command: Command, action: Act): void {
-  exportCommand(command).action(action(exportData))
-  importCommand(command).action(action(importData))
-  registerCopies(command, action)
+export function register(command: Command, wrap: Act): void {
+  exportCommand(command).action(wrap(exportData))
+  importCommand(command).action(wrap(importData))
+  registerCopies(command, wrap)
   command.addHelpText(
     'after',
     `

@@ -22,8 +22,8 @@ type Flags = FlagsOf<typeof deployCommand>
 /** A deploy that is refused for one of these reasons can be forced with `--force`. */
 const FORCEABLE: ReadonlySet<string> = new Set(['VERSION_BACKWARDS', 'INCOMPATIBLE', 'NO_PLACE', 'P2P_DEPLOY_BUSY'])
 
-export function register(command: Command, action: Act): void {
-  deployCommand(command).action(action(deploy))
+export function register(command: Command, wrap: Act): void {
+  deployCommand(command).action(wrap(deploy))
 }
 
 const deployCommand = (command: Command) =>

@@ -32,8 +32,8 @@ const INSPECT_PORT = 9_229
 
 type ReadyEvent = Extract<NodeEvent, { type: 'ready' }>
 
-export function register(command: Command, action: Act): void {
-  devCommand(command).action(action(dev))
+export function register(command: Command, wrap: Act): void {
+  devCommand(command).action(wrap(dev))
 }
 
 const devCommand = (command: Command) =>

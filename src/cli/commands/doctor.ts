@@ -23,8 +23,8 @@ import { show } from '../output/show.ts'
 import { type Format, styler } from '../output/style.ts'
 import type { ServiceState } from '../system-service/service-manager.ts'
 
-export function register(command: Command, action: Act): void {
-  doctorCommand(command).action(action(doctor))
+export function register(command: Command, wrap: Act): void {
+  doctorCommand(command).action(wrap(doctor))
 }
 
 const doctorCommand = (command: Command) => withOutput(command).option('--config <file>', 'node config file to check')

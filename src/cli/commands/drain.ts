@@ -13,8 +13,8 @@ const TASK_POLL_MS = 1_000
 /** The command stops waiting for tasks after this many polls without progress. */
 const IDLE_POLLS_MAX = 5
 
-export function register(command: Command, action: Act): void {
-  drainCommand(command).action(action(drain))
+export function register(command: Command, wrap: Act): void {
+  drainCommand(command).action(wrap(drain))
 }
 
 const drainCommand = (command: Command) =>

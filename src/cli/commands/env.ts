@@ -11,10 +11,10 @@ import { connect } from '../session/connect.ts'
 import { PREPARATION_MS_MAX } from '../session/deployment-path.ts'
 import { reportRollout } from '../session/follow/report-rollout.ts'
 
-export function register(command: Command, action: Act): void {
-  listCommand(command).action(action(list))
-  setCommand(command).action(action(set))
-  unsetCommand(command).action(action(unset))
+export function register(command: Command, wrap: Act): void {
+  listCommand(command).action(wrap(list))
+  setCommand(command).action(wrap(set))
+  unsetCommand(command).action(wrap(unset))
   command.addHelpText(
     'after',
     `

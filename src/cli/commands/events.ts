@@ -14,8 +14,8 @@ import { parseRange } from '../session/parse-time.ts'
 
 type EventFlags = FlagsOf<typeof eventsCommand>
 
-export function register(command: Command, action: Act): void {
-  eventsCommand(command).action(action(events))
+export function register(command: Command, wrap: Act): void {
+  eventsCommand(command).action(wrap(events))
 }
 
 const eventsCommand = (command: Command) =>

@@ -15,10 +15,10 @@ function port<Usage extends string>(flag: Usage, description: string) {
   return new Option(flag, description).argParser(wholeNumber(1, 65_535))
 }
 
-export function register(command: Command, action: Act): void {
-  listGatewaysCommand(command).action(action(listGateways))
-  addGatewaysCommand(command).action(action(addGateways))
-  removeGatewaysCommand(command).action(action(removeGateways))
+export function register(command: Command, wrap: Act): void {
+  listGatewaysCommand(command).action(wrap(listGateways))
+  addGatewaysCommand(command).action(wrap(addGateways))
+  removeGatewaysCommand(command).action(wrap(removeGateways))
 }
 
 const listGatewaysCommand = (command: Command) => withOutput(withConnection(command))

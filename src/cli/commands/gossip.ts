@@ -9,8 +9,8 @@ import { plain } from '../output/style.ts'
 import { callMethod } from '../session/call-method.ts'
 import { connect } from '../session/connect.ts'
 
-export function register(command: Command, action: Act): void {
-  gossipCommand(command).action(action(gossip))
+export function register(command: Command, wrap: Act): void {
+  gossipCommand(command).action(wrap(gossip))
 }
 
 const gossipCommand = (command: Command) =>

@@ -10,8 +10,8 @@ import { TEXT_WIDTH_MIN } from '../output/table.ts'
 import { connect } from '../session/connect.ts'
 import { reportRollout } from '../session/follow/report-rollout.ts'
 
-export function register(command: Command, action: Act): void {
-  historyCommand(command).action(action(history))
+export function register(command: Command, wrap: Act): void {
+  historyCommand(command).action(wrap(history))
 }
 
 const historyCommand = (command: Command) =>

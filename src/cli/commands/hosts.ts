@@ -27,13 +27,13 @@ function collectHeader(text: string, earlier: string[] | false | undefined): str
   throw new InvalidArgumentError("Expected NAME: VALUE, such as 'X-Frame-Options: DENY'.")
 }
 
-export function register(command: Command, action: Act): void {
-  listHostsCommand(command).action(action(listHosts))
-  setHostCommand(command).action(action(setHost))
-  registerCheck(command, action)
-  pauseHostCommand(command).action(action(pauseHost))
-  resumeHostCommand(command).action(action(resumeHost))
-  removeHostCommand(command).action(action(removeHost))
+export function register(command: Command, wrap: Act): void {
+  listHostsCommand(command).action(wrap(listHosts))
+  setHostCommand(command).action(wrap(setHost))
+  registerCheck(command, wrap)
+  pauseHostCommand(command).action(wrap(pauseHost))
+  resumeHostCommand(command).action(wrap(resumeHost))
+  removeHostCommand(command).action(wrap(removeHost))
 }
 
 const listHostsCommand = (command: Command) => withOutput(withConnection(command))

@@ -11,8 +11,8 @@ import { styler } from '../output/style.ts'
 
 const SUFFIX = '.template'
 
-export function register(command: Command, action: Act): void {
-  initCommand(command).action(action(init))
+export function register(command: Command, wrap: Act): void {
+  initCommand(command).action(wrap(init))
 }
 
 const initCommand = (command: Command) =>

@@ -11,9 +11,9 @@ import { connect, type Session } from '../session/connect.ts'
 
 const RUN_STYLES = { running: 'cyan', succeeded: 'green', failed: 'red' } as const
 
-export function register(command: Command, action: Act): void {
-  jobsCommand(command).action(action(jobs))
-  runJobCommand(command).action(action(runJob))
+export function register(command: Command, wrap: Act): void {
+  jobsCommand(command).action(wrap(jobs))
+  runJobCommand(command).action(wrap(runJob))
 }
 
 const jobsCommand = (command: Command) => withOutput(withConnection(command))

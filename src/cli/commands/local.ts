@@ -4,8 +4,8 @@ import { runLocalCluster } from '../local/local-cluster.ts'
 import { LOCAL_DIRECTORY } from '../local/screen.ts'
 import type { Act, FlagsOf } from '../options.ts'
 
-export function register(command: Command, action: Act): void {
-  localCommand(command).action(action(local))
+export function register(command: Command, wrap: Act): void {
+  localCommand(command).action(wrap(local))
 }
 
 const localCommand = (command: Command) =>

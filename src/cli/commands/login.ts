@@ -10,8 +10,8 @@ import { signInByName } from '../session/sign-in/sign-in-by-name.ts'
 import { signInByToken } from '../session/sign-in/sign-in-by-token.ts'
 import { signIn } from '../session/sign-in/sign-in.ts'
 
-export function register(command: Command, action: Act): void {
-  loginCommand(command).action(action(login))
+export function register(command: Command, wrap: Act): void {
+  loginCommand(command).action(wrap(login))
 }
 
 type LoginFlags = FlagsOf<typeof loginCommand>

@@ -6,8 +6,8 @@ import { relativeTime } from '../output/relative-time.ts'
 import { LeaderFinder } from '../session/leader-finder.ts'
 import { DEFAULT_PROFILE, type Login, readLogin, removeLogin } from '../session/sign-in/login-file.ts'
 
-export function register(command: Command, action: Act): void {
-  logoutCommand(command).action(action(logout))
+export function register(command: Command, wrap: Act): void {
+  logoutCommand(command).action(wrap(logout))
 }
 
 const logoutCommand = (command: Command) => command.option('--profile <name>', 'profile to sign out of')

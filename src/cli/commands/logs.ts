@@ -29,8 +29,8 @@ const SERIOUS: ReadonlySet<string> = new Set(['WARNING', 'ERROR', 'CRITICAL'])
 /** Upper bound for `--limit`, because all lines are held in memory. */
 const LINES_MAX = 100_000
 
-export function register(command: Command, action: Act): void {
-  logsCommand(command).action(action(logs))
+export function register(command: Command, wrap: Act): void {
+  logsCommand(command).action(wrap(logs))
 }
 
 const logsCommand = (command: Command) =>

@@ -62,8 +62,8 @@ type Range = keyof typeof RANGES_MS
 
 const RANGES = Object.keys(RANGES_MS) as Range[]
 
-export function register(command: Command, act: Act): void {
-  metricsCommand(command).action(act(metrics))
+export function register(command: Command, wrap: Act): void {
+  metricsCommand(command).action(wrap(metrics))
 }
 
 const metricsCommand = (command: Command) =>

@@ -14,8 +14,8 @@ import { watchUntil } from '../session/follow/watch-until.ts'
 /** Progress is reported each time it advances by this many percentage points. */
 const STEP = 10
 
-export function register(command: Command, action: Act): void {
-  moveCommand(command).action(action(move))
+export function register(command: Command, wrap: Act): void {
+  moveCommand(command).action(wrap(move))
 }
 
 const moveCommand = (command: Command) =>

@@ -8,8 +8,8 @@ import { plain } from '../output/style.ts'
 import { callMethod } from '../session/call-method.ts'
 import { connect } from '../session/connect.ts'
 
-export function register(command: Command, action: Act): void {
-  pingCommand(command).action(action(ping))
+export function register(command: Command, wrap: Act): void {
+  pingCommand(command).action(wrap(ping))
 }
 
 const pingCommand = (command: Command) =>

@@ -18,8 +18,8 @@ import { INTERRUPTED } from '../session/follow/follow-rollout.ts'
 const REFUSED = 1
 const CHANGES = 3
 
-export function register(command: Command, action: Act): void {
-  planCommand(command).action(action(plan))
+export function register(command: Command, wrap: Act): void {
+  planCommand(command).action(wrap(plan))
 }
 
 const planCommand = (command: Command) =>

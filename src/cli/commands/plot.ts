@@ -17,9 +17,9 @@ const withPlot = optionSet((command) =>
     .option('--file <path>', 'path of the key file (default: dist/services/plot)'),
 )
 
-export function register(command: Command, action: Act): void {
-  generatePlotCommand(command).action(action(generatePlot))
-  showPlotCommand(command).action(action(showPlot))
+export function register(command: Command, wrap: Act): void {
+  generatePlotCommand(command).action(wrap(generatePlot))
+  showPlotCommand(command).action(wrap(showPlot))
   command.addHelpText(
     'after',
     '\nCopy the key file to the workers over a secure channel, and keep a copy elsewhere:\n  scp dist/services/plot worker1:P2P_Core/dist/services/\n',

@@ -11,9 +11,9 @@ import { connect } from '../session/connect.ts'
 
 type Generation = NonNullable<Recovery['services']>[number]['in_backup']
 
-export function register(command: Command, action: Act): void {
-  showRecoveryCommand(command).action(action(showRecovery))
-  confirmRecoveryCommand(command).action(action(confirmRecovery))
+export function register(command: Command, wrap: Act): void {
+  showRecoveryCommand(command).action(wrap(showRecovery))
+  confirmRecoveryCommand(command).action(wrap(confirmRecovery))
   command.addHelpText(
     'after',
     `

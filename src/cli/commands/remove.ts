@@ -5,8 +5,8 @@ import { type Act, type FlagsOf, withConnection } from '../options.ts'
 import { plain } from '../output/style.ts'
 import { connect } from '../session/connect.ts'
 
-export function register(command: Command, action: Act): void {
-  removeCommand(command).action(action(remove))
+export function register(command: Command, wrap: Act): void {
+  removeCommand(command).action(wrap(remove))
 }
 
 const removeCommand = (command: Command) =>

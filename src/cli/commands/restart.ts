@@ -4,8 +4,8 @@ import type { CliContext } from '../context.ts'
 import { type Act, type FlagsOf, withChange } from '../options.ts'
 import type { Session } from '../session/connect.ts'
 
-export function register(command: Command, action: Act): void {
-  restartCommand(command).action(action(restart))
+export function register(command: Command, wrap: Act): void {
+  restartCommand(command).action(wrap(restart))
 }
 
 const restartCommand = (command: Command) =>

@@ -9,10 +9,10 @@ import { facts, show, table } from '../output/show.ts'
 import { plain } from '../output/style.ts'
 import { connect } from '../session/connect.ts'
 
-export function register(command: Command, action: Act): void {
-  rotateCaCommand(command).action(action(rotateCa))
-  rotationStatusCommand(command).action(action(rotationStatus))
-  finishRotationCommand(command).action(action(finishRotation))
+export function register(command: Command, wrap: Act): void {
+  rotateCaCommand(command).action(wrap(rotateCa))
+  rotationStatusCommand(command).action(wrap(rotationStatus))
+  finishRotationCommand(command).action(wrap(finishRotation))
   command.addHelpText(
     'after',
     `

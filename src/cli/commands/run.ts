@@ -7,9 +7,9 @@ export type RunFlags = FlagsOf<typeof runCommand>
  * Registers the default action, which runs a node. This function is called for every `p2p` command, so the handler is loaded only when it is
  * needed.
  */
-export function register(program: Command, action: Act): void {
+export function register(program: Command, wrap: Act): void {
   runCommand(program).action(
-    action(async (cli, flags: RunFlags) => (await cli.load(() => import('../run-node.ts'))).run(cli, flags)),
+    wrap(async (cli, flags: RunFlags) => (await cli.load(() => import('../run-node.ts'))).run(cli, flags)),
   )
 }
 

@@ -5,8 +5,8 @@ import type { CliContext } from '../context.ts'
 import { type Act, type FlagsOf, instanceCount, withChange } from '../options.ts'
 import type { Session } from '../session/connect.ts'
 
-export function register(command: Command, action: Act): void {
-  scaleCommand(command).action(action(scale))
+export function register(command: Command, wrap: Act): void {
+  scaleCommand(command).action(wrap(scale))
 }
 
 const scaleCommand = (command: Command) =>

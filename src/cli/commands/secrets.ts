@@ -11,10 +11,10 @@ import { askSecret } from '../prompt.ts'
 import { readSecretFrom } from '../read-secret.ts'
 import { connect } from '../session/connect.ts'
 
-export function register(command: Command, action: Act): void {
-  listSecretsCommand(command).action(action(listSecrets))
-  setSecretCommand(command).action(action(setSecret))
-  deleteSecretCommand(command).action(action(deleteSecret))
+export function register(command: Command, wrap: Act): void {
+  listSecretsCommand(command).action(wrap(listSecrets))
+  setSecretCommand(command).action(wrap(setSecret))
+  deleteSecretCommand(command).action(wrap(deleteSecret))
   command.addHelpText(
     'after',
     `

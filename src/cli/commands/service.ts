@@ -26,10 +26,10 @@ const START_MS_MAX = 60_000
 const POLL_MS = 250
 const RESPONSE_MS_MAX = 5_000
 
-export function register(command: Command, action: Act): void {
-  installServiceCommand(command).action(action(installService))
-  showServiceCommand(command).action(action(showService))
-  uninstallServiceCommand(command).action(action(uninstallService))
+export function register(command: Command, wrap: Act): void {
+  installServiceCommand(command).action(wrap(installService))
+  showServiceCommand(command).action(wrap(showService))
+  uninstallServiceCommand(command).action(wrap(uninstallService))
   command.addHelpText(
     'after',
     `

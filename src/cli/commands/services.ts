@@ -15,8 +15,8 @@ import { type DescribedService, findService } from '../session/find-service.ts'
 
 type Flags = FlagsOf<typeof servicesCommand>
 
-export function register(command: Command, action: Act): void {
-  servicesCommand(command).action(action(services))
+export function register(command: Command, wrap: Act): void {
+  servicesCommand(command).action(wrap(services))
 }
 
 const servicesCommand = (command: Command) =>

@@ -4,8 +4,8 @@ import type { CliContext } from '../context.ts'
 import { type Act, type FlagsOf, withChange } from '../options.ts'
 import type { Session } from '../session/connect.ts'
 
-export function register(command: Command, action: Act): void {
-  startCommand(command).action(action(start))
+export function register(command: Command, wrap: Act): void {
+  startCommand(command).action(wrap(start))
 }
 
 const startCommand = (command: Command) =>

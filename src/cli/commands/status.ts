@@ -8,8 +8,8 @@ import { facts, show } from '../output/show.ts'
 import { plain } from '../output/style.ts'
 import { connect } from '../session/connect.ts'
 
-export function register(command: Command, action: Act): void {
-  statusCommand(command).action(action(status))
+export function register(command: Command, wrap: Act): void {
+  statusCommand(command).action(wrap(status))
 }
 
 const statusCommand = (command: Command) => withOutput(withConnection(command))

@@ -8,8 +8,8 @@ import { connect } from '../session/connect.ts'
 import { INTERRUPTED } from '../session/follow/follow-rollout.ts'
 import { watchUntil } from '../session/follow/watch-until.ts'
 
-export function register(command: Command, action: Act): void {
-  stopCommand(command).action(action(stop))
+export function register(command: Command, wrap: Act): void {
+  stopCommand(command).action(wrap(stop))
 }
 
 const stopCommand = (command: Command) =>

@@ -46,15 +46,15 @@ const withVault = optionSet((command) =>
   ),
 )
 
-export function register(command: Command, action: Act): void {
-  verifyStorageCommand(command).action(action(verifyStorage))
-  listStorageCommand(command).action(action(listStorage))
-  backupStorageCommand(command).action(action(backupStorage))
-  drillStorageCommand(command).action(action(drillStorage))
-  restoreStorageCommand(command).action(action(restoreStorage))
-  repairStorageCommand(command).action(action(repairStorage))
-  rekeyStorageCommand(command).action(action(rekeyStorage))
-  importArchiveCommand(command).action(action(importArchive))
+export function register(command: Command, wrap: Act): void {
+  verifyStorageCommand(command).action(wrap(verifyStorage))
+  listStorageCommand(command).action(wrap(listStorage))
+  backupStorageCommand(command).action(wrap(backupStorage))
+  drillStorageCommand(command).action(wrap(drillStorage))
+  restoreStorageCommand(command).action(wrap(restoreStorage))
+  repairStorageCommand(command).action(wrap(repairStorage))
+  rekeyStorageCommand(command).action(wrap(rekeyStorage))
+  importArchiveCommand(command).action(wrap(importArchive))
 }
 
 const verifyStorageCommand = (command: Command) =>

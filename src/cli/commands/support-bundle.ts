@@ -11,8 +11,8 @@ import { plain } from '../output/style.ts'
 import { connect } from '../session/connect.ts'
 import { type BundleFile, bundleParts } from '../support/bundle-parts.ts'
 
-export function register(command: Command, action: Act): void {
-  supportBundleCommand(command).action(action(supportBundle))
+export function register(command: Command, wrap: Act): void {
+  supportBundleCommand(command).action(wrap(supportBundle))
 }
 
 const supportBundleCommand = (command: Command) =>

@@ -18,8 +18,8 @@ const INSPECT_PORT = 9_229
  */
 const TEST_FILES = ['*.test', '*-test', '*_test', 'test-*', 'test', 'test/**/*'].map((name) => `**/${name}.?(c|m)[jt]s`)
 
-export function register(command: Command, action: Act): void {
-  testCommand(command).action(action(test))
+export function register(command: Command, wrap: Act): void {
+  testCommand(command).action(wrap(test))
 }
 
 const testCommand = (command: Command) =>

@@ -27,8 +27,8 @@ const HELP = 'Keys: [c]pu [m]emory [d]isk [l]oad [t]raffic [r] calls [e]rrors [n
 const [CURSOR_OFF, CURSOR_ON] = ['\u001B[?25l', '\u001B[?25h']
 const CTRL_C = '\u0003'
 
-export function register(command: Command, action: Act): void {
-  topCommand(command).action(action(top))
+export function register(command: Command, wrap: Act): void {
+  topCommand(command).action(wrap(top))
 }
 
 const topCommand = (command: Command) =>

@@ -10,8 +10,8 @@ import { clientTypes } from '../typescript/client-types.ts'
 
 const CHANGED = 3
 
-export function register(command: Command, action: Act): void {
-  writeTypesCommand(command).action(action(writeTypes))
+export function register(command: Command, wrap: Act): void {
+  writeTypesCommand(command).action(wrap(writeTypes))
 }
 
 const writeTypesCommand = (command: Command) =>

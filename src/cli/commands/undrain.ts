@@ -4,8 +4,8 @@ import { type Act, type FlagsOf, withConnection } from '../options.ts'
 import { plain } from '../output/style.ts'
 import { connect } from '../session/connect.ts'
 
-export function register(command: Command, action: Act): void {
-  undrainCommand(command).action(action(undrain))
+export function register(command: Command, wrap: Act): void {
+  undrainCommand(command).action(wrap(undrain))
 }
 
 const undrainCommand = (command: Command) => withConnection(command.argument('<node>'))

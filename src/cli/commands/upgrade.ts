@@ -20,8 +20,8 @@ import { INTERRUPTED } from '../session/follow/follow-rollout.ts'
 import { followUpgrade } from '../session/follow/follow-upgrade.ts'
 import { olderCommand } from '../session/older-command.ts'
 
-export function register(command: Command, action: Act): void {
-  upgradeCommand(command).action(action(upgrade))
+export function register(command: Command, wrap: Act): void {
+  upgradeCommand(command).action(wrap(upgrade))
 }
 
 const upgradeCommand = (command: Command) =>

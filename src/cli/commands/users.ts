@@ -25,15 +25,15 @@ const withPassword = optionSet((command) =>
     ),
 )
 
-export function register(command: Command, action: Act): void {
-  listUsersCommand(command).action(action(listUsers))
+export function register(command: Command, wrap: Act): void {
+  listUsersCommand(command).action(wrap(listUsers))
   withOutput(withConnection(command.command('list').description('List users and service accounts'))).action(
-    action(listUsers),
+    wrap(listUsers),
   )
-  addUserCommand(command).action(action(addUser))
-  setUserRoleCommand(command).action(action(setUserRole))
-  resetUserCommand(command).action(action(resetUser))
-  removeUserCommand(command).action(action(removeUser))
+  addUserCommand(command).action(wrap(addUser))
+  setUserRoleCommand(command).action(wrap(setUserRole))
+  resetUserCommand(command).action(wrap(resetUser))
+  removeUserCommand(command).action(wrap(removeUser))
   command.addHelpText(
     'after',
     `

@@ -19,8 +19,8 @@ const UNKNOWN: ReadonlySet<string> = new Set([
   'P2P_HTTP_NOT_FOUND',
 ])
 
-export function register(command: Command, action: Act): void {
-  whyCommand(command).action(action(why))
+export function register(command: Command, wrap: Act): void {
+  whyCommand(command).action(wrap(why))
 }
 
 const whyCommand = (command: Command) =>

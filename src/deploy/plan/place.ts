@@ -84,7 +84,7 @@ class Draft {
   /** Nodes to which the service is pinned by its data. */
   readonly #dataNodes = new Map<NodeCapacity, 'there' | 'lost'>()
   #total = 0
-  #wanted = 0
+  #desiredCount = 0
 
   constructor(deployment: Deployment, capacities: ReadonlyMap<NodeId, NodeCapacity>) {
     this.deployment = deployment
@@ -105,10 +105,10 @@ class Draft {
       if (data && isPinnedToData(this.deployment)) this.#dataNodes.set(capacity, data)
       else if (isGone(capacity.node)) continue
       const max = Math.min(instances, this.#perNodeMax - this.#countOn(capacity))
-      for (let i = 0; i < max && this.#mayStay(capacity); i++) this.#put(capacity)
+      for (let i = 0; i < max && this.#canKeepInstances(capacity); i++) this.#put(capacity)
     }
     if (count === 'every') return
-    this.#wanted = count
+    this.#desiredCount = count
     while (this.#total > count) this.#remove(this.#leastNeeded())
   }
 
@@ -132,29 +132,29 @@ class Draft {
 
   result(): ServicePlacement {
     const { service } = this.deployment
-    const missing = this.#wanted - this.#total
+    const missing = this.#desiredCount - this.#total
     const problems =
-      missing > 0 || (this.deployment.count === 'every' && this.#wanted === 0 && !this.deployment.isStopped)
+      missing > 0 || (this.deployment.count === 'every' && this.#desiredCount === 0 && !this.deployment.isStopped)
         ? placementProblems({
             deployment: this.deployment,
             rooms: [...this.#capacities.values()],
             counts: this.#counts,
             perNodeMax: this.#perNodeMax,
-            wanted: this.#wanted,
+            wanted: this.#desiredCount,
             missing,
           })
         : []
     const dataNodes = new Map([...this.#dataNodes].filter(([capacity]) => this.#countOn(capacity) > 0))
     const dataProblem = dataProblemOf(this.deployment, dataNodes, this.#capacities)
     if (dataProblem) problems.unshift(`${dataProblem.text}: ${dataProblem.remedy}.`)
-    return { service, nodes: this.#counts, wanted: this.#wanted, problems, ...(dataProblem && { dataProblem }) }
+    return { service, nodes: this.#counts, wanted: this.#desiredCount, problems, ...(dataProblem && { dataProblem }) }
   }
 
   #fillEvery(candidates: readonly NodeCapacity[]): void {
-    this.#wanted = this.#total
+    this.#desiredCount = this.#total
     for (const capacity of candidates) {
       if (this.#countOn(capacity) > 0) continue
-      this.#wanted++
+      this.#desiredCount++
       if (capacity.fits(this.deployment)) this.#put(capacity)
     }
   }
@@ -206,7 +206,7 @@ class Draft {
     }, first as string)
   }
 
-  #mayStay(capacity: NodeCapacity): boolean {
+  #canKeepInstances(capacity: NodeCapacity): boolean {
     // An offline node's state is unknown, so it keeps its instances.
     if (!isPresent(capacity.node) || this.#dataNodes.has(capacity)) return true
     if (capacity.node.isDraining || !capacity.hasLabels(this.deployment.placement.labels)) return false

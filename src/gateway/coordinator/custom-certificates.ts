@@ -8,12 +8,12 @@ const PREFIX = 'gateway/given/'
 /** Warnings begin this long before a certificate expires, because users may need several days to obtain a replacement. */
 const WARNING_MS = 21 * DAY_MS
 
-type Stored = CustomCertificate & Pick<HostCertificate, 'chainPem' | 'keyPem'>
+type StoredCertificate = CustomCertificate & Pick<HostCertificate, 'chainPem' | 'keyPem'>
 
 /** Custom certificates uploaded by users, such as purchased certificates, wildcards, or certificates from a company CA. */
 export class CustomCertificates {
   readonly #needs: { store: ControlStore; clock: Clock; log: Logger }
-  readonly #byName = new Map<string, Stored>()
+  readonly #byName = new Map<string, StoredCertificate>()
   /** Time of the last expiry warning for each host. */
   readonly #warnedMs = new Map<string, number>()
 
@@ -23,7 +23,7 @@ export class CustomCertificates {
 
   async start(): Promise<void> {
     for (const { value } of await this.#needs.store.range(PREFIX)) {
-      const stored = parseJsonValue(value) as Stored
+      const stored = parseJsonValue(value) as StoredCertificate
       this.#byName.set(stored.names[0] as string, stored)
     }
   }
@@ -90,6 +90,6 @@ export class CustomCertificates {
 }
 
 /** Returns the fields that are safe to display. */
-function factsOf({ names, issuer, endsMs, by, atMs }: Stored): CustomCertificate {
+function factsOf({ names, issuer, endsMs, by, atMs }: StoredCertificate): CustomCertificate {
   return { names, issuer, endsMs, by, atMs }
 }

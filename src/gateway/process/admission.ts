@@ -78,8 +78,8 @@ export class Admission {
   #closeUnauthorised(): void {
     for (const [connection, { name, assertion }] of this.#open) {
       const needed = this.#hosts.loginOf(name)
-      const isFine = needed === undefined || includesRole(assertion.role, needed)
-      if (!isFine || !this.#signIn.isActive(assertion)) connection.destroy()
+      const isOk = needed === undefined || includesRole(assertion.role, needed)
+      if (!isOk || !this.#signIn.isActive(assertion)) connection.destroy()
     }
   }
 }

@@ -84,9 +84,9 @@ export function passHttp2(
   })
   stream.on('trailers', (sent: IncomingHttpHeaders) => (trailers = sent))
   const onEnd = (): void => {
-    const isWhole = state !== 'waiting' && (trailers !== undefined || (!stream.rstCode && !tunnel.stream.closed))
+    const isComplete = state !== 'waiting' && (trailers !== undefined || (!stream.rstCode && !tunnel.stream.closed))
     finish(
-      isWhole
+      isComplete
         ? undefined
         : new Error(`the instance ended the stream early${state === 'waiting' ? `; ${PROTOCOL_HINT}` : ''}`),
     )

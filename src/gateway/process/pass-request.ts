@@ -56,8 +56,8 @@ export interface ProxiedRequest {
  * @throws {BodyError} if the client's body could not be forwarded completely
  * @throws {Error} if no instance responded or the response was incomplete
  */
-export async function passRequest(needs: Needs, asked: ProxiedRequest): Promise<void> {
-  const { host, request, response, affinity } = asked
+export async function passRequest(needs: Needs, incoming: ProxiedRequest): Promise<void> {
+  const { host, request, response, affinity } = incoming
   const { tunnels, traffic, clock } = needs
   const { bodyBytesMax, grpc: isHttp2 } = host
   if (Number(request.headers['content-length'] ?? 0) > (bodyBytesMax ?? Infinity)) throw new BodyError('too-large')
@@ -68,28 +68,28 @@ export async function passRequest(needs: Needs, asked: ProxiedRequest): Promise<
   const service = targetOf(host)
   const mayRetry = SAFE_METHODS.includes(request.method ?? 'GET')
   const onWait = (): void => traffic.waits(response)
-  const tunnel = await tunnels.take(service, gone.signal, { isUnrepeatable: !mayRetry, isHttp2, onWait, affinity })
+  const tunnel = await tunnels.take(service, gone.signal, { isNonIdempotent: !mayRetry, isHttp2, onWait, affinity })
   if (hasBody(request)) {
     // A streaming call may be idle for a long time.
     const silenceMsMax = isHttp2 && isGrpcCall(request) ? Infinity : undefined
-    await passWithBody(needs, asked, tunnel, new RequestBody(clock, bodyBytesMax, silenceMsMax))
+    await passWithBody(needs, incoming, tunnel, new RequestBody(clock, bodyBytesMax, silenceMsMax))
     return
   }
   try {
-    if (isAsset(request)) await passAsset(needs, asked, tunnel)
-    else await exchange(needs, asked, tunnel)
+    if (isAsset(request)) await passAsset(needs, incoming, tunnel)
+    else await exchange(needs, incoming, tunnel)
   } catch (error) {
     if (!mayRetry || response.headersSent || gone.signal.aborted || isTimeout(error)) throw error
     const other = await tunnels
       .take(service, gone.signal, { failed: tunnel.nodeId, isHttp2, affinity })
       .catch(() => undefined)
     if (!other) throw error
-    await exchange(needs, asked, other)
+    await exchange(needs, incoming, other)
   }
 }
 
-async function passWithBody(needs: Needs, asked: ProxiedRequest, tunnel: Tunnel, body: RequestBody): Promise<void> {
-  const { request, response } = asked
+async function passWithBody(needs: Needs, incoming: ProxiedRequest, tunnel: Tunnel, body: RequestBody): Promise<void> {
+  const { request, response } = incoming
   needs.traffic.passesBody(response, body)
   try {
     request.pipe(body)
@@ -97,7 +97,7 @@ async function passWithBody(needs: Needs, asked: ProxiedRequest, tunnel: Tunnel,
       // Over HTTP/2, Node.js marks even an aborted request as complete.
       if (!request.complete || request.aborted) body.destroy()
     })
-    await exchange(needs, asked, tunnel, { body })
+    await exchange(needs, incoming, tunnel, { body })
   } catch (error) {
     throw body.fault ? new BodyError(body.fault) : error
   } finally {
@@ -111,14 +111,14 @@ async function passWithBody(needs: Needs, asked: ProxiedRequest, tunnel: Tunnel,
  * Tries other nodes if the first node does not have a requested script or stylesheet. During a rollout, the page that refers to the file may
  * come from a version that runs on only a few nodes.
  */
-async function passAsset(needs: Needs, asked: ProxiedRequest, first: Tunnel): Promise<void> {
+async function passAsset(needs: Needs, request: ProxiedRequest, first: Tunnel): Promise<void> {
   const { tunnels } = needs
-  const service = targetOf(asked.host)
+  const service = targetOf(request.host)
   const nodes: NodeId[] = []
   for (let tunnel = first; ; ) {
     nodes.push(tunnel.nodeId)
     const next = nodes.length < ASSET_NODES_MAX ? tunnels.pickOtherNode(service, nodes) : undefined
-    const isPassed = await exchange(needs, asked, tunnel, { isMissingHeld: next !== undefined })
+    const isPassed = await exchange(needs, request, tunnel, { isMissingHeld: next !== undefined })
     if (isPassed || !next) return
     tunnel = await tunnels.open(service, next)
   }
@@ -135,7 +135,7 @@ async function exchange(
   tunnel: Tunnel,
   { body, isMissingHeld = false }: { body?: RequestBody; isMissingHeld?: boolean } = {},
 ): Promise<boolean> {
-  let isWhole = false
+  let isComplete = false
   traffic.forwarded(response, tunnel.nodeId, headers)
   const dispatched = {
     method: request.method ?? 'GET',
@@ -155,10 +155,10 @@ async function exchange(
     const isPassed = await (host.grpc
       ? passHttp2(clock, tunnel, dispatched, response, options)
       : passResponse(tunnel, dispatched, response, options))
-    isWhole = true
+    isComplete = true
     return isPassed
   } finally {
-    tunnels.release(targetOf(host), tunnel, isWhole)
+    tunnels.release(targetOf(host), tunnel, isComplete)
   }
 }
 

@@ -32,7 +32,7 @@ export interface PassOptions {
  */
 export function passResponse(
   { client, port }: Pick<Tunnel, 'client' | 'port'>,
-  asked: InstanceRequest,
+  request: InstanceRequest,
   response: Response,
   { isMissingHeld, filter }: PassOptions,
 ): Promise<boolean> {
@@ -51,7 +51,7 @@ export function passResponse(
     closing.off('close', onClose)
   }
   closing.on('close', onClose)
-  client.dispatch(asked, {
+  client.dispatch(request, {
     onRequestStart(started) {
       controller = started
       if (isGone(response)) onClose()

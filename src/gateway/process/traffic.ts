@@ -160,8 +160,8 @@ export class Traffic {
     traffic.receivedBytes += receivedBytes
     traffic.sentBytes += sentBytes
     const { method = 'GET', url = '/' } = request
-    const about = { host, client, service, nodeId, traceId, reason: visit.cut ?? failure }
-    if (!this.#log.write({ ...about, method, url, status, durationMs, hasFailed })) traffic.unlogged++
+    const common = { host, client, service, nodeId, traceId, reason: visit.cut ?? failure }
+    if (!this.#log.write({ ...common, method, url, status, durationMs, hasFailed })) traffic.unlogged++
   }
 
   #of(host: string): CurrentTraffic {
@@ -172,16 +172,16 @@ export class Traffic {
 
   /** Records the time to first byte and counts bytes as they are written, because an HTTP/2 stream has no byte counter. */
   #countSent(visit: TrackedRequest, response: ServerResponse): void {
-    const write = response.write.bind(response) as (...given: unknown[]) => boolean
-    const end = response.end.bind(response) as (...given: unknown[]) => ServerResponse
+    const write = response.write.bind(response) as (...provided: unknown[]) => boolean
+    const end = response.end.bind(response) as (...provided: unknown[]) => ServerResponse
     const count = (chunk: unknown): void => {
       if (isGone(response)) return
       visit.answeredMs ??= this.#clock.nowMs()
       if (typeof chunk === 'string' || chunk instanceof Uint8Array) visit.sentBytes += Buffer.byteLength(chunk)
     }
-    response.write = (...given: unknown[]) => {
-      count(given[0])
-      return write(...given)
+    response.write = (...provided: unknown[]) => {
+      count(provided[0])
+      return write(...provided)
     }
     const flushHeaders = response.flushHeaders.bind(response)
     response.flushHeaders = () => {
@@ -190,9 +190,9 @@ export class Traffic {
     }
     // Over HTTP/2, `end` calls `write` for its last bytes.
     const isCounted = 'stream' in response
-    response.end = (...given: unknown[]) => {
-      count(isCounted ? undefined : given[0])
-      return end(...given)
+    response.end = (...provided: unknown[]) => {
+      count(isCounted ? undefined : provided[0])
+      return end(...provided)
     }
   }
 }

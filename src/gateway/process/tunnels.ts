@@ -29,7 +29,7 @@ const DRAINING_MAX = 10_000
 interface TakeOptions {
   failed?: NodeId
   isNew?: boolean
-  isUnrepeatable?: boolean
+  isNonIdempotent?: boolean
   isHttp2?: boolean | undefined
   onWait?: () => void
   affinity?: Affinity | undefined
@@ -68,13 +68,13 @@ export class Tunnels {
     // Open tunnels continue; new tunnels authenticate with the new identity.
     const hasNewIdentity = settings.plan.identity.keyPem !== this.#settings?.plan.identity.keyPem
     this.#settings = settings
-    const present = new Map(
+    const current = new Map(
       Object.values(settings.services)
         .flat()
         .map((node) => [node.nodeId, node]),
     )
     for (const [nodeId, { node, connection }] of this.#connections) {
-      if (!hasNewIdentity && present.get(nodeId)?.addresses.join() === node.addresses.join()) continue
+      if (!hasNewIdentity && current.get(nodeId)?.addresses.join() === node.addresses.join()) continue
       connection.close()
       this.#connections.delete(nodeId)
     }
@@ -85,7 +85,7 @@ export class Tunnels {
    * Acquires a tunnel to an instance, waiting if none is available.
    * @param options.failed node whose instance has just failed; it is tried last, over a new tunnel
    * @param options.isNew whether the tunnel must be unused
-   * @param options.isUnrepeatable whether the request must not be retried; if so, the node is pinged before a tunnel is reused
+   * @param options.isNonIdempotent whether the request must not be retried; if so, the node is pinged before a tunnel is reused
    * @param options.isHttp2 whether the tunnel is for HTTP/2; a tunnel keeps the protocol of its first request
    * @param options.onWait called once if the request has to wait
    * @param options.affinity identifies a sticky client, whose own instance is preferred
@@ -94,14 +94,14 @@ export class Tunnels {
   async take(
     service: string,
     signal: AbortSignal,
-    { failed, isNew = false, isUnrepeatable = false, isHttp2 = false, onWait, affinity }: TakeOptions = {},
+    { failed, isNew = false, isNonIdempotent = false, isHttp2 = false, onWait, affinity }: TakeOptions = {},
   ): Promise<Tunnel> {
     const deadlineMs = this.#clock.nowMs() + INSTANCE_WAIT_MS_MAX
     const fits = (tunnel: Tunnel): boolean => speaksHttp2(tunnel) === isHttp2 && (affinity?.accepts(tunnel) ?? true)
     let hasWaited = false
     let hasClosedStreams = false
     for (let reason = 'it is not running on any node'; ; ) {
-      const tunnel = isNew ? undefined : await this.#reuse(service, failed, isUnrepeatable, fits)
+      const tunnel = isNew ? undefined : await this.#reuse(service, failed, isNonIdempotent, fits)
       if (tunnel) return tunnel
       for (const node of this.#ranked(service, failed, affinity)) {
         try {
@@ -171,12 +171,12 @@ export class Tunnels {
   async #reuse(
     service: string,
     failed: NodeId | undefined,
-    isUnrepeatable: boolean,
+    isNonIdempotent: boolean,
     fits: (tunnel: Tunnel) => boolean,
   ): Promise<Tunnel | undefined> {
     for (;;) {
       const tunnel = this.#takeIdle(service, failed, fits)
-      if (!tunnel || !isUnrepeatable || ((await tunnel.pulse.isAlive()) && !tunnel.stream.closed)) return tunnel
+      if (!tunnel || !isNonIdempotent || ((await tunnel.pulse.isAlive()) && !tunnel.stream.closed)) return tunnel
       this.release(service, tunnel, false)
     }
   }
@@ -203,12 +203,12 @@ export class Tunnels {
    * Picks a node that runs the service and has not been tried yet. Prefers a node that runs a different version of the service than the last
    * node tried.
    */
-  pickOtherNode(service: string, asked: readonly NodeId[]): ServiceNode | undefined {
+  pickOtherNode(service: string, tried: readonly NodeId[]): ServiceNode | undefined {
     const nodes = this.#settings?.services[service] ?? []
-    const version = nodes.find(({ nodeId }) => nodeId === asked.at(-1))?.version
+    const version = nodes.find(({ nodeId }) => nodeId === tried.at(-1))?.version
     const others = shuffle(
       this.#random,
-      nodes.filter(({ nodeId }) => !asked.includes(nodeId)),
+      nodes.filter(({ nodeId }) => !tried.includes(nodeId)),
     )
     return others.find((node) => node.version !== version) ?? others[0]
   }

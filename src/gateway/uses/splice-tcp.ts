@@ -1,7 +1,7 @@
 import type { Http2Stream } from 'node:http2'
 import { Socket } from 'node:net'
 
-type End = Socket | Http2Stream
+type SpliceEnd = Socket | Http2Stream
 
 const EMPTY = Buffer.alloc(0)
 
@@ -9,19 +9,19 @@ const EMPTY = Buffer.alloc(0)
  * Copies bytes both ways with back-pressure. Each direction ends on its own (half-close). If one side breaks, the other is reset, so that a
  * truncated stream never looks complete. The transport's `splice` is not enough here, because it never sends a TCP reset.
  */
-export function spliceTcp(a: End, b: End): void {
+export function spliceTcp(a: SpliceEnd, b: SpliceEnd): void {
   forward(a, b)
   forward(b, a)
 }
 
 /** Closes a connection so that its peer sees an error. */
-export function reset(end: End): void {
+export function reset(end: SpliceEnd): void {
   if (end.destroyed) return
   if (end instanceof Socket && !end.writableEnded) end.resetAndDestroy()
   else end.destroy(new Error('the other side of the tunnel was reset'))
 }
 
-function forward(from: End, to: End): void {
+function forward(from: SpliceEnd, to: SpliceEnd): void {
   // HTTP/2 also signals the end of a stream that was reset, or whose connection was lost.
   const isBroken = (): boolean => !(from instanceof Socket) && (from.aborted || Boolean(from.rstCode))
   const onClose = (): void => {

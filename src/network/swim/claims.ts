@@ -3,7 +3,7 @@ import type { Awareness } from './awareness.ts'
 import type { BroadcastQueue } from './broadcast-queue.ts'
 import { encodeMessage } from './codec.ts'
 import { type Claim, isGone, type MemberState, type Members, outranks } from './members.ts'
-import type { Alive, Dead, DigestEntry, Rumour, SignedRecord, Suspect } from './message.ts'
+import type { Alive, DeadMessage, DigestEntry, Rumour, SignedRecord, Suspect } from './message.ts'
 import type { SwimOutput } from './output.ts'
 import type { SwimProfile } from './profile.ts'
 import { Suspicion, suspicionTimes } from './suspicion.ts'
@@ -104,7 +104,7 @@ export class Claims {
     if (isFoundRefused || isNew) this.#emit({ type: 'second-look', nodeId: claim.nodeId, wanted: CONFIRMING_PROBES })
   }
 
-  dead(nowMs: number, claim: Dead): void {
+  dead(nowMs: number, claim: DeadMessage): void {
     const member = this.#members.get(claim.nodeId)
     if (!member || claim.incarnation < member.incarnation) return
     if (claim.nodeId === this.#selfId) {

@@ -35,17 +35,18 @@ const PULL_TIMEOUT_MS = 2_000
 
 /** Tracks gossip records that were requested but have not arrived yet, so that the same change is not pulled from every member that reports it. */
 class Pulls {
-  readonly #asked = new Map<NodeId, { recordVersion: number; askedMs: number }>()
+  readonly #requests = new Map<NodeId, { recordVersion: number; askedMs: number }>()
 
   /** Returns whether this version should be requested now, and records the request if so. */
   begin(nowMs: number, nodeId: NodeId, recordVersion: number): boolean {
-    const asked = this.#asked.get(nodeId)
-    if (asked && asked.recordVersion >= recordVersion && nowMs - asked.askedMs < PULL_TIMEOUT_MS) return false
-    this.#asked.delete(nodeId)
-    this.#asked.set(nodeId, { recordVersion, askedMs: nowMs })
-    if (this.#asked.size > LIMITS.membersMax) {
-      for (const oldest of this.#asked.keys()) {
-        this.#asked.delete(oldest)
+    const requested = this.#requests.get(nodeId)
+    if (requested && requested.recordVersion >= recordVersion && nowMs - requested.askedMs < PULL_TIMEOUT_MS)
+      return false
+    this.#requests.delete(nodeId)
+    this.#requests.set(nodeId, { recordVersion, askedMs: nowMs })
+    if (this.#requests.size > LIMITS.membersMax) {
+      for (const oldest of this.#requests.keys()) {
+        this.#requests.delete(oldest)
         break
       }
     }
@@ -53,7 +54,7 @@ class Pulls {
   }
 
   end(nodeId: NodeId): void {
-    this.#asked.delete(nodeId)
+    this.#requests.delete(nodeId)
   }
 }
 
@@ -110,13 +111,13 @@ export class Exchange {
       const missing = missingFrom({ type: 'digest', entries }, own, isNewer)
       for (const reply of replyDigests(missing)) this.#reply(from, [reply])
     }
-    const wanted = entries.filter((entry) => {
+    const desired = entries.filter((entry) => {
       this.#claims.merge(nowMs, entry, from)
       return this.#wants(nowMs, entry.nodeId, entry.recordVersion)
     })
     this.#pull(
       from,
-      wanted.map((entry) => entry.nodeId),
+      desired.map((entry) => entry.nodeId),
     )
   }
 

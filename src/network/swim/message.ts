@@ -39,7 +39,7 @@ export type Suspect = { type: 'suspect'; nodeId: NodeId; incarnation: number; fr
  */
 export type Alive = { type: 'alive'; nodeId: NodeId; incarnation: number; recordVersion: number }
 /** If `from` is the member itself, the member left voluntarily. */
-export type Dead = { type: 'dead'; nodeId: NodeId; incarnation: number; from: NodeId }
+export type DeadMessage = { type: 'dead'; nodeId: NodeId; incarnation: number; from: NodeId }
 /**
  * Opens a state exchange. If the receiver's hash differs, the receiver responds with a summary. If its digest is short, it sends the digest
  * instead.
@@ -58,5 +58,5 @@ export type Digest = { type: 'digest'; covers?: { bits: number; buckets: number[
 export type Pull = { type: 'pull'; nodeIds: NodeId[] }
 export type RecordMessage = { type: 'record'; incarnation: number; status: MemberStatus; envelope: RecordEnvelope }
 
-export type Rumour = Suspect | Alive | Dead
+export type Rumour = Suspect | Alive | DeadMessage
 export type Message = Ping | PingReq | Ack | Nack | Rumour | Sync | Summary | Digest | Pull | RecordMessage

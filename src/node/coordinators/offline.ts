@@ -30,12 +30,12 @@ export async function backUpFromEtcd(
   storedMembership: Uint8Array,
   { unlock, targetPath }: { unlock: UnlockKey; targetPath: string },
 ): Promise<VaultReport | undefined> {
-  const seat = parseJsonValue(storedMembership) as StoredEtcdMembership
-  if (!isCoordinator(seat, config.nodeId)) return undefined
-  if (seat.store === 'external-etcd') trustSystemAuthorities()
-  const client = connectToEtcd(needs, seat.store, config)
+  const membership = parseJsonValue(storedMembership) as StoredEtcdMembership
+  if (!isCoordinator(membership, config.nodeId)) return undefined
+  if (membership.store === 'external-etcd') trustSystemAuthorities()
+  const client = connectToEtcd(needs, membership.store, config)
   const options = { vaultPath: config.storagePath, unlock, targetPath, rootKeyEntry: rootKeyEntryOf(config) }
-  return writeClusterBackup(needs, keyspaceOf(seat, client) as Keyspace, options).finally(() => client.close())
+  return writeClusterBackup(needs, keyspaceOf(membership, client) as Keyspace, options).finally(() => client.close())
 }
 
 /**
@@ -49,19 +49,19 @@ export async function recoverCoordinator(config: NodeConfig, unlock: UnlockKey):
   try {
     const vault = await stack.start(createVault(needs, { path: config.storagePath, unlock, createIfMissing: false }))
     const { store } = vault
-    const seat = await getJson<StoredEtcdMembership>(store, ETCD_MEMBERSHIP_KEY)
-    if (!seat || !isCoordinator(seat, config.nodeId)) {
+    const membership = await getJson<StoredEtcdMembership>(store, ETCD_MEMBERSHIP_KEY)
+    if (!membership || !isCoordinator(membership, config.nodeId)) {
       const message = `${config.nodeId} is not one of several coordinators, so it has no state in etcd to recover. Run this command on a surviving coordinator`
       throw new StorageError('P2P_CLUSTER_REFUSED', message)
     }
-    if (seat.store === 'external-etcd') {
+    if (membership.store === 'external-etcd') {
       const message = `The cluster's state is in an external etcd. Repair that etcd cluster, or restore a backup with "p2p storage restore"`
       throw new StorageError('P2P_CLUSTER_REFUSED', message)
     }
     const directory = etcdDirectory(config)
     const rootKeyEntry = rootKeyEntryOf(config)
     await withRecoveredCopy(needs, { directory, etcdPath: config.etcd.path }, (client) =>
-      moveOut(needs, keyspaceOf(seat, client) as Keyspace, { vault, unlock, rootKeyEntry }),
+      moveOut(needs, keyspaceOf(membership, client) as Keyspace, { vault, unlock, rootKeyEntry }),
     )
     await (await stack.start(createRecovery({ ...needs, store }))).begin()
     // Two of the others could return together and form a quorum. Without valid certificates, no node follows them.
@@ -71,7 +71,7 @@ export async function recoverCoordinator(config: NodeConfig, unlock: UnlockKey):
     for (const nodeId of certified.filter(isOther)) await ca.revokeCoordinator(nodeId)
     await store.transact({ operations: [{ type: 'delete', key: ETCD_MEMBERSHIP_KEY }] })
     await files.removeTree(directory)
-    return { removed: seat.roster.map(({ nodeId }) => nodeId).filter(isOther) }
+    return { removed: membership.roster.map(({ nodeId }) => nodeId).filter(isOther) }
   } finally {
     await stack.stop()
   }

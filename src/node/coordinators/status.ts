@@ -26,7 +26,7 @@ export interface SurveyedMember extends RosterEntry {
   problems: Problem[]
 }
 
-interface Timed {
+interface TimedResult {
   nodeId: NodeId
   status: Pick<MemberStatus, 'wallMs'> | undefined
 }
@@ -94,7 +94,7 @@ export function removalAdvice(
 }
 
 /** Returns the first member whose clock agrees with those of most members that responded, and with at least one other. */
-function timekeeperAmong<T extends Timed>(members: readonly T[]): T | undefined {
+function timekeeperAmong<T extends TimedResult>(members: readonly T[]): T | undefined {
   const clocks = members.flatMap(({ status }) => status?.wallMs ?? [])
   return members.find(({ status }) => {
     const agreeing = clocks.filter((wallMs) => status && Math.abs(wallMs - status.wallMs) <= SKEW_MS_MAX)
@@ -103,7 +103,7 @@ function timekeeperAmong<T extends Timed>(members: readonly T[]): T | undefined 
 }
 
 /** Whether a member's clock differs from the majority's. Undefined if there is no majority, as with two clocks that differ. */
-export function isClockOutvoted(members: readonly Timed[], nodeId: NodeId): boolean | undefined {
+export function isClockOutvoted(members: readonly TimedResult[], nodeId: NodeId): boolean | undefined {
   const own = members.find((member) => member.nodeId === nodeId)?.status
   const expected = timekeeperAmong(members)?.status
   return own && expected && Math.abs(own.wallMs - expected.wallMs) > SKEW_MS_MAX

@@ -124,14 +124,14 @@ class StoredAcmeServer implements Acme, AcmeAdmin, Component {
   }
 
   async post(request: AcmeRequest, body: unknown, signal: AbortSignal): Promise<AcmeResult> {
-    let answer: AcmeResult
+    let response: AcmeResult
     try {
-      answer = await this.#handle(request, body, signal)
+      response = await this.#handle(request, body, signal)
     } catch (error) {
-      answer = this.#errorResponse(error, request.path)
+      response = this.#errorResponse(error, request.path)
     }
-    const links = [`<${request.base}/acme/directory>;rel="index"`, answer.headers.link].filter(Boolean).join(', ')
-    return { ...answer, headers: { ...answer.headers, link: links, 'replay-nonce': this.#nonces.issue() } }
+    const links = [`<${request.base}/acme/directory>;rel="index"`, response.headers.link].filter(Boolean).join(', ')
+    return { ...response, headers: { ...response.headers, link: links, 'replay-nonce': this.#nonces.issue() } }
   }
 
   async renewalInfo(_base: string, certificateId: string): Promise<AcmeResult> {
@@ -160,7 +160,7 @@ class StoredAcmeServer implements Acme, AcmeAdmin, Component {
     this.#nonces.use(header.nonce)
     const url = request.base + request.path
     if (header.url !== url) {
-      throw new AcmeProblem('unauthorized', `The request was signed for ${shown(header.url)} but sent to ${url}`)
+      throw new AcmeProblem('unauthorized', `The request was signed for ${displayText(header.url)} but sent to ${url}`)
     }
     const segments = request.path.split('/').slice(2)
     if (!NON_ISSUING_RESOURCES.includes(segments[0] ?? ''))
@@ -173,13 +173,13 @@ class StoredAcmeServer implements Acme, AcmeAdmin, Component {
     })
     const [resource] = segments
     if (resource === 'new-account') {
-      const jwk = needed(header.jwk, 'jwk')
+      const jwk = requireMember(header.jwk, 'jwk')
       return this.#accounts.open(await signed(jwk), jwk)
     }
     if (resource === 'revoke-cert' && header.jwk) {
       return this.#certificates.revokeByOwnKey(await signed(header.jwk), header.jwk)
     }
-    const account = await this.#accounts.byKid(request.base, needed(header.kid, 'kid'))
+    const account = await this.#accounts.byKid(request.base, requireMember(header.kid, 'kid'))
     const known = await signed(account.jwk)
     const credential = await this.#context.records.credential(account.kid)
     request.onKnown({ label: credential?.label ?? account.kid })
@@ -247,11 +247,11 @@ class StoredAcmeServer implements Acme, AcmeAdmin, Component {
   }
 }
 
-function needed<T>(value: T | undefined, member: 'jwk' | 'kid'): T {
+function requireMember<T>(value: T | undefined, member: 'jwk' | 'kid'): T {
   if (value !== undefined) return value
   throw new AcmeProblem('malformed', `The protected header must contain "${member}" for this request`)
 }
 
-function shown(text: string): string {
+function displayText(text: string): string {
   return text.slice(0, 200).replace(/[^\x20-\x7e]/g, '?')
 }

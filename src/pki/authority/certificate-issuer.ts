@@ -269,15 +269,16 @@ export class CertificateIssuer {
   leafSigner(issuerId: string): LeafSigner {
     const material = this.#needs.store.issuer(issuerId)
     assert(material, 'the issuing CA must be in the store')
-    const made = this.#leafSigners.get(issuerId) ?? createLeafSigner(material)
-    this.#leafSigners.set(issuerId, made)
-    return made
+    const created = this.#leafSigners.get(issuerId) ?? createLeafSigner(material)
+    this.#leafSigners.set(issuerId, created)
+    return created
   }
 
   #signer(issuerId: string): Promise<Signer> {
     const material = this.#needs.store.issuer(issuerId)
     assert(material, 'the issuing CA must be in the store')
-    const loaded = this.#signers.get(issuerId) ?? import('../x509/signing.ts').then((it) => it.loadSigner(material))
+    const loaded =
+      this.#signers.get(issuerId) ?? import('../x509/signing.ts').then((module) => module.loadSigner(material))
     this.#signers.set(issuerId, loaded)
     return loaded
   }

@@ -153,7 +153,7 @@ export class IssuedRegister implements RevocationList {
     const { certificate, holder, alongside, nowMs } = registration
     const earlier = this.#recordsOf(certificate.node_id)
     const revoked = registration.isReplacement ? revokedAt(earlier, nowMs) : []
-    const forgotten = registration.isReplacement ? [] : outdated(earlier, nowMs)
+    const evicted = registration.isReplacement ? [] : outdatedRecords(earlier, nowMs)
     const entry: NodeEntry = {
       node_id: certificate.node_id,
       role: certificate.role,
@@ -180,7 +180,7 @@ export class IssuedRegister implements RevocationList {
             onDurable: () => this.#remember(record),
           })),
           recording,
-          ...forgotten.map((record) => this.#deletionStep(record)),
+          ...evicted.map((record) => this.#deletionStep(record)),
         ],
         compares,
       )
@@ -192,12 +192,12 @@ export class IssuedRegister implements RevocationList {
 
   /** Records a server certificate, which has no node ID. */
   async registerServer(record: IssuedRecord, alongside: Operation[], nowMs: number): Promise<void> {
-    const forgotten = outdated(this.#recordsOf(record.node_id), nowMs)
+    const evicted = outdatedRecords(this.#recordsOf(record.node_id), nowMs)
     const recording: Step = {
       operations: [putCertificate(record), ...alongside],
       onDurable: () => this.#remember(record),
     }
-    await transactSteps(this.#store, [recording, ...forgotten.map((old) => this.#deletionStep(old))])
+    await transactSteps(this.#store, [recording, ...evicted.map((old) => this.#deletionStep(old))])
   }
 
   /** Revokes one certificate. @returns false if it is already revoked or does not exist */
@@ -364,7 +364,7 @@ function revokedAt(records: readonly IssuedRecord[], nowMs: number): IssuedRecor
 }
 
 /** Records that can be deleted: expired, never revoked, and not among the newest. */
-function outdated(records: readonly IssuedRecord[], nowMs: number): IssuedRecord[] {
+function outdatedRecords(records: readonly IssuedRecord[], nowMs: number): IssuedRecord[] {
   return records
     .filter((record) => record.not_after_ms < nowMs && record.revoked_at_ms === undefined)
     .sort((a, b) => b.not_after_ms - a.not_after_ms)

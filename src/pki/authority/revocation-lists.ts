@@ -21,7 +21,7 @@ export interface RevocationListsNeeds {
 /** Publishes revocations in two forms: X.509 CRLs for any client, and serial lists for gossip between nodes. */
 export class RevocationLists {
   readonly #needs: RevocationListsNeeds
-  readonly #cache = new Map<string, { der: Uint8Array; madeAtMs: number }>()
+  readonly #cache = new Map<string, { der: Uint8Array; createdAtMs: number }>()
   #number = 0
 
   constructor(needs: RevocationListsNeeds) {
@@ -75,11 +75,11 @@ export class RevocationLists {
       )
     }
     const nowMs = clock.wallMs()
-    const made = this.#cache.get(issuerId)
-    if (made && Math.abs(nowMs - made.madeAtMs) < CRL_LIFETIME_MS / 2) return made.der
+    const created = this.#cache.get(issuerId)
+    if (created && Math.abs(nowMs - created.createdAtMs) < CRL_LIFETIME_MS / 2) return created.der
     const signer = isRoot ? createLeafSigner(await store.rootMaterial()) : leafSigner(issuerId)
     const der = this.#sign(signer, isRoot ? this.#revokedIssuers(nowMs) : this.#revokedLeaves(issuerId, nowMs), nowMs)
-    this.#cache.set(issuerId, { der, madeAtMs: nowMs })
+    this.#cache.set(issuerId, { der, createdAtMs: nowMs })
     return der
   }
 

@@ -43,10 +43,10 @@ function unknownKeys(schema: ConfigSchema | undefined, issue: SchemaIssue): Conf
   const known = key === ROOT ? (parameterNames(describeSchema(schema, 'input', ROOT, [])) ?? []) : []
   return keys.map(String).map((name) => {
     const near = didYouMean(name, known)
-    const there = known.length === 0 ? '' : `; known keys: ${known.join(', ')}`
+    const knownKeys = known.length === 0 ? '' : `; known keys: ${known.join(', ')}`
     return {
       key: `${key}.${name}`,
-      message: `unknown key${near === undefined ? there : `; did you mean ${near}?`}`,
+      message: `unknown key${near === undefined ? knownKeys : `; did you mean ${near}?`}`,
     }
   })
 }

@@ -20,7 +20,7 @@ const NOT_FOUND_CODE = 127
 type CommandNeeds = DriverNeeds & MountNeeds
 
 /** A command that has started in a container. */
-interface Started {
+interface StartedProcess {
   socket: Socket
   /** Path of the command or container in the engine's API. */
   path: string
@@ -38,19 +38,19 @@ interface ExecFacts {
  * Runs a command in a running container.
  * @throws {EngineError}; the abort reason
  */
-export async function runInside(needs: CommandNeeds, container: string, beside: BesideOrder): Promise<BesideExit> {
+export async function runInside(needs: CommandNeeds, container: string, request: BesideOrder): Promise<BesideExit> {
   const { client } = needs.engine
-  const { words, env, isTerminal } = commandOf(beside)
+  const { words, env, isTerminal } = commandOf(request)
   const Env = Object.entries(env).map(([name, value]) => `${name}=${value}`)
-  beside.signal.throwIfAborted()
+  request.signal.throwIfAborted()
   const { path, socket } = await exec(client, container, {
     Cmd: words,
     Env,
     Tty: isTerminal,
-    AttachStdin: beside.takeInput !== undefined,
+    AttachStdin: request.takeInput !== undefined,
   })
   const inspect = () => client.call<ExecFacts>('GET', `${path}/json`)
-  return follow(needs, container, beside, {
+  return follow(needs, container, request, {
     socket,
     path,
     // The API cannot signal a command, and the node may not signal the processes of other users.
@@ -76,7 +76,7 @@ export async function runInside(needs: CommandNeeds, container: string, beside: 
         // Docker reports 126 for every command that it cannot start.
         if (facts.ExitCode === 126 && facts.Pid === 0 && NOT_FOUND.test(firstOutput)) return NOT_FOUND_CODE
         if (!facts.Running && facts.ExitCode !== null) return facts.ExitCode
-        await delay(needs.clock, POLL_MS, beside.signal)
+        await delay(needs.clock, POLL_MS, request.signal)
       }
     },
   })
@@ -86,21 +86,21 @@ export async function runInside(needs: CommandNeeds, container: string, beside: 
  * Runs a command in a new container, with a service's image, variables, files and volumes.
  * @throws {RpcError} P2P_SERVICE_LOAD_FAILED; {EngineError}; the abort reason
  */
-export async function runApart(needs: CommandNeeds, order: RunOrder, beside: BesideOrder): Promise<BesideExit> {
+export async function runApart(needs: CommandNeeds, runSpec: RunOrder, request: BesideOrder): Promise<BesideExit> {
   const {
     words: [command = '', ...args],
     env,
     isTerminal,
-  } = commandOf(beside)
-  const { isRelease = false, signal } = beside
-  const hasInput = beside.takeInput !== undefined
-  const container = new Container(needs, order, await needs.engine.reserve(`${order.spec.name}-command`))
+  } = commandOf(request)
+  const { isRelease = false, signal } = request
+  const hasInput = request.takeInput !== undefined
+  const container = new Container(needs, runSpec, await needs.engine.reserve(`${runSpec.spec.name}-command`))
   let socket: Socket | undefined
   try {
     await container.create({}, signal, { command, args, env, isRelease, hasInput, isTerminal })
     socket = await container.attach(hasInput)
     await container.start()
-    return await follow(needs, order.spec.name, beside, {
+    return await follow(needs, runSpec.spec.name, request, {
       socket,
       path: `/containers/${container.name}`,
       signal: (name) => container.signal(name),
@@ -132,21 +132,21 @@ async function exec(client: EngineClient, container: string, settings: { Tty: bo
 async function follow(
   needs: CommandNeeds,
   service: string,
-  beside: BesideOrder,
-  started: Started,
+  request: BesideOrder,
+  started: StartedProcess,
 ): Promise<BesideExit> {
-  const { signal, terminal } = beside
+  const { signal, terminal } = request
   const streams = attachedStreams(started.socket, terminal !== undefined)
-  const output = commandOutput(needs, service, beside)
+  const output = commandOutput(needs, service, request)
   output.take(streams.stdout, streams.stderr)
-  beside.takeInput?.(streams.stdin)
+  request.takeInput?.(streams.stdin)
   const send = (name: NodeJS.Signals): Promise<void> =>
     started
       .signal(name)
       .catch((error: unknown) =>
         needs.log.warning('Failed to signal a command in a container', { reason: messageOf(error) }),
       )
-  beside.takeSignals?.((name) => void send(name))
+  request.takeSignals?.((name) => void send(name))
   if (terminal) {
     // This fails if the command has already exited.
     needs.engine.client

@@ -119,7 +119,7 @@ export interface InstanceRun {
 /** The operations that must happen inside a running container. */
 export interface RunContainer {
   /** Runs a user's command. */
-  run(beside: BesideOrder): Promise<BesideExit>
+  run(request: BesideOrder): Promise<BesideExit>
   /** Runs a `script` health check. */
   runCheck(check: BesideOrder): Promise<BesideExit>
   /**
@@ -133,7 +133,7 @@ export interface RunContainer {
 /** Runs services of one kind. */
 export interface Driver {
   /** Starts a run. Never throws; failures are reported through `events`. */
-  start(order: RunOrder, events: RunEvents): InstanceRun
+  start(runSpec: RunOrder, events: RunEvents): InstanceRun
 }
 
 /**

@@ -17,23 +17,23 @@ export async function runBeside(
   driverNeeds: DriverNeeds & { processes: ProcessTable },
   { stateDirectory }: DriverOptions,
   { order, id }: { order: RunOrder; id: string },
-  beside: BesideOrder,
+  request: BesideOrder,
 ): Promise<BesideExit> {
   const { files, processes } = driverNeeds
-  const { command, args, env, isRelease, ports, signal, takeInput, takeSignals } = beside
+  const { command, args, env, isRelease, ports, signal, takeInput, takeSignals } = request
   const needs = await processes.needs()
   const setting = await ProgramEnvironment.prepare(files, stateDirectory, order, ports)
   try {
     signal.throwIfAborted()
-    const { log, take } = commandOutput(driverNeeds, order.spec.name, beside)
+    const { log, take } = commandOutput(driverNeeds, order.spec.name, request)
     const program = setting.beside(command, isRelease ? setting.releaseArguments(args) : args)
     const own = { ...program, env: { ...program.env, ...env } }
-    const takeOutput = isRelease ? take : beside.takeOutput
+    const takeOutput = isRelease ? take : request.takeOutput
     const child: SpawnedProcess = await spawnProcess(needs, {
       ...own,
       instance: id,
       log,
-      mask: beside.mask,
+      mask: request.mask,
       takeOutput:
         takeOutput &&
         ((stdout, stderr) =>

@@ -121,9 +121,9 @@ export class TranspileCache {
     return true
   }
 
-  async #removeStale(directory: string, kept: ReadonlySet<string>): Promise<void> {
-    const present = await this.#files.list(directory).catch(() => [])
-    const others = present.filter((name) => !kept.has(name))
+  async #removeStale(directory: string, retained: ReadonlySet<string>): Promise<void> {
+    const existing = await this.#files.list(directory).catch(() => [])
+    const others = existing.filter((name) => !retained.has(name))
     await Promise.all(others.map((name) => this.#files.remove(join(directory, name)).catch(() => {})))
   }
 }

@@ -24,7 +24,7 @@ export interface ProbeNeeds {
   random: Random
   identity: NodeIdentity
   /** Runs a program with the service's settings and permissions. */
-  runBeside(beside: BesideOrder): Promise<BesideExit>
+  runBeside(request: BesideOrder): Promise<BesideExit>
 }
 
 /**
@@ -93,9 +93,9 @@ function probeHttp(port: number, path: string, signal: AbortSignal): Promise<voi
   return new Promise((resolve, reject) => {
     // Use the IP address in the Host header, because frameworks reject unknown hostnames.
     const headers = { host: `127.0.0.1:${port}`, 'user-agent': 'p2p-core health check' }
-    const request = get({ ...LOCALHOST, port, path, headers, signal, agent: false }, (answer) => {
-      answer.resume()
-      const status = answer.statusCode ?? 0
+    const request = get({ ...LOCALHOST, port, path, headers, signal, agent: false }, (response) => {
+      response.resume()
+      const status = response.statusCode ?? 0
       if (status < STATUS_BAD_MIN) resolve()
       else reject(new Error(`GET ${path} returned status ${status}`))
     })
@@ -130,15 +130,15 @@ const PORT_SCAN_MS = 2_000
 /** Adds the program's actual ports to a "connection refused" error, because many programs ignore the port in their manifest. */
 function withPortSeen(clock: Clock, run: InstanceRun, probe: HealthProbe): HealthProbe {
   let hint = ''
-  let lookedMs = Number.NEGATIVE_INFINITY
+  let lastCheckMs = Number.NEGATIVE_INFINITY
   return async (signal) => {
     try {
       await probe(signal)
     } catch (error) {
       const { code, port } = error as NodeJS.ErrnoException & { port?: number }
       if (run.pid === undefined || run.container || code !== 'ECONNREFUSED') throw error
-      if (clock.nowMs() - lookedMs >= PORT_SCAN_MS) {
-        lookedMs = clock.nowMs()
+      if (clock.nowMs() - lastCheckMs >= PORT_SCAN_MS) {
+        lastCheckMs = clock.nowMs()
         hint = listeningHint(port, await portsOf(run.pid))
       }
       throw new Error(messageOf(error) + hint, { cause: error })
@@ -146,9 +146,9 @@ function withPortSeen(clock: Clock, run: InstanceRun, probe: HealthProbe): Healt
   }
 }
 
-function listeningHint(asked: number | undefined, ports: readonly number[]): string {
+function listeningHint(requested: number | undefined, ports: readonly number[]): string {
   if (ports.length === 0) return ''
-  if (asked !== undefined && ports.includes(asked))
+  if (requested !== undefined && ports.includes(requested))
     return ' (the program listens on a different address; bind it to 127.0.0.1)'
   return ` (the program listens on port ${ports.join(', ')}; set that in "ports", or pass {port} to the program)`
 }

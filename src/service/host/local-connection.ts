@@ -18,12 +18,12 @@ const READ_BYTES = 64 * 1024
 const SMALL_BYTES = 4 * 1024
 
 /** Maximum number of buffers kept for reuse. */
-const KEPT_MAX = 64
+const POOLED_MAX = 64
 
 /** Read buffer shared by all sockets. The data of each read is copied out before the next read. */
 const shared = Buffer.allocUnsafeSlow(READ_BYTES)
 
-const kept: Buffer[] = []
+const retained: Buffer[] = []
 
 /**
  * Connects to a program on this machine.
@@ -73,10 +73,10 @@ function readsInto(output: Writable): OnReadOpts {
     callback(length) {
       const read = shared.subarray(0, length)
       if (length <= SMALL_BYTES) return output.write(Buffer.from(read))
-      const buffer = kept.pop() ?? Buffer.allocUnsafeSlow(READ_BYTES)
+      const buffer = retained.pop() ?? Buffer.allocUnsafeSlow(READ_BYTES)
       buffer.set(read)
       return output.write(buffer.subarray(0, length), () => {
-        if (kept.length < KEPT_MAX) kept.push(buffer)
+        if (retained.length < POOLED_MAX) retained.push(buffer)
       })
     },
   }

@@ -73,7 +73,7 @@ function allBelow(path: string): string {
 export function confinedCommand(
   command: readonly string[],
   confinement: Confinement,
-  { tools, sandbox, cwd, closed }: Surroundings,
+  { tools, sandbox, cwd, closed }: SandboxEnvironment,
 ): string[] {
   const { bwrap, setpriv, unshareNet = [], unshareMounts, withoutCapabilities = [], rootCapabilities } = tools
   const { permissions, executable, user, isFolderLocked } = confinement
@@ -111,7 +111,7 @@ export function confinedCommand(
   return [...withoutCapabilities, ...offline, ...mounts, ...tied, ...command]
 }
 
-interface Surroundings {
+interface SandboxEnvironment {
   tools: SystemTools
   /** Set if the machine has bubblewrap. */
   sandbox: Sandbox | undefined

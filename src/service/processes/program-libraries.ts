@@ -7,8 +7,8 @@ import { basename, dirname, join } from 'node:path'
  * @param program real path
  */
 export function programLibraries(program: string): string[] {
-  const [homebrew, inCellar] = program.split('/Cellar/')
-  if (inCellar !== undefined) return existing(homebrew as string, ['Cellar', 'lib', 'opt'])
+  const [homebrew, cellarPath] = program.split('/Cellar/')
+  if (cellarPath !== undefined) return existing(homebrew as string, ['Cellar', 'lib', 'opt'])
   return basename(dirname(program)) === 'bin' ? existing(dirname(dirname(program)), ['lib', 'lib64']) : []
 }
 

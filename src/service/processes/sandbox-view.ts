@@ -181,16 +181,16 @@ function nearestExisting(path: string): string {
 }
 
 /** Orders the mounts, and drops those that would change nothing or whose path does not exist. */
-function effectiveMounts(wanted: readonly Mount[]): Mount[] {
-  const byPath = new Map(wanted.map((mount) => [mount.path, mount]))
+function effectiveMounts(desired: readonly Mount[]): Mount[] {
+  const byPath = new Map(desired.map((mount) => [mount.path, mount]))
   const mounts: Mount[] = []
   for (const mount of [...byPath.values()].sort((a, b) => a.path.length - b.path.length)) {
     const above = mountOf(mounts, mount.path)?.kind
-    const isNeedless =
+    const isRedundant =
       mount.kind === 'hidden'
         ? above !== 'read' && above !== 'write'
         : (mount.kind === 'read' || mount.kind === 'write') && (above === 'write' || above === mount.kind)
-    if (!isNeedless && statsOf(mount.path)) mounts.push(mount)
+    if (!isRedundant && statsOf(mount.path)) mounts.push(mount)
   }
   return mounts
 }

@@ -54,8 +54,8 @@ export async function openSandbox(
   // Other users cannot access the parent directories that bubblewrap creates on its own.
   const parentsOf = (path: string): string[] => {
     const above = dirname(path)
-    const isThere = above === '/' || isShown(mounts, above) || mountOf(mounts, above)?.path === above
-    return user && !isThere ? [...parentsOf(above), '--dir', above] : []
+    const exists = above === '/' || isShown(mounts, above) || mountOf(mounts, above)?.path === above
+    return user && !exists ? [...parentsOf(above), '--dir', above] : []
   }
   // Otherwise a program could write to a path that it has no grant for, and lose the data when it exits.
   const locked = [

@@ -29,7 +29,7 @@ export class ChangeCounter {
   /** The amount by which earlier restores have lowered the version. It still counts, so that each restore is reported once. */
   #lost = 0
   /** Set if an increment in this term found a lower count than expected. Further increments can hide that from {@link catchUp}. */
-  #hasFallen = false
+  #hasDecreased = false
 
   constructor(keyspace: { cluster: string; dataKey: Uint8Array }) {
     this.#keyId = dataKeyId(keyspace)
@@ -50,7 +50,7 @@ export class ChangeCounter {
     const { version, lost } = this.#parse(election)
     this.#lost = lost
     this.#seen = Math.max(this.#seen, lost + version)
-    this.#hasFallen = false
+    this.#hasDecreased = false
   }
 
   /** Raises the count, unless the term has ended. Safe to repeat. @throws {EtcdError} */
@@ -62,7 +62,7 @@ export class ChangeCounter {
     })
     if (!succeeded) return
     const before = lost + Number(responses?.[0]?.response_put?.prev_kv?.version ?? 0)
-    this.#hasFallen ||= before < expected
+    this.#hasDecreased ||= before < expected
     this.#seen = Math.max(this.#seen, before + 1)
   }
 
@@ -77,7 +77,7 @@ export class ChangeCounter {
     const range = prefixRange(this.#keys.election)
     const { kvs = [] } = await client.call<RangeResponse>('kv/range', range, { isRepeatable: true })
     const { version, lost, lostRevision } = this.#parse(kvs)
-    if (lost + version >= expected && !this.#hasFallen) return false
+    if (lost + version >= expected && !this.#hasDecreased) return false
     await report()
     const raised = Math.max(lost, expected - version)
     const compare = [changedAt(this.#keys.lost, lostRevision)]

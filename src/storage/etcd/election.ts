@@ -97,7 +97,7 @@ class LeaseElection implements Election, Component {
     while (!signal.aborted) {
       let term: LeasedTerm | undefined
       try {
-        term = await this.#stand(signal)
+        term = await this.#runForLeader(signal)
       } catch (error) {
         if (!signal.aborted) this.#show(undefined, problemOf(error, this.#keyspace.client.isExternal))
       }
@@ -106,7 +106,7 @@ class LeaseElection implements Election, Component {
     }
   }
 
-  async #stand(signal: AbortSignal): Promise<LeasedTerm | undefined> {
+  async #runForLeader(signal: AbortSignal): Promise<LeasedTerm | undefined> {
     const { nodeId } = this.#options
     const ballot = await this.#read(signal)
     const problem = stateProblem(this.#keyspace, ballot.ready)
@@ -154,8 +154,8 @@ class LeaseElection implements Election, Component {
       success: [putRequest(keys.leader, this.#options.nodeId, leaseId), putRequest(keys.term, String(number))],
     })
     if (!response.succeeded) return undefined
-    const victory = { number, leaseId, sinceMs, createRevision: revisionOf(response) }
-    return new LeasedTerm(this.#needs, this.#keyspace, victory)
+    const electionResult = { number, leaseId, sinceMs, createRevision: revisionOf(response) }
+    return new LeasedTerm(this.#needs, this.#keyspace, electionResult)
   }
 
   async #serve(term: LeasedTerm): Promise<void> {
@@ -176,7 +176,7 @@ class LeaseElection implements Election, Component {
     this.#term = undefined
   }
 
-  #warnIfLasting(problem: string | undefined): void {
+  #warnIfPersistent(problem: string | undefined): void {
     const nowMs = this.#needs.clock.nowMs()
     this.#warnAtMs = problem === undefined ? undefined : (this.#warnAtMs ?? nowMs + WARN_AFTER_MS)
     if (nowMs < (this.#warnAtMs ?? Infinity)) return
@@ -185,7 +185,7 @@ class LeaseElection implements Election, Component {
   }
 
   #show(leader: Election['leader'], problem?: string): void {
-    this.#warnIfLasting(problem)
+    this.#warnIfPersistent(problem)
     if (leader?.nodeId === this.leader?.nodeId && leader?.term === this.leader?.term && problem === this.problem) return
     this.leader = leader
     this.problem = problem

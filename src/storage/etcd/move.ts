@@ -62,7 +62,7 @@ export async function moveIn(
       deleteRequest(fence.key),
     ],
   })
-  if (!succeeded) throw interrupted()
+  if (!succeeded) throw interruptedError()
 }
 
 /**
@@ -143,14 +143,14 @@ async function beginMove(keyspace: Keyspace): Promise<Fence> {
       `Another coordinator of this cluster is the leader in etcd (${leader}). Stop the former coordinators, or use another etcd cluster`,
     )
   }
-  const begun = await client.call<TxnResponse>('kv/txn', { success: [putRequest(moving, '')] })
+  const started = await client.call<TxnResponse>('kv/txn', { success: [putRequest(moving, '')] })
   const ended = new AbortController()
   return {
     key: moving,
-    createRevision: revisionOf(begun),
+    createRevision: revisionOf(started),
     signal: ended.signal,
     isCurrent: () => !ended.signal.aborted,
-    end: () => ended.abort(interrupted()),
+    end: () => ended.abort(interruptedError()),
   }
 }
 
@@ -220,6 +220,6 @@ function deleteRequest(key: string): object {
   return { request_delete_range: { key: encode(key) } }
 }
 
-function interrupted(): StorageError {
+function interruptedError(): StorageError {
   return etcdUnavailable('The copy into etcd was interrupted. The vault is unchanged. Repeat the command')
 }

@@ -36,7 +36,7 @@ export interface Term {
   resign(reason: string, successor?: NodeId): Promise<void>
 }
 
-export interface Victory {
+export interface ElectionWin {
   number: number
   leaseId: string
   /** Revision at which the leader key was created. */
@@ -63,14 +63,14 @@ export class LeasedTerm implements Term, Fence {
   #lastFailure: string | undefined
   #released: Promise<void> = Promise.resolve()
 
-  constructor(needs: Pick<EtcdNeeds, 'clock' | 'random' | 'log'>, keyspace: Keyspace, victory: Victory) {
+  constructor(needs: Pick<EtcdNeeds, 'clock' | 'random' | 'log'>, keyspace: Keyspace, electionResult: ElectionWin) {
     this.#needs = needs
     this.#keyspace = keyspace
-    this.number = victory.number
+    this.number = electionResult.number
     this.key = keysOf(keyspace).leader
-    this.createRevision = victory.createRevision
-    this.#leaseId = victory.leaseId
-    this.#untilMs = victory.sinceMs + HOLD_MS
+    this.createRevision = electionResult.createRevision
+    this.#leaseId = electionResult.leaseId
+    this.#untilMs = electionResult.sinceMs + HOLD_MS
     this.store = new EtcdStore(needs, keyspace, this)
   }
 

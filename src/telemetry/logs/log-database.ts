@@ -54,7 +54,7 @@ export class LogDatabase {
   /** Returns the writer thread, opening it if needed. After a failure, waits {@link REOPEN_MS} before trying again. */
   writer(): Promise<StoreThread<WriterCalls>> {
     if (this.#opening) return this.#opening
-    if (this.#needs.signal.aborted) return Promise.reject(closed())
+    if (this.#needs.signal.aborted) return Promise.reject(closedError())
     const failure = this.#openFailure
     if (failure && this.#needs.clock.nowMs() - failure.atMs < REOPEN_MS) return Promise.reject(failure.error)
     this.#opening = this.#openWriter().catch(async (error: unknown) => {
@@ -202,6 +202,6 @@ export class LogDatabase {
   }
 }
 
-function closed(): StorageError {
+function closedError(): StorageError {
   return new StorageError('P2P_STORAGE_CLOSED', 'The log store is closed: the node is stopping')
 }

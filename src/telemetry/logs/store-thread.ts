@@ -55,7 +55,7 @@ class ThreadDatabase<Calls extends AnyCalls> implements StoreThread<Calls> {
     type: Type,
     request: Calls[Type]['request'],
   ): Promise<Calls[Type]['answer']> {
-    if (this.#ending) throw closed('it has stopped')
+    if (this.#ending) throw closedError('it has stopped')
     this.pending++
     try {
       return await this.#thread.ask({ database: this.#number, kind: this.#kind, type, request })
@@ -142,7 +142,7 @@ class WorkerThread {
   }
 
   #onEnd(why: string, cause?: Error): void {
-    this.#ended ??= closed(why, cause)
+    this.#ended ??= closedError(why, cause)
     for (const { reject } of this.#waiting.values()) reject(this.#ended)
     this.#waiting.clear()
   }
@@ -158,7 +158,7 @@ class RequestFailure extends Error {
   }
 }
 
-function closed(why: string, cause?: Error): StorageError {
+function closedError(why: string, cause?: Error): StorageError {
   return new StorageError('P2P_STORAGE_CLOSED', `The database thread is unavailable: ${why}`, {}, { cause })
 }
 

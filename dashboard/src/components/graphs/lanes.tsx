@@ -56,7 +56,7 @@ export function Lanes(props: { label: string; head: ReactNode; axis: Axis; class
           <div>{head}</div>
           <div className="lane-time" aria-hidden>
             {ticksOf(axis).map(({ atMs, text }) => (
-              <span key={atMs} style={at(share(axis, atMs))}>
+              <span key={atMs} style={spanStyle(share(axis, atMs))}>
                 {text}
               </span>
             ))}
@@ -69,7 +69,7 @@ export function Lanes(props: { label: string; head: ReactNode; axis: Axis; class
   )
 }
 
-function at(from: string, to?: string): CSSProperties {
+function spanStyle(from: string, to?: string): CSSProperties {
   return { '--at': from, ...(to !== undefined && { '--to': to }) } as CSSProperties
 }
 
@@ -120,7 +120,7 @@ export function Span({ tone, fromMs, toMs }: { tone: Tone; fromMs: number; toMs?
   return (
     <i
       className={`span span-${tone}`}
-      style={at(share(axis, fromMs), toMs === undefined ? '100%' : share(axis, toMs))}
+      style={spanStyle(share(axis, fromMs), toMs === undefined ? '100%' : share(axis, toMs))}
     />
   )
 }
@@ -131,7 +131,7 @@ export function Flag({ atMs, text }: { atMs: number; text?: string | undefined }
   if (atMs < axis.fromMs || atMs > axis.toMs) return null
   const isLate = atMs > axis.toMs - (axis.toMs - axis.fromMs) * 0.12
   return (
-    <i className={isLate ? 'flag flag-left' : 'flag'} style={at(share(axis, atMs))}>
+    <i className={isLate ? 'flag flag-left' : 'flag'} style={spanStyle(share(axis, atMs))}>
       {text !== undefined && <span>{text}</span>}
     </i>
   )
@@ -140,5 +140,5 @@ export function Flag({ atMs, text }: { atMs: number; text?: string | undefined }
 /** Shades the background of a graph from the given time onwards. */
 export function Shade({ fromMs }: { fromMs: number }) {
   const axis = useContext(AxisContext)
-  return <i className="shade" style={at(share(axis, fromMs))} />
+  return <i className="shade" style={spanStyle(share(axis, fromMs))} />
 }

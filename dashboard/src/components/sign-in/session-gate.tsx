@@ -132,7 +132,7 @@ const CONNECTING = (
 )
 
 /** Loaded lazily, because most users are already signed in. */
-const loadSignInPages = () => import('./ways-in.tsx')
+const loadSignInPages = () => import('./sign-in-pages.tsx')
 
 /**
  * Shown if the code for the sign-in page fails to load. Browsers do not retry a failed import, so the button reloads the whole page. Any

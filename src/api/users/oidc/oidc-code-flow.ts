@@ -77,7 +77,7 @@ export class CodeFlow implements Oidc {
     const pending = this.#pending.get(state)
     this.#pending.delete(state)
     if (!pending || pending.endsMs <= this.#needs.clock.nowMs())
-      throw refused('it was started elsewhere or has expired')
+      throw refusalError('it was started elsewhere or has expired')
     const provider = await this.#provider()
     const config = this.#configuration(provider, this.#options.clientSecret())
     const callback = new URL(pending.redirectUri)
@@ -91,16 +91,16 @@ export class CodeFlow implements Oidc {
     const verified = tokens.claims() as client.IDToken
     // The library checks `azp` only if the token has several audiences.
     if (verified.azp !== undefined && verified.azp !== this.#options.clientId)
-      throw refused('the ID token was issued for a different client')
+      throw refusalError('the ID token was issued for a different client')
     const claims = withVerifiedEmail(await this.#withUserInfo(config, verified, tokens.access_token))
-    const person = {
+    const user = {
       issuer: this.issuer,
       subject: verified.sub,
       name: this.#nameIn(claims),
       role: this.#roleIn(claims),
     }
-    this.#log.info('Signed in with OpenID Connect', person)
-    return person
+    this.#log.info('Signed in with OpenID Connect', user)
+    return user
   }
 
   /**
@@ -116,7 +116,7 @@ export class CodeFlow implements Oidc {
       return { ...(await client.fetchUserInfo(config, accessToken, claims.sub)), ...claims }
     } catch (error) {
       if (error instanceof client.ClientError && error.code === 'OAUTH_JSON_ATTRIBUTE_COMPARISON_FAILED')
-        throw refused('the UserInfo response is for a different user')
+        throw refusalError('the UserInfo response is for a different user')
       const failure = requestError(error, `${url} returned no user`)
       if (!hasRole) throw failure
       this.#log.warning('Failed to fetch OpenID Connect UserInfo; using only the ID token', { reason: failure.message })
@@ -130,15 +130,16 @@ export class CodeFlow implements Oidc {
       const why = plainWord(error.error)
       return why === 'invalid_client' || why === 'unauthorized_client'
         ? unavailable(`it rejected oidc.client_id or the configured client secret (${why})`)
-        : refused(`the provider rejected the authorization code (${why})`)
+        : refusalError(`the provider rejected the authorization code (${why})`)
     }
     const { code, cause } = error as client.ClientError
     if (cause instanceof RpcError) return cause
-    if (cause instanceof Response) return refused(`the provider rejected the authorization code (${reasonOf(error)})`)
+    if (cause instanceof Response)
+      return refusalError(`the provider rejected the authorization code (${reasonOf(error)})`)
     // The causes can contain the tokens, so only the reason is kept.
     const reason = reasonOf(error)
     this.#log.warning('ID token rejected', { reason })
-    if (code !== 'OAUTH_JWT_TIMESTAMP_CHECK_FAILED') return refused(`the response failed verification (${reason})`)
+    if (code !== 'OAUTH_JWT_TIMESTAMP_CHECK_FAILED') return refusalError(`the response failed verification (${reason})`)
     // A new token that has already expired or is not yet valid indicates clock skew.
     const { iat = 0 } = (cause as { cause: { claims: Partial<client.IDToken> } }).cause.claims
     const [there, here] = [iat * 1_000, this.#needs.clock.wallMs()].map(isoSecond)
@@ -157,7 +158,7 @@ export class CodeFlow implements Oidc {
     })
     await verify().catch((error: unknown) => {
       this.#log.warning('ID token rejected', { reason: messageOf(error) })
-      throw refused('the ID token failed verification', error)
+      throw refusalError('the ID token failed verification', error)
     })
   }
 
@@ -208,17 +209,19 @@ export class CodeFlow implements Oidc {
       const name = typeof value === 'string' ? value.toLowerCase() : ''
       if (NAME.test(name)) return `oidc:${name}`
     }
-    throw refused(`neither the ${this.#options.nameClaim} claim nor sub is a valid user name`)
+    throw refusalError(`neither the ${this.#options.nameClaim} claim nor sub is a valid user name`)
   }
 
   /** Returns the highest role that any value of the claim maps to. */
   #roleIn(claims: Claims): PersonRole {
     const { roleClaim, roles } = this.#options
     const values = [claimAt(claims, roleClaim)].flat()
-    const given = values.map((value) => (typeof value === 'string' ? ownValue(roles, value) : undefined))
-    const role = USER_ROLES.findLast((candidate) => given.includes(candidate))
+    const provided = values.map((value) => (typeof value === 'string' ? ownValue(roles, value) : undefined))
+    const role = USER_ROLES.findLast((candidate) => provided.includes(candidate))
     if (role) return role
-    throw refused(`the ${roleClaim} claim does not map to a role in this cluster. Contact the provider's administrator`)
+    throw refusalError(
+      `the ${roleClaim} claim does not map to a role in this cluster. Contact the provider's administrator`,
+    )
   }
 
   #secret(): string {
@@ -275,7 +278,7 @@ function plainWord(text: string): string {
   return text.slice(0, 100).replace(/[^\w.-]/g, '?')
 }
 
-function refused(why: string, cause?: unknown): RpcError {
+function refusalError(why: string, cause?: unknown): RpcError {
   return new RpcError('P2P_AUTH_OIDC_REFUSED', `OpenID Connect sign-in rejected: ${why}`, {}, { cause })
 }
 

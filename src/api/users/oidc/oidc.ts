@@ -50,7 +50,7 @@ export interface Oidc {
    * Completes a sign-in. Each state can be used once, within ten minutes.
    * @throws {RpcError} P2P_AUTH_OIDC_REFUSED if the state, token or role is invalid; P2P_AUTH_OIDC_UNAVAILABLE
    */
-  finish(answer: {
+  finish(response: {
     state: string
     code: string
     issuer?: string | undefined
@@ -67,6 +67,6 @@ export function createOidc(needs: OidcNeeds, options: OidcOptions): Oidc {
   return {
     issuer: options.issuer,
     begin: async (redirectUri) => (await load()).begin(redirectUri),
-    finish: async (answer) => (await load()).finish(answer),
+    finish: async (response) => (await load()).finish(response),
   }
 }

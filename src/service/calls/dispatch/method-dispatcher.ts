@@ -10,7 +10,7 @@ import { CallerErrorMapper } from './caller-error-mapper.ts'
 import { SwapRemoveList } from '../../../base/swap-remove-list.ts'
 import {
   DeadlineTimer,
-  idle,
+  idleTimeoutError,
   isStream,
   RawJson,
   readParams,
@@ -433,7 +433,7 @@ function isThenable(value: unknown): value is PromiseLike<unknown> {
 
 function deadlineExceededError(invocation: Invocation): RpcError {
   const { method, startedMs, deadlineMs, idleMs } = invocation
-  if (idleMs !== undefined) return idle(method.name, idleMs)
+  if (idleMs !== undefined) return idleTimeoutError(method.name, idleMs)
   const waitedMs = Math.max(0, Math.round(deadlineMs - startedMs))
   const message = `${method.name} did not respond within ${waitedMs} ms`
   return new RpcError('P2P_RPC_DEADLINE_EXCEEDED', message, { method: method.name, waitedMs })

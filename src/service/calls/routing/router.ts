@@ -77,7 +77,7 @@ interface RoutedCall {
 }
 
 /** A node that did not run a call, and whether that node's gossip record advertises the method. */
-interface Refuser {
+interface RefusingNode {
   nodeId: NodeId
   isAdvertised: boolean
 }
@@ -213,7 +213,7 @@ export class Router implements Caller, UnreadCaller, OwnCaller {
     }
     if (cancellation) {
       cancellation.listen(giveUp)
-      invocation.whenEnded(() => cancellation.unlisten(giveUp))
+      invocation.whenEnded(() => cancellation.unsubscribe(giveUp))
     }
     if (signal?.aborted) giveUp()
     else if (signal) {
@@ -275,7 +275,12 @@ export class Router implements Caller, UnreadCaller, OwnCaller {
   }
 
   /** Retries a failed call if that is safe and an instance is available; otherwise reports the error. Never rejects. */
-  async #retry(call: RoutedCall, failedOn: Refuser | undefined, isIdempotent: boolean, error: unknown): Promise<void> {
+  async #retry(
+    call: RoutedCall,
+    failedOn: RefusingNode | undefined,
+    isIdempotent: boolean,
+    error: unknown,
+  ): Promise<void> {
     if (failedOn === undefined) call.avoidsHere = neverRan(error)
     else call.tried = (call.tried ?? new Set<NodeId>()).add(failedOn.nodeId)
     const hasOther = this.#routes.hasOther(call)
@@ -393,7 +398,7 @@ export class Router implements Caller, UnreadCaller, OwnCaller {
     } finally {
       timer.cancel()
       signal?.removeEventListener('abort', onAbort)
-      cancellation?.unlisten(onAbort)
+      cancellation?.unsubscribe(onAbort)
     }
   }
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FRAME_HEADER_BYTES } from '../../../../src/base/frames.ts'
 import { FRAME_BYTES_MAX, ChildChannel } from '../../../../src/service/child/child-channel.ts'
-import { closed } from '../../../../src/rpc/connection-errors.ts'
+import { closedError } from '../../../../src/rpc/connection-errors.ts'
 import { turn } from '../support/node.ts'
 
 /** Creates both ends of a channel. Each write arrives as one chunk. */
@@ -70,7 +70,7 @@ test('flushes pending messages on close, and sends nothing afterwards', async ()
 test('names the peer once in the error for a call interrupted by close', () => {
   const { near } = pair()
   near.ended('the process exited')
-  const { message } = closed(near.label, near.closed.reason)
+  const { message } = closedError(near.label, near.closed.reason)
   assert.equal(message, 'The connection to service shop#1 closed before the response arrived: the process exited')
 })
 

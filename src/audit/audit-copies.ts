@@ -4,6 +4,7 @@ import { utf8 } from '../base/bytes.ts'
 import { RpcError } from '../base/errors.ts'
 import type { Files } from '../base/files.ts'
 import { isNodeId, type NodeId } from '../base/identity.ts'
+import { tryParseJson } from '../base/parse-json.ts'
 import { SerialQueue } from '../base/serial-queue.ts'
 import { auditFile, type AuditDirectory, listAuditFiles } from './audit-files.ts'
 import { findRecords } from './audit-query.ts'
@@ -113,10 +114,6 @@ function nameOf(nodeId: NodeId, number: number): string {
 }
 
 function decode(text: string): AuditRecord | undefined {
-  try {
-    const record = JSON.parse(text) as AuditRecord
-    return Number.isSafeInteger(record.seq) ? record : undefined
-  } catch {
-    return undefined
-  }
+  const record = tryParseJson(text) as AuditRecord | null | undefined
+return record && Number.isSafeInteger(record.seq) ? record : undefined
 }

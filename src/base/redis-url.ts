@@ -1,3 +1,5 @@
+import { percentDecode } from './percent-decode.ts'
+
 const ENCODED = 'in the password, write "@" as %40, "#" as %23, "/" as %2F, "?" as %3F and "%" as %25'
 
 /**
@@ -12,15 +14,6 @@ export function redisUrlProblem(redisUrl: string): string | undefined {
   if (url.hostname === '') return 'it has no hostname'
   if (url.search !== '' || url.hash !== '') return `it has a query or fragment, which is not supported; ${ENCODED}`
   if (!/^(?:\/\d{0,5})?$/.test(url.pathname)) return `its path is not a database number; ${ENCODED}`
-  if (!isDecodable(url.username) || !isDecodable(url.password)) return `its password is not percent-encoded; ${ENCODED}`
+  if (percentDecode(url.username) === undefined || percentDecode(url.password) === undefined) return `its password is not percent-encoded; ${ENCODED}`
   return undefined
-}
-
-function isDecodable(text: string): boolean {
-  try {
-    decodeURIComponent(text)
-    return true
-  } catch {
-    return false
-  }
 }

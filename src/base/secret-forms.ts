@@ -1,3 +1,5 @@
+import { tryParseJson } from './parse-json.ts'
+import { percentDecode } from './percent-decode.ts'
 import { looksLikeSecret } from './variables.ts'
 
 /** Shorter values, such as `1` or `false`, are not masked, because they also occur in ordinary text. */
@@ -82,7 +84,7 @@ function partsOf(value: string, depth: number): string[] {
 
 /** Finds the credentials inside a URL, a connection string, a configuration file or a JSON document. */
 function credentialsIn(text: string, depth: number): string[] {
-  const json = parsedObject(text)
+  const json = (text.startsWith('{') ? tryParseJson(text) : undefined)
   if (json) return credentialsInJson('', json, depth)
   const found = [
     ...[...text.matchAll(USER_AND_PASSWORD)].flatMap(([, user, password = '']) => [password, `${user}:${password}`]),
@@ -110,21 +112,9 @@ function isCredential(name: string, value: string): boolean {
   return CREDENTIAL_NAME.test(name) || looksLikeSecret(name, value) || RANDOM_TOKEN.test(value)
 }
 
-function parsedObject(text: string): unknown {
-  try {
-    return text.startsWith('{') ? JSON.parse(text) : undefined
-  } catch {
-    return undefined
-  }
-}
-
 /** Returns the text unchanged if it is not valid percent-encoding. */
 export function percentDecoded(text: string): string {
-  try {
-    return decodeURIComponent(text)
-  } catch {
-    return text
-  }
+  return percentDecode(text) ?? text
 }
 
 /** Inside a longer text, such as `user:password`, a value has one of three encodings, whose ends depend on the neighbouring bytes. */

@@ -122,3 +122,17 @@ export function idleTimer(clock: Clock, limitMs: number, onIdle: () => void): Ti
     },
   }
 }
+
+/** Waits for the promise unless the signal aborts first. @throws the signal's reason on abort; the promise is then ignored */
+export function untilAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    if (signal.aborted) {
+      promise.catch(() => {})
+      reject(signal.reason)
+      return
+    }
+    const onAbort = (): void => reject(signal.reason)
+    signal.addEventListener('abort', onAbort, { once: true })
+    promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', onAbort))
+  })
+}

@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer'
 import { messageOf } from '../base/errors.ts'
+import { tryParseJson } from '../base/parse-json.ts'
 import { ADDRESS_PREFIX } from './address.ts'
 import { type SharedServer, VALUE_BYTES_MAX } from './cache.ts'
 import { isRefusal, type RedisClient } from './redis-client.ts'
@@ -131,12 +132,7 @@ async function readText(client: RedisClient, address: string): Promise<StoredTex
 /** Whether a string is valid JSON within the size limit. Other applications may also write to this Redis. */
 function isValidJson(text: string): boolean {
   if (Buffer.byteLength(text) > VALUE_BYTES_MAX) return false
-  try {
-    JSON.parse(text)
-    return true
-  } catch {
-    return false
-  }
+  return tryParseJson(text) !== undefined
 }
 
 /** Sends one command per key, because a Redis Cluster rejects commands that span slots, even with a single shard. */

@@ -1,5 +1,6 @@
 import { z } from 'zod'
 import { isLoopback } from '../base/is-loopback.ts'
+import { percentDecode } from '../base/percent-decode.ts'
 import { parseDuration } from './duration.ts'
 import { PATH } from './path.ts'
 
@@ -47,18 +48,9 @@ function readS3Address(text: string): S3Address | string {
   // An IP address has no subdomains.
   if (addressing === 'virtual' && !URL.canParse(endpoint.replace('://', `://${bucket}.`)))
     return 'addressing=virtual needs an endpoint with a hostname'
-  const folder = decodePath(pathname)?.replace(/^\/+|\/+$/g, '')
+  const folder = percentDecode(pathname)?.replace(/^\/+|\/+$/g, '')
   if (folder === undefined) return 'the folder name contains a % sign, which must be written as %25'
   return { bucket, folder, endpoint: endpoint.replace(/\/+$/, ''), region, ...(addressing && { addressing }) }
-}
-
-/** @returns undefined when a `%` does not begin a valid escape */
-function decodePath(pathname: string): string | undefined {
-  try {
-    return decodeURIComponent(pathname)
-  } catch {
-    return undefined
-  }
 }
 
 /** HTTPS, or plain HTTP to loopback. */

@@ -14,7 +14,8 @@ export type { Assignment, AssignmentReport, NodePlan, PlanReport } from './model
 export { Delivery } from './delivery.ts'
 export { requireLeader, requireService } from './internal-caller.ts'
 export { contextOfNode } from './node-call.ts'
-export type { NodeSigner, NodeVerifier } from './node-signature.ts'
+export type { NodeVerifier } from '../base/credentials.ts'
+export type { NodeSigner } from '../base/credentials.ts'
 export { type ControlRequest, createNodeControl, type NodeControl } from './node-control.ts'
 export type { SignedPlan } from './signed-plan.ts'
 export {

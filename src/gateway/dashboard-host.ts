@@ -1,3 +1,4 @@
+import { percentDecode } from '../base/percent-decode.ts'
 import type { GatewayAdmin } from './contract/gateway-admin.ts'
 import { httpsPortOf } from './https-port.ts'
 
@@ -24,9 +25,6 @@ export function dashboardOrigin(admin: Pick<GatewayAdmin, 'hosts' | 'gateways'>)
  */
 export function isForMachines(url: string): boolean {
   const path = url.split('?', 1)[0] as string
-  try {
-    return FOR_MACHINES.test(decodeURIComponent(path))
-  } catch {
-    return true
-  }
+  const decoded = percentDecode(path)
+return decoded === undefined || FOR_MACHINES.test(decoded)
 }

@@ -1,5 +1,5 @@
 import type { Component } from '../base/component.ts'
-import type { RevocationList } from '../base/credentials.ts'
+import type { NodeSigner, NodeVerifier, RevocationList } from '../base/credentials.ts'
 import type { NodeId, NodeRole } from '../base/identity.ts'
 import type { InterfaceFact } from '../base/interface-fact.ts'
 import { Listeners } from '../base/listeners.ts'
@@ -14,7 +14,6 @@ import { CoordinatorChannels } from './coordinator-channels.ts'
 import type { MethodPriority } from './fit-record.ts'
 import { GossipSender } from './gossip-sender.ts'
 import { openRecord } from './record.ts'
-import type { RecordSigner, RecordVerifier } from './record-signature.ts'
 import { OwnRecord, type RecordPatch } from './own-record.ts'
 import { SeedDialler } from './seed-dialler.ts'
 import { releaseSpareChannels } from './spare-channels.ts'
@@ -30,8 +29,8 @@ export interface GossipNeeds {
   clock: Clock
   random: Random
   log: Logger
-  signer: RecordSigner
-  verifier: RecordVerifier
+  signer: NodeSigner
+  verifier: NodeVerifier
   /** Dead or departed members whose certificate is revoked are removed from the member list. */
   revocations?: RevocationList
   /** Returns this machine's current network interfaces, which determine the order in which a peer's addresses are dialled. */

@@ -23,8 +23,8 @@ export {
   createRecordSigner,
   createRecordVerifier,
   createVerifiedChains,
-  type RecordSigner,
-  type RecordVerifier,
+  
+  
   type RecordVerifierNeeds,
   type CachingVerifier,
   type VerifiedChains,

@@ -1,4 +1,5 @@
 import { canonicalJson } from '../base/canonical-json.ts'
+import type { NodeSigner } from '../base/credentials.ts'
 import { NetworkError } from '../base/errors.ts'
 import type { NodeId, NodeRole } from '../base/identity.ts'
 import type { Logger } from '../base/log.ts'
@@ -6,7 +7,6 @@ import type { NodeRecord } from '../base/member.ts'
 import type { Clock, Timer } from '../base/time.ts'
 import { fitRecord, type MethodPriority } from './fit-record.ts'
 import { encodeRecord, sealRecord } from './record.ts'
-import type { RecordSigner } from './record-signature.ts'
 import type { SignedRecord } from './swim/message.ts'
 import { OmittedMethods } from './omitted-methods.ts'
 
@@ -37,7 +37,7 @@ export type RecordPatch = Partial<
 interface OwnRecordNeeds {
   clock: Clock
   log: Logger
-  signer: RecordSigner
+  signer: NodeSigner
   /** Decides which methods to advertise if they do not all fit in the gossip record. By default, each service's first methods are included. */
   methodPriority?: MethodPriority
   /** Announces the record to the cluster. */

@@ -1,32 +1,11 @@
-import { createHash, createPrivateKey, type KeyObject, sign, verify, X509Certificate } from 'node:crypto'
+import { createPrivateKey, hash, type KeyObject, sign, verify, X509Certificate } from 'node:crypto'
 import { LRUCache } from 'lru-cache'
-import type { Credentials, RevocationList, TlsMaterial } from '../base/credentials.ts'
+import type { Credentials, NodeSigner, NodeVerifier, RevocationList, TlsMaterial } from '../base/credentials.ts'
 import { type NodeId, type NodeIdentity, parseSpiffeId } from '../base/identity.ts'
 import type { Clock } from '../base/time.ts'
 
-/** Signs this node's gossip record with the private key of the node's certificate. */
-export interface RecordSigner {
-  sign(bytes: Uint8Array): Uint8Array
-  /** Leaf first, without the root. */
-  readonly certificateChainPem: string
-}
-
-/** Verifies the signature of a record. */
-export interface RecordVerifier {
-  /**
-   * @param options.isFormerAllowed whether to accept a leaf certificate that has since expired or been revoked; its issuer must not be revoked
-   * @returns the signer, or undefined if the chain, validity, revocation or signature check fails
-   */
-  verify(
-    bytes: Uint8Array,
-    signature: Uint8Array,
-    certificateChainPem: string,
-    options?: { isFormerAllowed: boolean },
-  ): NodeIdentity | undefined
-}
-
 /** A verifier that remembers the certificates it has seen. */
-export interface CachingVerifier extends RecordVerifier {
+export interface CachingVerifier extends NodeVerifier {
   /**
    * Considers the valid certificates with which the node has signed its records, and returns the latest expiry time in Unix milliseconds.
    * Returns 0 if there is no such certificate.
@@ -72,7 +51,7 @@ export function createVerifiedChains(): VerifiedChains {
 }
 
 /** Signs with the node's current certificate key: ECDSA in IEEE P1363 form with SHA-256, RSA with SHA-256, or EdDSA. */
-export function createRecordSigner(credentials: Credentials): RecordSigner {
+export function createRecordSigner(credentials: Credentials): NodeSigner {
   let material: TlsMaterial | undefined
   let key: KeyObject | undefined
   return {
@@ -102,10 +81,10 @@ export function createRecordVerifier(needs: RecordVerifierNeeds): CachingVerifie
       const current = credentials.current().trustPem
       if (current !== trustPem) {
         longest.clear()
-        trustId = sha256(current)
+        trustId = hash('sha256', current, 'base64')
       }
       trustPem = current
-      const id = trustId + sha256(certificateChainPem)
+      const id = trustId + hash('sha256', certificateChainPem, 'base64')
       const chain = chains.get(id) ?? checkChain(certificateChainPem, trustPem)
       if (!chain) return undefined
       chains.set(id, chain)
@@ -125,10 +104,6 @@ export function createRecordVerifier(needs: RecordVerifierNeeds): CachingVerifie
       return chain && credentials.current().trustPem === trustPem && !isRevoked(chain) ? chain.notAfterMs : 0
     },
   }
-}
-
-function sha256(text: string): string {
-  return createHash('sha256').update(text).digest('base64')
 }
 
 /** Returns the hash algorithm for this key type, or null for EdDSA, which has a built-in hash. */

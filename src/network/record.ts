@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer'
 import { z } from 'zod'
 import { utf8 } from '../base/bytes.ts'
+import type { NodeSigner, NodeVerifier } from '../base/credentials.ts'
 import { isNodeId, ROLES } from '../base/identity.ts'
 import {
   ADDRESSES_MAX,
@@ -11,9 +12,9 @@ import {
   SERVICE_PORTS_MAX,
   SERVICES_MAX,
 } from '../base/member.ts'
+import { tryParseJson } from '../base/parse-json.ts'
 import { PATHS_MAX } from '../base/peer-paths.ts'
 import { canonicalJson } from '../base/canonical-json.ts'
-import type { RecordSigner, RecordVerifier } from './record-signature.ts'
 import { LIMITS } from './swim/limits.ts'
 import type { RecordEnvelope, SignedRecord } from './swim/message.ts'
 
@@ -94,7 +95,7 @@ export function encodeRecord(record: NodeRecord): Uint8Array | undefined {
   return bytes.length <= LIMITS.recordBytesMax ? bytes : undefined
 }
 
-export function sealRecord(bytes: Uint8Array, signer: RecordSigner): RecordEnvelope {
+export function sealRecord(bytes: Uint8Array, signer: NodeSigner): RecordEnvelope {
   return {
     bytes,
     signature: signer.sign(signedBytes(bytes)),
@@ -108,7 +109,7 @@ export function sealRecord(bytes: Uint8Array, signer: RecordSigner): RecordEnvel
  */
 export function openRecord(
   envelope: RecordEnvelope,
-  verifier: RecordVerifier,
+  verifier: NodeVerifier,
   cluster: string,
 ): SignedRecord | undefined {
   const parsed = nodeRecord.safeParse(parseJson(envelope.bytes))
@@ -125,9 +126,5 @@ function signedBytes(bytes: Uint8Array): Uint8Array {
 }
 
 function parseJson(bytes: Uint8Array): unknown {
-  try {
-    return JSON.parse(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('utf8'))
-  } catch {
-    return undefined
-  }
+  return tryParseJson(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('utf8'))
 }

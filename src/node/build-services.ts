@@ -43,10 +43,10 @@ export interface BuiltNode extends ClusterAccess {
   refreshServices: () => Promise<void>
 }
 
-const KEY = 'services/stopped'
+const STOPPED_SERVICES_KEY = 'services/stopped'
 
 /** Long enough to copy a large bundle over a slow link. Callers set shorter limits for the other actions. */
-const TIMEOUT_MS = 10 * 60_000
+const COORDINATE_TIMEOUT_MS = 10 * 60_000
 
 /** Phase 3: opens the deployment, metrics, log and timeline stores, and registers the built-in services. */
 export async function buildServices(
@@ -181,9 +181,9 @@ function stoppedServices(store: ControlStore): {
   save(names: readonly string[]): Promise<void>
 } {
   return {
-    load: async () => (await getJson<string[]>(store, KEY)) ?? [],
+    load: async () => (await getJson<string[]>(store, STOPPED_SERVICES_KEY)) ?? [],
     async save(names) {
-      await put(store, KEY, jsonValue(names))
+      await put(store, STOPPED_SERVICES_KEY, jsonValue(names))
     },
   }
 }
@@ -194,7 +194,7 @@ function coordinateMethod(coordination: LazyCoordination) {
     description: 'Performs one step of managing several coordinators. Used by other nodes',
     public: true,
     callers: [],
-    timeoutMs: TIMEOUT_MS,
+    timeoutMs: COORDINATE_TIMEOUT_MS,
     params: z.strictObject({ action: z.string().max(32), params: z.record(z.string(), z.unknown()) }),
     async handler({ action, params }, { caller }) {
       requireService(caller, 'system/coordinate', 'system')

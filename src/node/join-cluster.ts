@@ -1,18 +1,11 @@
+import type { NodeSigner, NodeVerifier } from '../base/credentials.ts'
 import { NODE_FEATURES } from '../base/member.ts'
 import type { Component } from '../base/component.ts'
 import type { NodeIdentity } from '../base/identity.ts'
 import { VERSION } from '../base/version.ts'
 import { createStartingHandler } from '../api/index.ts'
 import { type Cache, createCache } from '../cache/index.ts'
-import {
-  createGossip,
-  createRecordSigner,
-  createRecordVerifier,
-  type Gossip,
-  type MethodPriority,
-  type RecordSigner,
-  type RecordVerifier,
-} from '../network/index.ts'
+import { createGossip, createRecordSigner, createRecordVerifier, type Gossip, type MethodPriority } from '../network/index.ts'
 import { createMachineFacts, systemClock as clock, systemRandom as random } from '../platform/index.ts'
 import { createPeers, createTransport, formatHostPort, type MovablePeers, type Transport } from '../transport/index.ts'
 import { advertisedAddresses, interfacesOf } from './membership/advertised-addresses.ts'
@@ -41,8 +34,8 @@ export interface ClusterAccess extends NodeStorage {
   cache: Cache
   /** Created but not yet started: the node joins once its services are running. */
   gossip: Gossip & Component
-  signer: RecordSigner
-  verifier: RecordVerifier
+  signer: NodeSigner
+  verifier: NodeVerifier
   host: MachineFacts
   /** Undefined if `container_engine` is not set. */
   engine: ContainerEngine | undefined

@@ -16,4 +16,4 @@ export {
   type WorkerCredentialsNeeds,
   type WorkerCredentialsOptions,
 } from './credentials/worker-credentials.ts'
-export { type CertificateFacts, daysLeft, readCertificate, rootFingerprint } from './x509/certificate-facts.ts'
+export { type CertificateFacts, readCertificate, rootFingerprint } from './x509/certificate-facts.ts'

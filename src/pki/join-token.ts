@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer'
-import { createHash, hkdfSync } from 'node:crypto'
+import { hash, hkdfSync } from 'node:crypto'
 import { toHex } from '../base/bytes.ts'
 import { PkiError } from '../base/errors.ts'
 
@@ -54,9 +54,7 @@ export function tokenKey(secret: Uint8Array): Uint8Array {
  * @returns the lower-case hex SHA-256 of a label followed by the hex secret
  */
 export function downloadCredential(secret: Uint8Array): string {
-  return createHash('sha256')
-    .update(`p2p-core program ${toHex(secret)}`)
-    .digest('hex')
+  return hash('sha256', `p2p-core program ${toHex(secret)}`, 'hex')
 }
 
 function derive(secret: Uint8Array, label: string, length: number): Uint8Array {

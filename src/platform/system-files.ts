@@ -62,7 +62,7 @@ export const systemFiles: Files = {
 const IN_USE = new Set(['EPERM', 'EACCES', 'EBUSY'])
 
 /** About five seconds in total. */
-const DELAYS_MS = [10, 40, 150, 300, 500, 1_000, 1_000, 1_000, 1_000]
+const IN_USE_DELAYS_MS = [10, 40, 150, 300, 500, 1_000, 1_000, 1_000, 1_000]
 
 class SystemFile implements OpenFile {
   readonly #handle: FileHandle
@@ -124,7 +124,7 @@ export async function retryWhileInUse(
   platform = process.platform,
   wait: (ms: number) => Promise<unknown> = delay,
 ): Promise<void> {
-  for (const delayMs of platform === 'win32' ? DELAYS_MS : []) {
+  for (const delayMs of platform === 'win32' ? IN_USE_DELAYS_MS : []) {
     try {
       return await operation()
     } catch (error) {

@@ -1,4 +1,5 @@
 import { isSameSubject, type Principal } from '../base/identity.ts'
+import { recordOf, tryParseJson } from '../base/parse-json.ts'
 import { type HeaderEntry, HEADING, HEADING_HEADER_BYTES, type SharedHeader } from './compact-message.ts'
 import { parseCallHeader, quoted, formatCallHeader } from './call-header.ts'
 
@@ -77,14 +78,9 @@ export function readHeading(
 }
 
 function parseHeading(text: string): HeaderEntry | undefined {
-  let read: { method?: unknown; context?: unknown } | null
-  try {
-    read = JSON.parse(text) as typeof read
-  } catch {
-    return undefined
-  }
-  const context = parseCallHeader(read?.context)
-  if (typeof read?.method !== 'string' || !context) return undefined
+  const read = recordOf(tryParseJson(text))
+  const context = parseCallHeader(read.context)
+  if (typeof read.method !== 'string' || !context) return undefined
   const {
     timeoutMs: _timeoutMs,
     traceId: _traceId,

@@ -49,8 +49,6 @@ export interface VaultOptions {
   unlock: UnlockKey
   /** Whether to create the vault if it does not exist. A new vault can be unlocked with `unlock` or with a newly generated recovery key. */
   createIfMissing: boolean
-  /** Defaults to {@link SNAPSHOT_PERIOD_MS}. */
-  snapshotPeriodMs?: number
 }
 
 export interface VaultStatus {
@@ -161,8 +159,7 @@ class FileVault implements Vault, Component {
       throw error
     }
     this.#store.open(this.#open.queue)
-    const period = this.#options.snapshotPeriodMs ?? SNAPSHOT_PERIOD_MS
-    this.#timer = this.#needs.clock.every(period, () => this.#compactInBackground())
+    this.#timer = this.#needs.clock.every(SNAPSHOT_PERIOD_MS, () => this.#compactInBackground())
   }
 
   async stop(): Promise<void> {

@@ -1,6 +1,7 @@
 import type { NodeId } from '../base/identity.ts'
 import { Listeners } from '../base/listeners.ts'
 import type { FrameHandler, FrameKind, PeerChannel, PeerTarget } from '../base/peer.ts'
+import { untilAborted } from '../base/time.ts'
 import type { ChannelOwner, ReleasableChannel } from './simulated-link.ts'
 
 /** The channels of one simulated process. */
@@ -33,7 +34,7 @@ export class SimulatedPeers implements ChannelOwner {
       dial = this.#dial(target).finally(() => this.#dials.delete(key))
       this.#dials.set(key, dial)
     }
-    return signal ? unlessAborted(dial, signal) : dial
+    return signal ? untilAborted(dial, signal) : dial
   }
 
   release(channel: PeerChannel): boolean {
@@ -81,13 +82,4 @@ export class SimulatedPeers implements ChannelOwner {
   onFrame(channel: PeerChannel, kind: FrameKind, payload: Uint8Array): void {
     this.#handlers.get(kind)?.(channel, payload)
   }
-}
-
-function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const onAbort = (): void => reject(signal.reason)
-    if (signal.aborted) onAbort()
-    signal.addEventListener('abort', onAbort, { once: true })
-    promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', onAbort))
-  })
 }

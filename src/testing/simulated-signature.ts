@@ -1,12 +1,13 @@
 import { createHash } from 'node:crypto'
+import type { NodeSigner, NodeVerifier } from '../base/credentials.ts'
 import { formatSpiffeId, type NodeId, type NodeIdentity, parseSpiffeId } from '../base/identity.ts'
-import type { RecordSigner, RecordVerifier, SignedRecord } from '../network/index.ts'
+import type { SignedRecord } from '../network/index.ts'
 
 /** Length of a real certificate in Base64 characters. */
 const CERTIFICATE_CHARS = 800
 
 /** Signs with a plain hash, which is fast. It proves nothing outside a simulation. */
-export function simulatedSigner(identity: NodeIdentity): RecordSigner {
+export function simulatedSigner(identity: NodeIdentity): NodeSigner {
   const spiffeId = formatSpiffeId(identity)
   return {
     sign: (bytes) => digest(spiffeId, bytes),
@@ -15,7 +16,7 @@ export function simulatedSigner(identity: NodeIdentity): RecordSigner {
   }
 }
 
-export const simulatedVerifier: RecordVerifier = {
+export const simulatedVerifier: NodeVerifier = {
   verify: (bytes, signature, certificateChainPem) => {
     const spiffeId = certificateChainPem.split('\n', 1)[0] as string
     return digest(spiffeId, bytes).equals(signature) ? parseSpiffeId(spiffeId) : undefined

@@ -1,4 +1,5 @@
 import { z } from 'zod'
+import { recordOf, tryParseJson } from '../../base/parse-json.ts'
 import { LOG_CRITERIA } from '../../telemetry/contract/log-schemas.ts'
 import { EVENT_CRITERIA } from '../../telemetry/contract/timeline-schemas.ts'
 
@@ -60,13 +61,8 @@ export type ClientMessage = { type: 'ping' } | ({ type: 'subscribe' } & Subscrip
 /** @returns undefined if the text is not one of the messages in docs/reference/protocol/http.md */
 export function parseClientMessage(text: string): ClientMessage | undefined {
   if (text === 'ping') return { type: 'ping' }
-  let value: unknown
-  try {
-    value = JSON.parse(text)
-  } catch {
-    return undefined
-  }
-  if ((value as { type?: unknown } | null)?.type === 'ping') return { type: 'ping' }
+  const value = tryParseJson(text)
+  if (recordOf(value).type === 'ping') return { type: 'ping' }
   const { data } = SUBSCRIBE.safeParse(value)
   if (!data) return undefined
   const { resume, resume_events: resumeEvents, ...rest } = data

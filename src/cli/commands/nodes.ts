@@ -1,6 +1,7 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { PendingNode } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
+import { plural } from '../../base/plural.ts'
 import { confirm } from '../confirm.ts'
 import type { CliContext } from '../context.ts'
 import { type Act, type FlagsOf, withConnection, withOutput } from '../options.ts'
@@ -156,7 +157,7 @@ async function revokeNode(cli: CliContext, id: string, flags: FlagsOf<typeof rev
     await confirm(cli, `${id} will be disconnected within seconds and must rejoin. Continue?`, '--yes')
   }
   const { revoked } = await session.call('DELETE /api/nodes/{id}/certificates', { params: { id } })
-  cli.stderr.write(`Revoked ${revoked.length} ${revoked.length === 1 ? 'certificate' : 'certificates'} of ${id}\n`)
+  cli.stderr.write(`Revoked ${plural(revoked.length, 'certificate')} of ${id}\n`)
   cli.stderr.write(orphanedServicesText(id))
   await warnOfMembership(cli, session, id)
 }
@@ -228,7 +229,7 @@ async function banNode(cli: CliContext, id: string, flags: FlagsOf<typeof banNod
   }
   const ban = await session.call('POST /api/nodes/{id}/ban', { params: { id }, body })
   const keys = ban.key_fingerprints.length
-  cli.stderr.write(`Banned: ${plain(id)}${keys === 0 ? '' : `, with ${keys} ${keys === 1 ? 'key' : 'keys'}`}\n`)
+  cli.stderr.write(`Banned: ${plain(id)}${keys === 0 ? '' : `, with ${plural(keys, 'key')}`}\n`)
   cli.stderr.write(orphanedServicesText(id))
   await warnOfMembership(cli, session, id)
 }

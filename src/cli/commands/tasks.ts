@@ -1,6 +1,7 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import type { ClusterNode } from '../../api/types.ts'
 import { CliError, codeOf, messageOf } from '../../base/errors.ts'
+import { plural } from '../../base/plural.ts'
 import type { TaskList } from '../../node/index.ts'
 import type { CliContext } from '../context.ts'
 import { type Act, countOption, type FlagsOf, optionSet, withConnection, withOutput } from '../options.ts'
@@ -230,7 +231,7 @@ async function change(
   if (changed === 0 && task !== undefined) {
     throw new CliError('P2P_CLI_USAGE', `Task ${task} not found. It may have completed or been dropped`)
   }
-  cli.stderr.write(`${changed} ${changed === 1 ? 'task' : 'tasks'} ${done}\n`)
+  cli.stderr.write(`${plural(changed, 'task')} ${done}\n`)
 }
 
 /** Applies a change on every node, and reports the nodes on which the change fails. @returns the number of tasks changed */

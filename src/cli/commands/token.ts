@@ -8,6 +8,7 @@ import {
   joinCommand,
   powerShellJoinCommand,
 } from '../../base/join-command.ts'
+import { plural } from '../../base/plural.ts'
 import { parseDuration } from '../../config/index.ts'
 import type { CliContext } from '../context.ts'
 import { type Act, countOption, type FlagsOf, withConnection, withOutput } from '../options.ts'
@@ -67,7 +68,7 @@ async function createToken(cli: CliContext, flags: FlagsOf<typeof createTokenCom
   const coordinators = [address, ...(created.standby_addresses ?? [])].join()
   const inPowerShell =
     cli.platform === 'win32' ? `In PowerShell:\n  ${powerShellJoinCommand(coordinators, flags.role, token)}\n` : ''
-  cli.stderr.write(`Valid for ${uses} ${uses === 1 ? 'node' : 'nodes'}; expires ${relativeTime(endMs, cli.wallMs())}.
+  cli.stderr.write(`Valid for ${plural(uses, 'node')}; expires ${relativeTime(endMs, cli.wallMs())}.
 ${hint === undefined ? '' : `${hint}\n`}${onBareMachine ?? ''}If p2p is already installed:
   ${joinCommand(coordinators, flags.role, token)}
 ${inPowerShell}${forOthers === undefined ? LOOPBACK_ONLY : ''}`)

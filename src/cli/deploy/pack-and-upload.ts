@@ -1,3 +1,4 @@
+import { plural } from '../../base/plural.ts'
 import { withVersion } from '../../deploy/contract/deployment.ts'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -141,7 +142,7 @@ export async function packThenUpload(
     const { manifest, patch } = packed
     const sizeBytes = patch?.bundleBytes ?? packed.sizeBytes
     const { service, version, files } = manifest
-    const count = `${files.length} ${files.length === 1 ? 'file' : 'files'}`
+    const count = plural(files.length, 'file')
     cli.stderr.write(`Packed ${plain(withVersion(service, version))}: ${count}, ${formatBytes(sizeBytes)}\n`)
     cli.stderr.write(notesOn(packed))
     if (isNeeded && !(await isNeeded(version))) return undefined

@@ -1,4 +1,4 @@
-import { createHash, verify, X509Certificate } from 'node:crypto'
+import { hash, verify, X509Certificate } from 'node:crypto'
 import { appendFileSync, mkdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import type { DetailedPeerCertificate, PeerCertificate } from 'node:tls'
@@ -36,7 +36,7 @@ export class RevocationList {
     this.#roots = [...caCertificate.matchAll(/-----BEGIN CERTIFICATE-----([^-]+)/g)].map(([, body = '']) =>
       body.replace(/\s/g, ''),
     )
-    this.#paths = this.#roots.map((root) => join(folder, `revoked-${sha256(root).slice(0, 16)}.txt`))
+    this.#paths = this.#roots.map((root) => join(folder, `revoked-${hash('sha256', root, 'hex').slice(0, 16)}.txt`))
   }
 
   /** Returns an error if the server's certificate, or that of its CA, has been revoked. */
@@ -134,7 +134,7 @@ function trustedCas(roots: readonly string[], candidates: readonly string[]): Ma
 
 /** Downloads a CA's revocation list (RFC 5280 section 5.1) and verifies its signature. @returns the serial numbers */
 async function revokedBy({ publicKey }: X509Certificate, leader: ApiTarget): Promise<string[]> {
-  const path = `/internal/crl?issuer=${sha256(publicKey.export({ type: 'spki', format: 'der' }))}`
+  const path = `/internal/crl?issuer=${hash('sha256', publicKey.export({ type: 'spki', format: 'der' }), 'hex')}`
   const bytes = await download(leader, { method: 'GET', path, timeoutMs: DOWNLOAD_MS_MAX }).catch((error: unknown) => {
     // The CA was removed at the end of a rotation.
     if (codeOf(error) !== 'P2P_PKI_REQUEST_UNKNOWN') throw error
@@ -155,8 +155,4 @@ function partsOf(element: DerElement | undefined): DerElement[] {
 
 function normalSerial(hex: string): string {
   return hex.toLowerCase().replace(/^0+/, '')
-}
-
-function sha256(data: string | Uint8Array): string {
-  return createHash('sha256').update(data).digest('hex')
 }

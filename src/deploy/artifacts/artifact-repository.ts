@@ -1,3 +1,4 @@
+import type { NodeSigner } from '../../base/credentials.ts'
 import type {
   ArtifactUploads,
   BaseBundle,
@@ -15,7 +16,6 @@ import { isSegment, type ListedSegment, listParts, type Reference } from '../bun
 import { type SignedBundle, signBundle } from '../bundle/signed-bundle.ts'
 import type { ArtifactDigest } from '../contract/deployment.ts'
 import { verifyLayer } from '../image/verify-layer.ts'
-import type { NodeSigner } from '../node-signature.ts'
 import { missingGrants, NO_PERMISSIONS } from '../permissions.ts'
 import { applyPatch, wrongBase } from './apply-patch.ts'
 import type { ArtifactFacts } from './artifact-facts.ts'

@@ -1,16 +1,4 @@
-/** Waits for the promise unless the signal aborts first. @throws the signal's reason on abort; the promise is then ignored */
-function untilAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
-  return new Promise((resolve, reject) => {
-    if (signal.aborted) {
-      promise.catch(() => {})
-      reject(signal.reason)
-      return
-    }
-    const onAbort = (): void => reject(signal.reason)
-    signal.addEventListener('abort', onAbort, { once: true })
-    promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', onAbort))
-  })
-}
+import { untilAborted } from '../../base/time.ts'
 
 /**
  * Yields values from a source until the signal aborts. A source that hangs is abandoned without waiting for it.

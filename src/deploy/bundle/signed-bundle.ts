@@ -1,8 +1,9 @@
 import { z } from 'zod'
 import { fromBase64Url, toBase64Url, utf8 } from '../../base/bytes.ts'
+import type { NodeSigner, NodeVerifier } from '../../base/credentials.ts'
 import { DeployError } from '../../base/errors.ts'
+import { tryParseJson } from '../../base/parse-json.ts'
 import type { ArtifactDigest } from '../contract/deployment.ts'
-import type { NodeSigner, NodeVerifier } from '../node-signature.ts'
 import { BUNDLE_LIMITS } from './bundle-limits.ts'
 
 /** A coordinator's statement about a bundle that it has accepted. */
@@ -85,12 +86,8 @@ export function verifiedStatement(
  */
 export function claimedStatement(signed: SignedBundle): BundleStatement {
   if (!SIGNED_BUNDLE.safeParse(signed).success) throw signatureError('form', 'its signature is malformed')
-  let json: unknown
-  try {
-    json = JSON.parse(signed.statement)
-  } catch {
-    throw signatureError('signature', 'its signed statement is not JSON')
-  }
+  const json = tryParseJson(signed.statement)
+if (json === undefined) throw signatureError('signature', 'its signed statement is not JSON')
   const statement = STATEMENT.safeParse(json)
   if (statement.success) return statement.data
   throw signatureError('statement', `its signed statement is invalid: ${statement.error.issues[0]?.message}`)

@@ -1,3 +1,4 @@
+import type { NodeVerifier } from '../../base/credentials.ts'
 import { DeployError } from '../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../base/identity.ts'
 import type { Random } from '../../base/random.ts'
@@ -5,7 +6,6 @@ import type { Clock } from '../../base/time.ts'
 import type { Caller } from '../../service/index.ts'
 import type { NodePlan } from '../model.ts'
 import { contextOfNode } from '../node-call.ts'
-import type { NodeVerifier } from '../node-signature.ts'
 import { type SignedPlan, verifiedPlan } from '../signed-plan.ts'
 
 const CALL_TIMEOUT_MS = 10_000

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
+import type { NodeSigner } from '../../base/credentials.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
@@ -8,7 +9,6 @@ import type { Clock } from '../../base/time.ts'
 import { Delivery } from '../delivery.ts'
 import type { NodePlan } from '../model.ts'
 import { PLAN_BYTES_MAX, type SignedPlan, signPlan } from '../signed-plan.ts'
-import type { NodeSigner } from '../node-signature.ts'
 import type { DesiredState } from './desired-state.ts'
 
 export interface PlanSenderNeeds {

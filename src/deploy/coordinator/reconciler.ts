@@ -1,4 +1,5 @@
 import { toHex } from '../../base/bytes.ts'
+import type { NodeSigner, NodeVerifier } from '../../base/credentials.ts'
 import { DeployError, messageOf } from '../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../base/identity.ts'
 import { Listeners } from '../../base/listeners.ts'
@@ -29,7 +30,6 @@ import {
   withoutNode,
 } from '../plan/index.ts'
 import type { SignedPlan } from '../signed-plan.ts'
-import type { NodeSigner, NodeVerifier } from '../node-signature.ts'
 import type { DesiredState } from './desired-state.ts'
 import { heldPlan } from './held-plan.ts'
 import { PlanSender } from './plan-sender.ts'

@@ -1,3 +1,4 @@
+import { plural } from '../../base/plural.ts'
 import { DEPLOYMENT_DEFAULTS } from '../deployment-defaults.ts'
 import type { Deployment, DeployPlan, JobRule, UpdateStrategy } from '../contract/deployment.ts'
 import { ownValue } from '../../base/own-value.ts'
@@ -102,7 +103,7 @@ function seconds(ms: number): string {
 }
 
 function jobText(job: JobRule): string {
-  const retries = `${job.retries} ${job.retries === 1 ? 'retry' : 'retries'}`
+  const retries = plural(job.retries, 'retry', 'retries')
   return job.kind === 'once' ? `once, ${retries}` : `${job.schedule} (${job.timeZone}), ${retries}`
 }
 

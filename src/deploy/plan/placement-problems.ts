@@ -1,6 +1,7 @@
 import { DEPLOYED_SERVICE } from '../../base/bounds.ts'
 import type { NodeId } from '../../base/identity.ts'
 import { ENGINE_LABEL } from '../../base/member.ts'
+import { plural } from '../../base/plural.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import type { NodeCapacity } from './node-capacity.ts'
 import { isPresent, outdatedText } from './plan-node.ts'
@@ -56,7 +57,7 @@ export function placementProblems({
   const causes = [
     wanted === 0
       ? `${service} should run on every eligible node, but no node is eligible.`
-      : `Cannot place ${missing} of ${wanted} ${wanted === 1 ? 'instance' : 'instances'} of ${service}.`,
+      : `Cannot place ${missing} of ${plural(wanted, 'instance')} of ${service}.`,
   ]
   if (outdated.length > 0) causes.push(`${outdated.slice(0, NAMES_MAX).join('; ')}. Run p2p upgrade.`)
   for (const [engine, nodes] of Map.groupBy(wrongEngine, ({ node }) => node.labels[ENGINE_LABEL])) {

@@ -1,5 +1,6 @@
 import { valid } from 'semver'
 import { z } from 'zod'
+import { tryParseJson } from '../../base/parse-json.ts'
 import type { ArtifactDigest } from '../contract/deployment.ts'
 
 /** A release delivered by an upgrade, as an unpacked bundle. */
@@ -55,11 +56,7 @@ const POINTER = z.strictObject({
 
 /** Parses a stored pointer. @returns undefined if the text is not a valid pointer in this format */
 export function parsePointer(text: string): ReleasePointer | undefined {
-  try {
-    return POINTER.safeParse(JSON.parse(text)).data
-  } catch {
-    return undefined
-  }
+  return POINTER.safeParse(tryParseJson(text)).data
 }
 
 /** Facts that are known when a node's process starts. */

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
 import { toBase64Url } from '../../base/bytes.ts'
 import { codeOf, messageOf } from '../../base/errors.ts'
@@ -149,7 +149,7 @@ export class SignIn {
       known !== undefined && SECRET.test(known) ? known : toBase64Url(this.#needs.random.bytes(SECRET_BYTES))
     const visit = new URLSearchParams({
       host: name + this.#port,
-      browser: hashOf(secret),
+      browser: hash('sha256', secret, 'base64url'),
       path: url.length > PATH_LENGTH_MAX ? '/' : url,
     })
     // Use the URL fragment, which never appears in server logs.
@@ -212,16 +212,12 @@ function isFromHost(host: string, { origin, 'sec-fetch-site': site }: IncomingHt
 
 function browserOf(headers: IncomingHttpHeaders): string | undefined {
   const secret = cookieOf(headers, BROWSER_COOKIE)
-  return secret === undefined ? undefined : hashOf(secret)
+  return secret === undefined ? undefined : hash('sha256', secret, 'base64url')
 }
 
 function cookieOf({ cookie = '' }: IncomingHttpHeaders, name: string): string | undefined {
   const found = cookie.split(';').find((each) => each.trimStart().startsWith(`${name}=`))
   return found?.slice(found.indexOf('=') + 1).trim()
-}
-
-function hashOf(secret: string): string {
-  return createHash('sha256').update(secret).digest('base64url')
 }
 
 function redirect(location: string, cookie?: string): Refusal {

@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer'
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import type { NodeId } from '../../base/identity.ts'
 import type { MemberStatus } from '../../base/member.ts'
 
@@ -25,13 +25,13 @@ export function claimHash(
   { incarnation, status }: { incarnation: number; status: MemberStatus },
   recordVersion: number,
 ): ClaimHash {
-  const claim = hashOf(`${nodeId} ${incarnation} ${status === 'suspect' ? 'alive' : status} ${recordVersion}`)
+  const claim = hash('sha256', `${nodeId} ${incarnation} ${status === 'suspect' ? 'alive' : status} ${recordVersion}`, 'buffer')
   return { bucket: bucketOf(nodeId), high: claim.readUInt32BE(0), low: claim.readUInt32BE(4) }
 }
 
 /** Returns the finest-grained bucket index. Smaller views use its leading bits. */
 export function bucketOf(nodeId: NodeId): number {
-  return hashOf(nodeId).readUInt32BE(0) >>> (32 - BUCKET_BITS_MAX)
+  return hash('sha256', nodeId, 'buffer').readUInt32BE(0) >>> (32 - BUCKET_BITS_MAX)
 }
 
 /** Returns the bucket index width that puts about 16 to 32 members in each bucket, or 0 if all members fit in one message. */
@@ -86,8 +86,4 @@ export class ViewHash {
     }
     return differing
   }
-}
-
-function hashOf(text: string): Buffer {
-  return createHash('sha256').update(text).digest()
 }

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { canonicalJson } from '../../base/canonical-json.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { NodeConfig } from '../../config/index.ts'
@@ -30,9 +30,7 @@ export function settingDigests({
     etcd_endpoints: etcd.endpoints.toSorted(),
   }
   const digest = (value: unknown): string =>
-    createHash('sha256')
-      .update(canonicalJson(value) ?? '')
-      .digest('base64url')
+    hash('sha256', canonicalJson(value) ?? '', 'base64url')
   return Object.fromEntries(Object.entries(settings).map(([key, value]) => [key, digest(value)]))
 }
 

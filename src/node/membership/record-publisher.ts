@@ -21,7 +21,7 @@ export interface RecordPublisherNeeds {
 }
 
 /** Node.js has no event for interface changes, so we poll. */
-const POLL_INTERVAL_MS = 5_000
+const ADDRESS_POLL_MS = 5_000
 
 /** Keeps the services and addresses in this node's gossip record up to date. Also keeps the node's certificate valid for those addresses. */
 export function createRecordPublisher(needs: RecordPublisherNeeds): Component {
@@ -88,7 +88,7 @@ function addressPublisher({ gossip, credentials, addresses: local, port, log }: 
  */
 function watchAddresses(clock: Clock, addresses: () => string[], onChange: (now: string[]) => void): () => void {
   let known = addresses().join()
-  const timer = clock.every(POLL_INTERVAL_MS, () => {
+  const timer = clock.every(ADDRESS_POLL_MS, () => {
     const now = addresses()
     if (now.join() === known) return
     known = now.join()

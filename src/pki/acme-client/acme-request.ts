@@ -1,5 +1,6 @@
 import { cutText } from '../../base/cut-text.ts'
 import { messageOf, PkiError } from '../../base/errors.ts'
+import { recordOf, tryParseJson } from '../../base/parse-json.ts'
 import { retryAfterMsOf } from '../../base/retry-after.ts'
 import type { Clock } from '../../base/time.ts'
 import { VERSION } from '../../base/version.ts'
@@ -64,7 +65,7 @@ export async function acmeRequest(
     const { 'replay-nonce': nonce, location } = response.headers
     return {
       status: response.statusCode,
-      body: parseObject(text),
+      body: recordOf(tryParseJson(text)),
       text,
       location: typeof location === 'string' ? URL.parse(location, url)?.href : undefined,
       nonce: typeof nonce === 'string' ? nonce : undefined,
@@ -117,13 +118,4 @@ export function invalidResponse(reason: string): PkiError {
 
 function typeOf({ type }: Problem): string {
   return typeof type !== 'string' || type === 'about:blank' ? '' : type.replace('urn:ietf:params:acme:error:', '')
-}
-
-function parseObject(text: string): Record<string, unknown> {
-  try {
-    const value: unknown = JSON.parse(text)
-    return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : {}
-  } catch {
-    return {}
-  }
 }

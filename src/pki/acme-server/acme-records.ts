@@ -157,10 +157,6 @@ export class AcmeRecords {
     return putJson(KEYS.certificate + certificate.serial, certificate)
   }
 
-  async putCertificate(certificate: AcmeCertificate): Promise<void> {
-    await this.#store.transact({ operations: [this.certificateOperation(certificate)] })
-  }
-
   credential(kid: string): Promise<StoredCredential | undefined> {
     return getJson<StoredCredential>(this.#store, KEYS.credential + kid)
   }

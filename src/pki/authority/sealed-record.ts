@@ -1,5 +1,6 @@
 import { createHmac, hkdfSync, timingSafeEqual } from 'node:crypto'
 import { fromBase64Url, toBase64Url, utf8 } from '../../base/bytes.ts'
+import { recordOf, tryParseJson } from '../../base/parse-json.ts'
 import type { IssuedCertificate } from '../contract/enrolment.ts'
 import type { BanRecord } from './bans.ts'
 
@@ -75,10 +76,6 @@ function macOf(text: string, key: Uint8Array): Uint8Array {
 
 /** Parses an unverified record. Until the record has been verified, only its `issuer` field may be used. */
 function parse(text: string): { issuer: string } | undefined {
-  try {
-    const record: unknown = JSON.parse(new TextDecoder().decode(fromBase64Url(text)))
-    return typeof (record as RevokedRecord | null)?.issuer === 'string' ? (record as RevokedRecord) : undefined
-  } catch {
-    return undefined
-  }
+  const record = tryParseJson(new TextDecoder().decode(fromBase64Url(text)))
+return typeof recordOf(record).issuer === 'string' ? (record as RevokedRecord) : undefined
 }

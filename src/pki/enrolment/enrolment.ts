@@ -66,7 +66,7 @@ export interface EnrolmentOptions extends AdmissionPolicyOptions {
 const MAC = z.string().regex(/^[0-9a-fA-F]{64}$/)
 
 /** Schema of a certificate request. The names are checked later, during validation. */
-const schema = z.object({
+const REQUEST_SCHEMA = z.object({
   node_id: z.string().refine(isNodeId, 'must be a node ID of 1 to 63 letters, digits, "-", "_" or "."'),
   role: z.enum(ROLES),
   csr: z.string().max(16 * 1024),
@@ -346,7 +346,7 @@ function isDecided(found: { decision: string } | undefined): boolean {
 
 /** Checks a certificate request. @throws {PkiError} P2P_RPC_INVALID_PARAMS naming the field */
 function checkRequest(request: CertificateRequest): CertificateRequest {
-  const result = schema.safeParse(request)
+  const result = REQUEST_SCHEMA.safeParse(request)
   if (result.success) return result.data
   const issue = result.error.issues[0]
   const field = issue?.path.join('.') ?? ''

@@ -1,4 +1,4 @@
-import { createHash, type KeyObject, X509Certificate } from 'node:crypto'
+import { hash, type KeyObject, X509Certificate } from 'node:crypto'
 import { type NodeIdentity, parseSpiffeId } from '../../base/identity.ts'
 import { canonicalAddress } from '../address.ts'
 
@@ -44,19 +44,12 @@ export function certificateFacts(certificate: X509Certificate): CertificateFacts
 
 /** Returns the SHA-256 of a public key's SubjectPublicKeyInfo in lower-case hex. This is the fingerprint that users compare. */
 export function keyFingerprint(publicKey: KeyObject): string {
-  return createHash('sha256')
-    .update(publicKey.export({ type: 'spki', format: 'der' }))
-    .digest('hex')
+  return hash('sha256', publicKey.export({ type: 'spki', format: 'der' }), 'hex')
 }
 
 /** The fingerprint by which a cluster's CA is recognised: SHA-256 of the root's SubjectPublicKeyInfo, lower-case hex. */
 export function rootFingerprint(rootPem: string): string {
   return keyFingerprint(new X509Certificate(rootPem).publicKey)
-}
-
-/** Returns the number of whole days until the certificate expires; negative if it has expired. */
-export function daysLeft(facts: CertificateFacts, nowMs: number): number {
-  return Math.floor((facts.notAfterMs - nowMs) / 86_400_000)
 }
 
 /**

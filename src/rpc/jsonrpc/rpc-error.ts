@@ -1,5 +1,6 @@
 import { cutText } from '../../base/cut-text.ts'
 import { type ErrorCode, isErrorCode, type ErrorDetails, P2PError, RpcError } from '../../base/errors.ts'
+import { recordOf } from '../../base/parse-json.ts'
 import { toJsonValue } from './json-value.ts'
 
 /** The error object of JSON-RPC 2.0 section 5.1. The content of `data` is specific to P2P Core. */
@@ -61,10 +62,9 @@ export function rpcErrorObject(error: unknown, traceId?: string): RpcErrorObject
  * @param from the peer's name, used if the object has no message
  */
 export function errorFromRpcObject(value: unknown, from: string): RpcError {
-  const { message, data } = (typeof value === 'object' && value !== null ? value : {}) as Record<string, unknown>
-  const { code, details } = (typeof data === 'object' && data !== null ? data : {}) as Record<string, unknown>
+  const { message, data } = recordOf(value)
+  const { code, details } = recordOf(data)
   const text = typeof message === 'string' ? message : `${from} returned an error without a message`
   const isKnown = isErrorCode(code)
-  const facts = typeof details === 'object' && details !== null ? (details as Record<string, unknown>) : {}
-  return new RpcError(isKnown ? code : 'P2P_RPC_INTERNAL', text, facts)
+  return new RpcError(isKnown ? code : 'P2P_RPC_INTERNAL', text, recordOf(details))
 }

@@ -1,10 +1,7 @@
 import type { Duplex } from 'node:stream'
-import type { Clock } from '../../base/time.ts'
 import { messageOf, RpcError } from '../../base/errors.ts'
-import type { Logger } from '../../base/log.ts'
-import type { NodeIdentity, Principal, Subject } from '../../base/identity.ts'
+import type { Principal, Subject } from '../../base/identity.ts'
 import type { ServiceMetricsSnapshot } from '../definition/descriptor.ts'
-import type { EventHub } from '../events/event-hub.ts'
 import { EventRelay } from '../events/event-relay.ts'
 import { ActiveSubjects } from '../calls/dispatch/active-subjects.ts'
 import { forwardCall } from '../calls/forward-call.ts'
@@ -17,7 +14,6 @@ import {
   type ServedCall,
 } from '../../rpc/index.ts'
 import { messageWithLocation } from '../definition/module-loader.ts'
-import type { OwnCaller } from '../calls/routing/router.ts'
 import type { RunUsage } from '../processes/spawn-process.ts'
 import type { MethodCall } from '../sdk/method.ts'
 import { syntaxErrorOf } from '../definition/transpile.ts'
@@ -25,7 +21,7 @@ import { CallCounter, type CallFollower } from './call-counter.ts'
 import type { ChildChannel } from '../child/child-channel.ts'
 import type { ChildReport, LoadOrder, PongReport, Settings } from '../child/child-message.ts'
 import { parseReport } from './parse-report.ts'
-import type { WebClients } from './driver-needs.ts'
+import { type DriverNeeds, serviceLogOf } from './driver-needs.ts'
 import { SilenceLimit } from './silence-limit.ts'
 import { keepReading } from '../../transport/index.ts'
 import { WebLink } from '../web/web-link.ts'
@@ -50,23 +46,17 @@ export interface ChildHandlers {
   onControl(message: unknown): void
 }
 
-export interface ChildRunNeeds {
-  clock: Clock
-  log: Logger
-  identity: NodeIdentity
-  /** Runs the calls that the service makes. */
-  caller: OwnCaller
-  hub: EventHub
-  visitors: WebClients | undefined
-  /** Log of this instance. */
-  serviceLog: ServiceLog
+/** The part of a run that differs between a process and a thread. */
+export interface ChildLauncher {
   prepare(): Promise<LoadOrder>
-  launch(handlers: ChildHandlers): LaunchedChild | Promise<LaunchedChild>
+  launch(load: LoadOrder, log: ServiceLog, handlers: ChildHandlers): LaunchedChild | Promise<LaunchedChild>
 }
 
 /** One run of a service in its own process or thread, controlled over a channel. */
 export class ChildRun implements InstanceRun {
-  readonly #needs: ChildRunNeeds
+  readonly #needs: DriverNeeds
+  readonly #launcher: ChildLauncher
+  readonly #serviceLog: ServiceLog
   readonly #order: RunOrder
   readonly #events: RunEvents
   readonly #calls: CallCounter
@@ -94,8 +84,10 @@ export class ChildRun implements InstanceRun {
 
   readonly ports: Readonly<Record<string, number>>
 
-  constructor(needs: ChildRunNeeds, order: RunOrder, events: RunEvents) {
+  constructor(needs: DriverNeeds, launcher: ChildLauncher, order: RunOrder, events: RunEvents) {
     this.#needs = needs
+    this.#launcher = launcher
+    this.#serviceLog = serviceLogOf(needs, order.spec.name)
     this.#order = order
     this.#events = events
     this.#calls = new CallCounter(order.mask)
@@ -199,10 +191,10 @@ export class ChildRun implements InstanceRun {
   }
 
   async #runUntilExit(): Promise<RunExit> {
-    const order = await this.#needs.prepare()
+    const order = await this.#launcher.prepare()
     const stopped: RunExit = { cause: 'killed', reason: 'stopped before it started' }
     if (this.#isStopRequested || this.#isKillRequested) return stopped
-    const host = await this.#needs.launch({
+    const host = await this.#launcher.launch(order, this.#serviceLog, {
       onCall: (payload) => this.#link?.receive(payload),
       onControl: (message) => this.#handleMessage(message),
     })
@@ -284,7 +276,7 @@ export class ChildRun implements InstanceRun {
 
   #log({ level, message, traceId, fields = {} }: Extract<ChildReport, { type: 'log' }>): void {
     const { mask } = this.#order
-    this.#needs.serviceLog.write(level, mask?.text(message) ?? message, {
+    this.#serviceLog.write(level, mask?.text(message) ?? message, {
       ...(traceId !== undefined && { traceId }),
       ...(mask?.fields(fields) ?? fields),
     })
@@ -316,7 +308,7 @@ export class ChildRun implements InstanceRun {
     if (this.#order.isOnlyDescribed) {
       throw new RpcError('P2P_RPC_ACCESS_DENIED', `A service cannot call ${method} before it is deployed`, { method })
     }
-    const { clock, hub } = this.#needs
+    const { clock, events: hub } = this.#needs
     const link = this.#link as RpcConnection
     const subjects = this.#subjects
     subjects.check(context.subject)

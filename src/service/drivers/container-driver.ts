@@ -9,11 +9,11 @@ import { causeOf, exitText, isOutOfMemory, withSignal } from '../processes/exit-
 import { familyOf, memoryOf, statOf } from '../processes/linux-processes.ts'
 import { listenersInside } from '../processes/listening-ports.ts'
 import { readLines } from '../processes/output/output-lines.ts'
-import { ServiceLog } from '../processes/output/service-log.ts'
+import type { ServiceLog } from '../processes/output/service-log.ts'
 import type { RunUsage } from '../processes/spawn-process.ts'
 import { Container, type ContainerFacts, innerPorts, NAME_LABEL } from './container.ts'
 import { runInside } from './container-command.ts'
-import type { DriverNeeds } from './driver-needs.ts'
+import { type DriverNeeds, serviceLogOf } from './driver-needs.ts'
 import { chosenPorts } from './exec-driver.ts'
 import {
   type BesideExit,
@@ -67,7 +67,7 @@ class ContainerRun implements InstanceRun, RunContainer {
     this.#needs = needs
     this.#order = order
     this.#events = events
-    this.#log = new ServiceLog(needs.clock, needs.log.child(`Service.${name}`), needs.logBudget.of(name))
+    this.#log = serviceLogOf(needs, name)
     void this.#run()
   }
 

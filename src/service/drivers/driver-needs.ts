@@ -7,6 +7,7 @@ import type { NodePaths } from '../../base/node-paths.ts'
 import type { Clock } from '../../base/time.ts'
 import type { Caller } from '../definition/descriptor.ts'
 import type { LogBudget } from '../processes/output/log-budget.ts'
+import { ServiceLog } from '../processes/output/service-log.ts'
 
 /** How to start the process or thread that loads a service. */
 export interface RunnerEntry {
@@ -55,4 +56,9 @@ export interface DriverOptions {
   stateDirectory: string
   sdkUrl: string
   callTimeoutMs: number
+}
+
+/** Creates the log for the output of one process or thread of a service. */
+export function serviceLogOf({ clock, log, logBudget }: Pick<DriverNeeds, 'clock' | 'log' | 'logBudget'>, service: string): ServiceLog {
+  return new ServiceLog(clock, log.child(`Service.${service}`), logBudget.of(service))
 }

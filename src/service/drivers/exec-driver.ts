@@ -1,13 +1,12 @@
 import { createServer } from 'node:net'
 import { messageOf, RpcError } from '../../base/errors.ts'
 import type { ServiceMetricsSnapshot } from '../definition/descriptor.ts'
-import type { DriverNeeds, DriverOptions } from './driver-needs.ts'
+import { type DriverNeeds, type DriverOptions, serviceLogOf } from './driver-needs.ts'
 import { causeOf, exitText, isOutOfMemory, READ_ONLY, withFolderHint } from '../processes/exit-text.ts'
 import type { Settings } from '../child/child-message.ts'
 import type { ProcessTable } from '../processes/process-table.ts'
 import { ProgramEnvironment } from './program-environment.ts'
 import { type Driver, exitOf, type RunExit, type RunEvents, type RunOrder, type InstanceRun } from './instance-run.ts'
-import { ServiceLog } from '../processes/output/service-log.ts'
 import { type RunUsage, type SpawnedProcess, spawnProcess } from '../processes/spawn-process.ts'
 
 /** Runs an arbitrary program. A program has no methods, and is ready once its health check passes. */
@@ -115,7 +114,7 @@ class ExecRun implements InstanceRun {
   }
 
   async #runUntilExit(): Promise<RunExit> {
-    const { clock, log, logBudget, files, processes } = this.#needs
+    const { files, processes } = this.#needs
     const { spec, id } = this.#order
     const { limits, ports } = spec.manifest
     this.#events.loaded(spec.name)
@@ -124,7 +123,7 @@ class ExecRun implements InstanceRun {
     this.#setting = await ProgramEnvironment.prepare(files, this.#options.stateDirectory, this.#order, this.ports)
     const program = this.#setting.program()
     if (this.#isStopRequested) return { cause: 'killed', reason: 'stopped before it started' }
-    const serviceLog = new ServiceLog(clock, log.child(`Service.${spec.name}`), logBudget.of(spec.name))
+    const serviceLog = serviceLogOf(this.#needs, spec.name)
     serviceLog.adviseWith((line) =>
       READ_ONLY.test(line) && !this.#process?.adviceFor(line) ? READ_ONLY_ADVICE : undefined,
     )

@@ -9,7 +9,7 @@ import type { DriverNeeds, DriverOptions } from './driver-needs.ts'
 import { nodeCommand } from '../processes/confinement.ts'
 import { causeOf, exitText, isOutOfMemory } from '../processes/exit-text.ts'
 import { ChildChannel } from '../child/child-channel.ts'
-import { ChildRun, type ChildHandlers, type LaunchedChild } from './child-run.ts'
+import { type ChildHandlers, type ChildLauncher, ChildRun, type LaunchedChild } from './child-run.ts'
 import type { LoadOrder } from '../child/child-message.ts'
 import { packageFolders } from './package-folders.ts'
 import { prepareLoad } from './prepare-load.ts'
@@ -21,7 +21,7 @@ import {
   type InstanceRun,
   usesNeighbours,
 } from './instance-run.ts'
-import { ServiceLog } from '../processes/output/service-log.ts'
+import type { ServiceLog } from '../processes/output/service-log.ts'
 import { closeWithSocket, socketPipe } from '../child/socket-pipe.ts'
 import { spawnProcess } from '../processes/spawn-process.ts'
 import type { TranspileCache } from './transpile-cache.ts'
@@ -40,24 +40,11 @@ export class ProcessDriver implements Driver {
   }
 
   start(order: RunOrder, events: RunEvents): InstanceRun {
-    const { clock, log, logBudget, identity, caller, events: hub, translations, visitors } = this.#needs
-    const serviceLog = new ServiceLog(clock, log.child(`Service.${order.spec.name}`), logBudget.of(order.spec.name))
-    let load: LoadOrder | undefined
-    return new ChildRun(
-      {
-        clock,
-        log,
-        identity,
-        caller,
-        hub,
-        visitors,
-        serviceLog,
-        prepare: async () => (load = await prepareLoad(this.#needs, this.#options, translations, order)),
-        launch: (handlers) => this.#launch(order, load as LoadOrder, serviceLog, handlers),
-      },
-      order,
-      events,
-    )
+const launcher: ChildLauncher = {
+prepare: () => prepareLoad(this.#needs, this.#options, this.#needs.translations, order),
+launch: (load, log, handlers) => this.#launch(order, load, log, handlers),
+}
+return new ChildRun(this.#needs, launcher, order, events)
   }
 
   async #launch(

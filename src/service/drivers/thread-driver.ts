@@ -4,13 +4,13 @@ import { childEnvironment } from '../processes/child-environment.ts'
 import type { DriverNeeds, DriverOptions } from './driver-needs.ts'
 import { outOfMemory } from '../processes/exit-text.ts'
 import { ChildChannel } from '../child/child-channel.ts'
-import { ChildRun, type ChildHandlers, type LaunchedChild } from './child-run.ts'
+import { type ChildHandlers, type ChildLauncher, ChildRun, type LaunchedChild } from './child-run.ts'
 import { readLines } from '../processes/output/output-lines.ts'
 import { portPipe, readPort } from '../child/port-pipe.ts'
 import { portStream } from '../child/port-stream.ts'
 import { prepareLoad } from './prepare-load.ts'
 import type { Driver, RunExit, RunEvents, RunOrder, InstanceRun } from './instance-run.ts'
-import { ServiceLog } from '../processes/output/service-log.ts'
+import type { ServiceLog } from '../processes/output/service-log.ts'
 import type { TranspileCache } from './transpile-cache.ts'
 
 /** Runs each instance in a worker thread, which has its own heap and event loop but shares the node's permissions. */
@@ -24,23 +24,11 @@ export class ThreadDriver implements Driver {
   }
 
   start(runSpec: RunOrder, events: RunEvents): InstanceRun {
-    const { clock, log, logBudget, identity, caller, events: hub, translations, visitors } = this.#needs
-    const serviceLog = new ServiceLog(clock, log.child(`Service.${runSpec.spec.name}`), logBudget.of(runSpec.spec.name))
-    return new ChildRun(
-      {
-        clock,
-        log,
-        identity,
-        caller,
-        hub,
-        visitors,
-        serviceLog,
-        prepare: () => prepareLoad(this.#needs, this.#options, translations, runSpec),
-        launch: (handlers) => this.#launch(runSpec, serviceLog, handlers),
-      },
-      runSpec,
-      events,
-    )
+const launcher: ChildLauncher = {
+prepare: () => prepareLoad(this.#needs, this.#options, this.#needs.translations, order),
+launch: (_load, log, handlers) => this.#launch(order, log, handlers),
+}
+return new ChildRun(this.#needs, launcher, order, events)
   }
 
   #launch({ id, spec, mask }: RunOrder, log: ServiceLog, handlers: ChildHandlers): LaunchedChild {

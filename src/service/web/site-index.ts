@@ -1,6 +1,7 @@
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isCredentialName } from '../../base/credential-name.ts'
+import { percentDecode } from '../../base/percent-decode.ts'
 import { isWebAppManifest } from '../definition/web-app-manifest.ts'
 
 /** Maximum number of files in a site, the same as the limit for a bundle. */
@@ -93,9 +94,5 @@ function fold(address: string): string {
 }
 
 function percentDecode(address: string): string | undefined {
-  try {
-    return decodeURIComponent(address.slice(1)).normalize('NFC')
-  } catch {
-    return undefined
-  }
+  return percentDecode(address.slice(1))?.normalize('NFC')
 }

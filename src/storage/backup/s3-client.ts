@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer'
-import { createHash } from 'node:crypto'
+import { createHash, hash } from 'node:crypto'
 import http, { type IncomingHttpHeaders } from 'node:http'
 import https from 'node:https'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -150,9 +150,7 @@ export class S3Client {
       url: url.href,
       headers: {
         'user-agent': `p2p-core/${VERSION}`,
-        'x-amz-content-sha256': createHash('sha256')
-          .update(body ?? '')
-          .digest('hex'),
+        'x-amz-content-sha256': hash('sha256', body ?? '', 'hex'),
         // Object Lock requires a checksum, and this is the only one that every provider accepts.
         ...(body && { 'content-md5': createHash('md5').update(body).digest('base64') }),
       },

@@ -1,4 +1,5 @@
 import { LOG_LEVELS, type LogEntry, type LogLevel } from '../../base/log.ts'
+import { recordOf } from '../../base/parse-json.ts'
 import type { LogLine } from '../contract/log-line.ts'
 import { FIELDS_CHARACTERS_MAX, LOGGER_CHARACTERS_MAX, MESSAGE_CHARACTERS_MAX } from './limits.ts'
 
@@ -106,8 +107,4 @@ function safeFields(value: unknown): string {
   } catch {
     return '{"…":"[fields are not a JSON object]"}'
   }
-}
-
-function recordOf(value: unknown): Record<string, unknown> {
-  return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : {}
 }

@@ -1,19 +1,11 @@
 import type { Component } from '../../../src/base/component.ts'
 import type { ControlStore } from '../../../src/base/control-store.ts'
-import type { RevocationList } from '../../../src/base/credentials.ts'
+import type { NodeSigner, NodeVerifier, RevocationList } from '../../../src/base/credentials.ts'
 import type { NodeId, NodeRole } from '../../../src/base/identity.ts'
 import { silentLogger } from '../../../src/base/log.ts'
 import type { ReleasablePeers } from '../../../src/base/peer.ts'
 import type { Clock } from '../../../src/base/time.ts'
-import {
-  createGossip,
-  createRecordSigner,
-  createRecordVerifier,
-  type VerifiedChains,
-  type Gossip,
-  type RecordSigner,
-  type RecordVerifier,
-} from '../../../src/network/index.ts'
+import { createGossip, createRecordSigner, createRecordVerifier, type VerifiedChains, type Gossip } from '../../../src/network/index.ts'
 import type { RenewableCredentials } from '../../../src/pki/index.ts'
 import { SimulatedDisk, SimulatedRandom } from '../../../src/testing/index.ts'
 import type { Vault } from '../../../src/storage/index.ts'
@@ -23,8 +15,8 @@ import { openVault, VAULT_PATH } from '../../unit/storage/support.ts'
 export interface Identity {
   credentials: RenewableCredentials
   revocations: RevocationList
-  signer: RecordSigner
-  verifier: RecordVerifier
+  signer: NodeSigner
+  verifier: NodeVerifier
   proof?: { certificateChainPem: string; signature: Uint8Array }
 }
 

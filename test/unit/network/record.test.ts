@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { Buffer } from 'node:buffer'
 import { test } from 'node:test'
 import fc from 'fast-check'
+import type { NodeVerifier } from '../../../src/base/credentials.ts'
 import type { NodeIdentity } from '../../../src/base/identity.ts'
 import { canonicalJson } from '../../../src/base/canonical-json.ts'
 import { encodeRecord, openRecord, sealRecord } from '../../../src/network/record.ts'
-import type { RecordVerifier } from '../../../src/network/index.ts'
 import { simulatedSigner, simulatedVerifier } from '../../../src/testing/index.ts'
 import { SEEDED, withBadPart } from '../../support/bad-parts.ts'
 import { nodeRecord } from './swim-fixture.ts'
@@ -51,7 +51,7 @@ test('signs with a dedicated context, so that other signatures by the same key a
 })
 
 test('rejects a malformed record before verifying its signature', () => {
-  const never: RecordVerifier = { verify: () => assert.fail('verified') }
+  const never: NodeVerifier = { verify: () => assert.fail('verified') }
   const bad: unknown[] = [
     null,
     [],

@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { formatBytes } from '../../../base/bytes.ts'
 import { CliError, codeOf } from '../../../base/errors.ts'
 import { ENGINE_LABEL } from '../../../base/member.ts'
+import { plural } from '../../../base/plural.ts'
 import type { StoredLayer } from '../../../deploy/contract/artifact-uploads.ts'
 import type { ContainerOptions, LocalImage } from '../../../deploy/index.ts'
 import type { CliContext } from '../../context.ts'
@@ -126,7 +127,7 @@ async function uploadLayers(
   // Reproducible builds set the time to zero.
   const builtMs = Date.parse(facts.created ?? '')
   const built = builtMs > 0 ? `, built ${relativeTime(builtMs, cli.wallMs())}` : ''
-  const count = `${layers.length} ${layers.length === 1 ? 'layer' : 'layers'}`
+  const count = plural(layers.length, 'layer')
   const bytes = formatBytes(sent.reduce((sum, each) => sum + each, 0))
   cli.stderr.write(`${name}${built}, ${facts.platform}: ${count}, ${sent.length} new, ${bytes} sent\n`)
   return layers

@@ -1,5 +1,6 @@
 import type { Duplex } from 'node:stream'
 import { type ErrorCode, isErrorCode } from '../../../base/errors.ts'
+import { tryParseJson } from '../../../base/parse-json.ts'
 import type { ConnectionFacts } from '../../connection-facts.ts'
 import type { Pingable } from '../../session-probe.ts'
 import type { DialId } from '../dial-id.ts'
@@ -54,11 +55,7 @@ export const OPENING_BYTES_MAX = 4 * 1024
 
 /** Parses a JSON object. Returns an empty object for invalid input. */
 export function parseJsonObject(json: Buffer | undefined): Record<string, unknown> {
-  try {
-    return { ...JSON.parse(json?.toString('utf8') ?? '') }
-  } catch {
-    return {}
-  }
+  return { ...(tryParseJson(json?.toString('utf8') ?? '') as object | undefined) }
 }
 
 export function refusalResponse(status: number, { detail, code }: Record<string, unknown>): ChannelResponse {

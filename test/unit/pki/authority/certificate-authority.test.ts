@@ -6,7 +6,7 @@ import {
   type CertificateAuthorityOptions,
   createCertificateAuthority,
 } from '../../../../src/pki/coordinator/index.ts'
-import { daysLeft, readCertificate, rootFingerprint } from '../../../../src/pki/index.ts'
+import { readCertificate, rootFingerprint } from '../../../../src/pki/index.ts'
 import { createCsr, generateNodeKey } from '../../../../src/pki/x509/csr.ts'
 import { splitCertificates } from '../../../../src/pki/x509/pem.ts'
 import { systemRandom } from '../../../../src/platform/index.ts'
@@ -176,8 +176,6 @@ test('backdates a certificate by minutes, or by half its lifetime if it is short
   const nowMs = longClock.wallMs() - 500
   assert.equal(nowMs - long.notBeforeMs, 300_000)
   assert.equal(long.notAfterMs - nowMs, 365 * 86_400_000)
-  assert.equal(daysLeft(long, nowMs), 365)
-  assert.equal(daysLeft(long, nowMs + 1), 364)
 })
 
 test('never issues a leaf that outlives its CA', async () => {

@@ -11,7 +11,7 @@ import { z } from 'zod'
 import type { TlsMaterial } from '../src/base/credentials.ts'
 import { silentLogger } from '../src/base/log.ts'
 import { createLogCollectorService } from '../src/telemetry/logs/log-collector.ts'
-import { createLogMemory } from '../src/telemetry/logs/log-memory.ts'
+import { LogMemory } from '../src/telemetry/logs/log-memory.ts'
 import { systemClock } from '../src/platform/index.ts'
 import { createTokenIssuer } from '../src/api/coordinator/index.ts'
 import { defineService, method } from '../src/service/index.ts'
@@ -333,7 +333,7 @@ async function main(): Promise<void> {
   )
   manager.register(
     createLogCollectorService(
-      { memory: createLogMemory({ max: 1_000 }), log: silentLogger, store: logs },
+      { memory: new LogMemory({ max: 1_000 }), log: silentLogger, store: logs },
       { nodeId: 'c1', softwareVersion: '0' },
     ),
   )

@@ -9,7 +9,7 @@ import type { TlsMaterial } from '../src/base/credentials.ts'
 import type { LogFilter } from '../src/telemetry/contract/log-line.ts'
 import { silentLogger } from '../src/base/log.ts'
 import { createLogCollectorService } from '../src/telemetry/logs/log-collector.ts'
-import { createLogMemory } from '../src/telemetry/logs/log-memory.ts'
+import { LogMemory } from '../src/telemetry/logs/log-memory.ts'
 import { createLogStore, storeThreads } from '../src/telemetry/coordinator/index.ts'
 import { createLogShipper, createLogSpool, type LogStore } from '../src/telemetry/index.ts'
 import { createTestAuthority } from '../test/unit/transport/certificates.ts'
@@ -216,7 +216,7 @@ async function bench(): Promise<void> {
   )
   const material = await authority.issue({ nodeId: 'c1', role: 'coordinator' })
   const { transport, peers, manager } = createBenchNode('c1', 'coordinator', material)
-  const collector = { memory: createLogMemory({ max: 1_000 }), log: silentLogger, store }
+  const collector = { memory: new LogMemory({ max: 1_000 }), log: silentLogger, store }
   manager.register(createLogCollectorService(collector, { nodeId: 'c1', softwareVersion: '3.0.0' }))
   for (const component of [transport, peers, store, manager]) await component.start(signal)
   const workers: ChildProcess[] = []

@@ -1,5 +1,5 @@
 export { createAuthenticator } from './auth/authenticator.ts'
-export { type FollowedRevocations, followRevocations } from './auth/followed-revocations.ts'
+export { FollowedRevocations } from './auth/followed-revocations.ts'
 export { signInFacts } from './auth/sign-in-facts.ts'
 export { createHttpApi } from './http-api.ts'
 export type { HttpApiNeeds } from './http-needs.ts'

@@ -1,1 +1,1 @@
-export { type AuditOptions, createAuditTrail } from './audit-trail.ts'
+export { createAuditTrail } from './audit-trail.ts'

@@ -84,7 +84,7 @@ function partsOf(value: string, depth: number): string[] {
 
 /** Finds the credentials inside a URL, a connection string, a configuration file or a JSON document. */
 function credentialsIn(text: string, depth: number): string[] {
-  const json = (text.startsWith('{') ? tryParseJson(text) : undefined)
+  const json = text.startsWith('{') ? tryParseJson(text) : undefined
   if (json) return credentialsInJson('', json, depth)
   const found = [
     ...[...text.matchAll(USER_AND_PASSWORD)].flatMap(([, user, password = '']) => [password, `${user}:${password}`]),

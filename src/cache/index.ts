@@ -1,3 +1,3 @@
-export { type Cache, type CacheStats, type JsonValue, VALUE_BYTES_MAX } from './cache.ts'
+export { type Cache, type JsonValue, VALUE_BYTES_MAX } from './cache.ts'
 export { probeRedis } from './redis-probe.ts'
-export { type CacheNeeds, type CacheOptions, createCache } from './create-cache.ts'
+export { createCache } from './create-cache.ts'

@@ -34,23 +34,17 @@ export interface GatewayAgentNeeds extends PlanStoreNeeds {
   paths: TunnelForwarderNeeds['paths']
 }
 
-/** The gateway component that runs on every node. It is idle until a coordinator makes the node a gateway. */
-export interface GatewayAgent extends Component {
-  /** Maximum time that `stop` may take. */
-  readonly stopMsMax: number
-  /** Built-in service, to be registered before the services start. */
-  readonly service: ServiceDefinition
-}
-
 export function createGatewayAgent(
   needs: GatewayAgentNeeds,
   options: { identity: NodeIdentity; softwareVersion: string },
 ): GatewayAgent {
-  return new StoredGatewayAgent(needs, options)
+  return new GatewayAgent(needs, options)
 }
 
-class StoredGatewayAgent implements GatewayAgent {
+/** The gateway component that runs on every node. It is idle until a coordinator makes the node a gateway. */
+export class GatewayAgent implements Component {
   readonly name = 'gateway'
+  /** Built-in service, to be registered before the services start. */
   readonly service: ServiceDefinition
   readonly #needs: GatewayAgentNeeds
   readonly #cluster: string
@@ -118,11 +112,12 @@ class StoredGatewayAgent implements GatewayAgent {
     })
   }
 
+  /** Maximum time that `stop` may take. */
   get stopMsMax(): number {
     return this.#needs.process.stopMsMax
   }
 
-  async start(): Promise<void> {
+  async start(_signal?: AbortSignal): Promise<void> {
     const { log, membership, revocations } = this.#needs
     forwardOwnGateway(this.#needs, membership.self().record.nodeId)
     const { plan, isOutdated } = await this.#stored.load()

@@ -1,6 +1,6 @@
 export { isAddressRange } from './address-ranges.ts'
 export { DASHBOARD, dashboardOrigin, isDashboard } from './dashboard-host.ts'
-export { createGatewayAgent, type GatewayAgent } from './gateway-agent.ts'
+export { createGatewayAgent } from './gateway-agent.ts'
 export { GatewayProcess } from './gateway-process.ts'
 export { formatHost, parseHost } from './host-name.ts'
 export { HostTable } from './host-table.ts'

@@ -1,13 +1,4 @@
-import {
-  createAuthenticator,
-  createHttpApi,
-  type FollowedRevocations,
-  followRevocations,
-  type HttpApiNeeds,
-  loadHttpApp,
-  type RateLimits,
-  signInFacts,
-} from '../api/index.ts'
+import { createAuthenticator, createHttpApi, FollowedRevocations, type HttpApiNeeds, loadHttpApp, type RateLimits, signInFacts } from '../api/index.ts'
 import { RpcError } from '../base/errors.ts'
 import { isLeadershipDisputed, trackLeaderRecord } from '../base/leader.ts'
 import type { Member } from '../base/member.ts'
@@ -17,7 +8,7 @@ import { contextOfNode, createNodeControl } from '../deploy/index.ts'
 import type { Gossip } from '../network/index.ts'
 import { rootFingerprint } from '../pki/index.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random, whileLoading } from '../platform/index.ts'
-import { createRateLimiter } from '../transport/index.ts'
+import { RateLimiter } from '../transport/index.ts'
 import type { BuiltNode } from './build-services.ts'
 import type { Control } from './control/control.ts'
 import { singleCoordinatorView } from './control/single-coordinator.ts'
@@ -38,12 +29,10 @@ export async function openApi(stack: ComponentStack, node: BuiltNode, options: N
   const dns =
     config.dns &&
     (await stack.start(
-      (
-        await import('../network/dns/index.ts')
-      ).createDnsServer({ membership: gossip, clock, random, log }, { ...config.dns, cluster }),
+      new (await import('../network/dns/index.ts')).DnsServer({ membership: gossip, clock, random, log }, { ...config.dns, cluster }),
     ))
   const revokedTokens = await stack.start(
-    followRevocations({
+    new FollowedRevocations({
       store: node.vault.store,
       clock,
       log,
@@ -199,7 +188,7 @@ function apiNeeds(
 
 function createRateLimits(limits: NonNullable<NodeConfig['rateLimits']>): RateLimits {
   const make = ({ requestsPerMinute, burst }: { requestsPerMinute: number; burst: number }) =>
-    createRateLimiter({ clock }, { perMinute: requestsPerMinute, burst })
+    new RateLimiter({ clock }, { perMinute: requestsPerMinute, burst })
   return { rpc: make(limits.rpc), health: make(limits.health), default: make(limits.default) }
 }
 

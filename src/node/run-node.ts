@@ -4,13 +4,7 @@ import { messageOf, P2PError } from '../base/errors.ts'
 import type { LogEntry, Logger } from '../base/log.ts'
 import { explainSystemError } from '../base/system-errors.ts'
 import { VERSION } from '../base/version.ts'
-import {
-  createLogMemory,
-  createLogSpool,
-  type LogMemory,
-  type LogSpool,
-  type OtlpExporter,
-} from '../telemetry/index.ts'
+import { createLogSpool, LogMemory, type LogSpool, type OtlpExporter } from '../telemetry/index.ts'
 import type { NodeConfig } from '../config/index.ts'
 import type { ReleaseControl } from '../deploy/index.ts'
 import {
@@ -77,7 +71,7 @@ export async function runNode(options: RunNodeOptions): Promise<number> {
 
 async function runLogged(options: RunNodeOptions): Promise<number> {
   const { config, onLine } = options
-  const logMemory = createLogMemory({ max: config.logEntriesMax, traceId: currentTraceId })
+  const logMemory = new LogMemory({ max: config.logEntriesMax, traceId: currentTraceId })
   const logSpool = createLogSpool(
     { clock: systemClock, random: systemRandom, files: systemFiles, log: () => log, traceId: currentTraceId },
     { directory: join(config.stateDirectory, 'log-spool'), bytesMax: config.logSpoolBytesMax },

@@ -4,21 +4,7 @@ export type { CallSpan, SpanListener } from './calls/call-span.ts'
 export { currentTraceId } from './calls/invocation.ts'
 export { neverRan } from './calls/routing/resilience.ts'
 export type { ResultCache } from './calls/dispatch/result-cache.ts'
-export type {
-  Caller,
-  JsonSchema,
-  MethodDescriptor,
-  MethodMetrics,
-  RpcAnswer,
-  RpcEndpoint,
-  RpcRequest,
-  ServiceDescription,
-  ServiceDirectory,
-  ServiceContract,
-  ServiceMetricsSnapshot,
-  ServiceMetricsSource,
-  ServiceStatus,
-} from './definition/descriptor.ts'
+export type { Caller, JsonSchema, MethodDescriptor, MethodMetrics, RpcEndpoint, RpcRequest, ServiceDescription, ServiceDirectory, ServiceContract, ServiceMetricsSnapshot, ServiceMetricsSource } from './definition/descriptor.ts'
 export type { RunClass } from './definition/loaded-service.ts'
 export { undescribedValues } from './definition/method-descriptor.ts'
 export {
@@ -60,24 +46,13 @@ export { MAIN_FILES } from './drivers/main-file.ts'
 export { packageFolders } from './drivers/package-folders.ts'
 export { escapePlaceholders } from './drivers/placeholders.ts'
 export { holdsService, whyNoService } from './drivers/unusable-folder.ts'
-export type { StoppedServices } from './host/node-service-host.ts'
-export { confinementGap, type ConfinementGap } from './processes/confinement.ts'
+export { confinementGap } from './processes/confinement.ts'
 export { hiddenPathFinder } from './processes/hidden-paths.ts'
 export { systemTools } from './processes/system-tools.ts'
 export { defineService, type ServiceDefinition } from './sdk/define-service.ts'
 export { method, type MethodCall } from './sdk/method.ts'
-export {
-  createServiceManager,
-  type ServiceManager,
-  type ServiceManagerNeeds,
-  type ServiceManagerOptions,
-} from './service-manager.ts'
-export {
-  type StandaloneServiceNeeds,
-  type StandaloneServiceOptions,
-  type StandaloneCall,
-  StandaloneService,
-} from './standalone-service.ts'
+export { createServiceManager, type ServiceManager, type ServiceManagerOptions } from './service-manager.ts'
+export { type StandaloneCall, StandaloneService } from './standalone-service.ts'
 export type { ServiceExitFields } from './supervision/service-exit-report.ts'
 export { dataDirectoryOf, installationFileOf, servicesStateOf, volumesFileOf } from './processes/service-directories.ts'
 export { ContainerEngine } from './containers/container-engine.ts'

@@ -7,6 +7,7 @@ import type { Random } from '../base/random.ts'
 import type { Clock } from '../base/time.ts'
 import type { CommitQueue } from './commit-queue.ts'
 import { LeaseTimers } from './lease-timers.ts'
+import { compactedError } from './vault/change-history.ts'
 import { LEASES_MAX } from './vault/limits.ts'
 import type { Change } from './vault/records.ts'
 import { checkedTransaction, type TransactionBatch } from './vault/transaction-batch.ts'
@@ -129,7 +130,7 @@ export class VaultStore implements ControlStore {
     let revision = fromRevision
     while (!signal.aborted) {
       const { state, history, ended } = this.#open()
-      if (revision <= history.forgottenRevision) throw compactedError(revision, history.forgottenRevision)
+      if (revision <= history.forgottenRevision) throw compactedError(revision, history.forgottenRevision + 1)
       if (revision > state.revision) {
         if (ended) throw ended
         await this.#nextWake(signal)
@@ -193,9 +194,4 @@ function copyOf({ key, value, createRevision, revision, version }: Entry): Entry
 
 function keyOf(event: ChangeEvent): string {
   return event.type === 'put' ? event.entry.key : event.key
-}
-
-function compactedError(revision: number, forgotten: number): StorageError {
-  const message = `Revision ${revision} has been compacted; the oldest available revision is ${forgotten + 1}. Read the range of keys again, then watch from the revision that the read returns`
-  return new StorageError('P2P_STORAGE_COMPACTED', message, { revision, oldestRevision: forgotten + 1 })
 }

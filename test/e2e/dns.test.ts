@@ -11,7 +11,7 @@ import { silentLogger } from '../../src/base/log.ts'
 import type { Member } from '../../src/base/member.ts'
 import type { Clock } from '../../src/base/time.ts'
 import { frameMessage } from '../../src/network/dns/message-splitter.ts'
-import { createDnsServer, type DnsServerOptions } from '../../src/network/dns/index.ts'
+import { DnsServer, type DnsServerOptions } from '../../src/network/dns/index.ts'
 import { systemClock, systemRandom } from '../../src/platform/index.ts'
 import { CLUSTER, decodeReply, member, membershipOf, queryBytes, type Reply } from '../unit/network/dns/fixture.ts'
 import { ManualClock } from '../support/manual-clock.ts'
@@ -37,7 +37,7 @@ const MEMBERS = [
 
 interface Started {
   port: number
-  server: ReturnType<typeof createDnsServer>
+  server: DnsServer
   clock: Clock
 }
 
@@ -49,7 +49,7 @@ async function start(
     ...options
   }: { members?: Member[]; clock?: Clock } & Partial<DnsServerOptions> = {},
 ): Promise<Started> {
-  const server = createDnsServer(
+  const server = new DnsServer(
     { membership: membershipOf(members), clock, random: systemRandom, log: silentLogger },
     { address: HOST, port: 0, cluster: CLUSTER, ...options },
   )

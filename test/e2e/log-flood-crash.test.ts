@@ -8,7 +8,7 @@ import type { NodeIdentity } from '../../src/base/identity.ts'
 import { silentLogger } from '../../src/base/log.ts'
 import type { PeerTarget } from '../../src/base/peer.ts'
 import { createLogCollectorService } from '../../src/telemetry/logs/log-collector.ts'
-import { createLogMemory } from '../../src/telemetry/logs/log-memory.ts'
+import { LogMemory } from '../../src/telemetry/logs/log-memory.ts'
 import { systemClock, systemFiles, systemRandom } from '../../src/platform/index.ts'
 import { createServiceManager } from '../../src/service/index.ts'
 import { createLogStore, storeThreads } from '../../src/telemetry/coordinator/index.ts'
@@ -66,7 +66,7 @@ async function coordinate({ material, directory }: Order): Promise<void> {
     },
     { directory, retentionMs: 86_400_000, bytesMax: 2 ** 30 },
   )
-  const collector = { memory: createLogMemory({ max: 1_000 }), log: silentLogger, store }
+  const collector = { memory: new LogMemory({ max: 1_000 }), log: silentLogger, store }
   manager.register(createLogCollectorService(collector, { nodeId: 'c1', softwareVersion: '3.0.0' }))
   for (const component of [transport, peers, store, manager]) await component.start(signal)
   process.on('message', () => void readAll(store).then((messages) => process.send?.(messages)))

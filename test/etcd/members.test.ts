@@ -5,20 +5,7 @@ import { request } from 'node:https'
 import { join } from 'node:path'
 import { describe, test } from 'node:test'
 import { put } from '../../src/base/control-store.ts'
-import {
-  addLearner,
-  createEtcdMember,
-  findEtcd,
-  holdPeerPort,
-  inspectEtcd,
-  listMembers,
-  peerPortProblem,
-  promoteMember,
-  readClusterEntries,
-  removeMember,
-  versionProblem,
-  withRecoveredCopy,
-} from '../../src/storage/etcd/index.ts'
+import { addLearner, EtcdMember, findEtcd, holdPeerPort, inspectEtcd, listMembers, peerPortProblem, promoteMember, readClusterEntries, removeMember, versionProblem, withRecoveredCopy } from '../../src/storage/etcd/index.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { bytesOf, refusal } from '../unit/storage/support.ts'
 import {
@@ -66,7 +53,7 @@ describe('a supervised member', { skip, concurrency: true }, () => {
     const etcdPath = join(temporaryDirectory(scope), 'etcd')
     const release = await holdPeerPort(port, HOST)
     scope.after(release)
-    const member = await scope.start(createEtcdMember(needs, { directory, etcdPath }))
+    const member = await scope.start(new EtcdMember(needs, { directory, etcdPath }))
     assert.match(await eventually(() => member.problem), /etcd was not found at/)
     symlinkSync(execFileSync('which', ['etcd'], { encoding: 'utf8' }).trim(), etcdPath)
     await eventually(() => member.problem?.includes('change etcd_peer_port'))
@@ -81,7 +68,7 @@ describe('a supervised member', { skip, concurrency: true }, () => {
     const { member, directory } = await startMember(scope, 'a')
     await member.stop()
     rmSync(join(directory, 'data'), { recursive: true })
-    const again = await scope.start(createEtcdMember(needs, { directory }))
+    const again = await scope.start(new EtcdMember(needs, { directory }))
     assert.match(await eventually(() => again.problem), /is missing. Remove this coordinator and add it again/)
     assert.ok(!existsSync(join(directory, 'data')))
     await assert.rejects(
@@ -109,7 +96,7 @@ describe('a supervised member', { skip, concurrency: true }, () => {
   test('frees a full database, so that a leader is elected again', async () => {
     await using scope = new Scope()
     const { directory } = await prepare(scope, 'a')
-    const member = await scope.start(createEtcdMember(needs, { directory, quotaBytes: 4 << 20 }))
+    const member = await scope.start(new EtcdMember(needs, { directory, quotaBytes: 4 << 20 }))
     await member.ready(never)
     const node = await stand(scope, await readyKeyspace(scope, member.client), 'a')
     const first = await node.term()
@@ -152,7 +139,7 @@ describe('a supervised member', { skip, concurrency: true }, () => {
     await removeMember(needs, a.client, 'c', never)
     await removeMember(needs, a.client, 'c', never)
     assert.deepEqual(await voters(), ['a', 'b'])
-    const removed = await scope.start(createEtcdMember(needs, c))
+    const removed = await scope.start(new EtcdMember(needs, c))
     assert.match(await eventually(() => removed.problem), /it was removed from the etcd cluster/)
     await removed.stop()
 

@@ -23,25 +23,11 @@ export interface FollowedRevocationsNeeds {
   fetchAll: (coordinator: NodeId, signal: AbortSignal) => Promise<readonly string[]>
 }
 
-/** Access tokens revoked by other coordinators. */
-export interface FollowedRevocations extends Component {
-  /** @param id a token ID or session ID */
-  isRevoked(id: string): boolean
-  /** Returns the revoked IDs that may still be in use. */
-  ids(): string[]
-  /** Calls the listener when {@link ids} grows. @returns a function that unsubscribes */
-  onChange(listener: () => void): () => void
-}
-
 /**
  * Keeps track of the access tokens that other coordinators have revoked. Each revocation is stored on disk until the token expires. A
  * coordinator's gossip record holds only its latest revocations, so the full list is fetched whenever a revocation may have been missed.
  */
-export function followRevocations(needs: FollowedRevocationsNeeds): FollowedRevocations {
-  return new StoredFollowedRevocations(needs)
-}
-
-class StoredFollowedRevocations implements FollowedRevocations {
+export class FollowedRevocations implements Component {
   readonly name = 'revoked access tokens'
   readonly #needs: FollowedRevocationsNeeds
   readonly #log: Logger
@@ -63,7 +49,7 @@ class StoredFollowedRevocations implements FollowedRevocations {
     this.#stored = new RevokedTokens(needs.store, 'auth/revoked-elsewhere/')
   }
 
-  async start(): Promise<void> {
+  async start(_signal?: AbortSignal): Promise<void> {
     const { membership } = this.#needs
     await this.#stored.load()
     this.#unsubscribe = membership.onChange(({ member }) => this.#onMemberChange(member))
@@ -78,14 +64,17 @@ class StoredFollowedRevocations implements FollowedRevocations {
     this.#retry?.cancel()
   }
 
+  /** @param id a token ID or session ID */
   isRevoked(id: string): boolean {
     return this.#unsaved.has(id) || this.#stored.has(id)
   }
 
+  /** Returns the revoked IDs that may still be in use. */
   ids(): string[] {
     return [...this.#unsaved, ...this.#stored.current(this.#needs.clock.wallMs())]
   }
 
+  /** Calls the listener when {@link ids} grows. @returns a function that unsubscribes */
   onChange(listener: () => void): () => void {
     return this.#listeners.add(listener)
   }

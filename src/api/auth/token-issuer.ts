@@ -33,66 +33,6 @@ export interface AccessToken {
   role: PersonRole
 }
 
-/** Issues and revokes access tokens. Coordinator only. */
-export interface TokenIssuer {
-  /**
-   * Returns the public keys as a JWK set in JSON. The set is published in the coordinator's gossip record, so that every node can verify
-   * tokens offline. Recent revocations are included as an extra field (RFC 7517 section 5), so that every node rejects the revoked tokens.
-   */
-  publicKeys(): string
-  /** Returns the IDs of revoked tokens and sessions that may still be in use, most recently revoked first. */
-  revokedIds(): string[]
-  /** Calls the listener when {@link publicKeys} changes. @returns a function that unsubscribes */
-  onKeysChange(listener: () => void): () => void
-  /**
-   * Returns this coordinator's operator credential. If `current` is valid, it is returned unchanged. Otherwise a new credential replaces it,
-   * which happens on first start or after the credential file was lost. The caller must store the credential in a file that only the node's
-   * operating system user can read. The issuer stores only a hash, which is durable once this resolves.
-   * @param owner the coordinator that owns the credential, if there are several. If omitted, all other credentials are deleted.
-   */
-  ensureOperatorCredential(current: string | undefined, owner?: NodeId): Promise<string>
-  /** Deletes the operator credential of a former coordinator. */
-  deleteOperatorCredential(owner: NodeId): Promise<void>
-  /**
-   * @param options.role defaults to the credential's role and cannot exceed it
-   * @param options.ttlS seconds, 1 to TOKEN_TTL_S_MAX
-   * @throws {RpcError} P2P_AUTH_CREDENTIAL_INVALID
-   */
-  issue(credential: string, options: { role?: PersonRole; ttlS?: number; record: RecordAction }): Promise<AccessToken>
-  /**
-   * Creates the secret of a single-use sign-in link, valid for {@link LOGIN_LINK_TTL_S}.
-   * @throws {RpcError} P2P_AUTH_CREDENTIAL_INVALID
-   */
-  makeLink(credential: string, record: RecordAction): Promise<string>
-  /** Redeems a link secret for a token. @throws {RpcError} P2P_AUTH_CREDENTIAL_INVALID if it is unknown, used or expired */
-  issueForLink(secret: string, options: { ttlS: number; record: RecordAction }): Promise<AccessToken>
-  /**
-   * Issues a successor to a valid token, expiring at most {@link TOKEN_TTL_S_MAX} after the user signed in. The old token stays valid until it
-   * expires.
-   * @returns undefined if the expiry cannot be extended
-   * @throws {RpcError} P2P_AUTH_TOKEN_INVALID, P2P_AUTH_TOKEN_EXPIRED, P2P_AUTH_TOKEN_REVOKED
-   */
-  renew(token: string, options: { ttlS: number }): Promise<AccessToken | undefined>
-  /** Verifies a token. @throws {RpcError} the same codes as `renew` */
-  read(token: string): Promise<VerifiedToken>
-  /** Issues a token for a user whom the caller has already authenticated. */
-  sign(user: SignedInUser, ttlS: number): Promise<AccessToken>
-  /** Signs a statement that proves a user's identity to a host. Nodes do not accept this statement as an access token. */
-  signAssertion(assertion: Assertion): Promise<string>
-  /**
-   * Revokes tokens and sessions by ID and then applies the steps in `extraSteps`. The change is durable once this resolves.
-   * @param ids the IDs to revoke, each with the time (Unix milliseconds) by which every token with that ID will have expired
-   */
-  withdraw(ids: readonly { id: string; endsMs: number }[], extraSteps?: readonly Step[]): Promise<void>
-  /**
-   * Revokes a token and the session it belongs to. Durable once this resolves.
-   * @throws {RpcError} P2P_AUTH_TOKEN_INVALID, P2P_AUTH_TOKEN_EXPIRED, P2P_AUTH_TOKEN_REVOKED
-   */
-  revoke(token: string, record?: RecordAction): Promise<void>
-  /** @param id a token ID or session ID */
-  isRevoked(id: string): boolean
-}
-
 /** The user that a token is issued to. */
 export interface SignedInUser {
   name: string
@@ -128,11 +68,12 @@ const PUBLISHED_REVOCATIONS_MAX = 150
 const CREDENTIAL_KEY = 'auth/credentials/operator'
 
 /** @param options.cluster the issuer named in the tokens */
-export function createTokenIssuer(needs: TokenIssuerNeeds, options: { cluster: string }): TokenIssuer & Component {
-  return new StoredTokenIssuer(needs, options.cluster)
+export function createTokenIssuer(needs: TokenIssuerNeeds, options: { cluster: string }): TokenIssuer {
+  return new TokenIssuer(needs, options.cluster)
 }
 
-class StoredTokenIssuer implements TokenIssuer, Component {
+/** Issues and revokes access tokens. Coordinator only. */
+export class TokenIssuer implements Component {
   readonly name = 'token-issuer'
   readonly #needs: TokenIssuerNeeds
   readonly #cluster: string
@@ -182,6 +123,10 @@ class StoredTokenIssuer implements TokenIssuer, Component {
     for (const listener of this.#listeners) listener()
   }
 
+  /**
+   * Returns the public keys as a JWK set in JSON. The set is published in the coordinator's gossip record, so that every node can verify
+   * tokens offline. Recent revocations are included as an extra field (RFC 7517 section 5), so that every node rejects the revoked tokens.
+   */
   publicKeys(): string {
     const revoked = this.revokedIds()
     return JSON.stringify({
@@ -191,10 +136,12 @@ class StoredTokenIssuer implements TokenIssuer, Component {
     })
   }
 
+  /** Returns the IDs of revoked tokens and sessions that may still be in use, most recently revoked first. */
   revokedIds(): string[] {
     return this.#revoked.current(this.#needs.clock.wallMs())
   }
 
+  /** Calls the listener when {@link publicKeys} changes. @returns a function that unsubscribes */
   onKeysChange(listener: () => void): () => void {
     const unsubscribe = this.#revoked.onChange(listener)
     this.#listeners.add(listener)
@@ -204,6 +151,12 @@ class StoredTokenIssuer implements TokenIssuer, Component {
     }
   }
 
+  /**
+   * Returns this coordinator's operator credential. If `current` is valid, it is returned unchanged. Otherwise a new credential replaces it,
+   * which happens on first start or after the credential file was lost. The caller must store the credential in a file that only the node's
+   * operating system user can read. The issuer stores only a hash, which is durable once this resolves.
+   * @param owner the coordinator that owns the credential, if there are several. If omitted, all other credentials are deleted.
+   */
   async ensureOperatorCredential(current: string | undefined, owner?: NodeId): Promise<string> {
     const key = owner === undefined ? CREDENTIAL_KEY : `${CREDENTIAL_KEY}/${owner}`
     const [foundKey] = [...this.#credentials].find(([, { hash }]) => current && matchesCredential(current, hash)) ?? []
@@ -220,6 +173,7 @@ class StoredTokenIssuer implements TokenIssuer, Component {
     return credential
   }
 
+  /** Deletes the operator credential of a former coordinator. */
   async deleteOperatorCredential(owner: NodeId): Promise<void> {
     const key = `${CREDENTIAL_KEY}/${owner}`
     if (!this.#credentials.has(key)) return
@@ -227,6 +181,11 @@ class StoredTokenIssuer implements TokenIssuer, Component {
     this.#credentials.delete(key)
   }
 
+  /**
+   * @param options.role defaults to the credential's role and cannot exceed it
+   * @param options.ttlS seconds, 1 to TOKEN_TTL_S_MAX
+   * @throws {RpcError} P2P_AUTH_CREDENTIAL_INVALID
+   */
   async issue(
     credential: string,
     options: { role?: PersonRole; ttlS?: number; record: RecordAction },
@@ -245,6 +204,10 @@ class StoredTokenIssuer implements TokenIssuer, Component {
     return this.sign({ name: OPERATOR, role }, ttlS)
   }
 
+  /**
+   * Creates the secret of a single-use sign-in link, valid for {@link LOGIN_LINK_TTL_S}.
+   * @throws {RpcError} P2P_AUTH_CREDENTIAL_INVALID
+   */
   async makeLink(credential: string, record: RecordAction): Promise<string> {
     const { role } = this.#checked(credential)
     await record({ name: OPERATOR, role })
@@ -252,6 +215,7 @@ class StoredTokenIssuer implements TokenIssuer, Component {
     return this.#links.create(role)
   }
 
+  /** Redeems a link secret for a token. @throws {RpcError} P2P_AUTH_CREDENTIAL_INVALID if it is unknown, used or expired */
   async issueForLink(secret: string, { ttlS, record }: { ttlS: number; record: RecordAction }): Promise<AccessToken> {
     const role = this.#links.redeem(secret)
     if (!role) {
@@ -264,6 +228,12 @@ class StoredTokenIssuer implements TokenIssuer, Component {
     return this.sign({ name: OPERATOR, role }, ttlS)
   }
 
+  /**
+   * Issues a successor to a valid token, expiring at most {@link TOKEN_TTL_S_MAX} after the user signed in. The old token stays valid until it
+   * expires.
+   * @returns undefined if the expiry cannot be extended
+   * @throws {RpcError} P2P_AUTH_TOKEN_INVALID, P2P_AUTH_TOKEN_EXPIRED, P2P_AUTH_TOKEN_REVOKED
+   */
   async renew(token: string, { ttlS }: { ttlS: number }): Promise<AccessToken | undefined> {
     const { principal, expiresAtMs, signedInMs, jti, sid = jti } = await this.read(token)
     assert(principal.kind === 'person', 'a token must belong to a user')
@@ -276,6 +246,7 @@ class StoredTokenIssuer implements TokenIssuer, Component {
     return this.sign({ name, role, signedInS: signedInMs / 1000, sid }, endS - nowS)
   }
 
+  /** Verifies a token. @throws {RpcError} the same codes as `renew` */
   async read(token: string): Promise<VerifiedToken> {
     return (await this.#tokenVerifier()).verify(token)
   }
@@ -290,6 +261,7 @@ class StoredTokenIssuer implements TokenIssuer, Component {
     )
   }
 
+  /** Issues a token for a user whom the caller has already authenticated. */
   async sign({ name, role, sid, signedInS }: SignedInUser, ttlS: number): Promise<AccessToken> {
     const { SignJWT, importJWK } = await import('jose')
     const { kid, privateJwk } = this.#signingKey()
@@ -312,6 +284,7 @@ class StoredTokenIssuer implements TokenIssuer, Component {
     return { access_token: token, token_type: 'bearer', expires_in: ttlS, role }
   }
 
+  /** Signs a statement that proves a user's identity to a host. Nodes do not accept this statement as an access token. */
   async signAssertion({ host, name, role, sid, browser, endsMs }: Assertion): Promise<string> {
     const { SignJWT, importJWK } = await import('jose')
     const { kid, privateJwk } = this.#signingKey()
@@ -325,6 +298,10 @@ class StoredTokenIssuer implements TokenIssuer, Component {
       .sign(await importJWK(privateJwk, TOKEN_ALGORITHM))
   }
 
+  /**
+   * Revokes a token and the session it belongs to. Durable once this resolves.
+   * @throws {RpcError} P2P_AUTH_TOKEN_INVALID, P2P_AUTH_TOKEN_EXPIRED, P2P_AUTH_TOKEN_REVOKED
+   */
   async revoke(token: string, record?: RecordAction): Promise<void> {
     const { principal, jti, expiresAtMs, sid, signedInMs } = await this.read(token)
     if (principal.kind === 'person') await record?.(principal)
@@ -334,17 +311,22 @@ class StoredTokenIssuer implements TokenIssuer, Component {
     this.#log.info('Access token revoked', { caller: principalLabel(principal), jti })
   }
 
+  /**
+   * Revokes tokens and sessions by ID and then applies the steps in `extraSteps`. The change is durable once this resolves.
+   * @param ids the IDs to revoke, each with the time (Unix milliseconds) by which every token with that ID will have expired
+   */
   async withdraw(ids: readonly { id: string; endsMs: number }[], extraSteps: readonly Step[] = []): Promise<void> {
     await this.#revoked.add(ids, this.#needs.clock.wallMs(), extraSteps)
   }
 
+  /** @param id a token ID or session ID */
   isRevoked(id: string): boolean {
     return this.#revoked.has(id)
   }
 
   async #tokenVerifier(): Promise<TokenVerifier> {
-    const { createTokenVerifier } = await import('./token-verifier.ts')
-    this.#verifier ??= createTokenVerifier(
+    const { TokenVerifier } = await import('./token-verifier.ts')
+    this.#verifier ??= new TokenVerifier(
       {
         clock: this.#needs.clock,
         // This key set does not need to list revocations, because `isRevoked` checks for them.

@@ -38,27 +38,14 @@ export interface VerifyOptions {
   ignoresExpiry?: boolean
 }
 
-/** Verifies access tokens offline. */
-export interface TokenVerifier {
-  /**
-   * @throws {RpcError} P2P_AUTH_TOKEN_INVALID, P2P_AUTH_TOKEN_EXPIRED, P2P_AUTH_TOKEN_REVOKED
-   * @see RFC 9068 (access token profile), RFC 8725 (fixed algorithm, typ, issuer and audience)
-   */
-  verify(token: string, options?: VerifyOptions): Promise<VerifiedToken>
-}
-
 /** Maximum number of cached tokens. Tokens are cached because verifying a signature takes about 0.4 ms. */
 const CACHED_TOKENS_MAX = 1_000
 
 /** Maximum number of key sets to use. A limit is needed because the key sets come from other nodes. */
 const KEY_SETS_MAX = 32
 
-/** @param options.cluster the expected issuer */
-export function createTokenVerifier(needs: TokenVerifierNeeds, options: { cluster: () => string }): TokenVerifier {
-  return new JoseTokenVerifier(needs, options.cluster)
-}
-
-class JoseTokenVerifier implements TokenVerifier {
+/** Verifies access tokens offline. */
+export class TokenVerifier {
   readonly #needs: TokenVerifierNeeds
   readonly #cluster: () => string
   readonly #cache = new LRUCache<string, VerifiedToken>({ max: CACHED_TOKENS_MAX })
@@ -66,11 +53,16 @@ class JoseTokenVerifier implements TokenVerifier {
   #keys = new Map<string, JWK>()
   #revoked = new Set<string>()
 
-  constructor(needs: TokenVerifierNeeds, cluster: () => string) {
+  /** @param options.cluster the expected issuer */
+  constructor(needs: TokenVerifierNeeds, { cluster }: { cluster: () => string }) {
     this.#needs = needs
     this.#cluster = cluster
   }
 
+  /**
+   * @throws {RpcError} P2P_AUTH_TOKEN_INVALID, P2P_AUTH_TOKEN_EXPIRED, P2P_AUTH_TOKEN_REVOKED
+   * @see RFC 9068 (access token profile), RFC 8725 (fixed algorithm, typ, issuer and audience)
+   */
   async verify(token: string, { ignoresExpiry = false }: VerifyOptions = {}): Promise<VerifiedToken> {
     this.#refreshKeys()
     let verified = this.#cache.get(token)

@@ -1,4 +1,4 @@
-export { type AccessToken, createTokenIssuer, type TokenIssuer, type TokenIssuerNeeds } from '../auth/token-issuer.ts'
-export { createFetchJson, type FetchJson } from '../users/oidc/oidc-fetch.ts'
-export { createOidc, type Oidc, type OidcOptions } from '../users/oidc/oidc.ts'
-export { createUserServices, type UserServices } from '../users/user-services.ts'
+export { createTokenIssuer, type TokenIssuer } from '../auth/token-issuer.ts'
+export { createFetchJson } from '../users/oidc/oidc-fetch.ts'
+export { createOidc, type Oidc } from '../users/oidc/oidc.ts'
+export { createUserServices } from '../users/user-services.ts'

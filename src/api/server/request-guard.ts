@@ -1,7 +1,7 @@
 import { RpcError } from '../../base/errors.ts'
 import { ANONYMOUS, type Principal, principalLabel } from '../../base/identity.ts'
 import type { Clock } from '../../base/time.ts'
-import { addressPrefix, type ConnectionFacts, createRateLimiter, type RateLimiter } from '../../transport/index.ts'
+import { addressPrefix, type ConnectionFacts, RateLimiter } from '../../transport/index.ts'
 import { ACCESS, accessRoleOf, isAllowed, type RouteKey } from '../auth/access.ts'
 import type { Authenticator, Credentialed } from '../auth/authenticator.ts'
 
@@ -69,10 +69,10 @@ class TableGate implements RequestGuard {
     this.#authenticator = authenticator
     this.#limits = limits && {
       ...limits,
-      joining: createRateLimiter({ clock }, JOINING_LIMIT),
-      uploads: createRateLimiter({ clock }, UPLOAD_LIMIT),
-      'page-files': createRateLimiter({ clock }, PAGE_FILES_LIMIT),
-      nodes: createRateLimiter({ clock }, NODE_LIMIT),
+      joining: new RateLimiter({ clock }, JOINING_LIMIT),
+      uploads: new RateLimiter({ clock }, UPLOAD_LIMIT),
+      'page-files': new RateLimiter({ clock }, PAGE_FILES_LIMIT),
+      nodes: new RateLimiter({ clock }, NODE_LIMIT),
     }
   }
 

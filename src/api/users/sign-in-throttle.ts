@@ -1,7 +1,7 @@
 import { LRUCache } from 'lru-cache'
 import { RpcError } from '../../base/errors.ts'
 import type { Clock } from '../../base/time.ts'
-import { createRateLimiter, type RateLimiter } from '../../transport/index.ts'
+import { RateLimiter } from '../../transport/index.ts'
 
 /** Number of failed attempts allowed without a delay, to tolerate typos. */
 const FREE_FAILURES = 4
@@ -34,7 +34,7 @@ export class SignInThrottle {
 
   constructor(clock: Clock) {
     this.#clock = clock
-    this.#sources = createRateLimiter({ clock }, SOURCE_LIMIT)
+    this.#sources = new RateLimiter({ clock }, SOURCE_LIMIT)
   }
 
   /**

@@ -8,6 +8,7 @@ import type { Clock } from '../../base/time.ts'
 import type { HostCommand, ServiceHost } from '../../service/index.ts'
 import { type DataDirection, type ServiceCommand, TRANSFER_EXIT } from '../contract/service-command.ts'
 import type { ServiceData } from '../data/service-data.ts'
+import { joinChunks } from '../join-chunks.ts'
 
 /** A transfer is cancelled if the client neither sends nor reads anything for this long. */
 const SILENCE_MS_MAX = 60_000
@@ -103,7 +104,8 @@ export class DataTransfers {
     this.#needs.requireIdle(service)
     const failure = await host.whileStopped(service, async () => {
       log.info('Exporting data', { service })
-      for await (const chunk of joined(data.archive(service, onNote))) {
+      // Each chunk is sent as one message, and even a small file produces three.
+      for await (const chunk of joinChunks(data.archive(service, onNote), OUTPUT_BYTES / 4)) {
         signal.throwIfAborted()
         if (!output.write(chunk)) await this.#fromClient(once(output, 'drain'), signal)
       }
@@ -163,19 +165,4 @@ export class DataTransfers {
       signal.removeEventListener('abort', onAbort)
     })
   }
-}
-
-/** Joins small chunks, because each chunk is sent as one message and even a small file produces three. */
-async function* joined(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-  let pending: Uint8Array[] = []
-  let pendingBytes = 0
-  for await (const chunk of chunks) {
-    pending.push(chunk)
-    pendingBytes += chunk.length
-    if (pendingBytes < OUTPUT_BYTES / 4) continue
-    yield Buffer.concat(pending)
-    pending = []
-    pendingBytes = 0
-  }
-  yield Buffer.concat(pending)
 }

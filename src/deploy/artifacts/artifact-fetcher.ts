@@ -25,28 +25,6 @@ export interface FetchOptions {
   onProgress?: (progress: FetchProgress) => void
 }
 
-/** Fetches artifacts from other nodes into this node's store. */
-export interface ArtifactFetcher {
-  /**
-   * Fetches an artifact signed by a coordinator of this cluster, trying neighbours in random order and coordinators last. Partial downloads
-   * resume, even after a failure or restart. Concurrent callers share one fetch, which uses the first caller's sources and is cancelled once
-   * all callers have aborted. Segments that the service's newest stored bundle has too are copied from that bundle.
-   * @throws {DeployError} P2P_BUNDLE_SIGNATURE_INVALID; P2P_ARTIFACT_UNAVAILABLE with each source's reason; P2P_ARTIFACT_NO_ROOM;
-   * P2P_ARTIFACT_BUSY; errors from {@link readBundleManifest}
-   */
-  fetch(signed: SignedBundle, sources: readonly ArtifactSource[], options: FetchOptions): Promise<ArtifactFacts>
-  /**
-   * Fetches the missing layers of a verified bundle, whose signature covers their digests. Progress counts all of them together.
-   * @param sources called for each layer, because a large image takes long enough for nodes to come and go
-   * @throws {DeployError} the same errors as {@link fetch}
-   */
-  fetchLayers(
-    layers: readonly StoredLayer[],
-    sources: () => readonly ArtifactSource[],
-    options: FetchOptions,
-  ): Promise<void>
-}
-
 export interface ArtifactFetcherNeeds {
   store: ArtifactStore
   verifier: NodeVerifier
@@ -66,10 +44,6 @@ export interface ArtifactFetcherOptions {
 const FETCHES_MAX_DEFAULT = 2
 const STALL_MS_DEFAULT = 15_000
 
-export function createArtifactFetcher(needs: ArtifactFetcherNeeds, options: ArtifactFetcherOptions): ArtifactFetcher {
-  return new SharingArtifactFetcher(needs, options)
-}
-
 interface Fetch {
   work: SharedTask<unknown>
   listeners: Set<(progress: FetchProgress) => void>
@@ -82,7 +56,8 @@ interface FetchJob {
   commit(writer: ArtifactWriter, signal: AbortSignal): Promise<unknown>
 }
 
-class SharingArtifactFetcher implements ArtifactFetcher {
+/** Fetches artifacts from other nodes into this node's store. */
+export class ArtifactFetcher {
   readonly #needs: ArtifactFetcherNeeds
   readonly #cluster: string
   readonly #stallMs: number
@@ -99,6 +74,13 @@ class SharingArtifactFetcher implements ArtifactFetcher {
     this.#layerSlots = new Semaphore(fetchesMax ?? FETCHES_MAX_DEFAULT)
   }
 
+  /**
+   * Fetches an artifact signed by a coordinator of this cluster, trying neighbours in random order and coordinators last. Partial downloads
+   * resume, even after a failure or restart. Concurrent callers share one fetch, which uses the first caller's sources and is cancelled once
+   * all callers have aborted. Segments that the service's newest stored bundle has too are copied from that bundle.
+   * @throws {DeployError} P2P_BUNDLE_SIGNATURE_INVALID; P2P_ARTIFACT_UNAVAILABLE with each source's reason; P2P_ARTIFACT_NO_ROOM;
+   * P2P_ARTIFACT_BUSY; errors from {@link readBundleManifest}
+   */
   async fetch(signed: SignedBundle, sources: readonly ArtifactSource[], options: FetchOptions): Promise<ArtifactFacts> {
     const statement = verifiedStatement(this.#needs.verifier, signed, this.#cluster, options.trustedDigest)
     const commit: FetchJob['commit'] = async (writer, signal) =>
@@ -106,6 +88,11 @@ class SharingArtifactFetcher implements ArtifactFetcher {
     return (await this.#join({ statement, sources, slots: this.#slots, commit }, options)) as ArtifactFacts
   }
 
+  /**
+   * Fetches the missing layers of a verified bundle, whose signature covers their digests. Progress counts all of them together.
+   * @param sources called for each layer, because a large image takes long enough for nodes to come and go
+   * @throws {DeployError} the same errors as {@link fetch}
+   */
   async fetchLayers(
     layers: readonly StoredLayer[],
     sources: () => readonly ArtifactSource[],

@@ -24,20 +24,6 @@ import type { ArtifactWriter } from './artifact-writer.ts'
 import { baseOf } from './stored-segments.ts'
 import { eachUntilAborted } from './until-aborted.ts'
 
-/** A coordinator's store of all bundles in the cluster. */
-export interface ArtifactRepository extends ArtifactUploads {
-  /**
-   * Removes all bundles that are not in `keep` and are more than an hour old. Then, while the store is more than half full, removes the oldest
-   * bundles that are not in `needed`.
-   */
-  keepOnly(keep: ReadonlySet<ArtifactDigest>, needed: ReadonlySet<ArtifactDigest>): Promise<void>
-  /**
-   * Signs a bundle with the coordinator's current certificate. Called when a node is fetching the bundle.
-   * @returns undefined if the bundle is not stored here
-   */
-  sign(digest: ArtifactDigest): SignedBundle | undefined
-}
-
 export interface ArtifactRepositoryNeeds {
   store: ArtifactStore
   signer: NodeSigner
@@ -55,13 +41,6 @@ const UPLOADS_MAX = 16
 const VERIFIED_SEGMENTS_MAX = 16_384
 const IDLE_MS_MAX = 60 * 60 * 1_000
 
-export function createArtifactRepository(
-  needs: ArtifactRepositoryNeeds,
-  options: ArtifactRepositoryOptions,
-): ArtifactRepository & Component {
-  return new UploadingArtifactRepository(needs, options)
-}
-
 type Authorise = NonNullable<Parameters<ArtifactUploads['commit']>[1]>
 
 interface Upload {
@@ -73,7 +52,8 @@ interface Upload {
   expiry: Timer
 }
 
-class UploadingArtifactRepository implements ArtifactRepository, Component {
+/** A coordinator's store of all bundles in the cluster. */
+export class ArtifactRepository implements ArtifactUploads, Component {
   readonly name = 'artifact repository'
   readonly #store: ArtifactStore
   readonly #signer: NodeSigner
@@ -97,7 +77,7 @@ class UploadingArtifactRepository implements ArtifactRepository, Component {
     this.#cluster = cluster
   }
 
-  async start(): Promise<void> {}
+  async start(_signal?: AbortSignal): Promise<void> {}
 
   /** Stops the repository. Unfinished uploads are retained and can be resumed after the node restarts. */
   async stop(): Promise<void> {
@@ -178,11 +158,19 @@ class UploadingArtifactRepository implements ArtifactRepository, Component {
     })
   }
 
+  /**
+   * Removes all bundles that are not in `keep` and are more than an hour old. Then, while the store is more than half full, removes the oldest
+   * bundles that are not in `needed`.
+   */
   async keepOnly(keep: ReadonlySet<ArtifactDigest>, needed: ReadonlySet<ArtifactDigest>): Promise<void> {
     await this.#store.collect(keep)
     await this.#store.makeRoom(needed)
   }
 
+  /**
+   * Signs a bundle with the coordinator's current certificate. Called when a node is fetching the bundle.
+   * @returns undefined if the bundle is not stored here
+   */
   sign(digest: ArtifactDigest): SignedBundle | undefined {
     const stored = this.#store.get(digest)
     if (!stored) return undefined

@@ -17,43 +17,7 @@ import type { StoredLayer } from '../contract/artifact-uploads.ts'
 import type { ArtifactDigest } from '../contract/deployment.ts'
 import { type ArtifactFacts, factsOf } from './artifact-facts.ts'
 import { CHUNK_BYTES_MAX } from './artifact-source.ts'
-import { type ArtifactWriter, PartialArtifact } from './artifact-writer.ts'
-
-/** Stores bundles and image layers on this node's disk, keyed by digest. A layer is kept as long as a stored bundle lists it. */
-export interface ArtifactStore {
-  has(digest: ArtifactDigest): boolean
-  get(digest: ArtifactDigest): ArtifactFacts | undefined
-  /** Lists the bundles, oldest first. */
-  list(): ArtifactFacts[]
-  layer(digest: ArtifactDigest): StoredLayer | undefined
-  /** Returns those of the layers that are stored, and keeps them until a bundle lists them, for at most a day. */
-  reserveLayers(diffIds: readonly string[]): StoredLayer[]
-  /** Whether a stored bundle lists a layer that is not stored. */
-  lacksLayers(bundle: ArtifactDigest): boolean
-  /**
-   * Streams an artifact from `offset`, in chunks of at most 256 KiB.
-   * @throws {DeployError} P2P_ARTIFACT_UNKNOWN; P2P_ARTIFACT_OFFSET_MISMATCH if `offset` is beyond the end;
-   * P2P_ARTIFACT_DIGEST_MISMATCH in place of the last chunk of a corrupted layer, which is then removed
-   */
-  read(digest: ArtifactDigest, offset?: number, signal?: AbortSignal): AsyncIterable<Uint8Array>
-  /**
-   * Starts writing an artifact, or resumes where an earlier writer stopped, even across a restart. Only one writer per artifact is allowed at
-   * a time.
-   * @throws {DeployError} P2P_ARTIFACT_BUSY; P2P_ARTIFACT_TOO_LARGE; P2P_ARTIFACT_NO_ROOM if the store would exceed its limit
-   */
-  write(digest: ArtifactDigest, sizeBytes: number, signal: AbortSignal, type?: ArtifactType): Promise<ArtifactWriter>
-  /** Removes a bundle unless it is being read or written. @returns whether it was removed */
-  remove(digest: ArtifactDigest): Promise<boolean>
-  /** Removes a bundle together with the layers that no other bundle or upload needs. */
-  discard(digest: ArtifactDigest): Promise<void>
-  /** Removes artifacts that are not in `keep` and are more than an hour old, and partial artifacts that have been idle for a day. */
-  collect(keep: ReadonlySet<ArtifactDigest>): Promise<ArtifactDigest[]>
-  /**
-   * Removes artifacts that are not in `keep`, oldest first, until the store is half empty. Artifacts stored in the last few minutes are
-   * retained.
-   */
-  makeRoom(keep: ReadonlySet<ArtifactDigest>): Promise<ArtifactDigest[]>
-}
+import { ArtifactWriter } from './artifact-writer.ts'
 
 type ArtifactType = 'bundle' | 'layer'
 
@@ -91,14 +55,8 @@ const NAME = /^([0-9a-f]{64})\.(bundle|json|part)$/
 /** A layer's file name holds its digest and its diff ID, so it needs no metadata file. */
 const LAYER_NAME = /^([0-9a-f]{64})\.([0-9a-f]{64})\.layer$/
 
-export function createArtifactStore(
-  needs: ArtifactStoreNeeds,
-  options: ArtifactStoreOptions,
-): ArtifactStore & Component {
-  return new DiskArtifactStore(needs, options)
-}
-
-class DiskArtifactStore implements ArtifactStore, Component {
+/** Stores bundles and image layers on this node's disk, keyed by digest. A layer is kept as long as a stored bundle lists it. */
+export class ArtifactStore implements Component {
   readonly name = 'artifact store'
   readonly #files: Files
   readonly #clock: Clock
@@ -129,7 +87,7 @@ class DiskArtifactStore implements ArtifactStore, Component {
   }
 
   /** Loads the stored artifacts and cleans up after any crash. */
-  async start(): Promise<void> {
+  async start(_signal?: AbortSignal): Promise<void> {
     await this.#files.makeDirectory(this.#directory)
     const names = new Set((await this.#files.list(this.#directory)).sort())
     for (const name of names) {
@@ -156,6 +114,7 @@ class DiskArtifactStore implements ArtifactStore, Component {
     return this.#artifacts.get(digest)
   }
 
+  /** Lists the bundles, oldest first. */
   list(): ArtifactFacts[] {
     return [...this.#artifacts.values()].sort((a, b) => a.storedAtMs - b.storedAtMs)
   }
@@ -164,6 +123,7 @@ class DiskArtifactStore implements ArtifactStore, Component {
     return this.#layers.get(digest)
   }
 
+  /** Returns those of the layers that are stored, and keeps them until a bundle lists them, for at most a day. */
   reserveLayers(diffIds: readonly string[]): StoredLayer[] {
     const byDiffId = new Map([...this.#layers.values()].map((layer) => [layer.diffId, layer]))
     const found = diffIds.flatMap((diffId) => byDiffId.get(diffId) ?? [])
@@ -171,10 +131,16 @@ class DiskArtifactStore implements ArtifactStore, Component {
     return found
   }
 
+  /** Whether a stored bundle lists a layer that is not stored. */
   lacksLayers(bundle: ArtifactDigest): boolean {
     return this.get(bundle)?.image?.layers.some(({ digest }) => !this.#layers.has(digest)) ?? false
   }
 
+  /**
+   * Streams an artifact from `offset`, in chunks of at most 256 KiB.
+   * @throws {DeployError} P2P_ARTIFACT_UNKNOWN; P2P_ARTIFACT_OFFSET_MISMATCH if `offset` is beyond the end;
+   * P2P_ARTIFACT_DIGEST_MISMATCH in place of the last chunk of a corrupted layer, which is then removed
+   */
   async *read(digest: ArtifactDigest, offset = 0, signal?: AbortSignal): AsyncGenerator<Uint8Array, void, undefined> {
     const { sizeBytes } = this.#known(digest)
     if (offset > sizeBytes) {
@@ -194,6 +160,11 @@ class DiskArtifactStore implements ArtifactStore, Component {
     }
   }
 
+  /**
+   * Starts writing an artifact, or resumes where an earlier writer stopped, even across a restart. Only one writer per artifact is allowed at
+   * a time.
+   * @throws {DeployError} P2P_ARTIFACT_BUSY; P2P_ARTIFACT_TOO_LARGE; P2P_ARTIFACT_NO_ROOM if the store would exceed its limit
+   */
   async write(
     digest: ArtifactDigest,
     sizeBytes: number,
@@ -213,7 +184,7 @@ class DiskArtifactStore implements ArtifactStore, Component {
       throw asDiskFull(error, path)
     }
     this.#parts.delete(digest)
-    const writer = new PartialArtifact(digest, sizeBytes, path, file, {
+    const writer = new ArtifactWriter(digest, sizeBytes, path, file, {
       publish: (bundle, signed) => this.#publish(digest, sizeBytes, bundle, signed),
       publishLayer: (diffId) => this.#publishLayer({ diffId, digest, sizeBytes }),
       release: (keptBytes) => this.#release(digest, keptBytes),
@@ -227,6 +198,7 @@ class DiskArtifactStore implements ArtifactStore, Component {
     return writer
   }
 
+  /** Removes a bundle unless it is being read or written. @returns whether it was removed */
   async remove(digest: ArtifactDigest): Promise<boolean> {
     if (this.#reading.has(digest) || !this.#artifacts.delete(digest)) return false
     await this.#files.remove(this.#path(digest, 'bundle'))
@@ -234,15 +206,21 @@ class DiskArtifactStore implements ArtifactStore, Component {
     return true
   }
 
+  /** Removes a bundle together with the layers that no other bundle or upload needs. */
   async discard(digest: ArtifactDigest): Promise<void> {
     if (await this.remove(digest)) await this.#removeUnusedLayers()
   }
 
+  /** Removes artifacts that are not in `keep` and are more than an hour old, and partial artifacts that have been idle for a day. */
   async collect(keep: ReadonlySet<ArtifactDigest>): Promise<ArtifactDigest[]> {
     for (const digest of this.#parts.keys()) await this.#findPart(digest)
     return this.#removeOldest(keep, GRACE_MS, () => false)
   }
 
+  /**
+   * Removes artifacts that are not in `keep`, oldest first, until the store is half empty. Artifacts stored in the last few minutes are
+   * retained.
+   */
   makeRoom(keep: ReadonlySet<ArtifactDigest>): Promise<ArtifactDigest[]> {
     return this.#removeOldest(keep, GRACE_MS_MIN, () => {
       return this.#usedBytes() <= this.#bytesMax / 2 && this.#count() <= ARTIFACTS_MAX / 2

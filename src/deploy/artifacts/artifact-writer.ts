@@ -9,38 +9,6 @@ import type { ArtifactDigest } from '../contract/deployment.ts'
 import type { ArtifactFacts } from './artifact-facts.ts'
 import { CHUNK_BYTES_MAX } from './artifact-source.ts'
 
-/** Writes one artifact sequentially; calls must not overlap. The writer is closed by `commit`, `close`, `discard` or a failed `append`. */
-export interface ArtifactWriter {
-  readonly digest: ArtifactDigest
-  readonly sizeBytes: number
-  /** Number of bytes written, which is the offset of the next chunk. */
-  readonly offset: number
-  /**
-   * Writes a chunk. Wait for the promise before writing the next chunk.
-   * @throws {DeployError} P2P_ARTIFACT_TOO_LARGE if the chunk would exceed the declared size (the chunk is not written). P2P_ARTIFACT_NO_ROOM
-   * and disk errors discard all data written so far.
-   */
-  append(chunk: Uint8Array): Promise<void>
-  /** Reads the bytes written so far, from the beginning. */
-  content(): AsyncIterable<Uint8Array>
-  /** False once the writer is closed. */
-  readonly isOpen: boolean
-  /** Whether all bytes have been written and match the digest. */
-  readonly isWhole: boolean
-  /**
-   * Durably adds the artifact to the store, or discards it if it is invalid.
-   * @param bundle the bundle's own manifest
-   * @throws {DeployError} P2P_ARTIFACT_DIGEST_MISMATCH if it is incomplete; any error from `append`
-   */
-  commit(bundle: BundleManifest, signed: SignedBundle): Promise<ArtifactFacts>
-  /** Like {@link commit}, for an image layer. The caller is responsible for the diff ID. */
-  commitLayer(diffId: string): Promise<void>
-  /** Closes the writer and keeps the partial data, so that another writer can resume. Idempotent. */
-  close(): Promise<void>
-  /** Deletes the partial data. Idempotent. */
-  discard(): Promise<void>
-}
-
 /** Callbacks that notify the store when a writer closes. */
 export interface WriterOwner {
   /** Called when the file is closed and complete. */
@@ -50,8 +18,11 @@ export interface WriterOwner {
   release(keptBytes: number): Promise<void>
 }
 
-/** A partial artifact on disk. Data is hashed as it is written; existing data is hashed once on resume. */
-export class PartialArtifact implements ArtifactWriter {
+/**
+ * Writes one artifact to disk sequentially; calls must not overlap. Data is hashed as it is written; existing data is hashed once on resume.
+ * The writer is closed by `commit`, `close`, `discard` or a failed `append`.
+ */
+export class ArtifactWriter {
   readonly digest: ArtifactDigest
   readonly sizeBytes: number
   readonly #path: string
@@ -70,6 +41,7 @@ export class PartialArtifact implements ArtifactWriter {
     this.#owner = owner
   }
 
+  /** Number of bytes written, which is the offset of the next chunk. */
   get offset(): number {
     return this.#offset
   }
@@ -85,6 +57,11 @@ export class PartialArtifact implements ArtifactWriter {
     }
   }
 
+  /**
+   * Writes a chunk. Wait for the promise before writing the next chunk.
+   * @throws {DeployError} P2P_ARTIFACT_TOO_LARGE if the chunk would exceed the declared size (the chunk is not written). P2P_ARTIFACT_NO_ROOM
+   * and disk errors discard all data written so far.
+   */
   async append(chunk: Uint8Array): Promise<void> {
     if (this.#offset + chunk.byteLength > this.sizeBytes) {
       throw new DeployError(
@@ -98,6 +75,7 @@ export class PartialArtifact implements ArtifactWriter {
     this.#offset += chunk.byteLength
   }
 
+  /** Reads the bytes written so far, from the beginning. */
   async *content(): AsyncGenerator<Uint8Array, void, undefined> {
     for (let offset = 0; offset < this.#offset; ) {
       const chunk = await this.#file.read(offset, Math.min(CHUNK_BYTES_MAX, this.#offset - offset))
@@ -107,18 +85,26 @@ export class PartialArtifact implements ArtifactWriter {
     }
   }
 
+  /** False once the writer is closed. */
   get isOpen(): boolean {
     return this.#isOpen
   }
 
+  /** Whether all bytes have been written and match the digest. */
   get isWhole(): boolean {
     return this.#offset === this.sizeBytes && this.#hash.copy().digest('hex') === this.digest
   }
 
+  /**
+   * Durably adds the artifact to the store, or discards it if it is invalid.
+   * @param bundle the bundle's own manifest
+   * @throws {DeployError} P2P_ARTIFACT_DIGEST_MISMATCH if it is incomplete; any error from `append`
+   */
   commit(bundle: BundleManifest, signed: SignedBundle): Promise<ArtifactFacts> {
     return this.#commit(() => this.#owner.publish(bundle, signed))
   }
 
+  /** Like {@link commit}, for an image layer. The caller is responsible for the diff ID. */
   commitLayer(diffId: string): Promise<void> {
     return this.#commit(() => this.#owner.publishLayer(diffId))
   }
@@ -132,12 +118,14 @@ export class PartialArtifact implements ArtifactWriter {
     })
   }
 
+  /** Closes the writer and keeps the partial data, so that another writer can resume. Idempotent. */
   async close(): Promise<void> {
     if (!this.#isOpen) return
     await this.#end()
     await this.#owner.release(this.#offset)
   }
 
+  /** Deletes the partial data. Idempotent. */
   async discard(): Promise<void> {
     if (!this.#isOpen) return
     await this.#end()

@@ -28,30 +28,6 @@ export interface UnpackOptions {
   onProgress?: ((fraction: number) => void) | undefined
 }
 
-/** Manages unpacked bundles. Each bundle is in a directory named after its digest, and a directory gets that name only once it is complete. */
-export interface BundleFolders {
-  has(digest: ArtifactDigest): boolean
-  list(): ArtifactDigest[]
-  /** Finds an unpacked bundle. @returns undefined if it does not exist, or was corrupted and has been removed */
-  get(digest: ArtifactDigest): Promise<UnpackedBundle | undefined>
-  /**
-   * Verifies and unpacks a bundle signed by a coordinator of this cluster. The bundle is unpacked under a temporary name, then renamed
-   * atomically. If it is already unpacked, `source` is not read.
-   * @throws {DeployError} P2P_BUNDLE_SIGNATURE_INVALID; P2P_BUNDLE_INVALID, P2P_BUNDLE_DAMAGED, P2P_BUNDLE_TOO_LARGE,
-   * P2P_BUNDLE_ENTRY_FORBIDDEN, P2P_ARTIFACT_DIGEST_MISMATCH; P2P_ARTIFACT_NO_ROOM. No files are left behind on error.
-   */
-  unpack(
-    signed: SignedBundle,
-    source: AsyncIterable<Uint8Array>,
-    signal: AbortSignal,
-    options?: UnpackOptions,
-  ): Promise<UnpackedBundle>
-  /** Removes a bundle's directory. The files of a large bundle disappear in the background. */
-  remove(digest: ArtifactDigest): Promise<void>
-  /** Removes the spare copies of all other bundles in the background. */
-  keepSpares(isNeeded: (digest: ArtifactDigest) => boolean): void
-}
-
 export interface BundleFoldersNeeds {
   files: Files
   verifier: NodeVerifier
@@ -72,14 +48,8 @@ const UNFINISHED = '.new'
 /** Approximate size of a file's entry in the manifest. */
 const ENTRY_BYTES = 150
 
-export function createBundleFolders(
-  needs: BundleFoldersNeeds,
-  options: BundleFoldersOptions,
-): BundleFolders & Component {
-  return new DiskBundleFolders(needs, options)
-}
-
-class DiskBundleFolders implements BundleFolders, Component {
+/** Manages unpacked bundles. Each bundle is in a directory named after its digest, and a directory gets that name only once it is complete. */
+export class BundleFolders implements Component {
   readonly name = 'bundle folders'
   readonly #files: Files
   readonly #verifier: NodeVerifier
@@ -103,7 +73,7 @@ class DiskBundleFolders implements BundleFolders, Component {
   }
 
   /** Loads the unpacked bundles and cleans up after any crash. */
-  async start(): Promise<void> {
+  async start(_signal?: AbortSignal): Promise<void> {
     await this.#files.makeDirectory(this.#directory)
     for (const name of await this.#files.list(this.#directory)) {
       if (DIGEST.test(name)) this.#unpacked.add(name)
@@ -124,10 +94,17 @@ class DiskBundleFolders implements BundleFolders, Component {
     return [...this.#unpacked]
   }
 
+  /** Finds an unpacked bundle. @returns undefined if it does not exist, or was corrupted and has been removed */
   get(digest: ArtifactDigest): Promise<UnpackedBundle | undefined> {
     return this.#serialised(digest, () => this.#get(digest))
   }
 
+  /**
+   * Verifies and unpacks a bundle signed by a coordinator of this cluster. The bundle is unpacked under a temporary name, then renamed
+   * atomically. If it is already unpacked, `source` is not read.
+   * @throws {DeployError} P2P_BUNDLE_SIGNATURE_INVALID; P2P_BUNDLE_INVALID, P2P_BUNDLE_DAMAGED, P2P_BUNDLE_TOO_LARGE,
+   * P2P_BUNDLE_ENTRY_FORBIDDEN, P2P_ARTIFACT_DIGEST_MISMATCH; P2P_ARTIFACT_NO_ROOM. No files are left behind on error.
+   */
   async unpack(
     signed: SignedBundle,
     source: AsyncIterable<Uint8Array>,
@@ -140,10 +117,12 @@ class DiskBundleFolders implements BundleFolders, Component {
     })
   }
 
+  /** Removes a bundle's directory. The files of a large bundle disappear in the background. */
   remove(digest: ArtifactDigest): Promise<void> {
     return this.#serialised(digest, () => this.#remove(digest))
   }
 
+  /** Removes the spare copies of all other bundles in the background. */
   keepSpares(isNeeded: (digest: ArtifactDigest) => boolean): void {
     this.#spares?.keepOnly(isNeeded)
   }

@@ -6,6 +6,7 @@ import { pipeline } from 'node:stream/promises'
 import { createGzip } from 'node:zlib'
 import type { BaseBundle } from '../contract/artifact-uploads.ts'
 import type { ArtifactDigest } from '../contract/deployment.ts'
+import { joinChunks } from '../join-chunks.ts'
 import { bundleError } from './bundle-error.ts'
 import { BUNDLE_LIMITS } from './bundle-limits.ts'
 import {
@@ -89,7 +90,7 @@ export async function packFiles(
   try {
     if (large) {
       const entries = (from: number, to: number) =>
-        coalesceChunks(tarEntries(files.slice(from, to), listed.slice(from, to)))
+        joinChunks(tarEntries(files.slice(from, to), listed.slice(from, to)), WRITE_BYTES)
       const onProgress = (sizeBytes: number, fraction: number): void => {
         checkSize(sizeBytes)
         large.onProgress?.(HASHING_SHARE + (1 - HASHING_SHARE) * fraction)
@@ -165,21 +166,6 @@ async function* tarEntries(
   }
 }
 
-/** Joins small parts, because each write to zlib is a round trip to the thread pool. */
-async function* coalesceChunks(parts: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
-  let pending: Uint8Array[] = []
-  let pendingBytes = 0
-  for await (const part of parts) {
-    pending.push(part)
-    pendingBytes += part.byteLength
-    if (pendingBytes < WRITE_BYTES) continue
-    yield Buffer.concat(pending)
-    pending = []
-    pendingBytes = 0
-  }
-  yield Buffer.concat(pending)
-}
-
 /** Writes the archive as a single gzip member. @returns its size */
 async function writeStream(
   handle: FileHandle,
@@ -196,7 +182,8 @@ async function writeStream(
       await handle.appendFile(chunk)
     }
   }
-  await pipeline(Readable.from(coalesceChunks(content)), createGzip(), store, { signal })
+  // Each write to zlib is a round trip to the thread pool.
+  await pipeline(Readable.from(joinChunks(content, WRITE_BYTES)), createGzip(), store, { signal })
   return sizeBytes
 }
 

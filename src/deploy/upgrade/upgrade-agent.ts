@@ -43,14 +43,6 @@ export interface UpgradeAgentNeeds {
   }
 }
 
-/** Switches this node to another release at a coordinator's request and reports the result. */
-export interface UpgradeAgent extends Component {
-  /** The built-in service `program`. */
-  readonly service: ServiceDefinition
-  /** Call this once the node is serving requests. A new release cannot be confirmed as healthy before then. */
-  ready(): void
-}
-
 interface UpgradeRequest extends ReleaseVersion {
   upgrade: string
 }
@@ -59,11 +51,13 @@ export function createUpgradeAgent(
   needs: UpgradeAgentNeeds,
   options: { identity: NodeIdentity; softwareVersion: string },
 ): UpgradeAgent {
-  return new SwitchingUpgradeAgent(needs, options)
+  return new UpgradeAgent(needs, options)
 }
 
-class SwitchingUpgradeAgent implements UpgradeAgent {
+/** Switches this node to another release at a coordinator's request and reports the result. */
+export class UpgradeAgent implements Component {
   readonly name = 'program-agent'
+  /** The built-in service `program`. */
   readonly service: ServiceDefinition
   readonly #needs: UpgradeAgentNeeds
   readonly #identity: NodeIdentity
@@ -96,7 +90,7 @@ class SwitchingUpgradeAgent implements UpgradeAgent {
     this.service = this.#define()
   }
 
-  async start(): Promise<void> {
+  async start(_signal?: AbortSignal): Promise<void> {
     this.#unsubscribe.push(this.#needs.membership.onChange(() => this.#membersChanged()))
     this.#membersChanged()
   }
@@ -109,6 +103,7 @@ class SwitchingUpgradeAgent implements UpgradeAgent {
     await this.#reports.stop()
   }
 
+  /** Call this once the node is serving requests. A new release cannot be confirmed as healthy before then. */
   ready(): void {
     this.#isReady = true
     const { failed } = this.#needs.control.pointer() ?? {}

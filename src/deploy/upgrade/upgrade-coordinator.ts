@@ -43,26 +43,20 @@ export interface UpgradeCoordinatorNeeds {
   prepareRestart?: (nodeId: NodeId) => Promise<void>
 }
 
-/** Upgrades P2P Core on the nodes; coordinators only. An upgrade resumes after a restart. */
-export interface UpgradeCoordinator extends Component {
-  /**
-   * The built-in service `upgrades`. Register it before the node starts its services, because the stored state is loaded when this service
-   * starts.
-   */
-  readonly service: ServiceDefinition
-  /** Returns the artifact that nodes may still need to fetch. */
-  artifactInUse(): ArtifactDigest | undefined
-}
-
 export function createUpgradeCoordinator(
   needs: UpgradeCoordinatorNeeds,
   options: { identity: NodeIdentity; softwareVersion: string },
 ): UpgradeCoordinator {
-  return new StoredUpgradeCoordinator(needs, options)
+  return new UpgradeCoordinator(needs, options)
 }
 
-class StoredUpgradeCoordinator implements UpgradeCoordinator {
+/** Upgrades P2P Core on the nodes; coordinators only. An upgrade resumes after a restart. */
+export class UpgradeCoordinator implements Component {
   readonly name = 'upgrades'
+  /**
+   * The built-in service `upgrades`. Register it before the node starts its services, because the stored state is loaded when this service
+   * starts.
+   */
   readonly service: ServiceDefinition
   readonly #needs: UpgradeCoordinatorNeeds
   readonly #identity: NodeIdentity
@@ -102,7 +96,7 @@ class StoredUpgradeCoordinator implements UpgradeCoordinator {
     )
   }
 
-  async start(): Promise<void> {
+  async start(_signal?: AbortSignal): Promise<void> {
     await this.#change((upgrade) => upgrade)
   }
 
@@ -114,6 +108,7 @@ class StoredUpgradeCoordinator implements UpgradeCoordinator {
     await this.#queue.settled
   }
 
+  /** Returns the artifact that nodes may still need to fetch. */
   artifactInUse(): ArtifactDigest | undefined {
     return this.#upgrade?.state === 'running' ? this.#upgrade.digest : undefined
   }

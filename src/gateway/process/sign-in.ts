@@ -5,7 +5,7 @@ import { codeOf, messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
-import { addressPrefix, createRateLimiter, type RateLimiter } from '../../transport/index.ts'
+import { addressPrefix, RateLimiter } from '../../transport/index.ts'
 import { AssertionVerifier } from '../assertion-verifier.ts'
 import type { Assertion } from '../contract/assertion.ts'
 import type { GatewayPlan, SignInEndpoint } from '../contract/gateway-admin.ts'
@@ -85,7 +85,7 @@ export class SignIn {
   constructor(needs: SignInNeeds) {
     this.#needs = needs
     this.#verifier = new AssertionVerifier(needs.clock)
-    this.#limiter = createRateLimiter(needs, CODES_LIMIT)
+    this.#limiter = new RateLimiter(needs, CODES_LIMIT)
   }
 
   applyPlan({ signIn, gateway }: GatewayPlan, cluster: string): void {

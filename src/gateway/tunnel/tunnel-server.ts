@@ -44,20 +44,12 @@ export interface TunnelServerNeeds {
   log: Logger
 }
 
-/** Accepts tunnels from gateways to this node's services. A service can be reached only if some host routes to it. */
-export interface TunnelServer extends Component {
-  /**
-   * Dials the gateway on another node. The gateway then opens tunnels over the connection as if it had dialled this node.
-   * @throws {TransportError} P2P_TRANSPORT_UNREACHABLE, P2P_TRANSPORT_IDENTITY_MISMATCH
-   */
-  dial(nodeId: NodeId, at: { addresses: readonly string[]; token: string }, signal: AbortSignal): Promise<void>
-}
-
 export function createTunnelServer(needs: TunnelServerNeeds, options: { cluster: string }): TunnelServer {
-  return new GuardedTunnelServer(needs, options)
+  return new TunnelServer(needs, options)
 }
 
-class GuardedTunnelServer implements TunnelServer {
+/** Accepts tunnels from gateways to this node's services. A service can be reached only if some host routes to it. */
+export class TunnelServer implements Component {
   readonly name = 'tunnels'
   readonly #needs: TunnelServerNeeds
   readonly #cluster: string
@@ -84,6 +76,10 @@ class GuardedTunnelServer implements TunnelServer {
     })
   }
 
+  /**
+   * Dials the gateway on another node. The gateway then opens tunnels over the connection as if it had dialled this node.
+   * @throws {TransportError} P2P_TRANSPORT_UNREACHABLE, P2P_TRANSPORT_IDENTITY_MISMATCH
+   */
   async dial(
     nodeId: NodeId,
     { addresses, token }: { addresses: readonly string[]; token: string },

@@ -6,13 +6,7 @@ import type { Component } from '../../base/component.ts'
 import { messageOf, NetworkError } from '../../base/errors.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Clock, Timer } from '../../base/time.ts'
-import {
-  addressPrefix,
-  createRateLimiter,
-  formatHostPort,
-  type HostPort,
-  type RateLimiter,
-} from '../../transport/index.ts'
+import { addressPrefix, formatHostPort, type HostPort, RateLimiter } from '../../transport/index.ts'
 import {
   type DnsQuery,
   type Rcode,
@@ -56,21 +50,6 @@ export interface DnsStats {
   dropped: number
 }
 
-/** Answers DNS queries using the cluster's member list (docs/reference/protocol/dns.md). */
-export interface DnsServer {
-  /** Returns the listening address. Valid only between `start` and `stop`. */
-  address(): HostPort
-  stats(): DnsStats
-}
-
-/**
- * Creates a DNS server that exposes the cluster's names to applications that are unaware of P2P Core. `start` throws NetworkError
- * P2P_NETWORK_DNS_UNAVAILABLE if the port is in use or not permitted.
- */
-export function createDnsServer(needs: DnsServerNeeds, options: DnsServerOptions): DnsServer & Component {
-  return new MembershipDnsServer(needs, options)
-}
-
 /** Maximum number of TCP connections. Beyond this, the connection that has been idle longest is closed (RFC 7766 section 6.2.3). */
 const CONNECTIONS_MAX = 64
 const TCP_IDLE_MS = 10_000
@@ -85,7 +64,11 @@ const LIMIT = { perMinute: 12_000, burst: 1_000 } as const
 /** Maximum number of attempts to find a port that is free for both UDP and TCP, when port 0 is requested. */
 const PORT_ATTEMPTS_MAX = 10
 
-class MembershipDnsServer implements DnsServer, Component {
+/**
+ * Answers DNS queries from the cluster's member list, for applications that are unaware of P2P Core (docs/reference/protocol/dns.md).
+ * `start` throws NetworkError P2P_NETWORK_DNS_UNAVAILABLE if the port is in use or not permitted.
+ */
+export class DnsServer implements Component {
   readonly name = 'dns'
   readonly #clock: Clock
   readonly #log: Logger
@@ -111,8 +94,8 @@ class MembershipDnsServer implements DnsServer, Component {
     this.#log = needs.log.child('DNS')
     this.#options = options
     this.#zone = new Zone(needs, options.cluster)
-    this.#udpLimiter = createRateLimiter(needs, LIMIT)
-    this.#tcpLimiter = createRateLimiter(needs, LIMIT)
+    this.#udpLimiter = new RateLimiter(needs, LIMIT)
+    this.#tcpLimiter = new RateLimiter(needs, LIMIT)
   }
 
   async start(signal: AbortSignal): Promise<void> {
@@ -142,6 +125,7 @@ class MembershipDnsServer implements DnsServer, Component {
     ])
   }
 
+  /** Returns the listening address. Valid only between `start` and `stop`. */
   address(): HostPort {
     const place = this.#tcp?.address() as AddressInfo | null | undefined
     assert(place, 'the DNS server must be listening to have an address')

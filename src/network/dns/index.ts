@@ -1,7 +1,1 @@
-export {
-  createDnsServer,
-  type DnsServer,
-  type DnsServerNeeds,
-  type DnsServerOptions,
-  type DnsStats,
-} from './dns-server.ts'
+export { DnsServer, type DnsServerOptions, type DnsStats } from './dns-server.ts'

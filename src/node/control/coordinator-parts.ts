@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { VERSION } from '../../base/version.ts'
-import { type ArtifactRepository, createArtifactRepository } from '../../deploy/index.ts'
+import { ArtifactRepository } from '../../deploy/index.ts'
 import { systemClock as clock, systemFiles as files } from '../../platform/index.ts'
 import {
   createClusterMetrics,
@@ -73,7 +73,7 @@ export async function startCoordinatorParts(
   )
   await stack.start(builtInServices(services, [dashboard]))
   const artifacts = await stack.start(
-    createArtifactRepository({ store: node.deployments.store, signer: node.signer, clock, log }, identity),
+    new ArtifactRepository({ store: node.deployments.store, signer: node.signer, clock, log }, identity),
   )
   return { logs, timeline, metrics, artifacts }
 }

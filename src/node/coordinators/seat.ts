@@ -4,22 +4,7 @@ import { getJson, jsonValue, type Operation, put } from '../../base/control-stor
 import { messageOf } from '../../base/errors.ts'
 import type { NodeRole } from '../../base/identity.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
-import {
-  CA_GUARD,
-  ChangeCounter,
-  createElection,
-  createEtcdMember,
-  dropClusterEntries,
-  type Election,
-  type EtcdClient,
-  type EtcdMember,
-  type EtcdNeeds,
-  type Keyspace,
-  type MemberOptions,
-  prepareMember,
-  type SeenChanges,
-  type Term as ElectedTerm,
-} from '../../storage/etcd/index.ts'
+import { CA_GUARD, ChangeCounter, createElection, dropClusterEntries, type Election, type EtcdClient, EtcdMember, type EtcdNeeds, type Keyspace, type MemberOptions, prepareMember, type SeenChanges, type Term as ElectedTerm } from '../../storage/etcd/index.ts'
 import { ETCD_MEMBERSHIP_KEY, storeRole } from '../control/stored-role.ts'
 import type { NodeStorage } from '../open-storage.ts'
 import type { NodeOptions } from '../options.ts'
@@ -41,7 +26,7 @@ export interface EtcdParticipantNeeds extends EtcdNeeds {
 export class EtcdParticipant {
   /** Undefined while the node is a worker or the only coordinator. */
   stored: StoredEtcdMembership | undefined
-  member: (EtcdMember & Component) | undefined
+  member: (EtcdMember) | undefined
   client: EtcdClient | undefined
   election: (Election & Component) | undefined
   /** Set on a coordinator that uses an external etcd. */
@@ -93,7 +78,7 @@ export class EtcdParticipant {
       const directory = etcdDirectory(config)
       if (fresh) await prepareMember(this.#needs, directory, { ...fresh, bindAddress: config.bindAddress })
       const isLeaving = (): boolean => entryOf(this.stored?.roster ?? [], config.nodeId)?.state === 'leaving'
-      this.member = createEtcdMember(this.#needs, { directory, etcdPath: config.etcd.path, isLeaving })
+      this.member = new EtcdMember(this.#needs, { directory, etcdPath: config.etcd.path, isLeaving })
       await this.member.start(signal)
       return (this.client = this.member.client)
     })

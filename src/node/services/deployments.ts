@@ -8,24 +8,7 @@ import type { Membership } from '../../base/member.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import type { UsePermit } from '../../base/uses.ts'
 import { VERSION } from '../../base/version.ts'
-import {
-  type ArtifactInstaller,
-  type ArtifactStore,
-  type BundleFolders,
-  createArtifactExchange,
-  createArtifactFetcher,
-  createArtifactInstaller,
-  createArtifactStore,
-  createBundleFolders,
-  createDeployAgent,
-  deploymentsIn,
-  createUpgradeAgent,
-  createServiceData,
-  imageFailure,
-  installationId,
-  type NodeVerifier,
-  type ReleaseControl,
-} from '../../deploy/index.ts'
+import { ArtifactFetcher, type ArtifactInstaller, ArtifactStore, BundleFolders, createArtifactExchange, createArtifactInstaller, createDeployAgent, createServiceData, createUpgradeAgent, deploymentsIn, imageFailure, installationId, type NodeVerifier, type ReleaseControl } from '../../deploy/index.ts'
 import type { ArtifactDigest } from '../../deploy/contract/deployment.ts'
 import { diskFacts, systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
 import type { OrchestratorArtifacts } from '../../deploy/coordinator/index.ts'
@@ -97,19 +80,19 @@ export async function createDeployments(
   const options = { identity, softwareVersion: VERSION }
 
   const store = await stack.start(
-    createArtifactStore(
+    new ArtifactStore(
       { files, clock, log, freeBytes: async () => (await diskFacts(join(stateDirectory, 'artifacts'))).freeBytes },
       { directory: join(stateDirectory, 'artifacts'), bytesMax: artifactStoreBytesMax },
     ),
   )
   const folders = await stack.start(
-    createBundleFolders(
+    new BundleFolders(
       { files, verifier, log },
       { directory: join(stateDirectory, 'bundles'), cluster, threadUrl: folderThreadUrl() },
     ),
   )
   const releaseFolders = await stack.start(
-    createBundleFolders({ files, verifier, log }, { directory: releasesDirectory(stateDirectory), cluster }),
+    new BundleFolders({ files, verifier, log }, { directory: releasesDirectory(stateDirectory), cluster }),
   )
   const exchange = createArtifactExchange(
     {
@@ -127,7 +110,7 @@ export async function createDeployments(
   )
   const installerNeeds = {
     store,
-    fetcher: createArtifactFetcher({ store, verifier, clock, random, log }, { cluster }),
+    fetcher: new ArtifactFetcher({ store, verifier, clock, random, log }, { cluster }),
     sourcesOf: (digest: ArtifactDigest) => exchange.sourcesOf(digest),
     signatureOf: (digest: ArtifactDigest, signal: AbortSignal) => exchange.signatureOf(digest, signal),
     log,

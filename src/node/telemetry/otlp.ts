@@ -1,10 +1,11 @@
 import { hostname } from 'node:os'
 import type { Logger } from '../../base/log.ts'
+import { percentDecoded } from '../../base/secret-forms.ts'
 import { VERSION } from '../../base/version.ts'
 import type { NodeConfig } from '../../config/index.ts'
 import { createHttpPost, systemClock, systemRandom } from '../../platform/index.ts'
 import { currentTraceId } from '../../service/index.ts'
-import { createOtlpExporter, type OtlpExporter } from '../../telemetry/index.ts'
+import { OtlpExporter } from '../../telemetry/index.ts'
 
 /**
  * Creates an exporter for the configured OpenTelemetry collector, or returns undefined if none is configured.
@@ -18,7 +19,7 @@ export function otlpExporterOf(
   const { otlp, nodeId, role } = config
   if (!otlp) return undefined
   const { endpoint, metricsEveryMs, traceRatio } = otlp
-  return createOtlpExporter(
+  return new OtlpExporter(
     {
       clock: systemClock,
       random: systemRandom,
@@ -35,16 +36,8 @@ export function headersOf(text: string): Record<string, string> {
   const pairs = text.split(',').map((pair) => /^\s*([!#$%&'*+.^_`|~\w-]+)\s*=\s*(.*?)\s*$/.exec(pair))
   return Object.fromEntries(
     pairs.flatMap((pair): [string, string][] => {
-      const value = percentDecode(pair?.[2] ?? '')
+      const value = percentDecoded(pair?.[2] ?? '')
       return pair?.[1] !== undefined && /^[\t\x20-\x7e]+$/.test(value) ? [[pair[1].toLowerCase(), value]] : []
     }),
   )
-}
-
-function percentDecode(text: string): string {
-  try {
-    return decodeURIComponent(text)
-  } catch {
-    return text
-  }
 }

@@ -8,19 +8,7 @@ import { createTokenIssuer, createUserServices, type TokenIssuer } from '../../a
 import type { HttpApiNeeds } from '../../api/index.ts'
 import type { Gossip } from '../../network/index.ts'
 import type { Enrolment, TrustAdmin } from '../../pki/contract/enrolment.ts'
-import {
-  authoritySource,
-  Bans,
-  type CaRotationDriver,
-  type CertificateAuthority,
-  createAcmeServer,
-  createCaRotation,
-  createCertificateAuthority,
-  createChallengeProbes,
-  createEnrolment,
-  followAuthority,
-  RevocationLog,
-} from '../../pki/coordinator/index.ts'
+import { authoritySource, Bans, CaRotationDriver, type CertificateAuthority, createAcmeServer, createCertificateAuthority, createChallengeProbes, createEnrolment, followAuthority, RevocationLog } from '../../pki/coordinator/index.ts'
 import type { CertificateSource, RenewableCredentials } from '../../pki/index.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
 import { createRecovery } from '../../storage/index.ts'
@@ -96,7 +84,7 @@ export async function startAuthority(
     ),
   )
   const revocationLog = new RevocationLog({ ca, bans })
-  const caRotation = createCaRotation({ ...needs, ca, nodeId: config.nodeId })
+  const caRotation = new CaRotationDriver({ ...needs, ca, nodeId: config.nodeId })
   const acme = await stack.start(createAcmeServer({ ...needs, ca, recovery, probes: createChallengeProbes() }))
   const tokenIssuer = await stack.start(createTokenIssuer({ ...needs, recovery }, { cluster: ca.cluster }))
   const people = await stack.start(

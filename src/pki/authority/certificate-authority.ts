@@ -58,110 +58,18 @@ export interface CertificateAuthorityOptions {
   rootKeyEntry?: string
 }
 
-/** The cluster's certificate authority: a root that signs one issuing CA, which in turn signs node certificates. It must be started before use. */
-export interface CertificateAuthority {
-  readonly cluster: string
-  readonly trust: TrustResponse
-  /** Revoked serials, looked up in memory. */
-  readonly revocations: RevocationList
-  /**
-   * Returns the serials of revoked certificates. They are ordered so that a truncated list still covers every revoked node: each node's latest
-   * unexpired certificate comes first, followed by the older unexpired certificates. Within each group, recent revocations come first. If all
-   * of a revoked node's certificates have expired, its latest serial is listed at the end, so that other nodes still remove that node from
-   * their member lists.
-   */
-  revokedSerials(): string[]
-  /** Returns the serials of revoked, unexpired server certificates. Nodes do not need to reject these. */
-  revokedServerSerials(): string[]
-  /** Reads and checks a certificate request. @throws {PkiError} P2P_PKI_CSR_REJECTED, P2P_PKI_BUSY */
-  readCsr(pem: string): Promise<CertificateSigningRequest>
-  /**
-   * Signs and records a certificate; resolves once the record is durable.
-   * @throws {PkiError} P2P_PKI_BUSY, or what `admit` throws
-   * @throws {StorageError} as {@link ControlStore.transact}; nothing was issued
-   */
-  issue(request: IssueRequest): Promise<IssuedChain>
-  /** Parses and validates a CSR from a server that is not a node. @throws {PkiError} P2P_PKI_CSR_REJECTED, P2P_PKI_BUSY */
-  readServerCsr(der: Uint8Array): Promise<ServerSigningRequest>
-  /**
-   * Signs and records a certificate for a server that is not a node.
-   * @throws {PkiError} P2P_PKI_BUSY
-   * @throws {StorageError} in which case nothing was issued
-   */
-  issueServer(request: ServerIssueRequest): Promise<IssuedChain>
-  /** Latest possible expiry of a certificate issued now, in Unix milliseconds. */
-  readonly latestEndMs: number
-  /**
-   * Revokes one certificate.
-   * @param reason CRL reason code (RFC 5280 section 5.3.1)
-   * @returns false if the certificate is already revoked or does not exist
-   */
-  revokeSerial(serial: string, reason?: number): Promise<boolean>
-  /** Revokes every certificate of a node's gateway. @returns false if there was nothing to revoke */
-  revokeGateway(nodeId: NodeId): Promise<boolean>
-  /** Revokes the certificates that a node had as a coordinator. The node can still exchange its latest one for a worker's certificate. */
-  revokeCoordinator(nodeId: NodeId): Promise<void>
-  /**
-   * Returns a revocation record, authenticated with an HMAC, for workers to store. This CA can verify the record even after being restored
-   * from a backup.
-   */
-  sealedRevocation(serial: string): string | undefined
-  /**
-   * Recovers revocations after a restore from backup, using the records that {@link sealedRevocation} produced earlier. Any other input is
-   * ignored.
-   * @param onNew called before recording a revocation that was not yet known
-   */
-  recall(sealed: readonly string[], onNew: (certificate: IssuedCertificate) => Promise<void>): Promise<void>
-  /** Like {@link sealedRevocation}, but for a ban. */
-  sealBan(ban: BanRecord): string
-  /** Verifies and parses a ban record. @returns undefined unless the input was produced by {@link sealBan} */
-  openBan(sealed: string): BanRecord | undefined
-  /** See {@link TrustAdmin.revokeNode}. */
-  revokeNode(nodeId: NodeId, options?: RevokeOptions): Promise<IssuedCertificate[]>
-  /**
-   * Returns the DER-encoded CRL of an issuing CA or the root. Defaults to the current issuing CA.
-   * @throws {PkiError} P2P_PKI_REQUEST_UNKNOWN
-   */
-  crl(issuerId?: string): Promise<Uint8Array>
-  /** Returns the PEM certificates of the issuing CAs that may still be in use, current CA first. */
-  issuers(): string[]
-  /** Key identifier of the current issuing CA: the hex SHA-256 of its public key. */
-  readonly issuingId: string
-  /** Whether the current issuing CA signed the certificate. */
-  isOfCurrentCa(serial: string): boolean
-  /** Returns the certificates in use by non-node servers, excluding revoked and superseded ones. */
-  serverCertificates(): { names: readonly string[]; notBeforeMs: number; notAfterMs: number }[]
-  /** Ids of nodes that hold a valid certificate. */
-  validNodes(): NodeId[]
-  /** The latest rotation. */
-  readonly rotation: StoredRotation | undefined
-  /** Starts a rotation. @throws {PkiError} P2P_PKI_ROTATION_RUNNING */
-  beginRotation(kind: StoredRotation['kind']): Promise<void>
-  /** Advances the rotation to a phase, or stops waiting for some nodes. Listeners are called once the change is durable. */
-  advanceRotation(change: { phase?: CaRotationPhase; leftBehind?: readonly NodeId[] }): Promise<void>
-  /** Calls the listener when the trusted roots or the issuing CA have changed. @returns a function that removes it */
-  onTrustChange(listener: () => void): () => void
-  /** Finds the record of an issued certificate, if it is still kept. */
-  issued(serial: string): IssuedRecord | undefined
-  /** Returns the stored entry that says which key owns a node ID. */
-  holder(nodeId: NodeId): NodeHolder | undefined
-  /** Returns the fingerprints of all keys certified for the node. */
-  keysOf(nodeId: NodeId): string[]
-  isRevokedKey(keyFingerprint: string): boolean
-  describe(): CaDescription
-}
-
 /** Creates the certificate authority. On startup it loads the CA from the control store, or creates and stores a new CA if there is none. */
 export function createCertificateAuthority(
   needs: CertificateAuthorityNeeds,
   options: CertificateAuthorityOptions = {},
-): CertificateAuthority & Component {
-  return new StoredCertificateAuthority(needs, options)
+): CertificateAuthority {
+  return new CertificateAuthority(needs, options)
 }
 
 type NodeRecord = Registration['certificate']
 
-class StoredCertificateAuthority implements CertificateAuthority, Component {
+/** The cluster's certificate authority: a root that signs one issuing CA, which in turn signs node certificates. It must be started before use. */
+export class CertificateAuthority implements Component {
   readonly name = 'certificate authority'
   readonly #needs: CertificateAuthorityNeeds
   readonly #options: CertificateAuthorityOptions
@@ -194,7 +102,7 @@ class StoredCertificateAuthority implements CertificateAuthority, Component {
     this.#lists = new RevocationLists({ ...parts, leafSigner: (issuerId) => this.#issuer.leafSigner(issuerId) })
   }
 
-  async start(): Promise<void> {
+  async start(_signal?: AbortSignal): Promise<void> {
     const { log } = this.#needs
     await this.#store.load()
     await this.#register.load()
@@ -219,26 +127,37 @@ class StoredCertificateAuthority implements CertificateAuthority, Component {
     return this.#store.trust()
   }
 
+  /**
+   * Returns the serials of revoked certificates. They are ordered so that a truncated list still covers every revoked node: each node's latest
+   * unexpired certificate comes first, followed by the older unexpired certificates. Within each group, recent revocations come first. If all
+   * of a revoked node's certificates have expired, its latest serial is listed at the end, so that other nodes still remove that node from
+   * their member lists.
+   */
   revokedSerials(): string[] {
     return this.#lists.serials()
   }
 
+  /** Returns the serials of revoked, unexpired server certificates. Nodes do not need to reject these. */
   revokedServerSerials(): string[] {
     return this.#lists.serverSerials()
   }
 
+  /** Revoked serials, looked up in memory. */
   get revocations(): RevocationList {
     return this.#register
   }
 
+  /** Finds the record of an issued certificate, if it is still kept. */
   issued(serial: string): IssuedRecord | undefined {
     return this.#register.certificate(serial)
   }
 
+  /** Returns the stored entry that says which key owns a node ID. */
   holder(nodeId: NodeId): NodeHolder | undefined {
     return this.#register.holder(nodeId)
   }
 
+  /** Returns the fingerprints of all keys certified for the node. */
   keysOf(nodeId: NodeId): string[] {
     return this.#register.keysOf(nodeId)
   }
@@ -247,32 +166,51 @@ class StoredCertificateAuthority implements CertificateAuthority, Component {
     return this.#register.isRevokedKey(keyFingerprint)
   }
 
+  /** Reads and checks a certificate request. @throws {PkiError} P2P_PKI_CSR_REJECTED, P2P_PKI_BUSY */
   readCsr(pem: string): Promise<CertificateSigningRequest> {
     return this.#issuer.readCsr(pem)
   }
 
+  /**
+   * Signs and records a certificate; resolves once the record is durable.
+   * @throws {PkiError} P2P_PKI_BUSY, or what `admit` throws
+   * @throws {StorageError} as {@link ControlStore.transact}; nothing was issued
+   */
   issue(request: IssueRequest): Promise<IssuedChain> {
     return this.#issuer.issue(request)
   }
 
+  /** Parses and validates a CSR from a server that is not a node. @throws {PkiError} P2P_PKI_CSR_REJECTED, P2P_PKI_BUSY */
   readServerCsr(der: Uint8Array): Promise<ServerSigningRequest> {
     return this.#issuer.readServerCsr(der)
   }
 
+  /**
+   * Signs and records a certificate for a server that is not a node.
+   * @throws {PkiError} P2P_PKI_BUSY
+   * @throws {StorageError} in which case nothing was issued
+   */
   issueServer(request: ServerIssueRequest): Promise<IssuedChain> {
     return this.#issuer.issueServer(request)
   }
 
+  /** Latest possible expiry of a certificate issued now, in Unix milliseconds. */
   get latestEndMs(): number {
     return this.#issuer.latestEndMs
   }
 
+  /**
+   * Revokes one certificate.
+   * @param reason CRL reason code (RFC 5280 section 5.3.1)
+   * @returns false if the certificate is already revoked or does not exist
+   */
   async revokeSerial(serial: string, reason?: number): Promise<boolean> {
     const isRevoked = await this.#register.revokeSerial(serial, this.#needs.clock.wallMs(), reason)
     if (isRevoked) this.#needs.log.warning('Certificate revoked', { serial, reason })
     return isRevoked
   }
 
+  /** Revokes every certificate of a node's gateway. @returns false if there was nothing to revoke */
   async revokeGateway(nodeId: NodeId): Promise<boolean> {
     const holder = gatewayHolder(nodeId)
     const serials = this.#register
@@ -282,12 +220,14 @@ class StoredCertificateAuthority implements CertificateAuthority, Component {
     return serials.length > 0
   }
 
+  /** Revokes the certificates that a node had as a coordinator. The node can still exchange its latest one for a worker's certificate. */
   async revokeCoordinator(nodeId: NodeId): Promise<void> {
     for (const { node_id: holder, role, serial } of this.#register.certificates()) {
       if (holder === nodeId && role === 'coordinator') await this.revokeSerial(serial, DEMOTED)
     }
   }
 
+  /** See {@link TrustAdmin.revokeNode}. */
   async revokeNode(nodeId: NodeId, { serialInUse, isRemoved }: RevokeOptions = {}): Promise<IssuedCertificate[]> {
     const nowMs = this.#needs.clock.wallMs()
     if (serialInUse !== undefined) await this.#recordUnknown(nodeId, serialInUse, nowMs)
@@ -302,6 +242,10 @@ class StoredCertificateAuthority implements CertificateAuthority, Component {
     return revoked.map(publicRecord)
   }
 
+  /**
+   * Returns a revocation record, authenticated with an HMAC, for workers to store. This CA can verify the record even after being restored
+   * from a backup.
+   */
   sealedRevocation(serial: string): string | undefined {
     const record = this.#register.certificate(serial)
     if (record?.revoked_at_ms === undefined) return undefined
@@ -309,6 +253,11 @@ class StoredCertificateAuthority implements CertificateAuthority, Component {
     return this.#seals.seal('revoked certificates', { ...record, revoked_at_ms: record.revoked_at_ms, issuer })
   }
 
+  /**
+   * Recovers revocations after a restore from backup, using the records that {@link sealedRevocation} produced earlier. Any other input is
+   * ignored.
+   * @param onNew called before recording a revocation that was not yet known
+   */
   async recall(sealed: readonly string[], onNew: (certificate: IssuedCertificate) => Promise<void>): Promise<void> {
     for (const text of sealed) {
       const record = this.#seals.open('revoked certificates', text)
@@ -318,12 +267,14 @@ class StoredCertificateAuthority implements CertificateAuthority, Component {
     }
   }
 
+  /** Like {@link sealedRevocation}, but for a ban. */
   sealBan(ban: BanRecord): string {
     const sealed = this.#seals.seal('bans', { ...ban, issuer: this.issuingId })
     assert(sealed !== undefined, 'the current issuing CA must have a key')
     return sealed
   }
 
+  /** Verifies and parses a ban record. @returns undefined unless the input was produced by {@link sealBan} */
   openBan(sealed: string): BanRecord | undefined {
     const { issuer: _, ...ban } = this.#seals.open('bans', sealed) ?? {}
     return 'node_id' in ban ? ban : undefined
@@ -351,23 +302,31 @@ class StoredCertificateAuthority implements CertificateAuthority, Component {
     }
   }
 
+  /**
+   * Returns the DER-encoded CRL of an issuing CA or the root. Defaults to the current issuing CA.
+   * @throws {PkiError} P2P_PKI_REQUEST_UNKNOWN
+   */
   crl(issuerId = this.issuingId): Promise<Uint8Array> {
     return this.#lists.der(issuerId)
   }
 
+  /** Returns the PEM certificates of the issuing CAs that may still be in use, current CA first. */
   issuers(): string[] {
     return this.#store.issuers().map(({ certificatePem }) => certificatePem)
   }
 
+  /** Key identifier of the current issuing CA: the hex SHA-256 of its public key. */
   get issuingId(): string {
     return this.#store.issuingId
   }
 
+  /** Whether the current issuing CA signed the certificate. */
   isOfCurrentCa(serial: string): boolean {
     const record = this.#register.certificate(serial)
     return record !== undefined && this.#store.issuerIdOf(record) === this.issuingId
   }
 
+  /** Returns the certificates in use by non-node servers, excluding revoked and superseded ones. */
   serverCertificates(): { names: readonly string[]; notBeforeMs: number; notAfterMs: number }[] {
     return (
       this.#register
@@ -383,25 +342,30 @@ class StoredCertificateAuthority implements CertificateAuthority, Component {
     )
   }
 
+  /** Ids of nodes that hold a valid certificate. */
   validNodes(): NodeId[] {
     return this.#register.validNodes(this.#needs.clock.wallMs())
   }
 
+  /** The latest rotation. */
   get rotation(): StoredRotation | undefined {
     return this.#store.rotation
   }
 
+  /** Starts a rotation. @throws {PkiError} P2P_PKI_ROTATION_RUNNING */
   async beginRotation(kind: StoredRotation['kind']): Promise<void> {
     await this.#store.begin(kind, this.#lastExpiryMs())
     this.#trustChanged()
   }
 
+  /** Advances the rotation to a phase, or stops waiting for some nodes. Listeners are called once the change is durable. */
   async advanceRotation(change: { phase?: CaRotationPhase; leftBehind?: readonly NodeId[] }): Promise<void> {
     await this.#store.advance(change, this.#lastExpiryMs())
     this.#register.revokeIssuing(this.#store.droppedSerials())
     this.#trustChanged()
   }
 
+  /** Calls the listener when the trusted roots or the issuing CA have changed. @returns a function that removes it */
   onTrustChange(listener: () => void): () => void {
     return this.#trustListeners.add(listener)
   }

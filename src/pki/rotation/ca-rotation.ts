@@ -21,20 +21,11 @@ export interface CaRotationNeeds {
   nodeId: NodeId
 }
 
-export interface CaRotationDriver extends CaRotationAdmin {
-  /** Advances a running rotation as members complete each phase. */
-  follow(membership: Membership): Component
-}
-
 /**
  * Drives a CA rotation through its phases. All state is kept in the control store and in the members' gossip records, so a rotation resumes
  * after a crash.
  */
-export function createCaRotation(needs: CaRotationNeeds): CaRotationDriver {
-  return new Driver(needs)
-}
-
-class Driver implements CaRotationDriver {
+export class CaRotationDriver implements CaRotationAdmin {
   readonly #needs: CaRotationNeeds
   #membership: Membership | undefined
   /** Serialises changes, so that each sees the result of the previous one. */
@@ -94,6 +85,7 @@ class Driver implements CaRotationDriver {
     })
   }
 
+  /** Advances a running rotation as members complete each phase. */
   follow(membership: Membership): Component {
     const unsubscribe: (() => void)[] = []
     let timer: Timer | undefined

@@ -21,7 +21,7 @@ import {
 } from '../../rpc/index.ts'
 import { ChildCaller } from '../calls/child-caller.ts'
 import { MethodDispatcher } from '../calls/dispatch/method-dispatcher.ts'
-import { createModuleLoader, messageWithLocation, locationOf } from '../definition/module-loader.ts'
+import { locationOf, messageWithLocation, ModuleLoader } from '../definition/module-loader.ts'
 import { type ServiceSource, sourceOfModule, sourceOfSite } from '../definition/loaded-service.ts'
 import { ServiceLifecycle } from '../service-lifecycle.ts'
 import { showSourceLines } from '../definition/transpile.ts'
@@ -129,7 +129,7 @@ export class ChildRuntime {
     Object.assign(process.env, request.env)
     // Source maps are also needed for a bundled main.js, which contains its own source map.
     showSourceLines()
-    const loader = createModuleLoader({
+    const loader = new ModuleLoader({
       sdkUrl: request.sdkUrl,
       translate(url) {
         const path = translated[fileURLToPath(url)]

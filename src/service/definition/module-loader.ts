@@ -10,17 +10,6 @@ import { isRelative } from './source-imports.ts'
 /** Specifier that services use to import the SDK. It always resolves to the SDK of the running release, not to an installed copy. */
 const SDK_SPECIFIER = 'p2p-core/service'
 
-/** Loads the modules of services, and transpiles the files that Node.js cannot run itself. */
-export interface ModuleLoader {
-  /**
-   * Loads `main`. From then on, files in its directory are transpiled when they are imported. Loading the same directory again creates fresh
-   * modules; Node.js keeps the earlier modules in memory until the process exits.
-   * @throws any error that the module throws
-   */
-  load(main: string, folder: string): Promise<Record<string, unknown>>
-  close(): void
-}
-
 export interface ModuleLoaderOptions {
   /** URL that `p2p-core/service` resolves to inside services. */
   sdkUrl: string
@@ -28,12 +17,8 @@ export interface ModuleLoaderOptions {
   translate(url: string): string | undefined
 }
 
-/** Creates a loader that does not touch files outside the service directories. */
-export function createModuleLoader(options: ModuleLoaderOptions): ModuleLoader {
-  return new HookedModuleLoader(options)
-}
-
-class HookedModuleLoader implements ModuleLoader {
+/** Loads the modules of services, and transpiles the files that Node.js cannot run itself. Touches no file outside the service directories. */
+export class ModuleLoader {
   readonly #options: ModuleLoaderOptions
   /** Number of times each directory was loaded, by URL. */
   readonly #folders = new Map<string, number>()
@@ -45,6 +30,11 @@ class HookedModuleLoader implements ModuleLoader {
     this.#options = options
   }
 
+  /**
+   * Loads `main`. From then on, files in its directory are transpiled when they are imported. Loading the same directory again creates fresh
+   * modules; Node.js keeps the earlier modules in memory until the process exits.
+   * @throws any error that the module throws
+   */
   async load(main: string, folder: string): Promise<Record<string, unknown>> {
     // Node.js resolves symbolic links before it builds a module's URL.
     const folderUrl = `${pathToFileURL(realpathSync(folder)).href}/`

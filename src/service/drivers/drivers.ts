@@ -4,7 +4,7 @@ import type { Random } from '../../base/random.ts'
 import type { MethodDispatcher } from '../calls/dispatch/method-dispatcher.ts'
 import type { ContainerEngine } from '../containers/container-engine.ts'
 import { type MountNeeds, mountBinds } from '../containers/container-mounts.ts'
-import { createModuleLoader, type ModuleLoader } from '../definition/module-loader.ts'
+import { ModuleLoader } from '../definition/module-loader.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
 import { transpiledSource } from '../definition/transpile.ts'
 import { confinementGap } from '../processes/confinement.ts'
@@ -53,7 +53,7 @@ export class Drivers {
   constructor(needs: DriversNeeds, options: DriversOptions) {
     this.#needs = { ...needs, logBudget: new LogBudget(needs.clock) }
     this.#options = options
-    this.#loader = createModuleLoader({ sdkUrl: options.sdkUrl, translate: transpiledSource })
+    this.#loader = new ModuleLoader({ sdkUrl: options.sdkUrl, translate: transpiledSource })
   }
 
   /** @throws {RpcError} P2P_SERVICE_LOAD_FAILED if this node cannot run services of that kind */

@@ -75,26 +75,6 @@ export interface SpawnOrder {
   takeInput?: ((stdin: Writable) => void) | undefined
 }
 
-/** A process of a service, with all its descendants. */
-export interface SpawnedProcess {
-  /** PID of the process, or of its sandbox if it has one. */
-  readonly pid: number | undefined
-  /** The control socket, for writing to the process. */
-  readonly socket: Duplex | undefined
-  readonly web: Duplex | undefined
-  /** Resolves when the whole process group has exited. Rejects if the process could not be started. */
-  readonly exited: Promise<ProcessExit>
-  /** If the line is an error about a path that the sandbox hides, returns advice that names the grant. */
-  adviceFor(line: string): string | undefined
-  usage(): Promise<RunUsage | undefined>
-  /** Sends the signal to the whole process group. The processes then have until `kill` is called to shut down gracefully. */
-  terminate(signal: NodeJS.Signals): void
-  /** Sends SIGHUP to the program itself rather than to the whole group, because the signal would kill the program's child processes. */
-  hangUp(): Promise<void>
-  /** Sends SIGKILL to the whole group. */
-  kill(): void
-}
-
 /**
  * Starts a process in its own process group. The group is killed when the service or the node stops. Uses a sandbox if the machine supports
  * sandboxing.
@@ -165,7 +145,7 @@ async function spawnConfined(
     })
     const stdin = input?.stdin ?? child.stdin
     if (stdin) order.takeInput?.(stdin)
-    return new GroupedProcess(needs, order, { child, output, group, link: link?.near, windows, sandbox })
+    return new SpawnedProcess(needs, order, { child, output, group, link: link?.near, windows, sandbox })
   } catch (error) {
     windows?.kill(undefined)
     throw error
@@ -185,7 +165,8 @@ interface Started {
   windows: WindowsGroup | undefined
 }
 
-class GroupedProcess implements SpawnedProcess {
+/** A process of a service, with all its descendants. */
+export class SpawnedProcess {
   readonly #needs: SpawnNeeds
   readonly #child: ChildProcess
   readonly #output: readonly Readable[]
@@ -200,7 +181,9 @@ class GroupedProcess implements SpawnedProcess {
   readonly #isWrapped: boolean
   readonly #sandbox: Sandbox | undefined
   #isTerminated = false
+  /** The control socket, for writing to the process. */
   readonly socket: Socket | undefined
+  /** Resolves when the whole process group has exited. Rejects if the process could not be started. */
   readonly exited: Promise<ProcessExit>
 
   constructor(needs: SpawnNeeds, order: SpawnOrder, { child, output, group, link, windows, sandbox }: Started) {
@@ -234,6 +217,7 @@ class GroupedProcess implements SpawnedProcess {
     if (stderr) readLines(stderr, { clock, level: 'WARNING', onLine, mask, isRunning })
   }
 
+  /** PID of the process, or of its sandbox if it has one. */
   get pid(): number | undefined {
     return this.#child.pid
   }
@@ -242,6 +226,7 @@ class GroupedProcess implements SpawnedProcess {
     return (this.#child.stdio[4] as Duplex | null | undefined) ?? undefined
   }
 
+  /** If the line is an error about a path that the sandbox hides, returns advice that names the grant. */
   adviceFor(line: string): string | undefined {
     return this.#sandbox && hiddenPathAdvice(this.#sandbox.view, line)
   }
@@ -261,6 +246,7 @@ class GroupedProcess implements SpawnedProcess {
     }
   }
 
+  /** Sends the signal to the whole process group. The processes then have until `kill` is called to shut down gracefully. */
   terminate(signal: NodeJS.Signals): void {
     const { pid } = this.#child
     if (pid === undefined) return
@@ -271,12 +257,14 @@ class GroupedProcess implements SpawnedProcess {
     else signalTo(-pid, signal)
   }
 
+  /** Sends SIGHUP to the program itself rather than to the whole group, because the signal would kill the program's child processes. */
   async hangUp(): Promise<void> {
     const { pid } = this.#child
     const program = this.#isWrapped && pid !== undefined ? (await familyOf(pid))[2] : pid
     if (program !== undefined) signalTo(program, 'SIGHUP')
   }
 
+  /** Sends SIGKILL to the whole group. */
   kill(): void {
     this.#killGroup()
     this.#killed.resolve()

@@ -49,7 +49,7 @@ export class SiteIndex {
 
   /** @param address percent-encoded URL path, with its leading "/" */
   find(address: string): LookupResult | undefined {
-    const path = percentDecode(address)
+    const path = percentDecode(address.slice(1))?.normalize('NFC')
     if (path === undefined) return undefined
     const file = this.#files.get(path)
     if (file !== undefined) return { file }
@@ -91,8 +91,4 @@ async function serviceManifestIn(folder: string): Promise<string[]> {
 
 function fold(address: string): string {
   return address.toLowerCase()
-}
-
-function percentDecode(address: string): string | undefined {
-  return percentDecode(address.slice(1))?.normalize('NFC')
 }

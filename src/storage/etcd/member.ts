@@ -29,26 +29,13 @@ export interface EtcdMemberOptions {
   isLeaving?: () => boolean
 }
 
-/** The etcd process of a coordinator. */
-export interface EtcdMember {
-  readonly client: EtcdClient
-  /** Version of the program that was last started. */
-  readonly version: string | undefined
-  /** Why the member is not running, with the fix. */
-  readonly problem: string | undefined
-  /** Waits until the member has a quorum. @throws {StorageError} P2P_CLUSTER_ETCD_UNAVAILABLE after 30 s */
-  ready(signal: AbortSignal): Promise<void>
-}
-
-/** Creates the component that runs etcd and restarts it when it exits or freezes. `start` does not wait for etcd and never fails. */
-export function createEtcdMember(needs: EtcdNeeds, options: EtcdMemberOptions): EtcdMember & Component {
-  return new SupervisedMember(needs, options)
-}
-
-class SupervisedMember implements EtcdMember, Component {
+/** Runs a coordinator's etcd process, and restarts it when it exits or freezes. `start` does not wait for etcd and never fails. */
+export class EtcdMember implements Component {
   readonly name = 'etcd'
   readonly client: EtcdClient
+  /** Version of the program that was last started. */
   version: string | undefined
+  /** Why the member is not running, with the fix. */
   problem: string | undefined
   readonly #needs: EtcdNeeds
   readonly #options: EtcdMemberOptions
@@ -62,7 +49,7 @@ class SupervisedMember implements EtcdMember, Component {
     this.client = createEtcdClient(needs, { directory: options.directory })
   }
 
-  async start(): Promise<void> {
+  async start(_signal?: AbortSignal): Promise<void> {
     this.#running = this.#supervise(this.#stopped.signal)
   }
 
@@ -73,6 +60,7 @@ class SupervisedMember implements EtcdMember, Component {
     await this.#running
   }
 
+  /** Waits until the member has a quorum. @throws {StorageError} P2P_CLUSTER_ETCD_UNAVAILABLE after 30 s */
   async ready(signal: AbortSignal): Promise<void> {
     await untilReady(this.#needs, this.client, AbortSignal.any([signal, this.#stopped.signal]), () => this.problem)
     this.problem = undefined

@@ -1,6 +1,6 @@
 import type { ChangeEvent } from '../../base/control-store.ts'
-import { StorageError } from '../../base/errors.ts'
 import { type Clock, delay } from '../../base/time.ts'
+import { compactedError } from '../vault/change-history.ts'
 import { keysOf } from './key-names.ts'
 import { entryOf, keyOf, type Keyspace } from './keyspace.ts'
 import { prefixRange, revisionOf, type WatchResponse } from './wire.ts'
@@ -21,7 +21,7 @@ export async function* watchEntries(
     // Progress notifications keep the position of an idle watch ahead of compaction.
     const request = { create_request: { ...range, start_revision: revision, progress_notify: true } }
     for await (const response of untilBroken(keyspace.client.stream<WatchResponse>('watch', request, signal))) {
-      if (response.compact_revision !== undefined) throw compacted(revision, Number(response.compact_revision))
+      if (response.compact_revision !== undefined) throw compactedError(revision, Number(response.compact_revision))
       if (response.canceled) break
       if (!response.created && !response.events) revision = Math.max(revision, revisionOf(response) + 1)
       for (const { type, kv } of response.events ?? []) {
@@ -43,9 +43,4 @@ async function* untilBroken<T>(stream: AsyncIterable<T>): AsyncGenerator<T, void
   } catch {
     // The caller reconnects. An outage that lasts ends the term, which is logged and aborts the watch.
   }
-}
-
-function compacted(revision: number, oldestRevision: number): StorageError {
-  const message = `Revision ${revision} has been compacted; the oldest available revision is ${oldestRevision}. Read the range of keys again, then watch from the revision that the read returns`
-  return new StorageError('P2P_STORAGE_COMPACTED', message, { revision, oldestRevision })
 }

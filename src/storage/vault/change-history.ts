@@ -1,4 +1,5 @@
 import type { ChangeEvent } from '../../base/control-store.ts'
+import { StorageError } from '../../base/errors.ts'
 import { HISTORY_BYTES_MAX, HISTORY_COMMITS_MAX } from './limits.ts'
 
 interface PastState {
@@ -57,4 +58,10 @@ export class ChangeHistory {
 
 function eventBytes(event: ChangeEvent): number {
   return event.type === 'put' ? event.entry.key.length + event.entry.value.byteLength : event.key.length
+}
+
+/** The error for a watch that starts before the retained history. */
+export function compactedError(revision: number, oldestRevision: number): StorageError {
+  const message = `Revision ${revision} has been compacted; the oldest available revision is ${oldestRevision}. Read the range of keys again, then watch from the revision that the read returns`
+  return new StorageError('P2P_STORAGE_COMPACTED', message, { revision, oldestRevision })
 }

@@ -21,23 +21,6 @@ export interface LogPage {
   total: number
 }
 
-/** Ring buffer of one node's most recent log lines. */
-export interface LogMemory {
-  /** Sink for `createLogger`. Never throws, whatever the entry contains. */
-  readonly sink: (entry: LogEntry) => void
-  /**
-   * Returns a page of the matching lines, skipping the newest `offset` lines. A page holds at most `limit` lines and at most 4 MiB. It always
-   * holds at least one line if any remain.
-   */
-  find(filter: LogFilter, page: { offset: number; limit: number }): LogPage
-  /** Number of retained lines. */
-  readonly count: number
-  /** Returns the sorted logger names of the retained lines. */
-  loggers(): string[]
-  /** Deletes all lines. @returns the number of lines deleted */
-  clear(): number
-}
-
 export interface LogMemoryOptions {
   /** Maximum number of lines to retain. Fewer lines are retained if their average size exceeds 2 KiB. */
   max: number
@@ -45,14 +28,11 @@ export interface LogMemoryOptions {
   traceId?: () => string | undefined
 }
 
-export function createLogMemory(options: LogMemoryOptions): LogMemory {
-  return new LogRing(options)
-}
-
 /** A retained line. Its fields are held as a JSON string, which is compact and directly searchable. */
 type RetainedLine = ShippedLine & { bytes: number }
 
-class LogRing implements LogMemory {
+/** Ring buffer of one node's most recent log lines. */
+export class LogMemory {
   readonly #max: number
   readonly #bytesMax: number
   readonly #traceId: () => string | undefined
@@ -68,6 +48,7 @@ class LogRing implements LogMemory {
     this.#bytesMax = max * LINE_BYTES_MEAN
   }
 
+  /** Sink for `createLogger`. Never throws, whatever the entry contains. */
   readonly sink = (entry: LogEntry): void => {
     const line = retainedLine(entry, traceOf(entry, this.#traceId()))
     while (this.#oldest < this.#next && (this.#isFull() || this.#bytes + line.bytes > this.#bytesMax)) {
@@ -78,6 +59,10 @@ class LogRing implements LogMemory {
     this.#bytes += line.bytes
   }
 
+  /**
+   * Returns a page of the matching lines, skipping the newest `offset` lines. A page holds at most `limit` lines and at most 4 MiB. It always
+   * holds at least one line if any remain.
+   */
   find(filter: LogFilter, { offset, limit }: { offset: number; limit: number }): LogPage {
     const matches = lineMatcher(filter)
     const entries: RetainedEntry[] = []
@@ -95,14 +80,17 @@ class LogRing implements LogMemory {
     return { entries, total }
   }
 
+  /** Number of retained lines. */
   get count(): number {
     return this.#next - this.#oldest
   }
 
+  /** Returns the sorted logger names of the retained lines. */
   loggers(): string[] {
     return [...new Set([...this.#newestFirst()].map((line) => line.logger))].sort()
   }
 
+  /** Deletes all lines. @returns the number of lines deleted */
   clear(): number {
     const count = this.#next - this.#oldest
     while (this.#oldest < this.#next) this.#dropOldest()

@@ -66,6 +66,11 @@ export class MetricHistory<Point> {
     return Object.values(this.#rings).reduce((sum, ring) => sum + ring.bytes, 0)
   }
 
+  /** Start of the newest period with data, in Unix milliseconds; 0 if the history is empty. */
+  get newestMs(): number {
+    return Math.max(...Object.values(this.#rings).map((ring) => ring.newest(1)[0]?.timeMs ?? 0))
+  }
+
   add(timeMs: number, values: MetricValues): void {
     for (const ring of Object.values(this.#rings)) ring.add(timeMs, values)
   }

@@ -14,7 +14,7 @@ import {
   type OtlpSpan,
   tracesRequest,
 } from './otlp-json.ts'
-import { OtlpSender, type Post, type SenderStats } from './otlp-sender.ts'
+import { OtlpSender, type Post } from './otlp-sender.ts'
 
 export interface OtlpExporterNeeds {
   clock: Clock
@@ -37,16 +37,6 @@ export interface OtlpExporterOptions {
   traceRatio: number
 }
 
-/** Exports this node's logs, traces and metrics to an OpenTelemetry collector. */
-export interface OtlpExporter extends Component {
-  /** Sink for `createLogger`. */
-  readonly sink: (entry: LogEntry) => void
-  readonly spans: SpanListener
-  /** Starts exporting metrics. From then on, everything that is exported is labelled with the cluster name. */
-  watch(source: NodeMetricsSource, cluster: string): void
-  stats(): { logs: SenderStats; spans: SenderStats; metrics: SenderStats }
-}
-
 const LOGS = { path: '/v1/logs', what: 'log lines', batchMax: 512, waitingMax: 8_192, gatherMs: 1_000 } as const
 const SPANS = { path: '/v1/traces', what: 'spans', batchMax: 512, waitingMax: 8_192, gatherMs: 2_000 } as const
 /** Queue only a few readings, since a newer reading supersedes older ones. */
@@ -57,16 +47,13 @@ const SERVICE_NAME = 'p2p-core'
 /** Internal methods that nodes call constantly. They are not traced, because their spans would drown out the spans of users' calls. */
 const HOUSEKEEPING: readonly string[] = ['log_collector/add_logs', 'metrics_dashboard/report_metrics']
 
-export function createOtlpExporter(needs: OtlpExporterNeeds, options: OtlpExporterOptions): OtlpExporter {
-  return new HttpOtlpExporter(needs, options)
-}
-
 interface Reading {
   metrics: OtlpMetric[]
   timeMs: number
 }
 
-class HttpOtlpExporter implements OtlpExporter {
+/** Exports this node's logs, traces and metrics to an OpenTelemetry collector. */
+export class OtlpExporter implements Component {
   readonly name = 'otlp'
   readonly spans: SpanListener
   readonly #needs: OtlpExporterNeeds
@@ -108,10 +95,12 @@ class HttpOtlpExporter implements OtlpExporter {
     }
   }
 
+  /** Sink for `createLogger`. */
   readonly sink = (entry: LogEntry): void => {
     this.#logs.add({ entry, traceId: this.#needs.traceId() })
   }
 
+  /** Starts exporting metrics. From then on, everything that is exported is labelled with the cluster name. */
   watch(source: NodeMetricsSource, cluster: string): void {
     const { clock } = this.#needs
     this.#cluster = cluster

@@ -35,21 +35,6 @@ export interface EventRecorder {
   observe(key: string, state: string, eventOf: (previous: string | undefined) => NewTimelineEvent | undefined): void
 }
 
-/** A coordinator's timeline, on disk. */
-export interface EventStore extends Timeline, EventRecorder, Component {
-  /** Number of events that were dropped before they could be written. Counted since the node started. */
-  readonly lost: number
-  /** Reports the events and states that are recorded on this node, but not copies. @returns a function that removes the listener */
-  onChange(listener: (change: Change) => void): () => void
-  /** Returns the last known state of everything that is observed. */
-  states(): State[]
-  /**
-   * Stores another coordinator's events and states, and waits for the write. A failed write is retried in the background.
-   * @param source identifies the sequence; a change is ignored unless its `seq` is higher than all earlier ones from that source
-   */
-  addCopies(source: string, changes: readonly CopiedChange[]): Promise<void>
-}
-
 type State = [key: string, state: string]
 
 interface CopiedChange {
@@ -76,7 +61,7 @@ const GROUP_MAX = 200
 
 /** @param directory the database directory; created if it does not exist */
 export function createEventStore(needs: EventStoreNeeds, options: { directory: string }): EventStore {
-  return new SqliteEventStore(needs, options)
+  return new EventStore(needs, options)
 }
 
 interface Change {
@@ -84,7 +69,8 @@ interface Change {
   state: State | undefined
 }
 
-class SqliteEventStore implements EventStore {
+/** A coordinator's timeline, on disk. */
+export class EventStore implements Timeline, EventRecorder, Component {
   readonly name = 'timeline'
   readonly #needs: EventStoreNeeds
   readonly #log: Logger
@@ -103,6 +89,7 @@ class SqliteEventStore implements EventStore {
   #isFailing = false
   #isDamaged = false
   #latest = 0
+  /** Number of events that were dropped before they could be written. Counted since the node started. */
   lost = 0
 
   constructor(needs: EventStoreNeeds, { directory }: { directory: string }) {
@@ -140,14 +127,20 @@ class SqliteEventStore implements EventStore {
     })
   }
 
+  /** Reports the events and states that are recorded on this node, but not copies. @returns a function that removes the listener */
   onChange(listener: (change: Change) => void): () => void {
     return this.#recorded.add(listener)
   }
 
+  /** Returns the last known state of everything that is observed. */
   states(): State[] {
     return [...this.#states].filter(([key]) => !key.startsWith(COPIED))
   }
 
+  /**
+   * Stores another coordinator's events and states, and waits for the write. A failed write is retried in the background.
+   * @param source identifies the sequence; a change is ignored unless its `seq` is higher than all earlier ones from that source
+   */
   async addCopies(source: string, changes: readonly CopiedChange[]): Promise<void> {
     const position = COPIED + source
     for (const { seq, event, states } of changes) {

@@ -21,32 +21,6 @@ export interface UnverifiedDialOptions {
   timeoutMs?: number
 }
 
-/** A TLS connection to an unverified server. All requests share the connection, so the exporter value stays the same. */
-export interface UnverifiedConnection {
-  /** The certificates that the server presented, leaf first. They are not verified. */
-  readonly peerChainPem: string[]
-  /** The server's address, without port. */
-  readonly remoteAddress: string
-  /**
-   * Returns 32 bytes of keying material for EXPORTER_LABEL. The value is unique to this connection and the same on both ends.
-   * @throws {TransportError} P2P_TRANSPORT_CHANNEL_CLOSED if the connection is closed
-   */
-  exporter(): Uint8Array
-  /**
-   * Sends a request with an optional JSON body and reads a response of at most 256 KiB. A JSON response is parsed; anything else is returned
-   * as a string. Resolves for any HTTP status.
-   * @throws {TransportError} P2P_TRANSPORT_UNREACHABLE if the connection closes first, P2P_TRANSPORT_TOO_LARGE
-   * @throws the signal's reason if aborted
-   */
-  request(
-    method: string,
-    path: string,
-    json?: unknown,
-    signal?: AbortSignal,
-  ): Promise<{ status: number; body: unknown }>
-  close(): Promise<void>
-}
-
 const TIMEOUT_MS = 10_000
 const RESPONSE_BYTES_MAX = 256 * 1024
 /** Maximum number of certificates to read from a chain. A cluster's chain has only a leaf and one or two CAs. */
@@ -70,13 +44,16 @@ export async function dialUnverified(
   const socket = await connectTls(address, { ...tls, minVersion: 'TLSv1.3' }, signal).catch((error: unknown) => {
     throw error === timeout.reason ? unreachable(address, 'the connection timed out') : error
   })
-  return new Http2Connection(address, socket)
+  return new UnverifiedConnection(address, socket)
 }
 
 type ResponseHeaders = IncomingHttpHeaders & IncomingHttpStatusHeader
 
-class Http2Connection implements UnverifiedConnection {
+/** A TLS connection to an unverified server. All requests share the connection, so the exporter value stays the same. */
+export class UnverifiedConnection {
+  /** The certificates that the server presented, leaf first. They are not verified. */
   readonly peerChainPem: string[]
+  /** The server's address, without port. */
   readonly remoteAddress: string
   readonly #address: string
   readonly #socket: TLSSocket
@@ -94,10 +71,20 @@ class Http2Connection implements UnverifiedConnection {
     this.#ended = new Promise((resolve) => this.#session.once('close', resolve))
   }
 
+  /**
+   * Returns 32 bytes of keying material for EXPORTER_LABEL. The value is unique to this connection and the same on both ends.
+   * @throws {TransportError} P2P_TRANSPORT_CHANNEL_CLOSED if the connection is closed
+   */
   exporter(): Uint8Array {
     return exportKeyingMaterial(this.#socket)
   }
 
+  /**
+   * Sends a request with an optional JSON body and reads a response of at most 256 KiB. A JSON response is parsed; anything else is returned
+   * as a string. Resolves for any HTTP status.
+   * @throws {TransportError} P2P_TRANSPORT_UNREACHABLE if the connection closes first, P2P_TRANSPORT_TOO_LARGE
+   * @throws the signal's reason if aborted
+   */
   request(
     method: string,
     path: string,

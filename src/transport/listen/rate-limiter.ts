@@ -18,27 +18,15 @@ export interface RateLimiterOptions {
 
 export type RateVerdict = { ok: true } | { ok: false; retryAfterMs: number }
 
-export interface RateLimiter {
-  /** Takes one token from the caller's bucket. `key` is the caller's identity, or {@link addressPrefix} if it is unauthenticated. */
-  take(key: string): RateVerdict
-}
-
 interface Bucket {
   tokens: number
   atMs: number
 }
 
-/**
- * Creates a rate limiter with one token bucket per caller. Each bucket holds up to `burst` tokens and refills at a steady rate. Each request
- * takes one token.
- */
-export function createRateLimiter(needs: RateLimiterNeeds, options: RateLimiterOptions): RateLimiter {
-  return new TokenBuckets(needs, options)
-}
-
 const KEYS_MAX = 10_000
 
-class TokenBuckets implements RateLimiter {
+/** Keeps one token bucket per caller. Each bucket holds up to `burst` tokens and refills at a steady rate. Each request takes one token. */
+export class RateLimiter {
   readonly #clock: Clock
   readonly #burst: number
   readonly #tokensPerMs: number
@@ -52,6 +40,7 @@ class TokenBuckets implements RateLimiter {
     this.#buckets = new LRUCache({ maxSize: options.keysMax ?? KEYS_MAX, sizeCalculation: () => 1 })
   }
 
+  /** Takes one token from the caller's bucket. `key` is the caller's identity, or {@link addressPrefix} if it is unauthenticated. */
   take(key: string): RateVerdict {
     const nowMs = this.#clock.nowMs()
     let bucket = this.#buckets.get(key)

@@ -11,19 +11,7 @@ import { put } from '../../../src/base/control-store.ts'
 import { silentLogger } from '../../../src/base/log.ts'
 import { createPeerAuthority, issuePeerCertificate } from '../../../src/pki/coordinator/index.ts'
 import { systemClock, systemFiles, systemRandom } from '../../../src/platform/index.ts'
-import {
-  addLearner,
-  createElection,
-  createEtcdClient,
-  createEtcdMember,
-  type EtcdClient,
-  type Keyspace,
-  moveIn,
-  peerUrl,
-  prepareMember,
-  promoteMember,
-  type Term,
-} from '../../../src/storage/etcd/index.ts'
+import { addLearner, createElection, createEtcdClient, type EtcdClient, EtcdMember, type Keyspace, moveIn, peerUrl, prepareMember, promoteMember, type Term } from '../../../src/storage/etcd/index.ts'
 import { createVault, type UnlockKey } from '../../../src/storage/index.ts'
 import { isLeftOut } from '../../e2e/support/left-out.ts'
 import { freePort } from '../../support/free-port.ts'
@@ -86,7 +74,7 @@ export async function prepare(scope: Scope, name: string, through?: EtcdClient, 
 /** Starts a voting member, which is the first of its cluster unless `through` is given. */
 export async function startMember(scope: Scope, name: string, through?: EtcdClient) {
   const prepared = await prepare(scope, name, through)
-  const member = await scope.start(createEtcdMember(needs, prepared))
+  const member = await scope.start(new EtcdMember(needs, prepared))
   await member.ready(never)
   if (through) await promote(through, member.client, prepared.url)
   return { ...prepared, member, client: member.client }

@@ -7,7 +7,7 @@ import { gzipSync } from 'node:zlib'
 import { silentLogger as log } from '../../../src/base/log.ts'
 import type { Session } from '../../../src/cli/session/connect.ts'
 import { uploadBundle } from '../../../src/cli/session/upload-bundle.ts'
-import { createArtifactRepository } from '../../../src/deploy/index.ts'
+import { ArtifactRepository } from '../../../src/deploy/index.ts'
 import { SimulatedRandom, simulatedSigner } from '../../../src/testing/index.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { never, world } from '../deploy/artifacts/support.ts'
@@ -17,7 +17,7 @@ test('several deploys can upload the same layer at once', async (t) => {
   const here = world(1)
   const { clock } = here
   const store = await here.open()
-  const repository = createArtifactRepository({ store, signer: simulatedSigner(COORDINATOR), clock, log }, { cluster })
+  const repository = new ArtifactRepository({ store, signer: simulatedSigner(COORDINATOR), clock, log }, { cluster })
   const content = Buffer.from(new SimulatedRandom(1).bytes(2_000_000))
   const gzipped = gzipSync(content)
   const layer = { digest: sha256(gzipped), diffId: sha256(content), sizeBytes: gzipped.length }

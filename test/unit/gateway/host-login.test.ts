@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { test, type TestContext } from 'node:test'
 import { createTokenIssuer } from '../../../src/api/coordinator/index.ts'
-import { createTokenVerifier } from '../../../src/api/auth/token-verifier.ts'
+import { TokenVerifier } from '../../../src/api/auth/token-verifier.ts'
 import type { PersonRole } from '../../../src/base/identity.ts'
 import { silentLogger as log } from '../../../src/base/log.ts'
 import type { GatewayPlan, Host } from '../../../src/gateway/contract/gateway-admin.ts'
@@ -245,7 +245,7 @@ test('rejects an assertion without its browser secret, and any other kind of tok
   for (const other of [accessToken, `${assertion.slice(0, -4)}AAAA`, 'a.b.c', '']) {
     assert.equal(await isIn(other, browser), false)
   }
-  const verifier = createTokenVerifier({ clock, tokenKeys: () => [tokens.publicKeys()] }, { cluster: () => 'c1' })
+  const verifier = new TokenVerifier({ clock, tokenKeys: () => [tokens.publicKeys()] }, { cluster: () => 'c1' })
   await assert.rejects(verifier.verify(assertion), { code: 'P2P_AUTH_TOKEN_INVALID' })
 })
 

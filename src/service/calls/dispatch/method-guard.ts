@@ -1,7 +1,7 @@
 import { RpcError } from '../../../base/errors.ts'
 import { type NodeId, type Principal, principalLabel } from '../../../base/identity.ts'
 import type { Clock } from '../../../base/time.ts'
-import { createRateLimiter, type RateLimiter } from '../../../transport/index.ts'
+import { RateLimiter } from '../../../transport/index.ts'
 import type { MethodDescriptor } from '../../definition/descriptor.ts'
 import { FairQueue } from './fair-queue.ts'
 
@@ -35,7 +35,7 @@ export class MethodGuard {
 
   constructor(clock: Clock, { service, name, rate, concurrency, queue }: MethodDescriptor) {
     this.#name = `${service}/${name}`
-    this.#limiter = rate && createRateLimiter({ clock }, { ...rate, keysMax: CALLERS_MAX })
+    this.#limiter = rate && new RateLimiter({ clock }, { ...rate, keysMax: CALLERS_MAX })
     this.#concurrency = concurrency ?? Infinity
     this.#queueMax = queue ?? QUEUE_MAX
     this.#queue = new FairQueue(this.#queueMax, ({ owner }) => owner)

@@ -3,7 +3,7 @@ import { codeOf, messageOf, RpcError } from '../../../base/errors.ts'
 import { principalLabel } from '../../../base/identity.ts'
 import type { Clock } from '../../../base/time.ts'
 import type { ReceivedCall } from '../../../rpc/index.ts'
-import { createRateLimiter, type RateLimiter } from '../../../transport/index.ts'
+import { RateLimiter } from '../../../transport/index.ts'
 import type { Invocation } from '../invocation.ts'
 import { isPrivilegedBuiltIn } from './access.ts'
 
@@ -26,7 +26,7 @@ export class PrivilegedCalls {
 
   constructor(audit: AuditTrail, clock: Clock) {
     this.#audit = audit
-    this.#relayed = createRateLimiter({ clock }, RELAYED_LIMIT)
+    this.#relayed = new RateLimiter({ clock }, RELAYED_LIMIT)
   }
 
   /** Rate-limits relayed calls. The audit log is finite, so calls forged by a worker must not push out real records. */

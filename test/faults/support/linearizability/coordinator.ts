@@ -5,7 +5,7 @@ import { codeOf } from '../../../../src/base/errors.ts'
 import { silentLogger } from '../../../../src/base/log.ts'
 import { SerialQueue } from '../../../../src/base/serial-queue.ts'
 import { systemClock, systemFiles, systemRandom } from '../../../../src/platform/index.ts'
-import { createElection, createEtcdMember, type EtcdClient, type Term } from '../../../../src/storage/etcd/index.ts'
+import { createElection, type EtcdClient, EtcdMember, type Term } from '../../../../src/storage/etcd/index.ts'
 
 const needs = { files: systemFiles, clock: systemClock, random: systemRandom, log: silentLogger }
 
@@ -89,7 +89,7 @@ async function main({ nodeId, directory, cluster, dataKey, isFenced }: Setup): P
     process.send?.({ id: request.id, outcome: outcome ?? { type: 'rejected' } })
   }
   process.on('message', (request: Request) => void respond(request))
-  const member = createEtcdMember(needs, { directory })
+  const member = new EtcdMember(needs, { directory })
   const client = isFenced ? member.client : withoutFencing(member.client)
   const election = createElection(needs, { client, cluster, dataKey: Buffer.from(dataKey, 'hex') }, { nodeId, lead })
   const { signal } = new AbortController()

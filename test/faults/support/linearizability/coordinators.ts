@@ -3,16 +3,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { toHex } from '../../../../src/base/bytes.ts'
 import { createPeerAuthority, issuePeerCertificate } from '../../../../src/pki/coordinator/index.ts'
-import {
-  addLearner,
-  createEtcdClient,
-  createEtcdMember,
-  type EtcdClient,
-  type Keyspace,
-  listMembers,
-  peerUrl,
-  prepareMember,
-} from '../../../../src/storage/etcd/index.ts'
+import { addLearner, createEtcdClient, type EtcdClient, EtcdMember, type Keyspace, listMembers, peerUrl, prepareMember } from '../../../../src/storage/etcd/index.ts'
 import {
   eventually,
   freePort,
@@ -115,7 +106,7 @@ export async function prepareCoordinators(scope: Scope): Promise<Coordinators> {
     scope.after(() => coordinator.kill())
     const initialCluster = first && (await addLearner(needs, first.client, { name, peerUrl: url }, never))
     await prepareMember(needs, directory, { name, peerUrl: url, bindAddress: HOST, tls, initialCluster })
-    await (await building.start(createEtcdMember(needs, { directory }))).ready(never)
+    await (await building.start(new EtcdMember(needs, { directory }))).ready(never)
     building.after(() => client.close())
     if (first) await promote(first.client, client, url)
     const member = (await listMembers(client)).find((one) => one.peerUrl === url)

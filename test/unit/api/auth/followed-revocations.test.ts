@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { followRevocations } from '../../../../src/api/auth/followed-revocations.ts'
+import { FollowedRevocations } from '../../../../src/api/auth/followed-revocations.ts'
 import { createTokenIssuer, type TokenIssuer } from '../../../../src/api/auth/token-issuer.ts'
-import { createTokenVerifier } from '../../../../src/api/auth/token-verifier.ts'
+import { TokenVerifier } from '../../../../src/api/auth/token-verifier.ts'
 import { silentLogger } from '../../../../src/base/log.ts'
 import type { Member, MemberEvent, Membership } from '../../../../src/base/member.ts'
 import { systemRandom } from '../../../../src/platform/index.ts'
@@ -47,7 +47,7 @@ type Cluster = Awaited<ReturnType<typeof cluster>>
 /** The part of a worker that verifies access tokens. `asked` counts its requests to the coordinator. */
 async function startWorker({ issuer, membership, tokenKeys }: Cluster, store = new MemoryStore(), failures = 0) {
   const worker = { asked: 0 }
-  const followed = followRevocations({
+  const followed = new FollowedRevocations({
     store,
     clock,
     log: silentLogger,
@@ -60,7 +60,7 @@ async function startWorker({ issuer, membership, tokenKeys }: Cluster, store = n
   })
   await followed.start(signal)
   const isRevoked = (id: string): boolean => followed.isRevoked(id)
-  const verifier = createTokenVerifier({ clock, tokenKeys, isRevoked }, { cluster: () => 'blue' })
+  const verifier = new TokenVerifier({ clock, tokenKeys, isRevoked }, { cluster: () => 'blue' })
   return Object.assign(worker, { store, verifier, stop: () => followed.stop() })
 }
 

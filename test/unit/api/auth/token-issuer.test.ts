@@ -7,7 +7,7 @@ import { systemRandom } from '../../../../src/platform/index.ts'
 import { createRecovery } from '../../../../src/storage/index.ts'
 import { REVOCATIONS_RETAINED } from '../../../../src/api/auth/revoked-tokens.ts'
 import { createTokenIssuer } from '../../../../src/api/auth/token-issuer.ts'
-import { createTokenVerifier } from '../../../../src/api/auth/token-verifier.ts'
+import { TokenVerifier } from '../../../../src/api/auth/token-verifier.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 import { MemoryStore } from '../../../support/memory-store.ts'
 import { UNRECORDED } from '../support/unrecorded.ts'
@@ -77,7 +77,7 @@ test('a restore invalidates earlier tokens on every node, while later ones stay 
     return issuer
   }
   const issuer = await start()
-  const nodes = createTokenVerifier({ clock, tokenKeys: () => [issuer.publicKeys()] }, { cluster: () => 'blue' })
+  const nodes = new TokenVerifier({ clock, tokenKeys: () => [issuer.publicKeys()] }, { cluster: () => 'blue' })
   const sign = async (): Promise<string> => (await issuer.sign({ name: 'bob', role: 'admin' }, 3_600)).access_token
   const old = await sign()
   await nodes.verify(old)
@@ -166,7 +166,7 @@ test('revoking any token of a session revokes the session and publishes it in th
   issuer.onKeysChange(() => changes++)
   const sign = () => issuer.sign({ name: 'ada', role: 'viewer', sid: 'session-1' }, 600)
   const [first, second] = [await sign(), await sign()]
-  const elsewhere = createTokenVerifier({ clock, tokenKeys: () => [issuer.publicKeys()] }, { cluster: () => 'blue' })
+  const elsewhere = new TokenVerifier({ clock, tokenKeys: () => [issuer.publicKeys()] }, { cluster: () => 'blue' })
   assert.equal((await elsewhere.verify(second.access_token)).sid, 'session-1')
   await issuer.revoke(first.access_token)
   assert.equal(changes, 1)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { createHash, randomBytes } from 'node:crypto'
 import { request } from 'node:http'
 import { test } from 'node:test'
-import { createRateLimiter } from '../../../../src/transport/index.ts'
+import { RateLimiter } from '../../../../src/transport/index.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 import { DIGEST, StubUploads } from '../support/stub-deployments.ts'
 import { type Answer, jsonBody, type StubNode, startStubNode } from '../support/stub-node.ts'
@@ -141,7 +141,7 @@ test('a viewer cannot upload', async () => {
 
 test('upload parts have their own rate limit', async () => {
   const clock = new ManualClock()
-  const limiter = () => createRateLimiter({ clock }, { perMinute: 60, burst: 2 })
+  const limiter = () => new RateLimiter({ clock }, { perMinute: 60, burst: 2 })
   const limits = { rpc: limiter(), health: limiter(), default: limiter() }
   await using node = await startStubNode({ artifacts: new StubUploads(), limits })
   const token = await node.tokenFor('operator')

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createGate } from '../../../../src/api/server/request-guard.ts'
-import { createRateLimiter } from '../../../../src/transport/index.ts'
+import { RateLimiter } from '../../../../src/transport/index.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 import { jsonBody, nodeConnection, startStubNode, strangerConnection } from '../support/stub-node.ts'
 
 function limitsOf(burst: number) {
   const clock = new ManualClock()
-  const limiter = () => createRateLimiter({ clock }, { perMinute: 60, burst })
+  const limiter = () => new RateLimiter({ clock }, { perMinute: 60, burst })
   return { clock, limits: { rpc: limiter(), health: limiter(), default: limiter() } }
 }
 

@@ -5,7 +5,7 @@ import { silentLogger } from '../../../../src/base/log.ts'
 import { type Random, randomInt } from '../../../../src/base/random.ts'
 import { delay } from '../../../../src/base/time.ts'
 import type { FetchProgress } from '../../../../src/deploy/artifacts/artifact-download.ts'
-import { type ArtifactFetcher, createArtifactFetcher } from '../../../../src/deploy/artifacts/artifact-fetcher.ts'
+import { ArtifactFetcher } from '../../../../src/deploy/artifacts/artifact-fetcher.ts'
 import type { ArtifactSource } from '../../../../src/deploy/artifacts/artifact-source.ts'
 import type { ArtifactStore } from '../../../../src/deploy/artifacts/artifact-store.ts'
 import { SimulatedRandom, simulatedVerifier } from '../../../../src/testing/index.ts'
@@ -25,7 +25,7 @@ async function stage(seed: number, options: { fetchesMax?: number } = {}): Promi
   const w = world(seed)
   const store = await w.open()
   const needs = { store, verifier: simulatedVerifier, clock: w.clock, random: w.random, log: silentLogger }
-  return { w, store, fetcher: createArtifactFetcher(needs, { cluster: CLUSTER, ...options }) }
+  return { w, store, fetcher: new ArtifactFetcher(needs, { cluster: CLUSTER, ...options }) }
 }
 
 type Giver = (bundle: TestBundle, offset: number, signal: AbortSignal) => AsyncIterable<Uint8Array>

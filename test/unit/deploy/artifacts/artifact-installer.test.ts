@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { silentLogger } from '../../../../src/base/log.ts'
-import { createArtifactFetcher } from '../../../../src/deploy/artifacts/artifact-fetcher.ts'
+import { ArtifactFetcher } from '../../../../src/deploy/artifacts/artifact-fetcher.ts'
 import { type ArtifactInstaller, createArtifactInstaller } from '../../../../src/deploy/artifacts/artifact-installer.ts'
 import type { ArtifactStore } from '../../../../src/deploy/artifacts/artifact-store.ts'
 import type { AgentArtifacts } from '../../../../src/deploy/agent/deployment-spec.ts'
-import { createBundleFolders } from '../../../../src/deploy/bundle/bundle-folders.ts'
+import { BundleFolders } from '../../../../src/deploy/bundle/bundle-folders.ts'
 import { simulatedVerifier } from '../../../../src/testing/index.ts'
 import { chunksOf, CLUSTER } from '../bundle/support.ts'
 import { bundleWith, DIRECTORY, never, type World, world } from './support.ts'
@@ -29,10 +29,10 @@ async function node(
 ): Promise<Node> {
   const store = await w.open()
   const log = silentLogger
-  const folders = createBundleFolders({ files: w.disk, verifier, log }, { directory: FOLDERS, cluster: CLUSTER })
+  const folders = new BundleFolders({ files: w.disk, verifier, log }, { directory: FOLDERS, cluster: CLUSTER })
   await folders.start(never)
   const needs = { store, verifier, clock: w.clock, random: w.random, log }
-  const fetcher = createArtifactFetcher(needs, { cluster: CLUSTER })
+  const fetcher = new ArtifactFetcher(needs, { cluster: CLUSTER })
   const bundles = new Map([BUNDLE, OTHER].map((bundle) => [bundle.digest, bundle]))
   let asked = 0
   const installer = createArtifactInstaller(

@@ -1,12 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
-import type { Component } from '../../../../src/base/component.ts'
 import { silentLogger } from '../../../../src/base/log.ts'
-import {
-  type ArtifactRepository,
-  createArtifactRepository,
-} from '../../../../src/deploy/artifacts/artifact-repository.ts'
+import { ArtifactRepository } from '../../../../src/deploy/artifacts/artifact-repository.ts'
 import type { ArtifactStore } from '../../../../src/deploy/artifacts/artifact-store.ts'
 import { type SignedBundle, verifiedStatement } from '../../../../src/deploy/bundle/signed-bundle.ts'
 import { simulatedSigner, simulatedVerifier } from '../../../../src/testing/index.ts'
@@ -22,13 +18,13 @@ const sizeBytes = BUNDLE.bytes.byteLength
 interface Stage {
   w: World
   store: ArtifactStore
-  repository: ArtifactRepository & Component
+  repository: ArtifactRepository
 }
 
 async function stage(w: World = world(1)): Promise<Stage> {
   const store = await w.open()
   const needs = { store, signer: simulatedSigner(COORDINATOR), clock: w.clock, log: silentLogger }
-  const repository = createArtifactRepository(needs, { cluster: CLUSTER })
+  const repository = new ArtifactRepository(needs, { cluster: CLUSTER })
   await repository.start(never)
   return { w, store, repository }
 }

@@ -4,7 +4,7 @@ import { AssertionError } from '../../../../src/base/assert.ts'
 import { readBundleManifest } from '../../../../src/deploy/bundle/read-bundle.ts'
 import { systemFiles } from '../../../../src/platform/index.ts'
 import { silentLogger } from '../../../../src/base/log.ts'
-import { createArtifactStore } from '../../../../src/deploy/artifacts/artifact-store.ts'
+import { ArtifactStore } from '../../../../src/deploy/artifacts/artifact-store.ts'
 import { chunksOf, sha256 } from '../bundle/support.ts'
 import { bundleWith, DIRECTORY, never, readAll, store as put, world } from './support.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
@@ -274,14 +274,14 @@ test('works on a real disk', async (t) => {
   const directory = temporaryDirectory(t)
   const { clock } = world(1)
   const needs = { files: systemFiles, clock, log: silentLogger }
-  const first = createArtifactStore(needs, { directory })
+  const first = new ArtifactStore(needs, { directory })
   await first.start(never)
   const half = await first.write(BIG.digest, BIG.bytes.byteLength, never)
   await half.append(BIG.bytes.subarray(0, 100_000))
   await half.close()
   await put(first, BIG)
   await put(first, SMALL)
-  const second = createArtifactStore(needs, { directory })
+  const second = new ArtifactStore(needs, { directory })
   await second.start(never)
   assert.deepEqual(await readAll(second.read(BIG.digest)), BIG.bytes)
   assert.equal(await second.remove(SMALL.digest), true)

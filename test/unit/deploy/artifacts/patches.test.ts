@@ -3,8 +3,8 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { gunzipSync, gzipSync } from 'node:zlib'
 import { silentLogger } from '../../../../src/base/log.ts'
-import { createArtifactFetcher } from '../../../../src/deploy/artifacts/artifact-fetcher.ts'
-import { createArtifactRepository } from '../../../../src/deploy/artifacts/artifact-repository.ts'
+import { ArtifactFetcher } from '../../../../src/deploy/artifacts/artifact-fetcher.ts'
+import { ArtifactRepository } from '../../../../src/deploy/artifacts/artifact-repository.ts'
 import type { ArtifactSource } from '../../../../src/deploy/artifacts/artifact-source.ts'
 import { readBundle } from '../../../../src/deploy/bundle/read-bundle.ts'
 import { encodeHeader, isSegment, listParts, SEGMENT_HEADER_BYTES } from '../../../../src/deploy/bundle/segments.ts'
@@ -29,7 +29,7 @@ async function coordinator(t: TestContext) {
   const w = world(1)
   const store = await w.open()
   const needs = { store, signer: simulatedSigner(COORDINATOR), clock: w.clock, log: silentLogger }
-  const repository = createArtifactRepository(needs, { cluster: CLUSTER })
+  const repository = new ArtifactRepository(needs, { cluster: CLUSTER })
   const upload = async (bytes: Buffer): Promise<string | undefined> => {
     const digest = sha256(bytes)
     await repository.begin({ digest, sizeBytes: bytes.byteLength })
@@ -145,7 +145,7 @@ test('a node downloads only the segments it lacks, and everything if it cannot r
       },
     }
     const needs = { store, verifier: simulatedVerifier, clock: w.clock, random: w.random, log: silentLogger }
-    await createArtifactFetcher(needs, { cluster: CLUSTER }).fetch(signed(second.bytes), [source], { signal: never })
+    await new ArtifactFetcher(needs, { cluster: CLUSTER }).fetch(signed(second.bytes), [source], { signal: never })
     assert.ok((await readAll(store.read(second.digest))).equals(second.bytes))
     return sentBytes
   }

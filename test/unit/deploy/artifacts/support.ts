@@ -1,12 +1,7 @@
 import { gzipSync } from 'node:zlib'
 import { silentLogger } from '../../../../src/base/log.ts'
 import type { Random } from '../../../../src/base/random.ts'
-import type { Component } from '../../../../src/base/component.ts'
-import {
-  type ArtifactStore,
-  type ArtifactStoreOptions,
-  createArtifactStore,
-} from '../../../../src/deploy/artifacts/artifact-store.ts'
+import { ArtifactStore, type ArtifactStoreOptions } from '../../../../src/deploy/artifacts/artifact-store.ts'
 import { readBundleManifest } from '../../../../src/deploy/bundle/read-bundle.ts'
 import type { SignedBundle } from '../../../../src/deploy/bundle/signed-bundle.ts'
 import { SimulatedClock, SimulatedDisk, SimulatedRandom } from '../../../../src/testing/index.ts'
@@ -33,7 +28,7 @@ export interface World {
   disk: SimulatedDisk
   random: Random
   /** Opens a store on the disk, as a starting node would. */
-  open(options?: Partial<ArtifactStoreOptions>): Promise<ArtifactStore & Component>
+  open(options?: Partial<ArtifactStoreOptions>): Promise<ArtifactStore>
 }
 
 export function world(seed: number): World {
@@ -46,7 +41,7 @@ export function world(seed: number): World {
     disk,
     random,
     open: async (options = {}) => {
-      const store = createArtifactStore({ files: disk, clock, log: silentLogger }, { directory: DIRECTORY, ...options })
+      const store = new ArtifactStore({ files: disk, clock, log: silentLogger }, { directory: DIRECTORY, ...options })
       await store.start(never)
       return store
     },

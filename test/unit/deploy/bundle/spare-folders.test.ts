@@ -4,7 +4,7 @@ import { join, sep } from 'node:path'
 import { test } from 'node:test'
 import { setTimeout } from 'node:timers/promises'
 import { silentLogger } from '../../../../src/base/log.ts'
-import { createBundleFolders } from '../../../../src/deploy/bundle/bundle-folders.ts'
+import { BundleFolders } from '../../../../src/deploy/bundle/bundle-folders.ts'
 import { folderThreadUrl } from '../../../../src/node/release-files.ts'
 import { systemFiles } from '../../../../src/platform/index.ts'
 import { simulatedVerifier } from '../../../../src/testing/index.ts'
@@ -34,7 +34,7 @@ async function withNode(home: string, work: (node: ReturnType<typeof nodeIn>) =>
 function nodeIn(home: string) {
   const directory = join(home, 'bundles')
   const needs = { files: systemFiles, verifier: simulatedVerifier, log: silentLogger }
-  const folders = createBundleFolders(needs, { directory, cluster: CLUSTER, threadUrl: folderThreadUrl() })
+  const folders = new BundleFolders(needs, { directory, cluster: CLUSTER, threadUrl: folderThreadUrl() })
   return {
     directory,
     folders,

@@ -5,7 +5,7 @@ import { gzipSync } from 'node:zlib'
 import type { Files } from '../../../../src/base/files.ts'
 import type { NodeIdentity } from '../../../../src/base/identity.ts'
 import { silentLogger } from '../../../../src/base/log.ts'
-import { type BundleFolders, createBundleFolders } from '../../../../src/deploy/bundle/bundle-folders.ts'
+import { BundleFolders } from '../../../../src/deploy/bundle/bundle-folders.ts'
 import type { BundleManifest } from '../../../../src/deploy/bundle/bundle-manifest.ts'
 import { type SignedBundle, signBundle } from '../../../../src/deploy/bundle/signed-bundle.ts'
 import { tarHeader } from '../../../../src/deploy/bundle/tar-header.ts'
@@ -138,7 +138,7 @@ export async function treeOf(folder: string): Promise<Record<string, string>> {
 /** Creates a `BundleFolders` on the real disk or the given file system. */
 export async function foldersIn(directory: string, files: Files = systemFiles): Promise<BundleFolders> {
   const needs = { files, verifier: simulatedVerifier, log: silentLogger }
-  const folders = createBundleFolders(needs, { directory, cluster: CLUSTER })
+  const folders = new BundleFolders(needs, { directory, cluster: CLUSTER })
   await folders.start(new AbortController().signal)
   return folders
 }

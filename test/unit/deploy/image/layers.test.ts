@@ -8,16 +8,7 @@ import { pack } from 'tar-stream'
 import { silentLogger as log } from '../../../../src/base/log.ts'
 import { gzippedLayer, SavedArchive } from '../../../../src/cli/deploy/image/saved-image.ts'
 import type { StoredLayer } from '../../../../src/deploy/contract/artifact-uploads.ts'
-import {
-  type ArtifactSource,
-  createArtifactFetcher,
-  createArtifactInstaller,
-  createArtifactRepository,
-  createArtifactStore,
-  createBundleFolders,
-  packImage,
-  type SignedBundle,
-} from '../../../../src/deploy/index.ts'
+import { ArtifactFetcher, ArtifactRepository, type ArtifactSource, ArtifactStore, BundleFolders, createArtifactInstaller, packImage, type SignedBundle } from '../../../../src/deploy/index.ts'
 import { isImageFailure } from '../../../../src/deploy/image/image-failure.ts'
 import { SimulatedRandom, simulatedSigner, simulatedVerifier as verifier } from '../../../../src/testing/index.ts'
 import { DIRECTORY, never, readAll, world } from '../artifacts/support.ts'
@@ -39,16 +30,16 @@ async function stage(t: TestContext) {
   const [here, there] = [world(1), world(2)]
   const store = await here.open()
   const space = { freeBytes: Number.POSITIVE_INFINITY }
-  const workerStore = createArtifactStore(
+  const workerStore = new ArtifactStore(
     { files: there.disk, clock: there.clock, log, freeBytes: async () => space.freeBytes },
     { directory: DIRECTORY },
   )
   await workerStore.start(never)
-  const repository = createArtifactRepository(
+  const repository = new ArtifactRepository(
     { store, signer: simulatedSigner(COORDINATOR), clock: here.clock, log },
     { cluster },
   )
-  const folders = createBundleFolders({ files: there.disk, verifier, log }, { directory: '/state/bundles', cluster })
+  const folders = new BundleFolders({ files: there.disk, verifier, log }, { directory: '/state/bundles', cluster })
   await folders.start(never)
   const fetched: string[] = []
   const source: ArtifactSource = {
@@ -59,7 +50,7 @@ async function stage(t: TestContext) {
       return store.read(digest, offset)
     },
   }
-  const fetcher = createArtifactFetcher(
+  const fetcher = new ArtifactFetcher(
     { store: workerStore, verifier, clock: there.clock, random: there.random, log },
     { cluster },
   )

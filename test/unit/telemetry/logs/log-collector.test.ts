@@ -3,7 +3,7 @@ import { describe, test } from 'node:test'
 import { type NodeRole, type Principal, principalLabel } from '../../../../src/base/identity.ts'
 import type { Logger } from '../../../../src/base/log.ts'
 import { createLogCollectorService } from '../../../../src/telemetry/logs/log-collector.ts'
-import { createLogMemory, type LogMemory } from '../../../../src/telemetry/logs/log-memory.ts'
+import { LogMemory } from '../../../../src/telemetry/logs/log-memory.ts'
 import { createLogger } from '../../../../src/platform/index.ts'
 import type { LogStore, ReceivedBatch } from '../../../../src/telemetry/index.ts'
 import { MemoryNetwork } from '../../service/support/memory-peers.ts'
@@ -17,7 +17,7 @@ interface LoggingNode {
 
 /** Starts a node whose log collector is fed by the node's real logger. */
 async function startLogging(nodeId = 'n1', role: NodeRole = 'worker', network = new MemoryNetwork(), store?: LogStore) {
-  const memory = createLogMemory({ max: 100 })
+  const memory = new LogMemory({ max: 100 })
   const log = createLogger({ level: 'INFO', format: 'text', destination: { write: () => {} }, sinks: [memory.sink] })
   const service = createLogCollectorService({ memory, log, store }, { nodeId, softwareVersion: '3.0.0' })
   const node = await startNode({ nodeId, role, network, services: [service] })

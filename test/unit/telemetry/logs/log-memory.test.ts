@@ -1,12 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import type { LogEntry } from '../../../../src/base/log.ts'
-import {
-  createLogMemory,
-  LINE_BYTES_MEAN,
-  type LogMemory,
-  PAGE_BYTES_MAX,
-} from '../../../../src/telemetry/logs/log-memory.ts'
+import { LINE_BYTES_MEAN, LogMemory, PAGE_BYTES_MAX } from '../../../../src/telemetry/logs/log-memory.ts'
 import { FIELDS_CHARACTERS_MAX, MESSAGE_CHARACTERS_MAX } from '../../../../src/telemetry/logs/limits.ts'
 import { createLogger } from '../../../../src/platform/index.ts'
 
@@ -15,7 +10,7 @@ function entry(message: string, more: Partial<LogEntry> = {}): LogEntry {
 }
 
 function filled(max: number, count: number): LogMemory {
-  const memory = createLogMemory({ max })
+  const memory = new LogMemory({ max })
   for (let i = 1; i <= count; i++) memory.sink(entry(`line ${i}`, { timeMs: i }))
   return memory
 }
@@ -51,7 +46,7 @@ describe('the in-memory log', () => {
   })
 
   test('filters by minimum level', () => {
-    const memory = createLogMemory({ max: 10 })
+    const memory = new LogMemory({ max: 10 })
     for (const level of ['DEBUG', 'INFO', 'WARNING', 'ERROR', 'CRITICAL'] as const) memory.sink(entry(level, { level }))
     assert.deepEqual(messages(memory, { level: 'DEBUG' }).length, 5)
     assert.deepEqual(messages(memory, { level: 'ERROR' }), ['CRITICAL', 'ERROR'])
@@ -59,7 +54,7 @@ describe('the in-memory log', () => {
   })
 
   test('filters by logger substring and word prefix, ignoring case and pattern syntax', () => {
-    const memory = createLogMemory({ max: 10 })
+    const memory = new LogMemory({ max: 10 })
     memory.sink(entry('Member joined', { logger: 'Gossip', fields: { nodeId: 'worker-1' } }))
     memory.sink(entry('Costs 5.00 (five)', { logger: 'Service.shop' }))
     memory.sink(entry('ÄRGER', { logger: 'Service.shop' }))
@@ -74,7 +69,7 @@ describe('the in-memory log', () => {
   })
 
   test('filters by exact service name, not by prefix', () => {
-    const memory = createLogMemory({ max: 10 })
+    const memory = new LogMemory({ max: 10 })
     for (const logger of ['Service.pay', 'Service.payroll', 'Service.pay.cards', 'Service', 'pay'])
       memory.sink(entry(logger, { logger }))
     assert.deepEqual(messages(memory, { service: 'pay' }), ['Service.pay.cards', 'Service.pay'])
@@ -88,7 +83,7 @@ describe('the in-memory log', () => {
   })
 
   test('combines all filters', () => {
-    const memory = createLogMemory({ max: 10 })
+    const memory = new LogMemory({ max: 10 })
     memory.sink(entry('disk full', { level: 'ERROR', logger: 'Vault', timeMs: 1 }))
     memory.sink(entry('disk full', { level: 'ERROR', logger: 'Vault', timeMs: 5 }))
     memory.sink(entry('disk full', { level: 'INFO', logger: 'Vault', timeMs: 5 }))
@@ -98,7 +93,7 @@ describe('the in-memory log', () => {
   })
 
   test('returns a line unchanged, including its fields', () => {
-    const memory = createLogMemory({ max: 10 })
+    const memory = new LogMemory({ max: 10 })
     const line = entry('Joined', { fields: { nodeId: 'w', deep: { list: [1, null, 'x'] }, constructor: 'odd' } })
     memory.sink(line)
     assert.deepEqual(memory.find({}, ALL).entries, [line])
@@ -117,7 +112,7 @@ describe('the in-memory log', () => {
   test("filters by the trace ID of the current call or from the line's fields", () => {
     const [current, named] = ['a'.repeat(32), 'b'.repeat(32)]
     const scope: { traceId?: string } = {}
-    const memory = createLogMemory({ max: 10, traceId: () => scope.traceId })
+    const memory = new LogMemory({ max: 10, traceId: () => scope.traceId })
     memory.sink(entry('no call'))
     scope.traceId = current
     memory.sink(entry('in a call'))
@@ -132,7 +127,7 @@ describe('the in-memory log', () => {
   })
 
   test('lists each logger of the retained lines once', () => {
-    const memory = createLogMemory({ max: 3 })
+    const memory = new LogMemory({ max: 3 })
     for (const logger of ['Gone', 'Vault', 'Gossip', 'Vault']) memory.sink(entry('x', { logger }))
     assert.deepEqual(memory.loggers(), ['Gossip', 'Vault'])
   })
@@ -140,14 +135,14 @@ describe('the in-memory log', () => {
 
 describe('hostile and oversized lines', () => {
   test('truncates a 1 MB line and marks it', () => {
-    const memory = createLogMemory({ max: 100 })
+    const memory = new LogMemory({ max: 100 })
     memory.sink(entry('x'.repeat(1_000_000)))
     const [kept] = messages(memory) as [string]
     assert.equal(kept, `${'x'.repeat(MESSAGE_CHARACTERS_MAX)}… [${1_000_000 - MESSAGE_CHARACTERS_MAX} more characters]`)
   })
 
   test('replaces oversized or unserialisable fields with a placeholder without throwing', () => {
-    const memory = createLogMemory({ max: 100 })
+    const memory = new LogMemory({ max: 100 })
     const ring: Record<string, unknown> = {}
     ring['self'] = ring
     memory.sink(entry('ring', { fields: ring }))
@@ -161,7 +156,7 @@ describe('hostile and oversized lines', () => {
   })
 
   test('limits bytes as well as lines, evicting the oldest first', () => {
-    const memory = createLogMemory({ max: 100 })
+    const memory = new LogMemory({ max: 100 })
     const message = 'z'.repeat(10_000)
     for (let i = 0; i < 100; i++) memory.sink(entry(message, { timeMs: i }))
     const { entries, total } = memory.find({}, ALL)
@@ -171,7 +166,7 @@ describe('hostile and oversized lines', () => {
   })
 
   test('retains a single line that exceeds the whole budget', () => {
-    const memory = createLogMemory({ max: 10 })
+    const memory = new LogMemory({ max: 10 })
     for (let i = 0; i < 12; i++) memory.sink(entry('w'.repeat(MESSAGE_CHARACTERS_MAX), { timeMs: i }))
     assert.deepEqual(
       memory.find({}, ALL).entries.map(({ timeMs }) => timeMs),
@@ -182,7 +177,7 @@ describe('hostile and oversized lines', () => {
   })
 
   test('ends a page before it exceeds the message limit, and continues on the next page', () => {
-    const memory = createLogMemory({ max: 10_000 })
+    const memory = new LogMemory({ max: 10_000 })
     for (let i = 0; i < 500; i++) memory.sink(entry('v'.repeat(10_000), { timeMs: i }))
     const first = memory.find({}, { offset: 0, limit: 1_000 })
     assert.equal(first.total, 500)
@@ -193,7 +188,7 @@ describe('hostile and oversized lines', () => {
 })
 
 test("stores the real logger's output without terminal control characters", () => {
-  const memory = createLogMemory({ max: 10 })
+  const memory = new LogMemory({ max: 10 })
   const log = createLogger({ level: 'INFO', format: 'text', destination: { write: () => {} }, sinks: [memory.sink] })
   log.debug('below the level')
   log.child('Gossip').warning('one\n\u001b[2Jtwo', { password: 'hunter2', nodeId: '\u202eevil' })

@@ -9,7 +9,7 @@ import { noTraffic } from '../../../../src/gateway/contract/host-traffic.ts'
 import { headersOf } from '../../../../src/node/telemetry/otlp.ts'
 import { createHttpPost, systemRandom } from '../../../../src/platform/index.ts'
 import { defineService, method } from '../../../../src/service/index.ts'
-import { createOtlpExporter, type OtlpExporter } from '../../../../src/telemetry/index.ts'
+import { OtlpExporter } from '../../../../src/telemetry/index.ts'
 import { OtlpSender } from '../../../../src/telemetry/otlp/otlp-sender.ts'
 import { isSampled } from '../../../../src/telemetry/otlp/otlp-exporter.ts'
 import { machineMetrics } from '../../api/support/stub-dashboard.ts'
@@ -70,7 +70,7 @@ function startExporter(t: TestContext, url: string, more: { traceRatio?: number;
     child: () => log,
     warning: (message, fields) => void warnings.push({ message, ...fields }),
   }
-  const exporter = createOtlpExporter(
+  const exporter = new OtlpExporter(
     {
       clock,
       random: countingRandom,

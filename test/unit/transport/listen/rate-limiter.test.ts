@@ -1,23 +1,23 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { addressPrefix, createRateLimiter } from '../../../../src/transport/index.ts'
+import { addressPrefix, RateLimiter } from '../../../../src/transport/index.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 
 const RPC = { perMinute: 100, burst: 20 }
 
-function takeMany(limiter: ReturnType<typeof createRateLimiter>, key: string, count: number): number {
+function takeMany(limiter: RateLimiter, key: string, count: number): number {
   return Array.from({ length: count }, () => limiter.take(key)).filter(({ ok }) => ok).length
 }
 
 test('allows a burst, then returns a retry delay', () => {
-  const limiter = createRateLimiter({ clock: new ManualClock() }, RPC)
+  const limiter = new RateLimiter({ clock: new ManualClock() }, RPC)
   assert.equal(takeMany(limiter, 'node:a', 50), 20)
   assert.deepEqual(limiter.take('node:a'), { ok: false, retryAfterMs: 600 })
 })
 
 test('allows a request after the retry delay, but not before', () => {
   const clock = new ManualClock()
-  const limiter = createRateLimiter({ clock }, RPC)
+  const limiter = new RateLimiter({ clock }, RPC)
   takeMany(limiter, 'node:a', 20)
   clock.advance(599)
   assert.deepEqual(limiter.take('node:a'), { ok: false, retryAfterMs: 1 })
@@ -28,7 +28,7 @@ test('allows a request after the retry delay, but not before', () => {
 
 test('holds a caller to its rate over an hour of constant requests', () => {
   const clock = new ManualClock()
-  const limiter = createRateLimiter({ clock }, RPC)
+  const limiter = new RateLimiter({ clock }, RPC)
   let passed = 0
   for (let second = 0; second < 3_600; second++) {
     passed += takeMany(limiter, 'node:a', 10)
@@ -39,20 +39,20 @@ test('holds a caller to its rate over an hour of constant requests', () => {
 
 test('refills at most one burst after a long idle period', () => {
   const clock = new ManualClock()
-  const limiter = createRateLimiter({ clock }, RPC)
+  const limiter = new RateLimiter({ clock }, RPC)
   takeMany(limiter, 'node:a', 20)
   clock.advance(86_400_000)
   assert.equal(takeMany(limiter, 'node:a', 100), 20)
 })
 
 test('callers do not use up each other’s tokens', () => {
-  const limiter = createRateLimiter({ clock: new ManualClock() }, RPC)
+  const limiter = new RateLimiter({ clock: new ManualClock() }, RPC)
   takeMany(limiter, 'node:a', 100)
   assert.equal(takeMany(limiter, 'node:b', 100), 20)
 })
 
 test('evicts the least recently seen caller when the table is full', () => {
-  const limiter = createRateLimiter({ clock: new ManualClock() }, { perMinute: 1, burst: 1, keysMax: 2 })
+  const limiter = new RateLimiter({ clock: new ManualClock() }, { perMinute: 1, burst: 1, keysMax: 2 })
   assert.equal(limiter.take('a').ok, true)
   assert.equal(limiter.take('b').ok, true)
   assert.equal(limiter.take('a').ok, false)

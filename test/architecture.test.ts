@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { dirname, join, relative, resolve, sep } from 'node:path'
+import { dirname, join, posix, relative, resolve, sep } from 'node:path'
 import { test } from 'node:test'
 
 const root = resolve(import.meta.dirname, '..')
@@ -104,7 +104,7 @@ const IMPURE_WORDS =
 
 function sources(folder: string): string[] {
   return readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
-    .filter((name) => name.endsWith('.ts'))
+    .filter((name) => /\.tsx?$/.test(name))
     .map((name) => join(folder, name).split(sep).join('/'))
 }
 
@@ -175,6 +175,27 @@ test('the parts of a folder import only those before them', () => {
     }
   }
   assert.deepEqual(wrong, [])
+})
+
+/** Dynamic imports, and one recursive type: a node contains its control plane, which is built from the node. */
+const MAY_CLOSE_CYCLE = /\bimport\(|import type \{ BuiltNode \} from '[^']+'/g
+
+test('static imports form no cycles, even between types', () => {
+  const cycles: string[] = []
+  const finished = new Set<string>()
+  const visit = (file: string, path: readonly string[]): void => {
+    if (finished.has(file)) return
+    if (path.includes(file)) {
+      cycles.push([...path.slice(path.indexOf(file)), file].join(' -> '))
+      return
+    }
+    for (const specifier of importsOf(file, MAY_CLOSE_CYCLE)) {
+      if (/^\..*\.tsx?$/.test(specifier)) visit(posix.join(posix.dirname(file), specifier), [...path, file])
+    }
+    finished.add(file)
+  }
+  for (const file of [...sources('src'), ...sources('dashboard/src')]) visit(file, [])
+  assert.deepEqual(cycles, [])
 })
 
 /** Returns all modules that `file` loads transitively, excluding dynamic imports. */

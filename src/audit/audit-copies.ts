@@ -115,5 +115,5 @@ function nameOf(nodeId: NodeId, number: number): string {
 
 function decode(text: string): AuditRecord | undefined {
   const record = tryParseJson(text) as AuditRecord | null | undefined
-return record && Number.isSafeInteger(record.seq) ? record : undefined
+  return record && Number.isSafeInteger(record.seq) ? record : undefined
 }

@@ -14,6 +14,7 @@ export function redisUrlProblem(redisUrl: string): string | undefined {
   if (url.hostname === '') return 'it has no hostname'
   if (url.search !== '' || url.hash !== '') return `it has a query or fragment, which is not supported; ${ENCODED}`
   if (!/^(?:\/\d{0,5})?$/.test(url.pathname)) return `its path is not a database number; ${ENCODED}`
-  if (percentDecode(url.username) === undefined || percentDecode(url.password) === undefined) return `its password is not percent-encoded; ${ENCODED}`
+  if (percentDecode(url.username) === undefined || percentDecode(url.password) === undefined)
+    return `its password is not percent-encoded; ${ENCODED}`
   return undefined
 }

@@ -26,5 +26,5 @@ export function dashboardOrigin(admin: Pick<GatewayAdmin, 'hosts' | 'gateways'>)
 export function isForMachines(url: string): boolean {
   const path = url.split('?', 1)[0] as string
   const decoded = percentDecode(path)
-return decoded === undefined || FOR_MACHINES.test(decoded)
+  return decoded === undefined || FOR_MACHINES.test(decoded)
 }

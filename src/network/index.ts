@@ -1,10 +1,22 @@
 export { betterAddresses, interfaceKind, localAddresses, orderForPeer } from './addresses.ts'
 export { INDISPENSABLE, type MethodPriority } from './fit-record.ts'
-export { type Acquaintable, createGossip, type FormerMember, type Gossip, type GossipOptions, type GossipStats } from './gossip.ts'
+export {
+  type Acquaintable,
+  createGossip,
+  type FormerMember,
+  type Gossip,
+  type GossipOptions,
+  type GossipStats,
+} from './gossip.ts'
 export { createMemberRevocations, type MemberRevocations, type RevocationSource } from './member-revocations.ts'
 export type { RecordPatch } from './own-record.ts'
 export { createPathMonitor } from './path-monitor.ts'
 export { createPathOptimiser } from './path-optimiser.ts'
-export { createRecordSigner, createRecordVerifier, createVerifiedChains, type VerifiedChains } from './record-signature.ts'
+export {
+  createRecordSigner,
+  createRecordVerifier,
+  createVerifiedChains,
+  type VerifiedChains,
+} from './record-signature.ts'
 export type { SignedRecord } from './swim/message.ts'
 export { renewUntrustedChannels } from './channel-renewal.ts'

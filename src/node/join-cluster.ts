@@ -5,7 +5,13 @@ import type { NodeIdentity } from '../base/identity.ts'
 import { VERSION } from '../base/version.ts'
 import { createStartingHandler } from '../api/index.ts'
 import { type Cache, createCache } from '../cache/index.ts'
-import { createGossip, createRecordSigner, createRecordVerifier, type Gossip, type MethodPriority } from '../network/index.ts'
+import {
+  createGossip,
+  createRecordSigner,
+  createRecordVerifier,
+  type Gossip,
+  type MethodPriority,
+} from '../network/index.ts'
 import { createMachineFacts, systemClock as clock, systemRandom as random } from '../platform/index.ts'
 import { createPeers, createTransport, formatHostPort, type MovablePeers, type Transport } from '../transport/index.ts'
 import { advertisedAddresses, interfacesOf } from './membership/advertised-addresses.ts'

@@ -1,4 +1,12 @@
-import { createAuthenticator, createHttpApi, FollowedRevocations, type HttpApiNeeds, loadHttpApp, type RateLimits, signInFacts } from '../api/index.ts'
+import {
+  createAuthenticator,
+  createHttpApi,
+  FollowedRevocations,
+  type HttpApiNeeds,
+  loadHttpApp,
+  type RateLimits,
+  signInFacts,
+} from '../api/index.ts'
 import { RpcError } from '../base/errors.ts'
 import { isLeadershipDisputed, trackLeaderRecord } from '../base/leader.ts'
 import type { Member } from '../base/member.ts'
@@ -29,7 +37,9 @@ export async function openApi(stack: ComponentStack, node: BuiltNode, options: N
   const dns =
     config.dns &&
     (await stack.start(
-      new (await import('../network/dns/index.ts')).DnsServer({ membership: gossip, clock, random, log }, { ...config.dns, cluster }),
+      new (
+        await import('../network/dns/index.ts')
+      ).DnsServer({ membership: gossip, clock, random, log }, { ...config.dns, cluster }),
     ))
   const revokedTokens = await stack.start(
     new FollowedRevocations({

@@ -4,7 +4,19 @@ export type { CallSpan, SpanListener } from './calls/call-span.ts'
 export { currentTraceId } from './calls/invocation.ts'
 export { neverRan } from './calls/routing/resilience.ts'
 export type { ResultCache } from './calls/dispatch/result-cache.ts'
-export type { Caller, JsonSchema, MethodDescriptor, MethodMetrics, RpcEndpoint, RpcRequest, ServiceDescription, ServiceDirectory, ServiceContract, ServiceMetricsSnapshot, ServiceMetricsSource } from './definition/descriptor.ts'
+export type {
+  Caller,
+  JsonSchema,
+  MethodDescriptor,
+  MethodMetrics,
+  RpcEndpoint,
+  RpcRequest,
+  ServiceDescription,
+  ServiceDirectory,
+  ServiceContract,
+  ServiceMetricsSnapshot,
+  ServiceMetricsSource,
+} from './definition/descriptor.ts'
 export type { RunClass } from './definition/loaded-service.ts'
 export { undescribedValues } from './definition/method-descriptor.ts'
 export {

@@ -10,5 +10,13 @@ export { s3Destination } from './backup/s3-destination.ts'
 export { createRecovery } from './recovery.ts'
 export { createVault, type Vault, type VaultOptions } from './vault.ts'
 export { vaultExists } from './vault-file.ts'
-export { backupVault, listVault, rekeyVault, repairVault, restoreVault, type VaultReport, verifyVault } from './vault-tools.ts'
+export {
+  backupVault,
+  listVault,
+  rekeyVault,
+  repairVault,
+  restoreVault,
+  type VaultReport,
+  verifyVault,
+} from './vault-tools.ts'
 export { generatePlot } from './vault/plot.ts'

@@ -5,7 +5,20 @@ import { request } from 'node:https'
 import { join } from 'node:path'
 import { describe, test } from 'node:test'
 import { put } from '../../src/base/control-store.ts'
-import { addLearner, EtcdMember, findEtcd, holdPeerPort, inspectEtcd, listMembers, peerPortProblem, promoteMember, readClusterEntries, removeMember, versionProblem, withRecoveredCopy } from '../../src/storage/etcd/index.ts'
+import {
+  addLearner,
+  EtcdMember,
+  findEtcd,
+  holdPeerPort,
+  inspectEtcd,
+  listMembers,
+  peerPortProblem,
+  promoteMember,
+  readClusterEntries,
+  removeMember,
+  versionProblem,
+  withRecoveredCopy,
+} from '../../src/storage/etcd/index.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { bytesOf, refusal } from '../unit/storage/support.ts'
 import {

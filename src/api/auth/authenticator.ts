@@ -83,8 +83,8 @@ class StandardAuthenticator implements Authenticator {
   async #ownerOf(token: string, options?: VerifyOptions): Promise<Principal> {
     if (isServiceAccountToken(token)) return serviceAccountOf(token, this.#needs.programs?.() ?? [])
     // Nodes authenticate with certificates, so the JOSE library is not loaded until the first user token arrives.
-    this.#verifier ??= import('./token-verifier.ts').then(({ TokenVerifier }) =>
-      new TokenVerifier(this.#needs, { cluster: this.#cluster }),
+    this.#verifier ??= import('./token-verifier.ts').then(
+      ({ TokenVerifier }) => new TokenVerifier(this.#needs, { cluster: this.#cluster }),
     )
     return (await (await this.#verifier).verify(token, options)).principal
   }

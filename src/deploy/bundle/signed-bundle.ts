@@ -87,7 +87,7 @@ export function verifiedStatement(
 export function claimedStatement(signed: SignedBundle): BundleStatement {
   if (!SIGNED_BUNDLE.safeParse(signed).success) throw signatureError('form', 'its signature is malformed')
   const json = tryParseJson(signed.statement)
-if (json === undefined) throw signatureError('signature', 'its signed statement is not JSON')
+  if (json === undefined) throw signatureError('signature', 'its signed statement is not JSON')
   const statement = STATEMENT.safeParse(json)
   if (statement.success) return statement.data
   throw signatureError('statement', `its signed statement is invalid: ${statement.error.issues[0]?.message}`)

@@ -25,7 +25,11 @@ export function claimHash(
   { incarnation, status }: { incarnation: number; status: MemberStatus },
   recordVersion: number,
 ): ClaimHash {
-  const claim = hash('sha256', `${nodeId} ${incarnation} ${status === 'suspect' ? 'alive' : status} ${recordVersion}`, 'buffer')
+  const claim = hash(
+    'sha256',
+    `${nodeId} ${incarnation} ${status === 'suspect' ? 'alive' : status} ${recordVersion}`,
+    'buffer',
+  )
   return { bucket: bucketOf(nodeId), high: claim.readUInt32BE(0), low: claim.readUInt32BE(4) }
 }
 

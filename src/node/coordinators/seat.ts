@@ -4,7 +4,21 @@ import { getJson, jsonValue, type Operation, put } from '../../base/control-stor
 import { messageOf } from '../../base/errors.ts'
 import type { NodeRole } from '../../base/identity.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
-import { CA_GUARD, ChangeCounter, createElection, dropClusterEntries, type Election, type EtcdClient, EtcdMember, type EtcdNeeds, type Keyspace, type MemberOptions, prepareMember, type SeenChanges, type Term as ElectedTerm } from '../../storage/etcd/index.ts'
+import {
+  CA_GUARD,
+  ChangeCounter,
+  createElection,
+  dropClusterEntries,
+  type Election,
+  type EtcdClient,
+  EtcdMember,
+  type EtcdNeeds,
+  type Keyspace,
+  type MemberOptions,
+  prepareMember,
+  type SeenChanges,
+  type Term as ElectedTerm,
+} from '../../storage/etcd/index.ts'
 import { ETCD_MEMBERSHIP_KEY, storeRole } from '../control/stored-role.ts'
 import type { NodeStorage } from '../open-storage.ts'
 import type { NodeOptions } from '../options.ts'
@@ -26,7 +40,7 @@ export interface EtcdParticipantNeeds extends EtcdNeeds {
 export class EtcdParticipant {
   /** Undefined while the node is a worker or the only coordinator. */
   stored: StoredEtcdMembership | undefined
-  member: (EtcdMember) | undefined
+  member: EtcdMember | undefined
   client: EtcdClient | undefined
   election: (Election & Component) | undefined
   /** Set on a coordinator that uses an external etcd. */

@@ -29,8 +29,7 @@ export function settingDigests({
     certificate_lifetime: certificateLifetimeMs,
     etcd_endpoints: etcd.endpoints.toSorted(),
   }
-  const digest = (value: unknown): string =>
-    hash('sha256', canonicalJson(value) ?? '', 'base64url')
+  const digest = (value: unknown): string => hash('sha256', canonicalJson(value) ?? '', 'base64url')
   return Object.fromEntries(Object.entries(settings).map(([key, value]) => [key, digest(value)]))
 }
 

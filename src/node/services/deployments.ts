@@ -8,7 +8,22 @@ import type { Membership } from '../../base/member.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import type { UsePermit } from '../../base/uses.ts'
 import { VERSION } from '../../base/version.ts'
-import { ArtifactFetcher, type ArtifactInstaller, ArtifactStore, BundleFolders, createArtifactExchange, createArtifactInstaller, createDeployAgent, createServiceData, createUpgradeAgent, deploymentsIn, imageFailure, installationId, type NodeVerifier, type ReleaseControl } from '../../deploy/index.ts'
+import {
+  ArtifactFetcher,
+  type ArtifactInstaller,
+  ArtifactStore,
+  BundleFolders,
+  createArtifactExchange,
+  createArtifactInstaller,
+  createDeployAgent,
+  createServiceData,
+  createUpgradeAgent,
+  deploymentsIn,
+  imageFailure,
+  installationId,
+  type NodeVerifier,
+  type ReleaseControl,
+} from '../../deploy/index.ts'
 import type { ArtifactDigest } from '../../deploy/contract/deployment.ts'
 import { diskFacts, systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
 import type { OrchestratorArtifacts } from '../../deploy/coordinator/index.ts'

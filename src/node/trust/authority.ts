@@ -8,7 +8,18 @@ import { createTokenIssuer, createUserServices, type TokenIssuer } from '../../a
 import type { HttpApiNeeds } from '../../api/index.ts'
 import type { Gossip } from '../../network/index.ts'
 import type { Enrolment, TrustAdmin } from '../../pki/contract/enrolment.ts'
-import { authoritySource, Bans, CaRotationDriver, type CertificateAuthority, createAcmeServer, createCertificateAuthority, createChallengeProbes, createEnrolment, followAuthority, RevocationLog } from '../../pki/coordinator/index.ts'
+import {
+  authoritySource,
+  Bans,
+  CaRotationDriver,
+  type CertificateAuthority,
+  createAcmeServer,
+  createCertificateAuthority,
+  createChallengeProbes,
+  createEnrolment,
+  followAuthority,
+  RevocationLog,
+} from '../../pki/coordinator/index.ts'
 import type { CertificateSource, RenewableCredentials } from '../../pki/index.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
 import { createRecovery } from '../../storage/index.ts'

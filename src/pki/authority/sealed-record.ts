@@ -77,5 +77,5 @@ function macOf(text: string, key: Uint8Array): Uint8Array {
 /** Parses an unverified record. Until the record has been verified, only its `issuer` field may be used. */
 function parse(text: string): { issuer: string } | undefined {
   const record = tryParseJson(new TextDecoder().decode(fromBase64Url(text)))
-return typeof recordOf(record).issuer === 'string' ? (record as RevokedRecord) : undefined
+  return typeof recordOf(record).issuer === 'string' ? (record as RevokedRecord) : undefined
 }

@@ -2,7 +2,11 @@ export { AcmeClient, generateAccountKey } from '../acme-client/acme-client.ts'
 export { createAcmeServer } from '../acme-server/acme-server.ts'
 export { createChallengeProbes } from '../acme-server/challenge-probes.ts'
 export { Bans } from '../authority/bans.ts'
-export { type CertificateAuthority, type CertificateAuthorityOptions, createCertificateAuthority } from '../authority/certificate-authority.ts'
+export {
+  type CertificateAuthority,
+  type CertificateAuthorityOptions,
+  createCertificateAuthority,
+} from '../authority/certificate-authority.ts'
 export { mayBeCalledBack } from '../address.ts'
 export { authoritySource, createCoordinatorCredentials, followAuthority } from '../authority/coordinator-credentials.ts'
 export { createEnrolment, type EnrolmentNeeds, type EnrolmentOptions } from '../enrolment/enrolment.ts'

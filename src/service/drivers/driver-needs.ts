@@ -59,6 +59,9 @@ export interface DriverOptions {
 }
 
 /** Creates the log for the output of one process or thread of a service. */
-export function serviceLogOf({ clock, log, logBudget }: Pick<DriverNeeds, 'clock' | 'log' | 'logBudget'>, service: string): ServiceLog {
+export function serviceLogOf(
+  { clock, log, logBudget }: Pick<DriverNeeds, 'clock' | 'log' | 'logBudget'>,
+  service: string,
+): ServiceLog {
   return new ServiceLog(clock, log.child(`Service.${service}`), logBudget.of(service))
 }

@@ -40,11 +40,11 @@ export class ProcessDriver implements Driver {
   }
 
   start(order: RunOrder, events: RunEvents): InstanceRun {
-const launcher: ChildLauncher = {
-prepare: () => prepareLoad(this.#needs, this.#options, this.#needs.translations, order),
-launch: (load, log, handlers) => this.#launch(order, load, log, handlers),
-}
-return new ChildRun(this.#needs, launcher, order, events)
+    const launcher: ChildLauncher = {
+      prepare: () => prepareLoad(this.#needs, this.#options, this.#needs.translations, order),
+      launch: (load, log, handlers) => this.#launch(order, load, log, handlers),
+    }
+    return new ChildRun(this.#needs, launcher, order, events)
   }
 
   async #launch(

@@ -24,11 +24,11 @@ export class ThreadDriver implements Driver {
   }
 
   start(runSpec: RunOrder, events: RunEvents): InstanceRun {
-const launcher: ChildLauncher = {
-prepare: () => prepareLoad(this.#needs, this.#options, this.#needs.translations, runSpec),
-launch: (_load, log, handlers) => this.#launch(runSpec, log, handlers),
-}
-return new ChildRun(this.#needs, launcher, runSpec, events)
+    const launcher: ChildLauncher = {
+      prepare: () => prepareLoad(this.#needs, this.#options, this.#needs.translations, runSpec),
+      launch: (_load, log, handlers) => this.#launch(runSpec, log, handlers),
+    }
+    return new ChildRun(this.#needs, launcher, runSpec, events)
   }
 
   #launch({ id, spec, mask }: RunOrder, log: ServiceLog, handlers: ChildHandlers): LaunchedChild {

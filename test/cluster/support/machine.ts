@@ -5,7 +5,13 @@ import type { NodeId, NodeRole } from '../../../src/base/identity.ts'
 import { silentLogger } from '../../../src/base/log.ts'
 import type { ReleasablePeers } from '../../../src/base/peer.ts'
 import type { Clock } from '../../../src/base/time.ts'
-import { createGossip, createRecordSigner, createRecordVerifier, type VerifiedChains, type Gossip } from '../../../src/network/index.ts'
+import {
+  createGossip,
+  createRecordSigner,
+  createRecordVerifier,
+  type VerifiedChains,
+  type Gossip,
+} from '../../../src/network/index.ts'
 import type { RenewableCredentials } from '../../../src/pki/index.ts'
 import { SimulatedDisk, SimulatedRandom } from '../../../src/testing/index.ts'
 import type { Vault } from '../../../src/storage/index.ts'

@@ -11,7 +11,19 @@ import { put } from '../../../src/base/control-store.ts'
 import { silentLogger } from '../../../src/base/log.ts'
 import { createPeerAuthority, issuePeerCertificate } from '../../../src/pki/coordinator/index.ts'
 import { systemClock, systemFiles, systemRandom } from '../../../src/platform/index.ts'
-import { addLearner, createElection, createEtcdClient, type EtcdClient, EtcdMember, type Keyspace, moveIn, peerUrl, prepareMember, promoteMember, type Term } from '../../../src/storage/etcd/index.ts'
+import {
+  addLearner,
+  createElection,
+  createEtcdClient,
+  type EtcdClient,
+  EtcdMember,
+  type Keyspace,
+  moveIn,
+  peerUrl,
+  prepareMember,
+  promoteMember,
+  type Term,
+} from '../../../src/storage/etcd/index.ts'
 import { createVault, type UnlockKey } from '../../../src/storage/index.ts'
 import { isLeftOut } from '../../e2e/support/left-out.ts'
 import { freePort } from '../../support/free-port.ts'

@@ -3,7 +3,16 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { toHex } from '../../../../src/base/bytes.ts'
 import { createPeerAuthority, issuePeerCertificate } from '../../../../src/pki/coordinator/index.ts'
-import { addLearner, createEtcdClient, type EtcdClient, EtcdMember, type Keyspace, listMembers, peerUrl, prepareMember } from '../../../../src/storage/etcd/index.ts'
+import {
+  addLearner,
+  createEtcdClient,
+  type EtcdClient,
+  EtcdMember,
+  type Keyspace,
+  listMembers,
+  peerUrl,
+  prepareMember,
+} from '../../../../src/storage/etcd/index.ts'
 import {
   eventually,
   freePort,

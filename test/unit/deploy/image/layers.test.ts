@@ -8,7 +8,16 @@ import { pack } from 'tar-stream'
 import { silentLogger as log } from '../../../../src/base/log.ts'
 import { gzippedLayer, SavedArchive } from '../../../../src/cli/deploy/image/saved-image.ts'
 import type { StoredLayer } from '../../../../src/deploy/contract/artifact-uploads.ts'
-import { ArtifactFetcher, ArtifactRepository, type ArtifactSource, ArtifactStore, BundleFolders, createArtifactInstaller, packImage, type SignedBundle } from '../../../../src/deploy/index.ts'
+import {
+  ArtifactFetcher,
+  ArtifactRepository,
+  type ArtifactSource,
+  ArtifactStore,
+  BundleFolders,
+  createArtifactInstaller,
+  packImage,
+  type SignedBundle,
+} from '../../../../src/deploy/index.ts'
 import { isImageFailure } from '../../../../src/deploy/image/image-failure.ts'
 import { SimulatedRandom, simulatedSigner, simulatedVerifier as verifier } from '../../../../src/testing/index.ts'
 import { DIRECTORY, never, readAll, world } from '../artifacts/support.ts'

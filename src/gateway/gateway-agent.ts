@@ -42,7 +42,7 @@ export function createGatewayAgent(
 }
 
 /** The gateway component that runs on every node. It is idle until a coordinator makes the node a gateway. */
-export class GatewayAgent implements Component {
+class GatewayAgent implements Component {
   readonly name = 'gateway'
   /** Built-in service, to be registered before the services start. */
   readonly service: ServiceDefinition

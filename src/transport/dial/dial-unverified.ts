@@ -50,7 +50,7 @@ export async function dialUnverified(
 type ResponseHeaders = IncomingHttpHeaders & IncomingHttpStatusHeader
 
 /** A TLS connection to an unverified server. All requests share the connection, so the exporter value stays the same. */
-export class UnverifiedConnection {
+class UnverifiedConnection {
   /** The certificates that the server presented, leaf first. They are not verified. */
   readonly peerChainPem: string[]
   /** The server's address, without port. */

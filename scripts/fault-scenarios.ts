@@ -14,7 +14,7 @@ export const PART_COUNTS = {
   'interrupted-external': 4,
   'interrupted-replacement': 3,
 }
-const PART_SECONDS = 150
+const PART_SECONDS = 180
 
 /** The file of each other scenario, its approximate duration in seconds, and any part that only it needs (scripts/parts.ts). */
 const WHOLE = {

@@ -13,7 +13,7 @@ const QUICK = ['test/e2e/main-job.test.ts', 'test/cluster/**/*.test.ts', 'test/*
 /** Files in the directories above that `npm test` leaves out. */
 const ONLY_IN_FULL = [
   // Each of these takes more than 5 s of CPU time.
-  'test/cluster/{membership-bench,two-years}.test.ts',
+  'test/cluster/{membership,membership-bench,two-years}.test.ts',
   'test/unit/deploy/{artifacts/patches,bundle/spare-folders,coordinator/{data-copies,moves},data/{archive,read-archive}}.test.ts',
   'test/unit/telemetry/{logs/log-store,metrics/metric-store}.test.ts',
   'test/unit/{api/users/sign-ins,transport/streams/relay}.test.ts',
@@ -31,7 +31,7 @@ const FEW_SEEDS: Record<string, number> = {
 
 /** Marks of a unit test that changes or measures its whole process, and therefore gets its own. */
 const NEEDS_OWN_PROCESS =
-  /process\.(env\b[^\n]*[^=!]=[^=>]|argv|chdir|on\(|once\(|exitCode|getActiveResources|memoryUsage|umask|std)|delete process|createRequire|globalThis|\bgc\b|WeakRef|node:v8|async_hooks|monitorEventLoop|mock\.(module|timers)|syncBuiltin|registerHooks|setDefault|contract\/peers|e2e\/support/
+  /process\.(env\b[^\n]*[^=!]=[^=>]|argv|chdir|on\(|once\(|exitCode|getActiveResources|memoryUsage|umask|std)|delete process|createRequire|defineProperty\(process|globalThis|\bgc\b|WeakRef|node:v8|async_hooks|monitorEventLoop|mock\.(module|timers)|syncBuiltin|registerHooks|setDefault|contract\/peers|e2e\/support/
 const GROUP_FILES_MAX = 16
 
 export function filesOf(patterns: readonly string[]): string[] {

@@ -40,13 +40,13 @@ test('the list of fault scenarios matches their files, which contain no other te
     )
 })
 
-test('a commit always gets the same fault scenarios within the budget, and each runs for at least one commit in six', () => {
+test('a commit always gets the same fault scenarios within the budget, and each runs for at least one commit in seven', () => {
   assert.deepEqual(chooseScenarios('0e237dc5'), chooseScenarios('0e237dc5'))
   const samples = Array.from({ length: 300 }, (_, index) => chooseScenarios(`commit ${index}`))
   for (const sample of samples) assert.ok(sample.reduce((sum, { seconds }) => sum + seconds, 0) <= BUDGET_SECONDS)
   for (const scenario of SCENARIOS) {
     const count = samples.filter((sample) => sample.includes(scenario)).length
-    assert.ok(count >= samples.length / 6, `${scenario.name}: ${count} of ${samples.length}`)
+    assert.ok(count >= samples.length / 7, `${scenario.name}: ${count} of ${samples.length}`)
   }
 })
 

@@ -100,15 +100,28 @@ scenario('log-flood', 'every log line is stored once although the leader is lost
   const cluster = await startThree(cleanup)
   // It does not catch up after a delay, because a burst would exceed the log budget.
   const code = `
+      import { existsSync } from 'node:fs'
+      console.log('waiting for ' + process.argv[2])
       let n = 0
       setInterval(() => {
+        if (n === 0 && !existsSync(process.argv[2])) return
         const due = Math.min(${LINES}, n + ${LINES_PER_SECOND / 100})
         let lines = ''
         while (n < due) lines += 'count ' + ++n + '\\n'
         process.stdout.write(lines)
       }, 10)`
-  await Promise.all(COUNTERS.map((service) => deploy(cluster, service, code)))
+  const exec = { command: 'node', args: ['main.mjs', '{data}/start'] }
+  for (const service of COUNTERS) await deploy(cluster, service, code, {}, { exec })
   for (const service of COUNTERS) await succeeded(cluster.apiOf('c1'), service)
+  const triggers = await eventually(
+    async () =>
+      cluster
+        .node('w1')
+        .output()
+        .match(/(?<=waiting for )\S+\/start/g) ?? [],
+    ({ length }) => length >= COUNTERS.length,
+  )
+  for (const file of triggers) writeFileSync(file, '')
   await eventually(
     () => getJson<Page>(cluster.apiOf('c1'), `/api/logs?service=${COUNTERS[0]}&limit=1`),
     ({ logs }) => Number(logs[0]?.message.split(' ')[1]) > LINES / 5,

@@ -14,6 +14,7 @@ import { systemClock } from '../src/platform/index.ts'
 import { createTokenIssuer } from '../src/api/coordinator/index.ts'
 import type { MetricsReport } from '../src/telemetry/contract/dashboard-schemas.ts'
 import {
+  ClusterProblems,
   createAlerts,
   createClusterMetrics,
   createEventStore,
@@ -146,9 +147,14 @@ async function coordinate({ material, nodes, directory }: Extract<Order, { part:
       ...needs,
       store,
       membership,
-      deployments,
-      isRevoked: () => false,
-      attention: () => metrics.attention(),
+      problems: new ClusterProblems({
+        ...needs,
+        store,
+        membership,
+        deployments,
+        isRevoked: () => false,
+        findings: () => metrics.findings(),
+      }),
       logs,
       recorder: timeline,
       senders: [],

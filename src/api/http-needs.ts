@@ -38,6 +38,7 @@ import type { MemberFeed } from './cluster/member-feed.ts'
 import type { RequestCounts } from './server/request-counts.ts'
 import type { DashboardCounts, LogStats } from '../telemetry/contract/telemetry-stats.ts'
 import type { WatcherSlots } from './server/watcher-slots.ts'
+import type { ProblemSource } from '../telemetry/contract/problem.ts'
 import type { WhySource } from '../telemetry/contract/why-schemas.ts'
 
 /** Shows and changes the set of coordinators. A change continues if its caller disconnects, and repeating it completes an interrupted one. */
@@ -104,6 +105,7 @@ export interface HttpApiNeeds {
   coordinators?: CoordinatorAdmin
   timeline?: Timeline
   why?: WhySource
+  problems?: ProblemSource
   alerts?: AlertsApi
   dashboard?: DashboardSource
   tokenIssuer?: TokenIssuer

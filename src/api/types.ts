@@ -13,7 +13,6 @@ import type {
 } from '../deploy/contract/deployment-schemas.ts'
 import type { ALERT_TEST, ALERTS, SILENCE } from '../telemetry/contract/alert-schemas.ts'
 import type {
-  ATTENTION_ITEM,
   CALL_EDGE,
   DASHBOARD_METRICS,
   SERVICE_STATS,
@@ -153,7 +152,7 @@ export type ServiceHistory = z.infer<typeof dashboard.SERVICE_HISTORY>
 export type ClusterFacts = z.infer<typeof dashboard.CLUSTER_FACTS>
 export type ServiceFigures = z.infer<typeof SERVICE_STATS>
 export type CallEdge = z.infer<typeof CALL_EDGE>
-export type AttentionItem = z.infer<typeof ATTENTION_ITEM>
+export type { Problem as AttentionItem } from '../telemetry/contract/problem.ts'
 /** A node as sent to the dashboard. For a node that is alive, `last_seen` is omitted because it would change with every message. */
 export type LiveNode = Omit<ClusterNode, 'last_seen'> & Partial<Pick<ClusterNode, 'last_seen'>>
 export type { TaskList } from '../tasks/contract/task-list.ts'

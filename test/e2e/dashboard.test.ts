@@ -10,6 +10,8 @@ import { packBundle } from '../../src/deploy/bundle/pack-bundle.ts'
 import { readBundleManifest } from '../../src/deploy/bundle/read-bundle.ts'
 import { BROWSER_FLAGS, chromiumPath } from './support/browser.ts'
 import {
+  ALERTS,
+  stubProblem,
   type DashboardStub,
   HOSTILE_SERVICE,
   STUB_CODE,
@@ -580,10 +582,13 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     assert.match(silence ?? '', /^POST \/api\/alerts\/silences \{"alert_id":"node\/worker-lisbon-1","until":"\d{4}-/)
     // When the node responds again, its problem shows as recovered until the alert resolves.
     const back = { ...stubNode('worker-lisbon-1'), status: 'alive' }
-    stub.push({ type: 'update', data: { attention: [], nodes: [back] }, cursor: 'c2' })
-    // A service whose first deployment failed is in the headline even without an alert, until it is removed.
-    await heading(page, 'ledger is down').waitFor()
-    await page.route('**/api/deployments', (route) => route.fulfill({ json: { deployments: [] } }))
+    const problems = [stubProblem('service', 'ledger', 'is down', 60, { cause: 'deploy' })]
+    stub.push({ type: 'update', data: { problems, nodes: [back] }, cursor: 'c2' })
+    const cleared = [{ ...ALERTS[0], is_cleared: true }]
+    stub.push({ type: 'alerts', data: { alerts: cleared, silences: [], targets: [] } })
+    // A problem is in the headline even before its alert fires.
+    await heading(page, /^ledger is down/).waitFor()
+    stub.push({ type: 'update', data: { problems: [] } })
     await heading(page, 'All systems operational').waitFor()
     await page.getByText('The disk on worker-oslo-2 will be full in about 7 weeks.').waitFor()
     await hour.getByText('recovered; resolves if').first().waitFor()
@@ -650,14 +655,8 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
 
     // Services that are down at the same time share the headline.
     const inventory = { name: 'inventory', wanted: 1, running: 0, healthy: 0, versions: ['1.3.0'], nodes: [] }
-    const attention = ['payments', 'inventory'].map((service, index) => ({
-      id: `service/${service}`,
-      severity: 'error',
-      title: `Service ${service} is failing`,
-      service,
-      since: new Date(Date.now() - 420_000 + index * 60_000).toISOString(),
-    }))
-    own.push({ type: 'update', data: { services: [inventory], attention } })
+    const problems = ['payments', 'inventory'].map((name) => stubProblem('service', name, 'is down', 420))
+    own.push({ type: 'update', data: { services: [inventory], problems } })
     await heading(page, /^payments and 1 more are down for \d+ min/).waitFor()
     assert.deepEqual(complaints, [])
   })

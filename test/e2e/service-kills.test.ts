@@ -51,7 +51,7 @@ test(`exactly the desired instances run after ${KILLS} random kills, with no orp
   const ids = new Set(await Promise.all(Array.from({ length: 60 }, () => node.call('shop/who'))))
   assert.equal(ids.size, DESIRED.shop, `seed ${SEED}: ${ids.size} instances responded`)
   assert.equal(
-    node.log.some(({ message }) => message === 'A service is not started again'),
+    node.log.some(({ message }) => message === 'Service failed and will not be restarted'),
     false,
   )
 })

@@ -1,7 +1,6 @@
 import type {
   Account,
   Alerts,
-  AttentionItem,
   CallEdge,
   ClusterFacts,
   DashboardMetrics,
@@ -12,6 +11,7 @@ import type {
   ServiceFigures,
   TimelineEvent,
 } from '../../../src/api/types.ts'
+import type { ProblemGroup } from './problems.ts'
 
 /** Maximum number of history points kept per node for the small graphs. Longer ranges are fetched on demand. */
 const HISTORY_POINTS_MAX = 300
@@ -25,9 +25,6 @@ type CallStats = Pick<ServiceFigures, 'calls_per_s' | 'error_ratio' | 'p50_ms' |
 
 /** Summary of a service across all nodes. Call stats are absent when metrics are unavailable. */
 export type ServiceSummary = Omit<ServiceFigures, keyof CallStats> & Partial<CallStats>
-
-/** An item that needs attention. All fields except the severity and title are optional. */
-export type Attention = Pick<AttentionItem, 'severity' | 'title'> & Partial<AttentionItem>
 
 /** How the page receives updates: pushed, polled or not at all. */
 export type Connection = 'connecting' | 'live' | 'polling' | 'offline'
@@ -52,7 +49,8 @@ export interface ClusterView {
   callRates: Record<string, number[]>
   /** Call rates between nodes, busiest first. */
   calls: CallEdge[]
-  attention: Attention[]
+  /** Undefined if the connected node does not know the cluster's state, because it is not the leader. */
+  problems: ProblemGroup[] | undefined
   loggers: string[]
   /** Pushed alerts, or undefined if the node does not push them. */
   alerts: Alerts | undefined
@@ -77,7 +75,7 @@ export const EMPTY_VIEW: ClusterView = {
   services: [],
   callRates: {},
   calls: [],
-  attention: [],
+  problems: undefined,
   loggers: [],
   alerts: undefined,
   events: undefined,
@@ -103,7 +101,7 @@ export interface ClusterData {
   history?: Record<string, HistoryPoint[]>
   services?: ServiceSummary[]
   calls?: CallEdge[]
-  attention?: Attention[]
+  problems?: ProblemGroup[] | undefined
   log_sources?: { loggers?: string[] }
   removed?: { nodes?: string[]; services?: string[] }
 }
@@ -140,7 +138,7 @@ export function merged(view: ClusterView, data: ClusterData): ClusterView {
     watchedSince: data.metrics?.stats?.uptime_start ?? view.watchedSince,
     nextFullDisk: data.metrics?.stats ? data.metrics.stats.next_full_disk : view.nextFullDisk,
     history: data.history ? appendHistory(view.history, data.history, goneNodes) : view.history,
-    attention: data.attention ?? view.attention,
+    problems: data.problems ?? view.problems,
     loggers: data.log_sources?.loggers ?? view.loggers,
   }
 }

@@ -1,6 +1,6 @@
 import type { ApiQuery, DeploymentStatus, LiveNode, Logs } from '../../../src/api/types.ts'
 import { call } from '../api/http.ts'
-import type { Attention, ClusterData, ServiceSummary } from './cluster-view.ts'
+import type { ClusterData, ServiceSummary } from './cluster-view.ts'
 
 /**
  * Fetches the cluster state, except metrics, over HTTP. Used when the WebSocket is unavailable.
@@ -14,7 +14,7 @@ export async function fetchCluster(signal: AbortSignal): Promise<ClusterData> {
   ])
   const services = summariesOf(nodes, deployments)
   const cluster = { name: status.cluster, node_id: status.node_id, version: status.version }
-  return { cluster, nodes, services, attention: attentionOf(nodes, services, deployments) }
+  return { cluster, nodes, services, problems: status.problems }
 }
 
 /** Fetches a page of log lines, newest first. Pass `cursor=next_cursor` for older lines. @throws {ApiError} */
@@ -36,7 +36,7 @@ async function fetchDeployments(signal: AbortSignal): Promise<DeploymentStatus[]
  * Summarises each service. For services installed with `p2p deploy`, the instance counts come from the coordinator. For other services, they
  * come from the nodes' reports.
  */
-export function summariesOf(nodes: LiveNode[], deployments: DeploymentStatus[]): ServiceSummary[] {
+function summariesOf(nodes: LiveNode[], deployments: DeploymentStatus[]): ServiceSummary[] {
   const byName = new Map<string, ServiceSummary>()
   for (const node of nodes) {
     for (const [name, { version, status }] of Object.entries(node.services)) {
@@ -63,35 +63,4 @@ export function summariesOf(nodes: LiveNode[], deployments: DeploymentStatus[]):
     })
   }
   return [...byName.values()]
-}
-
-/** Derives the items that need attention, most severe first. */
-export function attentionOf(
-  nodes: LiveNode[],
-  services: ServiceSummary[],
-  deployments: DeploymentStatus[],
-): Attention[] {
-  const found: Attention[] = []
-  for (const node of nodes) {
-    if (node.status === 'dead' || node.status === 'suspected') {
-      found.push({
-        severity: node.status === 'dead' ? 'error' : 'warning',
-        title: node.status === 'dead' ? `${node.node_id} is not responding` : `${node.node_id} may be down`,
-        detail: 'Other nodes cannot reach it.',
-        node_id: node.node_id,
-        ...(node.last_seen !== undefined && { since: node.last_seen }),
-      })
-    }
-  }
-  for (const { name, wanted, healthy } of services) {
-    if (healthy >= wanted) continue
-    const problem = deployments.find(({ deployment }) => deployment.service === name)?.problems[0]
-    found.push({
-      severity: healthy === 0 ? 'error' : 'warning',
-      title: `${name}: ${healthy} of ${wanted} healthy`,
-      service: name,
-      ...(problem !== undefined && { detail: problem }),
-    })
-  }
-  return found.sort((a, b) => Number(b.severity === 'error') - Number(a.severity === 'error'))
 }

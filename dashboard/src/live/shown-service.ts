@@ -49,24 +49,7 @@ function summaryOf({ deployment, wanted, running, healthy }: DeploymentStatus): 
 export function isUnhealthy({ tone, trouble, isBuiltIn }: ShownService): boolean {
   // Built-in services lose instances whenever a node is down. That is reported as a problem of the node, not of the service.
   if (isBuiltIn && trouble?.service === undefined) return false
-  return (tone === 'bad' || tone === 'warn') && !(trouble && !trouble.isGone && isQuiet(trouble))
-}
-
-/** Returns a problem for each failed service that no alert or report covers, such as a job whose last run failed. */
-export function unreportedProblems(services: readonly ShownService[]): Problem[] {
-  return services
-    .filter((service) => isUnhealthy(service) && service.tone === 'bad' && !service.trouble)
-    .map(({ name, status, reason }) => {
-      const note = status?.job ? 'failed in its last run' : 'is down'
-      const facts = { id: `service/${name}`, service: name, name, headline: `${name} ${note}`, note, detail: reason }
-      return {
-        ...facts,
-        tone: 'bad',
-        hitServices: [],
-        places: [],
-        isGone: false,
-      }
-    })
+  return (tone === 'bad' || tone === 'warn') && !(trouble && isQuiet(trouble))
 }
 
 function stateOf(
@@ -80,9 +63,9 @@ function stateOf(
   if (status?.job) return jobState(status.job, trouble, nowMs)
   if (status?.rollout?.state === 'running') return { tone: 'busy', word: `${counts}, deploying` }
   if (status?.rollout?.state === 'failed' && running === 0) return { tone: 'bad', word: 'failed to start' }
-  if (wanted === 0) return { tone: 'off', word: 'stopped' }
-  if (trouble && !trouble.isGone) {
-    const isRestarting = trouble.state === 'restarting'
+  if (wanted === 0) return { tone: trouble?.tone ?? 'off', word: 'stopped' }
+  if (trouble) {
+    const isRestarting = trouble.is_restarting
     const countNote = running < wanted ? `${wanted - running} missing` : `${wanted - healthy} failing`
     if (healthy < wanted || isRestarting) {
       // If the problem is a failed node, a service that still runs on other nodes gets a warning rather than an error.
@@ -91,8 +74,7 @@ function stateOf(
     }
   }
   // All instances are running, but their requests or calls are failing.
-  if (trouble?.service !== undefined && !trouble.isGone && healthy >= wanted)
-    return { tone: trouble.tone, word: `${counts}, failing` }
+  if (trouble?.service !== undefined && healthy >= wanted) return { tone: trouble.tone, word: `${counts}, failing` }
   if (healthy >= wanted) return { tone: 'ok', word: counts }
   return { tone: healthy === 0 ? 'bad' : 'warn', word: counts }
 }
@@ -105,10 +87,11 @@ function jobState(
   const [last] = runs
   if (last?.state === 'running') {
     // A job run that is stuck prevents the next run from starting.
-    const tone = trouble && !trouble.isGone ? trouble.tone : 'busy'
+    const tone = trouble ? trouble.tone : 'busy'
     return { tone, word: `running since ${shortTime(last.at_ms, nowMs)}` }
   }
-  if (last?.state === 'failed') return { tone: 'bad', word: `last run failed, ${shortTime(last.at_ms, nowMs)}` }
+  if (last?.state === 'failed')
+    return { tone: trouble?.tone ?? 'warn', word: `last run failed, ${shortTime(last.at_ms, nowMs)}` }
   if (next !== undefined) return { tone: last ? 'ok' : 'off', word: `next run ${shortTime(next, nowMs)}` }
   return last
     ? { tone: 'ok', word: `succeeded, ${shortTime(last.at_ms, nowMs)}` }

@@ -36,7 +36,7 @@ export function NodePage() {
   const { nodeId } = route.useParams()
   const node = useCluster((view) => view.nodes.find((one) => one.node_id === nodeId))
   const isLoaded = useCluster((view) => view.isLoaded)
-  const trouble = useProblems().find((one) => one.node === nodeId && !one.isGone)
+  const trouble = useProblems().find((one) => one.node === nodeId)
   const why = useWhy({ node: nodeId })
   if (!isLoaded) return <PageLoading />
   if (!node) {
@@ -158,7 +158,7 @@ function Graphs({ node, trouble }: { node: LiveNode; trouble: Problem | undefine
   const known = useCluster((view) => view.history[nodeId])
   const metrics = useCluster((view) => view.metrics[nodeId])
   const deployments = useDeployments().data ?? []
-  const isDiskBad = trouble?.id.startsWith('disk/') ?? false
+  const isDiskBad = trouble?.cause === 'disk'
   const disk: GraphOf<HistoryPoint> = {
     title: 'Disk',
     lines: [{ name: 'Disk', field: 'disk_percent' }],

@@ -110,9 +110,8 @@ function columnsOf(metrics: ClusterView['metrics'], troubles: readonly Problem[]
       title: 'Problem',
       kind: 'wide grow',
       cell: ({ node_id }) => {
-        const trouble = problemOfNode(troubles, node_id)
-        const own = trouble && !trouble.isGone ? trouble : undefined
-        const failing = troubles.filter(({ places, isGone }) => !isGone && places.includes(node_id))
+        const own = problemOfNode(troubles, node_id)
+        const failing = troubles.filter(({ nodes }) => nodes.includes(node_id))
         const text = visible(own?.note.replace(/^is /, '') ?? failing.map(({ headline }) => headline).join(', '))
         return (
           <span className={own?.tone ?? 'muted'} title={text}>

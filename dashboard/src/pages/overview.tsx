@@ -15,7 +15,7 @@ import { Mark, toneOf } from '../components/state.tsx'
 import { useNow } from '../components/time.tsx'
 import { ProblemHeader } from '../components/alerts/problem-header.tsx'
 import type { ClusterView } from '../live/cluster-view.ts'
-import { isUnhealthy, type ShownService, unreportedProblems } from '../live/shown-service.ts'
+import { isUnhealthy, type ShownService } from '../live/shown-service.ts'
 import { isQuiet, type Problem, problemOfNode } from '../live/problems.ts'
 import { useAlerts } from '../live/use-alerts.ts'
 import { useDeployments } from '../live/use-deployments.ts'
@@ -29,15 +29,15 @@ const ROWS_MAX = 12
 /** Overview page: the most important status as a headline, then a summary of the cluster. */
 export function OverviewPage() {
   const view = useCluster((view) => view)
-  const reported = useProblems()
+  const troubles = useProblems()
   const services = useServices()
-  const troubles = [...reported, ...unreportedProblems(services)]
+  const recovered = useAlerts()?.alerts.filter((alert) => alert.is_cleared) ?? []
   const pending = usePending()
   const deployments = useDeployments().data ?? []
   if (!view.isLoaded) return <PageLoading />
   const members = view.nodes.filter(({ status }) => status !== 'left')
   const urgent = troubles.filter((trouble) => !isQuiet(trouble))
-  const first = urgent[0] ?? troubles.find(({ isGone }) => !isGone)
+  const first = urgent[0] ?? troubles[0]
   const userServices = services.filter((service) => !service.isBuiltIn || isUnhealthy(service))
   const isBusy = deployments.some(({ rollout }) => rollout?.state === 'running')
   return (
@@ -49,12 +49,18 @@ export function OverviewPage() {
           status={statusOf(deployments, first.service)}
           hasWords
         />
+      ) : view.problems === undefined || view.connection === 'offline' ? (
+        <PageHeader
+          title="Status unknown"
+          tone="off"
+          lead="Only the leading coordinator knows the state of the cluster, and this page has no connection to it."
+        />
       ) : (
         <HealthyHeader services={services} nodes={members.length} />
       )}
       <div className="page">
-        {troubles.length + pending.length > 0 || isBusy ? (
-          <LastHour troubles={troubles} pending={pending} services={services} />
+        {troubles.length + recovered.length + pending.length > 0 || isBusy ? (
+          <LastHour troubles={troubles} recovered={recovered} pending={pending} services={services} />
         ) : (
           <LastDay services={services} nodes={members} />
         )}

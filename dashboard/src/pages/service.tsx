@@ -67,7 +67,7 @@ export function ServicePage() {
     )
   }
   const rollout = status?.rollout
-  const isShownInHeader = shown?.trouble?.alert?.rule === 'deploy'
+  const isShownInHeader = shown?.trouble?.cause === 'deploy'
   return (
     <>
       <Head name={name} shown={shown} status={status} />
@@ -146,7 +146,7 @@ function Head({
     </>
   )
   const why = useWhy({ service: name })
-  if (trouble && !trouble.isGone && !isStopped) {
+  if (trouble && !isStopped) {
     return (
       <ProblemHeader
         trouble={trouble}

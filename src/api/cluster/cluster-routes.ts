@@ -5,7 +5,6 @@ import type { App } from '../server/fastify-app.ts'
 import { healthOf } from './health.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { clusterNodes, memberCounts } from './node-view.ts'
-import { currentProblems } from './current-problems.ts'
 import { jittered, waitForChange } from '../server/long-poll.ts'
 import { INDEX_HEADER, WATCH_QUERY } from '../server/watch-query.ts'
 import { responses } from '../server/response-schemas.ts'
@@ -63,8 +62,9 @@ export function registerClusterRoutes(app: App, needs: RouteNeeds): void {
     handler: async () => {
       const { record } = membership.self()
       const health = healthOf({ clock, services, nodeId: () => record.nodeId })
-      const attention = needs.dashboard && currentProblems(needs)
-      const hasProblem = attention?.some(({ node_id: subject }) => subject === record.nodeId) === true
+      const problems = needs.problems?.list()
+      const attention = problems?.all.filter(({ severity }) => severity !== 'info')
+      const hasProblem = attention?.some(({ node_id: about }) => about === record.nodeId) === true
       const { certificateNotAfterMs, refusal, memoryRssBytes, storageBytes, sharedCache, backup, recoverySinceMs } =
         nodeFacts()
       return {
@@ -85,6 +85,7 @@ export function registerClusterRoutes(app: App, needs: RouteNeeds): void {
         },
         ...(attention && {
           attention,
+          problems: problems?.groups,
           cluster_status: attention.length > 0 ? ('degraded' as const) : ('healthy' as const),
         }),
         ...(trustAdmin && { waiting_nodes: trustAdmin.pending().map((node) => node.node_id) }),

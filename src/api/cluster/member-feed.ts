@@ -46,8 +46,8 @@ interface MemberFeedNeeds {
   clock: Clock
   /** Present on a coordinator. */
   deployments?: Pick<Orchestrator, 'drains' | 'onChange'>
-  dashboard?: Pick<DashboardSource, 'attention'>
-  /** The alerts are used only to detect when the attention items change, because the alerts change at the same time. */
+  dashboard?: Pick<DashboardSource, 'findings'>
+  /** The alerts are used only to detect when the problems change, because the alerts change at the same time. */
   alerts?: Pick<AlertsApi, 'onChange'>
 }
 

@@ -2,7 +2,7 @@ import type { NodeId } from '../../base/identity.ts'
 import type { Member, MemberStatus, Membership } from '../../base/member.ts'
 import { isoTime } from '../../base/time.ts'
 import type { DrainState, Orchestrator } from '../../deploy/contract/orchestrator.ts'
-import { type DashboardSource, drainTasksId } from '../../telemetry/contract/dashboard-source.ts'
+import type { DashboardSource } from '../../telemetry/contract/dashboard-source.ts'
 import { parseHostPort } from '../../transport/index.ts'
 import type { InstanceFacts, ServiceDescription, ServiceState } from '../../service/index.ts'
 
@@ -30,20 +30,20 @@ export interface NodeRemarks {
 
 export interface RemarksNeeds {
   deployments?: Pick<Orchestrator, 'drains'>
-  dashboard?: Pick<DashboardSource, 'attention'>
+  dashboard?: Pick<DashboardSource, 'findings'>
 }
 
 /** Returns the drain state and problems of every node that has any. */
 export function nodeRemarks({ deployments, dashboard }: RemarksNeeds): Map<NodeId, NodeRemarks> {
   const remarks = new Map<NodeId, NodeRemarks>()
   for (const [nodeId, drain] of deployments?.drains() ?? []) remarks.set(nodeId, { drain })
-  for (const { id, severity, title, node_id: nodeId } of dashboard?.attention() ?? []) {
+  for (const { id, cause, severity, title, node_id: nodeId } of dashboard?.findings() ?? []) {
     // Skip the item for an unreachable node, because the node's status already shows that problem.
     if (nodeId === undefined || severity === 'info' || id === `node/${nodeId}`) continue
     const known = remarks.get(nodeId)
     remarks.set(nodeId, {
       ...known,
-      ...(id === drainTasksId(nodeId) && { drain: 'draining' }),
+      ...(cause === 'tasks-on-drained-node' && { drain: 'draining' }),
       attention: [...(known?.attention ?? []), title],
     })
   }

@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
-import { ATTENTION_ITEM } from '../../telemetry/contract/dashboard-schemas.ts'
+import { PROBLEM, PROBLEM_GROUP } from '../../telemetry/contract/problem.ts'
 
 const SERVICE_COUNTS = z.object({ total: z.int(), healthy: z.int(), degraded: z.int() })
 
@@ -141,8 +141,11 @@ export const NODE_STATUS = z
         description: 'Why the cluster rejects this node, and the fingerprint of the key that is waiting for approval',
       }),
     }),
-    attention: z.array(ATTENTION_ITEM).optional().register(SCHEMA_DOCS, {
-      description: 'Coordinator only: problems anywhere in the cluster, errors first',
+    attention: z.array(PROBLEM).optional().register(SCHEMA_DOCS, {
+      description: 'Coordinator only: problems anywhere in the cluster, worst first',
+    }),
+    problems: z.array(PROBLEM_GROUP).optional().register(SCHEMA_DOCS, {
+      description: 'Coordinator only: the same problems, grouped by their cause, worst first',
     }),
     waiting_nodes: z
       .array(z.string())

@@ -3,7 +3,8 @@ import type { NodeId } from '../../base/identity.ts'
 import type { Member, Membership } from '../../base/member.ts'
 import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import type { Clock } from '../../base/time.ts'
-import { type DashboardSource, drainTasksId } from '../../telemetry/contract/dashboard-source.ts'
+import type { DashboardSource } from '../../telemetry/contract/dashboard-source.ts'
+import type { ProblemSource } from '../../telemetry/contract/problem.ts'
 import type { HistoryPoint } from '../../telemetry/contract/machine-metrics.ts'
 import { clusterNode, nodeRemarks } from '../cluster/node-view.ts'
 import { pointsPerNode } from './dashboard-routes.ts'
@@ -12,11 +13,12 @@ export interface DashboardStateNeeds {
   clock: Clock
   membership: Membership
   dashboard: DashboardSource
+  problems?: ProblemSource
   deployments?: Pick<Orchestrator, 'drains'>
 }
 
 /** Small parts that are sent in full whenever they change. */
-const WHOLE_PARTS = ['cluster', 'calls', 'attention'] as const
+const WHOLE_PARTS = ['cluster', 'calls', 'attention', 'problems'] as const
 type WholePart = (typeof WHOLE_PARTS)[number]
 
 /** A snapshot of the dashboard, as JSON strings that are cheap to compare and concatenate. */
@@ -126,10 +128,10 @@ export class DashboardState {
     const { record } = membership.self()
     const { timestamp, coordinator, workers, stats } = dashboard.metrics()
     const members = membership.members()
-    // Attention items are sent separately, so keep only the items that determine a node's drain state.
-    const attention = dashboard.attention()
-    const drainItems = attention.filter(({ id, node_id: nodeId = '' }) => id === drainTasksId(nodeId))
-    const remarks = nodeRemarks({ ...(deployments && { deployments }), dashboard: { attention: () => drainItems } })
+    // Problems are sent separately, so keep only those that determine a node's drain state.
+    const { all = [], groups = [] } = this.#needs.problems?.list() ?? {}
+    const held = all.filter(({ cause }) => cause === 'tasks-on-drained-node')
+    const remarks = nodeRemarks({ ...(deployments && { deployments }), dashboard: { findings: () => held } })
     const nodeText = (known: Member): string =>
       memberText(clusterNode(known, clock.wallMs(), remarks.get(known.record.nodeId)))
     const coordinators = members.filter((known) => known.record.role === 'coordinator')
@@ -147,7 +149,8 @@ export class DashboardState {
       whole: {
         cluster: JSON.stringify(cluster),
         calls: JSON.stringify(dashboard.calls()),
-        attention: JSON.stringify(attention),
+        attention: JSON.stringify(all),
+        problems: JSON.stringify(groups),
       },
       coordinator: JSON.stringify(coordinator),
       stats: JSON.stringify(stats),

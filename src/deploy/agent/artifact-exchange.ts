@@ -178,7 +178,7 @@ export function createArtifactExchange(
       const message = isMissingOnCoordinator
         ? `Bundle ${digest} is missing on the coordinator and on every reachable node (${failures}): deploy the service again`
         : `No node could provide the signature of bundle ${digest} (${failures}). Retrying when a coordinator is available`
-      throw new DeployError('P2P_ARTIFACT_UNAVAILABLE', message, { digest })
+      throw new DeployError('P2P_ARTIFACT_UNAVAILABLE', message, { digest, is_lost: isMissingOnCoordinator })
     },
   }
 }

@@ -1,5 +1,6 @@
 import type { NodeId } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
+import type { ServiceExitFields } from '../../service/index.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import type { Lease, LeaseReport, PlanReport } from '../model.ts'
 import { HeldLease, LEASE_MS } from './held-lease.ts'
@@ -138,7 +139,20 @@ export class NodeLeases {
       else this.#allowed.delete(service)
       if (!isHeld && this.#needs.isInUse(service)) {
         const witnesses = held.inForce?.witnesses
-        this.#needs.log.warning('Stopping singleton because its lease was not renewed', { service, witnesses })
+        // A lease that the plan has withdrawn, as for a stop or a move, is not a failure.
+        const reason = 'it was stopped because its node could not renew its singleton lease'
+        const exit: ServiceExitFields = {
+          event: 'service-ended',
+          outcome: 'stopping',
+          cause: 'lease',
+          instance: service,
+          reason,
+        }
+        this.#needs.log.warning('Stopping singleton because its lease was not renewed', {
+          ...(held.renewable.length > 0 && exit),
+          service,
+          witnesses,
+        })
       }
       this.#needs.onHeldChange(service)
     }

@@ -2,8 +2,9 @@ import { backoffMs } from '../../base/backoff.ts'
 import { runsProgram } from '../../base/service-name.ts'
 import { DEPLOYED_SERVICE } from '../../base/bounds.ts'
 import { cutReason } from '../../base/cut-text.ts'
-import { messageOf } from '../../base/errors.ts'
+import { messageOf, P2PError } from '../../base/errors.ts'
 import type { Member, Membership } from '../../base/member.ts'
+import { causeOfOutput, type FailureCause } from '../../base/failure-cause.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import type { MethodCallers, RunLease, ServiceHost, ServiceSpec, ServiceState } from '../../service/index.ts'
@@ -58,6 +59,7 @@ export class ServiceReconciler {
   #retry: Timer | undefined
   #failures = 0
   #failure: string | undefined
+  #failureCause: FailureCause = 'start-failed'
   #waitsFor: string | undefined
   #lacksData = false
   /** Whether the host may have a process that was started under the lease. */
@@ -194,7 +196,7 @@ export class ServiceReconciler {
           ...(ports && { ports }),
         })),
       ...(run && { run }),
-      ...(this.#failure !== undefined && { failure: this.#failure }),
+      ...(this.#failure !== undefined && { failure: this.#failure, failureCause: this.#failureCause }),
       ...(this.#waitsFor !== undefined && { waitsFor: this.#waitsFor }),
       ...(this.waitsForLease && { waitsForLease: true }),
       ...(state?.hasData && { hasData: true }),
@@ -427,6 +429,12 @@ export class ServiceReconciler {
 
   #failed(error: unknown): void {
     this.#failure = cutReason(messageOf(error))
+    const isBundleLost = error instanceof P2PError && error.details['is_lost'] === true
+    this.#failureCause = isBundleLost
+      ? 'bundle-missing'
+      : causeOfOutput(this.#failure) === 'disk'
+        ? 'disk'
+        : 'start-failed'
     const { clock, random } = this.#needs
     this.#retry = clock.after(backoffMs(RETRY, ++this.#failures, random.float()), () => this.#runAttempt())
   }

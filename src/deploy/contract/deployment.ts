@@ -1,3 +1,4 @@
+import type { FailureCause } from '../../base/failure-cause.ts'
 import type { Internal } from '../../base/field-names.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { NodeFeature } from '../../base/member.ts'
@@ -92,6 +93,8 @@ export interface DeploymentStatus extends Internal<typeof schemas.DEPLOYMENT_STA
   deployment: VisibleDeployment
   /** The service's uses that cannot be reached. The API shows them only as part of `problems`. */
   unreachableUses?: string[]
+  /** The code for the first of `problems`. Absent if an older node reported that problem. Not part of the API. */
+  cause?: FailureCause
 }
 
 export type MoveRequest = Internal<typeof schemas.MOVE_REQUEST>

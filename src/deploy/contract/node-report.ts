@@ -1,6 +1,7 @@
 import { z } from 'zod'
 import { DEPLOYED_SERVICE, RELEASE_OUTPUT, UNUSED_DATA_MAX } from '../../base/bounds.ts'
 import { cutReason } from '../../base/cut-text.ts'
+import { FAILURE_CAUSES } from '../../base/failure-cause.ts'
 import type { Internal } from '../../base/field-names.ts'
 import { RELEASE_STATES } from './deployment-schemas.ts'
 
@@ -84,6 +85,7 @@ const ASSIGNMENT = z.object({
   release: optional(RELEASE),
   /** Why the plan cannot be applied, including the fix. */
   failure: optional(TEXT),
+  failureCause: optional(z.enum(FAILURE_CAUSES)),
   /** The dependency that this service is waiting for. */
   waitsFor: optional(z.string().max(63)),
   /** Set if the service is a singleton and this node does not hold its lease. */

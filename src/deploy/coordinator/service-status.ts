@@ -1,4 +1,5 @@
 import type { NodeId } from '../../base/identity.ts'
+import type { FailureCause } from '../../base/failure-cause.ts'
 import { parseUse, unreachableUse } from '../../base/uses.ts'
 import type { AssignmentReport, PlanReport } from '../model.ts'
 import { type RolloutStatus, type DeploymentStatus, visibleDeployment } from '../contract/deployment.ts'
@@ -59,6 +60,14 @@ export function serviceStatus({
   const stays = isStuck ? plan.nodes.map(({ nodeId }) => nodeId).filter((nodeId) => drained.has(nodeId)) : []
   const unreachable = unreachableUses(plan, told, reports)
   const unusedDataOn = isEphemeral ? [] : nodesWithUnusedData(plan, reports)
+  const reasons = [
+    ...withCause('deploy', keptStopped(plan)),
+    // With no instances to place, the planner's only other objection is a restore that has not been confirmed.
+    ...withCause(dataProblem ? 'data' : wanted === 0 ? 'recovery' : 'placement', problems),
+    ...withCause('lease', leaseProblems),
+    ...told.flatMap(({ nodeId, report }) => problemsOf(nodeId, report)),
+    ...withCause('dependency', unreachable),
+  ]
   return {
     deployment: visibleDeployment(deploymentOf(plan)),
     healthy: running.filter(({ health }) => health === 'healthy').length,
@@ -66,13 +75,8 @@ export function serviceStatus({
     wanted,
     instances,
     rollout: rolloutStatus(plan),
-    problems: [
-      ...keptStopped(plan),
-      ...problems,
-      ...leaseProblems,
-      ...told.flatMap(({ nodeId, report }) => problemsOf(nodeId, report)),
-      ...unreachable,
-    ],
+    problems: reasons.map(({ text }) => text),
+    ...(reasons[0]?.cause && { cause: reasons[0].cause }),
     ...(unreachable.length > 0 && { unreachableUses: unreachable }),
     ...(plan.data && {
       data: {
@@ -192,16 +196,29 @@ function keptStopped({ service, rollout }: ServicePlan): string[] {
   ]
 }
 
-function problemsOf(nodeId: NodeId, report: AssignmentReport): string[] {
+function withCause(cause: FailureCause | undefined, texts: readonly string[]) {
+  return texts.map((text) => ({ cause, text }))
+}
+
+function problemsOf(nodeId: NodeId, report: AssignmentReport) {
   const { service, failure, waitsFor, isStoppedHere } = report
   const failing = report.instances.filter((reports) => reports.health === 'failing' || keepsCrashing(reports))
   return [
-    ...(failure === undefined ? [] : [`${nodeId}: ${failure}`]),
-    ...(waitsFor === undefined ? [] : [`${nodeId}: waiting for service ${waitsFor}: deploy or start it`]),
-    ...(isStoppedHere ? [`${nodeId}: stopped by a user: run p2p start ${service} --node ${nodeId}`] : []),
-    ...failing.map(
-      ({ id, state, reason }) =>
-        `${nodeId}: ${id} ${PROBLEM_TEXTS[state] ?? 'is unhealthy'}${reason ? `: ${reason}` : ''}`,
+    ...withCause(report.failureCause, failure === undefined ? [] : [`${nodeId}: ${failure}`]),
+    ...withCause(
+      'dependency',
+      waitsFor === undefined ? [] : [`${nodeId}: waiting for service ${waitsFor}: deploy or start it`],
+    ),
+    ...withCause(
+      'stopped',
+      isStoppedHere ? [`${nodeId}: stopped by a user: run p2p start ${service} --node ${nodeId}`] : [],
+    ),
+    ...withCause(
+      'exit',
+      failing.map(
+        ({ id, state, reason }) =>
+          `${nodeId}: ${id} ${PROBLEM_TEXTS[state] ?? 'is unhealthy'}${reason ? `: ${reason}` : ''}`,
+      ),
     ),
   ]
 }

@@ -6,7 +6,7 @@ import type { Files } from '../../base/files.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Recovery } from '../../base/recovery.ts'
 import { type Clock, isoTime, type Timer } from '../../base/time.ts'
-import type { AttentionItem } from '../../telemetry/contract/dashboard-schemas.ts'
+import type { Finding } from '../../telemetry/contract/problem.ts'
 import type { Term } from '../control/term.ts'
 import type { BackupJob } from './backup-job.ts'
 import type { RunBackup } from './backup-process.ts'
@@ -50,7 +50,7 @@ export interface BackupStatus {
 export interface ScheduledBackups extends Component {
   status(): BackupStatus[]
   /** Returns the problems that should raise an alert: a backup failed, or the last good backup is too old. */
-  attention(): AttentionItem[]
+  findings(): Finding[]
   /** Calls the listener after each backup with the status of every destination. */
   onEnd(listener: (status: BackupStatus[]) => void): void
 }
@@ -125,7 +125,7 @@ class VaultBackups implements ScheduledBackups {
     })
   }
 
-  attention(): AttentionItem[] {
+  findings(): Finding[] {
     const nowMs = this.#needs.clock.wallMs()
     const oldestMs = nowMs - PERIODS_MAX * this.#options.everyMs
     return this.#names().flatMap((to) => {
@@ -133,11 +133,11 @@ class VaultBackups implements ScheduledBackups {
       if (!failure && lastGoodMs >= oldestMs) return []
       return {
         id: `backup/${to}`,
+        cause: 'backup',
         severity: 'error',
         title: failure ? `Backup to ${to} failed` : `The last backup in ${to} is too old`,
         detail: failure?.reason ?? `The last verified backup was created at ${isoTime(lastGoodMs)}.`,
-        remedy: 'Until this is fixed, back up manually: p2p storage backup FILE --config FILE',
-        since: isoTime(failure?.sinceMs ?? lastGoodMs),
+        sinceMs: failure?.sinceMs ?? lastGoodMs,
       }
     })
   }

@@ -66,9 +66,9 @@ export async function buildControlPlane(
       audit: node.audit,
       deployments: deployments.admin.deployments,
       checkHost: gateways.checkHost,
-      attention: () => [
-        ...coordinator.metrics.attention(),
-        ...(backups?.attention() ?? []),
+      findings: () => [
+        ...coordinator.metrics.findings(),
+        ...(backups?.findings() ?? []),
         ...(term.group?.problems() ?? []),
       ],
       backups,

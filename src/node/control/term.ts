@@ -2,7 +2,7 @@ import type { ControlStore } from '../../base/control-store.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { NodeId, NodeRole } from '../../base/identity.ts'
 import type { ArtifactDigest } from '../../deploy/contract/deployment.ts'
-import type { AttentionItem } from '../../telemetry/contract/dashboard-schemas.ts'
+import type { Finding } from '../../telemetry/contract/problem.ts'
 
 /** What the control plane needs to know about the other coordinators. */
 export interface TermGroup {
@@ -20,7 +20,7 @@ export interface TermGroup {
   replicate(digest: ArtifactDigest): Promise<void>
   /** @throws {P2PError} a retryable error if restarting the node now would interrupt control */
   prepareRestart(nodeId: NodeId): Promise<void>
-  problems(): AttentionItem[]
+  problems(): Finding[]
 }
 
 /** One period during which this node runs the control plane. */

@@ -8,7 +8,7 @@ import { codeOf, messageOf, RpcError, StorageError } from '../../base/errors.ts'
 import type { NodeId, Principal } from '../../base/identity.ts'
 import { leaderOf, mayLead } from '../../base/leader.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
-import { delay, isoTime } from '../../base/time.ts'
+import { delay } from '../../base/time.ts'
 import { contextOfNode } from '../../deploy/index.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
 import {
@@ -17,7 +17,7 @@ import {
   type Term as ElectedTerm,
   writeClusterBackup,
 } from '../../storage/etcd/index.ts'
-import type { AttentionItem } from '../../telemetry/contract/dashboard-schemas.ts'
+import type { Finding } from '../../telemetry/contract/problem.ts'
 import type { BuiltNode } from '../build-services.ts'
 import type { Control } from '../control/control.ts'
 import { closableStore } from '../control/term.ts'
@@ -71,7 +71,7 @@ export class Coordination {
   #isClockWrong = false
   #isDiskUnhealthy = false
   #leadership: Leadership | undefined
-  #problems: AttentionItem[] = []
+  #problems: Finding[] = []
   #rounds: Promise<void> | undefined
   #retryAtMs = 0
 
@@ -339,20 +339,15 @@ export class Coordination {
     const members = await survey(group)
     if (plane !== this.#control.serving) return
     this.#checkFitness(members)
-    const since = new Map(this.#problems.map((item) => [item.id, item.since]))
     this.#problems = members.flatMap(({ nodeId, problems, isHealthy }) =>
-      problems.map(({ kind, text }) => {
-        const id = `coordinators/${nodeId}/${kind}`
-        return {
-          id,
-          severity: isHealthy ? 'warning' : 'error',
-          title: `Coordinator ${nodeId} ${isHealthy ? 'needs attention' : 'cannot take over'}`,
-          detail: text,
-          remedy: 'To see the state of every coordinator: p2p coordinators',
-          node_id: nodeId,
-          since: since.get(id) ?? isoTime(clock.wallMs()),
-        }
-      }),
+      problems.map(({ kind, text }) => ({
+        id: `coordinators/${nodeId}/${kind}`,
+        cause: 'coordinator',
+        severity: isHealthy ? 'warning' : 'error',
+        title: `Coordinator ${nodeId} ${isHealthy ? 'needs attention' : 'cannot take over'}`,
+        detail: text,
+        node_id: nodeId,
+      })),
     )
     const { keyspace } = this.#participant
     const term = this.#leadership?.term

@@ -14,12 +14,13 @@ import type { WhySource } from '../../telemetry/contract/why-schemas.ts'
 import {
   alertSenders,
   type AlertTargets,
+  ClusterProblems,
   createAlerts,
   createHeartbeat,
   createClusterWhy,
   createTimelineSources,
 } from '../../telemetry/coordinator/index.ts'
-import type { AttentionItem } from '../../telemetry/contract/dashboard-schemas.ts'
+import type { Finding, ProblemSource } from '../../telemetry/contract/problem.ts'
 import type { BackupStatus, ScheduledBackups } from '../backup/scheduled-backups.ts'
 import type { HostFinding } from '../../gateway/contract/gateway-admin.ts'
 import type { CoordinatorParts } from '../control/coordinator-parts.ts'
@@ -30,8 +31,8 @@ export interface ClusterTimelineNeeds extends CoordinatorParts {
   store: ControlStore
   audit: AuditFeed
   deployments: Orchestrator
-  /** Returns the problems that raise alerts. */
-  attention: () => AttentionItem[]
+  /** Returns the problems that other components have found. */
+  findings: () => Finding[]
   backups: ScheduledBackups | undefined
   isRevoked: (nodeId: NodeId) => boolean
   /** Checks each step of a client's route to a host. Resolves to undefined for an unknown host. */
@@ -43,7 +44,7 @@ export interface ClusterTimeline {
   /** Start these after gossip and deployments. */
   components: Component[]
   /** Components used by the coordinator's HTTP API. */
-  admin: { why: WhySource; alerts: AlertsApi }
+  admin: { why: WhySource; alerts: AlertsApi; problems: ProblemSource }
 }
 
 /** Creates the alerts, and the components that turn the cluster's changes into timeline events. */
@@ -57,7 +58,7 @@ export function createTimeline(
     audit,
     deployments,
     metrics,
-    attention,
+    findings,
     isRevoked,
     checkHost,
     backups,
@@ -72,6 +73,7 @@ export function createTimeline(
     alerts: AlertTargets & { heartbeat: string | undefined }
   },
 ): ClusterTimeline {
+  const problems = new ClusterProblems({ clock, store, membership, deployments, isRevoked, findings })
   const alerts = createAlerts(
     {
       clock,
@@ -79,9 +81,7 @@ export function createTimeline(
       log,
       store,
       membership,
-      deployments,
-      isRevoked,
-      attention,
+      problems,
       logs,
       recorder: timeline,
       senders: alertSenders(clock, targets),
@@ -107,8 +107,9 @@ export function createTimeline(
       ...(targets.heartbeat === undefined ? [] : [createHeartbeat({ clock, log }, { url: targets.heartbeat })]),
     ],
     admin: {
-      why: createClusterWhy({ clock, membership, metrics, attention, deployments, timeline, logs, checkHost }),
+      why: createClusterWhy({ clock, membership, metrics, problems, deployments, timeline, logs, checkHost }),
       alerts,
+      problems,
     },
   }
 }

@@ -1,3 +1,4 @@
+import type { FailureCause } from '../../base/failure-cause.ts'
 import type { Duplex, Readable, Writable } from 'node:stream'
 import type { ServiceKind } from '../../base/service-name.ts'
 import type { Uses } from '../../base/uses.ts'
@@ -74,6 +75,8 @@ export interface InstanceFacts {
   health: 'healthy' | 'failing'
   /** Why the instance is failing, in backoff or failed, with file and line if known. */
   reason: string | undefined
+  /** The code for `reason`. */
+  cause?: FailureCause
   /** Last exit code of a program that is not running. */
   exitCode?: number
   startedAtMs: number | undefined

@@ -2,6 +2,7 @@ import type { Duplex, Writable } from 'node:stream'
 import { cutReason } from '../../base/cut-text.ts'
 import { runsProgram } from '../../base/service-name.ts'
 import { messageOf, RpcError } from '../../base/errors.ts'
+import { causeOfOutput, type FailureCause } from '../../base/failure-cause.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock, Timer } from '../../base/time.ts'
@@ -23,7 +24,7 @@ import {
   type InstanceTimes,
 } from '../supervision/instance-machine.ts'
 import type { RestartRule } from '../supervision/restart-policy.ts'
-import type { ServiceExitCause, ServiceExitFields, ServiceExitOutcome } from '../supervision/service-exit-report.ts'
+import type { ServiceExitFields, ServiceExitOutcome } from '../supervision/service-exit-report.ts'
 import { HealthLoop } from './health-loop.ts'
 import type { HealthProbe } from './health-probe.ts'
 import { connectLocally } from './local-connection.ts'
@@ -93,8 +94,8 @@ export class InstanceSupervisor {
   /** Whether the process has stopped accepting calls and is about to exit. */
   #isCutOff = false
   /** Why the node is terminating the current run; undefined if the node is not terminating it. */
-  #fault: ServiceExitCause | undefined
-  #exitCause: ServiceExitCause = 'exit'
+  #fault: FailureCause | undefined
+  #exitCause: FailureCause = 'exit'
   #exitCode: number | undefined
   readonly #stateWaiters = new Set<() => void>()
 
@@ -165,6 +166,7 @@ export class InstanceSupervisor {
       restarts: Math.max(0, restarts - this.#restartsBefore),
       health: failing === undefined ? 'healthy' : 'failing',
       reason: why && cutReason(why),
+      ...(why !== undefined && { cause: this.#cause() }),
       ...(!isAlive && this.#exitCode !== undefined && { exitCode: this.#exitCode }),
       startedAtMs: isAlive ? this.#startedAtMs : undefined,
       memoryBytes: isAlive ? this.#usage?.memoryBytes : undefined,
@@ -329,7 +331,7 @@ export class InstanceSupervisor {
       ended: ({ cause, reason, isOutOfMemory, exitCode }) => {
         this.#exitCode = exitCode
         this.#isCutOff = false
-        this.#exitCause = this.#fault ?? (isOutOfMemory ? 'out-of-memory' : 'exit')
+        this.#exitCause = this.#fault ?? (isOutOfMemory ? 'out-of-memory' : (causeOfOutput(reason) ?? 'exit'))
         const isDoneAtOnce = cause === 'done' && clock.nowMs() - beganMs < WORK_MS_MAX
         const told = isDoneAtOnce ? withJobHint(reason, this.#spec) : withPortHint(reason, this.#spec.manifest)
         this.#step({ type: 'ended', cause, reason: mask.text(told), chance: random.float() })
@@ -388,17 +390,18 @@ export class InstanceSupervisor {
       void this.#sample()
       return
     }
+    // A program that is terminated before its health check has passed has timed out.
+    if (state === 'stopping' && reason !== undefined && this.#waitsBecause()) this.#fault ??= 'health-check'
     for (const loop of this.#loops.splice(0)) loop.stop()
     this.#sampling?.cancel()
-    // Coordinators of release 3.0.0 recognise these log lines by their messages.
     if (this.#machine.isKnownLoop) log.debug('Service is still in a crash loop', { instance: this.id, state, reason })
-    else if (state === 'backoff') log.warning('A service ended and is started again', { ...end('restarting') })
-    else if (state === 'failed') log.error('A service is not started again', { ...end('given-up') })
-    else if (state === 'stopping' && reason !== undefined) log.warning('A service is ended', { ...end('stopping') })
+    else if (state === 'backoff') log.warning('Service exited and is restarting', { ...end('restarting') })
+    else if (state === 'failed') log.error('Service failed and will not be restarted', { ...end('given-up') })
+    else if (state === 'stopping' && reason !== undefined) log.warning('Terminating service', { ...end('stopping') })
   }
 
   /** @param isDeaf whether the instance is too unresponsive to handle a stop request */
-  #terminateRun(cause: ServiceExitCause, reason: string, isDeaf = false): void {
+  #terminateRun(cause: FailureCause, reason: string, isDeaf = false): void {
     this.#fault = cause
     this.#step({ type: 'unusable', reason, isDeaf })
   }
@@ -432,6 +435,11 @@ export class InstanceSupervisor {
   #waitsBecause(): string | undefined {
     const reason = this.#loops.find(({ waitsBecause }) => waitsBecause !== undefined)?.waitsBecause
     return reason === undefined ? undefined : `health check has not passed: ${reason}`
+  }
+
+  #cause(): FailureCause {
+    if (this.#reported !== undefined) return causeOfOutput(this.#reported) ?? 'health-check'
+    return (this.#failing() ?? this.#waitsBecause()) === undefined ? (this.#fault ?? this.#exitCause) : 'health-check'
   }
 
   #failing(): string | undefined {

@@ -1,14 +1,13 @@
-/** Why a run of a service finished, as reported to users. Restart decisions use {@link ExitCause} instead. */
-export type ServiceExitCause = 'out-of-memory' | 'limit' | 'health-check' | 'exit'
+import type { FailureCause } from '../../base/failure-cause.ts'
 
 /** What happens after an exit. `stopping` means that the node is still terminating the run; one of the other outcomes is reported afterwards. */
 export type ServiceExitOutcome = 'restarting' | 'given-up' | 'stopping'
 
-/** Fields of the log line about a service's exit. Coordinators read these fields, but a coordinator on release 3.0.0 reads the message instead. */
+/** Fields of the log line about a service's exit. Coordinators read these fields, not the message. */
 export interface ServiceExitFields {
   event: 'service-ended'
   outcome: ServiceExitOutcome
-  cause: ServiceExitCause
+  cause: FailureCause
   /** Instance ID: `<service>#<n>`. */
   instance: string
   reason: string | undefined

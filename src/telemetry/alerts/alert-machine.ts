@@ -1,3 +1,4 @@
+import type { ProblemCause } from '../contract/problem.ts'
 import type { Alert, AlertNotice, Condition } from './alert.ts'
 import { type ActiveSilence, silencesOf } from './silence.ts'
 
@@ -18,6 +19,15 @@ const PENDING_MS: Readonly<Record<string, number>> = {
   backlog: 60_000,
   logs: 0,
   target: 5 * 60_000,
+}
+/** These causes are normal for a while, as during a restart or a first deployment, so they wait longer than their rule. */
+const CAUSE_PENDING_MS: Partial<Record<ProblemCause, number>> = {
+  'no-gateway': 30_000,
+  'no-instance': 30_000,
+  'service-missing': 30_000,
+  stopped: 30_000,
+  moving: 30_000,
+  'certificate-pending': 15 * 60_000,
 }
 const PENDING_MS_DEFAULT = 15_000
 /** How long a problem must be absent before its alert is resolved (the quiet period). */
@@ -105,7 +115,8 @@ export class AlertMachine {
       alert.sinceMs = condition.sinceMs ?? nowMs
     }
     const isWorse = alert.state === 'firing' && alert.severity !== 'error' && condition.severity === 'error'
-    Object.assign(alert, condition)
+    // An alert keeps its start while its problem comes and goes.
+    Object.assign(alert, condition, { sinceMs: alert.sinceMs })
     alert.seenMs = nowMs
     if (alert.isCleared) step.isChanged = true
     delete alert.isCleared
@@ -118,7 +129,7 @@ export class AlertMachine {
         alert.toldMs = nowMs
       }
     }
-    if (alert.state !== 'pending' || nowMs - alert.sinceMs < pendingMs(alert.rule)) return
+    if (alert.state !== 'pending' || nowMs - alert.sinceMs < pendingMs(alert)) return
     alert.state = 'firing'
     alert.firedMs = [...alert.firedMs, nowMs].filter((firedMs) => nowMs - firedMs < FLAP_WINDOW_MS).slice(-2 * FLAPS)
     delete alert.resolvedMs
@@ -176,6 +187,6 @@ export function isFlapping({ firedMs }: Alert, nowMs: number): boolean {
   return firedMs.filter((atMs) => nowMs - atMs < FLAP_WINDOW_MS).length >= FLAPS
 }
 
-function pendingMs(rule: string): number {
-  return PENDING_MS[rule] ?? PENDING_MS_DEFAULT
+function pendingMs({ rule, cause }: Alert): number {
+  return (cause && CAUSE_PENDING_MS[cause]) ?? PENDING_MS[rule] ?? PENDING_MS_DEFAULT
 }

@@ -35,6 +35,7 @@ export function alertWire(alert: Alert, silences: readonly ActiveSilence[], nowM
   const silencedMs = Math.max(0, ...silencesOf(alert, silences).map(({ endsMs }) => endsMs))
   return {
     ...alertFacts(alert),
+    ...(alert.cause !== undefined && { cause: alert.cause }),
     ...(alert.brief !== undefined && { brief: alert.brief }),
     // An alert that has fired before and is pending again is still shown as resolved.
     state: state === 'firing' ? 'firing' : 'resolved',

@@ -1,10 +1,13 @@
 import type { NodeId } from '../../base/identity.ts'
+import type { ProblemCause } from '../contract/problem.ts'
 import type { EventSeverity } from '../contract/timeline.ts'
 
-/** A problem that currently exists. */
+/** The part of a problem that is stored with its alert. */
 export interface Condition {
   /** An ID of the form `<rule>/<subject>`. It stays the same for as long as the problem lasts. */
   id: string
+  /** Absent in alerts stored by older releases. */
+  cause?: ProblemCause | undefined
   severity: EventSeverity
   title: string
   /** The title without the name of the service or node. Absent in alerts stored by older releases. */

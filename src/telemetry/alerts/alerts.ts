@@ -1,27 +1,31 @@
 import type { Component } from '../../base/component.ts'
-import { getJson, jsonValue } from '../../base/control-store.ts'
+import { type ControlStore, getJson, jsonValue } from '../../base/control-store.ts'
 import { messageOf } from '../../base/errors.ts'
 import { Listeners } from '../../base/listeners.ts'
 import type { Logger } from '../../base/log.ts'
 import type { LogReader } from '../contract/log-line.ts'
 import type { Membership } from '../../base/member.ts'
 import type { Random } from '../../base/random.ts'
-import type { Timer } from '../../base/time.ts'
+import type { Clock, Timer } from '../../base/time.ts'
 import { transactSteps } from '../../base/transact-steps.ts'
 import type { AlertsApi, AlertsWire, AlertTest, SilenceRequest, SilenceWire } from '../contract/alert-schemas.ts'
 import { displayName } from '../timeline/deployment-events.ts'
 import type { EventRecorder } from '../timeline/event-store.ts'
 import { followLog } from '../logs/follow-log.ts'
-import type { Alert, AlertNotice } from './alert.ts'
+import type { Alert, AlertNotice, Condition } from './alert.ts'
 import { AlertMachine } from './alert-machine.ts'
 import { alertMessage, type AlertOrigin } from './alert-message.ts'
 import { attempt, Outbox } from './outbox.ts'
 import { alertWire, firingFirst, silenceWire } from './alert-wire.ts'
-import { CurrentProblems, type CurrentProblemsNeeds } from './current-problems.ts'
+import type { Problem } from '../contract/problem.ts'
+import type { ClusterProblems } from '../problems/cluster-problems.ts'
 import { Silences } from './silences.ts'
 import type { AlertSender } from './send/alert-sender.ts'
 
-export interface AlertsNeeds extends CurrentProblemsNeeds {
+export interface AlertsNeeds {
+  clock: Clock
+  store: ControlStore
+  problems: ClusterProblems
   random: Random
   log: Logger
   membership: Pick<Membership, 'onChange' | 'members'>
@@ -49,7 +53,7 @@ class ClusterAlerts implements AlertsApi, Component {
   readonly #origin: AlertOrigin
   readonly #log: Logger
   readonly #outbox: Outbox
-  readonly #problems: CurrentProblems
+  readonly #problems: ClusterProblems
   readonly #silences: Silences
   readonly #stopped = new AbortController()
   readonly #listeners = new Listeners()
@@ -64,7 +68,7 @@ class ClusterAlerts implements AlertsApi, Component {
     this.#needs = needs
     this.#origin = origin
     this.#log = needs.log.child('Alerts')
-    this.#problems = new CurrentProblems(needs)
+    this.#problems = needs.problems
     this.#silences = new Silences(needs)
     this.#outbox = new Outbox({ ...needs, log: this.#log, onChange: () => this.#notifyListeners() }, needs.senders)
   }
@@ -75,6 +79,7 @@ class ClusterAlerts implements AlertsApi, Component {
     await this.#silences.load()
     await this.#problems.load()
     await this.#outbox.start()
+    this.#problems.addSource(() => this.#outbox.findings())
     this.#following = followLog({ clock, log: this.#log, logs }, LOG_FILTER, {
       signal: this.#stopped.signal,
       onLine: (line) => this.#problems.count(line),
@@ -174,15 +179,12 @@ class ClusterAlerts implements AlertsApi, Component {
 
   #evaluate(): void {
     const nowMs = this.#needs.clock.wallMs()
-    const trouble = this.#problems.evaluate(nowMs)
-    const conditions = [...trouble.conditions, ...this.#outbox.conditions()]
-    const { isChanged, notices } = this.#machine.step(
-      nowMs,
-      conditions,
-      this.#silences.active(nowMs),
-      trouble.disproved,
-    )
-    if (!isChanged && !trouble.isChanged) return
+    const hasNewAbsences = this.#problems.trackAbsences()
+    const conditions = this.#problems.list().all.filter(raisesAlert).map(conditionOf)
+    const alive = this.#needs.membership.members().filter(({ status }) => status === 'alive')
+    const disproved = new Set(alive.map(({ record }) => `node/${record.nodeId}`))
+    const { isChanged, notices } = this.#machine.step(nowMs, conditions, this.#silences.active(nowMs), disproved)
+    if (!isChanged && !hasNewAbsences) return
     this.#notifyListeners()
     for (const notice of notices) this.#record(notice)
     // If the write fails, the in-memory state is still correct and is written again on the next change.
@@ -242,4 +244,18 @@ class ClusterAlerts implements AlertsApi, Component {
   #delivery(): string {
     return Buffer.from(this.#needs.random.bytes(12)).toString('hex')
   }
+}
+
+/**
+ * A suspect node raises no alert, because it either recovers or is declared dead within seconds. Neither does a host that is down because of
+ * another problem, so that one failed gateway does not raise an alert for every host.
+ */
+function raisesAlert({ severity, cause, subject, caused_by: explanation }: Problem): boolean {
+  if (severity === 'info' || cause === 'node-suspect') return false
+  return subject.kind !== 'host' || cause === 'requests-failing' || explanation === undefined
+}
+
+function conditionOf(problem: Problem): Condition {
+  const { id, cause, severity, title, brief, detail, node_id: nodeId, service, host, remedy, since } = problem
+  return { id, cause, severity, title, brief, detail, nodeId, service, host, remedy, sinceMs: Date.parse(since) }
 }

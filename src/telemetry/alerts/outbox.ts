@@ -6,7 +6,7 @@ import type { Random } from '../../base/random.ts'
 import { type Clock, delay, withDeadline } from '../../base/time.ts'
 import { type Step, transactSteps } from '../../base/transact-steps.ts'
 import type { AlertTargetWire } from '../contract/alert-schemas.ts'
-import type { Condition } from './alert.ts'
+import type { Finding } from '../contract/problem.ts'
 import type { AlertMessage } from './alert-message.ts'
 import { type AlertSender, PartialRejection, PermanentRejection } from './send/alert-sender.ts'
 
@@ -136,17 +136,17 @@ export class Outbox {
   }
 
   /** Reports each failing target as a problem, so that the remaining targets are notified of it. */
-  conditions(): Condition[] {
+  findings(): Finding[] {
     return [...this.#lanes.values()].flatMap(({ sender: { name }, failure, failingSinceMs }) =>
       failure === undefined || failingSinceMs === undefined
         ? []
         : [
             {
               id: targetId(name),
+              cause: 'alert-delivery',
               severity: 'warning',
               title: `Alerts cannot be delivered to ${name}`,
               detail: failure,
-              remedy: 'Fix the target, then test it: p2p alerts test',
               sinceMs: failingSinceMs,
             },
           ],

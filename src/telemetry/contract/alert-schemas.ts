@@ -1,5 +1,6 @@
 import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import { z } from 'zod'
+import { PROBLEM_CAUSE } from './problem.ts'
 import { EVENT_SEVERITIES } from './timeline.ts'
 
 const NAME = z.string().min(1).max(63)
@@ -14,6 +15,7 @@ const ALERT = z
       z.string(),
       '`node`, `path`, `service`, `job`, `gateway`, `host`, `disk`, `certificate`, `clock`, `logs`, `backup`, `coordinators`',
     ),
+    cause: describe(PROBLEM_CAUSE.optional(), 'Absent in alerts that an older release stored'),
     state: z.enum(ALERT_STATES),
     severity: z.enum(EVENT_SEVERITIES),
     title: z.string(),

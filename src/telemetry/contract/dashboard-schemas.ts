@@ -1,5 +1,6 @@
 import { HOSTS_MAX } from '../../gateway/contract/gateway-admin.ts'
-import { EVENT_SEVERITIES } from './timeline.ts'
+import { FAILURE_CAUSES } from '../../base/failure-cause.ts'
+import { PROBLEM_CAUSE } from './problem.ts'
 import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import { isServiceName } from '../../base/service-name.ts'
 import { z } from 'zod'
@@ -55,6 +56,7 @@ export const NODE_SERVICE = z
     healthy: z.int(),
     restarts: z.int(),
     reason: describe(z.string().optional(), 'Why the service is failing'),
+    cause: z.enum(FAILURE_CAUSES).optional(),
     memory_bytes: describe(
       z.number().optional(),
       "Memory used by the service's processes; absent if it has no processes of its own",
@@ -140,6 +142,7 @@ export const HOST_STATS = z.object({
     z
       .object({
         what: z.enum(['gateway', 'instance', 'requests', 'certificate', 'crash']),
+        cause: PROBLEM_CAUSE.optional(),
         text: z.string(),
         remedy: z.string(),
       })
@@ -159,24 +162,6 @@ export type HostStats = z.infer<typeof HOST_STATS>
 /** Calls from one node to another node's services. */
 export const CALL_EDGE = z.object({ from: z.string(), to: z.string(), calls_per_s: z.number() })
 export type CallEdge = z.infer<typeof CALL_EDGE>
-
-/** A problem that needs an operator's attention. */
-export const ATTENTION_ITEM = z.object({
-  id: describe(z.string(), 'Stable for as long as the problem lasts'),
-  severity: z.enum(EVENT_SEVERITIES),
-  title: z.string(),
-  brief: describe(
-    z.string().optional(),
-    'The title without the name of the service or node, for display next to that name',
-  ),
-  detail: z.string(),
-  node_id: z.string().optional(),
-  service: z.string().optional(),
-  host: describe(z.string().optional(), 'The host that clients cannot reach'),
-  remedy: z.string().optional(),
-  since: z.iso.datetime(),
-})
-export type AttentionItem = z.infer<typeof ATTENTION_ITEM>
 
 /** Returns a schema for a display string. A string that is too long is truncated instead of rejected. */
 function text(charactersMax: number) {
@@ -214,6 +199,7 @@ const SERVICE_REPORT = z.object({
   ),
   restarts: z.int().min(0),
   reason: text(500).optional(),
+  cause: z.enum(FAILURE_CAUSES).optional().catch(undefined),
   memory_bytes: BYTES.optional().catch(undefined),
   cpu_percent: z.number().min(0).optional().catch(undefined),
   next_start_in_ms: describe(

@@ -1,6 +1,5 @@
 import type { NodeId } from '../../base/identity.ts'
 import type {
-  AttentionItem,
   CallEdge,
   DashboardMetrics,
   DashboardStats,
@@ -9,6 +8,7 @@ import type {
   ServicePoint,
   ServiceUsagePoint,
 } from './dashboard-schemas.ts'
+import type { Finding } from './problem.ts'
 import type { HistoryPoint, HistoryRange, MachineMetrics } from './machine-metrics.ts'
 
 /** Latest report of one machine. */
@@ -39,10 +39,6 @@ export interface DashboardSource {
   /** Returns why the node's gateway is not accepting requests; undefined if it is working or has not reported. */
   gatewayProblem(nodeId: NodeId): string | undefined
   calls(): CallEdge[]
-  attention(): AttentionItem[]
-}
-
-/** Returns the ID of the attention item that warns about tasks remaining on a node that is being drained. */
-export function drainTasksId(nodeId: string): string {
-  return `backlog/${nodeId}`
+  /** Returns the problems that the reports show. The cluster's complete list is `ProblemSource`. */
+  findings(): Finding[]
 }

@@ -31,6 +31,7 @@ export type EventType =
   | 'service-ended'
   | 'service-given-up'
   | 'service-failing'
+  | 'lease-lost'
   | 'service-healthy'
   | 'backup-made'
   | 'certificate-issued'
@@ -43,8 +44,9 @@ export type EventType =
   | 'alert-acknowledged'
   | 'person-acted'
 
-/** Why a service exited. */
-export type EventCause = 'out-of-memory' | 'limit' | 'health-check' | 'exit'
+/** Why a service exited. Events are copied to other coordinators, so only the causes that release 3.0.0 can explain are stored. */
+export const EVENT_CAUSES = ['out-of-memory', 'limit', 'health-check', 'disk', 'certificate', 'exit'] as const
+export type EventCause = (typeof EVENT_CAUSES)[number]
 
 /** A human-readable record of something that happened in the cluster. All strings are length-limited. */
 export interface NewTimelineEvent {

@@ -1,5 +1,6 @@
 import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import { z } from 'zod'
+import { PROBLEM, PROBLEM_CAUSE } from './problem.ts'
 import { TIMELINE_EVENT } from './timeline-schemas.ts'
 
 export const WHY_KINDS = ['service', 'node', 'host'] as const
@@ -18,6 +19,10 @@ export const WHY_ANSWER = z
     cause: describe(
       z
         .object({
+          code: describe(
+            PROBLEM_CAUSE.optional(),
+            'The cause code, as in the status and the alerts. Absent in release 3.0.0',
+          ),
           what: describe(
             z.enum([
               'out-of-memory',
@@ -48,6 +53,7 @@ export const WHY_ANSWER = z
         .optional(),
       'The most likely cause; absent if there is no current or recent problem',
     ),
+    problems: describe(z.array(PROBLEM).optional(), 'Its current problems, worst first. Absent in release 3.0.0'),
     before: describe(z.array(TIMELINE_EVENT), 'Events leading up to the cause, newest first'),
     logs: describe(
       z.array(
@@ -65,6 +71,7 @@ export const WHY_ANSWER = z
   })
   .register(SCHEMA_DOCS, { id: 'WhyAnswer' })
 export type WhyAnswer = z.infer<typeof WHY_ANSWER>
+export type WhyCategory = NonNullable<WhyAnswer['cause']>['what']
 
 export interface WhyOptions {
   /** Whether the diagnosis may send network probes to check that a host is reachable. */

@@ -5,6 +5,7 @@ export { createLogStore, type LogStoreNeeds, type LogStoreOptions } from '../log
 export { createClusterMetrics } from '../metrics/cluster-metrics.ts'
 export { createMetricsDashboardService, type MetricsDashboardNeeds } from '../metrics/metrics-dashboard.ts'
 export { createMetricStore, type MetricStoreNeeds } from '../metrics/metric-store.ts'
+export { ClusterProblems } from '../problems/cluster-problems.ts'
 export { type OpenThread, storeThreads } from '../logs/store-thread.ts'
 export { createEventStore, type EventRecorder, type EventStore, type EventStoreNeeds } from '../timeline/event-store.ts'
 export { createHistoryCopier } from '../timeline/history-copier.ts'

@@ -4,16 +4,16 @@ import type { Clock } from '../../base/time.ts'
 import { HOSTS_MAX } from '../../gateway/contract/gateway-admin.ts'
 import type { GatewayReport, HostStats, ServicePoint } from '../contract/dashboard-schemas.ts'
 import type { HistoryRange } from '../contract/machine-metrics.ts'
-import type { Attention } from './attention/attention.ts'
+import type { Finding } from '../contract/problem.ts'
 import { addCalls, callStats, type CallSums, emptySums, type CompactCalls, compactCalls } from './call-stats.ts'
 import { CALLS, callValuesOf } from './call-values.ts'
 import {
-  routingAttention,
-  type RoutingFacts,
   type GatewayFacts,
   type HostFacts,
-} from './attention/routing-attention.ts'
-import { hostState } from './host-state.ts'
+  hostState,
+  type RoutingFacts,
+  routingProblems,
+} from '../problems/host-problems.ts'
 import { HistoryTable } from './history-table.ts'
 import { FRESH_MS } from './node-reports.ts'
 import { RecentRequests } from './recent-requests.ts'
@@ -21,8 +21,13 @@ import { RecentRequests } from './recent-requests.ts'
 /** The configured gateways and hosts. Reports about any other gateway or host are ignored. */
 export interface RoutingView {
   gateways(): readonly Pick<GatewayFacts, 'nodeId' | 'isDrained' | 'plan'>[]
-  hosts(): readonly Omit<HostFacts, 'recent'>[]
+  hosts(): readonly Omit<HostFacts, 'recent' | 'instances'>[]
 }
+
+/** The number of running instances of each reported service. */
+type Running = ReadonlyMap<string, { running: number }>
+/** Returns the desired instance count of each deployed service. */
+type Wanted = () => ReadonlyMap<string, number>
 
 /** Maximum number of host histories. Each uses up to 48 kB. */
 const HISTORIES_MAX = 512
@@ -41,10 +46,12 @@ export class ClusterHosts {
   readonly #clock: Clock
   readonly #membership: Membership
   readonly #routing: RoutingView
+  readonly #wanted: Wanted | undefined
   readonly #gateways = new Map<NodeId, KnownGateway>()
   readonly #recent = new RecentRequests(HOSTS_MAX)
 
-  constructor(needs: { clock: Clock; membership: Membership; gatewayAdmin: RoutingView }) {
+  constructor(needs: { clock: Clock; membership: Membership; gatewayAdmin: RoutingView; wanted?: Wanted }) {
+    this.#wanted = needs.wanted
     this.#clock = needs.clock
     this.#membership = needs.membership
     this.#routing = needs.gatewayAdmin
@@ -79,31 +86,15 @@ export class ClusterHosts {
     for (const [host, sums] of this.#sums()) this.histories.add(host, this.#clock.wallMs(), callValuesOf(sums))
   }
 
-  /** @param running the number of running instances of each reported service */
-  stats(running: ReadonlyMap<string, { running: number }>): HostStats[] {
+  stats(running: Running): HostStats[] {
     const sums = this.#sums()
-    const { gateways, hosts } = this.#facts()
-    return hosts.map((facts) => {
+    const routing = this.#facts(running)
+    return routing.hosts.map((facts) => {
       const { host, service } = facts
-      const { calls_per_s, ...stats } = callStats(sums.get(host) ?? emptySums())
-      const counts = service === undefined || this.#isHealthyNow(service) ? { running: 1 } : running.get(service)
-      const state = hostState(facts, gateways, counts)
-      return { host, ...(service !== undefined && { service }), ...state, requests_per_s: calls_per_s, ...stats }
+      const { calls_per_s, ...figures } = callStats(sums.get(host) ?? emptySums())
+      const state = hostState(facts, routing)
+      return { host, ...(service !== undefined && { service }), ...state, requests_per_s: calls_per_s, ...figures }
     })
-  }
-
-  /**
-   * Reads the service's health from gossip rather than from metrics reports. Gossip updates within a second, whereas the reports arrive only
-   * every few seconds.
-   */
-  #isHealthyNow(service: string): boolean {
-    return this.#membership
-      .members()
-      .some(
-        ({ status, record }) =>
-          (status === 'alive' || status === 'suspect') &&
-          record.services.some(({ name, health }) => name === service && health === 'healthy'),
-      )
   }
 
   async history(host: string, range: HistoryRange, points: number): Promise<ServicePoint[]> {
@@ -118,18 +109,37 @@ export class ClusterHosts {
     return this.#gateways.get(nodeId)?.problem
   }
 
-  attention(): Attention[] {
-    return routingAttention(this.#facts())
+  findings(running: Running): Finding[] {
+    return routingProblems(this.#facts(running))
   }
 
-  #facts(): RoutingFacts {
+  #facts(running: Running): RoutingFacts {
     const nowMs = this.#clock.wallMs()
     const gateways = this.#routing.gateways().map((gateway): GatewayFacts => {
       const { nodeId } = gateway
       const crashes = this.#gateways.get(nodeId)?.crashes
       return { ...gateway, crashes, status: this.#membership.get(nodeId)?.status, problem: this.problemOf(nodeId) }
     })
-    const hosts = this.#routing.hosts().map((host) => ({ ...host, recent: this.#recent.of(host.host, nowMs) }))
+    const configured = this.#routing.hosts()
+    if (configured.length === 0) return { nowMs, gateways, hosts: [] }
+    const wanted = this.#wanted?.()
+    // Gossip shows a new instance within a second, whereas the reports arrive only every few seconds.
+    const healthy = new Set(
+      this.#membership
+        .members()
+        .filter(({ status }) => status === 'alive' || status === 'suspect')
+        .flatMap(({ record }) => record.services.flatMap(({ name, health }) => (health === 'healthy' ? [name] : []))),
+    )
+    const instancesOf = (service: string): HostFacts['instances'] => {
+      if (healthy.has(service) || running.get(service)?.running) return 'running'
+      if (wanted?.get(service) === 0) return 'none-wanted'
+      return running.has(service) || wanted?.has(service) ? 'none-running' : 'unknown-service'
+    }
+    const hosts = configured.map((host) => ({
+      ...host,
+      instances: host.service === undefined ? undefined : instancesOf(host.service),
+      recent: this.#recent.of(host.host, nowMs),
+    }))
     return { nowMs, gateways, hosts }
   }
 

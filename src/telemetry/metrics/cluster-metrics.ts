@@ -3,7 +3,6 @@ import type { Membership } from '../../base/member.ts'
 import { isoTime } from '../../base/time.ts'
 import type { DashboardSource, MachineReading } from '../contract/dashboard-source.ts'
 import type {
-  AttentionItem,
   CallEdge,
   DashboardMetrics,
   DashboardStats,
@@ -15,10 +14,11 @@ import type {
   ServiceUsagePoint,
 } from '../contract/dashboard-schemas.ts'
 import type { HistoryPoint, HistoryRange } from '../contract/machine-metrics.ts'
-import { ClusterAttention, type ClusterAttentionNeeds } from './attention/cluster-attention.ts'
+import type { Finding } from '../contract/problem.ts'
+import { ReportedProblems, type ReportedProblemsNeeds } from '../problems/reported-problems.ts'
 import { type KnownNode, NODES_MAX, NodeReports } from './node-reports.ts'
 import { type ServiceSums, sumServices } from './service-sums.ts'
-import { nextFullDisk } from './attention/disk-forecast.ts'
+import { nextFullDisk } from './disk-forecast.ts'
 import { addCalls, callStats, emptySums } from './call-stats.ts'
 import { CALLS, callValuesOf } from './call-values.ts'
 import { ClusterHosts, type RoutingView } from './cluster-hosts.ts'
@@ -26,7 +26,7 @@ import { HistoryTable } from './history-table.ts'
 import { MACHINE, valuesOf } from './machine-values.ts'
 import { hasProcess, USAGE, usageValuesOf } from './usage-values.ts'
 
-export interface ClusterMetricsNeeds extends ClusterAttentionNeeds {
+export interface ClusterMetricsNeeds extends ReportedProblemsNeeds {
   membership: Membership
   /** The configured gateways and hosts. */
   gatewayAdmin?: RoutingView | undefined
@@ -72,7 +72,7 @@ class ReportedMetrics implements ClusterMetrics {
   readonly #needs: ClusterMetricsNeeds
   readonly #hosts: ClusterHosts
   readonly #nodes: NodeReports
-  readonly #attention: ClusterAttention
+  readonly #problems: ReportedProblems
   readonly #startedWallMs: number
   readonly #startedMs: number
   #reports = 0
@@ -83,7 +83,7 @@ class ReportedMetrics implements ClusterMetrics {
     this.#needs = needs
     const { gatewayAdmin = { gateways: () => [], hosts: () => [] } } = needs
     this.#nodes = new NodeReports(needs)
-    this.#attention = new ClusterAttention(needs, this.nodeHistories)
+    this.#problems = new ReportedProblems(needs, this.nodeHistories)
     this.#hosts = new ClusterHosts({ ...needs, gatewayAdmin })
     this.#startedWallMs = needs.clock.wallMs()
     this.#startedMs = needs.clock.nowMs()
@@ -100,7 +100,7 @@ class ReportedMetrics implements ClusterMetrics {
     this.nodeHistories.add(nodeId, nowMs, valuesOf(report.metrics))
     this.#nodes.set(nodeId, report)
     this.#hosts.report(nodeId, report.gateway, report.seconds)
-    this.#attention.countCalls(report.services)
+    this.#problems.countCalls(report.services)
     if (++this.#reports % SWEEP_EVERY_REPORTS === 0) this.#sweep()
     if (nodeId === this.#self) {
       this.#hosts.sample()
@@ -109,7 +109,6 @@ class ReportedMetrics implements ClusterMetrics {
         this.serviceHistories.add(name, nowMs, callValuesOf(calls))
         if (hasProcess(usage)) this.usageHistories.add(name, nowMs, usageValuesOf(usage))
       }
-      this.#updateAttention(services)
     }
     return true
   }
@@ -257,13 +256,9 @@ class ReportedMetrics implements ClusterMetrics {
     )
   }
 
-  attention(): AttentionItem[] {
-    this.#updateAttention(this.#serviceSums())
-    return this.#attention.items
-  }
-
-  #updateAttention(services: ReadonlyMap<string, ServiceSums>): void {
-    this.#attention.update({ services, nodes: this.#nodes.present(), gatewayAdmin: this.#hosts.attention() })
+  findings(): Finding[] {
+    const services = this.#serviceSums()
+    return [...this.#problems.find(services, this.#nodes.present()), ...this.#hosts.findings(services)]
   }
 
   #serviceSums(): Map<string, ServiceSums> {

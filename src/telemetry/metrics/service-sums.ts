@@ -1,3 +1,4 @@
+import type { FailureCause } from '../../base/failure-cause.ts'
 import type { NodeId } from '../../base/identity.ts'
 import { addCalls, type CallSums, emptySums } from './call-stats.ts'
 import type { KnownNode } from './node-reports.ts'
@@ -18,7 +19,7 @@ export interface ServiceSums {
   starting: number
   versions: Set<string>
   nodes: NodeId[]
-  failing: { nodeId: NodeId; reason: string | undefined }[]
+  failing: { nodeId: NodeId; reason: string | undefined; cause?: FailureCause | undefined }[]
   calls: CallSums
   usage: UsageSums
 }
@@ -43,7 +44,7 @@ export function sumServices(
       sums.versions.add(service.version)
       sums.nodes.push(nodeId)
       const isFailing = service.status === 'error' || service.healthy < service.running
-      if (isFailing) sums.failing.push({ nodeId, reason: service.reason })
+      if (isFailing) sums.failing.push({ nodeId, reason: service.reason, cause: service.cause })
       if (areCallsOfNow) addCalls(sums.calls, service, report.seconds)
       addUsage(sums.usage, service)
     }

@@ -1,7 +1,8 @@
 import { type DeploymentStatus, UNVERSIONED, versionText, withVersion } from '../../deploy/contract/deployment.ts'
+import type { FailureCause } from '../../base/failure-cause.ts'
 import type { NewTimelineEvent } from '../contract/timeline.ts'
 import type { EventRecorder } from './event-store.ts'
-import { spanText } from './why/cause.ts'
+import { spanText } from '../problems/wording.ts'
 
 /** The subset of the coordinator's orchestrator that this module uses. */
 export interface DeploymentSource {
@@ -10,27 +11,21 @@ export interface DeploymentSource {
 }
 
 export interface DeployedService
-  extends Partial<Pick<DeploymentStatus, 'move' | 'lastMove' | 'problems' | 'strays' | 'unusedDataOn'>> {
+  extends Partial<
+    Pick<
+      DeploymentStatus,
+      'move' | 'lastMove' | 'problems' | 'strays' | 'unusedDataOn' | 'leaseProblem' | 'unreachableUses' | 'running'
+    >
+  > {
+  /** The cause of the first of `problems`. */
+  cause?: FailureCause | undefined
   deployment: { service: string; version: string; by: string; reason: string; isStopped: boolean }
   rollout?: Omit<NonNullable<DeploymentStatus['rollout']>, 'service' | 'nodes' | 'startedAtMs'>
   /** Desired number of instances. */
   wanted?: number
   /** Any problem with the location of the service's data. */
   data?: { problem?: { nodeId: string; text: string; remedy: string } }
-  /** Job runs that were skipped because an earlier run, which started at `sinceMs`, is still in progress. */
-  job?: { leftOut?: { runs: number; sinceMs: number } }
-}
-
-/** Returns an explanation if the service is down because it is being moved. */
-export function moveInProgress(
-  service: string,
-  { move }: Pick<DeployedService, 'move'>,
-): { text: string; remedy: string } | undefined {
-  if (move?.state !== 'copying' || move.phase === 'preparing') return undefined
-  return {
-    text: `${service} is being moved from ${move.from} to ${move.to}${move.reason ? `: ${move.reason}` : ''}`,
-    remedy: `Wait for the move to finish, or cancel it: p2p move ${service} ${move.from}`,
-  }
+  job?: Partial<NonNullable<DeploymentStatus['job']>>
 }
 
 /**

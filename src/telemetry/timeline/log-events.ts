@@ -1,12 +1,13 @@
 import type { LogLine } from '../contract/log-line.ts'
 import type { Clock, Timer } from '../../base/time.ts'
-import type { NewTimelineEvent } from '../contract/timeline.ts'
+import { type FailureCause, knownCause } from '../../base/failure-cause.ts'
+import { EVENT_CAUSES, type NewTimelineEvent } from '../contract/timeline.ts'
 import type { ServiceExitFields } from '../../service/index.ts'
 import type { EventRecorder } from './event-store.ts'
-import { SERVICE_EXIT_MESSAGES } from './untyped-events.ts'
+import { causeOfOldReason, SERVICE_EXIT_MESSAGES } from '../problems/older-releases.ts'
 
-/** Name of the logger that a node uses to report on its services. Services themselves cannot log under this name. */
-const SUPERVISION = 'Services'
+/** Names of the loggers that a node uses to report on its services. Services themselves cannot log under these names. */
+const SUPERVISION = new Set(['Services', 'DeployAgent'])
 const EXIT_EVENTS: Record<
   ServiceExitFields['outcome'],
   Pick<NewTimelineEvent, 'type' | 'severity'> & { text: string }
@@ -16,25 +17,20 @@ const EXIT_EVENTS: Record<
   stopping: { type: 'service-ending', severity: 'warning', text: 'is being terminated' },
 }
 const OUTCOMES = new Map<unknown, (typeof EXIT_EVENTS)[keyof typeof EXIT_EVENTS]>(Object.entries(EXIT_EVENTS))
-const CAUSES: ReadonlySet<unknown> = new Set<ServiceExitFields['cause']>([
-  'out-of-memory',
-  'limit',
-  'health-check',
-  'exit',
-])
 
 export interface ServiceExit {
   service: string
   /** False if the node is about to terminate the instance but it has not exited yet. Another log line follows when it exits. */
   hasEnded: boolean
-  event: Pick<NewTimelineEvent, 'type' | 'severity' | 'cause'> & { text: string }
+  event: Pick<NewTimelineEvent, 'type' | 'severity'> & { text: string }
+  cause: FailureCause
   /** The reason that the node reported. */
   reason: string | undefined
 }
 
 /** Parses a service exit from a node's log line. */
 export function serviceExitOf(line: LogLine): ServiceExit | undefined {
-  if (line.logger !== SUPERVISION) return undefined
+  if (!SUPERVISION.has(line.logger)) return undefined
   const fields = JSON.parse(line.fieldsJson) as Partial<Record<keyof ServiceExitFields, unknown>>
   const { instance, reason, cause } = fields
   const outcome = fields.event === 'service-ended' ? fields.outcome : SERVICE_EXIT_MESSAGES.get(line.message)
@@ -43,7 +39,8 @@ export function serviceExitOf(line: LogLine): ServiceExit | undefined {
   return {
     service: instance.split('#')[0] as string,
     hasEnded: outcome !== 'stopping',
-    event: { ...event, cause: CAUSES.has(cause) ? (cause as ServiceExitFields['cause']) : undefined },
+    event,
+    cause: knownCause(cause) ?? causeOfOldReason(String(reason)) ?? 'exit',
     reason: typeof reason === 'string' ? reason : undefined,
   }
 }
@@ -57,9 +54,12 @@ export function recordServiceExit(recorder: EventRecorder, line: LogLine): boole
   const { timeMs, nodeId } = line
   recorder.record({
     ...event,
+    ...(end.cause === 'lease'
+      ? { type: 'lease-lost' }
+      : { cause: EVENT_CAUSES.find((cause) => cause === end.cause) ?? 'exit' }),
     timeMs,
     kind: 'health',
-    title: `${service} ${text} on ${nodeId}`,
+    title: `${service} ${end.cause === 'lease' ? 'was interrupted' : text} on ${nodeId}`,
     detail: reason,
     nodeId,
     service,

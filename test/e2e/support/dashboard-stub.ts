@@ -313,7 +313,7 @@ const CALLS = [
   { from: 'worker-oslo-2', to: 'worker-berlin-2', calls_per_s: 410 },
 ]
 
-const ALERTS = [
+export const ALERTS = [
   {
     id: 'node/worker-lisbon-1',
     rule: 'node',
@@ -415,33 +415,34 @@ const WHY_PAYMENTS = {
   })),
   remedy: 'Read the latest logs: p2p logs payments',
 }
-const ATTENTION = [
-  {
+/** Builds one of the coordinator's grouped problems. */
+export function stubProblem(kind: 'node' | 'service', name: string, note: string, seconds: number, more: object = {}) {
+  const id = `${kind}/${name}`
+  return {
+    id,
+    ids: [id],
+    cause: kind === 'node' ? 'node-down' : 'exit',
+    subject: { kind, name },
+    ...(kind === 'node'
+      ? { node_id: name, services: [], nodes: [name] }
+      : { service: name, services: [name], nodes: [] }),
+    hosts: [],
+    impact: kind === 'node' ? 'indirect' : 'service-down',
     severity: 'error',
-    title: 'Node worker-lisbon-1 is not responding',
-    brief: 'is not responding',
+    title: `${name} ${note}`,
+    headline: `${name} ${note}`,
+    note,
+    is_restarting: false,
     detail: 'No other node can reach it.',
-    node_id: 'worker-lisbon-1',
-    remedy: 'Check that the machine is running and connected; the node rejoins automatically.',
-    since: ago(95),
-  },
-  {
-    severity: 'error',
-    title: 'Service payments is failing on worker-oslo-1',
-    brief: 'is failing',
-    detail: 'connect ECONNREFUSED 10.20.0.40:5432',
-    service: 'payments',
-    remedy: 'Check its logs from that time. Restart it, or roll it back if it was just deployed.',
-    since: ago(420),
-  },
-  {
-    severity: 'warning',
-    title: 'Node worker-oslo-1 may be down',
-    brief: 'may be down',
-    detail: 'Some nodes cannot reach it, and others are probing it.',
-    node_id: 'worker-oslo-1',
-    since: ago(6),
-  },
+    remedy: `Find the cause: p2p why ${name}`,
+    since: ago(seconds),
+    ...more,
+  }
+}
+const PROBLEMS = [
+  stubProblem('service', 'payments', 'is down', 420, { detail: REFUSED, nodes: ['worker-oslo-1'] }),
+  stubProblem('node', 'worker-lisbon-1', 'is not responding', 95, { services: ['search'] }),
+  stubProblem('node', 'worker-oslo-1', 'may be down', 6, { cause: 'node-suspect', severity: 'warning' }),
 ]
 
 const WORDS = [
@@ -834,7 +835,13 @@ const WHY_HOST: WhyAnswer = {
 function answersOf(options: StubOptions): Record<string, unknown> {
   return {
     '/cluster/nodes': { nodes: NODES },
-    '/api/status': { node_id: 'coordinator-1', cluster: 'harbour', version: '3.0.0', role: 'coordinator' },
+    '/api/status': {
+      node_id: 'coordinator-1',
+      cluster: 'harbour',
+      version: '3.0.0',
+      role: 'coordinator',
+      problems: PROBLEMS,
+    },
     '/api/deployments': { deployments: [LEDGER_STATUS, PAYMENTS_STATUS, SHOP_STATUS] },
     '/api/artifacts': { artifacts: ARTIFACTS },
     '/api/ca/rotation': { rotation: null },
@@ -995,7 +1002,7 @@ function initialOf(options: StubOptions): object {
     history: Object.fromEntries(ALL.slice(0, 5).map((nodeId, index) => [nodeId, historyOf(index, 100, 4)])),
     services: [...SERVICES, ...manyServices(options.services)],
     calls: CALLS,
-    attention: ATTENTION,
+    problems: PROBLEMS,
     logs: { logs: options.lines.slice(-100).reverse() },
     log_sources: { nodes: ALL, loggers: WORDS.map(([, logger]) => logger) },
   }
@@ -1030,7 +1037,7 @@ function calmData(): object {
     ),
   }))
   return {
-    attention: [],
+    problems: [],
     nodes: calmNodes(),
     services: calmServices(),
     metrics: {

@@ -3,7 +3,8 @@ import { connect } from 'node:http2'
 import { test } from 'node:test'
 import type { ClusterNodes } from '../../../src/api/types.ts'
 import { StorageError } from '../../../src/base/errors.ts'
-import { MOMENT, StubDashboard } from './support/stub-dashboard.ts'
+import { listOf } from '../telemetry/problems/support.ts'
+import { StubDashboard } from './support/stub-dashboard.ts'
 import { INVENTORY, jsonBody, type StubNode, startStubNode, strangerConnection } from './support/stub-node.ts'
 import { stubTrustAdmin } from './support/stub-trust.ts'
 
@@ -113,13 +114,14 @@ test('status includes the known process details and omits the rest', async () =>
 
 test('a coordinator reports the same problems in its status and its node list', async () => {
   const dashboard = new StubDashboard()
-  const about = { detail: '', since: MOMENT, node_id: 'coordinator-1' }
+  const about = { detail: '', cause: 'clock', node_id: 'coordinator-1' } as const
   const clock = { ...about, id: 'clock/coordinator-1', severity: 'error', title: 'The clock is wrong' } as const
   dashboard.items = [clock, { ...about, id: 'x', severity: 'info', title: 'Nothing much' }]
-  await using node = await startStubNode({ dashboard })
+  await using node = await startStubNode({ dashboard, problems: { list: () => listOf(dashboard.items) } })
   const token = await node.tokenFor('viewer')
   const status = (await node.ask('/api/status', { token })).json()
-  assert.deepEqual([status['status'], status['attention']], ['degraded', [clock]])
+  assert.deepEqual([status['status'], status['attention']], ['degraded', listOf([clock]).all])
+  assert.deepEqual(status['problems'], listOf([clock]).groups)
   const { nodes } = (await node.ask('/cluster/nodes', { token })).json() as unknown as ClusterNodes
   assert.deepEqual(
     nodes.flatMap(({ attention }) => attention ?? []),
@@ -130,11 +132,11 @@ test('a coordinator reports the same problems in its status and its node list', 
 test('the cluster status is degraded while a service is down, even if this node is healthy', async () => {
   const dashboard = new StubDashboard()
   dashboard.items = []
-  await using node = await startStubNode({ dashboard })
+  await using node = await startStubNode({ dashboard, problems: { list: () => listOf(dashboard.items) } })
   const token = await node.tokenFor('viewer')
   const before = (await node.ask('/api/status', { token })).json()
   dashboard.items = [
-    { id: 'service/shop', severity: 'error', title: 'Down', detail: '', since: MOMENT, service: 'shop' },
+    { id: 'service/shop', severity: 'error', title: 'Down', detail: '', cause: 'exit', service: 'shop' },
   ]
   const after = (await node.ask('/api/status', { token })).json()
   assert.deepEqual([before['cluster_status'], after['cluster_status']], ['healthy', 'degraded'])

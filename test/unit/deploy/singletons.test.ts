@@ -3,7 +3,8 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { parseManifest } from '../../../src/service/definition/manifest.ts'
-import { splitData } from '../../../src/telemetry/alerts/split-data.ts'
+import { serviceProblems } from '../../../src/telemetry/problems/service-problems.ts'
+import { deployed, listOf } from '../telemetry/problems/support.ts'
 import { whyService } from '../../../src/telemetry/timeline/why/why-service.ts'
 import { TestNode } from './agent/node.ts'
 import { Cluster } from './coordinator/cluster.ts'
@@ -36,12 +37,9 @@ test('raises an alert only for a stray copy that left data behind', () => {
     { nodeId: 'w1', sinceMs: 1, untilMs: 2, hasData: true as const },
     { nodeId: 'w2', sinceMs: 1 },
   ]
-  const deployed = [
-    { deployment: { service: 'db' }, strays },
-    { deployment: { service: 'web' }, strays: strays.slice(1) },
-  ]
+  const services = [deployed('db', { strays }), deployed('web', { strays: strays.slice(1) })]
   assert.deepEqual(
-    splitData(deployed).map(({ title }) => title),
+    listOf([], services).all.map(({ title }) => title),
     ['db has a second set of data on w1'],
   )
 })
@@ -52,9 +50,10 @@ test('p2p why mentions a second copy, its data, and what a singleton is waiting 
       nowMs: 0,
       events: [],
       lines: [],
-      failing: [],
-      attention: [],
-      versions: [],
+      problems: listOf(
+        serviceProblems({ name: 'db', wanted: 1, running: healthy, healthy, starting: 0, failing: [] }),
+        [deployed('db', more)],
+      ).all,
       nodes: [],
       name: 'db',
       wanted: 1,

@@ -7,7 +7,7 @@ import type { GatewaySettings } from '../../../src/gateway/contract/gateway-sett
 import { StoredGateways, type StoredGatewaysNeeds } from '../../../src/gateway/coordinator/stored-gateways.ts'
 import { createGatewayAgent, type GatewayAgentNeeds } from '../../../src/gateway/gateway-agent.ts'
 import { systemFiles, systemRandom } from '../../../src/platform/index.ts'
-import { routingAttention } from '../../../src/telemetry/metrics/attention/routing-attention.ts'
+import { routingProblems } from '../../../src/telemetry/problems/host-problems.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
 import { MemberTable } from '../../support/member-table.ts'
 import { MemoryStore } from '../../support/memory-store.ts'
@@ -87,8 +87,8 @@ async function start(t: TestContext) {
     store,
     gateways,
     plan,
-    attention: () =>
-      routingAttention({ nowMs: 0, hosts: [], gateways: [{ nodeId: 'w', status: 'alive', plan: plan() }] }),
+    problems: () =>
+      routingProblems({ nowMs: 0, hosts: [], gateways: [{ nodeId: 'w', status: 'alive', plan: plan() }] }),
     change(host: Host): void {
       world.host = host
       gateways.onHostsChange()
@@ -108,10 +108,10 @@ test('a gateway with a full disk applies a password, reports that it is not stor
   await until(() => world.plan()?.state === 'unsaved')
   assert.deepEqual(world.served, LOCKED)
   assert.match(world.plan()?.text ?? '', /^Gateway w applies the current hosts but cannot store them: The disk is full/)
-  assert.equal(world.attention()[0]?.title, 'Gateway w cannot store the current hosts')
+  assert.equal(world.problems()[0]?.title, 'Gateway w cannot store the current hosts')
   world.store.failure = undefined
   await until(() => (world.clock.advance(1_000), world.plan() === undefined))
-  assert.deepEqual(world.attention(), [])
+  assert.deepEqual(world.problems(), [])
 })
 
 test('a gateway does not restart with a plan whose successor it could not store', async (t) => {
@@ -151,9 +151,9 @@ test('a gateway that does not respond is pending, and needs attention after a wh
   world.onCall = () => Promise.reject(new Error('timed out'))
   world.change(LOCKED)
   await until(() => world.plan()?.text.endsWith('timed out') === true)
-  assert.deepEqual([world.plan()?.state, world.attention()], ['pending', []])
+  assert.deepEqual([world.plan()?.state, world.problems()], ['pending', []])
   world.clock.advance(15_000)
-  assert.equal(world.attention()[0]?.severity, 'error')
+  assert.equal(world.problems()[0]?.severity, 'error')
 })
 
 test('the response to an earlier plan does not confirm a later change', async (t) => {

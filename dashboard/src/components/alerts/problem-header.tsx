@@ -1,7 +1,7 @@
 import { UNVERSIONED } from '../../../../src/deploy/contract/deployment.ts'
 import { Link } from '@tanstack/react-router'
 import type { ReactNode } from 'react'
-import type { DeploymentStatus, WhyAnswer } from '../../../../src/api/types.ts'
+import type { DeploymentStatus } from '../../../../src/api/types.ts'
 import { hasRole } from '../../api/session.ts'
 import { isQuiet, type Problem } from '../../live/problems.ts'
 import { useLive } from '../../live/use-live.ts'
@@ -16,7 +16,7 @@ import { RollBackButton, useHistory } from '../deploy/roll-back.tsx'
 import { RestartButton } from '../services/service-control.tsx'
 import { For, useNow } from '../time.tsx'
 import { visible } from '../visible-text.ts'
-import { remedyOf, WhyButton } from './why.tsx'
+import { WhyButton } from './why.tsx'
 
 /** If a problem starts within this time after a deployment, the deployment is the likely cause. */
 const AFTER_DEPLOY_MS = 3_600_000
@@ -39,13 +39,14 @@ export function ProblemHeader(props: {
   hasWords?: boolean
 }) {
   const { trouble, others = [], status, crumb, acts, dangerousActions, more, hasWords = false } = props
-  const { name, headline, service, node, since, tone, alert, hitServices } = trouble
+  const { name, headline, service, node, since, tone, alert, subject, remedy } = trouble
   const { session } = useLive()
   const now = useNow()
-  const why = useWhy({ service, node })
+  const why = useWhy({ service, node, host: subject.kind === 'host' ? subject.name : undefined })
+  const affected = [...trouble.hosts, ...trouble.services].filter((one) => one !== name && one !== service)
   const deploy = useDeployBefore(status, since)
   const notes = alert ? alertNotes(alert, now) : []
-  const down = trouble.state === 'down' ? others.filter(({ state }) => state === 'down').length : 0
+  const down = trouble.note === 'is down' ? others.filter(({ note }) => note === trouble.note).length : 0
   const title = down > 0 ? `${name} and ${down} more are down` : visible(headline)
   const alertButtons = alert && <AlertButtons alert={alert} />
   const isOperator = hasRole(session.me, 'operator')
@@ -58,11 +59,11 @@ export function ProblemHeader(props: {
       isQuiet={isQuiet(trouble)}
       {...(crumb && { crumb })}
       // The title of a stuck job already includes its running time.
-      {...(since !== undefined && alert?.rule !== 'job' && { since: <For since={since} /> })}
+      {...(since !== undefined && trouble.cause !== 'job-stuck' && { since: <For since={since} /> })}
       lead={
         <>
-          {visible(reasonOf(trouble, why))}
-          {hitServices.length > 0 && ` Affected services: ${hitServices.map(visible).join(', ')}.`}
+          {visible(reasonOf(trouble))}
+          {affected.length > 0 && ` Affected: ${listText(affected, ', ')}.`}
           {deploy && since !== undefined && (
             <>
               {' '}
@@ -70,7 +71,7 @@ export function ProblemHeader(props: {
               {deploy.version === UNVERSIONED ? 'the service' : `version ${visible(deploy.version)}`} was deployed.
             </>
           )}
-          {why && remedyOf(why) !== '' && ` ${remedyOf(why)}`}
+          {` ${visible(remedy)}`}
           {notes.length > 0 && <span className="muted"> {reasonSentence(notes.join(', '))}</span>}
         </>
       }
@@ -114,11 +115,11 @@ export function ProblemHeader(props: {
       {others.length > 0 && (
         <p className="lead">
           Also:{' '}
-          {others
-            .slice(0, OTHERS_MAX)
-            .map((other) => visible(other.headline))
-            .join('; ')}
-          {others.length > OTHERS_MAX && `; and ${others.length - OTHERS_MAX} more`}.
+          {listText(
+            others.map((other) => other.headline),
+            '; ',
+          )}
+          .
         </p>
       )}
       {hasWords && words.length > 0 && (
@@ -137,18 +138,17 @@ export function ProblemHeader(props: {
   )
 }
 
-/** Returns the cause, as far as it is known, and the affected nodes. */
-function reasonOf({ detail, places, node }: Problem, why: WhyAnswer | undefined): string {
-  // The headline already states the cause.
-  if (why?.cause?.what === 'data') return reasonSentence(detail)
-  const isNow = why?.cause !== undefined && why.state !== 'well' && why.state !== 'stopped'
-  const cause = isNow ? why.cause : undefined
-  const place = cause?.instance?.node_id
-  const reason = reasonSentence(cause?.instance?.reason ?? cause?.text ?? detail)
-  // List the nodes of all affected instances, not just the first.
-  const seen = places.length > 0 || place === undefined ? places : [place]
-  if (node !== undefined || seen.length === 0) return reason
-  const where = seen.length > 3 ? counted(seen.length, 'node') : seen.join(' and ')
+function listText(items: readonly string[], separator: string): string {
+  const more = items.length > OTHERS_MAX ? [`and ${items.length - OTHERS_MAX} more`] : []
+  return [...items.slice(0, OTHERS_MAX).map(visible), ...more].join(separator)
+}
+
+/** Returns the problem's details, with the nodes of the affected instances. */
+function reasonOf({ detail, nodes, node, cause }: Problem): string {
+  const reason = reasonSentence(detail)
+  // The headline of a node's problem or a data problem already names the node.
+  if (node !== undefined || nodes.length === 0 || cause === 'data' || cause === 'data-split') return reason
+  const where = nodes.length > 3 ? counted(nodes.length, 'node') : nodes.join(' and ')
   return `${reason.replace(/\.$/, '')}, on ${where}.`
 }
 

@@ -1,6 +1,6 @@
 import { versionText } from '../../../../src/deploy/contract/deployment.ts'
 import { Link, useNavigate } from '@tanstack/react-router'
-import type { LiveNode, PendingNode } from '../../../../src/api/types.ts'
+import type { Alert, LiveNode, PendingNode } from '../../../../src/api/types.ts'
 import type { ShownService } from '../../live/shown-service.ts'
 import { isQuiet, type Problem } from '../../live/problems.ts'
 import { useCluster } from '../../live/use-live.ts'
@@ -20,10 +20,12 @@ const PIPS_MAX = 12
 /** Current problems and running deployments, with the events that preceded them. */
 export function LastHour(props: {
   troubles: readonly Problem[]
+  /** Alerts that are still firing although their problem has cleared. */
+  recovered: readonly Alert[]
   pending: readonly PendingNode[]
   services: readonly ShownService[]
 }) {
-  const { troubles, pending, services } = props
+  const { troubles, recovered, pending, services } = props
   const now = useNow()
   const deploying = services.filter(
     ({ name, status }) => status?.rollout?.state === 'running' && !troubles.some(({ service }) => service === name),
@@ -36,6 +38,7 @@ export function LastHour(props: {
     ...troubles
       .filter(isQuiet)
       .map((trouble) => <ProblemLane key={trouble.id} trouble={trouble} services={services} />),
+    ...recovered.map((alert) => <RecoveredLane key={`recovered ${alert.id}`} alert={alert} />),
   ]
   return (
     <Lanes label="Last hour" head={<h2>Last hour</h2>} axis={{ fromMs: now - HOUR_MS, toMs: now }}>
@@ -64,7 +67,7 @@ function useLogAt(of: { service?: string | undefined; node?: string | undefined 
 }
 
 function ProblemLane({ trouble, services }: { trouble: Problem; services: readonly ShownService[] }) {
-  const { name, note, service, node, since, tone, alert, isGone } = trouble
+  const { name, note, service, node, since, tone, alert } = trouble
   const now = useNow()
   const toLog = useLogAt(service === undefined ? { node } : { service })
   const restarts = useCluster(({ nodeServices }) =>
@@ -73,11 +76,7 @@ function ProblemLane({ trouble, services }: { trouble: Problem; services: readon
   const shown = services.find((one) => one.name === service)
   const sinceMs = since === undefined ? now : toUnixMs(since)
   const isCalm = isQuiet(trouble)
-  const notes = isGone
-    ? ['recovered; resolves if it does not recur']
-    : alert
-      ? alertNotes({ ...alert, is_flapping: false }, now)
-      : []
+  const notes = alert ? alertNotes({ ...alert, is_flapping: false }, now) : []
   const deployedMs = shown?.status?.rollout?.started_at_ms
   return (
     <Lane
@@ -93,7 +92,7 @@ function ProblemLane({ trouble, services }: { trouble: Problem; services: readon
           <p className="muted small">
             {visible(
               [
-                ...(restarts > 0 && trouble.state === 'restarting' ? [] : [note.replace(/^is /, '')]),
+                ...(restarts > 0 && trouble.is_restarting ? [] : [note.replace(/^is /, '')]),
                 ...(restarts > 0 ? [`restarted ${counted(restarts, 'time')}`] : []),
                 ...notes,
               ].join(', '),
@@ -109,7 +108,7 @@ function ProblemLane({ trouble, services }: { trouble: Problem; services: readon
         ) : (
           node !== undefined && (
             <Link className="button" to="/nodes/$nodeId" params={{ nodeId: node }}>
-              {trouble.id.startsWith('disk/') ? 'View disk usage' : 'View node'}
+              {trouble.cause === 'disk' ? 'View disk usage' : 'View node'}
             </Link>
           )
         )
@@ -123,7 +122,28 @@ function ProblemLane({ trouble, services }: { trouble: Problem; services: readon
   )
 }
 
-function SubjectLink({ trouble: { name, service, node } }: { trouble: Problem }) {
+function RecoveredLane({ alert: { title, since, service, node_id: node } }: { alert: Alert }) {
+  return (
+    <Lane
+      chooses={`Open the logs at a point in the last hour: ${title}`}
+      defaultMs={toUnixMs(since)}
+      onChoose={useLogAt(service === undefined ? { node } : { service })}
+      name={
+        <>
+          <span className="state">
+            <Mark tone="off" />
+            <SubjectLink trouble={{ name: service ?? node ?? title, service, node }} />
+          </span>
+          <p className="muted small">recovered; resolves if it does not recur</p>
+        </>
+      }
+    >
+      <Span tone="off" fromMs={toUnixMs(since)} />
+    </Lane>
+  )
+}
+
+function SubjectLink({ trouble: { name, service, node } }: { trouble: Pick<Problem, 'name' | 'service' | 'node'> }) {
   if (service !== undefined) {
     return (
       <Link className="name" to="/services/$service" params={{ service }} title={service}>

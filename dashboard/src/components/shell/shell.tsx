@@ -55,7 +55,7 @@ export function Shell() {
   const troubles = useProblems()
   const urgent = troubles.filter((trouble) => !isQuiet(trouble))
   const bad = urgent.filter(({ tone }) => tone === 'bad').length
-  const isKnown = useCluster(({ isLoaded, connection }) => isLoaded && connection !== 'offline')
+  const isKnown = useCluster(({ problems, connection }) => problems !== undefined && connection !== 'offline')
   const [isHelpOpen, setHelpOpen] = useState(false)
   const [isOpen, setOpen] = useState(false)
   usePageTitle(name, bad, !isKnown ? 'off' : bad > 0 ? 'bad' : urgent.length > 0 ? 'warn' : 'ok')

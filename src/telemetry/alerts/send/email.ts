@@ -1,4 +1,4 @@
-import { spanText } from '../../timeline/why/cause.ts'
+import { spanText } from '../../problems/wording.ts'
 import type { AlertMessage } from '../alert-message.ts'
 import { type AlertSender, PartialRejection, PermanentRejection } from './alert-sender.ts'
 

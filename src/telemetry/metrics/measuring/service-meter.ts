@@ -1,4 +1,5 @@
 import { cutText } from '../../../base/cut-text.ts'
+import { causeOfOutput } from '../../../base/failure-cause.ts'
 import type {
   MethodMetrics,
   ServiceDescription,
@@ -92,11 +93,17 @@ function callsSince(
 function instancesOf(service: ServiceDescription, state: ServiceState | undefined) {
   const { name: _name, version, status, health, failure, healthReason } = service
   const isRunning = status === 'running'
-  const reason = failure ?? healthReason
+  const failing = state?.instances.find(
+    (one) => one.health === 'failing' || one.reason === (failure ?? healthReason ?? ''),
+  )
+  const reason = failure ?? healthReason ?? failing?.reason
   const common = {
     status,
     version: cutText(version, VERSION_CHARACTERS_MAX),
-    ...(reason !== undefined && { reason: cutText(reason, REASON_CHARACTERS_MAX) }),
+    ...(reason !== undefined && {
+      reason: cutText(reason, REASON_CHARACTERS_MAX),
+      cause: failing?.cause ?? causeOfOutput(reason) ?? 'exit',
+    }),
   }
   // A service that runs inside the node has one instance and no process to measure.
   if (!state) {

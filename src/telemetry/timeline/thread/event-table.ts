@@ -1,7 +1,7 @@
 import { DatabaseSync, type SQLInputValue } from 'node:sqlite'
 import { DATABASE_BUSY_MS, numberFrom, prepareDatabase, useSchema } from '../../../base/prepare-database.ts'
 import { EVENT_KINDS, type NewTimelineEvent, type TimelineEvent, type TimelineFilter } from '../../contract/timeline.ts'
-import { typeOfUntypedEvent } from '../untyped-events.ts'
+import { typeOfUntypedEvent } from '../../problems/older-releases.ts'
 import type { EventCalls, EventRow } from './event-messages.ts'
 
 const SCHEMA_VERSION = 1

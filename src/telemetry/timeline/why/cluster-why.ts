@@ -8,7 +8,8 @@ import { ownValue } from '../../../base/own-value.ts'
 import type { DashboardSource } from '../../contract/dashboard-source.ts'
 import type { NodeService } from '../../contract/dashboard-schemas.ts'
 import type { WhyAnswer, WhyOptions, WhySource } from '../../contract/why-schemas.ts'
-import { type DeployedService, moveInProgress } from '../deployment-events.ts'
+import type { ProblemSource } from '../../contract/problem.ts'
+import type { DeployedService } from '../deployment-events.ts'
 import type { ServiceWhyFacts } from './why-facts.ts'
 import { whyHost } from './why-host.ts'
 import { whyNode } from './why-node.ts'
@@ -21,22 +22,16 @@ export interface WhyDeployments {
     wanted: number
     rollout?: { state: string; reason?: string; nodes: readonly { nodeId: string; reason?: string }[] }
     problems: readonly string[]
-    unusedDataOn?: readonly string[]
     strays?: NonNullable<DeployedService['strays']>
-    leaseProblem?: string
-    unreachableUses?: readonly string[]
-    move?: NonNullable<DeployedService['move']>
-    data?: { problem?: { text: string; remedy: string } }
-    instances: readonly { nodeId: string; state: string; reason?: string }[]
+    instances: readonly { nodeId: string }[]
   }[]
 }
 
 export interface ClusterWhyNeeds {
   clock: Clock
   membership: Membership
-  metrics: Pick<DashboardSource, 'services' | 'attention' | 'metrics' | 'hosts'>
-  /** Returns the problems that raise alerts, including those of the coordinators. Defaults to those of `metrics`. */
-  attention?: DashboardSource['attention']
+  metrics: Pick<DashboardSource, 'services' | 'metrics' | 'hosts'>
+  problems: ProblemSource
   deployments: WhyDeployments
   timeline: Timeline
   logs: Pick<LogReader, 'query'>
@@ -48,7 +43,6 @@ const EVENTS_MAX = 100
 const LINES_MAX = 20
 const NODES_MAX = 8
 const SINCE_MS = 7 * 86_400_000
-const FAILING_STATES = new Set(['backoff', 'failed'])
 
 /** Creates the component behind `p2p why`. It gathers the coordinator's data about a service, node or host and diagnoses any problem. */
 export function createClusterWhy(needs: ClusterWhyNeeds): WhySource {
@@ -93,25 +87,16 @@ async function serviceAnswer(needs: ClusterWhyNeeds, name: string): Promise<WhyA
     wanted: deployed?.wanted ?? figures?.wanted ?? reports.reduce((sum, { service }) => sum + service.wanted, 0),
     running: figures?.running ?? 0,
     healthy: figures?.healthy ?? 0,
-    versions: figures?.versions ?? [],
     nodes,
-    failing: [...failingOf(reports), ...failingInstances(deployed?.instances ?? [])],
     events,
     elsewhere: elsewhere.filter(({ service }) => service !== name),
-    attention: metrics
-      .attention()
-      .filter(({ service, node_id: about }) => service === name || figures?.nodes.some((nodeId) => nodeId === about)),
+    problems: needs.problems.list().all,
     lines: [...own.lines, ...named.lines].sort((a, b) => b.cursor - a.cursor).filter(isFirst),
     ...(deployed && {
       deployment: {
         ...deployed.deployment,
         problems: deployed.problems,
         strays: deployed.strays,
-        unusedDataOn: deployed.unusedDataOn,
-        leaseProblem: deployed.leaseProblem,
-        unreachableUses: deployed.unreachableUses,
-        dataProblem: deployed.data?.problem,
-        move: moveInProgress(name, deployed),
         change: deployed.rollout?.state === 'running' ? { waitsBecause: waitReason(deployed.rollout) } : undefined,
       },
     }),
@@ -141,8 +126,8 @@ async function hostAnswer(
     figures.service === undefined ? undefined : serviceAnswer(needs, figures.service),
     logs.query({ host: name, level: 'WARNING' }, { limit: LINES_MAX }),
   ])
-  const attention = metrics.attention().filter(({ host }) => host === name)
-  return whyHost({ nowMs: clock.wallMs(), name, figures, findings, service, events: [], attention, lines })
+  const problems = needs.problems.list().all
+  return whyHost({ nowMs: clock.wallMs(), name, figures, findings, service, events: [], problems, lines })
 }
 
 /** Turns a failed probe, such as a DNS or gateway timeout, into a finding. */
@@ -170,9 +155,9 @@ async function nodeAnswer(needs: ClusterWhyNeeds, nodeId: string): Promise<WhyAn
     startedAtMs: member.record.startedAtMs,
     failing: Object.entries(services ?? {})
       .filter(([, service]) => isUnhealthy(service))
-      .map(([service, { reason }]) => ({ service, reason })),
+      .map(([service, { reason, cause }]) => ({ service, reason, cause })),
     events,
-    attention: (needs.attention?.() ?? metrics.attention()).filter(({ node_id: about }) => about === nodeId),
+    problems: needs.problems.list().all,
     lines,
   })
 }
@@ -201,18 +186,6 @@ function reportsOf(
     const service = ownValue(services, name)
     return service ? [{ nodeId, service }] : []
   })
-}
-
-function failingOf(reports: ReturnType<typeof reportsOf>): ServiceWhyFacts['failing'] {
-  return reports
-    .filter(({ service }) => service.status === 'error' || service.healthy < service.running)
-    .map(({ nodeId, service: { reason } }) => ({ nodeId, reason }))
-}
-
-function failingInstances(
-  instances: readonly { nodeId: string; state: string; reason?: string }[],
-): { nodeId: string; reason: string | undefined }[] {
-  return instances.filter(({ state }) => FAILING_STATES.has(state)).map(({ nodeId, reason }) => ({ nodeId, reason }))
 }
 
 function newestFirst(a: TimelineEvent, b: TimelineEvent): number {

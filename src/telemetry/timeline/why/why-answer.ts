@@ -1,57 +1,82 @@
-import type { AttentionItem } from '../../contract/dashboard-schemas.ts'
+import type { Problem, ProblemCause } from '../../contract/problem.ts'
 import type { LogLine } from '../../contract/log-line.ts'
 import type { TimelineEvent } from '../../contract/timeline.ts'
 import { timelineEventWire } from '../../contract/timeline-schemas.ts'
 import { type WhyAnswer } from '../../contract/why-schemas.ts'
-import { type Cause, instruction, remedyOf, sentence } from './cause.ts'
+import { categoryOf, remedyOf } from '../../problems/causes.ts'
+import { sentence } from '../../problems/wording.ts'
 import type { WhyContext } from './why-facts.ts'
 
 /** Maximum number of events and log lines shown with a cause. */
 const EVENTS_MAX = 8
 const LINES_MAX = 10
-const TASK_PROBLEMS_MAX = 5
+const OTHER_PROBLEMS_MAX = 5
 /** An event is considered related to the cause if it occurred at most this long before the cause. */
 const BEFORE_MS = 30 * 60_000
 
-/** Returns the task problems (dead-lettered tasks and backlogs) of a node or a service. */
-export function taskProblems(
-  { kind, name }: Pick<WhyAnswer, 'kind' | 'name'>,
-  attention: readonly AttentionItem[],
-): AttentionItem[] {
-  return attention.filter((item) => isAboutTasks(item) && (kind === 'node' ? item.node_id : item.service) === name)
+export interface Cause {
+  code: ProblemCause
+  /** A more specific cause that the timeline or the logs suggest. */
+  likely?: ProblemCause | undefined
+  text: string
+  /** Set if the cause is a failed instance. */
+  instance?: { node_id: string; reason: string } | undefined
+  sinceMs?: number | undefined
+  /** Replaces the cause's usual remedy. */
+  remedy?: string | undefined
 }
 
-export function isAboutTasks({ id }: AttentionItem): boolean {
-  return id.startsWith('tasks/') || id.startsWith('backlog/')
+export interface Diagnosis {
+  state: WhyAnswer['state']
+  sentences: readonly string[]
+  cause?: Cause | undefined
+  /** The subject's current problems. */
+  problems?: readonly Problem[]
+  /** An event to show even if it is long before the cause. */
+  background?: TimelineEvent | undefined
+}
+
+export function causeOfProblem({ cause: code, title, detail, since, remedy }: Problem): Cause {
+  return { code, text: code === 'dependency' ? detail : `${title}: ${detail}`, sinceMs: Date.parse(since), remedy }
+}
+
+/** Returns the titles of the problems that the answer does not mention otherwise. */
+export function titlesOf(problems: readonly Problem[]): string[] {
+  return problems
+    .slice(0, OTHER_PROBLEMS_MAX)
+    .map(({ cause, title, detail }) => (cause === 'dependency' ? detail : title))
 }
 
 export function answerOf(
-  subject: Pick<WhyAnswer, 'kind' | 'name'>,
-  { state, sentences }: { state: WhyAnswer['state']; sentences: readonly string[] },
-  cause: Cause | undefined,
-  { events, lines, attention }: WhyContext,
-  { remedy, background }: { remedy?: string | undefined; background?: TimelineEvent | undefined } = {},
+  kind: WhyAnswer['kind'],
+  { name, events, lines }: WhyContext & { name: string },
+  { state, sentences, cause, problems = [], background }: Diagnosis,
 ): WhyAnswer {
-  const isWell = state === 'well'
-  const tasks = taskProblems(subject, attention)
-    .map(({ title }) => title)
-    .filter((title) => !sentences.includes(title))
+  const subject = { [kind === 'node' ? 'node_id' : kind]: name }
   return {
-    ...subject,
+    kind,
+    name,
     state,
-    summary: [...sentences, ...tasks.slice(0, TASK_PROBLEMS_MAX)].map(sentence).join(' '),
+    summary: sentences.map(sentence).join(' '),
     ...(cause && {
       cause: {
-        what: cause.what,
+        code: cause.code,
+        what: categoryOf(cause.likely ?? cause.code),
         text: sentence(cause.text),
-        ...(cause.instance && { instance: { node_id: cause.instance.nodeId, reason: cause.instance.reason } }),
+        ...(cause.instance && { instance: cause.instance }),
         ...(cause.sinceMs !== undefined && { since: new Date(cause.sinceMs).toISOString() }),
       },
     }),
+    problems: problems.filter(({ severity }) => severity !== 'info'),
     before: eventsBefore(events, cause, background).map(timelineEventWire),
     logs: lines.slice(0, LINES_MAX).toReversed().map(lineWire),
     // A resolved problem needs no remedy.
-    ...(cause && !isWell && { remedy: instruction(remedy ?? remedyOf(cause.what, subject.name)) }),
+    ...(cause &&
+      (state !== 'well' || cause.remedy !== undefined) && {
+        remedy:
+          remedyOf({ ...subject, cause: cause.likely ?? cause.code, remedy: cause.remedy }) ||
+          remedyOf({ ...subject, cause: 'log-errors' }),
+      }),
   }
 }
 

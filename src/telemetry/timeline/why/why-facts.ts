@@ -3,15 +3,16 @@ import type { NodeId, NodeRole } from '../../../base/identity.ts'
 import type { LogLine } from '../../contract/log-line.ts'
 import type { MemberStatus } from '../../../base/member.ts'
 import type { TimelineEvent } from '../../contract/timeline.ts'
-import type { AttentionItem } from '../../contract/dashboard-schemas.ts'
+import type { Problem } from '../../contract/problem.ts'
+import type { FailureCause } from '../../../base/failure-cause.ts'
 
 /** Context for diagnosing a node or service. Times are Unix milliseconds on the coordinator's clock. */
 export interface WhyContext {
   nowMs: number
   /** Events for the node or service, newest first. For a service, this includes events for the nodes it runs on. */
   events: readonly TimelineEvent[]
-  /** Attention items for the node or service. For a service, this includes items for the nodes it runs on. */
-  attention: readonly AttentionItem[]
+  /** The cluster's current problems, worst first. */
+  problems: readonly Problem[]
   /** The latest warnings and errors of the node or service, newest first. */
   lines: readonly LogLine[]
 }
@@ -23,11 +24,8 @@ export interface ServiceWhyFacts extends WhyContext {
   wanted: number
   running: number
   healthy: number
-  versions: readonly string[]
   /** The nodes on which the service runs or should run. */
   nodes: readonly { nodeId: NodeId; status: MemberStatus }[]
-  /** Reports of the service's failing instances. */
-  failing: readonly { nodeId: NodeId; reason: string | undefined }[]
   /** Absent if the service was not installed with `p2p deploy`. */
   deployment?: {
     version: string
@@ -35,16 +33,7 @@ export interface ServiceWhyFacts extends WhyContext {
     by: string
     /** Why fewer instances are running than desired. */
     problems: readonly string[]
-    /** Describes each of the service's `uses` that cannot be reached. */
-    unreachableUses?: readonly string[] | undefined
-    /** Set if the service must run on an unsuitable node because its data is stored there. */
-    dataProblem?: { text: string; remedy: string } | undefined
-    unusedDataOn?: readonly string[] | undefined
     strays?: readonly StrayCopy[] | undefined
-    /** Why a singleton cannot start yet. */
-    leaseProblem?: string | undefined
-    /** Set if the service is stopped while its data is moved. */
-    move?: { text: string; remedy: string } | undefined
     /** The rollout in progress. `waitsBecause` is the reason why the rollout is waiting, if that is known. */
     change: { waitsBecause: string | undefined } | undefined
   }
@@ -57,5 +46,5 @@ export interface NodeWhyFacts extends WhyContext {
   sinceMs: number
   startedAtMs: number
   /** The node's unhealthy services. */
-  failing: readonly { service: string; reason: string | undefined }[]
+  failing: readonly { service: string; reason: string | undefined; cause?: FailureCause | undefined }[]
 }

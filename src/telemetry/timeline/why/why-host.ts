@@ -1,8 +1,9 @@
 import type { HostFinding } from '../../../gateway/contract/gateway-admin.ts'
 import type { HostStats } from '../../contract/dashboard-schemas.ts'
 import type { WhyAnswer } from '../../contract/why-schemas.ts'
-import { type Cause, type CauseKind, sentence } from './cause.ts'
-import { answerOf } from './why-answer.ts'
+import type { ProblemCause } from '../../contract/problem.ts'
+import { sentence } from '../../problems/wording.ts'
+import { answerOf, type Cause } from './why-answer.ts'
 import type { WhyContext } from './why-facts.ts'
 
 export interface HostWhyFacts extends WhyContext {
@@ -18,50 +19,37 @@ export interface HostWhyFacts extends WhyContext {
 interface Obstacle {
   state: 'degraded' | 'down'
   cause: Cause
-  remedy: string | undefined
   /** Replaces the default summary for a host that still responds. */
   summary?: string
 }
 
-const CAUSES: Readonly<Record<HostFinding['subject'], CauseKind>> = {
-  service: 'placement',
-  gateways: 'gateway',
+const PROBE_CAUSES: Readonly<Record<HostFinding['subject'], ProblemCause>> = {
+  service: 'no-instance',
+  gateways: 'no-gateway',
   dns: 'dns',
-  port: 'gateway',
-  certificate: 'certificate',
-}
-
-const KNOWN: Readonly<Record<NonNullable<HostStats['trouble']>['what'], CauseKind>> = {
-  gateway: 'gateway',
-  instance: 'placement',
-  requests: 'errors',
-  crash: 'gateway',
-  certificate: 'certificate',
+  port: 'no-gateway',
+  certificate: 'certificate-pending',
 }
 
 /** Diagnoses a host by finding the first problem that a client's request would run into, and suggests a fix. */
 export function whyHost(facts: HostWhyFacts): WhyAnswer {
   const { name, figures } = facts
-  const subject = { kind: 'host', name } as const
   if (figures.state === 'paused') {
-    return answerOf(
-      subject,
-      { state: 'stopped', sentences: [`${name} is showing a maintenance page`] },
-      { what: 'stopped', text: 'A user paused the host' },
-      facts,
-      { remedy: `To resume the site: p2p hosts resume ${name}` },
-    )
+    const remedy = `To resume the site: p2p hosts resume ${name}`
+    const cause = { code: 'stopped', text: 'A user paused the host', remedy } as const
+    return answerOf('host', facts, { state: 'stopped', sentences: [`${name} is showing a maintenance page`], cause })
   }
   const obstacle = serviceObstacle(facts) ?? knownObstacle(facts) ?? probeObstacle(facts)
   if (!obstacle) {
     const sentences = [`${name} is responding`, ...facts.findings.map(({ text }) => text)]
-    return answerOf(subject, { state: 'well', sentences }, undefined, facts)
+    return answerOf('host', facts, { state: 'well', sentences })
   }
-  const { state, cause, remedy, summary } = obstacle
+  const { state, cause, summary } = obstacle
   const sentences = [
     summary ?? (state === 'down' ? `${name} is not responding` : `${name} is responding, but has a problem`),
   ]
-  return answerOf(subject, { state, sentences }, cause, facts, { remedy })
+  const problems = facts.problems.filter(({ host }) => host === name)
+  return answerOf('host', facts, { state, sentences, cause, problems })
 }
 
 /** If the service is down or stopped, uses the service's own diagnosis. */
@@ -70,11 +58,8 @@ function serviceObstacle({ service }: HostWhyFacts): Obstacle | undefined {
   const { summary, cause, remedy, name } = service
   const text = cause && !summary.includes(cause.text) ? `${sentence(summary)} ${cause.text}` : summary
   const sinceMs = cause?.since === undefined ? undefined : Date.parse(cause.since)
-  return {
-    state: 'down',
-    cause: { what: cause?.what ?? 'placement', text, sinceMs },
-    remedy: remedy ?? `p2p why ${name}`,
-  }
+  const code = cause?.code ?? 'no-instance'
+  return { state: 'down', cause: { code, text, sinceMs, remedy: remedy ?? `p2p why ${name}` } }
 }
 
 /**
@@ -83,12 +68,11 @@ function serviceObstacle({ service }: HostWhyFacts): Obstacle | undefined {
  */
 function knownObstacle({ name, figures: { state, trouble }, findings }: HostWhyFacts): Obstacle | undefined {
   if (!trouble || (trouble.what === 'certificate' && findings.length > 0)) return undefined
-  const { what, text, remedy } = trouble
+  const { what, cause: code = 'unknown', text, remedy } = trouble
   const isDown = state === 'down'
   return {
     state: isDown ? 'down' : 'degraded',
-    cause: { what: KNOWN[what], text },
-    remedy,
+    cause: { code, text, remedy },
     ...(what === 'crash' && { summary: `${name} is responding, but its gateway was restarted` }),
     ...(what === 'requests' && { summary: `${isDown ? 'Most' : 'Some'} requests to ${name} are failing` }),
   }
@@ -103,5 +87,5 @@ function probeObstacle({ findings, figures }: HostWhyFacts): Obstacle | undefine
   if (!found || (isReached && (found.subject === 'dns' || found.subject === 'port'))) return undefined
   const { subject, text, remedy } = found
   const state = subject === 'certificate' || isReached ? 'degraded' : 'down'
-  return { state, cause: { what: CAUSES[subject], text }, remedy }
+  return { state, cause: { code: PROBE_CAUSES[subject], text, remedy } }
 }

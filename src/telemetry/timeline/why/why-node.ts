@@ -1,9 +1,12 @@
 import type { LogLine } from '../../contract/log-line.ts'
 import type { TimelineEvent } from '../../contract/timeline.ts'
-import type { AttentionItem } from '../../contract/dashboard-schemas.ts'
+import { causeOfOutput } from '../../../base/failure-cause.ts'
+import type { Problem } from '../../contract/problem.ts'
 import type { WhyAnswer } from '../../contract/why-schemas.ts'
-import { type Cause, kindOfReason, spanText } from './cause.ts'
-import { answerOf, isAboutTasks } from './why-answer.ts'
+import { categoryOf } from '../../problems/causes.ts'
+import { causeOfOldReason } from '../../problems/older-releases.ts'
+import { spanText } from '../../problems/wording.ts'
+import { answerOf, type Cause, causeOfProblem, type Diagnosis, titlesOf } from './why-answer.ts'
 import type { NodeWhyFacts } from './why-facts.ts'
 
 /** If a node logged an error at most this long before it stopped responding, that error is treated as a possible cause. */
@@ -14,44 +17,34 @@ const AFTER_UPGRADE_MS = 10 * 60_000
 /** A node counts as new for this long after it starts. */
 const JUST_STARTED_MS = 10 * 60_000
 
-/** Diagnoses the state of a node. */
+/** Presents a node's problems, with the events and log lines that led to them. */
 export function whyNode(facts: NodeWhyFacts): WhyAnswer {
+  const problems = facts.problems.filter(({ node_id: nodeId }) => nodeId === facts.name)
+  const diagnosis = facts.status === 'alive' ? diagnoseAlive(facts, problems) : diagnoseAbsent(facts)
+  const tasks = problems.filter(
+    ({ cause, title }) => categoryOf(cause) === 'tasks' && !diagnosis.sentences.includes(title),
+  )
+  return answerOf('node', facts, { ...diagnosis, problems, sentences: [...diagnosis.sentences, ...titlesOf(tasks)] })
+}
+
+function diagnoseAbsent(facts: NodeWhyFacts): Diagnosis {
   const { name, status, sinceMs, nowMs } = facts
-  const subject = { kind: 'node', name } as const
   const since = spanText(nowMs - sinceMs)
-  switch (status) {
-    case 'left':
-      return answerOf(
-        subject,
-        { state: 'stopped', sentences: [`${name} shut down cleanly ${since} ago`] },
-        {
-          what: 'stopped',
-          text: `${name} left the cluster cleanly: a user stopped it, or its machine was shut down`,
-          sinceMs,
-        },
-        facts,
-        { remedy: `To start it again, run p2p --config FILE on ${name}, or start its system service.` },
-      )
-    case 'dead': {
-      const sentences = [`${name} has been unreachable for ${since}`]
-      const change = recentUpgrade(facts)
-      if (change)
-        sentences.push(`The problem began ${spanText(sinceMs - change.timeMs)} after this event: ${change.title}`)
-      return answerOf(subject, { state: 'down', sentences }, deathCause(facts), facts, { background: change })
-    }
-    case 'suspect':
-      return answerOf(
-        subject,
-        {
-          state: 'degraded',
-          sentences: [`${name} has not responded for ${since}; other nodes are probing it`],
-        },
-        { what: 'node', text: 'Its process is busy or has stopped, or its network is slow or down', sinceMs },
-        facts,
-      )
-    case 'alive':
-      return aliveAnswer(facts)
+  if (status === 'left') {
+    const text = `${name} left the cluster cleanly: a user stopped it, or its machine was shut down`
+    const remedy = `To start it again, run p2p --config FILE on ${name}, or start its system service.`
+    const cause = { code: 'node-left', text, sinceMs, remedy } as const
+    return { state: 'stopped', sentences: [`${name} shut down cleanly ${since} ago`], cause }
   }
+  if (status === 'suspect') {
+    const text = 'Its process is busy or has stopped, or its network is slow or down'
+    const sentences = [`${name} has not responded for ${since}; other nodes are probing it`]
+    return { state: 'degraded', sentences, cause: { code: 'node-suspect', text, sinceMs } }
+  }
+  const sentences = [`${name} has been unreachable for ${since}`]
+  const change = recentUpgrade(facts)
+  if (change) sentences.push(`The problem began ${spanText(sinceMs - change.timeMs)} after this event: ${change.title}`)
+  return { state: 'down', sentences, cause: { code: 'node-down', ...deathCause(facts) }, background: change }
 }
 
 /** Finds an upgrade that took place shortly before the node stopped responding. */
@@ -62,25 +55,24 @@ function recentUpgrade({ events, sinceMs }: NodeWhyFacts): TimelineEvent | undef
   )
 }
 
-function deathCause(facts: NodeWhyFacts): Cause {
-  const { name, sinceMs, attention } = facts
+function deathCause(facts: NodeWhyFacts): Omit<Cause, 'code'> {
+  const { name, sinceMs, problems } = facts
   const revoked = facts.events.find(
     ({ type, timeMs }) => type === 'certificate-revoked' && sinceMs - timeMs < LAST_ERROR_MS && timeMs <= sinceMs,
   )
-  if (revoked) return { what: 'certificate', text: revoked.title, sinceMs: revoked.timeMs }
+  if (revoked) return { likely: 'certificate', text: revoked.title, sinceMs: revoked.timeMs }
   const words = lastError(facts)
   if (words) {
-    const what = kindOfReason(`${words.message} ${words.fieldsJson}`) ?? 'exit'
+    const printed = causeOfOutput(`${words.message} ${words.fieldsJson}`)
     return {
-      what,
+      likely: printed === 'dependency' ? 'exit' : (printed ?? 'exit'),
       text: `Last error, ${spanText(sinceMs - words.timeMs)} before it stopped responding: ${words.logger}: ${words.message}`,
       sinceMs: words.timeMs,
     }
   }
-  const disk = attention.find(({ id, severity }) => id.startsWith('disk/') && severity === 'error')
-  if (disk) return { what: 'disk', text: disk.title, sinceMs }
+  const disk = problems.find(({ id, severity }) => id === `disk/${name}` && severity === 'error')
+  if (disk) return { likely: 'disk', text: disk.title, sinceMs }
   return {
-    what: 'node',
     text: `${name} stopped responding without logging an error: its process was killed, its machine lost power, or its network is down`,
     sinceMs,
   }
@@ -94,41 +86,29 @@ function lastError({ lines, sinceMs }: NodeWhyFacts): LogLine | undefined {
   )
 }
 
-function aliveAnswer(facts: NodeWhyFacts): WhyAnswer {
-  const { name, nowMs, failing, attention, startedAtMs, events } = facts
-  const subject = { kind: 'node', name } as const
-  const sentences = [`${name} is alive and has been running for ${spanText(nowMs - startedAtMs)}`]
-  // A missing path raises an alert on only one of its two nodes, but it is a problem for both.
-  const isProblem = ({ id, severity }: AttentionItem): boolean =>
-    severity !== 'info' || id === `path/${name}/unreachable`
-  const own = attention.filter((item) => isProblem(item) && !item.id.startsWith('service/'))
-  sentences.push(
-    ...attention.filter((item) => item.id.startsWith('path/') && !isProblem(item)).map(({ title }) => title),
-  )
+function diagnoseAlive(facts: NodeWhyFacts, problems: readonly Problem[]): Diagnosis {
+  const { name, nowMs, failing, startedAtMs, events } = facts
+  const sentences = [
+    `${name} is alive and has been running for ${spanText(nowMs - startedAtMs)}`,
+    ...titlesOf(problems.filter(({ cause }) => cause === 'indirect-path')),
+  ]
   if (failing.length > 0) sentences.push(`Unhealthy services: ${failing.map(({ service }) => service).join(', ')}`)
-  const [first] = own
+  // A missing path raises an alert on only one of its two nodes, but it is a problem for both.
+  const own = problems.filter(
+    ({ id, service, severity, cause }) => id !== `service/${service}` && (severity !== 'info' || cause === 'no-path'),
+  )
   const [ill] = failing
-  const [item] = own.filter(({ severity }) => severity === 'error')
-  const chosen = item ?? (ill ? undefined : first)
-  if (chosen) {
-    return answerOf(
-      subject,
-      { state: 'degraded', sentences: [...sentences, chosen.title] },
-      attentionCause(chosen),
-      facts,
-      { remedy: chosen.remedy },
-    )
-  }
+  const main = own.find(({ severity }) => severity === 'error') ?? (ill ? undefined : own[0])
+  if (main) return { state: 'degraded', sentences: [...sentences, main.title], cause: causeOfProblem(main) }
   if (ill) {
-    const text = `${ill.service}: ${ill.reason ?? 'it reported a failure without a reason'}`
-    const told = events.find(({ service, severity }) => service === ill.service && severity !== 'info')
-    return answerOf(
-      subject,
-      { state: 'degraded', sentences },
-      { what: kindOfReason(text) ?? 'exit', text, sinceMs: told?.timeMs },
-      facts,
-      { remedy: `Diagnose the service: p2p why ${ill.service}` },
-    )
+    const { service, reason = 'it reported a failure without a reason' } = ill
+    const cause = {
+      code: ill.cause ?? causeOfOldReason(reason) ?? 'exit',
+      text: `${service}: ${reason}`,
+      sinceMs: events.find((event) => event.service === service && event.severity !== 'info')?.timeMs,
+      remedy: `Diagnose the service: p2p why ${service}`,
+    }
+    return { state: 'degraded', sentences, cause }
   }
   const last = events.find(
     ({ kind, severity, service, timeMs }) =>
@@ -138,30 +118,13 @@ function aliveAnswer(facts: NodeWhyFacts): WhyAnswer {
   )
   if (!last) {
     const isNew = nowMs - startedAtMs < JUST_STARTED_MS
-    return answerOf(
-      subject,
-      {
-        state: 'well',
-        sentences: [...sentences, isNew ? 'No problems found' : 'No problems in the last 24 hours'],
-      },
-      undefined,
-      facts,
-    )
+    return {
+      state: 'well',
+      sentences: [...sentences, isNew ? 'No problems found' : 'No problems in the last 24 hours'],
+    }
   }
   sentences.push(`Its last problem was ${spanText(nowMs - last.timeMs)} ago`)
-  const what = last.kind === 'certificate' || last.kind === 'deploy' ? last.kind : 'node'
-  const text = last.detail === undefined || what !== 'deploy' ? last.title : `${last.title}: ${last.detail}`
-  return answerOf(subject, { state: 'well', sentences }, { what, text, sinceMs: last.timeMs }, facts)
-}
-
-function attentionCause(item: AttentionItem): Cause {
-  const { id, title, detail, since } = item
-  const what = isAboutTasks(item)
-    ? 'tasks'
-    : id.startsWith('disk/')
-      ? 'disk'
-      : id.startsWith('certificate/')
-        ? 'certificate'
-        : 'node'
-  return { what, text: `${title}: ${detail}`, sinceMs: Date.parse(since) }
+  const code = last.kind === 'certificate' || last.kind === 'deploy' ? last.kind : 'node-down'
+  const text = last.detail === undefined || code !== 'deploy' ? last.title : `${last.title}: ${last.detail}`
+  return { state: 'well', sentences, cause: { code, text, sinceMs: last.timeMs } }
 }

@@ -1,17 +1,21 @@
+import { causeOfOutput } from '../../../base/failure-cause.ts'
 import { strayCopyText } from '../../../base/stray-copy.ts'
-import { splitData } from '../../alerts/split-data.ts'
+import type { Problem } from '../../contract/problem.ts'
 import type { TimelineEvent } from '../../contract/timeline.ts'
 import type { WhyAnswer } from '../../contract/why-schemas.ts'
+import { remedyOf } from '../../problems/causes.ts'
+import { causeOfOldReason } from '../../problems/older-releases.ts'
+import { mainProblem } from '../../problems/problem-list.ts'
+import { spanText } from '../../problems/wording.ts'
 import { displayName } from '../deployment-events.ts'
-import { type Cause, kindOfReason, spanText, mentionsDependency } from './cause.ts'
-import { answerOf, taskProblems } from './why-answer.ts'
+import { answerOf, type Cause, causeOfProblem, titlesOf } from './why-answer.ts'
 import type { ServiceWhyFacts } from './why-facts.ts'
 
 /** A resolved problem is still mentioned for this long. */
 const PAST_PROBLEM_MS = 24 * 3_600_000
 /** Exits within this time of each other belong to the same incident. */
 const SAME_INCIDENT_MS = 10 * 60_000
-/** A service counts as degraded if it exits this many times within {@link SAME_INCIDENT_MS}. */
+/** Exits are mentioned if there are this many within {@link SAME_INCIDENT_MS}. */
 const EXITS_MIN = 2
 /** Events within this time of each other describe the same failure. */
 const SAME_FAILURE_MS = 60_000
@@ -28,134 +32,62 @@ const ELSEWHERE = new Set<TimelineEvent['type']>([
   'node-dead',
   'node-left',
 ])
-/** A service counts as degraded if it logs this many errors within {@link SAME_INCIDENT_MS}, even if its instances are healthy. */
+/** Logged errors are mentioned if there are this many within {@link SAME_INCIDENT_MS}. */
 const ERRORS = 3
-/**
- * Remedies for problems that follow a restore from backup. The planner reports them as placement problems, but adding capacity does not fix
- * them.
- */
-const RESTORE_REMEDIES: readonly [problem: RegExp, remedy: string][] = [
-  [/: p2p recovery\b|until the restored state is confirmed/, 'Check the restored state and confirm it: p2p recovery'],
-  [/Bundle \w+ is missing on the coordinator/, 'Upload its files again: p2p deploy FOLDER'],
-]
 
-/** Diagnoses the state of a service. */
+/** Presents a service's problems, with the events and log lines that led to them. */
 export function whyService(facts: ServiceWhyFacts): WhyAnswer {
-  const subject = { kind: 'service', name: facts.name } as const
-  const { name, deployment } = facts
-  const { strays = [], unusedDataOn = [] } = deployment ?? {}
-  const [split] = splitData([{ deployment: { service: name }, strays, unusedDataOn }])
-  const copies = [...strays.map((stray) => strayCopyText(name, stray)), ...(split ? [split.title] : [])]
+  const { name, deployment, wanted, healthy, events, nowMs } = facts
+  const problems = facts.problems.filter(({ service }) => service === name)
+  const copies = (deployment?.strays ?? []).map((stray) => strayCopyText(name, stray))
   if (deployment?.isStopped) {
-    const stop = facts.events.find(({ type, service }) => type === 'service-stopped' && service === name)
+    const stop = events.find(({ type, service }) => type === 'service-stopped' && service === name)
     const text = stop?.title ?? `${displayName(deployment.by)} stopped ${name}`
-    return answerOf(
-      subject,
-      { state: 'stopped', sentences: [`${name} is not running because it was stopped`, ...copies] },
-      { what: 'stopped', text, sinceMs: stop?.timeMs },
-      facts,
-    )
+    const sentences = [`${name} is not running because it was stopped`, ...copies, ...titlesOf(problems)]
+    const cause = { code: 'stopped', text, sinceMs: stop?.timeMs } as const
+    return answerOf('service', facts, { state: 'stopped', sentences, cause, problems })
   }
-  const ends = recentExits(facts)
-  const state = stateOf(facts, ends)
-  const sentences = [currentState(facts), ...copies]
+  const main = mainProblem(problems)
+  const sentences = [currentState(facts, main), ...copies]
   if (deployment?.change) {
     const { waitsBecause: why } = deployment.change
     sentences.push(`A rollout of version ${deployment.version} is in progress${why === undefined ? '' : `; ${why}`}`)
   }
-  const { dataProblem, move } = deployment ?? {}
-  if (move && state !== 'well') {
-    return answerOf(subject, { state, sentences }, { what: 'data', text: move.text }, facts, { remedy: move.remedy })
-  }
-  if (deployment?.leaseProblem !== undefined) {
-    const remedy = 'Wait for the lease, or restore the connection to the nodes that are not responding: p2p nodes'
-    const cause = { what: 'placement', text: `On ${deployment.leaseProblem}` } as const
-    return answerOf(subject, { state: state === 'well' ? 'degraded' : state, sentences }, cause, facts, { remedy })
-  }
-  const cause = state === 'well' ? undefined : currentCause(facts)
-  // Do not repeat the data problem if it is already the cause.
-  if (dataProblem && cause?.what !== 'data') sentences.push(`${dataProblem.text}: ${dataProblem.remedy}`)
-  if (ends >= EXITS_MIN) sentences.push(`It exited ${ends} times in the last ${spanText(SAME_INCIDENT_MS)}`)
-  const [unreachable, ...alsoUnreachable] = deployment?.unreachableUses ?? []
-  if (unreachable !== undefined && state === 'well') {
-    const remedy = 'Check the used service with p2p why, and the connection to its node with p2p nodes'
-    const about = { state: 'degraded' as const, sentences: [...sentences, ...alsoUnreachable.slice(0, 2)] }
-    return answerOf(subject, about, { what: 'errors', text: unreachable }, facts, { remedy })
-  }
-  if (unreachable !== undefined && unreachable !== cause?.text) sentences.push(unreachable)
-  if (state !== 'well') {
-    const before = cause && findTrigger(facts, cause)
-    if (before) {
-      sentences.push(
-        `The problem began ${spanText(before.beganMs - before.event.timeMs)} after this event: ${before.event.title}`,
-      )
-    }
-    const other = before?.event.service === name ? undefined : (before?.event.service ?? before?.event.nodeId)
-    const afterRestore = RESTORE_REMEDIES.find(([pattern]) => pattern.test(cause?.text ?? ''))?.[1]
-    const remedy = afterRestore ?? dataProblem?.remedy ?? (other && `Check what happened to ${other}: p2p why ${other}`)
-    return answerOf(subject, { state, sentences }, cause, facts, { background: before?.event, remedy })
-  }
-  if (split) {
-    const cause = { what: 'data', text: split.detail ?? split.title } as const
-    return answerOf(subject, { state: 'degraded', sentences }, cause, facts, { remedy: split.remedy })
-  }
-  const [tasks] = taskProblems(subject, facts.attention)
-  if (tasks) {
-    const text = `${tasks.title}: ${tasks.detail}`
-    const { remedy, since } = tasks
-    return answerOf(
-      subject,
-      { state: 'degraded', sentences },
-      { what: 'tasks', text, sinceMs: Date.parse(since) },
-      facts,
-      { remedy },
+  const exits = recentExits(facts)
+  if (exits >= EXITS_MIN) sentences.push(`It exited ${exits} times in the last ${spanText(SAME_INCIDENT_MS)}`)
+  // Instances that are still starting are not a problem, but the service is not well yet either.
+  if (main || healthy < wanted) {
+    const cause = main ? explain(main, facts) : causeFromHistory(facts)
+    const others = problems.filter(
+      ({ id, title }) => id !== `service/${name}` && id !== `deploy/${name}` && title !== cause?.text,
     )
+    sentences.push(...titlesOf(others))
+    const trigger = cause && findTrigger(facts, cause)
+    if (trigger) {
+      const { event, beganMs } = trigger
+      sentences.push(`The problem began ${spanText(beganMs - event.timeMs)} after this event: ${event.title}`)
+      const other = event.service ?? event.nodeId
+      if (other !== name) cause.remedy = `Check what happened to ${other}: p2p why ${other}`
+    }
+    const isDown = healthy === 0 && (wanted > 0 || problems.some(({ impact }) => impact !== 'indirect'))
+    const state = isDown ? 'down' : 'degraded'
+    return answerOf('service', facts, { state, sentences, cause, problems, background: trigger?.event })
   }
   const logged = recentErrors(facts)
-  const failing = facts.attention.find(
-    ({ id, service }) => service === name && (id === `service/${name}/calls` || id.startsWith('host/')),
-  )
-  if (failing) {
-    const { title, detail, remedy, since } = failing
-    const text = `${title}: ${detail}`
-    if (logged) sentences.push(text.replace(/\.$/, ''))
-    const found = logged ?? { what: 'errors', text, sinceMs: Date.parse(since) }
-    return answerOf(subject, { state: 'degraded', sentences }, found, facts, { remedy })
-  }
-  if (logged) {
-    sentences.push('However, it is logging errors')
-    return answerOf(subject, { state: 'degraded', sentences }, logged, facts)
-  }
-  if (copies.length > 0) return answerOf(subject, { state, sentences }, undefined, facts)
-  const last = latestFailure(facts.events, name)
-  if (!last || facts.nowMs - last.timeMs >= PAST_PROBLEM_MS) {
-    return answerOf(subject, { state, sentences: [...sentences, 'No problems in the last 24 hours'] }, undefined, facts)
-  }
-  sentences.push(`Its last problem was ${spanText(facts.nowMs - last.timeMs)} ago`)
-  return answerOf(subject, { state, sentences }, causeOfEvent(last), facts)
+  const last = latestFailure(events, name)
+  const past = last && nowMs - last.timeMs < PAST_PROBLEM_MS ? causeOfEvent(last) : undefined
+  if (logged) sentences.push('However, it is logging errors')
+  else if (past) sentences.push(`Its last problem was ${spanText(nowMs - (past.sinceMs ?? nowMs))} ago`)
+  else if (copies.length === 0) sentences.push('No problems in the last 24 hours')
+  return answerOf('service', facts, { state: 'well', sentences, cause: logged ?? past })
 }
 
-function stateOf(facts: ServiceWhyFacts, ends: number): 'well' | 'degraded' | 'down' {
-  const { wanted, running, healthy, failing } = facts
-  if (wanted === 0 && failing.length === 0) return firstDeployFailure(facts) === undefined ? 'well' : 'down'
-  if (healthy === 0) return 'down'
-  return ends >= EXITS_MIN || running < wanted || healthy < running || failing.length > 0 ? 'degraded' : 'well'
-}
-
-/** Returns the reason if the service is stopped because its first deployment failed, rather than because a user stopped it. */
-function firstDeployFailure({ wanted, running, deployment }: ServiceWhyFacts): string | undefined {
-  return wanted === 0 && running === 0 ? deployment?.problems[0] : undefined
-}
-
-function currentState(facts: ServiceWhyFacts): string {
-  const { name, wanted, running, healthy, nodes, failing } = facts
-  const problem = firstDeployFailure(facts)
-  if (problem !== undefined) return `${name} is not running: ${problem}`
+function currentState({ name, wanted, running, healthy, nodes, deployment }: ServiceWhyFacts, main?: Problem): string {
+  if (main?.id === `deploy/${name}`) return `${name} is not running: ${deployment?.problems[0] ?? main.detail}`
   const counts =
     wanted === 0 && running === 0 ? 'no instances are desired' : `${healthy} of ${wanted} instances are healthy`
   const ill = running > healthy ? `, ${running - healthy} ${running - healthy === 1 ? 'is' : 'are'} not healthy` : ''
-  const places = [...new Set(failing.map(({ nodeId }) => nodeId))]
-  const where = places.length > 0 ? ` (on ${places.join(', ')})` : ''
+  const where = main?.id === `service/${name}` && main.node_id !== undefined ? ` (on ${main.node_id})` : ''
   const dead = nodes.filter(({ status }) => status === 'dead').map(({ nodeId }) => nodeId)
   const lost =
     dead.length === 0
@@ -164,43 +96,35 @@ function currentState(facts: ServiceWhyFacts): string {
   return `${name}: ${counts}${ill}${where}${lost}`
 }
 
-/** Finds the cause of the current problem. Checks the instances first, then the timeline, and finally the problems that the planner reports. */
-function currentCause(facts: ServiceWhyFacts): Cause | undefined {
-  const { failing, events, name, nodes, deployment, lines } = facts
-  const trouble = latestFailure(events, name)
-  const [first] = failing.filter(({ reason }) => reason !== undefined)
-  if (first?.reason !== undefined) {
-    const told = events.find((event) => isFailure(event, name) && event.nodeId === first.nodeId)
-    // The reason reported for the instance may say only that the instance is no longer being restarted. In that case, the earlier exit event
-    // is more informative.
-    const what = kindOfReason(first.reason) ?? told?.cause ?? kindOfReason(told?.detail ?? '')
-    const { nodeId, reason } = first
-    return {
-      what: what ?? 'exit',
-      text: `On ${nodeId}: ${reason}`,
-      instance: { nodeId, reason },
-      sinceMs: told?.timeMs,
-    }
-  }
-  const isLost = nodes.some(({ status }) => status === 'dead')
-  const death = isLost ? events.find(isDeath) : undefined
-  if (death && (!trouble || death.timeMs >= trouble.timeMs)) return causeOfEvent(death)
-  // If there are no instances at all, use the planner's reason rather than an event. The planner's reason is current, whereas the event may be
-  // outdated.
-  const isUnplaced = facts.wanted > 0 && facts.running === 0 && failing.length === 0 && !!deployment?.problems.length
-  if (trouble && !isUnplaced) return causeOfEvent(trouble)
-  if (death) return causeOfEvent(death)
-  if (deployment?.dataProblem) return { what: 'data', text: deployment.dataProblem.text }
-  const [problem] = deployment?.problems ?? []
-  if (problem !== undefined) return { what: kindOfReason(problem) ?? 'placement', text: problem }
-  const error = lines.find(({ level }) => level === 'ERROR' || level === 'CRITICAL')
-  return (
-    error && {
-      what: kindOfReason(error.message) ?? 'errors',
-      text: `${error.nodeId} logged: ${error.message}`,
-      sinceMs: error.timeMs,
-    }
+/** Presents a problem as the cause. If its code describes only a symptom, the timeline or the logs may tell more. */
+function explain(problem: Problem, facts: ServiceWhyFacts): Cause {
+  const { id, cause: code, detail, node_id: nodeId, remedy } = problem
+  const isAboutErrors = code === 'requests-failing' || code === 'calls-failing'
+  const isVague = code === 'unknown' || code === 'deploy' || id === `service/${facts.name}/ends`
+  const evidence = isAboutErrors ? recentErrors(facts) : isVague ? causeFromHistory(facts) : undefined
+  if (evidence) return { ...evidence, code, likely: evidence.code, ...(code !== 'unknown' && { remedy }) }
+  const cause = causeOfProblem(problem)
+  if (id !== `service/${facts.name}`) return cause
+  if (nodeId === undefined) return { ...cause, text: detail }
+  const event = facts.events.find((one) => isFailure(one, facts.name) && one.nodeId === nodeId)
+  const instance = { node_id: nodeId, reason: detail }
+  return { code, text: `On ${nodeId}: ${detail}`, instance, sinceMs: event?.timeMs ?? cause.sinceMs }
+}
+
+/** Looks for a cause in the timeline, and then in the logs. */
+function causeFromHistory({ events, name, nodes, lines }: ServiceWhyFacts): Cause | undefined {
+  const failure = latestFailure(events, name)
+  const death = nodes.some(({ status }) => status === 'dead') && events.find(({ type }) => type === 'node-dead')
+  const event = death && death.timeMs >= (failure?.timeMs ?? 0) ? death : failure
+  // A deployment that failed because its instance exited has the cause of that exit.
+  const exit = events.find(
+    (one) => one.cause && one.service === name && Math.abs(one.timeMs - (event?.timeMs ?? 0)) < SAME_FAILURE_MS,
   )
+  if (event) return { ...causeOfEvent(event), ...(event.kind === 'deploy' && exit?.cause && { code: exit.cause }) }
+  const error = lines.find(({ level }) => level === 'ERROR' || level === 'CRITICAL')
+  if (!error) return undefined
+  const { message, nodeId, timeMs } = error
+  return { code: causeOfOutput(message) ?? 'log-errors', text: `${nodeId} logged: ${message}`, sinceMs: timeMs }
 }
 
 /**
@@ -209,16 +133,17 @@ function currentCause(facts: ServiceWhyFacts): Cause | undefined {
  */
 function findTrigger(
   facts: ServiceWhyFacts,
-  { sinceMs, what, text }: Cause,
+  { sinceMs, code, likely = code }: Cause,
 ): { event: TimelineEvent; beganMs: number } | undefined {
-  if (sinceMs === undefined || what === 'deploy' || what === 'node') return undefined
+  if (sinceMs === undefined || likely === 'deploy' || likely === 'node-down') return undefined
   const { events, elsewhere = [], name } = facts
   const beganMs = beginningOf(events, name, sinceMs)
   const isBefore = ({ timeMs }: TimelineEvent, withinMs: number): boolean =>
     timeMs <= beganMs && beganMs - timeMs < withinMs
-  const other = mentionsDependency(text)
-    ? elsewhere.find((event) => ELSEWHERE.has(event.type) && isBefore(event, ELSEWHERE_MS))
-    : undefined
+  const other =
+    code === 'dependency' || likely === 'dependency'
+      ? elsewhere.find((event) => ELSEWHERE.has(event.type) && isBefore(event, ELSEWHERE_MS))
+      : undefined
   const event =
     other ??
     events.find(
@@ -246,25 +171,32 @@ function beginningOf(events: readonly TimelineEvent[], name: string, sinceMs: nu
  * Finds errors that the service logs while its instances are healthy. If the node's disk is full, the full disk is reported as the cause
  * instead.
  */
-function recentErrors({ lines, nowMs, attention }: ServiceWhyFacts): Cause | undefined {
+function recentErrors({ name, lines, nowMs, problems }: ServiceWhyFacts): Cause | undefined {
   const errors = lines.filter(
     ({ level, logger, timeMs }) =>
       (level === 'ERROR' || level === 'CRITICAL') && logger !== 'Services' && nowMs - timeMs < SAME_INCIDENT_MS,
   )
   const [last] = errors
   if (!last || errors.length < ERRORS) return undefined
-  const disk = attention.find(({ id, severity }) => id === `disk/${last.nodeId}` && severity === 'error')
+  const disk = problems.find(({ id, severity }) => id === `disk/${last.nodeId}` && severity === 'error')
   const { error } = JSON.parse(last.fieldsJson) as { error?: { message?: string } | string | null }
   const detail = typeof error === 'string' ? error : error?.message
   const text = detail === undefined ? last.message : `${last.message}: ${detail}`
-  if (disk) return { what: 'disk', text: disk.title, sinceMs: Date.parse(disk.since) }
-  return { what: kindOfReason(text) ?? 'errors', text: `${last.nodeId} logged: ${text}`, sinceMs: last.timeMs }
+  if (disk) return { ...causeOfProblem(disk), text: disk.title }
+  const code = causeOfOutput(text) ?? 'log-errors'
+  return {
+    code,
+    text: `${last.nodeId} logged: ${text}`,
+    sinceMs: last.timeMs,
+    remedy: remedyOf({ cause: code, service: name }),
+  }
 }
 
 /** Returns the latest failure event. If several events describe the same failure, prefers one that gives a reason. */
 function latestFailure(events: readonly TimelineEvent[], name: string): TimelineEvent | undefined {
   const [last, ...others] = events.filter((event) => isFailure(event, name))
-  if (!last || last.detail !== undefined) return last
+  if (!last) return undefined
+  if (last.detail !== undefined) return last
   return others.find(({ timeMs, detail }) => detail !== undefined && last.timeMs - timeMs < SAME_FAILURE_MS) ?? last
 }
 
@@ -279,16 +211,11 @@ function isFailure({ kind, service, severity }: TimelineEvent, name: string): bo
   return service === name && severity !== 'info' && (kind === 'health' || kind === 'deploy')
 }
 
-function isDeath({ type }: TimelineEvent): boolean {
-  return type === 'node-dead'
-}
-
-function causeOfEvent(event: TimelineEvent): Cause {
-  const { kind, type, title, detail, timeMs, cause, nodeId } = event
-  const text = detail === undefined ? title : `${title}: ${detail}`
-  if (isDeath(event)) return { what: 'node', text, sinceMs: timeMs }
-  const told = cause ?? (detail === undefined ? undefined : kindOfReason(detail))
-  const isExit = type === 'service-ended' || type === 'service-given-up' || type === 'service-ending'
-  const instance = isExit && nodeId !== undefined && detail ? { nodeId, reason: detail } : undefined
-  return { what: told ?? (kind === 'deploy' ? 'deploy' : 'exit'), text, instance, sinceMs: timeMs }
+function causeOfEvent({ kind, type, title, detail, timeMs, cause, nodeId }: TimelineEvent): Cause {
+  const about = { text: detail === undefined ? title : `${title}: ${detail}`, sinceMs: timeMs }
+  if (type === 'node-dead') return { ...about, code: 'node-down' }
+  if (type === 'lease-lost') return { ...about, code: 'lease' }
+  if (kind === 'deploy') return { ...about, code: 'deploy' }
+  const instance = nodeId !== undefined && detail ? { node_id: nodeId, reason: detail } : undefined
+  return { ...about, code: cause ?? causeOfOldReason(detail ?? '') ?? 'exit', instance }
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { EventEmitter } from 'node:events'
 import { test } from 'node:test'
 import { CHANGES_MAX, createMemberFeed, type MemberChange } from '../../../../src/api/cluster/member-feed.ts'
-import type { AttentionItem } from '../../../../src/telemetry/contract/dashboard-schemas.ts'
+import type { Finding } from '../../../../src/telemetry/contract/problem.ts'
 import { jittered, waitForChange } from '../../../../src/api/server/long-poll.ts'
 import { createWatcherSlots } from '../../../../src/api/server/watcher-slots.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
@@ -82,15 +82,15 @@ test('emits a change when a drain starts, progresses or finishes, but not for ot
 
 test('emits a change when a node problem starts or resolves, except for unreachability', () => {
   const members = observedMembers()
-  const items: AttentionItem[] = []
-  const dashboard = { attention: () => items }
+  const items: Finding[] = []
+  const dashboard = { findings: () => items }
   let tell = (): void => {}
   const alerts = { onChange: (listener: () => void) => ((tell = listener), () => {}) }
   const feed = createMemberFeed({ membership: members, clock: new ManualClock(), dashboard, alerts })
   feed.start()
   members.set('worker-1', 'alive')
   const before = feed.index
-  const about = { severity: 'error', detail: '', since: '', node_id: 'worker-1' } as const
+  const about = { severity: 'error', detail: '', cause: 'clock', node_id: 'worker-1' } as const
   items.push({ ...about, id: 'clock/worker-1', title: 'The clock of worker-1 is 40 days ahead' })
   items.push({ ...about, id: 'node/worker-1', title: 'Node worker-1 may be lost' })
   tell()

@@ -1,6 +1,6 @@
+import type { Finding } from '../../../../src/telemetry/contract/problem.ts'
 import type { DashboardSource } from '../../../../src/telemetry/contract/dashboard-source.ts'
 import type {
-  AttentionItem,
   CallEdge,
   DashboardMetrics,
   DashboardStats,
@@ -80,7 +80,7 @@ export class StubDashboard implements DashboardSource {
   cpuPercent = 12.5
   figures: ServiceStats[] = [INVENTORY_FIGURES]
   edges: CallEdge[] = [{ from: 'coordinator-1', to: 'worker-1', calls_per_s: 2 }]
-  items: AttentionItem[] = []
+  items: Finding[] = []
   hostFigures: HostStats[] = []
 
   hosts(): HostStats[] {
@@ -155,7 +155,7 @@ export class StubDashboard implements DashboardSource {
     return this.edges
   }
 
-  attention(): AttentionItem[] {
+  findings(): Finding[] {
     return this.items
   }
 }

@@ -7,7 +7,7 @@ import { codeOf, RpcError } from '../../../../src/base/errors.ts'
 import { encodeHeaders } from '../../../../src/deploy/data/tar-format.ts'
 import { createServiceData } from '../../../../src/deploy/index.ts'
 import { systemFiles } from '../../../../src/platform/index.ts'
-import { splitData } from '../../../../src/telemetry/alerts/split-data.ts'
+import { deploymentProblems } from '../../../../src/telemetry/problems/service-problems.ts'
 import { fc } from '../../../support/fast-check.ts'
 import { callMethod } from '../agent/node.ts'
 import { Cluster } from './cluster.ts'
@@ -46,7 +46,12 @@ async function start() {
     copies,
     /** Describes each copy by its node, kind and files. */
     listed: async () => (await copies()).map((copy) => `${copy.node_id} ${copy.kind} ${readdirSync(copy.path).join()}`),
-    alerts: () => splitData(orchestrator.list()).map(({ title }) => title),
+    alerts: () =>
+      orchestrator
+        .list()
+        .flatMap((one) => deploymentProblems(one, 0))
+        .filter(({ cause }) => cause === 'data-split')
+        .map(({ title }) => title),
     /** Loses w1, starts the service on w2 with the file `new`, and brings w1 back. */
     async loseAndReturn(): Promise<void> {
       await cluster.killWorker('w1')

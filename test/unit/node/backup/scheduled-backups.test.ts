@@ -57,7 +57,7 @@ async function backups(t: TestContext) {
           stateDirectory: '/data',
         },
       )
-      assert.deepEqual(scheduled.attention(), [], 'no alert before the stored state is read')
+      assert.deepEqual(scheduled.findings(), [], 'no alert before the stored state is read')
       await scheduled.start(new AbortController().signal)
       return scheduled
     },
@@ -71,7 +71,7 @@ test('backs up soon after the first start, then once per interval, even across r
   const first = await scene.start()
   await scene.clock.run(13 * HOUR_MS)
   assert.equal(scene.jobs.length, 3)
-  assert.deepEqual(first.attention(), [])
+  assert.deepEqual(first.findings(), [])
   assert.equal(first.status()[0]?.to, NAS.name)
   await first.stop()
   const second = await scene.start()
@@ -88,7 +88,7 @@ test('alerts on and retries a failing or hung destination without affecting a he
   const scheduled = await scene.start()
   await scene.clock.run(HOUR_MS / 2)
   assert.deepEqual(
-    scheduled.attention().map(({ id, detail }) => [id, detail]),
+    scheduled.findings().map(({ id, detail }) => [id, detail]),
     [
       ['backup//mnt/nas', 'it is full'],
       ['backup//mnt/usb', "Backup timed out. Check whether the destination's disk or network is hanging"],
@@ -96,7 +96,7 @@ test('alerts on and retries a failing or hung destination without affecting a he
   )
   scene.answer = async () => [{ to: NAS.name }, { to: USB.name }]
   await scene.clock.run(HOUR_MS)
-  assert.deepEqual(scheduled.attention(), [])
+  assert.deepEqual(scheduled.findings(), [])
   await scheduled.stop()
 })
 
@@ -106,11 +106,11 @@ test('skips backups of a restored vault until it is confirmed, and alerts when t
   const scheduled = await scene.start()
   await scene.clock.run(19 * HOUR_MS)
   assert.equal(scene.jobs.length, 0)
-  assert.match(scheduled.attention()[0]?.title ?? '', /too old/)
+  assert.match(scheduled.findings()[0]?.title ?? '', /too old/)
   scene.recovery.pendingSinceMs = undefined
   await scene.clock.run(HOUR_MS)
   assert.equal(scene.jobs.length, 1)
-  assert.deepEqual(scheduled.attention(), [])
+  assert.deepEqual(scheduled.findings(), [])
   await scheduled.stop()
 })
 

@@ -3,9 +3,9 @@ import { describe, test } from 'node:test'
 import type { Condition } from '../../../../src/telemetry/alerts/alert.ts'
 import { activeSilences, type Silence } from '../../../../src/telemetry/alerts/silence.ts'
 import { AlertMachine, isFlapping } from '../../../../src/telemetry/alerts/alert-machine.ts'
-import { CrashLoops } from '../../../../src/telemetry/alerts/crash-loops.ts'
-import { ErrorSpikes } from '../../../../src/telemetry/alerts/error-spikes.ts'
-import { linearFit } from '../../../../src/telemetry/metrics/attention/linear-fit.ts'
+import { CrashLoops } from '../../../../src/telemetry/problems/crash-loops.ts'
+import { ErrorSpikes } from '../../../../src/telemetry/problems/error-spikes.ts'
+import { linearFit } from '../../../../src/telemetry/metrics/linear-fit.ts'
 import { fc } from '../../../support/fast-check.ts'
 
 const S = 1_000
@@ -211,34 +211,35 @@ describe('errors in the log', () => {
     for (let minute = 0; minute < 60; minute++) for (let i = 0; i < 10; i++) rise.add('always', start + minute * MINUTE)
     for (let i = 0; i < 50; i++) rise.add('always', start + 60 * MINUTE)
     assert.deepEqual(
-      rise.conditions(start + 61 * MINUTE).map(({ id, detail }) => `${id} ${detail}`),
+      rise.findings(start + 61 * MINUTE).map(({ id, detail }) => `${id} ${detail}`),
       ['logs/quiet 25 errors in 5 minutes; the usual number is close to 0.'],
     )
-    assert.deepEqual(rise.conditions(start + 70 * MINUTE), [])
+    assert.deepEqual(rise.findings(start + 70 * MINUTE), [])
   })
 
   test('stop counting as a spike 15 s after the last one', () => {
     const rise = new ErrorSpikes()
     for (let i = 0; i < 60; i++) rise.add('busy', HOUR + i * S)
-    assert.equal(rise.conditions(HOUR + 73 * S).length, 1)
-    assert.deepEqual(rise.conditions(HOUR + 74 * S), [])
+    assert.equal(rise.findings(HOUR + 60 * S).length, 1)
+    assert.equal(rise.findings(HOUR + 73 * S).length, 1)
+    assert.deepEqual(rise.findings(HOUR + 74 * S), [])
   })
 })
 
 describe('a service in a crash loop', () => {
   test('raises an alert even if it is healthy in between, but not for old exits', () => {
     const ends = new CrashLoops()
-    for (let i = 0; i < 4; i++) ends.add('hello', i * 30 * S, 'it ended with exit code 3')
+    for (let i = 0; i < 4; i++) ends.add('hello', i * 30 * S, { cause: 'exit', reason: 'it ended with exit code 3' })
     assert.deepEqual(
-      ends.conditions(2 * MINUTE, () => false),
+      ends.findings(2 * MINUTE, () => false),
       [],
     )
-    ends.add('hello', 2 * MINUTE, 'it ran out of memory')
-    const [condition] = ends.conditions(3 * MINUTE, () => false)
+    ends.add('hello', 2 * MINUTE, { cause: 'exit', reason: 'it ran out of memory' })
+    const [condition] = ends.findings(3 * MINUTE, () => false)
     assert.deepEqual([condition?.id, condition?.severity], ['service/hello/ends', 'error'])
     assert.match(condition?.detail ?? '', /Last reason: it ran out of memory/)
     assert.deepEqual(
-      ends.conditions(13 * MINUTE, () => false),
+      ends.findings(13 * MINUTE, () => false),
       [],
     )
   })
@@ -246,11 +247,11 @@ describe('a service in a crash loop', () => {
   test('has recovered after being healthy for 15 s, or for twice its longest uptime between exits', () => {
     const ends = new CrashLoops()
     for (let i = 0; i < 5; i++) {
-      ends.add('fast', i * S, undefined)
-      ends.add('slow', (i - 4) * MINUTE, undefined)
+      ends.add('fast', i * S, { cause: 'exit', reason: undefined })
+      ends.add('slow', (i - 4) * MINUTE, { cause: 'exit', reason: undefined })
     }
     const looping = (nowMs: number, failing = '') =>
-      ends.conditions(nowMs, (service) => service === failing).map(({ service }) => service)
+      ends.findings(nowMs, (service) => service === failing).map(({ service }) => service)
     assert.deepEqual(looping(30 * S, 'fast'), ['fast', 'slow'])
     assert.deepEqual(looping(44 * S), ['fast', 'slow'])
     assert.deepEqual(looping(45 * S), ['slow'])

@@ -4,7 +4,7 @@ import type { LogReader } from '../../../../src/telemetry/contract/log-line.ts'
 import { silentLogger } from '../../../../src/base/log.ts'
 import type { NewTimelineEvent } from '../../../../src/telemetry/contract/timeline.ts'
 import type { AlertsApi } from '../../../../src/telemetry/contract/alert-schemas.ts'
-import type { AttentionItem } from '../../../../src/telemetry/contract/dashboard-schemas.ts'
+import type { Finding } from '../../../../src/telemetry/contract/problem.ts'
 import type { Member } from '../../../../src/base/member.ts'
 import type { Component } from '../../../../src/base/component.ts'
 import { type AlertMessage, alertMessage } from '../../../../src/telemetry/alerts/alert-message.ts'
@@ -14,18 +14,18 @@ import {
   PermanentRejection,
 } from '../../../../src/telemetry/alerts/send/alert-sender.ts'
 import type { DeployedService } from '../../../../src/telemetry/timeline/deployment-events.ts'
-import { createAlerts } from '../../../../src/telemetry/coordinator/index.ts'
+import { ClusterProblems, createAlerts } from '../../../../src/telemetry/coordinator/index.ts'
 import { SimulatedClock, SimulatedRandom } from '../../../../src/testing/index.ts'
 import { MemoryStore } from '../../../support/memory-store.ts'
 
 const MINUTE = 60_000
-const DEAD: AttentionItem = {
+const DEAD: Finding = {
   id: 'node/w1',
   severity: 'error',
   title: 'w1 is dead',
   detail: 'Clients cannot reach it.',
   node_id: 'w1',
-  since: '',
+  cause: 'node-down',
 }
 
 /** A target whose responses the test controls. */
@@ -61,7 +61,7 @@ interface World {
   clock: SimulatedClock
   store: MemoryStore
   events: NewTimelineEvent[]
-  present: AttentionItem[]
+  present: Finding[]
   members: Member[]
   drained: string[]
   revoked: string[]
@@ -83,9 +83,14 @@ async function world(t: TestContext, ...senders: AlertSender[]): Promise<World> 
         log: silentLogger,
         store,
         membership: { onChange: () => () => {}, members: () => made.members },
-        deployments: { list: () => made.deployed, drains: () => new Map(made.drained.map((id) => [id, 'drained'])) },
-        isRevoked: (nodeId) => made.revoked.includes(nodeId),
-        attention: () => made.present,
+        problems: new ClusterProblems({
+          clock,
+          store,
+          membership: { members: () => made.members },
+          deployments: { list: () => made.deployed, drains: () => new Map(made.drained.map((id) => [id, 'drained'])) },
+          isRevoked: (nodeId) => made.revoked.includes(nodeId),
+          findings: () => made.present,
+        }),
         logs: silentLogs,
         recorder: { record: (event) => void events.push(event), observe: () => {} },
         senders: targets,
@@ -144,7 +149,14 @@ test('links to the host in the firing and resolved notifications for failing req
   const made = await world(t, target)
   const title = 'Requests of shop.example/a fail'
   made.present = [
-    { id: 'host/shop.example/a', severity: 'error', title, detail: '', host: 'shop.example/a', since: '' },
+    {
+      id: 'host/shop.example/a',
+      severity: 'error',
+      title,
+      detail: '',
+      host: 'shop.example/a',
+      cause: 'requests-failing',
+    },
   ]
   await made.clock.run(10_000)
   assert.deepEqual(target.take(), [`ALERT: ${title}`])
@@ -357,15 +369,24 @@ test('sends a test message immediately, bypassing the queue, and returns the res
 test('raises no alert for suspect nodes or informational items', async (t) => {
   const w = await world(t)
   w.present = [
-    { ...DEAD, severity: 'warning' },
+    { ...DEAD, cause: 'node-suspect', severity: 'warning' },
     { ...DEAD, id: 'disk/w1', severity: 'info' },
   ]
   await w.clock.run(10 * MINUTE)
   assert.deepEqual(w.alerts.list().alerts, [])
 })
 
+test('alerts on a site that is down, unless the alert of its cause covers it', async (t) => {
+  const w = await world(t)
+  const down = { severity: 'error', title: '', detail: '', cause: 'no-gateway' } as const
+  w.present = [DEAD, { ...down, id: 'host/a', host: 'a' }, { ...down, id: 'host/b', host: 'b', causedBy: [DEAD.id] }]
+  await w.clock.run(MINUTE)
+  const alerts = w.alerts.list().alerts.map(({ id, cause }) => `${id} ${cause}`)
+  assert.deepEqual(alerts.sort(), ['host/a no-gateway', 'node/w1 node-down'])
+})
+
 const member = (nodeId: string, status: Member['status']): Member =>
-  ({ record: { nodeId }, status, sinceMs: 0, incarnation: 1 }) as unknown as Member
+  ({ record: { nodeId, services: [] }, status, sinceMs: 0, incarnation: 1 }) as unknown as Member
 
 test('alerts within an hour, even across a restart, if a node shuts down and does not come back', async (t) => {
   const target = new Target()

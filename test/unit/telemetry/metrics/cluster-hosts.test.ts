@@ -60,29 +60,29 @@ test('sums requests by host across all gateways, and ignores unconfigured hosts'
 test('reports a host with failing requests, including the counts', () => {
   const { clock, hosts } = start()
   hosts.report('edge-1', told(100, 9), 4)
-  assert.deepEqual(hosts.attention(), [], 'a few failures are not a problem')
+  assert.deepEqual(hosts.findings(RUNNING), [], 'a few failures are not a problem')
   hosts.report('edge-2', told(20, 5), 4)
-  const [trouble] = hosts.attention()
+  const [trouble] = hosts.findings(RUNNING)
   assert.deepEqual([trouble?.id, trouble?.severity, trouble?.host], ['host/shop.example', 'warning', 'shop.example'])
   assert.equal(trouble?.detail, '14 of 120 requests (12 %) failed in the last 5 minutes.')
   assert.equal(hosts.stats(RUNNING)[0]?.state, 'degraded')
   hosts.report('edge-1', told(200, 200), 4)
-  assert.equal(hosts.attention()[0]?.severity, 'error')
+  assert.equal(hosts.findings(RUNNING)[0]?.severity, 'error')
   clock.advance(5 * 60_000)
-  assert.deepEqual(hosts.attention(), [])
+  assert.deepEqual(hosts.findings(RUNNING), [])
 })
 
 test('clears failing requests 10 s after the last failure, but only if requests have succeeded since', () => {
   const { clock, hosts } = start()
   hosts.report('edge-1', told(40, 40), 4)
   clock.advance(60_000)
-  assert.equal(hosts.attention().length, 1, 'no traffic proves nothing')
+  assert.equal(hosts.findings(RUNNING).length, 1, 'no traffic proves nothing')
   hosts.report('edge-1', told(40, 20), 4)
   hosts.report('edge-1', told(5), 4)
   clock.advance(9_000)
-  assert.equal(hosts.attention().length, 1)
+  assert.equal(hosts.findings(RUNNING).length, 1)
   clock.advance(1_000)
-  assert.deepEqual(hosts.attention(), [])
+  assert.deepEqual(hosts.findings(RUNNING), [])
 })
 
 test('does not mistake a gap between occasional failures for a recovery', () => {
@@ -90,9 +90,9 @@ test('does not mistake a gap between occasional failures for a recovery', () => 
   hosts.report('edge-1', told(100, 10), 4)
   clock.advance(12_000)
   hosts.report('edge-1', told(10), 4)
-  assert.equal(hosts.attention().length, 1)
+  assert.equal(hosts.findings(RUNNING).length, 1)
   hosts.report('edge-1', told(20), 4)
-  assert.deepEqual(hosts.attention(), [])
+  assert.deepEqual(hosts.findings(RUNNING), [])
 })
 
 test("counts a host's requests and failures for its service", () => {
@@ -108,17 +108,18 @@ test('reports a gateway that is not accepting requests, as an error if it is the
   const { membership, gateways, hosts } = start()
   const problem = 'Port 80 is taken by another program'
   hosts.report('edge-1', { connections: 0, problem, hosts: {} }, 4)
-  const [one] = hosts.attention()
+  const [one] = hosts.findings(RUNNING)
   assert.deepEqual([one?.id, one?.severity], ['gateway/edge-1', 'warning'])
   assert.equal(one?.detail, `${problem}. Clients can still use edge-2.`)
   assert.equal(hosts.stats(RUNNING)[0]?.state, 'well')
 
   membership.set({ cluster: 'blue', role: 'worker', nodeId: 'edge-2' }, [], 'dead')
   assert.deepEqual(
-    hosts.attention().map(({ severity, detail }) => [severity, detail]),
+    hosts.findings(RUNNING).map(({ severity, detail }) => [severity, detail]),
     [
       ['error', `${problem}. Clients cannot reach shop.example.`],
       ['error', 'Its node is offline. Clients cannot reach shop.example.'],
+      ['error', `Gateway edge-1 is not accepting requests: ${problem}.`],
     ],
   )
   const [shop] = hosts.stats(RUNNING)
@@ -133,31 +134,31 @@ test('raises an alert and degrades the hosts when a gateway has crashed and rest
   const crashes = 'crashed (SIGKILL) and was restarted'
   const report = new HostMeter(() => ({ connections: 0, crashes, hosts: new Map() })).take()
   hosts.report('edge-1', report, 4)
-  const [alert] = hosts.attention()
+  const [alert] = hosts.findings(RUNNING)
   assert.deepEqual([alert?.id, alert?.title], ['gateway/edge-1', 'Gateway edge-1 was restarted'])
   const [shop] = hosts.stats(RUNNING)
   assert.deepEqual([shop?.state, shop?.trouble?.what], ['degraded', 'crash'])
   assert.match(shop?.trouble?.text ?? '', /edge-1 crashed \(SIGKILL\)/)
 
   hosts.report('edge-1', told(1), 4)
-  assert.deepEqual(hosts.attention(), [])
+  assert.deepEqual(hosts.findings(RUNNING), [])
 })
 
 test('reports a cleanly stopped gateway only if no other gateway is working', () => {
   const { membership, gateways, hosts } = start()
   membership.set({ cluster: 'blue', role: 'worker', nodeId: 'edge-1' }, [], 'left')
-  assert.deepEqual(hosts.attention(), [])
+  assert.deepEqual(hosts.findings(RUNNING), [])
   gateways.pop()
-  assert.equal(hosts.attention()[0]?.id, 'gateway/edge-1')
+  assert.equal(hosts.findings(RUNNING)[0]?.id, 'gateway/edge-1')
 })
 
 test('does not report paused hosts or drained gateways', () => {
   assert.deepEqual(start({ isPaused: true }).hosts.stats(new Map())[0]?.state, 'paused')
   const { gateways, membership, hosts } = start()
   gateways[0] = { nodeId: 'edge-1', isDrained: true }
-  assert.deepEqual(hosts.attention(), [])
+  assert.deepEqual(hosts.findings(RUNNING), [])
   membership.set({ cluster: 'blue', role: 'worker', nodeId: 'edge-2' }, [], 'dead')
-  assert.equal(hosts.attention()[0]?.severity, 'error', 'a drained gateway is not a fallback')
+  assert.equal(hosts.findings(RUNNING)[0]?.severity, 'error', 'a drained gateway is not a fallback')
 })
 
 test('names a service that has no instances or that no node reports', () => {
@@ -181,12 +182,12 @@ test('recognises a newly started service before the next report', () => {
 test('reports an expiring public certificate with the reason that renewal failed', () => {
   const nowMs = new ManualClock().wallMs()
   const certificate = { beganMs: nowMs - 80 * DAY_MS, endsMs: nowMs + 10 * DAY_MS, problem: 'waiting for DNS' }
-  const [trouble] = start({ certificate }).hosts.attention()
+  const [trouble] = start({ certificate }).hosts.findings(RUNNING)
   assert.equal(trouble?.id, 'certificate/host/shop.example')
   assert.equal(trouble?.title, 'The certificate of shop.example expires in 10 days')
   assert.equal(trouble?.detail, 'Renewal failed: waiting for DNS.')
   const renewed = { beganMs: nowMs - 50 * DAY_MS, endsMs: nowMs + 40 * DAY_MS }
-  assert.deepEqual(start({ certificate: renewed }).hosts.attention(), [])
+  assert.deepEqual(start({ certificate: renewed }).hosts.findings(RUNNING), [])
 })
 
 test("reports a gateway's counts since the previous report, in a form that coordinators accept", () => {

@@ -109,7 +109,11 @@ test('still reports the full disk of a dead node', () => {
   const sent = { sent_at: clock.wallMs() }
   const full = { free: 1e9, used: 9.9e10, total: 1e11, percent: 99 }
   metrics.report('w2', report('w2', { ...sent, metrics: { ...machineMetrics(), disk: full } }))
-  const troubles = () => metrics.attention().map(({ id }) => id)
+  const troubles = () =>
+    metrics
+      .findings()
+      .map(({ id }) => id)
+      .sort()
   assert.deepEqual(troubles(), ['disk/w2'])
   membership.set(identity('w2', 'worker'), [], 'dead')
   assert.deepEqual(troubles(), ['disk/w2', 'node/w2'])
@@ -267,13 +271,16 @@ test('accepts the rest of a report when one service entry is invalid', () => {
   )
 })
 
-test('turns problems in the reports into attention items', () => {
+test('turns problems in the reports into findings', () => {
   const { clock, metrics } = startCluster()
   const failing = { ...SHOP, status: 'error', running: 0, healthy: 0, reason: 'no disk' }
   metrics.report('w1', report('w1', { sent_at: clock.wallMs() - 70_000, services: { shop: failing } }))
   metrics.report('w2', report('w2', { sent_at: clock.wallMs() }))
   assert.deepEqual(
-    metrics.attention().map(({ id, severity, detail }) => [id, severity, detail]),
+    metrics
+      .findings()
+      .map(({ id, severity, detail }) => [id, severity, detail])
+      .sort(),
     [
       [
         'clock/w1',

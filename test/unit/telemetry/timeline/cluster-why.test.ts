@@ -9,6 +9,7 @@ import type { TimelineEvent, TimelineFilter } from '../../../../src/telemetry/co
 import { SimulatedClock } from '../../../../src/testing/index.ts'
 import { machineMetrics } from '../../api/support/stub-dashboard.ts'
 import { StubMembership } from '../../service/support/node.ts'
+import { clusterProblems } from '../problems/support.ts'
 
 test('reports a service as down and names its nodes when they are all dead', async () => {
   const clock = new SimulatedClock()
@@ -33,6 +34,7 @@ test('reports a service as down and names its nodes when they are all dead', asy
     clock,
     membership,
     metrics,
+    problems: clusterProblems([]).problems,
     deployments: { list: () => [] },
     timeline: {
       query: async ({ nodeId }: TimelineFilter) => ({
@@ -73,16 +75,16 @@ test('reports a standby that cannot take over as degraded', async () => {
     clock,
     membership,
     metrics: createClusterMetrics({ clock, membership }),
-    attention: () => [
+    problems: clusterProblems([
       {
         id: 'coordinators/c2/etcd',
         severity: 'error',
         title: 'Coordinator c2 cannot take over',
         detail: 'The etcd data is missing',
         node_id: 'c2',
-        since: new Date(clock.wallMs()).toISOString(),
+        cause: 'coordinator',
       },
-    ],
+    ]).problems,
     deployments: { list: () => [] },
     timeline: { query: async () => ({ events: [] }) } as unknown as ClusterWhyNeeds['timeline'],
     logs: { query: async () => ({ lines: [] }) } as unknown as ClusterWhyNeeds['logs'],

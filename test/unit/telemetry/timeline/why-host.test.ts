@@ -29,7 +29,7 @@ const missing = (subject: HostFinding['subject']): HostFinding => {
 
 function why(more: Partial<HostWhyFacts> = {}) {
   const facts = { nowMs: 0, name: 'shop.example', figures: FIGURES, findings: [fine('dns')], service: SERVICE }
-  const { state, summary, cause, remedy } = whyHost({ ...facts, events: [], attention: [], lines: [], ...more })
+  const { state, summary, cause, remedy } = whyHost({ ...facts, events: [], problems: [], lines: [], ...more })
   return { state, summary, what: cause?.what, text: cause?.text, remedy }
 }
 
@@ -58,7 +58,7 @@ test("reports the first obstacle on a client's path, with its remedy as a senten
 })
 
 test('uses the diagnosis of a service that is down', () => {
-  const cause = { what: 'out-of-memory', text: 'On w1: it ran out of memory.' } as const
+  const cause = { code: 'out-of-memory', what: 'out-of-memory', text: 'On w1: it ran out of memory.' } as const
   const service: WhyAnswer = {
     ...SERVICE,
     state: 'down',
@@ -82,7 +82,12 @@ test('ignores failed internal probes when clients get responses', () => {
 })
 
 test("uses the coordinator's data when no probe was run", () => {
-  const trouble = { what: 'gateway', text: 'No node takes requests from outside.', remedy: 'Let one.' } as const
+  const trouble = {
+    what: 'gateway',
+    cause: 'no-gateway',
+    text: 'No node takes requests from outside.',
+    remedy: 'Let one.',
+  } as const
   const answer = why({ figures: { ...FIGURES, state: 'down', trouble }, findings: [] })
   assert.deepEqual([answer.state, answer.what, answer.remedy], ['down', 'gateway', 'Let one.'])
 })

@@ -2,10 +2,14 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import type { LogLine } from '../../../../src/telemetry/contract/log-line.ts'
 import type { TimelineEvent } from '../../../../src/telemetry/contract/timeline.ts'
-import { typeOfUntypedEvent } from '../../../../src/telemetry/timeline/untyped-events.ts'
+import { typeOfUntypedEvent } from '../../../../src/telemetry/problems/older-releases.ts'
 import type { NodeWhyFacts, ServiceWhyFacts } from '../../../../src/telemetry/timeline/why/why-facts.ts'
 import { whyNode } from '../../../../src/telemetry/timeline/why/why-node.ts'
 import { whyService } from '../../../../src/telemetry/timeline/why/why-service.ts'
+import type { Finding } from '../../../../src/telemetry/contract/problem.ts'
+import { type ServiceFacts, serviceProblems } from '../../../../src/telemetry/problems/service-problems.ts'
+import type { DeployedService } from '../../../../src/telemetry/timeline/deployment-events.ts'
+import { deployed, listOf, member } from '../problems/support.ts'
 
 const NOW = Date.UTC(2026, 0, 2, 12)
 const MINUTE = 60_000
@@ -43,25 +47,37 @@ function line(minutesAgo: number, message: string, more: Partial<LogLine> = {}):
   }
 }
 
-function service(more: Partial<ServiceWhyFacts> = {}): ServiceWhyFacts {
-  return {
+/** The facts about a service, and what its nodes and the orchestrator report. */
+interface Given extends Partial<ServiceWhyFacts> {
+  failing?: ServiceFacts['failing']
+  status?: Partial<DeployedService>
+  findings?: Finding[]
+}
+
+function service({ failing = [], status, findings = [], ...more }: Given = {}): ServiceWhyFacts {
+  const facts: ServiceWhyFacts = {
     name: 'hello',
     nowMs: NOW,
     wanted: 2,
     running: 2,
     healthy: 2,
-    versions: ['1.1.0'],
     nodes: [
       { nodeId: 'w1', status: 'alive' },
       { nodeId: 'w2', status: 'alive' },
     ],
-    failing: [],
     events: [],
-    attention: [],
+    problems: [],
     lines: [],
     deployment: { version: '1.1.0', isStopped: false, by: 'person:ada', problems: [], change: undefined },
     ...more,
   }
+  const { name, wanted, running, nodes, deployment } = facts
+  const { all } = listOf(
+    [...serviceProblems({ ...facts, starting: 0, failing }), ...findings],
+    [deployed(name, { wanted, running, problems: deployment?.problems ?? [], ...status })],
+    nodes.map((one) => member(one.nodeId, one.status, [name])),
+  )
+  return { ...facts, problems: all }
 }
 
 const DEPLOYED = event(3, 'ada deployed hello 1.1.0', { kind: 'deploy', severity: 'info', detail: 'Previously 1.0.0.' })
@@ -108,6 +124,7 @@ describe('why a service', () => {
       'hello: 0 of 2 instances are healthy (on w1). The problem began 2 minutes after this event: ada deployed hello 1.1.0.',
     )
     assert.deepEqual(answer.cause, {
+      code: 'out-of-memory',
       what: 'out-of-memory',
       text: 'On w1: it ran out of memory: limits.memoryMb in manifest.json is 64.',
       instance: { node_id: 'w1', reason: 'it ran out of memory: limits.memoryMb in manifest.json is 64' },
@@ -134,13 +151,32 @@ describe('why a service', () => {
     ['connect failed: certificate has expired', 'certificate'],
     ['something nobody thought of', 'exit'],
   ] as const) {
-    test(`fails with "${reason}": ${what}`, () => {
+    test(`fails on an older node with "${reason}": ${what}`, () => {
       const answer = whyService(service({ healthy: 1, failing: [{ nodeId: 'w2', reason }] }))
       assert.equal(answer.state, 'degraded')
       assert.equal(answer.cause?.what, what)
       assert.ok(answer.remedy)
     })
   }
+
+  test('trusts the reported cause code, whatever the reason says', () => {
+    const failing = [{ nodeId: 'w2', reason: 'health check module not found', cause: 'exit' as const }]
+    assert.equal(whyService(service({ healthy: 1, failing })).cause?.code, 'exit')
+  })
+
+  test('names an unreachable use, whether or not the instances are healthy', () => {
+    const text = 'Cannot reach postgres:sql (uses.db): postgres is not running'
+    const status = { unreachableUses: [text] }
+    const healthy = whyService(service({ status }))
+    assert.deepEqual([healthy.state, healthy.cause?.text], ['degraded', `${text}.`])
+    const failing = [{ nodeId: 'w1', reason: 'exited with code 1' }]
+    assert.ok(whyService(service({ status, healthy: 0, failing })).summary.includes(text))
+  })
+
+  test('reports a lost lease after the singleton has started again', () => {
+    const answer = whyService(service({ events: [event(2, 'hello was stopped on w1', { type: 'lease-lost' })] }))
+    assert.deepEqual([answer.state, answer.cause?.code], ['well', 'lease'])
+  })
 
   test('uses the timeline when a failed instance gives no reason', () => {
     const answer = whyService(
@@ -154,7 +190,7 @@ describe('why a service', () => {
     assert.equal(answer.cause?.what, 'health-check')
   })
 
-  test('reports repeated exits as degraded, with the reason and the triggering deployment', () => {
+  test('reports a crash loop as degraded, with the reason and the triggering deployment', () => {
     const end = (minutesAgo: number): TimelineEvent =>
       event(minutesAgo, 'hello ended and is started again on w1', {
         severity: 'warning',
@@ -165,11 +201,14 @@ describe('why a service', () => {
       end(at + 0.01),
     ])
     const done = event(2.9, 'hello 1.1.0 is deployed', { kind: 'deploy', severity: 'info' })
-    const answer = whyService(service({ events: [...flaps, done, DEPLOYED] }))
+    const events = [...flaps, done, DEPLOYED]
+    assert.match(whyService(service({ events })).summary, /It exited 6 times.* Its last problem was/)
+    const loop = { id: 'service/hello/ends', service: 'hello', title: 'It is in a crash loop', detail: '' }
+    const answer = whyService(service({ events, findings: [{ ...loop, cause: 'exit', severity: 'error' }] }))
     assert.equal(answer.state, 'degraded')
     assert.equal(
       answer.summary,
-      'hello: 2 of 2 instances are healthy. It exited 6 times in the last 10 minutes. The problem began 29 seconds after this event: ada deployed hello 1.1.0.',
+      'hello: 2 of 2 instances are healthy. It exited 6 times in the last 10 minutes. It is in a crash loop. The problem began 29 seconds after this event: ada deployed hello 1.1.0.',
     )
     assert.equal(
       answer.cause?.text,
@@ -205,6 +244,7 @@ describe('why a service', () => {
         running: 1,
         healthy: 0,
         nodes: [{ nodeId: 'w1', status: 'dead' }],
+        failing: [{ nodeId: 'w2', reason: undefined }],
         events: [
           event(1, 'hello 1.1.0 fails on w2', { detail: 'its health check (ping) failed' }),
           event(500, 'w1 does not answer any more', { kind: 'member', service: undefined }),
@@ -247,13 +287,13 @@ describe('why a service', () => {
       problems: ['no node has 8 GB free'],
       change: { waitsBecause: 'w2: no room on its disk' },
     }
-    const answer = whyService(service({ running: 1, healthy: 1, deployment }))
+    const answer = whyService(service({ running: 1, healthy: 1, deployment, status: { cause: 'placement' } }))
     assert.deepEqual([answer.cause?.what, answer.cause?.text], ['placement', 'no node has 8 GB free.'])
     assert.match(answer.summary, /A rollout of version 1\.1\.0 is in progress; w2: no room on its disk\./)
   })
 
   test('suggests confirming or redeploying after a restore, not adding capacity', () => {
-    const remedy = (wanted: number, problem: string): string => {
+    const remedy = (wanted: number, problem: string, cause: 'recovery' | 'bundle-missing'): string => {
       const deployment = {
         version: '1.1.0',
         isStopped: false,
@@ -261,10 +301,16 @@ describe('why a service', () => {
         problems: [problem],
         change: undefined,
       }
-      return whyService(service({ wanted, running: 0, healthy: 0, deployment })).remedy ?? ''
+      return whyService(service({ wanted, running: 0, healthy: 0, deployment, status: { cause } })).remedy ?? ''
     }
-    assert.match(remedy(0, 'it runs on as it is until the restored state is confirmed: p2p recovery'), /p2p recovery/)
-    assert.match(remedy(1, 'c1: Bundle 60ee is missing on the coordinator and on every reachable node'), /p2p deploy/)
+    assert.match(
+      remedy(0, 'it runs on as it is until the restored state is confirmed: p2p recovery', 'recovery'),
+      /p2p recovery/,
+    )
+    assert.match(
+      remedy(1, 'c1: Bundle 60ee is missing on the coordinator and on every reachable node', 'bundle-missing'),
+      /p2p deploy/,
+    )
   })
 
   test('suggests starting it on the node where a user stopped it, not adding capacity', () => {
@@ -276,14 +322,18 @@ describe('why a service', () => {
   })
 
   test('explains how to move it when it is pinned by its data', () => {
-    const dataProblem = { text: 'hello stays on w1, which is drained', remedy: 'p2p move hello w2 moves both' }
-    const deployment = { version: '1.1.0', isStopped: false, by: 'person:ada', problems: [], change: undefined }
-    const well = whyService(service({ deployment: { ...deployment, dataProblem } }))
-    assert.match(well.summary, /Hello stays on w1, which is drained: p2p move hello w2 moves both\./i)
-    const lost = service({ running: 0, healthy: 0, deployment: { ...deployment, dataProblem, problems: ['no node'] } })
-    const { cause, remedy, summary } = whyService(lost)
-    assert.deepEqual([cause, remedy], [{ what: 'data', text: `${dataProblem.text}.` }, dataProblem.remedy])
-    assert.doesNotMatch(summary, /drained/, 'it is mentioned once')
+    const problem = {
+      nodeId: 'w1',
+      text: 'hello stays on w1, which is drained',
+      remedy: 'p2p move hello w2 moves both',
+    }
+    const status = { data: { problem }, problems: ['no node'], cause: 'data' } as const
+    for (const running of [2, 0]) {
+      const { cause, remedy, summary } = whyService(service({ running, healthy: running, status }))
+      assert.deepEqual([cause?.what, remedy], ['data', problem.remedy])
+      assert.ok(cause?.text.startsWith(problem.text))
+      if (running === 0) assert.doesNotMatch(summary, /drained/, 'it is mentioned once')
+    }
   })
 
   test('falls back to its log when there is no other evidence', () => {
@@ -303,8 +353,12 @@ describe('why a service', () => {
   test('reports that its first deployment failed', () => {
     const kept = '1.0.0 is kept stopped: w1: it ended with exit code 1. Deploy a mended one'
     const deployment = { version: '1.0.0', isStopped: false, by: 'person:ada', problems: [kept], change: undefined }
-    const events = [event(1, 'The deployment of hello 1.0.0 failed', { kind: 'deploy', detail: 'exit code 1' })]
-    const answer = whyService(service({ wanted: 0, running: 0, healthy: 0, deployment, events }))
+    const events = [
+      event(1, 'The deployment of hello 1.0.0 failed', { kind: 'deploy', detail: 'exit code 1' }),
+      event(1.1, 'hello exited', { cause: 'exit' }),
+    ]
+    const rollout = { state: 'failed' } as DeployedService['rollout']
+    const answer = whyService(service({ wanted: 0, running: 0, healthy: 0, deployment, events, status: { rollout } }))
     assert.equal(answer.state, 'down')
     assert.equal(answer.summary, `hello is not running: ${kept}.`)
     assert.equal(answer.cause?.what, 'exit')
@@ -314,7 +368,8 @@ describe('why a service', () => {
     const error = { message: 'database or disk is full' }
     const lines = [1, 2, 3].map((ago) => line(ago, 'Exception on /add', { fieldsJson: JSON.stringify({ error }) }))
     const answer = whyService(service({ lines }))
-    assert.equal(answer.state, 'degraded')
+    assert.deepEqual([answer.state, answer.cause?.code], ['well', 'disk'])
+    assert.match(answer.remedy ?? '', /Free up space/)
     assert.equal(answer.summary, 'hello: 2 of 2 instances are healthy. However, it is logging errors.')
     assert.equal(answer.cause?.text, 'w1 logged: Exception on /add: database or disk is full.')
     const disk = {
@@ -322,16 +377,17 @@ describe('why a service', () => {
       severity: 'error',
       title: 'The disk of w1 is 100 % full',
       detail: '',
-      remedy: '',
-      since: new Date(NOW).toISOString(),
+      cause: 'disk',
+      sinceMs: NOW,
     } as const
-    assert.deepEqual(whyService(service({ lines, attention: [disk] })).cause, {
+    assert.deepEqual(whyService(service({ lines, findings: [disk] })).cause, {
+      code: 'disk',
       what: 'disk',
       text: 'The disk of w1 is 100 % full.',
-      since: disk.since,
+      since: new Date(NOW).toISOString(),
     })
-    assert.equal(whyService(service({ lines: lines.slice(1) })).state, 'well', 'a single error is not a problem')
-    assert.equal(whyService(service({ lines: lines.map((each) => ({ ...each, timeMs: 0 })) })).state, 'well')
+    assert.equal(whyService(service({ lines: lines.slice(1) })).cause, undefined, 'a single error is not a problem')
+    assert.equal(whyService(service({ lines: lines.map((each) => ({ ...each, timeMs: 0 })) })).cause, undefined)
   })
 
   test('names the service that stopped just before a dependency became unreachable', () => {
@@ -367,7 +423,7 @@ describe('why a service', () => {
 
   test('invents no cause when it is degraded for an unknown reason', () => {
     const answer = whyService(service({ running: 1, healthy: 1 }))
-    assert.deepEqual([answer.state, answer.cause, answer.remedy], ['degraded', undefined, undefined])
+    assert.deepEqual([answer.state, answer.cause?.code], ['degraded', 'unknown'])
   })
 
   test('does not blame an old deployment', () => {
@@ -406,7 +462,7 @@ function node(more: Partial<NodeWhyFacts> = {}): NodeWhyFacts {
     startedAtMs: NOW - 3 * 3_600_000,
     failing: [],
     events: [],
-    attention: [],
+    problems: [],
     lines: [],
     ...more,
   }
@@ -454,16 +510,17 @@ describe('why a node', () => {
   })
 
   test('blames a full disk', () => {
-    const attention = [
+    const findings: Finding[] = [
       {
         id: 'disk/w1',
+        cause: 'disk',
+        node_id: 'w1',
         severity: 'error' as const,
         title: 'The disk of w1 is 99 % full',
         detail: '',
-        since: new Date(NOW).toISOString(),
       },
     ]
-    assert.equal(whyNode(node({ status: 'dead', attention })).cause?.what, 'disk')
+    assert.equal(whyNode(node({ status: 'dead', problems: listOf(findings).all })).cause?.what, 'disk')
   })
 
   test('reports a clean shutdown or a suspect state', () => {
@@ -486,17 +543,18 @@ describe('why a node', () => {
   })
 
   test('reports clock skew', () => {
-    const attention = [
+    const findings: Finding[] = [
       {
         id: 'clock/w1',
+        cause: 'clock',
+        node_id: 'w1',
         severity: 'error' as const,
         title: 'The clock of w1 is 90 s behind',
         detail: 'Compared.',
         remedy: 'NTP.',
-        since: new Date(NOW).toISOString(),
       },
     ]
-    const answer = whyNode(node({ attention }))
+    const answer = whyNode(node({ problems: listOf(findings).all }))
     assert.deepEqual([answer.state, answer.remedy], ['degraded', 'NTP.'])
     assert.match(answer.summary, /The clock of w1 is 90 s behind\.$/)
   })

@@ -1,11 +1,18 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { Member } from '../../../../src/base/member.ts'
+import type { PendingNode } from '../../../../src/pki/contract/enrolment.ts'
 import {
-  type AttentionFacts,
-  attentionOf,
+  duplicateProblems,
   type MachineFacts,
-} from '../../../../../src/telemetry/metrics/attention/attention.ts'
-import { AttentionLog } from '../../../../../src/telemetry/metrics/attention/attention-log.ts'
+  machineProblems,
+  memberProblems,
+  type ServerCertificate,
+  serverProblems,
+} from '../../../../src/telemetry/problems/node-problems.ts'
+import { ProblemTracker } from '../../../../src/telemetry/problems/problem-list.ts'
+import { type ServiceFacts, serviceProblems } from '../../../../src/telemetry/problems/service-problems.ts'
+import { listOf, member } from './support.ts'
 
 const NOW_MS = Date.UTC(2026, 5, 1)
 const DAY_MS = 86_400_000
@@ -18,30 +25,34 @@ const MACHINE: MachineFacts = {
   clockBehindMs: 40,
   certificate: { notBeforeMs: NOW_MS - DAY_MS, notAfterMs: NOW_MS + YEAR_MS },
 }
-const FINE: AttentionFacts = {
-  nowMs: NOW_MS,
-  members: [
-    { nodeId: 'worker-1', status: 'alive', sinceMs: 1 },
-    { nodeId: 'worker-2', status: 'left', sinceMs: 1 },
-  ],
-  services: [{ name: 'shop', wanted: 2, running: 2, healthy: 2, starting: 0, failing: [] }],
+const FINE = {
+  members: [member('worker-1', 'alive'), member('worker-2', 'left')],
+  services: [{ name: 'shop', wanted: 2, running: 2, healthy: 2, starting: 0, failing: [] }] as ServiceFacts[],
   machines: [MACHINE],
-  servers: [{ names: ['www.test'], notBeforeMs: NOW_MS - DAY_MS, notAfterMs: NOW_MS + YEAR_MS }],
+  servers: [{ names: ['www.test'], notBeforeMs: NOW_MS - DAY_MS, notAfterMs: NOW_MS + YEAR_MS }] as ServerCertificate[],
 }
 
-const ofMachine = (facts: Partial<MachineFacts>) => attentionOf({ ...FINE, machines: [{ ...MACHINE, ...facts }] })
+const findingsOf = ({ members, services, machines, servers }: typeof FINE) => [
+  ...members.flatMap(memberProblems),
+  ...services.flatMap(serviceProblems),
+  ...machines.flatMap((machine) => machineProblems(machine, NOW_MS)),
+  ...serverProblems(servers, NOW_MS),
+]
+const problemsOf = (facts: typeof FINE) => listOf(findingsOf(facts)).all
+
+const ofMachine = (facts: Partial<MachineFacts>) => problemsOf({ ...FINE, machines: [{ ...MACHINE, ...facts }] })
 const certificate = (lifeMs: number, leftMs: number) =>
   ofMachine({ certificate: { notBeforeMs: NOW_MS + leftMs - lifeMs, notAfterMs: NOW_MS + leftMs } })
 
 test('reports nothing for a healthy cluster', () => {
-  assert.deepEqual(attentionOf(FINE), [])
-  assert.deepEqual(attentionOf({ nowMs: NOW_MS, members: [], services: [], machines: [], servers: [] }), [])
+  assert.deepEqual(problemsOf(FINE), [])
+  assert.deepEqual(problemsOf({ members: [], services: [], machines: [], servers: [] }), [])
   assert.deepEqual(ofMachine({ certificate: undefined }), [])
 })
 
 test('reports an unrenewed ACME certificate by name, from before expiry until a week after', () => {
   const ends = (leftMs: number, lifeMs = YEAR_MS) =>
-    attentionOf({
+    problemsOf({
       ...FINE,
       servers: [
         { names: ['printer.test', '10.0.0.9'], notBeforeMs: NOW_MS + leftMs - lifeMs, notAfterMs: NOW_MS + leftMs },
@@ -59,18 +70,19 @@ test('reports an unrenewed ACME certificate by name, from before expiry until a 
     notBeforeMs: NOW_MS - YEAR_MS,
     notAfterMs: NOW_MS + days * DAY_MS,
   }))
-  const told = attentionOf({ ...FINE, servers: shared }).map(({ title }) => title)
+  const told = problemsOf({ ...FINE, servers: shared }).map(({ title }) => title)
   assert.deepEqual(told, ['The certificate of www.test expires in 9 days'], 'the first to expire for this name')
   const another = { names: ['www.test', 'shop.test'], notBeforeMs: NOW_MS - DAY_MS, notAfterMs: NOW_MS + YEAR_MS }
   const over = { names: ['www.test'], notBeforeMs: NOW_MS - YEAR_MS, notAfterMs: NOW_MS - DAY_MS }
-  const [item] = attentionOf({ ...FINE, servers: [over, another] })
+  const [item] = problemsOf({ ...FINE, servers: [over, another] })
   assert.equal(item?.severity, 'warning', 'a reinstalled client left it behind')
   assert.match(item?.remedy ?? '', /p2p alerts ack certificate\/server\/www\.test$/)
 })
 
 test("reports both addresses when a second machine claims a live node's name", () => {
-  const claimants = [{ nodeId: 'worker-1', address: '10.0.0.1:8002', claimantAddress: '10.0.0.9', sinceMs: 5 }]
-  const [item] = attentionOf({ ...FINE, claimants })
+  const holder = { status: 'alive', record: { nodeId: 'worker-1', addresses: ['10.0.0.1:8002'] } } as unknown as Member
+  const waiting = { remote_address: '10.0.0.9', requested_at_ms: 5 } as PendingNode
+  const [item] = listOf(duplicateProblems(waiting, holder)).all
   assert.match(
     `${item?.title} ${item?.detail} ${item?.remedy}`,
     /worker-1.*10\.0\.0\.1.*10\.0\.0\.9.*p2p nodes approve/,
@@ -78,15 +90,12 @@ test("reports both addresses when a second machine claims a live node's name", (
 })
 
 test("reports a dead node as an error and a suspect node as a warning, with the membership's time", () => {
-  const items = attentionOf({
+  const items = problemsOf({
     ...FINE,
-    members: [
-      { nodeId: 'a', status: 'suspect', sinceMs: 7 },
-      { nodeId: 'b', status: 'dead', sinceMs: 8 },
-    ],
+    members: [member('a', 'suspect', [], 7), member('b', 'dead', [], 8)],
   })
   assert.deepEqual(
-    items.map(({ id, severity, sinceMs }) => [id, severity, sinceMs]),
+    items.map(({ id, severity, since }) => [id, severity, Date.parse(since)]),
     [
       ['node/b', 'error', 8],
       ['node/a', 'warning', 7],
@@ -100,7 +109,7 @@ test('reports a failing service with its reason, as an error if no instance is h
     { nodeId: 'worker-2', reason: undefined },
   ]
   const told = (healthy: number) =>
-    attentionOf({ ...FINE, services: [{ name: 'shop', wanted: 3, running: 3, healthy, starting: 0, failing }] })[0]
+    problemsOf({ ...FINE, services: [{ name: 'shop', wanted: 3, running: 3, healthy, starting: 0, failing }] })[0]
   assert.equal(told(1)?.severity, 'warning')
   assert.equal(told(0)?.severity, 'error')
   assert.match(told(0)?.title ?? '', /shop is failing on worker-1 and 1 more/)
@@ -109,7 +118,7 @@ test('reports a failing service with its reason, as an error if no instance is h
 
 test('reports a service with missing instances, but not a service stopped by a user', () => {
   const told = (wanted: number, running: number, starting = 0) =>
-    attentionOf({ ...FINE, services: [{ name: 'shop', wanted, running, healthy: running, starting, failing: [] }] })
+    problemsOf({ ...FINE, services: [{ name: 'shop', wanted, running, healthy: running, starting, failing: [] }] })
   assert.deepEqual(
     told(3, 2).map(({ severity, title }) => [severity, title]),
     [['warning', 'Service shop is running 2 of 3 instances']],
@@ -153,37 +162,34 @@ test('reports clock skew and its direction', () => {
 })
 
 test("preserves a problem's start time, and reports transient problems only once they persist", () => {
-  const log = new AttentionLog()
-  const starting = attentionOf({
+  const tracker = new ProblemTracker()
+  const listed = (findings: typeof starting, nowMs: number) => tracker.update(findings, nowMs).groups
+  const starting = findingsOf({
     ...FINE,
     services: [{ name: 'shop', wanted: 1, running: 0, healthy: 0, starting: 0, failing: [] }],
     machines: [{ ...MACHINE, clockBehindMs: 6_000 }],
   })
-  log.update(starting, NOW_MS)
   assert.deepEqual(
-    log.items.map(({ id }) => id),
+    listed(starting, NOW_MS).map(({ id }) => id),
     ['clock/worker-1'],
   )
-  log.update(starting, NOW_MS + 10_000)
   assert.deepEqual(
-    log.items.map(({ id, since }) => [id, since]),
+    listed(starting, NOW_MS + 10_000).map(({ id, since }) => [id, since]),
     [
       ['service/shop', new Date(NOW_MS).toISOString()],
       ['clock/worker-1', new Date(NOW_MS).toISOString()],
     ],
   )
-  log.update([], NOW_MS + 11_000)
-  assert.deepEqual(log.items, [])
-  log.update(starting, NOW_MS + 12_000)
+  assert.deepEqual(listed([], NOW_MS + 11_000), [])
   assert.deepEqual(
-    log.items.map(({ since }) => since),
+    listed(starting, NOW_MS + 12_000).map(({ since }) => since),
     [new Date(NOW_MS + 12_000).toISOString()],
   )
 })
 
 test('reports a service if at least ten and at least half of its calls fail', () => {
   const ids = (requests: number, failures: number) =>
-    attentionOf({ ...FINE, services: FINE.services.map((shop) => ({ ...shop, recent: { requests, failures } })) }).map(
+    problemsOf({ ...FINE, services: FINE.services.map((shop) => ({ ...shop, recent: { requests, failures } })) }).map(
       ({ id }) => id,
     )
   assert.deepEqual([ids(9, 9), ids(21, 10), ids(20, 10)], [[], [], ['service/shop/calls']])

@@ -1,28 +1,29 @@
-import type { NodeId } from '../../../base/identity.ts'
-import type { Membership } from '../../../base/member.ts'
-import type { Clock } from '../../../base/time.ts'
-import type { PendingNode } from '../../../pki/contract/enrolment.ts'
-import type { AttentionItem } from '../../contract/dashboard-schemas.ts'
-import type { HistoryPoint } from '../../contract/machine-metrics.ts'
+import type { NodeId } from '../../base/identity.ts'
+import type { Membership } from '../../base/member.ts'
+import type { Clock } from '../../base/time.ts'
+import type { PendingNode } from '../../pki/contract/enrolment.ts'
+import type { HistoryPoint } from '../contract/machine-metrics.ts'
+import type { Finding } from '../contract/problem.ts'
+import { diskPercentPerHour } from '../metrics/disk-forecast.ts'
+import type { HistoryTable } from '../metrics/history-table.ts'
+import type { KnownNode } from '../metrics/node-reports.ts'
+import { RecentRequests } from '../metrics/recent-requests.ts'
+import type { ServiceSums } from '../metrics/service-sums.ts'
+import { hasProcess } from '../metrics/usage-values.ts'
 import {
-  type Attention,
-  attentionOf,
-  type Claimant,
+  duplicateProblems,
   type MachineFacts,
+  machineProblems,
+  memberProblems,
   type ServerCertificate,
-  type ServiceFacts,
-} from './attention.ts'
-import { AttentionLog } from './attention-log.ts'
-import { diskPercentPerHour } from './disk-forecast.ts'
-import { pathAttention } from './path-attention.ts'
-import { TaskAttention } from './task-attention.ts'
-import type { HistoryTable } from '../history-table.ts'
-import type { KnownNode } from '../node-reports.ts'
-import { RecentRequests } from '../recent-requests.ts'
-import type { ServiceSums } from '../service-sums.ts'
-import { hasProcess } from '../usage-values.ts'
+  serverProblems,
+  silentNodeProblem,
+} from './node-problems.ts'
+import { pathProblems } from './path-problems.ts'
+import { type ServiceFacts, serviceProblems } from './service-problems.ts'
+import { TaskProblems } from './task-problems.ts'
 
-export interface ClusterAttentionNeeds {
+export interface ReportedProblemsNeeds {
   clock: Clock
   membership: Pick<Membership, 'members' | 'get'>
   /**
@@ -40,31 +41,26 @@ export interface ClusterAttentionNeeds {
 
 /** Computing disk growth reads hundreds of rows per node, so the result is cached for this long. */
 const GROWTH_EVERY_MS = 60_000
-/** After this coordinator starts, nodes have this long to report their services. */
-const FIRST_REPORTS_MS = 30_000
+/** A live node has this long to send its first or next report. */
+const REPORT_MS_MAX = 30_000
 /** Maximum number of services whose recent calls are counted. */
 const CALLED_MAX = 2_048
 
-/** Gathers the problems that need attention from all of the coordinator's data. */
-export class ClusterAttention {
-  readonly #needs: ClusterAttentionNeeds
+/** Finds the problems that gossip and the nodes' reports show. */
+export class ReportedProblems {
+  readonly #needs: ReportedProblemsNeeds
   readonly #histories: Pick<HistoryTable<HistoryPoint>, 'get'>
-  readonly #log = new AttentionLog()
-  readonly #tasks = new TaskAttention()
+  readonly #tasks = new TaskProblems()
   readonly #calls = new RecentRequests(CALLED_MAX)
   readonly #startedMs: number
   #diskGrowth = new Map<NodeId, number>()
   #diskGrowthMs = Number.NEGATIVE_INFINITY
 
   /** @param histories the machines' metric histories */
-  constructor(needs: ClusterAttentionNeeds, histories: Pick<HistoryTable<HistoryPoint>, 'get'>) {
+  constructor(needs: ReportedProblemsNeeds, histories: Pick<HistoryTable<HistoryPoint>, 'get'>) {
     this.#needs = needs
     this.#startedMs = needs.clock.nowMs()
     this.#histories = histories
-  }
-
-  get items(): AttentionItem[] {
-    return this.#log.items
   }
 
   /** Counts the RPC calls in one node's report. */
@@ -75,29 +71,27 @@ export class ClusterAttention {
   }
 
   /** The list of nodes includes dead nodes, because the disk, clock and certificate problems that they last reported still apply. */
-  update(told: {
-    services: ReadonlyMap<string, ServiceSums>
-    nodes: readonly KnownNode[]
-    gatewayAdmin: readonly Attention[]
-  }): void {
-    const { clock, membership, serverCertificates } = this.#needs
+  find(services: ReadonlyMap<string, ServiceSums>, nodes: readonly KnownNode[]): Finding[] {
+    const { clock, membership, serverCertificates, waiting, drained } = this.#needs
     const nowMs = clock.wallMs()
-    if (clock.nowMs() - this.#diskGrowthMs >= GROWTH_EVERY_MS) this.#computeDiskGrowth(told.nodes, nowMs)
-    const found = attentionOf({
-      nowMs,
-      members: membership.members().map(({ record, status, sinceMs }) => ({ nodeId: record.nodeId, status, sinceMs })),
-      services: this.#serviceFacts(told.services, told.nodes),
-      claimants: this.#claimants(),
-      machines: told.nodes.map((known) => this.#machineFacts(known)),
-      servers: serverCertificates?.() ?? [],
-      gatewayAdmin: told.gatewayAdmin,
-      paths: pathAttention(membership.members()),
-      tasks: this.#tasks.find(
-        new Map(told.nodes.map(({ nodeId, report }) => [nodeId, report.tasks])),
-        this.#needs.drained?.() ?? new Set(),
-      ),
-    })
-    this.#log.update(found, nowMs)
+    if (clock.nowMs() - this.#diskGrowthMs >= GROWTH_EVERY_MS) this.#computeDiskGrowth(nodes, nowMs)
+    const members = membership.members()
+    const reportedMs = new Map(nodes.map(({ nodeId, receivedMs }) => [nodeId, receivedMs]))
+    const silent = members.filter(
+      ({ record, status, sinceMs }) =>
+        status === 'alive' &&
+        Math.min(nowMs - sinceMs, clock.nowMs() - (reportedMs.get(record.nodeId) ?? this.#startedMs)) > REPORT_MS_MAX,
+    )
+    return [
+      ...members.flatMap(memberProblems),
+      ...silent.map(({ record }) => silentNodeProblem(record.nodeId)),
+      ...(waiting?.() ?? []).flatMap((machine) => duplicateProblems(machine, membership.get(machine.node_id))),
+      ...this.#serviceFacts(services, nodes).flatMap(serviceProblems),
+      ...nodes.flatMap((known) => machineProblems(this.#machineFacts(known), nowMs)),
+      ...serverProblems(serverCertificates?.() ?? [], nowMs),
+      ...pathProblems(members),
+      ...this.#tasks.find(new Map(nodes.map(({ nodeId, report }) => [nodeId, report.tasks])), drained?.() ?? new Set()),
+    ]
   }
 
   /** Returns the services that nodes have reported, plus any service that should be running but that no node reports. */
@@ -106,7 +100,7 @@ export class ClusterAttention {
     const wanted = this.#needs.wanted?.() ?? new Map<string, number>()
     const heard = new Set(nodes.map(({ nodeId }) => nodeId))
     const isComplete =
-      clock.nowMs() - this.#startedMs >= FIRST_REPORTS_MS ||
+      clock.nowMs() - this.#startedMs >= REPORT_MS_MAX ||
       membership.members().every(({ record, status }) => status !== 'alive' || heard.has(record.nodeId))
     const absent = isComplete ? [...wanted].filter(([name]) => !reported.has(name)) : []
     return [
@@ -119,15 +113,6 @@ export class ClusterAttention {
       })),
       ...absent.map(([name, count]) => ({ name, wanted: count, running: 0, healthy: 0, starting: 0, failing: [] })),
     ]
-  }
-
-  #claimants(): Claimant[] {
-    const { membership, waiting = () => [] } = this.#needs
-    return waiting().flatMap(({ node_id: nodeId, remote_address: claimantAddress, requested_at_ms: sinceMs }) => {
-      const holder = membership.get(nodeId)
-      const address = holder?.record.addresses[0] ?? ''
-      return holder?.status === 'alive' ? [{ nodeId, address, claimantAddress, sinceMs }] : []
-    })
   }
 
   #computeDiskGrowth(nodes: readonly KnownNode[], nowMs: number): void {

@@ -1,9 +1,10 @@
-import type { Member } from '../../../base/member.ts'
-import { nodeList, type PeerPath } from '../../../base/peer-paths.ts'
-import type { Attention } from './attention.ts'
+import type { Member } from '../../base/member.ts'
+import { nodeList, type PeerPath } from '../../base/peer-paths.ts'
+import type { Finding } from '../contract/problem.ts'
+import { remedyOf } from './causes.ts'
 
 /** Lists the live nodes that other live nodes cannot dial. Only a pair with no path at all is a problem; the other items are informational. */
-export function pathAttention(members: readonly Member[]): Attention[] {
+export function pathProblems(members: readonly Member[]): Finding[] {
   const alive = members.filter(({ status }) => status === 'alive').map(({ record }) => record)
   const isAlive = new Set(alive.map(({ nodeId }) => nodeId))
   const reports = alive.flatMap(({ nodeId: from, paths = [] }) =>
@@ -25,12 +26,13 @@ export function pathAttention(members: readonly Member[]): Attention[] {
 }
 
 /** @param reports reports with the same state about the same node */
-function itemOf(reports: readonly (PeerPath & { from: string; command: string })[], isBlamed: boolean): Attention[] {
+function itemOf(reports: readonly (PeerPath & { from: string; command: string })[], isBlamed: boolean): Finding[] {
   const { nodeId, state, command } = reports[0] as (typeof reports)[number]
   const peers = [...new Set(reports.map(({ from }) => from))].sort()
   const names = nodeList(peers)
-  const remedy = `Test the path: ${command}`
-  const common = { id: `path/${nodeId}/${state}`, node_id: nodeId, remedy }
+  const cause = state === 'unreachable' ? 'no-path' : 'indirect-path'
+  const remedy = `Test the path: ${command}. ${remedyOf({ cause })}`
+  const common = { id: `path/${nodeId}/${state}`, cause, node_id: nodeId, remedy } as const
   if (state === 'unreachable') {
     return [
       {
@@ -39,7 +41,6 @@ function itemOf(reports: readonly (PeerPath & { from: string; command: string })
         title: `Node ${nodeId} cannot be reached from ${names}`,
         brief: `cannot be reached from ${names}`,
         detail: 'The nodes are alive, but have no direct or relayed connection, so calls and events between them fail.',
-        remedy: `${remedy}. Open the port in one direction, or upgrade both nodes and a coordinator so that it can relay`,
       },
     ]
   }

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Member, MemberStatus } from '../../../../../src/base/member.ts'
-import { describePaths, type PeerPath } from '../../../../../src/base/peer-paths.ts'
-import { pathAttention } from '../../../../../src/telemetry/metrics/attention/path-attention.ts'
+import type { Member, MemberStatus } from '../../../../src/base/member.ts'
+import { describePaths, type PeerPath } from '../../../../src/base/peer-paths.ts'
+import { pathProblems } from '../../../../src/telemetry/problems/path-problems.ts'
 
 const member = (nodeId: string, paths: PeerPath[] = [], status: MemberStatus = 'alive') =>
   ({ status, record: { nodeId, paths } }) as Member
 const cutFrom = (...nodeIds: string[]): PeerPath[] => nodeIds.map((nodeId) => ({ nodeId, state: 'unreachable' }))
 const summary = (...members: Member[]): string[] =>
-  pathAttention(members)
+  pathProblems(members)
     .map(({ severity, title }) => `${severity}: ${title}`)
     .sort()
 

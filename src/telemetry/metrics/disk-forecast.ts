@@ -1,9 +1,9 @@
-import type { NodeId } from '../../../base/identity.ts'
-import { DAY_MS, HOUR_MS } from '../../../base/time.ts'
-import type { HistoryPoint } from '../../contract/machine-metrics.ts'
+import type { NodeId } from '../../base/identity.ts'
+import { DAY_MS, HOUR_MS } from '../../base/time.ts'
+import type { HistoryPoint } from '../contract/machine-metrics.ts'
 import { linearFit } from './linear-fit.ts'
-import { DISK_PERCENT } from '../machine-values.ts'
-import type { PersistedRing, MetricHistory } from '../metric-history.ts'
+import { DISK_PERCENT } from './machine-values.ts'
+import type { PersistedRing, MetricHistory } from './metric-history.ts'
 
 /** For each trend, how far back to look and the minimum number of rows needed. */
 const SHORT_TERM = { ring: 'minutes', ms: 3 * HOUR_MS, rowsMin: 30 } as const

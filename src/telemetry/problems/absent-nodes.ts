@@ -1,6 +1,6 @@
 import type { NodeId } from '../../base/identity.ts'
 import type { Member } from '../../base/member.ts'
-import type { Condition } from './alert.ts'
+import type { Finding } from '../contract/problem.ts'
 
 /** How long a node may be absent before an alert is raised. This is longer than a reboot takes, even with a disk check. */
 const AWAY_MS = 30 * 60_000
@@ -44,17 +44,17 @@ export class AbsentNodes {
     return isChanged
   }
 
-  conditions(nowMs: number): Condition[] {
+  findings(nowMs: number): Finding[] {
     return [...this.#leftMs]
       .filter(([, leftMs]) => leftMs > 0 && nowMs - leftMs >= AWAY_MS)
       .map(([nodeId, leftMs]) => ({
         id: `node/${nodeId}`,
+        cause: 'node-left',
         severity: 'error',
         title: `Node ${nodeId} was shut down and has not come back`,
         brief: 'was shut down and has not come back',
         detail: 'It left the cluster cleanly, as it would before a reboot.',
-        remedy: `Check that the machine is running and starts P2P Core at boot. Drain the node for a planned absence, or remove it permanently: p2p nodes remove ${nodeId}`,
-        nodeId,
+        node_id: nodeId,
         sinceMs: leftMs,
       }))
   }

@@ -1,9 +1,23 @@
+import { causeOfOutput, type FailureCause } from '../../base/failure-cause.ts'
 import type { EventKind, EventSeverity, EventType } from '../contract/timeline.ts'
 
 /*
- * REMOVE once upgrades from release 3.0.0 are no longer supported. That release reported service exits only through log messages, and stored
- * events without a type. Both are recognised here by their original wording, so do not reword these strings.
+ * The only place that recognises P2P Core's own wording. Older releases reported failures without a cause code, and stored events without a
+ * type. Do not reword these strings.
  */
+
+const OLD_REASONS: readonly [FailureCause, RegExp][] = [
+  ['out-of-memory', /memory limit|limits\.memoryMb/i],
+  ['limit', /limits\.\w+ in manifest\.json/],
+  ['health-check', /health check/i],
+  ['stopped', /stopped by a user|a person stopped it/i],
+  ['bundle-missing', /Bundle \w+ is missing on the coordinator/],
+]
+
+/** Infers the cause of a failure that an older node reported, or that an older coordinator stored. */
+export function causeOfOldReason(reason: string): FailureCause | undefined {
+  return OLD_REASONS.find(([, pattern]) => pattern.test(reason))?.[0] ?? causeOfOutput(reason)
+}
 
 /** Messages from a node's `Services` logger, and the outcome that each one reports. */
 export const SERVICE_EXIT_MESSAGES: ReadonlyMap<string, 'restarting' | 'given-up' | 'stopping'> = new Map([

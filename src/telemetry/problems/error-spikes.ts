@@ -1,6 +1,6 @@
 import type { NodeId } from '../../base/identity.ts'
 import { MINUTE_MS } from '../../base/time.ts'
-import type { Condition } from './alert.ts'
+import type { Finding } from '../contract/problem.ts'
 
 /** Number of recent minutes whose error rate is compared with the rate in the preceding hour (the baseline). */
 const NOW_MINUTES = 5
@@ -12,6 +12,8 @@ const SPIKE_FACTOR = 4
 /** A spike is over once there has been no error for this long, and for {@link QUIET_GAPS} times the mean gap between its errors. */
 const QUIET_MS = 15_000
 const QUIET_GAPS = 4
+/** Long enough for the alerts to see the spike once. */
+const LISTED_MS_MIN = 5_000
 const NODES_MAX = 4_096
 
 interface Errors {
@@ -19,8 +21,8 @@ interface Errors {
   minutes: Map<number, number>
   /** Times of the latest {@link ERRORS_MIN} errors. */
   latest: number[]
-  /** Whether a spike was reported after the last error. Errors that arrive late are reported once, although they are already over. */
-  isReported: boolean
+  /** When the spike was first listed after its last error. Errors that arrive late are listed briefly, although they are already over. */
+  listedMs?: number | undefined
 }
 
 /** Counts logged errors per node and minute, and detects spikes. */
@@ -31,18 +33,18 @@ export class ErrorSpikes {
     let known = this.#nodes.get(nodeId)
     if (!known) {
       if (this.#nodes.size >= NODES_MAX) return
-      this.#nodes.set(nodeId, (known = { minutes: new Map(), latest: [], isReported: false }))
+      this.#nodes.set(nodeId, (known = { minutes: new Map(), latest: [] }))
     }
     const { minutes, latest } = known
-    known.isReported = false
+    known.listedMs = undefined
     if (latest.push(nowMs) > ERRORS_MIN) latest.shift()
     const minute = Math.floor(nowMs / MINUTE_MS)
     minutes.set(minute, (minutes.get(minute) ?? 0) + 1)
   }
 
-  conditions(nowMs: number): Condition[] {
+  findings(nowMs: number): Finding[] {
     const minute = Math.floor(nowMs / MINUTE_MS)
-    const found: Condition[] = []
+    const found: Finding[] = []
     for (const [nodeId, known] of this.#nodes) {
       const { minutes, latest } = known
       let now = 0
@@ -58,16 +60,16 @@ export class ErrorSpikes {
       if (now < ERRORS_MIN || now < SPIKE_FACTOR * usual) continue
       const lastMs = Math.max(...latest)
       const gapMs = (lastMs - Math.min(...latest)) / latest.length
-      if (known.isReported && nowMs - lastMs >= Math.max(QUIET_MS, QUIET_GAPS * gapMs)) continue
-      known.isReported = true
+      known.listedMs ??= nowMs
+      if (nowMs - known.listedMs >= LISTED_MS_MIN && nowMs - lastMs >= Math.max(QUIET_MS, QUIET_GAPS * gapMs)) continue
       found.push({
         id: `logs/${nodeId}`,
+        cause: 'log-errors',
         severity: 'warning',
         title: `${nodeId} is logging many errors`,
         brief: 'is logging many errors',
         detail: `${now} errors in ${NOW_MINUTES} minutes; the usual number is ${usual < 1 ? 'close to 0' : `about ${Math.round(usual)}`}.`,
-        nodeId,
-        remedy: `View the errors: p2p logs --node ${nodeId} --level ERROR`,
+        node_id: nodeId,
       })
     }
     return found

@@ -1,4 +1,5 @@
-import type { Condition } from './alert.ts'
+import type { Finding } from '../contract/problem.ts'
+import type { ServiceExit } from '../timeline/log-events.ts'
 
 const WINDOW_MS = 10 * 60_000
 /** An alert is raised when a service exits this many times within the time window, even if the service is healthy in between. */
@@ -11,7 +12,7 @@ const TIMES_MAX = 100
 
 interface Exits {
   times: number[]
-  reason: string | undefined
+  last: Pick<ServiceExit, 'cause' | 'reason'>
   /** When the service last exited or was last seen failing. */
   downMs: number
   /** The longest time that the service stayed up between two exits. */
@@ -22,21 +23,21 @@ interface Exits {
 export class CrashLoops {
   readonly #services = new Map<string, Exits>()
 
-  add(service: string, timeMs: number, reason: string | undefined): void {
+  add(service: string, timeMs: number, last: Exits['last']): void {
     let known = this.#services.get(service)
     if (!known) {
       if (this.#services.size >= SERVICES_MAX) return
-      this.#services.set(service, (known = { times: [], reason, downMs: timeMs, uptimeMsMax: 0 }))
+      this.#services.set(service, (known = { times: [], last, downMs: timeMs, uptimeMsMax: 0 }))
     }
     known.times = [...known.times, timeMs].slice(-TIMES_MAX)
-    known.reason = reason
+    known.last = last
     known.uptimeMsMax = Math.max(known.uptimeMsMax, timeMs - known.downMs)
     known.downMs = Math.max(known.downMs, timeMs)
   }
 
   /** @param isFailing whether a service currently has missing or unhealthy instances */
-  conditions(nowMs: number, isFailing: (service: string) => boolean): Condition[] {
-    const found: Condition[] = []
+  findings(nowMs: number, isFailing: (service: string) => boolean): Finding[] {
+    const found: Finding[] = []
     for (const [service, known] of this.#services) {
       known.times = known.times.filter((timeMs) => nowMs - timeMs < WINDOW_MS)
       if (known.times.length === 0) this.#services.delete(service)
@@ -46,12 +47,13 @@ export class CrashLoops {
       if (known.times.length < EXITS_MIN || hasRecovered) continue
       found.push({
         id: `service/${service}/ends`,
+        cause: known.last.cause,
+        causedBy: [`service/${service}`],
         severity: 'error',
         title: `Service ${service} is in a crash loop`,
         brief: 'is in a crash loop',
-        detail: `It exited at least ${EXITS_MIN} times in 10 minutes. Last reason: ${known.reason ?? 'unknown'}.`,
+        detail: `It exited at least ${EXITS_MIN} times in 10 minutes. Last reason: ${known.last.reason ?? 'unknown'}.`,
         service,
-        remedy: `Find the cause: p2p why ${service}`,
       })
     }
     return found

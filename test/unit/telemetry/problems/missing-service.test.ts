@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { CurrentProblems } from '../../../../../src/telemetry/alerts/current-problems.ts'
-import { createClusterMetrics, createClusterWhy } from '../../../../../src/telemetry/coordinator/index.ts'
-import { ManualClock } from '../../../../support/manual-clock.ts'
-import { StubMembership } from '../../../service/support/node.ts'
+import { ClusterProblems, createClusterMetrics, createClusterWhy } from '../../../../src/telemetry/coordinator/index.ts'
+import { ManualClock } from '../../../support/manual-clock.ts'
+import { StubMembership } from '../../service/support/node.ts'
 
 /** A coordinator with one desired instance of `db` that no node reports. */
 function coordinator(status: object) {
@@ -22,17 +21,20 @@ function coordinator(status: object) {
     membership,
     metrics,
     deployments: { list: () => [deployed], drains: () => new Map() },
-    attention: () => metrics.attention(),
+    findings: () => metrics.findings(),
     isRevoked: () => false,
     timeline: { query: async () => ({ events: [] }) },
     logs: { query: async () => ({ lines: [] }) },
   }
-  const trouble = new CurrentProblems(needs as never)
-  const alertsAfter = (ms: number): string[] => {
+  const problems = new ClusterProblems(needs as never)
+  const problemsAfter = (ms: number): string[] => {
     clock.advance(ms)
-    return trouble.evaluate(clock.wallMs()).conditions.map(({ title, detail }) => `${title}: ${detail}`)
+    return problems
+      .list()
+      .groups.filter(({ service }) => service)
+      .map(({ title, detail }) => `${title}: ${detail}`)
   }
-  return { alertsAfter, why: () => createClusterWhy(needs as never).why('service', 'db') }
+  return { problemsAfter, why: () => createClusterWhy({ ...needs, problems } as never).why('service', 'db') }
 }
 
 const REASONS: [status: object, reason: string][] = [
@@ -44,11 +46,11 @@ const REASONS: [status: object, reason: string][] = [
 ]
 
 for (const [status, reason] of REASONS) {
-  test(`raises an alert for a service that is not running anywhere, and p2p why agrees: ${reason}`, async () => {
-    const { alertsAfter, why } = coordinator(status)
-    assert.deepEqual([alertsAfter(0), alertsAfter(20_000)], [[], []], 'nodes get time for their first report')
+  test(`reports a service that is not running anywhere, and p2p why agrees: ${reason}`, async () => {
+    const { problemsAfter, why } = coordinator(status)
+    assert.deepEqual([problemsAfter(0), problemsAfter(20_000)], [[], []], 'nodes get time for their first report')
     assert.deepEqual(
-      [alertsAfter(10_000), alertsAfter(10_000)],
+      [problemsAfter(10_000), problemsAfter(10_000)],
       [[], [`Service db is running 0 of 1 instances: ${reason}`]],
     )
     const answer = await why()

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { nextFullDisk } from '../../../../../src/telemetry/metrics/attention/disk-forecast.ts'
-import { MACHINE } from '../../../../../src/telemetry/metrics/machine-values.ts'
-import { MetricHistory, REPORTS } from '../../../../../src/telemetry/metrics/metric-history.ts'
+import { nextFullDisk } from '../../../../src/telemetry/metrics/disk-forecast.ts'
+import { MACHINE } from '../../../../src/telemetry/metrics/machine-values.ts'
+import { MetricHistory, REPORTS } from '../../../../src/telemetry/metrics/metric-history.ts'
 
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS

@@ -1,0 +1,39 @@
+/** Why a service's instance failed or cannot start. The code is set where the failure happens, and travels next to the human-readable reason. */
+export const FAILURE_CAUSES = [
+  'exit',
+  'out-of-memory',
+  'limit',
+  'health-check',
+  'disk',
+  'certificate',
+  'dependency',
+  'lease',
+  'start-failed',
+  'bundle-missing',
+  'placement',
+  'data',
+  'deploy',
+  'recovery',
+  'stopped',
+] as const
+export type FailureCause = (typeof FAILURE_CAUSES)[number]
+
+/** Returns undefined for anything that is not a known code, such as a code of a later release. */
+export function knownCause(code: unknown): FailureCause | undefined {
+  return FAILURE_CAUSES.find((cause) => cause === code)
+}
+
+const OUTPUT_PATTERNS: readonly [FailureCause, RegExp][] = [
+  ['out-of-memory', /out of memory|\bENOMEM\b|\bOOM\b/i],
+  ['disk', /ENOSPC|no space left|disk (?:is )?full/i],
+  ['certificate', /certificate (?:has expired|was revoked|is not|expired)|CERT_|unable to verify/i],
+]
+const UNREACHABLE =
+  /\bE(?:CONNREFUSED|CONNRESET|TIMEDOUT|HOSTUNREACH|PIPE|NOTFOUND)\b|connection (?:refused|reset|timed out|closed|terminated)|(?:could not|cannot|unable to) connect|no instance of/i
+
+/** Recognises the errors that other people's programs and the operating system print. */
+export function causeOfOutput(output: string): FailureCause | undefined {
+  // A Unix socket, such as a container engine's, is not another service.
+  const isDependency = UNREACHABLE.test(output) && !/\/\S+\.sock\b/.test(output)
+  return OUTPUT_PATTERNS.find(([, pattern]) => pattern.test(output))?.[0] ?? (isDependency ? 'dependency' : undefined)
+}

@@ -1,0 +1,109 @@
+import { z } from 'zod'
+import { FAILURE_CAUSES } from '../../base/failure-cause.ts'
+import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { EVENT_SEVERITIES } from './timeline.ts'
+
+export const PROBLEM_CAUSE = z
+  .enum([
+    ...FAILURE_CAUSES,
+    'unknown',
+    'calls-failing',
+    'moving',
+    'data-split',
+    'job-failed',
+    'job-stuck',
+    'node-down',
+    'node-suspect',
+    'node-left',
+    'node-silent',
+    'node-duplicate',
+    'no-path',
+    'indirect-path',
+    'clock',
+    'log-errors',
+    'node-certificate',
+    'server-certificate',
+    'host-certificate',
+    'certificate-pending',
+    'no-gateway',
+    'gateway-down',
+    'gateway-crashed',
+    'gateway-outdated',
+    'dns',
+    'service-missing',
+    'no-instance',
+    'requests-failing',
+    'tasks-dead-lettered',
+    'tasks-backlog',
+    'tasks-on-drained-node',
+    'backup',
+    'coordinator',
+    'alert-delivery',
+  ])
+  .register(SCHEMA_DOCS, { id: 'ProblemCause', description: 'Later releases may add codes' })
+export type ProblemCause = z.infer<typeof PROBLEM_CAUSE>
+
+/** Worst first. */
+export const IMPACTS = ['site-down', 'service-down', 'site-degraded', 'indirect'] as const
+
+/** Something that is wrong in the cluster now. Alerts, `p2p status`, `p2p why` and the dashboard all present this type. */
+export const PROBLEM = z
+  .object({
+    id: describe(z.string(), 'Stable for as long as the problem lasts. Its alert has the same ID'),
+    cause: PROBLEM_CAUSE,
+    subject: z.object({ kind: z.enum(['host', 'service', 'node', 'cluster']), name: z.string() }),
+    impact: describe(z.enum(IMPACTS), 'The effect on visitors'),
+    severity: z.enum(EVENT_SEVERITIES),
+    title: z.string(),
+    brief: describe(
+      z.string().optional(),
+      'The title without the name of the service or node, for display next to that name',
+    ),
+    detail: z.string(),
+    node_id: z.string().optional(),
+    service: z.string().optional(),
+    host: describe(z.string().optional(), 'The host that clients cannot reach'),
+    remedy: z.string(),
+    since: z.iso.datetime(),
+    caused_by: describe(z.string().optional(), 'ID of the problem that explains this one'),
+  })
+  .register(SCHEMA_DOCS, { id: 'ClusterProblem' })
+export type Problem = z.infer<typeof PROBLEM>
+
+/** A problem together with its consequences and the other problems of the same service. Impact and severity are the worst of them all. */
+export const PROBLEM_GROUP = PROBLEM.extend({
+  headline: describe(z.string(), 'For example, `payments is down`'),
+  note: describe(z.string(), 'The headline without the name of its subject'),
+  is_restarting: describe(z.boolean(), 'Whether the service is in a crash loop'),
+  ids: describe(z.array(z.string()), 'IDs of all problems in the group'),
+  services: describe(z.array(z.string()), 'Affected services'),
+  hosts: describe(z.array(z.string()), 'Affected hosts'),
+  nodes: describe(z.array(z.string()), 'Nodes on which the problem occurs'),
+}).register(SCHEMA_DOCS, { id: 'ProblemGroup' })
+export type ProblemGroup = z.infer<typeof PROBLEM_GROUP>
+
+/** A problem as its detector reports it. The cluster's list adds the subject, and any start time or remedy that is missing. */
+export interface Finding extends Omit<Problem, 'subject' | 'impact' | 'remedy' | 'since' | 'caused_by'> {
+  impact?: Problem['impact']
+  /** Replaces the cause's usual remedy. */
+  remedy?: string | undefined
+  sinceMs?: number | undefined
+  /** IDs of the problems that would explain this one. */
+  causedBy?: readonly string[]
+  /** All nodes on which the problem occurs, if there may be several. */
+  nodes?: readonly string[]
+  /** Marks a problem that usually clears within seconds. It is informational until it has lasted longer. */
+  isTransient?: boolean
+}
+
+export interface ProblemList {
+  /** Worst first. Includes informational items. */
+  all: Problem[]
+  /** Worst first. The cluster is healthy if there are none. */
+  groups: ProblemGroup[]
+}
+
+/** The leader's list of problems. */
+export interface ProblemSource {
+  list(): ProblemList
+}

@@ -1,0 +1,136 @@
+import type { Finding, ProblemCause } from '../contract/problem.ts'
+import type { WhyCategory } from '../contract/why-schemas.ts'
+
+/**
+ * The category that `p2p why` reports for each cause, and its remedy. A sentence is left out if the problem lacks the service, node or host
+ * that the sentence names.
+ */
+const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, remedy: string]>> = {
+  exit: [
+    'exit',
+    'Read the latest logs: p2p logs {service}. If the service was just deployed, roll it back: p2p rollback {service}',
+  ],
+  'out-of-memory': [
+    'out-of-memory',
+    'Raise limits.memoryMb in manifest.json and redeploy, or look for a memory leak with p2p top.',
+  ],
+  limit: [
+    'limit',
+    'Raise the limit in manifest.json and redeploy, or look for the cause in the logs: p2p logs {service}',
+  ],
+  'health-check': [
+    'health-check',
+    'Review the health check in manifest.json, and read the logs from that time: p2p logs {service}',
+  ],
+  disk: ['disk', 'Free up space, or enlarge the file system that holds state_directory.'],
+  certificate: ['certificate', 'Run p2p ca, and search the logs: p2p logs --grep certificate'],
+  dependency: ['exit', 'Check the service that it needs with p2p why, and the connection to its node with p2p nodes'],
+  lease: ['placement', 'Wait for the lease, or restore the connection to the nodes that are not responding: p2p nodes'],
+  'start-failed': [
+    'placement',
+    'Fix the reported problem; the node retries automatically. For details: p2p services {service}',
+  ],
+  'bundle-missing': ['placement', 'Upload its files again: p2p deploy FOLDER'],
+  placement: [
+    'placement',
+    'Add nodes, change the labels or reserve fewer resources. To preview the placement: p2p plan {service}',
+  ],
+  data: ['data', "Check which node has the service's data: p2p services {service}"],
+  deploy: ['deploy', 'Fix the problem and redeploy. To see earlier versions: p2p history {service}'],
+  recovery: ['placement', 'Check the restored state and confirm it: p2p recovery'],
+  stopped: [
+    'stopped',
+    'To start it again: p2p start {service}. To show a maintenance page instead: p2p hosts pause {host}',
+  ],
+  unknown: ['errors', 'Check its instances: p2p services {service}. Read its logs: p2p logs {service}'],
+  'calls-failing': ['errors', 'View the errors: p2p logs {service} --level WARNING'],
+  moving: ['data', 'Wait for the move to finish.'],
+  'data-split': [
+    'data',
+    'List the copies: p2p data {service}. To use one, run p2p data restore {service} ID. Delete the set that you do not need: p2p data delete {service} ID',
+  ],
+  'job-failed': [
+    'exit',
+    "Read the job's logs: p2p logs {service}. The problem ends when a run succeeds, or when you stop or remove the job.",
+  ],
+  'job-stuck': [
+    'deploy',
+    "Check the job's logs. If it is stuck, stop and start the job; the next run will start on schedule.",
+  ],
+  'node-down': [
+    'node',
+    'Check that the machine is running and connected; the node rejoins automatically. To remove it permanently: p2p nodes remove {node}',
+  ],
+  'node-suspect': ['node', 'Check that the machine is running and connected; the node rejoins automatically.'],
+  'node-left': [
+    'stopped',
+    'Check that the machine is running and starts P2P Core at boot. Drain the node for a planned absence, or remove it permanently: p2p nodes remove {node}',
+  ],
+  'node-silent': ['node', 'Test the connection: p2p ping {node}. Read its log: p2p logs --node {node} --level WARNING'],
+  'node-duplicate': [
+    'node',
+    'Give the refused machine a different node_id and restart it. To replace the existing node with that machine instead, run: p2p nodes approve {node}',
+  ],
+  'no-path': ['node', 'Open the port in one direction, or upgrade both nodes and a coordinator so that it can relay'],
+  'indirect-path': ['node', 'Open the port in both directions if you want a direct connection'],
+  clock: ['node', 'Enable time synchronisation (NTP) on both machines.'],
+  'log-errors': [
+    'errors',
+    'View the errors: p2p logs --node {node} --level ERROR. View the errors: p2p logs {service} --level ERROR',
+  ],
+  'node-certificate': ['certificate', 'To see why renewal is failing, search the log of {node} for "certificate".'],
+  'server-certificate': [
+    'certificate',
+    'On the machine that uses the certificate, check that the ACME client (such as lego or certbot) runs daily, and read its output.',
+  ],
+  'host-certificate': ['certificate', 'Find out why it is not renewed: p2p hosts check {host}'],
+  'certificate-pending': ['certificate', 'p2p hosts check {host}'],
+  'no-gateway': ['gateway', 'Check the gateways with p2p gateways, or add one: p2p gateways add NODE'],
+  'gateway-down': ['gateway', 'The gateway retries automatically. For details: p2p logs --node {node} --level WARNING'],
+  'gateway-crashed': ['gateway', "Check the machine's memory and the log: p2p logs --node {node} --level ERROR"],
+  'gateway-outdated': [
+    'gateway',
+    "This is retried automatically. Check the node's disk space and its log: p2p logs --node {node} --level WARNING",
+  ],
+  dns: ['dns', 'Point the DNS records at your gateways: p2p hosts check {host}'],
+  'service-missing': [
+    'placement',
+    'Deploy the service, or route the host to a different service: p2p hosts set {host} --service NAME',
+  ],
+  'no-instance': ['placement', 'Find the cause: p2p why {service}'],
+  'requests-failing': [
+    'errors',
+    "View the requests: p2p logs --host {host} --level WARNING. View the service's logs: p2p logs {service}",
+  ],
+  'tasks-dead-lettered': [
+    'tasks',
+    'To see why, run p2p tasks --node {node} --service {service}. Once you have fixed the cause, run p2p tasks retry --all --node {node} --service {service}',
+  ],
+  'tasks-backlog': [
+    'tasks',
+    'Check that {service} is running and keeping up. To see why the tasks are waiting: p2p tasks --node {node} --service {service}',
+  ],
+  'tasks-on-drained-node': [
+    'tasks',
+    'Keep {node} running, or start it again. To see your choices, run: p2p drain {node}',
+  ],
+  backup: ['data', 'Until this is fixed, back up manually: p2p storage backup FILE --config FILE'],
+  coordinator: ['node', 'To see the state of every coordinator: p2p coordinators'],
+  'alert-delivery': ['errors', 'Fix the target, then test it: p2p alerts test'],
+}
+
+export function categoryOf(cause: ProblemCause): WhyCategory {
+  return CAUSES[cause][0]
+}
+
+export function remedyOf(problem: Pick<Finding, 'cause' | 'remedy' | 'service' | 'node_id' | 'host'>): string {
+  const { cause, remedy, service, node_id: node, host } = problem
+  // A remedy that starts with a command is not capitalised.
+  if (remedy !== undefined) return remedy.replace(/^(?!p2p )./, (first) => first.toUpperCase())
+  const names: Record<string, string | undefined> = { '{service}': service, '{node}': node, '{host}': host }
+  return CAUSES[cause][1]
+    .split('. ')
+    .filter((part) => (part.match(/\{\w+\}/g) ?? []).every((key) => names[key] !== undefined))
+    .join('. ')
+    .replace(/\{\w+\}/g, (key) => names[key] as string)
+}

@@ -1,0 +1,117 @@
+import { type ControlStore, getJson, jsonValue, type Operation } from '../../base/control-store.ts'
+import type { NodeId } from '../../base/identity.ts'
+import type { Member, Membership } from '../../base/member.ts'
+import type { Clock } from '../../base/time.ts'
+import type { LogLine } from '../contract/log-line.ts'
+import type { Finding, ProblemList, ProblemSource } from '../contract/problem.ts'
+import type { DeployedService } from '../timeline/deployment-events.ts'
+import { serviceExitOf } from '../timeline/log-events.ts'
+import { AbsentNodes } from './absent-nodes.ts'
+import { CrashLoops } from './crash-loops.ts'
+import { ErrorSpikes } from './error-spikes.ts'
+import { ProblemTracker } from './problem-list.ts'
+import { deploymentProblems, withExplanation } from './service-problems.ts'
+
+export interface ClusterProblemsNeeds {
+  clock: Clock
+  store: ControlStore
+  membership: Pick<Membership, 'members'>
+  deployments: {
+    list(): readonly DeployedService[]
+    /** Returns the drained nodes, on which no services may be placed. */
+    drains(): ReadonlyMap<NodeId, unknown>
+  }
+  /** Whether the node was revoked or removed, so that its absence is expected. */
+  isRevoked: (nodeId: NodeId) => boolean
+  /** Returns what other components have found: in the nodes' reports, in backups and among the coordinators. */
+  findings: () => readonly Finding[]
+}
+
+const NODES = 'alerts/nodes'
+/** Log lines that are already this old when they arrive are not counted. */
+const LATE_MS = 300_000
+
+/** The one list of what is wrong in the cluster. It is computed from the current state on every call, so that all readers agree. */
+export class ClusterProblems implements ProblemSource {
+  readonly #needs: ClusterProblemsNeeds
+  readonly #sources: ClusterProblemsNeeds['findings'][]
+  readonly #tracker = new ProblemTracker()
+  readonly #errors = new ErrorSpikes()
+  readonly #crashLoops = new CrashLoops()
+  #absent = new AbsentNodes({})
+
+  constructor(needs: ClusterProblemsNeeds) {
+    this.#needs = needs
+    this.#sources = [needs.findings]
+  }
+
+  addSource(findings: () => readonly Finding[]): void {
+    this.#sources.push(findings)
+  }
+
+  async load(): Promise<void> {
+    this.#absent = new AbsentNodes((await getJson<Record<NodeId, number>>(this.#needs.store, NODES)) ?? {})
+  }
+
+  /** Notes which nodes have left. @returns whether {@link toStore} has changed */
+  trackAbsences(): boolean {
+    const { membership, deployments, isRevoked, clock } = this.#needs
+    const drained = new Set(deployments.drains().keys())
+    return this.#absent.update(membership.members(), { drained, isRevoked }, clock.wallMs())
+  }
+
+  /** Returns a store operation that saves the state needed after a restart. */
+  toStore(): Operation {
+    return { type: 'put', key: NODES, value: jsonValue(this.#absent.toStore()) }
+  }
+
+  /** Counts a cluster log line of level `WARNING` or above. */
+  count(line: LogLine): void {
+    const { nodeId, timeMs, level } = line
+    // A node that was offline may deliver log lines that are days old. Those lines must not count as a current spike in errors.
+    if (this.#needs.clock.wallMs() - timeMs >= LATE_MS) return
+    const exit = serviceExitOf(line)
+    if (exit?.hasEnded) this.#crashLoops.add(exit.service, timeMs, exit)
+    else if (level === 'ERROR' || level === 'CRITICAL') this.#errors.add(nodeId, timeMs)
+  }
+
+  list(): ProblemList {
+    const { clock, membership, deployments } = this.#needs
+    const nowMs = clock.wallMs()
+    const members = membership.members()
+    const dead = members.filter(({ status }) => status === 'dead')
+    const deployed = new Map(deployments.list().map((status) => [status.deployment.service, status]))
+    const reported = this.#sources
+      .flatMap((findings) => findings())
+      .map((finding) => {
+        const { cause, service, node_id: nodeId } = finding
+        if (cause !== 'unknown' || service === undefined || nodeId !== undefined) return finding
+        const lostOn = dead.filter((member) => servicesOf(member).includes(service)).map(({ record }) => record.nodeId)
+        return withExplanation(finding, deployed.get(service), lostOn)
+      })
+    const ids = new Set(reported.map(({ id }) => id))
+    const spikes = this.#errors.findings(nowMs).map((spike) => {
+      const member = members.find(({ record }) => record.nodeId === spike.node_id)
+      const services = [
+        ...reported.flatMap(({ service, node_id: nodeId }) => (nodeId === spike.node_id ? (service ?? []) : [])),
+        ...(member ? servicesOf(member) : []),
+      ]
+      const own = reported.filter(({ service }) => service !== undefined && services.includes(service))
+      return { ...spike, causedBy: [...own.map(({ id }) => id), `node/${spike.node_id}`] }
+    })
+    return this.#tracker.update(
+      [
+        ...reported,
+        ...[...deployed.values()].flatMap((status) => deploymentProblems(status, nowMs)),
+        ...this.#crashLoops.findings(nowMs, (service) => ids.has(`service/${service}`)),
+        ...this.#absent.findings(nowMs),
+        ...spikes,
+      ],
+      nowMs,
+    )
+  }
+}
+
+function servicesOf({ record }: Member): string[] {
+  return record.services.map(({ name }) => name)
+}

@@ -1,0 +1,206 @@
+import type { NodeId } from '../../base/identity.ts'
+import type { Member } from '../../base/member.ts'
+import type { PendingNode } from '../../pki/contract/enrolment.ts'
+import { DAY_MS, HOUR_MS } from '../../base/time.ts'
+import type { Finding } from '../contract/problem.ts'
+import { spanText } from './wording.ts'
+
+/** A certificate issued to an ACME client, which is responsible for renewing it. */
+export interface ServerCertificate {
+  names: readonly string[]
+  notBeforeMs: number
+  notAfterMs: number
+}
+
+export interface MachineFacts {
+  nodeId: NodeId
+  disk: { percent: number; free: number }
+  /** Hourly growth of `disk.percent` over the last few hours; 0 if it is not growing. */
+  diskPercentPerHour: number
+  /** How far the node's clock is behind the coordinator's, in milliseconds; negative if it is ahead. */
+  clockBehindMs: number
+  certificate: { notBeforeMs: number; notAfterMs: number } | undefined
+}
+
+/**
+ * A certificate with less time left than this should already have been renewed. Renewal starts a month before expiry. For a short-lived
+ * certificate, renewal starts after two thirds of its lifetime.
+ */
+const CERTIFICATE_WARNING_MS = 30 * DAY_MS
+const CERTIFICATE_ERROR_MS = 3 * DAY_MS
+/**
+ * Warning threshold for the certificates of ACME clients. Like nodes, these clients renew a month before expiry, but some of them check only
+ * once a week, so this threshold is shorter. A certificate that expired over a week ago is assumed to be abandoned.
+ */
+const SERVER_WARNING_MS = 20 * DAY_MS
+const SERVER_ABANDONED_MS = 7 * DAY_MS
+const DISK_WARNING_PERCENT = 90
+const DISK_ERROR_PERCENT = 97
+/** A warning is shown if a disk is expected to fill up within this many hours, even if it still has free space. */
+const DISK_FULL_WARNING_HOURS = 24
+/**
+ * Clock skew that triggers a warning. The threshold is low because the validity of certificates and tokens is checked to the second. By
+ * contrast, log timestamps are corrected only once the skew reaches a minute.
+ */
+const CLOCK_WARNING_MS = 5_000
+const CLOCK_ERROR_MS = 60_000
+
+export function memberProblems({ record: { nodeId }, status, sinceMs }: Member): Finding[] {
+  if (status !== 'dead' && status !== 'suspect') return []
+  const isDead = status === 'dead'
+  const brief = isDead ? 'is not responding' : 'may be down'
+  return [
+    {
+      id: `node/${nodeId}`,
+      cause: isDead ? 'node-down' : 'node-suspect',
+      severity: isDead ? 'error' : 'warning',
+      title: `Node ${nodeId} ${brief}`,
+      brief,
+      detail: isDead ? 'No other node can reach it.' : 'Some nodes cannot reach it, and others are probing it.',
+      node_id: nodeId,
+      sinceMs,
+    },
+  ]
+}
+
+/** Describes a live node whose reports do not arrive. */
+export function silentNodeProblem(nodeId: NodeId): Finding {
+  return {
+    id: `node/${nodeId}/silent`,
+    cause: 'node-silent',
+    severity: 'warning',
+    title: `Node ${nodeId} is not reporting`,
+    brief: 'is not reporting',
+    detail: 'It is alive, but its reports do not reach this coordinator, so the state of its services is unknown.',
+    node_id: nodeId,
+  }
+}
+
+/** Reports a machine that asks to join under the name of a live node. @param holder the member with that name */
+export function duplicateProblems(waiting: PendingNode, holder: Member | undefined): Finding[] {
+  if (holder?.status !== 'alive') return []
+  const { nodeId, addresses } = holder.record
+  return [
+    {
+      id: `copy/${nodeId}`,
+      cause: 'node-duplicate',
+      severity: 'warning',
+      title: `Two machines claim to be ${nodeId}`,
+      detail: `${nodeId} is running at ${addresses[0] ?? ''}. The machine at ${waiting.remote_address} was refused and may be a clone.`,
+      node_id: nodeId,
+      sinceMs: waiting.requested_at_ms,
+    },
+  ]
+}
+
+export function machineProblems(machine: MachineFacts, nowMs: number): Finding[] {
+  return [...certificateProblems(machine, nowMs), ...diskProblems(machine), ...clockProblems(machine)]
+}
+
+function certificateProblems({ nodeId, certificate }: MachineFacts, nowMs: number): Finding[] {
+  if (!certificate) return []
+  const { notBeforeMs, notAfterMs } = certificate
+  const leftMs = notAfterMs - nowMs
+  const lifeMs = notAfterMs - notBeforeMs
+  if (leftMs > Math.min(CERTIFICATE_WARNING_MS, lifeMs / 3)) return []
+  return [
+    {
+      id: `certificate/${nodeId}`,
+      cause: 'node-certificate',
+      ...certificateExpiry(nodeId, leftMs, lifeMs),
+      brief: leftMs > 0 ? `certificate expires ${inTime(leftMs)}` : 'certificate has expired',
+      detail: 'It should have been renewed by now.',
+      node_id: nodeId,
+    },
+  ]
+}
+
+/** Whether a server's certificate is overdue for renewal. */
+export function isRenewalOverdue(
+  { notBeforeMs, notAfterMs }: Pick<ServerCertificate, 'notBeforeMs' | 'notAfterMs'>,
+  nowMs: number,
+): boolean {
+  return notAfterMs - nowMs <= Math.min(SERVER_WARNING_MS, (notAfterMs - notBeforeMs) / 5)
+}
+
+/** Reports the overdue certificates of ACME clients. Several servers may share a name, so the certificate that expires first comes first. */
+export function serverProblems(servers: readonly ServerCertificate[], nowMs: number): Finding[] {
+  return servers
+    .filter((server) => isRenewalOverdue(server, nowMs) && nowMs - server.notAfterMs <= SERVER_ABANDONED_MS)
+    .sort((a, b) => a.notAfterMs - b.notAfterMs)
+    .map(({ names, notBeforeMs, notAfterMs }) => {
+      const [name = 'a server'] = names
+      const id = `certificate/server/${name}`
+      const isCovered = servers.some(
+        (other) => !isRenewalOverdue(other, nowMs) && names.every((one) => other.names.includes(one)),
+      )
+      return {
+        id,
+        cause: 'server-certificate',
+        ...certificateExpiry(name, notAfterMs - nowMs, notAfterMs - notBeforeMs),
+        detail: 'Its ACME client should have renewed it by now.',
+        ...(isCovered && {
+          severity: 'warning',
+          detail:
+            'Another certificate for this name is still valid. It may belong to a second server or a replacement ACME client.',
+          remedy: `Check whether a server still uses the old certificate, and whether that server's ACME client is running. If the certificate is unused, run: p2p alerts ack ${id}`,
+        }),
+      }
+    })
+}
+
+export function certificateExpiry(whose: string, leftMs: number, lifeMs: number): Pick<Finding, 'severity' | 'title'> {
+  return {
+    severity: leftMs <= Math.min(CERTIFICATE_ERROR_MS, lifeMs / 10) ? 'error' : 'warning',
+    title:
+      leftMs > 0 ? `The certificate of ${whose} expires ${inTime(leftMs)}` : `The certificate of ${whose} has expired`,
+  }
+}
+
+function diskProblems({ nodeId, disk, diskPercentPerHour }: MachineFacts): Finding[] {
+  const hoursLeft = diskPercentPerHour > 0 ? (100 - disk.percent) / diskPercentPerHour : Number.POSITIVE_INFINITY
+  if (disk.percent < DISK_WARNING_PERCENT && hoursLeft > DISK_FULL_WARNING_HOURS) return []
+  const full =
+    Number.isFinite(hoursLeft) && hoursLeft < 30 * 24
+      ? ` At this rate it will be full ${inTime(hoursLeft * HOUR_MS)}.`
+      : ''
+  return [
+    {
+      id: `disk/${nodeId}`,
+      cause: 'disk',
+      severity: disk.percent >= DISK_ERROR_PERCENT ? 'error' : 'warning',
+      title: `The disk of ${nodeId} is ${Math.floor(disk.percent)} % full`,
+      brief: `disk is ${Math.floor(disk.percent)} % full`,
+      detail: `${(disk.free / 2 ** 30).toFixed(1)} GiB free.${full}`,
+      node_id: nodeId,
+    },
+  ]
+}
+
+function clockProblems({ nodeId, clockBehindMs }: MachineFacts): Finding[] {
+  const offMs = Math.abs(clockBehindMs)
+  if (offMs < CLOCK_WARNING_MS) return []
+  const off = offMs < 120_000 ? `${Math.round(offMs / 1_000)} s` : spanText(offMs)
+  return [
+    {
+      id: `clock/${nodeId}`,
+      cause: 'clock',
+      severity: offMs >= CLOCK_ERROR_MS ? 'error' : 'warning',
+      title: `The clock of ${nodeId} is ${off} ${clockBehindMs > 0 ? 'behind' : 'ahead'}`,
+      brief: `clock is ${off} ${clockBehindMs > 0 ? 'behind' : 'ahead'}`,
+      detail:
+        "The difference is measured against this coordinator's clock. Certificates and tokens can be verified only if the time is correct.",
+      node_id: nodeId,
+    },
+  ]
+}
+
+/** Formats a time span as `in 3 days`, `in 5 hours`, `in 20 minutes` or `in a minute`. */
+function inTime(ms: number): string {
+  const days = Math.floor(ms / DAY_MS)
+  const hours = Math.floor(ms / HOUR_MS)
+  if (days >= 2) return `in ${days} days`
+  const minutes = Math.round(ms / 60_000)
+  if (hours >= 2) return `in ${hours} hours`
+  return minutes >= 2 ? `in ${minutes} minutes` : 'in a minute'
+}

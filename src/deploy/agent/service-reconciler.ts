@@ -18,6 +18,7 @@ import { specOf, type SpecNeeds } from './deployment-spec.ts'
 
 /** Backoff after failed attempts. */
 const RETRY = { minMs: 1_000, maxMs: 60_000 }
+const RUN_STOPPED = 'stopped before it finished'
 /** Maximum run time of a TypeScript job, unless its manifest sets `startTimeoutMs`. */
 const RUN_MS_MAX = 86_400_000
 const LEASE_LOST = 'stopped because the node lost its singleton lease'
@@ -331,15 +332,19 @@ export class ServiceReconciler {
     await this.#needs.onInUse(this.service, deployment.artifact)
   }
 
-  /** Starts each job run exactly once. A run interrupted by a node shutdown has an unknown result, so it counts as failed. */
+  /**
+   * Starts each job run exactly once, and stops a run that the plan no longer names. A run interrupted by a node shutdown has an unknown result,
+   * so it counts as failed.
+   */
   async #convergeJob(target: Assignment, signal: AbortSignal): Promise<void> {
     const { host } = this.#needs
     const { run, deployment } = target
     const last = this.#needs.run(this.service)
     if (last?.state === 'running') {
       const end = this.#runResult()
-      if (!end) return
-      await this.#saveRun({ ...last, ...end })
+      if (!end && run?.id === last.id) return
+      if (!end) await host.remove(this.service)
+      await this.#saveRun({ ...last, ...(end ?? { state: 'failed', exit: RUN_STOPPED }) })
     }
     if (!run || run.id === last?.id) return
     this.#waitsFor = missingDependency(deployment, this.#needs.membership.members())

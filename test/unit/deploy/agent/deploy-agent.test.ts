@@ -415,6 +415,13 @@ describe('a job', () => {
     assert.deepEqual(node.report.assignments[0]?.run, { id: 'r2', state: 'failed', exit: 'exit code 3' })
   })
 
+  test('is stopped when the plan no longer names its run', async () => {
+    await node.take({ revision: 1, assignments: [assignment(job, 1, 'r1')] })
+    await node.take({ revision: 2, assignments: [assignment(job)] })
+    assert.deepEqual(node.host.calls, ['deploy backup 1.0.0', 'remove backup'])
+    assert.deepEqual(node.report.assignments[0]?.run, { id: 'r1', state: 'failed', exit: 'stopped before it finished' })
+  })
+
   test('fails without a retry if it cannot start', async () => {
     node.host.failures.set('backup', new Error('no such program'))
     await node.take({ revision: 1, assignments: [assignment(job, 1, 'r1')] })

@@ -59,13 +59,13 @@ export class SecretMask {
     const ranges = this.#find(text, ESCAPE_DEPTH)
     if (text.length >= TRUNCATED_CHARACTERS_MIN && text.endsWith('…'))
       ranges.push([text.length - 1 - HEAD_CHARACTERS, text.length - 1])
-    let masked = ''
+    let maskingLogger = ''
     let from = 0
     for (const [start, end] of ranges.sort(([a], [b]) => a - b)) {
-      if (start >= from) masked += text.slice(from, start) + REDACTED
+      if (start >= from) maskingLogger += text.slice(from, start) + REDACTED
       from = Math.max(from, end)
     }
-    return masked + text.slice(from)
+    return maskingLogger + text.slice(from)
   }
 
   /** Masks the names and values of plain JSON. */
@@ -88,16 +88,16 @@ export class SecretMask {
 
   /** Wraps a logger that receives arbitrary values, such as errors. */
   logger(log: Logger): Logger {
-    const masked = (level: Exclude<keyof Logger, 'child'>) => (message: string, fields?: LogFields) => {
+    const maskingLogger = (level: Exclude<keyof Logger, 'child'>) => (message: string, fields?: LogFields) => {
       if (this.#forms.size === 0) log[level](message, fields)
       else log[level](this.text(redactMessage(message)), fields && this.fields(redactFields(fields)))
     }
     return {
-      debug: masked('debug'),
-      info: masked('info'),
-      warning: masked('warning'),
-      error: masked('error'),
-      critical: masked('critical'),
+      debug: maskingLogger('debug'),
+      info: maskingLogger('info'),
+      warning: maskingLogger('warning'),
+      error: maskingLogger('error'),
+      critical: maskingLogger('critical'),
       child: (name) => this.logger(log.child(name)),
     }
   }

@@ -74,15 +74,15 @@ function interruption(): Interruption {
     else if (performance.now() - requestedMs > ECHO_MS_MAX) process.exit(EXIT_INTERRUPTED)
     controller.abort(new Error(`received ${name}`))
   }
-  const orphaned = (): void => controller.abort(new Error('the parent process exited'))
+  const onParentExit = (): void => controller.abort(new Error('the parent process exited'))
   for (const name of STOP_SIGNALS) process.on(name, ask)
-  process.once('disconnect', orphaned)
+  process.once('disconnect', onParentExit)
   return {
     signal: controller.signal,
     dispose() {
       if (controller.signal.aborted) setTimeout(exitWhenDone, EXIT_MS_MAX).unref()
       for (const name of STOP_SIGNALS) process.off(name, ask)
-      process.off('disconnect', orphaned)
+      process.off('disconnect', onParentExit)
       // An open channel would keep the process alive after its work is done.
       if (process.connected) process.disconnect?.()
     },

@@ -70,10 +70,10 @@ function redirectOutput(command: CommandUnknownOpts, cli: CliContext): void {
 function refuseOppositeOptions(command: CommandUnknownOpts): void {
   for (const negative of command.options.filter(({ negate }) => negate)) {
     const pair = command.options.filter((option) => option.attributeName() === negative.attributeName())
-    const given = new Set<unknown>()
+    const provided = new Set<unknown>()
     for (const option of pair) {
       command.on(`option:${option.name()}`, () => {
-        if (given.add(option).size > 1)
+        if (provided.add(option).size > 1)
           command.error(`error: ${pair.map(({ long }) => long).join(' and ')} cannot be used together`)
       })
     }
@@ -131,8 +131,8 @@ function refuseBefore(child: CommandUnknownOpts, names: string): void {
  */
 function refuseMisplacedOptions(parent: CommandUnknownOpts): void {
   parent.hook('preSubcommand', (_parent, child) => {
-    const given = parent.options.filter((option) => parent.getOptionValueSource(option.attributeName()) === 'cli')
-    if (given.length > 0) refuseBefore(child, given.map((option) => option.long).join(', '))
+    const provided = parent.options.filter((option) => parent.getOptionValueSource(option.attributeName()) === 'cli')
+    if (provided.length > 0) refuseBefore(child, provided.map((option) => option.long).join(', '))
   })
   parent.commands.forEach(refuseMisplacedOptions)
 }

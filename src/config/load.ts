@@ -182,15 +182,15 @@ function resolveValues(values: ConfigValues, sources: ConfigSources, workingDire
 }
 
 function etcdOf(values: ConfigValues, homeDirectory: string): NodeConfig['etcd'] {
-  const resolved = (path: string | undefined): string | undefined => path && resolvePath(homeDirectory, path)
+  const resolveOptional = (path: string | undefined): string | undefined => path && resolvePath(homeDirectory, path)
   return {
     // As in a shell, a bare name is looked up on the PATH.
-    path: /[/\\]/.test(values.etcd_path ?? '') ? resolved(values.etcd_path) : values.etcd_path,
+    path: /[/\\]/.test(values.etcd_path ?? '') ? resolveOptional(values.etcd_path) : values.etcd_path,
     peerPort: values.etcd_peer_port,
     endpoints: (values.etcd_endpoints ?? []).map((url) => new URL(url).origin),
-    caFile: resolved(values.etcd_ca_file),
-    certFile: resolved(values.etcd_cert_file),
-    keyFile: resolved(values.etcd_key_file),
+    caFile: resolveOptional(values.etcd_ca_file),
+    certFile: resolveOptional(values.etcd_cert_file),
+    keyFile: resolveOptional(values.etcd_key_file),
   }
 }
 

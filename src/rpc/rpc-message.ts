@@ -210,12 +210,12 @@ function parseRequest(header: string, params: RawJson | undefined): RpcMessage |
 }
 
 /** Cache of parsed header suffixes (the part after the timeout and IDs). Most requests use one of only a few distinct suffixes. */
-const rests = new Map<string, Omit<CallHeader, 'timeoutMs' | 'traceId'>>()
+const sharedHeaders = new Map<string, Omit<CallHeader, 'timeoutMs' | 'traceId'>>()
 const RESTS_MAX = 256
 const REST_LENGTH_MAX = 512
 
 function parseRest(text: string): Omit<CallHeader, 'timeoutMs' | 'traceId'> | undefined {
-  const known = rests.get(text)
+  const known = sharedHeaders.get(text)
   if (known || text.length > REST_LENGTH_MAX) return known
   let rest: CallHeader | undefined
   try {
@@ -224,8 +224,8 @@ function parseRest(text: string): Omit<CallHeader, 'timeoutMs' | 'traceId'> | un
     return undefined
   }
   if (!rest) return undefined
-  if (rests.size >= RESTS_MAX) rests.clear()
-  rests.set(text, rest)
+  if (sharedHeaders.size >= RESTS_MAX) sharedHeaders.clear()
+  sharedHeaders.set(text, rest)
   return rest
 }
 

@@ -297,8 +297,8 @@ export class SimulatedNetwork implements SimulatedLink {
         }
         const isThrough = !this.#hidden.has(to.name) && this.#isThrough(from.name, to.name)
         if (isThrough && (to.host.state === 'killed' || this.random.float() < this.conditions.refusalRatio)) {
-          const refused = Object.assign(new Error('connect ECONNREFUSED'), { code: 'ECONNREFUSED' })
-          after(this.delayMs() + this.delayMs(), () => fail('refused', refused))
+          const refusalError = Object.assign(new Error('connect ECONNREFUSED'), { code: 'ECONNREFUSED' })
+          after(this.delayMs() + this.delayMs(), () => fail('refused', refusalError))
         } else if (isThrough && to.host.state === 'running') {
           after(this.#handshakeMs(), () => establish())
         } else if (this.clock.nowMs() + waitMs >= deadlineMs) {

@@ -124,7 +124,7 @@ export function registerSignInRoutes(
   })
 
   /** Returns the session cookie and the session details for the page. */
-  const opened = ({ access_token: token, expires_in: lifetimeS, role }: AccessToken, name: string) => ({
+  const sessionResponse = ({ access_token: token, expires_in: lifetimeS, role }: AccessToken, name: string) => ({
     cookie: sessionCookie(token, lifetimeS),
     session: { name, role, expires_at: isoTime(clock.wallMs() + lifetimeS * 1_000) },
   })
@@ -172,7 +172,7 @@ export function registerSignInRoutes(
                   ? issuer().issueForLink(body.link, options)
                   : issuer().issue(body.credential, options)),
               }
-      const { cookie, session } = opened(token, name)
+      const { cookie, session } = sessionResponse(token, name)
       void reply.header('set-cookie', cookie)
       return session
     },
@@ -202,7 +202,7 @@ export function registerSignInRoutes(
       const isOld = expiresAtMs - clock.wallMs() < (SESSION_TTL_S * 1_000) / 2
       const renewed = isCookie && isOld ? await tokenIssuer.renew(token, { ttlS: SESSION_TTL_S }) : undefined
       if (!renewed) return { name, role, expires_at: isoTime(expiresAtMs) }
-      const { cookie, session } = opened(renewed, name)
+      const { cookie, session } = sessionResponse(renewed, name)
       void reply.header('set-cookie', cookie)
       return session
     },

@@ -16,7 +16,7 @@ const NAME = z.object({ name: z.string().min(1).max(63) })
 export function registerUserRoutes(app: App, needs: RouteNeeds): void {
   const admin = coordinatorPart(needs.people?.admin, needs.membership, 'manage users')
   const tags = ['access']
-  const invited = ({ user, invitation, token }: AddedUser) => ({
+  const invitationView = ({ user, invitation, token }: AddedUser) => ({
     user: toSnakeCase(user),
     ...(invitation && { invitation: toSnakeCase(invitation) }),
     ...(token !== undefined && { token }),
@@ -60,7 +60,7 @@ export function registerUserRoutes(app: App, needs: RouteNeeds): void {
         program === undefined
           ? `${name}, ${role}`
           : `${name}, service account for ${[program, ...(services ?? [])].join(' ')}`
-      return reply.code(201).send(invited(created))
+      return reply.code(201).send(invitationView(created))
     },
   })
 
@@ -94,7 +94,7 @@ export function registerUserRoutes(app: App, needs: RouteNeeds): void {
       body: RESET_USER_BODY,
       response: responses({ 200: INVITED_USER }),
     },
-    handler: async ({ params, body }) => invited(await admin().reset(params.name, body?.password)),
+    handler: async ({ params, body }) => invitationView(await admin().reset(params.name, body?.password)),
   })
 
   app.route({

@@ -25,14 +25,14 @@ async function showAccount(cli: CliContext, flags: FlagsOf<typeof showAccountCom
     const { name, role, is_user: isUser, has_code: hasCode, passkeys, sessions } = account
     if (!isUser) return facts(cli, [['Signed in as', `${plain(name)}, ${role} (not a user account)`]])
     const nowMs = cli.wallMs()
-    const used = (atMs: number | undefined): string =>
+    const formatLastUse = (atMs: number | undefined): string =>
       atMs === undefined ? 'never used' : `used ${relativeTime(atMs, nowMs)}`
     return facts(cli, [
       ['Signed in as', `${plain(name)}, ${role}`],
       ['Second factor', hasCode ? 'on' : 'off (enable it with "p2p account totp")'],
       ...passkeys.map(({ label, host: where, used_at_ms: atMs }): [string, string] => [
         'Passkey',
-        `${plain(label)}, at ${where}, ${used(atMs)}`,
+        `${plain(label)}, at ${where}, ${formatLastUse(atMs)}`,
       ]),
       ['Sessions', String(sessions.length)],
     ])

@@ -11,11 +11,11 @@ import { parseTime } from '../session/parse-time.ts'
 
 const SEVERITY_STYLES = { error: 'red', warning: 'yellow', info: 'dim' } as const
 
-export function register(command: Command, act: Act): void {
-  listAlertsCommand(command).action(act(listAlerts))
-  acknowledgeAlertCommand(command).action(act(acknowledgeAlert))
-  silenceAlertsCommand(command).action(act(silenceAlerts))
-  testAlertsCommand(command).action(act(testAlerts))
+export function register(command: Command, wrap: Act): void {
+  listAlertsCommand(command).action(wrap(listAlerts))
+  acknowledgeAlertCommand(command).action(wrap(acknowledgeAlert))
+  silenceAlertsCommand(command).action(wrap(silenceAlerts))
+  testAlertsCommand(command).action(wrap(testAlerts))
 }
 
 const listAlertsCommand = (command: Command) =>
@@ -28,15 +28,15 @@ const listAlertsCommand = (command: Command) =>
 /** `p2p alerts list`: shows firing alerts, silences and the status of each notification target. */
 async function listAlerts(cli: CliContext, flags: FlagsOf<typeof listAlertsCommand>): Promise<void> {
   const session = await connect(cli, flags)
-  const told = await session.call('GET /api/alerts')
-  const alerts = told.alerts.filter(({ state }) => flags.all === true || state === 'firing')
-  await show(cli, flags.output, { ...told, alerts }, () => {
+  const response = await session.call('GET /api/alerts')
+  const alerts = response.alerts.filter(({ state }) => flags.all === true || state === 'firing')
+  await show(cli, flags.output, { ...response, alerts }, () => {
     const style = styler(cli.output, cli.environment)
     const nowMs = cli.wallMs()
     const parts = alerts.map((alert) => alertText(alert, nowMs, style))
     if (alerts.length === 0) parts.push('No alerts are firing\n')
-    if (told.silences.length > 0) {
-      const rows = told.silences.map((silence) => ({ ...silence, what: silenceText(silence) }))
+    if (response.silences.length > 0) {
+      const rows = response.silences.map((silence) => ({ ...silence, what: silenceText(silence) }))
       parts.push(
         `\n${table(cli, rows, [
           { title: 'SILENCE', value: ({ id }) => plain(id) },
@@ -47,9 +47,9 @@ async function listAlerts(cli: CliContext, flags: FlagsOf<typeof listAlertsComma
         ])}`,
       )
     }
-    if (told.targets.length > 0) {
+    if (response.targets.length > 0) {
       parts.push(
-        `\n${table(cli, told.targets, [
+        `\n${table(cli, response.targets, [
           { title: 'TARGET', value: ({ name }) => plain(name) },
           {
             title: 'LAST SENT',
@@ -157,9 +157,9 @@ function activeText({ from, until, recurrence }: Silence, nowMs: number): string
     const { schedule, time_zone: zone, duration_s: seconds } = recurrence
     return `at "${schedule}" (${zone}) for ${Math.round(seconds / 60)} min each time`
   }
-  const begins =
+  const startText =
     from !== undefined && Date.parse(from) > nowMs ? `starts ${relativeTime(Date.parse(from), nowMs)}, ` : ''
-  return `${begins}ends ${relativeTime(Date.parse(until), nowMs)}`
+  return `${startText}ends ${relativeTime(Date.parse(until), nowMs)}`
 }
 
 const testAlertsCommand = (command: Command) =>

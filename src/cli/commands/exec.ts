@@ -20,8 +20,8 @@ const TERMINAL = { columns: 80, rows: 24 }
 
 type ExecFlags = FlagsOf<typeof execCommand>
 
-export function register(command: Command, act: Act): void {
-  execCommand(command).action(act(exec))
+export function register(command: Command, wrap: Act): void {
+  execCommand(command).action(wrap(exec))
 }
 
 const execCommand = (command: Command) =>

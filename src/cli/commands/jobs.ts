@@ -25,7 +25,7 @@ async function jobs(cli: CliContext, flags: FlagsOf<typeof jobsCommand>): Promis
   const found = deployments.filter(({ deployment }) => deployment.job !== undefined)
   const since = (ms: number | undefined): string | undefined =>
     ms === undefined ? undefined : relativeTime(ms, cli.wallMs())
-  const last = ({ job }: DeploymentStatus) => job?.runs.toSorted((a, b) => b.at_ms - a.at_ms)[0]
+  const lastRun = ({ job }: DeploymentStatus) => job?.runs.toSorted((a, b) => b.at_ms - a.at_ms)[0]
   await showRows(
     cli,
     flags.output,
@@ -34,13 +34,13 @@ async function jobs(cli: CliContext, flags: FlagsOf<typeof jobsCommand>): Promis
       { title: 'JOB', value: ({ deployment }) => deployment.service },
       { title: 'SCHEDULE', value: scheduleText },
       { title: 'NEXT RUN', value: ({ job }) => since(job?.next_run_ms) },
-      { title: 'LAST RUN', value: (row) => since(last(row)?.at_ms) },
-      { title: 'NODE', value: (row) => last(row)?.node_id },
+      { title: 'LAST RUN', value: (row) => since(lastRun(row)?.at_ms) },
+      { title: 'NODE', value: (row) => lastRun(row)?.node_id },
       {
         title: 'RESULT',
-        value: (row) => resultText(last(row), row.job?.left_out?.runs),
+        value: (row) => resultText(lastRun(row), row.job?.left_out?.runs),
         style: (row) => {
-          const run = last(row)
+          const run = lastRun(row)
           return run && RUN_STYLES[run.state]
         },
       },

@@ -8,8 +8,8 @@ import { rollbackText } from '../output/plan-text.ts'
 import { styler } from '../output/style.ts'
 import type { Session } from '../session/connect.ts'
 
-export function register(command: Command, act: Act): void {
-  rollbackCommand(command).action(act(rollback))
+export function register(command: Command, wrap: Act): void {
+  rollbackCommand(command).action(wrap(rollback))
 }
 
 const rollbackCommand = (command: Command) =>

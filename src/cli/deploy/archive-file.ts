@@ -21,22 +21,25 @@ export interface ArchiveFile {
 /** @param name a path, or `-` for standard output @throws {CliError} P2P_CLI_USAGE if it cannot be written */
 export async function createArchiveFile(cli: CliContext, name: string): Promise<ArchiveFile> {
   if (name === '-') return standardOutput(cli)
-  const failed = (error: unknown): never => {
+  const throwFailure = (error: unknown): never => {
     throw new CliError('P2P_CLI_USAGE', `Cannot write ${name}: ${messageOf(error)}`)
   }
   const requested = resolve(cli.workingDirectory, name)
   const path = await realpath(requested).catch(() => requested)
   const existing = await stat(path).catch(() => undefined)
-  if (existing && !existing.isFile()) failed('it is not a regular file. Specify a file name, or - for standard output')
+  if (existing && !existing.isFile())
+    throwFailure('it is not a regular file. Specify a file name, or - for standard output')
   const partial = join(dirname(path), `.${basename(path)}.${randomBytes(4).toString('hex')}.partial`)
-  const file = await open(partial, 'wx', 0o600).catch(failed)
+  const file = await open(partial, 'wx', 0o600).catch(throwFailure)
   let pending: Uint8Array[] = []
   let pendingBytes = 0
   const flush = async (): Promise<void> => {
     const piece = Buffer.concat(pending)
     pending = []
     pendingBytes = 0
-    await file.appendFile(/\.t?gz$/i.test(name) ? await promisify(gzip)(piece, { level: 1 }) : piece).catch(failed)
+    await file
+      .appendFile(/\.t?gz$/i.test(name) ? await promisify(gzip)(piece, { level: 1 }) : piece)
+      .catch(throwFailure)
   }
   return {
     async write(bytes) {
@@ -46,10 +49,10 @@ export async function createArchiveFile(cli: CliContext, name: string): Promise<
     },
     async finish() {
       await flush()
-      await file.sync().catch(failed)
+      await file.sync().catch(throwFailure)
       const { size } = await file.stat()
       await file.close()
-      await rename(partial, path).catch(failed)
+      await rename(partial, path).catch(throwFailure)
       return size
     },
     async discard() {

@@ -31,10 +31,10 @@ export function rollbackText(preview: RollbackPreview, style: Style): string {
 
 function headLine({ service, from_version: from, to_version: to, ...plan }: DeployPlan, style: Style): string {
   const name = style('bold', plain(service))
-  const named = (version: string): string => withVersion(name, plain(version))
-  if (from === undefined) return `${named(to)}, new`
+  const withName = (version: string): string => withVersion(name, plain(version))
+  if (from === undefined) return `${withName(to)}, new`
   if (from !== to) return `${name} ${versionText(plain(from))} -> ${versionText(plain(to))}`
-  return `${named(to)}${changesAnything({ service, to_version: to, ...plan }) ? '' : ': nothing to change'}`
+  return `${withName(to)}${changesAnything({ service, to_version: to, ...plan }) ? '' : ': nothing to change'}`
 }
 
 function fieldLines(plan: Pick<DeployPlan, 'changes'>, style: Style): string[] {

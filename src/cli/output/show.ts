@@ -5,12 +5,12 @@ import { type Column, renderTable } from './table.ts'
 export const OUTPUT_FORMATS = ['table', 'json', 'yaml'] as const
 export type OutputFormat = (typeof OUTPUT_FORMATS)[number]
 
-/** Writes data to stdout as JSON or YAML, or as the text returned by `forPeople`. */
+/** Writes data to stdout as JSON or YAML, or as the text returned by `formatText`. */
 export async function show(
   cli: CliContext,
   format: OutputFormat,
   data: unknown,
-  forPeople: () => string,
+  formatText: () => string,
 ): Promise<void> {
   switch (format) {
     case 'json':
@@ -22,7 +22,7 @@ export async function show(
       return
     }
     case 'table':
-      cli.output.write(forPeople())
+      cli.output.write(formatText())
   }
 }
 
@@ -56,10 +56,10 @@ export function facts(
   const known = pairs.filter(([, value]) => value !== undefined)
   const width = Math.max(...known.map(([name]) => name.length))
   const indent = width + 2
-  const room = cli.output.isTTY ? (cli.output.columns ?? 0) - indent : 0
+  const available = cli.output.isTTY ? (cli.output.columns ?? 0) - indent : 0
   return known
     .map(([name, value]) => {
-      const lines = room < VALUE_WIDTH_MIN ? [String(value)] : wrapped(String(value), room)
+      const lines = available < VALUE_WIDTH_MIN ? [String(value)] : wrapText(String(value), available)
       return `${style('bold', name.padEnd(width))}  ${lines.join(`\n${' '.repeat(indent)}`)}\n`
     })
     .join('')
@@ -69,7 +69,7 @@ export function facts(
 const VALUE_WIDTH_MIN = 20
 
 /** Wraps at word boundaries. Long words are never split, so that they can be copied. */
-function wrapped(text: string, width: number): string[] {
+function wrapText(text: string, width: number): string[] {
   const lines: string[] = []
   for (const word of text.split(' ')) {
     const last = lines.at(-1)

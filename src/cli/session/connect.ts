@@ -76,7 +76,7 @@ export async function connect(
   const isChosen = requested !== undefined && (flags.url !== undefined || requested !== login.url)
   const finder = new LeaderFinder(cli, isChosen ? { url: requested, isChosen } : { url: login.url, profile })
   return new NodeSession(finder, login, {
-    renew: (refused) => renewOrExplain(refused, renew),
+    renew: (refusalError) => renewOrExplain(refusalError, renew),
     cli,
     onAnswer,
   })
@@ -117,7 +117,7 @@ async function renewOrExplain(login: Login, renew: (login: Login) => Promise<Log
 
 interface SessionNeeds {
   /** Returns a new login to replace the login that the node rejected. */
-  renew: (refused: Login) => Promise<Login>
+  renew: (refusalError: Login) => Promise<Login>
   cli: CliContext
   onAnswer: ResponseListener
 }

@@ -13,11 +13,11 @@ export type ResponseListener = (headers: IncomingHttpHeaders) => Promise<void>
 /** Returns a listener that warns once if the CLI is older than the node. Stays silent for JSON and YAML output. */
 export function noticeOlderCommand(cli: CliContext, output: OutputFormat = 'table'): ResponseListener {
   let isDone = output !== 'table'
-  return async ({ [VERSION_HEADER]: told }) => {
-    if (isDone || typeof told !== 'string' || told === VERSION) return
+  return async ({ [VERSION_HEADER]: reported }) => {
+    if (isDone || typeof reported !== 'string' || reported === VERSION) return
     isDone = true
     const { gt, valid } = await import('semver')
-    if (valid(told) && gt(told, VERSION)) cli.stderr.write(`${olderCommand(told)}\n`)
+    if (valid(reported) && gt(reported, VERSION)) cli.stderr.write(`${olderCommand(reported)}\n`)
   }
 }
 

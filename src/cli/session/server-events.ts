@@ -33,16 +33,16 @@ export async function serverEvents(
   events: EventsRequest,
   signal: AbortSignal,
 ): Promise<AsyncGenerator<ServerEvent>> {
-  const explained = (error: unknown): unknown =>
+  const explainError = (error: unknown): unknown =>
     codeOf(error) === undefined ? connectionError(error as Error, target.url) : error
   const incoming = await opened(target, events, signal).catch((error: unknown) => {
-    throw explained(error)
+    throw explainError(error)
   })
   return (async function* () {
     try {
       yield* parsed(incoming)
     } catch (error) {
-      throw explained(error)
+      throw explainError(error)
     }
   })()
 }

@@ -16,9 +16,9 @@ const FRESH_S = 15
 
 /** Renders the `p2p top` tables, fitted to the terminal's height. */
 export function topText(cli: CliContext, data: TopData, sort: SortKey): string {
-  const room = cli.output.isTTY ? cli.output.rows : undefined
+  const available = cli.output.isTTY ? cli.output.rows : undefined
   // Reserve rows for the title, the list of keyboard shortcuts, the gap between the tables, and each table's header and overflow note.
-  const lines = room === undefined ? Number.POSITIVE_INFINITY : Math.max(4, room - 9)
+  const lines = available === undefined ? Number.POSITIVE_INFINITY : Math.max(4, available - 9)
   const services = Math.min(data.services.length, Math.max(Math.ceil(lines / 2), lines - data.nodes.length))
   const nodesMax = Math.max(2, lines - services)
   const isWide = (cli.output.columns || WIDE_COLUMNS) >= WIDE_COLUMNS
@@ -36,11 +36,11 @@ export function topText(cli: CliContext, data: TopData, sort: SortKey): string {
 
 function titleOf(cli: CliContext, { timestamp, nodes, services }: TopData, sort: SortKey): string {
   const style = styler(cli.output, cli.environment)
-  const present = nodes.filter(isReporting).length
+  const reportingCount = nodes.filter(isReporting).length
   const calls = services.reduce((sum, service) => sum + service.calls_per_s, 0)
   const time = `${timestamp.slice(11, 19)} UTC`
-  const count = `${present} of ${nodes.length} nodes, ${services.length} services, ${number(calls)} calls/s`
-  return `${style('dim', time)}  ${style(present === nodes.length ? 'green' : 'red', count)}  sorted by ${style('bold', sort)}\n`
+  const count = `${reportingCount} of ${nodes.length} nodes, ${services.length} services, ${number(calls)} calls/s`
+  return `${style('dim', time)}  ${style(reportingCount === nodes.length ? 'green' : 'red', count)}  sorted by ${style('bold', sort)}\n`
 }
 
 function isReporting({ age_s: age }: NodeRow): boolean {
@@ -51,65 +51,67 @@ function nodeColumns(sort: SortKey, isWide: boolean): Column<NodeRow>[] {
   const gauge = (title: string, key: SortKey, value: (row: NodeRow) => number | null): Column<NodeRow>[] => {
     const style = (row: NodeRow): Format => levelStyle(value(row))
     const text = (row: NodeRow): string | undefined => percentText(value(row))
-    const head = marked(title, key, sort)
+    const head = markSortColumn(title, key, sort)
     if (!isWide) return [{ title: head, value: text, align: 'right', style }]
     return [
       { title: head, value: (row) => bar(value(row) ?? 0, BAR_WIDTH), style },
       { title: '', value: text, align: 'right', style },
     ]
   }
-  const figure = (title: string, value: (row: NodeRow) => string | undefined): Column<NodeRow> => ({
+  const statColumn = (title: string, value: (row: NodeRow) => string | undefined): Column<NodeRow> => ({
     title,
     value,
     align: 'right',
   })
   return [
     {
-      title: marked('NODE', 'name', sort),
+      title: markSortColumn('NODE', 'name', sort),
       value: (row) => row.node_id,
       style: (row) => (isReporting(row) ? 'cyan' : 'red'),
     },
     ...gauge('CPU', 'cpu', (row) => row.cpu_percent),
     ...gauge('MEMORY', 'memory', (row) => row.memory_percent),
     ...gauge('DISK', 'disk', (row) => row.disk_percent),
-    figure(marked('LOAD', 'load', sort), (row) => row.load_1?.toFixed(2)),
-    figure(marked('IN/S', 'network', sort), (row) => bytes(row.network_rx_bytes_s)),
-    figure('OUT/S', (row) => bytes(row.network_tx_bytes_s)),
-    figure('LAG', (row) => (row.loop_lag_ms === null ? undefined : `${Math.round(row.loop_lag_ms)} ms`)),
-    figure(marked('CALLS/S', 'calls', sort), (row) => (row.age_s === null ? undefined : number(row.calls_per_s))),
+    statColumn(markSortColumn('LOAD', 'load', sort), (row) => row.load_1?.toFixed(2)),
+    statColumn(markSortColumn('IN/S', 'network', sort), (row) => bytes(row.network_rx_bytes_s)),
+    statColumn('OUT/S', (row) => bytes(row.network_tx_bytes_s)),
+    statColumn('LAG', (row) => (row.loop_lag_ms === null ? undefined : `${Math.round(row.loop_lag_ms)} ms`)),
+    statColumn(markSortColumn('CALLS/S', 'calls', sort), (row) =>
+      row.age_s === null ? undefined : number(row.calls_per_s),
+    ),
     { title: 'REPORTED', value: reportedText, style: (row) => (isReporting(row) ? 'dim' : 'red') },
   ]
 }
 
 function serviceColumns(sort: SortKey, isWide: boolean): Column<ServiceRow>[] {
-  const figure = (title: string, value: (row: ServiceRow) => string | undefined): Column<ServiceRow> => ({
+  const statColumn = (title: string, value: (row: ServiceRow) => string | undefined): Column<ServiceRow> => ({
     title,
     value,
     align: 'right',
   })
   const ifWide = (column: Column<ServiceRow>): Column<ServiceRow>[] => (isWide ? [column] : [])
   return [
-    { title: marked('SERVICE', 'name', sort), value: (row) => row.name, style: () => 'cyan' },
+    { title: markSortColumn('SERVICE', 'name', sort), value: (row) => row.name, style: () => 'cyan' },
     {
       title: 'HEALTHY',
       value: ({ healthy, wanted }) => `${healthy} of ${wanted}`,
       align: 'right',
       style: ({ healthy, wanted }) => (healthy >= wanted ? 'green' : healthy === 0 ? 'red' : 'yellow'),
     },
-    ...ifWide(figure('NODES', ({ nodes }) => String(nodes))),
-    figure(marked('CALLS/S', 'calls', sort), (row) => number(row.calls_per_s)),
+    ...ifWide(statColumn('NODES', ({ nodes }) => String(nodes))),
+    statColumn(markSortColumn('CALLS/S', 'calls', sort), (row) => number(row.calls_per_s)),
     {
-      title: marked('ERRORS/S', 'errors', sort),
+      title: markSortColumn('ERRORS/S', 'errors', sort),
       value: (row) => number(row.errors_per_s),
       align: 'right',
       style: (row) => (row.errors_per_s > 0 ? 'red' : undefined),
     },
-    ...ifWide(figure('P50', (row) => milliseconds(row.p50_ms))),
-    figure('P99', (row) => milliseconds(row.p99_ms)),
-    figure(marked('CPU', 'cpu', sort), (row) =>
+    ...ifWide(statColumn('P50', (row) => milliseconds(row.p50_ms))),
+    statColumn('P99', (row) => milliseconds(row.p99_ms)),
+    statColumn(markSortColumn('CPU', 'cpu', sort), (row) =>
       row.cpu_percent === null ? undefined : `${number(row.cpu_percent)} %`,
     ),
-    figure(marked('MEMORY', 'memory', sort), (row) => bytes(row.memory_bytes)),
+    statColumn(markSortColumn('MEMORY', 'memory', sort), (row) => bytes(row.memory_bytes)),
     ...ifWide({
       title: 'RESTARTS',
       value: (row) => row.restarts,
@@ -119,7 +121,7 @@ function serviceColumns(sort: SortKey, isWide: boolean): Column<ServiceRow>[] {
   ]
 }
 
-function marked(title: string, key: SortKey, sort: SortKey): string {
+function markSortColumn(title: string, key: SortKey, sort: SortKey): string {
   return key === sort ? `${title}${key === 'name' ? '▲' : '▼'}` : title
 }
 

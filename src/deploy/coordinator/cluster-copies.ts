@@ -80,15 +80,15 @@ export class ClusterCopies implements DataCopies {
 
   async #call(nodeId: NodeId, method: string, params: object, timeoutMs: number): Promise<unknown> {
     const { calls, reconciler } = this.#needs
-    const refused = (why: string): DeployError =>
+    const refusalError = (why: string): DeployError =>
       new DeployError('P2P_DEPLOY_REFUSED', `Node ${nodeId} ${why}`, { node: nodeId })
     const status = reconciler.planNodes().find((node) => node.nodeId === nodeId)?.status
-    if (status === undefined) throw refused('is unknown. List the copies with: p2p data')
-    if (status !== 'alive' && status !== 'suspect') throw refused('is offline')
+    if (status === undefined) throw refusalError('is unknown. List the copies with: p2p data')
+    if (status !== 'alive' && status !== 'suspect') throw refusalError('is offline')
     const context = contextOfNode(this.#needs, this.#identity, 'orchestrator', timeoutMs, new AbortController().signal)
     return calls.call(`deploy_agent/${method}`, params, context, nodeId).catch((error: unknown) => {
       if (codeOf(error) !== 'P2P_RPC_METHOD_NOT_FOUND') throw error
-      throw refused('runs an earlier release, which cannot manage copies of data. Run p2p upgrade first')
+      throw refusalError('runs an earlier release, which cannot manage copies of data. Run p2p upgrade first')
     })
   }
 }

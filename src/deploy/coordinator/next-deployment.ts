@@ -26,9 +26,9 @@ export interface NextDeployment {
 export function nextDeployment(next: NextDeployment): Deployment {
   const { request, base, generation, artifact, version, ports, secretVersions, by, atMs } = next
   const job = request.job === undefined ? base?.job : request.job
-  const present = base ?? DEPLOYMENT_DEFAULTS
-  const env = patched(base?.env, request.env)
-  const usesOverrides = patched(base?.usesOverrides, request.uses)
+  const current = base ?? DEPLOYMENT_DEFAULTS
+  const env = applyChanges(base?.env, request.env)
+  const usesOverrides = applyChanges(base?.usesOverrides, request.uses)
   const uses = { ...next.manifestUses, ...usesOverrides }
   return withProcessGeneration(base, {
     service: request.service,
@@ -36,19 +36,19 @@ export function nextDeployment(next: NextDeployment): Deployment {
     processGeneration: generation,
     artifact,
     version,
-    count: request.count ?? present.count,
-    placement: request.placement ?? present.placement,
-    update: request.update ?? present.update,
-    healthyMs: request.healthyMs ?? present.healthyMs,
-    deadlineMs: request.deadlineMs ?? present.deadlineMs,
-    config: request.config ?? present.config,
+    count: request.count ?? current.count,
+    placement: request.placement ?? current.placement,
+    update: request.update ?? current.update,
+    healthyMs: request.healthyMs ?? current.healthyMs,
+    deadlineMs: request.deadlineMs ?? current.deadlineMs,
+    config: request.config ?? current.config,
     ...(Object.keys(env).length > 0 && { env }),
-    secrets: request.secrets ? patched({}, request.secrets) : present.secrets,
+    secrets: request.secrets ? applyChanges({}, request.secrets) : current.secrets,
     secretVersions,
     ...(Object.keys(uses).length > 0 && { uses, usesOverrides }),
-    granted: request.granted ?? present.granted,
-    dependsOn: request.dependsOn ?? present.dependsOn,
-    reserve: request.reserve ?? present.reserve,
+    granted: request.granted ?? current.granted,
+    dependsOn: request.dependsOn ?? current.dependsOn,
+    reserve: request.reserve ?? current.reserve,
     ...(ports.length > 0 && { ports }),
     ...(next.isSingleton && { isSingleton: true }),
     ...(job && { job }),
@@ -60,7 +60,7 @@ export function nextDeployment(next: NextDeployment): Deployment {
 }
 
 /** Sets the entries of `patch` and removes those that are null. */
-export function patched<Value>(
+export function applyChanges<Value>(
   base: Readonly<Record<string, Value>> = {},
   patch: Readonly<Record<string, Value | null>> = {},
 ): Record<string, Value> {

@@ -21,7 +21,7 @@ import {
   withEngineLabel,
 } from './container-checks.ts'
 import { limitRefusals } from './limited-deploy.ts'
-import { nextDeployment, patched } from './next-deployment.ts'
+import { nextDeployment, applyChanges } from './next-deployment.ts'
 import { releaseRefusals, releaseRemarks, releaseSettings } from './release-command.ts'
 import { outdatedRefusals, requiredFeatures } from './required-features.ts'
 import { sharedDataRemarks } from './shared-data.ts'
@@ -143,9 +143,9 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
   // made with `--name` gets a prefix, so that a staging copy never receives the secrets of production by accident.
   const prefix = requested?.renamedFrom === undefined ? '' : `${request.service}/`
   const sameNames = Object.fromEntries((requested?.secrets ?? []).map((name) => [name, prefix + name]))
-  const secrets = patched({ ...sameNames, ...retainedSecrets(input, base) }, request.secrets)
+  const secrets = applyChanges({ ...sameNames, ...retainedSecrets(input, base) }, request.secrets)
   // A secret that is given for a variable replaces the variable's plain value.
-  const replaced = Object.keys(patched({}, request.secrets)).filter(
+  const replaced = Object.keys(applyChanges({}, request.secrets)).filter(
     (name) => requested && isFromSecret(requested, name),
   )
   const env = { ...request.env, ...Object.fromEntries(replaced.map((name) => [name, null])) }

@@ -1,7 +1,7 @@
 import type { NodeFeature } from '../../base/member.ts'
 import { type Manifest, programOf } from '../../service/index.ts'
 import type { Deployment, DeployPlan } from '../contract/deployment.ts'
-import { outdatedText, type PlanNode, type ServicePlan, suits } from '../plan/index.ts'
+import { outdatedText, type PlanNode, type ServicePlan, isEligible } from '../plan/index.ts'
 
 /** Lists the features that a node needs to run a deployment. A node of an earlier release would silently ignore them. */
 export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}): NodeFeature[] {
@@ -31,7 +31,7 @@ export function outdatedRefusals(
   const dataNodes = new Set(plan?.data?.map(({ nodeId }) => nodeId))
   const current = new Set(plan?.nodes.map(({ nodeId }) => nodeId))
   const isNeeded = (node: PlanNode): boolean =>
-    dataNodes.has(node.nodeId) || (suits(node, { placement }) && (count === 'every' || current.has(node.nodeId)))
+    dataNodes.has(node.nodeId) || (isEligible(node, { placement }) && (count === 'every' || current.has(node.nodeId)))
   const texts = nodes
     .filter((node) => (node.status === 'alive' || dataNodes.has(node.nodeId)) && isNeeded(node))
     .flatMap((node) => outdatedText(node, deployment) ?? [])

@@ -59,12 +59,12 @@ function retainedVersions(plan: ServicePlan, history: readonly HistoryEntry[], v
  * Returns the last successful deployment that differs from the current one. A restart is no difference. A secret's new value counts only if
  * nothing else has ever changed, so that rotating a key after a bad deploy does not hide the version before it.
  */
-export function lastOtherVersion(present: Deployment, history: readonly HistoryEntry[]): Deployment | undefined {
+export function lastOtherVersion(current: Deployment, history: readonly HistoryEntry[]): Deployment | undefined {
   const earlier = history
-    .filter(({ deployment, state }) => state === 'succeeded' && deployment.generation < present.generation)
+    .filter(({ deployment, state }) => state === 'succeeded' && deployment.generation < current.generation)
     .map(({ deployment }) => deployment)
   return (
-    earlier.find((deployment) => !isSameApartFromSecretValues(deployment, present)) ??
-    earlier.find((deployment) => !isSameProcess(deployment, present))
+    earlier.find((deployment) => !isSameApartFromSecretValues(deployment, current)) ??
+    earlier.find((deployment) => !isSameProcess(deployment, current))
   )
 }

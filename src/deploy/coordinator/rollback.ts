@@ -40,7 +40,7 @@ export function prepareRollback(
   const { state, secrets, artifacts, clock } = needs
   const { service, rollout } = plan
   const { generation, by } = request
-  const present = deploymentOf(plan)
+  const current = deploymentOf(plan)
   if (generation === undefined && rollout.state === 'running') {
     const cancelled = cancelChange(plan, `cancelled by ${by}`, clock.wallMs())
     const target = rollout.from === undefined ? undefined : deploymentOf(cancelled)
@@ -54,7 +54,7 @@ export function prepareRollback(
   }
   const target =
     generation === undefined
-      ? lastOtherVersion(present, history)
+      ? lastOtherVersion(current, history)
       : history.find(({ deployment }) => deployment.generation === generation)?.deployment
   if (!target) {
     const message =
@@ -63,13 +63,13 @@ export function prepareRollback(
         : `it has no generation ${generation} in its history. Run "p2p history ${service}" to list the available generations`
     const refusals = [{ code: 'P2P_DEPLOY_NO_EARLIER', message }]
     const summary = `${service} cannot be rolled back`
-    return { preview: previewOf(needs, plan, {}, { summary, target, result: present, refusals }) }
+    return { preview: previewOf(needs, plan, {}, { summary, target, result: current, refusals }) }
   }
-  const [running, restored] = [artifacts.get(present.artifact), artifacts.get(target.artifact)]
+  const [running, restored] = [artifacts.get(current.artifact), artifacts.get(target.artifact)]
   const next = state.lastGeneration(service) + 1
   const deployment = {
-    ...rolledBackTo(target, present, secrets),
-    ...(restored && { placement: withEngineLabel(present.placement, running, restored) }),
+    ...rolledBackTo(target, current, secrets),
+    ...(restored && { placement: withEngineLabel(current.placement, running, restored) }),
     ports: fixedPorts(restored),
     generation: next,
     processGeneration: next,
@@ -80,9 +80,9 @@ export function prepareRollback(
     summary: `Roll back ${service} to ${named(target)}`,
     target,
     result: deployment,
-    refusals: targetRefusals(needs, present, target, request),
+    refusals: targetRefusals(needs, current, target, request),
     notes: [
-      ...keptSecrets(deployment, target, present, history),
+      ...keptSecrets(deployment, target, current, history),
       ...(deployment.isStopped ? [`${service} stays stopped until you start it`] : []),
       ...(deployment.job?.kind === 'once' && !deployment.isStopped ? ['The one-off job runs again'] : []),
     ],
@@ -102,7 +102,7 @@ function previewOf(
   { limitedTo }: RollbackRequest,
   { summary, target, result, refusals = [], notes = [] }: Decision,
 ): RollbackPreview {
-  const present = deploymentOf(plan)
+  const current = deploymentOf(plan)
   const manifestOf = ({ artifact }: Deployment) => needs.artifacts.get(artifact)?.manifest
   const deleted = secretsOf(result)
     .filter((name) => needs.secrets.version(name) === undefined)
@@ -112,24 +112,24 @@ function previewOf(
     }))
   // A limited token is not told which secrets of other services exist.
   const denied = limitRefusals(result, { limitedTo, plan, manifestOf }).map(({ code, message }) => ({ code, message }))
-  const changes = diffDeployments(present, result)
+  const changes = diffDeployments(current, result)
   return {
     service: plan.service,
-    current: { generation: present.generation, version: present.version },
+    current: { generation: current.generation, version: current.version },
     ...(target && { target: { generation: target.generation, version: target.version } }),
     summary,
     changes,
-    restored: restoredAccess(needs, present, result),
+    restored: restoredAccess(needs, current, result),
     notes,
     refusals: [refusals, denied, deleted].find((found) => found.length > 0) ?? [],
-    fingerprint: hash('sha256', JSON.stringify([present.generation, summary, changes])),
+    fingerprint: hash('sha256', JSON.stringify([current.generation, summary, changes])),
   }
 }
 
 /** Returns why an earlier generation cannot run any more. */
 function targetRefusals(
   { state, artifacts, reconciler, versionsKept }: RollbackNeeds,
-  present: Deployment,
+  current: Deployment,
   target: Deployment,
   { force }: RollbackRequest,
 ): Refusals {
@@ -141,7 +141,7 @@ function targetRefusals(
   const manifestOf = ({ artifact }: Deployment) => artifacts.get(artifact)?.manifest
   const context = { plans: state.plans(), nodes: reconciler.planNodes(), manifestOf }
   const messages = [...(target.uses ? useRefusals(target, context) : []), ...brokenUses(target, context)]
-  const unused = force ? [] : unusedVolumes(artifacts.get(present.artifact), bundle)
+  const unused = force ? [] : unusedVolumes(artifacts.get(current.artifact), bundle)
   if (unused.length > 0) {
     messages.push(
       `${named(target)} would not use the data of ${unused.join(' or ')}. To roll back anyway, use p2p rollback --force; the data stays on the node`,
@@ -151,12 +151,12 @@ function targetRefusals(
 }
 
 /** Describes the secrets and access that the service gets back. Someone may have taken them away on purpose. */
-function restoredAccess({ state, secrets }: RollbackNeeds, present: Deployment, result: Deployment): string[] {
+function restoredAccess({ state, secrets }: RollbackNeeds, current: Deployment, result: Deployment): string[] {
   const { service } = result
   const ofSecrets = secretsOf(result).flatMap((name) => {
     const [version, latest] = [versionIn(result, name), secrets.version(name)]
-    const isWithdrawn = !secretsOf(present).includes(name)
-    const isReplaced = version !== latest && latest !== undefined && version !== versionIn(present, name)
+    const isWithdrawn = !secretsOf(current).includes(name)
+    const isReplaced = version !== latest && latest !== undefined && version !== versionIn(current, name)
     if (!isReplaced) return isWithdrawn ? [`${service} gets the secret ${name} again`] : []
     const others = state
       .plans()
@@ -168,10 +168,10 @@ function restoredAccess({ state, secrets }: RollbackNeeds, present: Deployment, 
       `${service} gets value ${version} of the secret ${name}, which has been replaced by value ${latest}${split}`,
     ]
   })
-  const uses = Object.values(result.uses ?? {}).filter((use) => !Object.values(present.uses ?? {}).includes(use))
+  const uses = Object.values(result.uses ?? {}).filter((use) => !Object.values(current.uses ?? {}).includes(use))
   return [
     ...ofSecrets,
-    ...missingGrants(result.granted, present.granted).map((grant) => `${service} is granted ${grant} again`),
+    ...missingGrants(result.granted, current.granted).map((grant) => `${service} is granted ${grant} again`),
     ...uses.map((use) => `${service} can reach ${use} again`),
   ]
 }
@@ -180,18 +180,18 @@ function restoredAccess({ state, secrets }: RollbackNeeds, present: Deployment, 
 function keptSecrets(
   result: Deployment,
   target: Deployment,
-  present: Deployment,
+  current: Deployment,
   history: readonly HistoryEntry[],
 ): string[] {
   return secretsOf(result)
-    .filter((name) => versionIn(result, name) === versionIn(present, name))
+    .filter((name) => versionIn(result, name) === versionIn(current, name))
     .filter((name) => versionIn(result, name) !== versionIn(target, name))
     .map((name) => {
       const before = history.find(
         ({ deployment, state }) =>
           state === 'succeeded' &&
-          isSameApartFromSecretValues(deployment, present) &&
-          versionIn(deployment, name) < versionIn(present, name),
+          isSameApartFromSecretValues(deployment, current) &&
+          versionIn(deployment, name) < versionIn(current, name),
       )
       const undo =
         before && `. To restore only its previous value, roll back to generation ${before.deployment.generation}`
@@ -214,11 +214,11 @@ function versionIn({ secretVersions = {} }: Deployment, secret: string): number 
 /** Returns the earlier deployment, but with the current count and placement, because a rollback does not change those settings. */
 export function rolledBackTo(
   earlier: Deployment,
-  present: Deployment,
+  current: Deployment,
   secrets: Pick<SecretStore, 'version'>,
 ): Deployment {
-  const { count, placement, isStopped } = present
-  const secretVersions = secretsOfRollback(earlier, present, secrets)
+  const { count, placement, isStopped } = current
+  const secretVersions = secretsOfRollback(earlier, current, secrets)
   const isFormerValue = !isDeepStrictEqual(secretVersions, secretVersionsOf({ secrets: earlier.secrets }, secrets))
   const reason = `rollback to ${named(earlier)}${isFormerValue ? ', with its original secrets' : ''}`
   return { ...earlier, count, placement, isStopped, secretVersions, reason }
@@ -230,10 +230,10 @@ export function rolledBackTo(
  */
 function secretsOfRollback(
   earlier: Deployment,
-  present: Deployment,
+  current: Deployment,
   secrets: Pick<SecretStore, 'version'>,
 ): Record<string, number> {
-  const isOnlySecrets = isSameApartFromSecretValues(earlier, present)
+  const isOnlySecrets = isSameApartFromSecretValues(earlier, current)
   return secretVersionsOf(isOnlySecrets ? earlier : { secrets: earlier.secrets }, secrets)
 }
 

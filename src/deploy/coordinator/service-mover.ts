@@ -89,7 +89,7 @@ export class ServiceMover {
     prepare: () => Promise<void>,
   ): Promise<void> {
     const { state, reconciler } = this.#needs
-    const pinned = (plan: ServicePlan): ServicePlan => {
+    const pinToNode = (plan: ServicePlan): ServicePlan => {
       if (usesDataOn(plan, to)) {
         if (requested === undefined) return plan
         throw refusalError(service, `it is already on ${to}, which holds the copy. Omit --from`)
@@ -116,9 +116,9 @@ export class ServiceMover {
       const message = `Service ${service} is not deployed. Deploy it on the node that holds the copy first: p2p deploy FOLDER --label node=${to}`
       throw new DeployError('P2P_DEPLOY_UNKNOWN_SERVICE', message, { service })
     }
-    pinned(plan)
+    pinToNode(plan)
     await prepare()
-    await this.#change(service, pinned)
+    await this.#change(service, pinToNode)
   }
 
   /** Clears the record that a stray copy left data on a node. From then on, only the node's own reports count. */

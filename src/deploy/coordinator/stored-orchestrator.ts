@@ -104,9 +104,11 @@ export class StoredOrchestrator implements Orchestrator {
 
   /** Previews a request, and checks the engines of the nodes that would run its containers. */
   async #checkedPlan(request: DeployRequest, contracts: BundleContracts): Promise<DeployPlan> {
-    const { preview, deployment } = await this.#inTurn(async () => this.#preview.prepare(request, 'a plan', contracts))
+    const { preview, deployment } = await this.#serialise(async () =>
+      this.#preview.prepare(request, 'a plan', contracts),
+    )
     if (preview.refusals.some(({ code }) => code === 'P2P_RPC_ACCESS_DENIED')) {
-      await this.#inTurn(() => this.#discardUpload(request))
+      await this.#serialise(() => this.#discardUpload(request))
       return preview
     }
     if (!isContainer(deployment) || deployment.isStopped) return preview
@@ -129,11 +131,12 @@ export class StoredOrchestrator implements Orchestrator {
     // Load the contracts before taking the lock, so that other commands do not wait for the code to load.
     const contracts = await this.#preview.contractsFor(request)
     const { artifacts, state } = this.#needs
-    const present = state.plan(request.service)
-    const wanted = artifacts.get(request.artifact ?? (present ? deploymentOf(present).artifact : ''))
-    if (wanted?.manifest.kind === 'container' || request.limitedTo) refuse(await this.#checkedPlan(request, contracts))
+    const current = state.plan(request.service)
+    const requested = artifacts.get(request.artifact ?? (current ? deploymentOf(current).artifact : ''))
+    if (requested?.manifest.kind === 'container' || request.limitedTo)
+      refuse(await this.#checkedPlan(request, contracts))
     if (request.artifact !== undefined && artifacts.get(request.artifact)) await artifacts.replicate?.(request.artifact)
-    return this.#inTurn(async () => {
+    return this.#serialise(async () => {
       const { preview, deployment } = this.#preview.prepare(request, by, contracts)
       refuse(preview)
       const isNew = startsRelease(this.#needs.state.plan(request.service), deployment)
@@ -172,11 +175,11 @@ export class StoredOrchestrator implements Orchestrator {
   }
 
   previewRollback(service: string, request: RollbackRequest = {}): Promise<RollbackPreview> {
-    return this.#inTurn(async () => (await this.#prepareRollback(service, 'a preview', request)).preview)
+    return this.#serialise(async () => (await this.#prepareRollback(service, 'a preview', request)).preview)
   }
 
   rollback(service: string, by: string, request: RollbackRequest = {}): Promise<RolloutStatus> {
-    return this.#inTurn(async () => {
+    return this.#serialise(async () => {
       const { preview, outcome } = await this.#prepareRollback(service, by, request)
       if (request.fingerprint !== undefined && request.fingerprint !== preview.fingerprint) {
         const message = `Service ${service} was not rolled back, because it has changed since the preview. Review the rollback again`
@@ -203,7 +206,7 @@ export class StoredOrchestrator implements Orchestrator {
   }
 
   async remove(service: string, by: string): Promise<void> {
-    const holders = await this.#inTurn(async () => {
+    const holders = await this.#serialise(async () => {
       const { state, callers, log } = this.#needs
       const { nodes, move } = this.#known(service)
       if (move?.state === 'copying') {
@@ -249,7 +252,7 @@ export class StoredOrchestrator implements Orchestrator {
 
   async prepareCommand(service: string, node?: NodeId): ReturnType<Orchestrator['prepareCommand']> {
     const { reconciler, mover, log } = this.#needs
-    const { nodeId, takeBack } = await this.#inTurn(async () => {
+    const { nodeId, takeBack } = await this.#serialise(async () => {
       const chosen = commandNode(this.#known(service), reconciler.planNodes(), node)
       if ('refusal' in chosen) {
         throw new DeployError('P2P_DEPLOY_REFUSED', `Cannot run a command for ${service}: ${chosen.refusal}`, {
@@ -301,7 +304,7 @@ export class StoredOrchestrator implements Orchestrator {
   async *follow(service: string, signal: AbortSignal): AsyncGenerator<RolloutStatus, void, undefined> {
     this.#known(service)
     let wake = Promise.withResolvers<void>()
-    const unlisten = this.onChange(() => wake.resolve())
+    const unsubscribe = this.onChange(() => wake.resolve())
     const onAbort = (): void => wake.resolve()
     signal.addEventListener('abort', onAbort, { once: true })
     try {
@@ -318,7 +321,7 @@ export class StoredOrchestrator implements Orchestrator {
         await wake.promise
       }
     } finally {
-      unlisten()
+      unsubscribe()
       signal.removeEventListener('abort', onAbort)
     }
   }
@@ -342,14 +345,14 @@ export class StoredOrchestrator implements Orchestrator {
   async renewSecret(secret: string, by: string): Promise<void> {
     const { secrets, clock } = this.#needs
     for (const service of this.usersOf(secret)) {
-      const present = deploymentOf(this.#known(service))
-      if (present.job?.kind === 'once' || present.secretVersions?.[secret] === secrets.version(secret)) continue
+      const current = deploymentOf(this.#known(service))
+      if (current.job?.kind === 'once' || current.secretVersions?.[secret] === secrets.version(secret)) continue
       const generation = this.#nextGeneration(service)
       await this.#change({
-        ...present,
+        ...current,
         generation,
         processGeneration: generation,
-        secretVersions: { ...secretVersionsOf(present, secrets), [secret]: secrets.version(secret) ?? 0 },
+        secretVersions: { ...secretVersionsOf(current, secrets), [secret]: secrets.version(secret) ?? 0 },
         by,
         atMs: clock.wallMs(),
         reason: `secret ${secret} updated`,
@@ -364,7 +367,7 @@ export class StoredOrchestrator implements Orchestrator {
     vary: (generation: number) => Partial<Deployment>,
     options?: ChangeOptions,
   ): Promise<RolloutStatus> {
-    return this.#inTurn(async () => {
+    return this.#serialise(async () => {
       const plan = this.#known(service)
       const generation = this.#nextGeneration(service)
       const atMs = this.#needs.clock.wallMs()
@@ -415,7 +418,7 @@ export class StoredOrchestrator implements Orchestrator {
 
   /** Removes the bundles of versions that are no longer retained. Never rejects. */
   async removeOldVersions(): Promise<void> {
-    await this.#inTurn(() => this.#collect()).catch(() => {})
+    await this.#serialise(() => this.#collect()).catch(() => {})
   }
 
   async #collect(): Promise<void> {
@@ -436,7 +439,7 @@ export class StoredOrchestrator implements Orchestrator {
       const message = `Unknown node ${nodeId}. Known nodes: ${known.join(', ')}`
       throw new NetworkError('P2P_NETWORK_NODE_UNKNOWN', message, { node: nodeId })
     }
-    await this.#inTurn(async () => {
+    await this.#serialise(async () => {
       this.#sizeLimit.checkDrain(nodeId, isDrained)
       await state.setDrained(nodeId, isDrained)
       log.info(isDrained ? 'Draining node' : 'Node undrained', { node: nodeId, by })
@@ -459,11 +462,11 @@ export class StoredOrchestrator implements Orchestrator {
     const check = (): void => {
       if (isMet()) resolve(true)
     }
-    const unlisten = reconciler.onChange(check)
+    const unsubscribe = reconciler.onChange(check)
     const timer = clock.after(APPLY_WAIT_MS_MAX, () => resolve(false))
     check()
     const hasMet = await promise
-    unlisten()
+    unsubscribe()
     timer.cancel()
     return hasMet
   }
@@ -493,7 +496,7 @@ export class StoredOrchestrator implements Orchestrator {
     throw new DeployError('P2P_DEPLOY_UNKNOWN_SERVICE', message, { service })
   }
 
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+  #serialise<T>(work: () => Promise<T>): Promise<T> {
     return this.#needs.reconciler.inTurn(work)
   }
 }

@@ -1,7 +1,7 @@
 import { isWholeSite, type Manifest, programOf } from '../../service/index.ts'
 import type { Deployment, DeployRequest } from '../contract/deployment.ts'
 import { missingGrants, NO_PERMISSIONS } from '../permissions.ts'
-import { patched } from './next-deployment.ts'
+import { applyChanges } from './next-deployment.ts'
 
 /** Whether a manifest contains the placeholder for a secret or configuration value. */
 export function hasPlaceholder(manifest: Manifest, kind: 'secret' | 'config', name: string): boolean {
@@ -36,7 +36,7 @@ export function unusedOptions(
   ]
   return [
     ...unused.filter(([isUnused]) => isUnused).map(([, option, reason]) => `${option} has no effect: ${reason}`),
-    ...unusedSettings(manifest, 'secret', Object.keys(patched({}, request.secrets))),
+    ...unusedSettings(manifest, 'secret', Object.keys(applyChanges({}, request.secrets))),
     ...unusedSettings(manifest, 'config', Object.keys(request.config ?? {})),
   ]
 }

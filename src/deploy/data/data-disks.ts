@@ -26,9 +26,9 @@ export async function disksOf(directory: string): Promise<DataDisks> {
 async function mountPoints(): Promise<BytePath[]> {
   if (process.platform !== 'linux') return []
   const lines = (await readFile('/proc/self/mountinfo', 'latin1').catch(() => '')).split('\n')
-  const unescaped = (field: string): BytePath =>
+  const unescapeField = (field: string): BytePath =>
     field.replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8)))
-  return lines.map((line) => unescaped(line.split(' ')[4] ?? ''))
+  return lines.map((line) => unescapeField(line.split(' ')[4] ?? ''))
 }
 
 /**

@@ -26,7 +26,7 @@ export async function verifyLayer(
       throw new DeployError('P2P_ARTIFACT_TOO_LARGE', message, { diffId })
     }
   }
-  const corrupted = (reason: string): DeployError =>
+  const corruptLayerError = (reason: string): DeployError =>
     new DeployError(
       'P2P_ARTIFACT_DIGEST_MISMATCH',
       `Layer ${diffId} is corrupted: ${reason}. Build or pull the image again`,
@@ -35,7 +35,7 @@ export async function verifyLayer(
   try {
     await pipeline(source, createGunzip({ chunkSize: 256 * 1_024 }), consume, { signal })
   } catch (error) {
-    throw systemCode(error)?.startsWith('Z_') ? corrupted(messageOf(error)) : error
+    throw systemCode(error)?.startsWith('Z_') ? corruptLayerError(messageOf(error)) : error
   }
-  if (hash.digest('hex') !== diffId) throw corrupted('its content does not match its diff ID')
+  if (hash.digest('hex') !== diffId) throw corruptLayerError('its content does not match its diff ID')
 }

@@ -1,5 +1,5 @@
 import type { NodeId } from '../../base/identity.ts'
-import { outdatedText, type PlanNode, suits } from './plan-node.ts'
+import { outdatedText, type PlanNode, isEligible } from './plan-node.ts'
 import { deploymentOf, type ServicePlan } from './service-plan.ts'
 
 /**
@@ -15,7 +15,7 @@ export function commandNode(
   const isAlive = (id: NodeId): boolean => alive.some(({ nodeId }) => nodeId === id)
   const withData = (plan.data ?? []).map(({ nodeId }) => nodeId)
   const used = [...(plan.job?.ended ?? []), ...plan.nodes].map(({ nodeId }) => nodeId)
-  const suitable = alive.filter((node) => suits(node, deploymentOf(plan))).map(({ nodeId }) => nodeId)
+  const suitable = alive.filter((node) => isEligible(node, deploymentOf(plan))).map(({ nodeId }) => nodeId)
   const choices = withData.length > 0 ? withData : [...used.filter(isAlive), ...suitable]
   if (requested === undefined && withData.length > 1) {
     return { refusal: `it has data on ${withData.join(', ')}. Choose one with --node` }
@@ -43,7 +43,7 @@ export function releaseNode(
   const capableNodes = nodes.filter((node) => node.status === 'alive' && outdatedText(node, deployment) === undefined)
   const { data = [] } = plan
   const withData = data.filter(({ isLost }) => !isLost).map(({ nodeId }) => nodeId)
-  const suitable = capableNodes.filter((node) => suits(node, deployment)).map(({ nodeId }) => nodeId)
+  const suitable = capableNodes.filter((node) => isEligible(node, deployment)).map(({ nodeId }) => nodeId)
   const choices = data.length > 0 ? withData : targets.length > 0 ? targets : suitable
   const nodeId = choices.find((id) => capableNodes.some((node) => node.nodeId === id))
   if (nodeId !== undefined) return { nodeId }

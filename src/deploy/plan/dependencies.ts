@@ -9,11 +9,11 @@ export interface Presence {
   running: number
   healthy: number
   /** State of a job's last run. A dependency on a job is met only when the job has succeeded. */
-  job?: JobStanding
+  job?: JobProgress
 }
 
 /** `due` means that the job has not run yet. */
-export type JobStanding = 'due' | 'running' | 'succeeded' | 'failed'
+export type JobProgress = 'due' | 'running' | 'succeeded' | 'failed'
 
 /**
  * Sorts services so that each comes after its dependencies, breaking ties by name. Dependencies that are not in the list are ignored.

@@ -4,7 +4,7 @@ import type { NodeId } from '../../base/identity.ts'
 import type { AssignmentReport } from '../model.ts'
 import type { Deployment, JobExit } from '../contract/deployment.ts'
 import { nextRunMs } from '../../base/cron.ts'
-import type { JobStanding } from './dependencies.ts'
+import type { JobProgress } from './dependencies.ts'
 
 /** The part of a job run that executes on one node. */
 export interface JobSlot extends JobExit {
@@ -92,14 +92,14 @@ export interface JobStep {
 export function beginJob(deployment: Deployment, wallMs: number, before: JobPlan | undefined): JobPlan {
   const { generation, job } = deployment
   assert(job, 'the deployment must be a job')
-  const begun = {
+  const started = {
     generation,
     ...(job.kind === 'cron' && due(job.schedule, job.timeZone, wallMs)),
     ended: before?.ended ?? [],
   }
-  if (!before?.run || !isJobRunning(before)) return { ...begun, ...firstRun(deployment, wallMs) }
+  if (!before?.run || !isJobRunning(before)) return { ...started, ...firstRun(deployment, wallMs) }
   const continued: JobPlan = {
-    ...begun,
+    ...started,
     run: before.run,
     ...(before.leftOut !== undefined && { leftOut: before.leftOut }),
     ...(job.kind === 'once' && { handOver: 'finish' }),
@@ -165,7 +165,7 @@ export function isJobRunning({ run }: JobPlan): boolean {
 }
 
 /** Returns the state of the current or most recent run. */
-export function jobStanding({ run }: JobPlan): JobStanding {
+export function jobProgress({ run }: JobPlan): JobProgress {
   if (!run || run.slots.length === 0) return 'due'
   if (!hasFinished(run)) return 'running'
   return run.slots.every(({ state }) => state === 'succeeded') ? 'succeeded' : 'failed'
@@ -204,15 +204,15 @@ export function stepJob(before: JobPlan, input: JobInput): JobStep {
 function settle(job: JobPlan, run: JobRun, slot: JobSlot, input: JobInput): void {
   if (slot.state === 'waiting') slot.waitMs = Math.max(0, slot.waitMs - input.elapsedMs)
   if (slot.state !== 'running') return
-  const told = input.report(slot.nodeId)
-  const own = told?.run?.id === attemptIdOf(run, slot) ? told.run : undefined
+  const report = input.report(slot.nodeId)
+  const own = report?.run?.id === attemptIdOf(run, slot) ? report.run : undefined
   const refusal = own ? undefined : input.planFailure(slot.nodeId)
-  const hasNotStarted = !own && told?.generation === input.generationOn(slot.nodeId)
+  const hasNotStarted = !own && report?.generation === input.generationOn(slot.nodeId)
   if (input.isGone(slot.nodeId)) endAttempt(job, run, slot, { state: 'failed', exit: `${slot.nodeId} was lost` }, input)
   else if (own && own.state !== 'running') endAttempt(job, run, slot, { ...own, state: own.state }, input)
-  else if (hasNotStarted && told.failure !== undefined) {
-    endAttempt(job, run, slot, { state: 'failed', exit: told.failure }, input)
-  } else if (hasNotStarted && job.handOver === 'stop' && told.generation === job.generation) {
+  else if (hasNotStarted && report.failure !== undefined) {
+    endAttempt(job, run, slot, { state: 'failed', exit: report.failure }, input)
+  } else if (hasNotStarted && job.handOver === 'stop' && report.generation === job.generation) {
     endAttempt(job, run, slot, { state: 'failed', exit: 'cancelled before it started' }, input)
   } else if (refusal !== undefined && input.wallMs - slot.startedAtMs >= REFUSED_MS) {
     endAttempt(job, run, slot, { state: 'failed', exit: `${slot.nodeId} did not accept its plan: ${refusal}` }, input)

@@ -2,7 +2,7 @@ import type { NodeId } from '../../base/identity.ts'
 import type { Lease, LeaseReport, PlanReport } from '../model.ts'
 import { isPinnedToData } from './data-problem.ts'
 import { isRunning } from './instance-health.ts'
-import { AWAY_GRACE_MS, isGone, isPresent, type PlanNode, suits } from './plan-node.ts'
+import { AWAY_GRACE_MS, isGone, isPresent, type PlanNode, isEligible } from './plan-node.ts'
 import { deploymentOf, type ServicePlan } from './service-plan.ts'
 
 /** With four witnesses, a singleton keeps running while any two of them are unreachable. */
@@ -167,7 +167,7 @@ function witnessesFor(plan: ServicePlan, holder: NodeId, current: Lease | undefi
   const isOnlyCoordinator =
     input.nodes.some(({ nodeId, role }) => nodeId === holder && role === 'coordinator') &&
     others.every(({ role }) => role !== 'coordinator')
-  const hasSuccessor = others.some((node) => suits(node, deployment))
+  const hasSuccessor = others.some((node) => isEligible(node, deployment))
   if (isPinned || isOnlyCoordinator || !hasSuccessor) return []
   const isWitness = ({ nodeId }: PlanNode): boolean => current?.witnesses.includes(nodeId) ?? false
   const rank = (node: PlanNode): number => (node.role === 'coordinator' ? 0 : isWitness(node) ? 1 : 2)

@@ -1,6 +1,6 @@
 import { place, type Placement, type ServicePlacement } from './place.ts'
 import { AWAY_GRACE_MS, type PlanNode } from './plan-node.ts'
-import { deploymentOf, placeable, placedInstances, type ServicePlan } from './service-plan.ts'
+import { deploymentOf, placeableDeployment, placedInstances, type ServicePlan } from './service-plan.ts'
 
 /** A placement, with lookups that stay valid for as long as it is reused. */
 export interface CachedPlacement extends Placement {
@@ -32,7 +32,7 @@ export class PlacementCache {
 }
 
 function placeAll(plans: readonly ServicePlan[], nodes: readonly PlanNode[]): CachedPlacement {
-  const placement = place({ deployments: plans.map(placeable), nodes, placed: placedInstances(plans) })
+  const placement = place({ deployments: plans.map(placeableDeployment), nodes, placed: placedInstances(plans) })
   return {
     ...placement,
     byService: new Map(placement.services.map((service) => [service.service, service])),
@@ -44,7 +44,7 @@ function hasSamePlacement(a: ServicePlan, b: ServicePlan): boolean {
   if (a === b) return true
   return (
     deploymentOf(a) === deploymentOf(b) &&
-    placeable(a).isStopped === placeable(b).isStopped &&
+    placeableDeployment(a).isStopped === placeableDeployment(b).isStopped &&
     JSON.stringify(placedInstances([a])) === JSON.stringify(placedInstances([b]))
   )
 }

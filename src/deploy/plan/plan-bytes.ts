@@ -3,7 +3,7 @@ import type { Deployment } from '../contract/deployment.ts'
 import type { NodeId } from '../../base/identity.ts'
 import { place } from './place.ts'
 import type { PlanNode } from './plan-node.ts'
-import { placeable, placedInstances, type ServicePlan } from './service-plan.ts'
+import { placeableDeployment, placedInstances, type ServicePlan } from './service-plan.ts'
 
 /** Deployed services and the nodes they could run on. */
 export interface Layout {
@@ -40,7 +40,7 @@ export function overfullPlan(before: Layout, after: Layout, bytesMax: number): O
 
 /** Returns the size of each service in each node's plan once placement has settled. */
 function heldByNode({ plans, nodes }: Layout): Map<NodeId, { service: string; bytes: number }[]> {
-  const { services } = place({ deployments: plans.map(placeable), nodes, placed: placedInstances(plans) })
+  const { services } = place({ deployments: plans.map(placeableDeployment), nodes, placed: placedInstances(plans) })
   const held = new Map<NodeId, { service: string; bytes: number }[]>()
   for (const [i, { service, nodes: targets }] of services.entries()) {
     const bytes = bytesOfPlan(plans[i] as ServicePlan)

@@ -35,7 +35,7 @@ export function labelsOf(node: PlanNode): Readonly<Record<string, string>> {
 }
 
 /** Whether instances of the service may run on the node at all. */
-export function suits(node: PlanNode, deployment: Pick<Deployment, 'placement' | 'requires'>): boolean {
+export function isEligible(node: PlanNode, deployment: Pick<Deployment, 'placement' | 'requires'>): boolean {
   const own = labelsOf(node)
   const hasLabels = Object.entries(deployment.placement.labels).every(([name, value]) => own[name] === value)
   return !node.isDraining && hasLabels && outdatedText(node, deployment) === undefined

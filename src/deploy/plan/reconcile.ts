@@ -4,11 +4,11 @@ import { releaseNode } from './command-node.ts'
 import { type Presence, unmetDependency } from './dependencies.ts'
 import { handOver } from './hand-over.ts'
 import { healthyCount } from './instance-health.ts'
-import { type JobPlan, jobRunOn, jobStanding, stepJob } from './job.ts'
+import { type JobPlan, jobRunOn, jobProgress, stepJob } from './job.ts'
 import { moveDueMs, stepMove } from './step-move.ts'
 import type { ServicePlacement } from './place.ts'
 import { PlacementCache } from './placement-cache.ts'
-import { isGone, isPresent, type PlanNode, suits } from './plan-node.ts'
+import { isGone, isPresent, type PlanNode, isEligible } from './plan-node.ts'
 import { isKeptStopped } from './rollout.ts'
 import {
   type DataPlace,
@@ -38,7 +38,7 @@ export interface ReconcileInput {
   services: ReadonlyMap<string, Presence>
 }
 
-export interface Reconciled {
+export interface ReconcileResult {
   /** The new plans, in the same order as the input plans. Pass them to the next call. */
   plans: ServicePlan[]
   /** Services whose plans must be stored before they are sent to nodes. In the other plans, only measured durations have changed. */
@@ -52,7 +52,7 @@ export interface Reconciled {
  * Runs one pass over all services: places instances, advances rollouts and runs jobs.
  * @param cache saves work if the same one is given to each pass; it never affects the result
  */
-export function reconcile(input: ReconcileInput, cache: PlacementCache = new PlacementCache()): Reconciled {
+export function reconcile(input: ReconcileInput, cache: PlacementCache = new PlacementCache()): ReconcileResult {
   const facts = new NodeFacts(input)
   const known = input.plans.map((plan) => stepMove(withData(plan, facts), facts, input.elapsedMs))
   let round = pass(known, facts, cache, input.elapsedMs)
@@ -69,7 +69,7 @@ export function reconcile(input: ReconcileInput, cache: PlacementCache = new Pla
 
 interface Round {
   plans: ServicePlan[]
-  placements: Reconciled['placements']
+  placements: ReconcileResult['placements']
   hasTurned: boolean
   nextMs: number | undefined
 }
@@ -92,7 +92,7 @@ function pass(plans: readonly ServicePlan[], facts: NodeFacts, cache: PlacementC
     dueMs.push(...[step.nextMs, moveDueMs(plan)].filter((ms) => ms !== undefined))
     hasTurned ||= step.plan.generation !== plan.generation || step.plan.rollout.state !== plan.rollout.state
     // Other services may be waiting for this job to finish.
-    hasTurned ||= plan.job !== undefined && jobStanding(plan.job) !== jobStanding(step.plan.job as JobPlan)
+    hasTurned ||= plan.job !== undefined && jobProgress(plan.job) !== jobProgress(step.plan.job as JobPlan)
     return withStrays(plan, step.plan, facts, facts.input.wallMs)
   })
   const nextMs = dueMs.length > 0 ? Math.min(...dueMs) : undefined
@@ -110,7 +110,10 @@ function isSettled(plan: ServicePlan, at: ServicePlacement, facts: NodeFacts): b
   return plan.nodes.every(({ nodeId, instances, runId }) => {
     const node = facts.present(nodeId)
     return (
-      at.nodes.get(nodeId) === instances && runId === undefined && node !== undefined && suits(node, deploymentOf(plan))
+      at.nodes.get(nodeId) === instances &&
+      runId === undefined &&
+      node !== undefined &&
+      isEligible(node, deploymentOf(plan))
     )
   })
 }
@@ -124,7 +127,7 @@ interface Place extends ServicePlacement {
 function withJobs(services: ReadonlyMap<string, Presence>, plans: readonly ServicePlan[]): Map<string, Presence> {
   const found = new Map(services)
   for (const { service, job } of plans) {
-    if (job) found.set(service, { running: 0, healthy: 0, job: jobStanding(job) })
+    if (job) found.set(service, { running: 0, healthy: 0, job: jobProgress(job) })
   }
   return found
 }
@@ -158,30 +161,30 @@ function rolloutPass(before: ServicePlan, at: Place, facts: NodeFacts, elapsedMs
 function plannedNodes(plan: ServicePlan, at: Place, facts: NodeFacts): PlannedNode[] {
   const { rollout, generation } = plan
   if (isKeptStopped(rollout)) return []
-  const isOnWay = rollout.state === 'running'
-  const present = new Map(plan.nodes.map((node) => [node.nodeId, node]))
+  const isRollingOut = rollout.state === 'running'
+  const current = new Map(plan.nodes.map((node) => [node.nodeId, node]))
   const inRollout = new Map(rollout.nodes.map((node) => [node.nodeId, node.generation]))
   const generations = new Map<NodeId, number>()
   for (const nodeId of at.nodes.keys()) {
     // A running service keeps running even if a dependency disappears.
-    const steady = present.has(nodeId) || at.heldBy === undefined ? generation : undefined
-    const due = isOnWay ? inRollout.get(nodeId) : steady
+    const steady = current.has(nodeId) || at.heldBy === undefined ? generation : undefined
+    const due = isRollingOut ? inRollout.get(nodeId) : steady
     if (due !== undefined) generations.set(nodeId, due)
   }
-  const isForward = isOnWay && !rollout.isReturning
+  const isForward = isRollingOut && !rollout.isReturning
   // An update that cannot be placed anywhere must not stop the running version.
   const isStuck = isForward && at.nodes.size === 0
   const deployment = deploymentOf(plan)
   const leaving = plan.nodes.filter(({ nodeId, generation: of }) => {
     const node = facts.present(nodeId)
-    return node && (isStuck || !suits(node, deployment)) && (isForward || of === generation)
+    return node && (isStuck || !isEligible(node, deployment)) && (isForward || of === generation)
   })
   // A singleton cannot become healthy while it still runs elsewhere, so it is handed over as soon as the new node has its bundle.
   const ready = (nodeId: NodeId): number =>
     deployment.isSingleton
       ? Number(facts.report(nodeId, plan.service)?.hasArtifact ?? 0)
       : facts.healthy(nodeId, plan.service)
-  const kept = handOver({
+  const retained = handOver({
     target: at.nodes,
     wanted: isStuck ? Number.POSITIVE_INFINITY : at.wanted,
     leaving: new Map(leaving.map(({ nodeId, instances }) => [nodeId, instances])),
@@ -190,14 +193,14 @@ function plannedNodes(plan: ServicePlan, at: Place, facts: NodeFacts): PlannedNo
       leaving.map(({ nodeId }) => nodeId).filter((nodeId) => isStuck || facts.present(nodeId)?.isDraining),
     ),
   })
-  for (const nodeId of kept.keys()) {
-    if (!generations.has(nodeId)) generations.set(nodeId, present.get(nodeId)?.generation as number)
+  for (const nodeId of retained.keys()) {
+    if (!generations.has(nodeId)) generations.set(nodeId, current.get(nodeId)?.generation as number)
   }
   return [...generations]
     .map(([nodeId, of]) => ({
       nodeId,
       generation: of,
-      instances: (at.nodes.get(nodeId) ?? 0) + (kept.get(nodeId) ?? 0),
+      instances: (at.nodes.get(nodeId) ?? 0) + (retained.get(nodeId) ?? 0),
     }))
     .sort(byNodeId)
 }
@@ -250,13 +253,13 @@ function dataOn(
   facts: NodeFacts,
   service: string,
 ): DataPlace[] {
-  const told = facts.report(nodeId, service)
-  if (!told || told.instances.length === 0) {
+  const report = facts.report(nodeId, service)
+  if (!report || report.instances.length === 0) {
     if (!before) return []
     const { isLost: wasLost, ...place } = before
-    return [{ ...place, instances, ...((told ? told.lacksData : wasLost) && { isLost: true }) }]
+    return [{ ...place, instances, ...((report ? report.lacksData : wasLost) && { isLost: true }) }]
   }
-  if (!told.hasData) return []
+  if (!report.hasData) return []
   const installation = facts.installation(nodeId)
   return [{ nodeId, instances, ...(installation !== undefined && { installation }) }]
 }
@@ -289,10 +292,10 @@ function byNodeId(a: PlannedNode, b: PlannedNode): number {
 const MEASURED = new Set(['pendingMs', 'fetchingMs', 'healthyForMs', 'heldMs', 'waitMs', 'done', 'wanted', 'output'])
 
 function isChanged(before: ServicePlan, after: ServicePlan): boolean {
-  return before !== after && lasting(before) !== lasting(after)
+  return before !== after && persistentState(before) !== persistentState(after)
 }
 
-function lasting(plan: ServicePlan): string {
+function persistentState(plan: ServicePlan): string {
   const { generation, rollout, nodes, data, move, hasRunAfterMove, job, strays, deployments } = plan
   const generations = deployments.map((deployment) => deployment.generation)
   return JSON.stringify(
@@ -309,7 +312,7 @@ interface IndexedReport {
 /** A report is immutable and is used by every pass until its node sends another. */
 const indexedReports = new WeakMap<PlanReport, IndexedReport>()
 
-function indexed(report: PlanReport): IndexedReport {
+function indexReport(report: PlanReport): IndexedReport {
   const found = indexedReports.get(report) ?? {
     byService: new Map(report.assignments.map((assignment) => [assignment.service, assignment])),
     withData: report.assignments.filter(({ hasData }) => hasData).map(({ service }) => service),
@@ -330,7 +333,7 @@ class NodeFacts {
     this.#nodes = new Map(input.nodes.map((node) => [node.nodeId, node]))
     for (const [nodeId, report] of input.reports) {
       if (!this.present(nodeId)) continue
-      const { byService, withData } = indexed(report)
+      const { byService, withData } = indexReport(report)
       this.#reports.set(nodeId, byService)
       for (const service of withData) this.#withData.add(service)
     }

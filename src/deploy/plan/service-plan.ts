@@ -137,7 +137,7 @@ export function withRollout(plan: ServicePlan, rollout: Rollout): ServicePlan {
 }
 
 /** Returns the deployment to place. It has no instances if the service is kept stopped or its job has finished. */
-export function placeable(plan: ServicePlan): Deployment {
+export function placeableDeployment(plan: ServicePlan): Deployment {
   const deployment = deploymentOf(plan)
   const isOver = plan.job ? isJobFinished(plan.job, deployment) : isKeptStopped(plan.rollout)
   return isOver ? { ...deployment, isStopped: true } : deployment

@@ -58,13 +58,13 @@ function stepCopying(plan: ServicePlan, move: DataMove, facts: MoveFacts, elapse
   const [source, target] = [facts.report(from, plan.service), facts.report(to, plan.service)]
   const { healthyMs, deadlineMs, isStopped, count } = deploymentOf(plan)
   const phase = movePhase(move, source, target)
-  const finished = (): ServicePlan => {
+  const finishMove = (): ServicePlan => {
     const { notes } = progressOf(move, source) ?? {}
     const lastMove = { id, from, to, ...(notes && { notes: [...notes] }) }
     return { ...withoutMove(plan), move: { ...move, state: 'over' }, lastMove }
   }
   const isIdle = isStopped || count === 0 || isKeptStopped(plan.rollout) || target?.isStoppedHere
-  if (phase === 'starting' && isIdle) return finished()
+  if (phase === 'starting' && isIdle) return finishMove()
 
   // The target node may be running the service even though it is unreachable. Rolling back could then lose the data written there.
   if (plan.hasRunAfterMove && phase !== 'starting') return rest
@@ -81,7 +81,7 @@ function stepCopying(plan: ServicePlan, move: DataMove, facts: MoveFacts, elapse
 
   if (phase === 'starting' && healthyCount(target, undefined) > 0) {
     const forMs = movedForMs === undefined ? 0 : movedForMs + elapsedMs
-    return forMs < healthyMs ? { ...rest, movedForMs: forMs, moveWatch: watch, hasRunAfterMove: true } : finished()
+    return forMs < healthyMs ? { ...rest, movedForMs: forMs, moveWatch: watch, hasRunAfterMove: true } : finishMove()
   }
   const nodes = [
     { nodeId: from, report: source },

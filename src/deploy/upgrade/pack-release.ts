@@ -75,7 +75,7 @@ async function bytesOf(entry: AsyncIterable<unknown>): Promise<Uint8Array> {
 }
 
 async function readPackage(files: readonly PackedFile[], tarball: string): Promise<{ version: string }> {
-  const refused = (reason: string, sentence: string): DeployError =>
+  const refusalError = (reason: string, sentence: string): DeployError =>
     bundleError('P2P_BUNDLE_INVALID', reason, tarball, sentence)
   const file = files.find(({ path }) => path === 'package.json')
   const parts: Uint8Array[] = []
@@ -84,21 +84,21 @@ async function readPackage(files: readonly PackedFile[], tarball: string): Promi
   try {
     packageJson = JSON.parse(Buffer.concat(parts).toString('utf8')) as typeof packageJson
   } catch (error) {
-    throw refused('no-package', `has no readable package.json: ${messageOf(error)}.`)
+    throw refusalError('no-package', `has no readable package.json: ${messageOf(error)}.`)
   }
   if (packageJson?.name !== PACKAGE_NAME) {
-    throw refused(
+    throw refusalError(
       'not-the-program',
       `contains ${JSON.stringify(packageJson?.name)}, not ${PACKAGE_NAME}. To deploy a service, use p2p deploy.`,
     )
   }
   const { version } = packageJson
   if (typeof version !== 'string' || valid(version) !== version) {
-    throw refused('version', `has version ${JSON.stringify(version)}, which is not a semantic version.`)
+    throw refusalError('version', `has version ${JSON.stringify(version)}, which is not a semantic version.`)
   }
   const missing = NEEDED.find((path) => !files.some((each) => each.path === path))
   if (missing !== undefined) {
-    throw refused(
+    throw refusalError(
       'not-built',
       `has no ${missing}, so it was packed without being built. Build it, then run "npm pack".`,
     )

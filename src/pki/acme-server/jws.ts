@@ -98,20 +98,20 @@ export async function checkBinding(
   expected: { url: string; accountThumbprint: string; hmacKey: Uint8Array },
 ): Promise<void> {
   const { protected: encoded, payload, signature } = asObject(value, 'externalAccountBinding')
-  const refused = bindingRefused()
-  if (typeof encoded !== 'string' || typeof payload !== 'string' || typeof signature !== 'string') throw refused
+  const refusalError = bindingRefused()
+  if (typeof encoded !== 'string' || typeof payload !== 'string' || typeof signature !== 'string') throw refusalError
   const { url, nonce } = asObject(parsed(fromBase64Url(encoded)), 'The protected header of "externalAccountBinding"')
-  if (url !== expected.url || nonce !== undefined) throw refused
+  if (url !== expected.url || nonce !== undefined) throw refusalError
   let bound: Uint8Array
   try {
     const { flattenedVerify } = await jose()
     const jws = { protected: encoded, payload, signature }
     bound = (await flattenedVerify(jws, expected.hmacKey, { algorithms: BINDING_ALGORITHMS })).payload
   } catch {
-    throw refused
+    throw refusalError
   }
   const jwk = publicJwk(parsed(bound))
-  if ((await thumbprintOf(jwk)) !== expected.accountThumbprint) throw refused
+  if ((await thumbprintOf(jwk)) !== expected.accountThumbprint) throw refusalError
 }
 
 /** Returns the same error for an unknown credential and for a wrong key. */

@@ -86,7 +86,7 @@ export function createLeafSigner(issuing: CaMaterial): LeafSigner {
   const issuerKeyId = keyIdOf(certificate.publicKey.export({ type: 'spki', format: 'der' }))
   const authority = extension(EXTENSION.authorityKeyIdentifier, der(DER.sequence, der(TAG.keyIdentifier, issuerKeyId)))
   /** Signs the content of a certificate or a CRL. */
-  const signed = (content: Uint8Array): Uint8Array => {
+  const signContent = (content: Uint8Array): Uint8Array => {
     const signature = der(DER.bitString, Uint8Array.of(0), sign('sha256', content, key))
     return der(DER.sequence, content, ALGORITHM, signature)
   }
@@ -119,7 +119,7 @@ export function createLeafSigner(issuing: CaMaterial): LeafSigner {
         publicKeyDer,
         der(DER.context3, der(DER.sequence, ...extensions)),
       )
-      return toPem('CERTIFICATE', signed(certified))
+      return toPem('CERTIFICATE', signContent(certified))
     },
     signCrl({ number, thisUpdateMs, nextUpdateMs, revoked }) {
       const entries = revoked.map(({ serial, revokedAtMs, reason }) =>
@@ -143,7 +143,7 @@ export function createLeafSigner(issuing: CaMaterial): LeafSigner {
         ...(entries.length === 0 ? [] : [der(DER.sequence, ...entries)]),
         der(DER.context0, extensions),
       )
-      return signed(list)
+      return signContent(list)
     },
   }
 }

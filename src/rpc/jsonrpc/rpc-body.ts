@@ -45,7 +45,7 @@ export function parseRpcBody(bytes: Uint8Array): RpcBody {
   const key = forbiddenKeyIn(text, value)
   if (key !== undefined) return refusalResponse(invalid(`the key "${key}" is not allowed anywhere in a body`))
   const lost = lostInteger(text)
-  const checked = (entry: RpcEntry): RpcEntry =>
+  const checkEntry = (entry: RpcEntry): RpcEntry =>
     lost !== undefined && entry.kind === 'call'
       ? {
           kind: 'invalid',
@@ -53,11 +53,11 @@ export function parseRpcBody(bytes: Uint8Array): RpcBody {
           error: new RpcError('P2P_RPC_INVALID_PARAMS', `Invalid params: ${lost}`),
         }
       : entry
-  if (!Array.isArray(value)) return { kind: 'single', entry: checked(entryOf(value)) }
+  if (!Array.isArray(value)) return { kind: 'single', entry: checkEntry(entryOf(value)) }
   if (value.length === 0) return refusalResponse(invalid('the batch is empty'))
   if (value.length > batchMax)
     return refusalResponse(invalid(`the batch has ${value.length} entries, but the limit is ${batchMax}`))
-  return { kind: 'batch', entries: value.map((item) => checked(asVersion2(entryOf(item)))) }
+  return { kind: 'batch', entries: value.map((item) => checkEntry(asVersion2(entryOf(item)))) }
 }
 
 function entryOf(value: unknown): RpcEntry {

@@ -44,7 +44,7 @@ export async function mountBinds(
   const realOf = (path: string): string => followLinks(path).real
   if (mounts.some(([, source]) => !source.startsWith('/'))) await makeWorldReadable(folder)
   const bindOf = async ([target, source]: [string, string]): Promise<string> => {
-    const refused = (why: string): Error =>
+    const refusalError = (why: string): Error =>
       new RpcError('P2P_SERVICE_LOAD_FAILED', `container.mounts: ${source} ${why}`)
     const isOwn = !source.startsWith('/')
     const isWritable = !isOwn && permissions.write.some((path) => isWithin(source, path))
@@ -53,20 +53,22 @@ export async function mountBinds(
       : resolveGrantedPath(source, isWritable ? granted.write : grants, writable)
     // The engine would create a missing path, as root.
     await lstat(path).catch((error: unknown) => {
-      throw refused(`cannot be mounted on this node (${messageOf(error)}). Create it, and let the node's user reach it`)
+      throw refusalError(
+        `cannot be mounted on this node (${messageOf(error)}). Create it, and let the node's user reach it`,
+      )
     })
-    if (path.includes(':')) throw refused('contains ":", which engines cannot mount. Rename it')
+    if (path.includes(':')) throw refusalError('contains ":", which engines cannot mount. Rename it')
     if (isOwn) return `${path}:${target}:ro,z`
     const overlaps = (each: string): boolean => isWithin(each, path) || isWithin(path, each)
     const exposed = [engine.client.socketPath, engine.stateDirectory, ...memoryDirectories()].map(realOf).find(overlaps)
     if (exposed !== undefined)
-      throw refused(`would expose ${exposed}, which gives control of this node or its secrets. Mount another path`)
+      throw refusalError(`would expose ${exposed}, which gives control of this node or its secrets. Mount another path`)
     // A grant for a directory does not include the node's own files in it, and an engine cannot hide them.
     const own = foreign.own
       .map(realOf)
       .find((each) => overlaps(each) && !grants.some((grant) => isWithin(realOf(grant), each)))
     if (own !== undefined)
-      throw refused(
+      throw refusalError(
         `would expose ${own}, which belongs to the node. Mount another path, or also grant ${isWritable ? 'write' : 'read'}=${own}`,
       )
     return `${path}:${target}:${isWritable ? 'rw' : 'ro'}`

@@ -62,7 +62,7 @@ export class CallCounter {
       if (isOpen) this.#ended(follower)
       isOpen = false
     }
-    const followed = async (step: Promise<IteratorResult<unknown>>): Promise<IteratorResult<unknown>> => {
+    const trackStep = async (step: Promise<IteratorResult<unknown>>): Promise<IteratorResult<unknown>> => {
       try {
         const result = await step
         if (result.done) end()
@@ -75,9 +75,9 @@ export class CallCounter {
     const iterator = {
       next: () => {
         follower?.moved()
-        return followed(items.next())
+        return trackStep(items.next())
       },
-      return: (value?: unknown) => followed(items.return?.(value) ?? Promise.resolve({ done: true, value })),
+      return: (value?: unknown) => trackStep(items.return?.(value) ?? Promise.resolve({ done: true, value })),
     }
     return { [Symbol.asyncIterator]: () => iterator }
   }

@@ -12,17 +12,17 @@ import { expandPlaceholders, expandUses, type Placeholders } from './placeholder
  */
 export function serviceVariables(spec: ServiceSpec, values: Placeholders): Record<string, string> {
   const { manifest, env = {} } = spec
-  const sourced = (where: string, variables: Readonly<Record<string, string>> = {}) =>
+  const withSource = (where: string, variables: Readonly<Record<string, string>> = {}) =>
     Object.entries(variables).map(([name, text]) => [name, { text, where: `${where}.${name}` }] as const)
   const ofManifest = new Map([
-    ...sourced('exec.env', manifest.exec?.env),
-    ...sourced('container.env', manifest.container?.env),
-    ...sourced('env', manifest.env),
+    ...withSource('exec.env', manifest.exec?.env),
+    ...withSource('container.env', manifest.container?.env),
+    ...withSource('env', manifest.env),
   ])
   const expanded = [...ofManifest]
     .filter(([name]) => !Object.hasOwn(env, name))
     .map(([name, { text, where }]) => [name, expandPlaceholders(text, values, where)] as const)
-  const own = sourced('env', env).map(
+  const own = withSource('env', env).map(
     ([name, { text, where }]) => [name, expandUses(text, values.uses, where)] as const,
   )
   const variables = { ...secretVariables(spec), ...Object.fromEntries([...expanded, ...own]) }

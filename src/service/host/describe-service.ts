@@ -18,7 +18,7 @@ export function describeService(
   spec: ServiceSpec,
   limitMs = DESCRIBE_MS_MAX,
 ): Promise<ServiceContract> {
-  const failed = (code: ErrorCode, reason: string): RpcError => new RpcError(code, reason, { service: spec.name })
+  const startError = (code: ErrorCode, reason: string): RpcError => new RpcError(code, reason, { service: spec.name })
   const contract = Promise.withResolvers<ServiceContract>()
   const runSpec: RunOrder = {
     id: `${spec.name}#0`,
@@ -41,11 +41,11 @@ export function describeService(
     forgetResults: () => {},
     ended({ cause, reason }) {
       limit.cancel()
-      contract.reject(failed(cause === 'hopeless' ? 'P2P_SERVICE_LOAD_FAILED' : 'P2P_SERVICE_START_FAILED', reason))
+      contract.reject(startError(cause === 'hopeless' ? 'P2P_SERVICE_LOAD_FAILED' : 'P2P_SERVICE_START_FAILED', reason))
     },
   })
   const limit = clock.after(limitMs, () => {
-    contract.reject(failed('P2P_SERVICE_START_FAILED', `the code did not load within ${limitMs} ms`))
+    contract.reject(startError('P2P_SERVICE_START_FAILED', `the code did not load within ${limitMs} ms`))
     run.kill()
   })
   return contract.promise

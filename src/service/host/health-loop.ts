@@ -89,7 +89,7 @@ export class HealthLoop {
     const limit = this.#clock.after(timeoutMs, () => {
       check.abort(new RpcError('P2P_RPC_DEADLINE_EXCEEDED', `no response within ${timeoutMs} ms`))
     })
-    const answered = (take: () => void): void => {
+    const onResponse = (take: () => void): void => {
       limit.cancel()
       if (this.#currentCheck !== check) return
       take()
@@ -98,13 +98,13 @@ export class HealthLoop {
     }
     this.#probe(check.signal).then(
       () =>
-        answered(() => {
+        onResponse(() => {
           this.#hasSucceeded = true
           this.#meter.succeeded()
         }),
       (error: unknown) => {
         const isFailureIgnored = check.signal.aborted && this.#isSilenceExplained()
-        answered(() => this.#failed(messageOf(error), isFailureIgnored))
+        onResponse(() => this.#failed(messageOf(error), isFailureIgnored))
       },
     )
   }

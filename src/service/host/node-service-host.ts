@@ -207,10 +207,10 @@ export class NodeServiceHost implements ServiceHost {
     }
     await this.#removePool(pool)
     // The name is free again, so a service folder that lost a name conflict can use it now.
-    const refused = this.pools().filter(
+    const refusalError = this.pools().filter(
       (other) => other.origin === 'folder' && other.name === `${name}@${basename(other.folder ?? '')}`,
     )
-    await Promise.all(refused.map((other) => this.#removePool(other)))
+    await Promise.all(refusalError.map((other) => this.#removePool(other)))
     await this.rescan()
   }
 

@@ -15,7 +15,7 @@ export function s3Destination({ folder, ...options }: S3Options): BackupDestinat
   const { bucket, endpoint, onWarning } = options
   const client = new S3Client(options)
   const prefix = folder === '' ? '' : `${folder}/`
-  const unlisted = (reason: string): StorageError =>
+  const listError = (reason: string): StorageError =>
     new StorageError('P2P_STORAGE_FAILED', `Cannot list bucket ${bucket} at ${endpoint}: ${reason}`, { bucket })
   return {
     async list() {
@@ -27,7 +27,7 @@ export function s3Destination({ folder, ...options }: S3Options): BackupDestinat
         const query = { 'list-type': '2', prefix, delimiter: '/', ...cursor }
         const xml = (await client.send({ method: 'GET', query })).body.toString()
         if (!xmlRoot(xml)?.startsWith('ListBucket') || !/(?:ListBucket\w*\s*|\/)>$/.test(xml.trimEnd())) {
-          throw unlisted(
+          throw listError(
             'the response is not a complete S3 listing. Check that endpoint= is the S3 API, not a web console',
           )
         }
@@ -38,11 +38,11 @@ export function s3Destination({ folder, ...options }: S3Options): BackupDestinat
         if (truncated.trim().toLowerCase() !== 'true') return [...keys].map((key) => key.slice(prefix.length))
         // Servers that only support ListObjects v1 paginate with a marker.
         const next = token || xmlValues(xml, 'NextMarker')[0] || page.at(-1)
-        if (next === undefined || cursors.has(next)) throw unlisted('the server does not return the next page')
+        if (next === undefined || cursors.has(next)) throw listError('the server does not return the next page')
         cursors.add(next)
         cursor = token ? { 'continuation-token': next } : { marker: next, 'start-after': next }
       }
-      throw unlisted(`the listing has more than ${PAGES_MAX} pages. Give the backups a folder of their own`)
+      throw listError(`the listing has more than ${PAGES_MAX} pages. Give the backups a folder of their own`)
     },
     async write(name, body) {
       await client.send({ method: 'PUT', key: prefix + name, body })

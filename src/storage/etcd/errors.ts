@@ -6,7 +6,7 @@ export function etcdUnavailable(message: string, details: ErrorDetails = {}, cau
 }
 
 /** A precondition for using etcd is not met, and retrying will not help. */
-export function refused(message: string, details: ErrorDetails = {}): StorageError {
+export function refusalError(message: string, details: ErrorDetails = {}): StorageError {
   return new StorageError('P2P_CLUSTER_REFUSED', message, details)
 }
 

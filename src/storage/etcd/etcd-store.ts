@@ -132,8 +132,8 @@ export class EtcdStore implements ControlStore {
     prefix: string,
     { fromRevision = this.#revision + 1, signal }: { fromRevision?: number; signal: AbortSignal },
   ): AsyncIterable<ChangeEvent> {
-    const either = AbortSignal.any([signal, this.#fence.signal])
-    const options = { prefix, revision: Math.max(1, fromRevision), signal: either }
+    const combinedSignal = AbortSignal.any([signal, this.#fence.signal])
+    const options = { prefix, revision: Math.max(1, fromRevision), signal: combinedSignal }
     return watchEntries(this.#needs.clock, this.#keyspace, options)
   }
 

@@ -1,7 +1,7 @@
 import { formatBytes } from '../../base/bytes.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { EtcdClient } from './client.ts'
-import { refused } from './errors.ts'
+import { refusalError } from './errors.ts'
 import { databaseFull, problemOf } from './failure.ts'
 import { versionProblem } from './program.ts'
 import { encode, revisionOf, type StatusResponse } from './wire.ts'
@@ -46,9 +46,9 @@ export async function inspectEtcd(client: EtcdClient, timeoutMs = INSPECT_MS): P
  */
 export async function checkExternalEtcd(client: EtcdClient): Promise<string> {
   const { version, problems } = await inspectEtcd(client, 10_000)
-  if (version === undefined) throw refused(problems[0] ?? 'etcd did not report its version. Check etcd_endpoints')
+  if (version === undefined) throw refusalError(problems[0] ?? 'etcd did not report its version. Check etcd_endpoints')
   const all = [versionProblem(version, []) ?? [], problems].flat()
-  if (all.length > 0) throw refused(all.join('. '))
+  if (all.length > 0) throw refusalError(all.join('. '))
   return version
 }
 

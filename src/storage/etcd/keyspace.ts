@@ -4,7 +4,7 @@ import { StorageError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 import type { ChangeCounter } from './change-counter.ts'
 import type { EtcdClient } from './client.ts'
-import { refused } from './errors.ts'
+import { refusalError } from './errors.ts'
 import { dataKeyId, keysOf } from './key-names.ts'
 import { decode, encode, type KeyValue, prefixRange, type RangeResponse, revisionOf } from './wire.ts'
 
@@ -85,7 +85,7 @@ export async function readClusterEntries(keyspace: Keyspace, prefix: string): Pr
   const request = { key: encode(keysOf(keyspace).ready) }
   const ready = await keyspace.client.call<RangeResponse>('kv/range', request, { isRepeatable: true })
   const problem = stateProblem(keyspace, ready.kvs?.[0])
-  if (problem !== undefined) throw refused(problem)
+  if (problem !== undefined) throw refusalError(problem)
   return (await readRange(keyspace, prefix, { revision: revisionOf(ready) })).entries
 }
 

@@ -3,7 +3,7 @@ import { isIPv6 } from 'node:net'
 import { dirname, join } from 'node:path'
 import type { Files } from '../../base/files.ts'
 import { explainSystemError, systemCode } from '../../base/system-errors.ts'
-import { refused } from './errors.ts'
+import { refusalError } from './errors.ts'
 import { compareVersions } from './program.ts'
 
 const SPEC_FILE = 'member.json'
@@ -74,7 +74,7 @@ export async function memberFlags(files: Files, directory: string, version: stri
   const spec = await readSpec(files, directory)
   const isNew = (await files.facts(join(directory, NEW_FILE))) !== undefined
   if (!spec || !(isNew || (await hasData(files, directory)))) {
-    throw refused(`The etcd data in ${directory} is missing. Remove this coordinator and add it again`)
+    throw refusalError(`The etcd data in ${directory} is missing. Remove this coordinator and add it again`)
   }
   const { name, bindAddress = '0.0.0.0', initialCluster, token } = spec
   const experimental = compareVersions(version, '3.6.0') < 0 ? 'experimental-' : ''

@@ -1,7 +1,7 @@
 import { messageOf } from '../../base/errors.ts'
 import { delay } from '../../base/time.ts'
 import type { EtcdClient } from './client.ts'
-import { etcdUnavailable, refused } from './errors.ts'
+import { etcdUnavailable, refusalError } from './errors.ts'
 import type { EtcdNeeds } from './needs.ts'
 
 /** etcd refuses a change for 5 s after the previous one, and refuses to promote a learner until it has caught up. */
@@ -44,7 +44,7 @@ export async function addLearner(
   const same = voters.find((member) => member.name === name || member.peerUrl === peerUrl)
   if (same?.name === name && same.peerUrl === peerUrl) return undefined
   if (same) {
-    throw refused(
+    throw refusalError(
       `Cannot add ${name} at ${peerUrl}: ${same.name} is a member at ${same.peerUrl}. Run "p2p coordinators remove ${same.name}" first`,
     )
   }

@@ -9,7 +9,7 @@ import { loadVault, writeBackup } from '../vault-file.ts'
 import { type VaultReport, verifyVault } from '../vault-tools.ts'
 import type { KeySlot } from '../vault/header.ts'
 import { VaultState } from '../vault/state.ts'
-import { etcdUnavailable, refused } from './errors.ts'
+import { etcdUnavailable, refusalError } from './errors.ts'
 import { EtcdStore, type Fence } from './etcd-store.ts'
 import { dataKeyId, keysOf } from './key-names.ts'
 import { type Keyspace, readClusterEntries } from './keyspace.ts'
@@ -49,7 +49,7 @@ export async function moveIn(
     .filter(({ key }) => isClusterKey(key))
   // After a completed move the vault has no cluster entries, and another move would replace the only copy of the state with nothing.
   if (!entries.some(({ key }) => key === ROOT_KEY_ENTRY)) {
-    throw refused(`Cannot copy the state into etcd: the vault does not contain the root CA key (${rootKeyEntry})`)
+    throw refusalError(`Cannot copy the state into etcd: the vault does not contain the root CA key (${rootKeyEntry})`)
   }
   const fence = await beginMove(keyspace)
   const origin = { key: ORIGIN_KEY, value: jsonValue(originOf(vault.keys())) }
@@ -139,7 +139,7 @@ async function beginMove(keyspace: Keyspace): Promise<Fence> {
     success: [{ request_delete_range: prefixRange(root) }],
   })
   if (!emptied.succeeded) {
-    throw refused(
+    throw refusalError(
       `Another coordinator of this cluster is the leader in etcd (${leader}). Stop the former coordinators, or use another etcd cluster`,
     )
   }
@@ -189,7 +189,7 @@ async function keysFor(
   const storageId = fromBase64Url(origin.storageId)
   if (toHex(storageId) === toHex(own.storageId)) return own
   if (unlock.kind === 'recovery') {
-    throw refused(
+    throw refusalError(
       "This node's vault was unlocked with its own recovery key, but the copy must open with the recovery key of the first coordinator. Unlock the vault with its key file or password instead",
     )
   }

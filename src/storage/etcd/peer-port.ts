@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import { messageOf } from '../../base/errors.ts'
 import { withDeadline } from '../../base/time.ts'
-import { refused } from './errors.ts'
+import { refusalError } from './errors.ts'
 import type { EtcdNeeds } from './needs.ts'
 
 const DIAL_MS = 3_000
@@ -17,7 +17,7 @@ export async function holdPeerPort(port: number, bindAddress?: string): Promise<
   // Like etcd, listen on IPv6 too if the address is the IPv4 wildcard.
   await once(server.listen(port, bindAddress === '0.0.0.0' ? undefined : bindAddress), 'listening').catch(
     (error: unknown) => {
-      throw refused(
+      throw refusalError(
         `Cannot listen on the etcd peer port ${port}: ${messageOf(error)}. Free the port, or change etcd_peer_port`,
       )
     },

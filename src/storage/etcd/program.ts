@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { messageOf } from '../../base/errors.ts'
 import { systemCode } from '../../base/system-errors.ts'
-import { refused } from './errors.ts'
+import { refusalError } from './errors.ts'
 
 /** Earlier releases fail to return ranges above 4 MiB through the JSON interface. */
 const OLDEST_VERSION = '3.4.23'
@@ -23,20 +23,20 @@ export interface EtcdProgram {
  */
 export async function findEtcd(etcdPath: string | undefined): Promise<EtcdProgram> {
   if (process.platform === 'win32') {
-    throw refused('A node on Windows cannot run etcd. Choose a Linux or macOS machine, or set etcd_endpoints')
+    throw refusalError('A node on Windows cannot run etcd. Choose a Linux or macOS machine, or set etcd_endpoints')
   }
   const path = etcdPath ?? 'etcd'
   const { stdout } = await promisify(execFile)(path, ['--version'], { env: etcdEnvironment(), timeout: 20_000 }).catch(
     (error: unknown) => {
       const place = path.includes('/') ? `at ${path}` : 'on the PATH'
-      if (systemCode(error) === 'ENOENT') throw refused(`etcd was not found ${place}. ${INSTALL}`)
-      throw refused(`Cannot run etcd ${place}: ${messageOf(error).trim().split('\n').at(-1)}. ${INSTALL}`)
+      if (systemCode(error) === 'ENOENT') throw refusalError(`etcd was not found ${place}. ${INSTALL}`)
+      throw refusalError(`Cannot run etcd ${place}: ${messageOf(error).trim().split('\n').at(-1)}. ${INSTALL}`)
     },
   )
   const version = /^etcd Version: (\d+\.\d+\.\d+)/m.exec(stdout)?.[1]
-  if (version === undefined) throw refused(`${path} is not etcd: "--version" printed no etcd version. ${INSTALL}`)
+  if (version === undefined) throw refusalError(`${path} is not etcd: "--version" printed no etcd version. ${INSTALL}`)
   const problem = versionProblem(version, [])
-  if (problem !== undefined) throw refused(problem)
+  if (problem !== undefined) throw refusalError(problem)
   return { path, version }
 }
 

@@ -2,7 +2,7 @@ import { cp } from 'node:fs/promises'
 import { join } from 'node:path'
 import { explainSystemError } from '../../base/system-errors.ts'
 import { createEtcdClient, type EtcdClient } from './client.ts'
-import { etcdUnavailable, refused } from './errors.ts'
+import { etcdUnavailable, refusalError } from './errors.ts'
 import { startEtcd, untilReady } from './etcd-process.ts'
 import type { EtcdMemberOptions } from './member.ts'
 import { hasData } from './member-directory.ts'
@@ -24,7 +24,7 @@ export async function withRecoveredCopy<T>(
 ): Promise<T> {
   const { files } = needs
   if (!(await hasData(files, directory))) {
-    throw refused(
+    throw refusalError(
       `There is no etcd data in ${directory}. Recover on another coordinator, or restore a backup with "p2p storage restore"`,
     )
   }

@@ -56,25 +56,25 @@ export function DeployForm(props: {
   const { service, status, artifact, onClose } = props
   const queries = useQueryClient()
   const artifacts = useArtifacts()
-  const kept = (artifacts.data ?? []).filter((one) => one.service === service)
+  const retained = (artifacts.data ?? []).filter((one) => one.service === service)
   const [chosen, setChosen] = useState(artifact)
   const [count, setCount] = useState<InstanceCount>(status ? instanceCountOf(status.deployment) : 1)
   const [reason, setReason] = useState('')
   const [isForced, setForced] = useState(false)
   const [allowed, setAllowed] = useState<string>()
-  const digest = chosen ?? kept[0]?.digest
-  const asked = { artifact: digest, count: desiredCount(count), ...(isForced && { force: true }) }
-  const asks = usePlan(service, asked).data?.refusals.find(({ grant }) => grant)?.grant ?? []
+  const digest = chosen ?? retained[0]?.digest
+  const requested = { artifact: digest, count: desiredCount(count), ...(isForced && { force: true }) }
+  const asks = usePlan(service, requested).data?.refusals.find(({ grant }) => grant)?.grant ?? []
   const isNew = asks.length > 0
   const isAllowed = allowed === asks.join()
   // Preview the plan as if the permissions were granted. Nothing is deployed until the user grants them.
-  const wanted = { ...asked, ...(isNew && { granted: grantOf(asks) }) }
-  const plan = usePlan(service, wanted)
+  const desired = { ...requested, ...(isNew && { granted: grantOf(asks) }) }
+  const plan = usePlan(service, desired)
   const deploying = useMutation({
     mutationFn: () =>
       call('PUT /api/deployments/{service}', {
         params: { service },
-        body: { ...wanted, ...(reason.trim() !== '' && { reason: reason.trim() }) },
+        body: { ...desired, ...(reason.trim() !== '' && { reason: reason.trim() }) },
       }),
     onSuccess: () => {
       void queries.invalidateQueries()
@@ -82,7 +82,7 @@ export function DeployForm(props: {
     },
   })
   if (artifacts.isPending) return <p className="muted">Loading…</p>
-  if (kept.length === 0) {
+  if (retained.length === 0) {
     return (
       <p className="muted">
         {artifacts.error ? messageOf(artifacts.error) : 'No bundle has been uploaded for this service. '}
@@ -104,7 +104,7 @@ export function DeployForm(props: {
         label="Version"
         value={digest}
         onChange={(event) => setChosen(event.currentTarget.value)}
-        data={kept.map((one) => ({
+        data={retained.map((one) => ({
           value: one.digest,
           label: `${versionText(one.version)}, uploaded ${dateTime(one.stored_at_ms).slice(0, 16)}${
             one.digest === status?.deployment.artifact ? ' (current)' : ''
@@ -164,10 +164,10 @@ function usePlan(service: string, body: DeployRequest) {
   })
 }
 
-type Granted = DeploymentStatus['deployment']['granted']
+type GrantedPermissions = DeploymentStatus['deployment']['granted']
 
 /** Converts permissions such as `net` and `write=/var/lib/shop` to the format of a deployment. */
-function grantOf(asks: readonly string[]): Granted {
+function grantOf(asks: readonly string[]): GrantedPermissions {
   const paths = (kind: string): string[] =>
     asks.filter((ask) => ask.startsWith(`${kind}=`)).map((ask) => ask.slice(kind.length + 1))
   return {

@@ -18,18 +18,18 @@ import { visible } from '../visible-text.ts'
 const EVERY_MS = 10_000
 
 /** Returns every generation of a service, newest first. */
-export function useHistory(service: string, isWanted = true) {
+export function useHistory(service: string, isNeeded = true) {
   return useQuery({
     queryKey: ['deployment', service, 'history'],
     queryFn: async ({ signal }) =>
       (await call('GET /api/deployments/{service}/history', { params: { service }, signal })).history,
-    enabled: isWanted,
+    enabled: isNeeded,
     refetchInterval: pollEvery(EVERY_MS),
   })
 }
 
 /** Returns what the coordinator would do on a rollback. Only operators may ask. @param generation empty for the default target */
-export function useRollbackPreview(service: string, generation = '', isWanted = true) {
+export function useRollbackPreview(service: string, generation = '', isNeeded = true) {
   const { session } = useLive()
   return useQuery({
     queryKey: ['deployment', service, 'rollback', generation],
@@ -39,7 +39,7 @@ export function useRollbackPreview(service: string, generation = '', isWanted = 
         query: generation === '' ? {} : { generation },
         signal,
       }),
-    enabled: isWanted && hasRole(session.me, 'operator'),
+    enabled: isNeeded && hasRole(session.me, 'operator'),
     refetchInterval: pollEvery(EVERY_MS),
     staleTime: 0,
   })
@@ -147,20 +147,20 @@ export function VersionTable(props: {
   preview: RollbackPreview | undefined
 }) {
   const { history, generation, preview } = props
-  const find = (wanted?: number) => history.find(({ deployment }) => deployment.generation === wanted)?.deployment
+  const find = (desired?: number) => history.find(({ deployment }) => deployment.generation === desired)?.deployment
   const target = preview?.target
-  const [present, then] = [find(generation), find(target?.generation)]
-  if (!present) return null
+  const [current, earlier] = [find(generation), find(target?.generation)]
+  if (!current) return null
   const changes = preview?.changes.filter(({ path }) => path !== 'version') ?? []
   const rows: [name: string, now: React.ReactNode, then: React.ReactNode][] = [
-    ['Version', visible(versionText(present.version)), target && <b>{visible(versionText(target.version))}</b>],
+    ['Version', visible(versionText(current.version)), target && <b>{visible(versionText(target.version))}</b>],
     ...changes.map(({ path, from = '–', to = '–' }): (typeof rows)[number] => [
       visible(path),
       visible(from),
       <b>{visible(to)}</b>,
     ]),
-    ['Deployed', <ShortTime at={present.at_ms} />, then && <ShortTime at={then.at_ms} />],
-    ['Reason', visible(present.reason) || '–', then && (visible(then.reason) || '–')],
+    ['Deployed', <ShortTime at={current.at_ms} />, earlier && <ShortTime at={earlier.at_ms} />],
+    ['Reason', visible(current.reason) || '–', earlier && (visible(earlier.reason) || '–')],
   ]
   return (
     <table className="table change">

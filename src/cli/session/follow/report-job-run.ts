@@ -11,22 +11,22 @@ const LINES_SHOWN_MAX = 20
 
 /**
  * Reports which node runs the requested job, and the job's result. With `--detach`, reports only that the job started.
- * @param begun the job's status right after the request
+ * @param started the job's status right after the request
  * @returns the exit code
  */
 export async function reportJobRun(
   cli: CliContext,
   session: Session,
-  begun: DeploymentStatus,
+  started: DeploymentStatus,
   flags: { detach?: boolean; output: OutputFormat },
 ): Promise<number> {
-  const { service } = begun.deployment
+  const { service } = started.deployment
   if (flags.detach) {
     cli.stderr.write(`Started ${plain(service)}. Check the result: p2p jobs\n`)
-    await show(cli, flags.output, begun, () => '')
-    return runsSince(begun, begun).some(({ state }) => state === 'failed') ? 1 : 0
+    await show(cli, flags.output, started, () => '')
+    return runsSince(started, started).some(({ state }) => state === 'failed') ? 1 : 0
   }
-  const { status, exitCode } = await followJobRun(cli, session, begun, flags)
+  const { status, exitCode } = await followJobRun(cli, session, started, flags)
   if (status) await show(cli, flags.output, status, () => '')
   return exitCode
 }
@@ -39,25 +39,25 @@ export async function reportJobRun(
 export async function followJobRun(
   cli: CliContext,
   session: Session,
-  begun: DeploymentStatus,
+  started: DeploymentStatus,
   { output }: { output: OutputFormat },
 ): Promise<{ status?: DeploymentStatus; exitCode: number }> {
-  const { service, depends_on: dependsOn } = begun.deployment
-  const say = (text: string): void => void cli.stderr.write(`${plain(text)}\n`)
+  const { service, depends_on: dependsOn } = started.deployment
+  const print = (text: string): void => void cli.stderr.write(`${plain(text)}\n`)
   const interruption = cli.interruption()
   const { signal } = interruption
-  const told = new Set<string>()
-  const sayOnce = (id: string, text: string): void => {
-    if (!told.has(id)) say(text)
-    told.add(id)
+  const printed = new Set<string>()
+  const printOnce = (id: string, text: string): void => {
+    if (!printed.has(id)) print(text)
+    printed.add(id)
   }
   const isEnough = (now: DeploymentStatus): boolean => {
-    const runs = runsSince(begun, now).toReversed()
+    const runs = runsSince(started, now).toReversed()
     const isRetried = now.job?.is_retried === true
-    for (const run of runs) sayOnce(`${run.node_id} ${run.at_ms} ${run.state}`, runText(run, isRetried))
-    if (runs.length === 0) for (const problem of now.problems) sayOnce(problem, problem)
+    for (const run of runs) printOnce(`${run.node_id} ${run.at_ms} ${run.state}`, runText(run, isRetried))
+    if (runs.length === 0) for (const problem of now.problems) printOnce(problem, problem)
     const isWaiting = runs.length === 0 && now.job?.runs.some(({ state }) => state === 'running') === true
-    if (isWaiting) sayOnce('earlier', 'Waiting for the previous run to end')
+    if (isWaiting) printOnce('earlier', 'Waiting for the previous run to end')
     // Otherwise a run starts immediately unless no node is eligible.
     const hasNoPlace = runs.length === 0 && !isWaiting && now.problems.length > 0 && dependsOn.length === 0
     return hasNoPlace || (hasEnded(runs) && !isRetried)
@@ -68,16 +68,16 @@ export async function followJobRun(
       signal,
       isEnough,
     })
-    const runs = runsSince(begun, status)
+    const runs = runsSince(started, status)
     if (runs.length === 0) {
-      say(`${service} will start when a node is available. Check the result: p2p jobs`)
+      print(`${service} will start when a node is available. Check the result: p2p jobs`)
       return { status, exitCode: 1 }
     }
-    if (output === 'table') await showLastLines(cli, session, begun)
+    if (output === 'table') await showLastLines(cli, session, started)
     return { status, exitCode: exitCodeOf(runs) }
   } catch (error) {
     if (!signal.aborted) throw error
-    say('The job continues in the background. Check the result: p2p jobs')
+    print('The job continues in the background. Check the result: p2p jobs')
     return { exitCode: INTERRUPTED }
   } finally {
     interruption.dispose()
@@ -115,6 +115,6 @@ function exitCodeOf(runs: readonly Run[]): number {
 }
 
 function runText({ node_id: nodeId, state, exit }: Run, isRetried: boolean): string {
-  const again = state === 'failed' && isRetried ? '; retrying' : ''
-  return `${nodeId}: ${state}${exit === undefined ? '' : `: ${exit}`}${again}`
+  const retryNote = state === 'failed' && isRetried ? '; retrying' : ''
+  return `${nodeId}: ${state}${exit === undefined ? '' : `: ${exit}`}${retryNote}`
 }

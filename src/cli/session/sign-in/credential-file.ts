@@ -66,28 +66,31 @@ function isOneCluster(paths: readonly string[]): boolean {
 
 /** @throws {CliError} P2P_CLI_NOT_LOGGED_IN if the file is missing, unreadable or invalid */
 export function readCredential(path: string): OperatorCredential {
-  const refused = (why: string, cause?: unknown): CliError =>
+  const refusalError = (why: string, cause?: unknown): CliError =>
     new CliError('P2P_CLI_NOT_LOGGED_IN', `Cannot use the operator credential ${path}: ${why}`, { path }, { cause })
   let value: Partial<OperatorCredential>
   try {
     value = JSON.parse(readFileSync(path, 'utf8')) as Partial<OperatorCredential>
   } catch (error) {
-    if (systemCode(error) === 'ENOENT') throw refused('no such file; the coordinator creates it at startup')
+    if (systemCode(error) === 'ENOENT') throw refusalError('no such file; the coordinator creates it at startup')
     if (systemCode(error) === 'EACCES') {
       const login = commandLine(['sudo', 'p2p', 'login', '--credential-file', path])
-      throw refused(`permission denied. Sign in with sudo, and use sudo for later p2p commands too: ${login}`, error)
+      throw refusalError(
+        `permission denied. Sign in with sudo, and use sudo for later p2p commands too: ${login}`,
+        error,
+      )
     }
     // Do not show the JSON parser's error message, because it would quote the file, which contains a secret.
     throw error instanceof SyntaxError
-      ? refused('the file is corrupt; restart the coordinator')
-      : refused(messageOf(error), error)
+      ? refusalError('the file is corrupt; restart the coordinator')
+      : refusalError(messageOf(error), error)
   }
   const { url, cluster, ca_certificate, credential } = value ?? {}
   if (
     ![url, cluster, ca_certificate, credential].every((field) => typeof field === 'string') ||
     !URL.canParse(url as string)
   ) {
-    throw refused('the file is corrupt; restart the coordinator')
+    throw refusalError('the file is corrupt; restart the coordinator')
   }
   return value as OperatorCredential
 }

@@ -51,14 +51,14 @@ function pythonModule(folder: string): LookupResult {
 function appIn(folder: string, file: string): KnownProgram | undefined {
   const source = text(folder, file)
   const module = file.replace(/(\/__init__)?\.py$/, '').replaceAll('/', '.')
-  const served = (target: string, isAsgi: boolean, framework?: string): KnownProgram => ({
+  const servedApp = (target: string, isAsgi: boolean, framework?: string): KnownProgram => ({
     name: `a Python program${framework === undefined ? '' : ` using ${framework}`}`,
     why: `${file} defines ${target}`,
     exec: (isAsgi ? uvicorn : gunicorn)(`${module}:${target}`),
   })
   const instances = [...source.matchAll(INSTANCE)]
   const [, variable, framework = ''] = instances.find(([, name]) => name === 'app') ?? instances[0] ?? []
-  if (variable !== undefined) return served(variable, ASGI.test(framework), framework)
+  if (variable !== undefined) return servedApp(variable, ASGI.test(framework), framework)
   if (/^(import|from) streamlit\b/m.test(source)) {
     const args = ['run', file, '--server.address', '127.0.0.1', '--server.port', '{port}', '--server.headless', 'true']
     return { name: 'a Streamlit app', why: `${file} imports streamlit`, exec: { command: 'streamlit', args } }
@@ -86,7 +86,7 @@ function appIn(folder: string, file: string): KnownProgram | undefined {
   const library = named.find((each) => each !== undefined)
   // Without a web framework, `app` could equally be a desktop or command-line application.
   if (library === undefined && file !== 'app.py' && !/^[aw]sgi\.py$/.test(file)) return undefined
-  return served(target, file === 'asgi.py' || ASGI.test(library ?? ''))
+  return servedApp(target, file === 'asgi.py' || ASGI.test(library ?? ''))
 }
 
 function gunicorn(target: string): KnownProgram['exec'] {

@@ -154,12 +154,12 @@ export class LocalStream implements AsyncIterableIterator<unknown, undefined> {
 
   /** Asks the method to stop. A hung generator counts as running until it returns. */
   #stopMethod(isError: boolean): void {
-    const returned = (): void => this.#hooks.returned(isError)
+    const onReturned = (): void => this.#hooks.returned(isError)
     try {
       const stopped = this.#inScope(() => this.#items.return?.())
-      Promise.resolve(stopped).then(returned, returned)
+      Promise.resolve(stopped).then(onReturned, onReturned)
     } catch {
-      returned()
+      onReturned()
     }
   }
 }

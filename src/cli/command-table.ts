@@ -1,5 +1,5 @@
 import type { Command } from '@commander-js/extra-typings'
-import type { Act } from './options.ts'
+import type { ActionWrapper } from './options.ts'
 
 /** A command's entry in `p2p --help`, available without loading the command. */
 export interface CommandEntry {
@@ -7,7 +7,7 @@ export interface CommandEntry {
   /** The arguments shown after the name in the list of commands. A test checks that they match the command's definition. */
   usage: string
   summary: string
-  load: () => Promise<{ register: (command: Command, wrap: Act) => void }>
+  load: () => Promise<{ register: (command: Command, wrap: ActionWrapper) => void }>
 }
 
 /** All top-level commands, grouped and ordered as in the help. */

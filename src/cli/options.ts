@@ -7,7 +7,7 @@ import { OUTPUT_FORMATS } from './output/show.ts'
  * Wraps a handler as a Commander action. The handler receives the context, arguments and flags, and returns an exit code (undefined counts as
  * 0).
  */
-export type Act = <Words extends unknown[]>(
+export type ActionWrapper = <Words extends unknown[]>(
   handler: (cli: CliContext, ...words: Words) => Promise<number | void>,
 ) => NoInfer<(...words: [...Words, unknown]) => Promise<void>>
 

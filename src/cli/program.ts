@@ -2,7 +2,7 @@ import { Command, type CommandUnknownOpts, Help } from '@commander-js/extra-typi
 import { VERSION } from '../base/version.ts'
 import { register as registerRun } from './commands/run.ts'
 import type { CliContext } from './context.ts'
-import type { Act } from './options.ts'
+import type { ActionWrapper } from './options.ts'
 
 /**
  * Builds the Commander program for the given arguments without running it. Only the requested command is loaded.
@@ -10,7 +10,7 @@ import type { Act } from './options.ts'
  */
 export async function createProgram(cli: CliContext, onExitCode: (code: number) => void): Promise<Command> {
   const { argv } = cli
-  const act: Act =
+  const act: ActionWrapper =
     (handler) =>
     async (...words) => {
       // Commander passes the command object as an extra last argument, so drop it.
@@ -32,14 +32,14 @@ export async function createProgram(cli: CliContext, onExitCode: (code: number) 
 
 /** Builds the program with every command loaded, for the man page, the reference and tests. Its commands do nothing. */
 export async function createFullProgram(): Promise<Command> {
-  const act: Act = () => async () => {}
+  const act: ActionWrapper = () => async () => {}
   const program = rootCommand(act)
   await addCommands(program, { act, load: (part) => part(), isNeeded: () => true })
   await addCompletions(program, [])
   return program
 }
 
-function rootCommand(wrap: Act): Command {
+function rootCommand(wrap: ActionWrapper): Command {
   const program = new Command('p2p')
     .description("Run your team's services on your own machines, with mutual TLS, typed RPC and gossip membership.")
     .version(VERSION, '--version', 'show the version')
@@ -60,7 +60,7 @@ function rootCommand(wrap: Act): Command {
 /** Registers every command by name, but loads the full definition only for the commands that are needed. */
 async function addCommands(
   program: Command,
-  { act, load, isNeeded }: { act: Act; load: CliContext['load']; isNeeded: (name: string) => boolean },
+  { act, load, isNeeded }: { act: ActionWrapper; load: CliContext['load']; isNeeded: (name: string) => boolean },
 ): Promise<void> {
   const { COMMANDS } = await import('./command-table.ts')
   const terms = new Map<CommandUnknownOpts, string>()
@@ -77,7 +77,7 @@ async function addCommands(
 }
 
 /** Whether the arguments consist solely of valid options for running a node, with no command, help flag or unknown option. */
-function runsNode(argv: readonly string[], wrap: Act): boolean {
+function runsNode(argv: readonly string[], wrap: ActionWrapper): boolean {
   const run = new Command().exitOverride().configureOutput({ writeErr: () => {} })
   registerRun(run, wrap)
   try {

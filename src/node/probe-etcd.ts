@@ -17,7 +17,7 @@ export interface EtcdProbe {
 /** Checks the external etcd cluster, or else the etcd program and, while the node is running, its member. Changes nothing. */
 export async function probeEtcd(config: NodeConfig, { isLocked }: Pick<StartProbe, 'isLocked'>): Promise<EtcdProbe> {
   const { createEtcdClient, findEtcd, inspectEtcd, versionProblem } = await import('../storage/etcd/index.ts')
-  const { etcdDirectory } = await import('./coordinators/stored-seat.ts')
+  const { etcdDirectory } = await import('./coordinators/stored-etcd-membership.ts')
   const inspect = (address: Parameters<typeof createEtcdClient>[1]) => {
     const client = createEtcdClient({ files, clock }, address)
     return inspectEtcd(client, 5_000).finally(() => client.close())

@@ -163,12 +163,12 @@ export function formatCallHeader({
   if (isOwnSpan) text += ',"own_span":true'
   if (isSampled !== undefined) text += `,"sampled":${isSampled}`
   if (hops !== undefined && hops > 0) text += `,"hops":${hops}`
-  if (service !== undefined) text += `,"service":${quoted(service)}`
+  if (service !== undefined) text += `,"service":${quote(service)}`
   if (person !== undefined) text += `,"person":${JSON.stringify(person)}`
   if (caller !== undefined) text += `,"caller":${callerText(caller)}`
   if (subject !== undefined) text += `,"subject":${JSON.stringify(subject)}`
-  if (relayedBy !== undefined) text += `,"relayed_by":${quoted(relayedBy)}`
-  if (target !== undefined) text += `,"target":${quoted(target)}`
+  if (relayedBy !== undefined) text += `,"relayed_by":${quote(relayedBy)}`
+  if (target !== undefined) text += `,"target":${quote(target)}`
   if (retries !== undefined) text += `,"retries":${retries}`
   return text
 }
@@ -176,7 +176,7 @@ export function formatCallHeader({
 const PLAIN = /^[\w./$-]*$/
 
 /** Equivalent to JSON.stringify, but faster for nearly all names. */
-export function quoted(name: string): string {
+export function quote(name: string): string {
   return PLAIN.test(name) ? `"${name}"` : JSON.stringify(name)
 }
 

@@ -1,7 +1,7 @@
 import { isSameSubject, type Principal } from '../base/identity.ts'
 import { recordOf, tryParseJson } from '../base/parse-json.ts'
 import { type HeaderEntry, HEADING, HEADING_HEADER_BYTES, type SharedHeader } from './compact-message.ts'
-import { parseCallHeader, quoted, formatCallHeader } from './call-header.ts'
+import { parseCallHeader, quote, formatCallHeader } from './call-header.ts'
 
 /** Maximum number of headings (the method and context that requests share) in each direction of a connection. */
 export const HEADINGS_MAX = 1_024
@@ -61,7 +61,7 @@ function oldest(ofMethod: SentHeading[]): number {
 
 /** @returns JSON */
 export function headingText(method: string, context: SharedHeader): string {
-  return `{"method":${quoted(method)},"context":{"timeout_ms":1,"trace_id":"${NO_TRACE}"${formatCallHeader(commonOf(context))}}}`
+  return `{"method":${quote(method)},"context":{"timeout_ms":1,"trace_id":"${NO_TRACE}"${formatCallHeader(commonOf(context))}}}`
 }
 
 /** @returns undefined if the message is not a valid heading */
@@ -105,16 +105,16 @@ function commonOf({
   return { isSampled, service, person, caller, subject, relayedBy, target, retries }
 }
 
-function isSame(sent: SharedHeader, given: SharedHeader): boolean {
+function isSame(sent: SharedHeader, provided: SharedHeader): boolean {
   return (
-    sent.service === given.service &&
-    sent.relayedBy === given.relayedBy &&
-    sent.target === given.target &&
-    sent.retries === given.retries &&
-    sent.isSampled === given.isSampled &&
-    isSameSubject(sent.subject, given.subject) &&
-    (sent.caller === given.caller || isSamePrincipal(sent.caller, given.caller)) &&
-    (sent.person === given.person || isSameUser(sent.person, given.person))
+    sent.service === provided.service &&
+    sent.relayedBy === provided.relayedBy &&
+    sent.target === provided.target &&
+    sent.retries === provided.retries &&
+    sent.isSampled === provided.isSampled &&
+    isSameSubject(sent.subject, provided.subject) &&
+    (sent.caller === provided.caller || isSamePrincipal(sent.caller, provided.caller)) &&
+    (sent.person === provided.person || isSameUser(sent.person, provided.person))
   )
 }
 

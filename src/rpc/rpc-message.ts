@@ -7,7 +7,7 @@ import {
   isCallId,
   type OutgoingHeader,
   parseCallHeader,
-  quoted,
+  quote,
   TIMEOUT_MS_MAX,
 } from './call-header.ts'
 import { BINARY_HEADER_BYTES, BYTES_ITEM, JSON_ITEM, RawItem } from './raw-item.ts'
@@ -64,7 +64,7 @@ export function requestMessage(
   context: OutgoingHeader,
 ): Buffer {
   const waitMs = wholeMs(timeoutMs)
-  const header = `{"jsonrpc":"2.0","id":${id},"method":${quoted(method)},"context":{"timeout_ms":${waitMs},"trace_id":"${context.traceId}"${formatCallHeader(context)}}}`
+  const header = `{"jsonrpc":"2.0","id":${id},"method":${quote(method)},"context":{"timeout_ms":${waitMs},"trace_id":"${context.traceId}"${formatCallHeader(context)}}}`
   return Buffer.from(paramsText === undefined ? header : `${header}\n${paramsText}`)
 }
 

@@ -18,7 +18,7 @@ import { createServiceProxy } from './calls/create-proxy.ts'
 import type {
   Caller,
   MethodMetrics,
-  RpcAnswer,
+  RpcResult,
   RpcEndpoint,
   RpcRequest,
   ServiceDescription,
@@ -315,7 +315,7 @@ class NodeServiceManager implements ServiceManager, Component {
     return this.#router.call(...call)
   }
 
-  handleRpc(body: Uint8Array, request: RpcRequest): Promise<RpcAnswer> {
+  handleRpc(body: Uint8Array, request: RpcRequest): Promise<RpcResult> {
     return handleRpcBody({ caller: this.#router, log: this.#needs.log }, body, request)
   }
 

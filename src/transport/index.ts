@@ -1,4 +1,4 @@
-export { respondsToSmallRequest } from './dial/answers-small-request.ts'
+export { respondsToSmallRequest } from './dial/responds-to-small-request.ts'
 export { connectToGateway } from './dial/connect-to-gateway.ts'
 export { connectToPeer } from './dial/connect-to-peer.ts'
 export { type ConnectionFacts, plainAddress } from './connection-facts.ts'

@@ -2,7 +2,7 @@ import { type Command, Option } from '@commander-js/extra-typings'
 import type { Account } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, wholeNumber, withConnection, withOutput } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, wholeNumber, withConnection, withOutput } from '../options.ts'
 import { relativeTime } from '../output/relative-time.ts'
 import { facts, show } from '../output/show.ts'
 import { plain, styler } from '../output/style.ts'
@@ -10,7 +10,7 @@ import { askSecret } from '../prompt.ts'
 import { connect, type Session } from '../session/connect.ts'
 import { userPassword } from '../session/sign-in/new-password.ts'
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   showAccountCommand(command).action(wrap(showAccount))
   setUpTotpCommand(command).action(wrap(setUpTotp))
 }

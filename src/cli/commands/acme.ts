@@ -3,12 +3,12 @@ import { ACME_CREDENTIAL } from '../../base/bounds.ts'
 import { CliError } from '../../base/errors.ts'
 import { parseDuration } from '../../config/index.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, collect, countOption, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import { type ActionWrapper, collect, countOption, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { relativeTime, spanText } from '../output/relative-time.ts'
 import { show, showRows } from '../output/show.ts'
 import { connect } from '../session/connect.ts'
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   createAcmeCredentialCommand(command).action(wrap(createAcmeCredential))
   listAcmeCredentialsCommand(command).action(wrap(listAcmeCredentials))
   revokeAcmeCredentialCommand(command).action(wrap(revokeAcmeCredential))

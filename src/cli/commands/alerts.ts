@@ -2,7 +2,7 @@ import type { Command } from '@commander-js/extra-typings'
 import type { Alert, Silence } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { relativeTime } from '../output/relative-time.ts'
 import { show, table } from '../output/show.ts'
 import { plain, styler } from '../output/style.ts'
@@ -11,7 +11,7 @@ import { parseTime } from '../session/parse-time.ts'
 
 const SEVERITY_STYLES = { error: 'red', warning: 'yellow', info: 'dim' } as const
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   listAlertsCommand(command).action(wrap(listAlerts))
   acknowledgeAlertCommand(command).action(wrap(acknowledgeAlert))
   silenceAlertsCommand(command).action(wrap(silenceAlerts))

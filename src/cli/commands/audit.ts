@@ -3,7 +3,7 @@ import type { AuditRecord } from '../../api/types.ts'
 import { ROWS_MAX } from '../../base/bounds.ts'
 import { CliError } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, countOption, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import { type ActionWrapper, countOption, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { show, showRows } from '../output/show.ts'
 import { plain } from '../output/style.ts'
 import { connect, type Session } from '../session/connect.ts'
@@ -17,7 +17,7 @@ const OUTCOME_STYLES: Readonly<Record<string, 'green' | 'red' | 'yellow'>> = {
   refused: 'red',
 }
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   auditCommand(command).action(wrap(audit))
 }
 

@@ -1,13 +1,13 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { IssuedCertificate } from '../../api/types.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { relativeTime, spanText } from '../output/relative-time.ts'
 import { facts, show, table } from '../output/show.ts'
 import { connect } from '../session/connect.ts'
 import { register as registerRotate } from './rotate-ca.ts'
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   showCaCommand(command).action(wrap(showCa))
   registerRotate(command.command('rotate').description('Rotate the CA without downtime'), wrap)
 }

@@ -6,7 +6,7 @@ import { parseExactJson } from '../../base/exact-number.ts'
 import { describeJsonError } from '../../base/json-text.ts'
 import { parseDuration } from '../../config/duration.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, collect, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import { type ActionWrapper, collect, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { type OutputFormat, show } from '../output/show.ts'
 import { styler } from '../output/style.ts'
 import { methodHelp } from '../params/method-help.ts'
@@ -26,7 +26,7 @@ function withParameters(flags: CallFlags, parameters: readonly string[]): CallFl
   return { ...flags, param: [...(flags.param ?? []), ...parameters] }
 }
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   callCommand(command).action(
     wrap(async (cli, method: string | undefined, parameters: string[], flags: CallFlags) => {
       // Without a method there is nothing to look up, so show the command's own help.

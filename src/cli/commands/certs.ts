@@ -1,13 +1,13 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { relativeTime } from '../output/relative-time.ts'
 import { showRows } from '../output/show.ts'
 import { plain } from '../output/style.ts'
 import { readTextFile } from '../read-text-file.ts'
 import { connect } from '../session/connect.ts'
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   listCertsCommand(command).action(wrap(listCerts))
   addCertCommand(command).action(wrap(addCert))
   renewCertCommand(command).action(wrap(renewCert))

@@ -1,14 +1,14 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { HostFindings } from '../../api/types.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { show } from '../output/show.ts'
 import { plain, styler } from '../output/style.ts'
 import { connect } from '../session/connect.ts'
 
 type CheckedHost = HostFindings & { host: string }
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   checkHostsCommand(command).action(wrap(checkHosts))
 }
 

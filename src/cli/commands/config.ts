@@ -1,10 +1,10 @@
 import type { Command } from '@commander-js/extra-typings'
 import { type ConfigKey, describeKeys, loadSettings, type NodeConfig } from '../../config/index.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, withOutput } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, withOutput } from '../options.ts'
 import { facts, show, showRows } from '../output/show.ts'
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   checkConfigCommand(command).action(wrap(checkConfig))
   listKeysCommand(command).action(wrap(listKeys))
 }

@@ -4,7 +4,7 @@ import { CliError, codeOf, type ErrorCode } from '../../base/errors.ts'
 import { isNodeId } from '../../base/identity.ts'
 import { confirm } from '../confirm.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { facts, type OutputFormat, show, table } from '../output/show.ts'
 import { plain } from '../output/style.ts'
 import { connect } from '../session/connect.ts'
@@ -28,7 +28,7 @@ const STORES: Readonly<Record<Coordinators['store'], string>> = {
   'external-etcd': 'an external etcd cluster',
 }
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   listCommand(command).action(wrap(listCoordinators))
   addCommand(command).action(wrap(addCoordinators))
   removeCommand(command).action(wrap(removeCoordinators))

@@ -4,7 +4,7 @@ import { DeployError } from '../../base/errors.ts'
 import { COPY_CHANGE_MS_MAX, COPY_LIST_MS_MAX, type DataCopy } from '../../deploy/contract/data-copies.ts'
 import { confirm } from '../confirm.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { relativeTime } from '../output/relative-time.ts'
 import { show, table } from '../output/show.ts'
 import { plain } from '../output/style.ts'
@@ -14,7 +14,7 @@ import { connect, type Session } from '../session/connect.ts'
 const MARGIN_MS = 10_000
 
 /** Adds the parts of `p2p data` that manage unused copies. */
-export function registerCopies(command: Command, wrap: Act): void {
+export function registerCopies(command: Command, wrap: ActionWrapper): void {
   listCommand(command).action(wrap(listCopies))
   restoreCommand(command).action(wrap(restoreCopy))
   deleteCommand(command).action(wrap(deleteCopy))

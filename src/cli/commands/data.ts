@@ -5,7 +5,7 @@ import { type CommandEvent, type DataDirection, TRANSFER_EXIT } from '../../depl
 import { confirm } from '../confirm.ts'
 import type { CliContext, Input } from '../context.ts'
 import { createArchiveFile, openArchiveFile } from '../deploy/archive-file.ts'
-import { type Act, type FlagsOf, withConnection } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, withConnection } from '../options.ts'
 import { plain } from '../output/style.ts'
 import { connect, type Session } from '../session/connect.ts'
 import { INTERRUPTED } from '../session/follow/follow-rollout.ts'
@@ -17,7 +17,7 @@ const IDLE_MS_MAX = 60_000
 
 type DataFlags = FlagsOf<typeof exportCommand>
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   exportCommand(command).action(wrap(exportData))
   importCommand(command).action(wrap(importData))
   registerCopies(command, wrap)

@@ -11,7 +11,7 @@ import { packAndUpload, withBundle } from '../deploy/pack-and-upload.ts'
 import { requestPlan } from '../deploy/request-plan.ts'
 import { isComposeFile, requireFolder, targetOf } from '../deploy/service-folder.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, collect, type FlagsOf, withChange } from '../options.ts'
+import { type ActionWrapper, collect, type FlagsOf, withChange } from '../options.ts'
 import { changesAnything, planText } from '../output/plan-text.ts'
 import { styler } from '../output/style.ts'
 import { connect } from '../session/connect.ts'
@@ -22,7 +22,7 @@ type Flags = FlagsOf<typeof deployCommand>
 /** A deploy that is refused for one of these reasons can be forced with `--force`. */
 const FORCEABLE: ReadonlySet<string> = new Set(['VERSION_BACKWARDS', 'INCOMPATIBLE', 'NO_PLACE', 'P2P_DEPLOY_BUSY'])
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   deployCommand(command).action(wrap(deploy))
 }
 

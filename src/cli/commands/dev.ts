@@ -18,7 +18,7 @@ import { linkPackage } from '../develop/link-package.ts'
 import { openBrowser } from '../develop/open-browser.ts'
 import { PageServer } from '../develop/page-server.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, inspectOption, wholeNumber } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, inspectOption, wholeNumber } from '../options.ts'
 import { callRoute } from '../session/api-client.ts'
 import { type Login, readLogin, removeLogin, writeLogin } from '../session/sign-in/login-file.ts'
 import { loginLink } from '../session/sign-in/login-link.ts'
@@ -32,7 +32,7 @@ const INSPECT_PORT = 9_229
 
 type ReadyEvent = Extract<NodeEvent, { type: 'ready' }>
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   devCommand(command).action(wrap(dev))
 }
 

@@ -18,12 +18,12 @@ import { checkService, checkServiceUser } from '../doctor/service-checks.ts'
 import { checkStart } from '../doctor/start-checks.ts'
 import type { CliContext } from '../context.ts'
 import { installedService } from '../system-service/machine-manager.ts'
-import { type Act, type FlagsOf, withOutput } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, withOutput } from '../options.ts'
 import { show } from '../output/show.ts'
 import { type Format, styler } from '../output/style.ts'
 import type { ServiceState } from '../system-service/service-manager.ts'
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   doctorCommand(command).action(wrap(doctor))
 }
 

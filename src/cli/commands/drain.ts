@@ -2,7 +2,7 @@ import type { Command } from '@commander-js/extra-typings'
 import type { DeploymentStatus } from '../../api/types.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, withConnection } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, withConnection } from '../options.ts'
 import { plain } from '../output/style.ts'
 import { connect, type Session } from '../session/connect.ts'
 import { INTERRUPTED } from '../session/follow/follow-rollout.ts'
@@ -13,7 +13,7 @@ const TASK_POLL_MS = 1_000
 /** The command stops waiting for tasks after this many polls without progress. */
 const IDLE_POLLS_MAX = 5
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   drainCommand(command).action(wrap(drain))
 }
 

@@ -3,7 +3,7 @@ import { CliError } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
 import { requestPlan } from '../deploy/request-plan.ts'
 import { type VariableFlags, variablesOf } from '../deploy/variable-flags.ts'
-import { type Act, collect, type FlagsOf, withChange, withConnection, withOutput } from '../options.ts'
+import { type ActionWrapper, collect, type FlagsOf, withChange, withConnection, withOutput } from '../options.ts'
 import { changesAnything, planText } from '../output/plan-text.ts'
 import { showRows } from '../output/show.ts'
 import { styler } from '../output/style.ts'
@@ -11,7 +11,7 @@ import { connect } from '../session/connect.ts'
 import { PREPARATION_MS_MAX } from '../session/deployment-path.ts'
 import { reportRollout } from '../session/follow/report-rollout.ts'
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   listCommand(command).action(wrap(list))
   setCommand(command).action(wrap(set))
   unsetCommand(command).action(wrap(unset))

@@ -3,7 +3,7 @@ import type { ApiQuery, TimelineEvent } from '../../api/types.ts'
 import { ROWS_MAX } from '../../base/bounds.ts'
 import { EVENT_KINDS } from '../../telemetry/contract/timeline.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, collectChoice, countOption, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import { type ActionWrapper, collectChoice, countOption, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { eventText } from '../output/event-text.ts'
 import { show } from '../output/show.ts'
 import { styler } from '../output/style.ts'
@@ -14,7 +14,7 @@ import { parseRange } from '../session/parse-time.ts'
 
 type EventFlags = FlagsOf<typeof eventsCommand>
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   eventsCommand(command).action(wrap(events))
 }
 

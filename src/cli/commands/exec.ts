@@ -9,7 +9,7 @@ import {
   type ServiceCommand,
 } from '../../deploy/contract/service-command.ts'
 import type { CliContext, Output } from '../context.ts'
-import { type Act, type FlagsOf, withConnection } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, withConnection } from '../options.ts'
 import { connect, type Session } from '../session/connect.ts'
 import { hasInput, isTooOld, type RemoteCommand, sendInput, sendSignal } from './command-input.ts'
 
@@ -20,7 +20,7 @@ const TERMINAL = { columns: 80, rows: 24 }
 
 type ExecFlags = FlagsOf<typeof execCommand>
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   execCommand(command).action(wrap(exec))
 }
 

@@ -1,7 +1,7 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import type { Gateway } from '../../api/types.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, collectList, type FlagsOf, wholeNumber, withConnection, withOutput } from '../options.ts'
+import { type ActionWrapper, collectList, type FlagsOf, wholeNumber, withConnection, withOutput } from '../options.ts'
 import { showRows } from '../output/show.ts'
 import { plain } from '../output/style.ts'
 import { connect, type Session } from '../session/connect.ts'
@@ -15,7 +15,7 @@ function port<Usage extends string>(flag: Usage, description: string) {
   return new Option(flag, description).argParser(wholeNumber(1, 65_535))
 }
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   listGatewaysCommand(command).action(wrap(listGateways))
   addGatewaysCommand(command).action(wrap(addGateways))
   removeGatewaysCommand(command).action(wrap(removeGateways))

@@ -2,14 +2,14 @@ import type { Command } from '@commander-js/extra-typings'
 import { formatBytes } from '../../base/bytes.ts'
 import type { GossipStats } from '../../node/index.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { relativeTime, spanText } from '../output/relative-time.ts'
 import { facts, show, table } from '../output/show.ts'
 import { plain } from '../output/style.ts'
 import { callMethod } from '../session/call-method.ts'
 import { connect } from '../session/connect.ts'
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   gossipCommand(command).action(wrap(gossip))
 }
 

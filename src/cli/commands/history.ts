@@ -1,7 +1,7 @@
 import type { Command } from '@commander-js/extra-typings'
 import { versionText } from '../../deploy/contract/deployment.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { relativeTime } from '../output/relative-time.ts'
 import { ROLLOUT_STYLES } from '../output/rollout-text.ts'
 import { showRows } from '../output/show.ts'
@@ -10,7 +10,7 @@ import { TEXT_WIDTH_MIN } from '../output/table.ts'
 import { connect } from '../session/connect.ts'
 import { reportRollout } from '../session/follow/report-rollout.ts'
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   historyCommand(command).action(wrap(history))
 }
 

@@ -5,7 +5,15 @@ import { HOST_PROBLEMS } from '../../base/host-problems.ts'
 import { durationOf } from '../deploy/deploy-flags.ts'
 import { loginBody, loginOption } from '../deploy/host-login.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, byteCount, collectList, type FlagsOf, wholeNumber, withConnection, withOutput } from '../options.ts'
+import {
+  type ActionWrapper,
+  byteCount,
+  collectList,
+  type FlagsOf,
+  wholeNumber,
+  withConnection,
+  withOutput,
+} from '../options.ts'
 import { relativeTime } from '../output/relative-time.ts'
 import { showRows } from '../output/show.ts'
 import { plain } from '../output/style.ts'
@@ -27,7 +35,7 @@ function collectHeader(text: string, earlier: string[] | false | undefined): str
   throw new InvalidArgumentError("Expected NAME: VALUE, such as 'X-Frame-Options: DENY'.")
 }
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   listHostsCommand(command).action(wrap(listHosts))
   setHostCommand(command).action(wrap(setHost))
   registerCheck(command, wrap)

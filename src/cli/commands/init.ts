@@ -6,12 +6,12 @@ import { isServiceName, nearServiceName } from '../../base/service-name.ts'
 import { linkPackage } from '../develop/link-package.ts'
 import { packageRoot } from '../develop/package-root.ts'
 import type { CliContext } from '../context.ts'
-import type { Act, FlagsOf } from '../options.ts'
+import type { ActionWrapper, FlagsOf } from '../options.ts'
 import { styler } from '../output/style.ts'
 
 const SUFFIX = '.template'
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   initCommand(command).action(wrap(init))
 }
 

@@ -4,14 +4,14 @@ import { CliError } from '../../base/errors.ts'
 import { strayCopyText } from '../../base/stray-copy.ts'
 import { startChange } from '../deploy/change-service.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { relativeTime } from '../output/relative-time.ts'
 import { showRows } from '../output/show.ts'
 import { connect, type Session } from '../session/connect.ts'
 
 const RUN_STYLES = { running: 'cyan', succeeded: 'green', failed: 'red' } as const
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   jobsCommand(command).action(wrap(jobs))
   runJobCommand(command).action(wrap(runJob))
 }

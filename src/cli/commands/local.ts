@@ -2,9 +2,9 @@ import type { Command } from '@commander-js/extra-typings'
 import type { CliContext } from '../context.ts'
 import { runLocalCluster } from '../local/local-cluster.ts'
 import { LOCAL_DIRECTORY } from '../local/screen.ts'
-import type { Act, FlagsOf } from '../options.ts'
+import type { ActionWrapper, FlagsOf } from '../options.ts'
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   localCommand(command).action(wrap(local))
 }
 

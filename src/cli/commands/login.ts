@@ -1,6 +1,6 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, wholeNumber } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, wholeNumber } from '../options.ts'
 import { relativeTime } from '../output/relative-time.ts'
 import { checkedUrl } from '../session/connect.ts'
 import { chooseCredentialFile } from '../session/sign-in/credential-file.ts'
@@ -10,7 +10,7 @@ import { signInByName } from '../session/sign-in/sign-in-by-name.ts'
 import { signInByToken } from '../session/sign-in/sign-in-by-token.ts'
 import { signIn } from '../session/sign-in/sign-in.ts'
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   loginCommand(command).action(wrap(login))
 }
 

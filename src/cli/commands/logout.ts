@@ -1,12 +1,12 @@
 import type { Command } from '@commander-js/extra-typings'
 import { codeOf } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
-import type { Act, FlagsOf } from '../options.ts'
+import type { ActionWrapper, FlagsOf } from '../options.ts'
 import { relativeTime } from '../output/relative-time.ts'
 import { LeaderFinder } from '../session/leader-finder.ts'
 import { DEFAULT_PROFILE, type Login, readLogin, removeLogin } from '../session/sign-in/login-file.ts'
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   logoutCommand(command).action(wrap(logout))
 }
 

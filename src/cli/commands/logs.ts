@@ -4,7 +4,15 @@ import { ROWS_MAX } from '../../base/bounds.ts'
 import { isLoggedError, loggedErrorText } from '../../base/log-error.ts'
 import { LOG_LEVELS } from '../../base/log.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, countOption, type FlagsOf, traceId, upperCaseWord, withConnection, withOutput } from '../options.ts'
+import {
+  type ActionWrapper,
+  countOption,
+  type FlagsOf,
+  traceId,
+  upperCaseWord,
+  withConnection,
+  withOutput,
+} from '../options.ts'
 import { show } from '../output/show.ts'
 import { type Format, plain, styler } from '../output/style.ts'
 import { requestFor } from '../session/api-client.ts'
@@ -29,7 +37,7 @@ const SERIOUS: ReadonlySet<string> = new Set(['WARNING', 'ERROR', 'CRITICAL'])
 /** Upper bound for `--limit`, because all lines are held in memory. */
 const LINES_MAX = 100_000
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   logsCommand(command).action(wrap(logs))
 }
 

@@ -3,7 +3,7 @@ import type { HistoryPoint, ServicePoint } from '../../api/types.ts'
 import { formatBytes } from '../../base/bytes.ts'
 import { CliError } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { spans, sparkline } from '../output/graph.ts'
 import { relativeTime, spanText } from '../output/relative-time.ts'
 import { show } from '../output/show.ts'
@@ -62,7 +62,7 @@ type Range = keyof typeof RANGES_MS
 
 const RANGES = Object.keys(RANGES_MS) as Range[]
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   metricsCommand(command).action(wrap(metrics))
 }
 

@@ -4,7 +4,7 @@ import { formatBytes } from '../../base/bytes.ts'
 import { P2PError } from '../../base/errors.ts'
 import { confirm } from '../confirm.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, withChange } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, withChange } from '../options.ts'
 import { show } from '../output/show.ts'
 import { plain } from '../output/style.ts'
 import { connect } from '../session/connect.ts'
@@ -14,7 +14,7 @@ import { watchUntil } from '../session/follow/watch-until.ts'
 /** Progress is reported each time it advances by this many percentage points. */
 const STEP = 10
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   moveCommand(command).action(wrap(move))
 }
 

@@ -4,7 +4,7 @@ import { CliError } from '../../base/errors.ts'
 import { plural } from '../../base/plural.ts'
 import { confirm } from '../confirm.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { nodeColumns } from '../output/node-table.ts'
 import { relativeTime } from '../output/relative-time.ts'
 import { showRows } from '../output/show.ts'
@@ -14,16 +14,16 @@ import { heldTasksText, readTasks } from '../session/node-tasks.ts'
 
 export type ListFlags = FlagsOf<typeof listNodesCommand>
 
-export function register(command: Command, action: Act): void {
-  listNodesCommand(command).action(action(listNodes))
-  listPendingCommand(command).action(action(listPending))
-  approveNodeCommand(command).action(action(approveNode))
-  rejectNodeCommand(command).action(action(rejectNode))
-  revokeNodeCommand(command).action(action(revokeNode))
-  removeNodeCommand(command).action(action(removeNode))
-  banNodeCommand(command).action(action(banNode))
-  unbanNodeCommand(command).action(action(unbanNode))
-  listBannedCommand(command).action(action(listBanned))
+export function register(command: Command, wrap: ActionWrapper): void {
+  listNodesCommand(command).action(wrap(listNodes))
+  listPendingCommand(command).action(wrap(listPending))
+  approveNodeCommand(command).action(wrap(approveNode))
+  rejectNodeCommand(command).action(wrap(rejectNode))
+  revokeNodeCommand(command).action(wrap(revokeNode))
+  removeNodeCommand(command).action(wrap(removeNode))
+  banNodeCommand(command).action(wrap(banNode))
+  unbanNodeCommand(command).action(wrap(unbanNode))
+  listBannedCommand(command).action(wrap(listBanned))
   command.addHelpText(
     'after',
     `

@@ -2,13 +2,13 @@ import type { Command } from '@commander-js/extra-typings'
 import { CliError, codeOf } from '../../base/errors.ts'
 import { PING_COUNT_MAX, type PingResult } from '../../network/contract/ping.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, countOption, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import { type ActionWrapper, countOption, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { show } from '../output/show.ts'
 import { plain } from '../output/style.ts'
 import { callMethod } from '../session/call-method.ts'
 import { connect } from '../session/connect.ts'
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   pingCommand(command).action(wrap(ping))
 }
 

@@ -8,7 +8,7 @@ import { packAndUpload, withBundle } from '../deploy/pack-and-upload.ts'
 import { requestPlan } from '../deploy/request-plan.ts'
 import { isComposeFile, isFolder, requireFolder, targetOf } from '../deploy/service-folder.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { changesAnything, planText } from '../output/plan-text.ts'
 import { show } from '../output/show.ts'
 import { styler } from '../output/style.ts'
@@ -18,7 +18,7 @@ import { INTERRUPTED } from '../session/follow/follow-rollout.ts'
 const REFUSED = 1
 const CHANGES = 3
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   planCommand(command).action(wrap(plan))
 }
 

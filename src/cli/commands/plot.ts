@@ -5,7 +5,7 @@ import { formatBytes } from '../../base/bytes.ts'
 import { CliError } from '../../base/errors.ts'
 import { loadConfig } from '../../config/index.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, optionSet, withOutput } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, optionSet, withOutput } from '../options.ts'
 import { facts, type OutputFormat, show } from '../output/show.ts'
 import type { PlotFacts } from '../storage-tools.ts'
 
@@ -17,7 +17,7 @@ const withPlot = optionSet((command) =>
     .option('--file <path>', 'path of the key file (default: dist/services/plot)'),
 )
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   generatePlotCommand(command).action(wrap(generatePlot))
   showPlotCommand(command).action(wrap(showPlot))
   command.addHelpText(

@@ -3,7 +3,7 @@ import type { Recovery } from '../../api/types.ts'
 import { RECOVERY_CHOICES } from '../../deploy/contract/recovery-choice.ts'
 import { confirm } from '../confirm.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { relativeTime } from '../output/relative-time.ts'
 import { show, table } from '../output/show.ts'
 import { plain } from '../output/style.ts'
@@ -11,7 +11,7 @@ import { connect } from '../session/connect.ts'
 
 type Generation = NonNullable<Recovery['services']>[number]['in_backup']
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   showRecoveryCommand(command).action(wrap(showRecovery))
   confirmRecoveryCommand(command).action(wrap(confirmRecovery))
   command.addHelpText(

@@ -3,12 +3,12 @@ import { codeOf } from '../../base/errors.ts'
 import { confirm } from '../confirm.ts'
 import { startChange } from '../deploy/change-service.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, wholeNumber, withChange } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, wholeNumber, withChange } from '../options.ts'
 import { rollbackText } from '../output/plan-text.ts'
 import { styler } from '../output/style.ts'
 import type { Session } from '../session/connect.ts'
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   rollbackCommand(command).action(wrap(rollback))
 }
 

@@ -3,13 +3,13 @@ import type { CaRotation } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
 import { confirm } from '../confirm.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { relativeTime } from '../output/relative-time.ts'
 import { facts, show, table } from '../output/show.ts'
 import { plain } from '../output/style.ts'
 import { connect } from '../session/connect.ts'
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   rotateCaCommand(command).action(wrap(rotateCa))
   rotationStatusCommand(command).action(wrap(rotationStatus))
   finishRotationCommand(command).action(wrap(finishRotation))

@@ -1,5 +1,5 @@
 import type { Command } from '@commander-js/extra-typings'
-import { type Act, type FlagsOf, withUnlock } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, withUnlock } from '../options.ts'
 
 export type RunFlags = FlagsOf<typeof runCommand>
 
@@ -7,7 +7,7 @@ export type RunFlags = FlagsOf<typeof runCommand>
  * Registers the default action, which runs a node. This function is called for every `p2p` command, so the handler is loaded only when it is
  * needed.
  */
-export function register(program: Command, wrap: Act): void {
+export function register(program: Command, wrap: ActionWrapper): void {
   runCommand(program).action(
     wrap(async (cli, flags: RunFlags) => (await cli.load(() => import('../run-node.ts'))).run(cli, flags)),
   )

@@ -2,10 +2,10 @@ import { Argument, type Command } from '@commander-js/extra-typings'
 import { startChange } from '../deploy/change-service.ts'
 import { confirmScaling } from '../deploy/confirm-scaling.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, instanceCount, withChange } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, instanceCount, withChange } from '../options.ts'
 import type { Session } from '../session/connect.ts'
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   scaleCommand(command).action(wrap(scale))
 }
 

@@ -3,7 +3,7 @@ import { CliError } from '../../base/errors.ts'
 import { isMaskable, MASKED_CHARACTERS_MIN } from '../../base/secret-forms.ts'
 import { confirm } from '../confirm.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, wholeNumber, withConnection, withOutput } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, wholeNumber, withConnection, withOutput } from '../options.ts'
 import { relativeTime } from '../output/relative-time.ts'
 import { showRows } from '../output/show.ts'
 import { plain } from '../output/style.ts'
@@ -11,7 +11,7 @@ import { askSecret } from '../prompt.ts'
 import { readSecretFrom } from '../read-secret.ts'
 import { connect } from '../session/connect.ts'
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   listSecretsCommand(command).action(wrap(listSecrets))
   setSecretCommand(command).action(wrap(setSecret))
   deleteSecretCommand(command).action(wrap(deleteSecret))

@@ -15,7 +15,7 @@ import { type MachineUser, createSystemUser } from '../system-service/machine-us
 import { commandLine, runTool } from '../system-service/run-tool.ts'
 import { secretNames, secretsFileWith } from '../system-service/secrets-file.ts'
 import type { ServiceManager, ServiceState } from '../system-service/service-manager.ts'
-import { type Act, type FlagsOf, withOutput } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, withOutput } from '../options.ts'
 import { facts, show } from '../output/show.ts'
 import { announce } from '../run-node.ts'
 
@@ -26,7 +26,7 @@ const START_MS_MAX = 60_000
 const POLL_MS = 250
 const RESPONSE_MS_MAX = 5_000
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   installServiceCommand(command).action(wrap(installService))
   showServiceCommand(command).action(wrap(showService))
   uninstallServiceCommand(command).action(wrap(uninstallService))

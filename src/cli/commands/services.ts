@@ -3,7 +3,7 @@ import type { DeploymentStatus, ServiceInstance } from '../../api/types.ts'
 import { codeOf } from '../../base/errors.ts'
 import { UNVERSIONED, versionText } from '../../deploy/contract/deployment.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { isBuiltInService } from '../../base/service-name.ts'
 import { relativeTime, spanText } from '../output/relative-time.ts'
 import { facts, show, showRows, table } from '../output/show.ts'
@@ -15,7 +15,7 @@ import { type DescribedService, findService } from '../session/find-service.ts'
 
 type Flags = FlagsOf<typeof servicesCommand>
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   servicesCommand(command).action(wrap(services))
 }
 

@@ -1,10 +1,10 @@
 import type { Command } from '@commander-js/extra-typings'
 import { startChange, control } from '../deploy/change-service.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, withChange } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, withChange } from '../options.ts'
 import type { Session } from '../session/connect.ts'
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   startCommand(command).action(wrap(start))
 }
 

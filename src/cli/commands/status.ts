@@ -2,13 +2,13 @@ import type { Command } from '@commander-js/extra-typings'
 import type { NodeStatus } from '../../api/types.ts'
 import { formatBytes } from '../../base/bytes.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { relativeTime } from '../output/relative-time.ts'
 import { facts, show } from '../output/show.ts'
 import { plain } from '../output/style.ts'
 import { connect } from '../session/connect.ts'
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   statusCommand(command).action(wrap(status))
 }
 

@@ -2,13 +2,13 @@ import type { Command } from '@commander-js/extra-typings'
 import type { DeploymentStatus } from '../../api/types.ts'
 import { control } from '../deploy/change-service.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, withChange } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, withChange } from '../options.ts'
 import { show } from '../output/show.ts'
 import { connect } from '../session/connect.ts'
 import { INTERRUPTED } from '../session/follow/follow-rollout.ts'
 import { watchUntil } from '../session/follow/watch-until.ts'
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   stopCommand(command).action(wrap(stop))
 }
 

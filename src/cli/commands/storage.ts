@@ -6,7 +6,7 @@ import { loadConfig, type NodeConfig } from '../../config/index.ts'
 import type { Unlock } from '../../node/index.ts'
 import { confirm } from '../confirm.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, optionSet, wholeNumber, withOutput, withUnlock } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, optionSet, wholeNumber, withOutput, withUnlock } from '../options.ts'
 import { facts, type OutputFormat, show, showRows } from '../output/show.ts'
 import { askNewSecret, askSecret } from '../prompt.ts'
 import type { NewKey, StorageAccess, StorageCheck, StorageTools } from '../storage-tools.ts'
@@ -46,7 +46,7 @@ const withVault = optionSet((command) =>
   ),
 )
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   verifyStorageCommand(command).action(wrap(verifyStorage))
   listStorageCommand(command).action(wrap(listStorage))
   backupStorageCommand(command).action(wrap(backupStorage))

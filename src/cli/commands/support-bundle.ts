@@ -6,12 +6,12 @@ import { type Command, Option } from '@commander-js/extra-typings'
 import { formatBytes } from '../../base/bytes.ts'
 import { CliError, messageOf } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, wholeNumber, withConnection } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, wholeNumber, withConnection } from '../options.ts'
 import { plain } from '../output/style.ts'
 import { connect } from '../session/connect.ts'
 import { type BundleFile, bundleParts } from '../support/bundle-parts.ts'
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   supportBundleCommand(command).action(wrap(supportBundle))
 }
 

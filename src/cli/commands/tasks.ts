@@ -4,7 +4,7 @@ import { CliError, codeOf, messageOf } from '../../base/errors.ts'
 import { plural } from '../../base/plural.ts'
 import type { TaskList } from '../../node/index.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, countOption, type FlagsOf, optionSet, withConnection, withOutput } from '../options.ts'
+import { type ActionWrapper, countOption, type FlagsOf, optionSet, withConnection, withOutput } from '../options.ts'
 import { relativeTime } from '../output/relative-time.ts'
 import { type OutputFormat, showRows } from '../output/show.ts'
 import { plain } from '../output/style.ts'
@@ -32,10 +32,10 @@ const withFilters = optionSet((command) =>
     .addOption(new Option('--method <service/method>', 'only tasks for this method').conflicts('service')),
 )
 
-export function register(command: Command, action: Act): void {
-  listTasksCommand(command).action(action(listTasks))
-  retryTasksCommand(command).action(action(retryTasks))
-  dropTasksCommand(command).action(action(dropTasks))
+export function register(command: Command, wrap: ActionWrapper): void {
+  listTasksCommand(command).action(wrap(listTasks))
+  retryTasksCommand(command).action(wrap(retryTasks))
+  dropTasksCommand(command).action(wrap(dropTasks))
   command.addHelpText(
     'after',
     `

@@ -5,7 +5,7 @@ import type { Command } from '@commander-js/extra-typings'
 import { requireFolder } from '../deploy/service-folder.ts'
 import { linkPackage } from '../develop/link-package.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, inspectOption } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, inspectOption } from '../options.ts'
 
 /** Exit code used when the test runner is killed by a signal. */
 const KILLED_BY_SIGNAL = 1
@@ -18,7 +18,7 @@ const INSPECT_PORT = 9_229
  */
 const TEST_FILES = ['*.test', '*-test', '*_test', 'test-*', 'test', 'test/**/*'].map((name) => `**/${name}.?(c|m)[jt]s`)
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   testCommand(command).action(wrap(test))
 }
 

@@ -11,7 +11,7 @@ import {
 import { plural } from '../../base/plural.ts'
 import { parseDuration } from '../../config/index.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, countOption, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import { type ActionWrapper, countOption, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { relativeTime } from '../output/relative-time.ts'
 import { show, showRows } from '../output/show.ts'
 import { connect } from '../session/connect.ts'
@@ -19,10 +19,10 @@ import { connect } from '../session/connect.ts'
 const LOOPBACK_ONLY =
   'The coordinator listens only on loopback, so other machines cannot join. Change its bind_address to allow them\n'
 
-export function register(command: Command, action: Act): void {
-  createTokenCommand(command).action(action(createToken))
-  listTokensCommand(command).action(action(listTokens))
-  revokeTokenCommand(command).action(action(revokeToken))
+export function register(command: Command, wrap: ActionWrapper): void {
+  createTokenCommand(command).action(wrap(createToken))
+  listTokensCommand(command).action(wrap(listTokens))
+  revokeTokenCommand(command).action(wrap(revokeToken))
 }
 
 const createTokenCommand = (command: Command) =>

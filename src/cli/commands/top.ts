@@ -2,7 +2,7 @@ import { type Command, Option } from '@commander-js/extra-typings'
 import type { DashboardMetrics } from '../../api/types.ts'
 import { messageOf, P2PError } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, wholeNumber, withConnection, withOutput } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, wholeNumber, withConnection, withOutput } from '../options.ts'
 import { createLiveText } from '../output/live-text.ts'
 import { show } from '../output/show.ts'
 import { plain, styler } from '../output/style.ts'
@@ -27,7 +27,7 @@ const HELP = 'Keys: [c]pu [m]emory [d]isk [l]oad [t]raffic [r] calls [e]rrors [n
 const [CURSOR_OFF, CURSOR_ON] = ['\u001B[?25l', '\u001B[?25h']
 const CTRL_C = '\u0003'
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   topCommand(command).action(wrap(top))
 }
 

@@ -3,14 +3,14 @@ import { resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
 import { CliError } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, withConnection } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, withConnection } from '../options.ts'
 import { connect } from '../session/connect.ts'
 import { findService } from '../session/find-service.ts'
 import { clientTypes } from '../typescript/client-types.ts'
 
 const CHANGED = 3
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   writeTypesCommand(command).action(wrap(writeTypes))
 }
 

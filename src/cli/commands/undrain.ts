@@ -1,10 +1,10 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, withConnection } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, withConnection } from '../options.ts'
 import { plain } from '../output/style.ts'
 import { connect } from '../session/connect.ts'
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   undrainCommand(command).action(wrap(undrain))
 }
 

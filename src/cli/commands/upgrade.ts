@@ -11,7 +11,7 @@ import { confirmDowntime, dataOn } from '../deploy/confirm-downtime.ts'
 import { uploadRelease } from '../deploy/pack-and-upload.ts'
 import { announceWork } from '../deploy/running-work.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, countOption, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import { type ActionWrapper, countOption, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { show } from '../output/show.ts'
 import { plain } from '../output/style.ts'
 import { callMethod } from '../session/call-method.ts'
@@ -20,7 +20,7 @@ import { INTERRUPTED } from '../session/follow/follow-rollout.ts'
 import { followUpgrade } from '../session/follow/follow-upgrade.ts'
 import { olderCommand } from '../session/older-command.ts'
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   upgradeCommand(command).action(wrap(upgrade))
 }
 

@@ -4,7 +4,15 @@ import { USER_ROLES, type PersonRole, SERVICE_ACCOUNT_RIGHTS } from '../../base/
 import { CliError } from '../../base/errors.ts'
 import { confirm } from '../confirm.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, collect, type FlagsOf, optionSet, wholeNumber, withConnection, withOutput } from '../options.ts'
+import {
+  type ActionWrapper,
+  collect,
+  type FlagsOf,
+  optionSet,
+  wholeNumber,
+  withConnection,
+  withOutput,
+} from '../options.ts'
 import { relativeTime } from '../output/relative-time.ts'
 import { type OutputFormat, show, showRows } from '../output/show.ts'
 import { plain } from '../output/style.ts'
@@ -25,7 +33,7 @@ const withPassword = optionSet((command) =>
     ),
 )
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   listUsersCommand(command).action(wrap(listUsers))
   withOutput(withConnection(command.command('list').description('List users and service accounts'))).action(
     wrap(listUsers),

@@ -2,7 +2,7 @@ import { type Command, Option } from '@commander-js/extra-typings'
 import type { WhyAnswer } from '../../api/types.ts'
 import { CliError, messageOf, P2PError } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
-import { type Act, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { eventText } from '../output/event-text.ts'
 import { relativeTime } from '../output/relative-time.ts'
 import { show } from '../output/show.ts'
@@ -19,7 +19,7 @@ const UNKNOWN: ReadonlySet<string> = new Set([
   'P2P_HTTP_NOT_FOUND',
 ])
 
-export function register(command: Command, wrap: Act): void {
+export function register(command: Command, wrap: ActionWrapper): void {
   whyCommand(command).action(wrap(why))
 }
 

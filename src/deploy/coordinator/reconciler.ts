@@ -19,7 +19,7 @@ import {
   deploymentOf,
   idleAssignment,
   leasesOf,
-  obstacle,
+  leaseBlocker,
   PlacementCache,
   type PlanNode,
   type Presence,
@@ -141,7 +141,7 @@ export class Reconciler {
 
   /** Explains why a node cannot get a singleton's lease yet. @returns undefined if nothing prevents it */
   leaseObstacle(service: string, nodeId: NodeId): string | undefined {
-    return obstacle(this.#needs.state.leases(), service, nodeId, this.reports())
+    return leaseBlocker(this.#needs.state.leases(), service, nodeId, this.reports())
   }
 
   /**

@@ -58,7 +58,7 @@ export function stepLeases(before: LeaseTable, input: LeaseInput): LeaseTable {
     const { service } = plan
     const holder = desired.get(service)
     if (holder === undefined || !input.reports.get(holder)?.leases) continue
-    if (obstacle({ ...table, leases }, service, holder, input.reports) !== undefined) continue
+    if (leaseBlocker({ ...table, leases }, service, holder, input.reports) !== undefined) continue
     const active = leases.filter((lease) => lease.service === service && !lease.isRevoked)
     const [current] = active
     const witnesses = witnessesFor(plan, holder, current, input)
@@ -89,7 +89,7 @@ export function withoutNode(table: LeaseTable, nodeId: NodeId): LeaseTable {
 }
 
 /** Explains why `holder` cannot get a lease yet. @returns undefined if it can */
-export function obstacle(
+export function leaseBlocker(
   { leases, unheard, proven }: LeaseTable,
   service: string,
   holder: NodeId,

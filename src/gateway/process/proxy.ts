@@ -31,7 +31,7 @@ import type { Tunnels } from './tunnels.ts'
 const READY_PATH = '/.well-known/p2p/ready'
 
 /** A request's target, client and access rules. */
-interface Routed {
+interface RoutedRequest {
   host: Host
   rules: AccessRules
   /** The requested hostname, which differs from `host.name` for a wildcard host. */
@@ -155,7 +155,8 @@ export class Proxy {
       return
     }
     const target = secured ?? host.redirect
-    const location = target === undefined ? withTrailingSlash(host, request) : redirected(target, request.url ?? '/')
+    const location =
+      target === undefined ? withTrailingSlash(host, request) : redirectLocation(target, request.url ?? '/')
     if (location !== undefined) {
       // The trailing-slash redirect is temporary, because browsers would keep using a cached permanent redirect after --no-strip-prefix is
       // set.
@@ -186,7 +187,7 @@ export class Proxy {
     const { host, rules, name, client } = routed
     const { address } = client
     const { traffic } = this.#needs
-    traffic.beganSocket(withPause(routed), request, socket, address)
+    traffic.socketOpened(withPause(routed), request, socket, address)
     const refusal = await this.#access.refusalOf(rules, { name, address }, request, socket)
     if (refusal) {
       traffic.responded(socket, refusal.status)
@@ -213,7 +214,7 @@ export class Proxy {
   }
 
   /** Returns the HTTPS origin to redirect a plain HTTP request to, or undefined if no redirect is needed. */
-  #securedAddress({ host, rules, name, client }: Routed): string | undefined {
+  #securedAddress({ host, rules, name, client }: RoutedRequest): string | undefined {
     if (client.protocol === 'https') return undefined
     // Sign-in uses Secure cookies, which require HTTPS.
     const needsCookies = rules.login !== undefined || isDashboard(host)
@@ -233,7 +234,7 @@ export class Proxy {
     return clientOf({ remoteAddress, isEncrypted: 'encrypted' in socket }, request.headers, this.#trusted)
   }
 
-  #route(request: Request): Routed | undefined {
+  #route(request: Request): RoutedRequest | undefined {
     const { url = '' } = request
     // An absolute-form target (`GET http://other/`) could contradict the Host header.
     if (!url.startsWith('/') || hasTwoHosts(request)) return undefined
@@ -249,7 +250,7 @@ export class Proxy {
 
   /** Builds the request to send to the instance. */
   #forInstance(
-    { host, client }: Routed,
+    { host, client }: RoutedRequest,
     request: Request,
   ): { path: string; headers: string[]; affinity: Affinity | undefined } {
     const { url = '/' } = request
@@ -268,7 +269,7 @@ export class Proxy {
 }
 
 /** Returns the host, marked as paused if it inherits a pause from another host. This keeps maintenance pages from counting as failures. */
-function withPause({ host, rules: { pause } }: Routed): Host {
+function withPause({ host, rules: { pause } }: RoutedRequest): Host {
   return pause ? { ...host, pause } : host
 }
 
@@ -312,7 +313,7 @@ function hasTwoHosts({ rawHeaders }: Request): boolean {
 }
 
 /** Returns the redirect location. If the target URL has no path, the request's path is appended. */
-function redirected(target: string, url: string): string {
+function redirectLocation(target: string, url: string): string {
   const address = new URL(target)
   return address.pathname === '/' && address.search === '' ? `${address.origin}${url}` : target
 }

@@ -64,7 +64,7 @@ export class Traffic {
   }
 
   /** Tracks a WebSocket until it closes. The handshake status is recorded separately by {@link responded}. */
-  beganSocket(host: Host, request: Request, socket: Duplex, client: string): void {
+  socketOpened(host: Host, request: Request, socket: Duplex, client: string): void {
     const visit = this.#begin(host, socket, client)
     const { bytesRead, bytesWritten } = request.socket
     socket.once('close', () => {

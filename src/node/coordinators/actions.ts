@@ -4,7 +4,7 @@ import type { MemberOptions, SeenChanges } from '../../storage/etcd/index.ts'
 import type { OperatorFile } from '../trust/state-files.ts'
 import type { PeerAddress, Roster, SharedStore } from './roster.ts'
 import type { SettingDigests } from './shared-settings.ts'
-import type { StoredEtcdMembership } from './stored-seat.ts'
+import type { StoredEtcdMembership } from './stored-etcd-membership.ts'
 
 type EmptyObject = Record<string, never>
 

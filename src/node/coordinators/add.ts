@@ -23,7 +23,7 @@ import {
   withEntries,
 } from './roster.ts'
 import { coordinatorsView, survey, type SurveyedMember } from './status.ts'
-import type { StoredEtcdMembership } from './stored-seat.ts'
+import type { StoredEtcdMembership } from './stored-etcd-membership.ts'
 
 const DATA_KEY_BYTES = 32
 /** Time limit for each step that takes a second or two when all is well. */

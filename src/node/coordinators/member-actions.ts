@@ -12,7 +12,7 @@ import { type Group, requireControl } from './group.ts'
 import { canLead, entryOf, type PeerAddress, type Roster, ROSTER_KEY, type SharedStore } from './roster.ts'
 import { settingDigests } from './shared-settings.ts'
 import { ownStatus } from './status.ts'
-import { connectToEtcd } from './stored-seat.ts'
+import { connectToEtcd } from './stored-etcd-membership.ts'
 
 /** The default peer port is the node's port plus this. */
 const PEER_PORT_OFFSET = 100

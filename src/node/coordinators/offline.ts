@@ -16,7 +16,7 @@ import { ETCD_MEMBERSHIP_KEY } from '../control/stored-role.ts'
 import { ComponentStack } from '../lifecycle.ts'
 import { rootKeyEntryOf } from '../trust/identity-options.ts'
 import { CERTIFIED_KEY, entryOf } from './roster.ts'
-import { connectToEtcd, etcdDirectory, keyspaceOf, type StoredEtcdMembership } from './stored-seat.ts'
+import { connectToEtcd, etcdDirectory, keyspaceOf, type StoredEtcdMembership } from './stored-etcd-membership.ts'
 
 const needs = { clock, files, random, log }
 

@@ -24,7 +24,7 @@ import type { NodeStorage } from '../open-storage.ts'
 import type { NodeOptions } from '../options.ts'
 import { identityOptions } from '../trust/identity-options.ts'
 import { canLead, entryOf, type Roster, type SharedStore } from './roster.ts'
-import { connectToEtcd, etcdDirectory, keyspaceOf, type StoredEtcdMembership } from './stored-seat.ts'
+import { connectToEtcd, etcdDirectory, keyspaceOf, type StoredEtcdMembership } from './stored-etcd-membership.ts'
 
 /** Separate from the seat, so that a late write cannot bring back a seat that was released. */
 const SEEN_CHANGES_KEY = 'etcd/seen-changes'
@@ -104,10 +104,10 @@ export class EtcdParticipant {
   }
 
   /** Stores the seat. From then on, the node never uses its vault for the cluster's state. */
-  async take(seat: StoredEtcdMembership): Promise<void> {
-    const role = seat.dataKey === undefined ? 'worker' : 'coordinator'
-    await this.#commit([{ type: 'put', key: ETCD_MEMBERSHIP_KEY, value: jsonValue(seat) }, CA_GUARD], role)
-    this.#use(seat)
+  async take(participant: StoredEtcdMembership): Promise<void> {
+    const role = participant.dataKey === undefined ? 'worker' : 'coordinator'
+    await this.#commit([{ type: 'put', key: ETCD_MEMBERSHIP_KEY, value: jsonValue(participant) }, CA_GUARD], role)
+    this.#use(participant)
   }
 
   /** Deletes the cluster's entries from the vault of a node that has a seat. */
@@ -177,10 +177,11 @@ export class EtcdParticipant {
     }
   }
 
-  #use(seat: StoredEtcdMembership | undefined): void {
-    this.stored = seat
-    const dataKey = seat?.store === 'external-etcd' ? seat.dataKey : undefined
-    this.changes = seat && dataKey ? new ChangeCounter({ ...seat, dataKey: fromBase64Url(dataKey) }) : undefined
+  #use(participant: StoredEtcdMembership | undefined): void {
+    this.stored = participant
+    const dataKey = participant?.store === 'external-etcd' ? participant.dataKey : undefined
+    this.changes =
+      participant && dataKey ? new ChangeCounter({ ...participant, dataKey: fromBase64Url(dataKey) }) : undefined
     this.changes?.adopt(this.#savedChanges)
   }
 

@@ -31,11 +31,11 @@ export function createRecordPublisher(needs: RecordPublisherNeeds): Component {
     const seeds = seedsToReport(gossip.reachedSeeds(), (nodeId) => gossip.get(nodeId)).slice(0, SEEDS_MAX)
     gossip.update({ seeds: seeds.length > 0 ? seeds : undefined })
   }
-  const unlisten: (() => void)[] = []
+  const unsubscribe: (() => void)[] = []
   return {
     name: 'record',
     async start() {
-      unlisten.push(
+      unsubscribe.push(
         services.onChange(() => gossip.update({ services: services.records() })),
         watchAddresses(clock, addresses, () => {
           publishAddresses()
@@ -57,7 +57,7 @@ export function createRecordPublisher(needs: RecordPublisherNeeds): Component {
       credentials.addressesChanged()
     },
     async stop() {
-      for (const stop of unlisten.splice(0)) stop()
+      for (const stop of unsubscribe.splice(0)) stop()
     },
   }
 }

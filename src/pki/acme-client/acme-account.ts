@@ -2,7 +2,7 @@ import { createPublicKey, type KeyObject } from 'node:crypto'
 import { utf8 } from '../../base/bytes.ts'
 import { codeOf, PkiError } from '../../base/errors.ts'
 import type { Clock } from '../../base/time.ts'
-import { acmeRequest, type AcmeResponse, detailsOf, refused, requireSuccess } from './acme-request.ts'
+import { acmeRequest, type AcmeResponse, detailsOf, refusalError, requireSuccess } from './acme-request.ts'
 
 const ALGORITHM = 'ES256'
 const BAD_NONCES_MAX = 20
@@ -122,7 +122,7 @@ export class AcmeAccount {
       if (detailsOf(error).type !== 'unauthorized' || !isAboutAccount) throw error
     }
     await this.#options.onDeactivated?.()
-    throw refused('the account is deactivated. Restart the coordinator to create a new one')
+    throw refusalError('the account is deactivated. Restart the coordinator to create a new one')
   }
 
   async #postSigned(

@@ -13,7 +13,7 @@ import {
   detailsOf,
   invalidResponse,
   type Problem,
-  refused,
+  refusalError,
 } from './acme-request.ts'
 
 /** Interval between polls when there is no `Retry-After`. */
@@ -177,7 +177,7 @@ export class AcmeClient {
     }
     const { body } = await this.#poll(open.url, 'processing', order, signal)
     if (body.status !== 'valid')
-      throw refused(describeProblem(body.error ?? {}) || `the order is ${String(body.status)}`)
+      throw refusalError(describeProblem(body.error ?? {}) || `the order is ${String(body.status)}`)
     const { text } = await account.post(body.certificate as string, undefined, signal)
     return { chainPem: checkedChain(text, name, open.keyPem), keyPem: open.keyPem }
   }
@@ -200,7 +200,7 @@ export class AcmeClient {
     let authorization = await this.#account.post(url, undefined, signal)
     if (authorization.body.status === 'pending') {
       const challenge = challengesOf(authorization).find(({ type }) => type === 'http-01')
-      if (!challenge) throw refused('it does not offer the http-01 challenge for this name')
+      if (!challenge) throw refusalError('it does not offer the http-01 challenge for this name')
       if (challenge.status === 'pending') {
         const { retryAfterMs } = await this.#account.post(challenge.url, {}, signal)
         if (retryAfterMs !== undefined) await this.#wait(retryAfterMs, signal)
@@ -211,7 +211,7 @@ export class AcmeClient {
     const { status } = authorization.body
     if (status === 'valid') return
     const problem = challengesOf(authorization).find(({ error }) => error)?.error
-    throw refused(describeProblem(problem ?? {}) || `the authorization is ${String(status)}`)
+    throw refusalError(describeProblem(problem ?? {}) || `the authorization is ${String(status)}`)
   }
 
   /** Polls a resource until its status changes. @throws {PkiError} P2P_PKI_BUSY on timeout */

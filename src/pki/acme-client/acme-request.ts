@@ -90,7 +90,7 @@ export function requireSuccess(response: AcmeResponse): AcmeResponse {
   const isTransient = isLimited
     ? retryAfterMs !== undefined
     : status >= 500 || status === 408 || details.type === 'badNonce'
-  if (!isTransient) throw refused(reason, details)
+  if (!isTransient) throw refusalError(reason, details)
   throw new PkiError('P2P_PKI_BUSY', `The certificate authority is temporarily unavailable: ${reason}`, details)
 }
 
@@ -108,7 +108,7 @@ export function detailsOf(error: unknown): AcmeErrorDetails {
   return error instanceof PkiError ? error.details : {}
 }
 
-export function refused(reason: string, details: AcmeErrorDetails = {}): PkiError {
+export function refusalError(reason: string, details: AcmeErrorDetails = {}): PkiError {
   return new PkiError('P2P_PKI_REJECTED', `The certificate authority rejected the request: ${reason}`, details)
 }
 

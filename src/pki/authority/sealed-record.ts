@@ -53,8 +53,8 @@ export class RecordSeals {
     const key = record && this.#key(kind, record.issuer)
     if (!key) return undefined
     const expected = macOf(text, key)
-    const given = fromBase64Url(mac)
-    const isGenuine = given.length === expected.length && timingSafeEqual(given, expected)
+    const provided = fromBase64Url(mac)
+    const isGenuine = provided.length === expected.length && timingSafeEqual(provided, expected)
     return isGenuine ? (record as SealedKinds[Kind]) : undefined
   }
 

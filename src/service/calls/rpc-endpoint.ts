@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.ts'
 import { messageOf, RpcError } from '../../base/errors.ts'
 import type { Logger } from '../../base/log.ts'
-import type { RpcAnswer, RpcRequest } from '../definition/descriptor.ts'
+import type { RpcResult, RpcRequest } from '../definition/descriptor.ts'
 import {
   type CallRequest,
   type CallTarget,
@@ -43,7 +43,7 @@ export async function handleRpcBody(
   needs: RpcEndpointNeeds,
   body: Uint8Array,
   request: RpcRequest,
-): Promise<RpcAnswer> {
+): Promise<RpcResult> {
   const parsed = parseRpcBody(body)
   switch (parsed.kind) {
     case 'refused':

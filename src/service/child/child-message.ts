@@ -14,7 +14,7 @@ import type { SiteOptions } from '../web/site-files.ts'
  */
 
 /** Everything that the process needs to start the service. This data is sent over the channel so that no other process can see the secrets. */
-export interface LoadOrder {
+export interface LoadRequest {
   type: 'load'
   /** Whether the process should only report its methods and exit. */
   isOnlyDescribed?: boolean
@@ -51,7 +51,7 @@ export interface ReconfigureRequest extends Settings {
 }
 
 export type ChildCommand =
-  | LoadOrder
+  | LoadRequest
   /** Sent once the node has confirmed that the service name is available. */
   | { type: 'initialize' }
   /** Requests only the service's methods and configuration errors. The process responds with `ready` without initialising the service. */
@@ -93,10 +93,10 @@ export type ChildReport =
   | { type: 'loaded'; name: string }
   | ReadyReport
   /**
-   * The service cannot start. `isHopeless` means that its code is broken, so a retry would not help. `isUnparsable` means a syntax error with
+   * The service cannot start. `isFatal` means that its code is broken, so a retry would not help. `isUnparsable` means a syntax error with
    * no known location.
    */
-  | { type: 'failed'; reason: string; isHopeless: boolean; isUnparsable: boolean }
+  | { type: 'failed'; reason: string; isFatal: boolean; isUnparsable: boolean }
   /** `reason` is set if the service rejected the new settings and kept the old ones. */
   | { type: 'reconfigured'; number: number; reason?: string | undefined }
   | { type: 'health'; health: 'healthy' | 'failing'; reason?: string | undefined }

@@ -29,7 +29,7 @@ import { webOpener } from '../web/open-web.ts'
 import { withinLimit } from '../within-limit.ts'
 import { permissionRemedy } from '../definition/permission-remedy.ts'
 import type { ChildChannel } from './child-channel.ts'
-import type { ChildCommand, ChildReport, LoadOrder, ReconfigureRequest } from './child-message.ts'
+import type { ChildCommand, ChildReport, LoadRequest, ReconfigureRequest } from './child-message.ts'
 import { createChildLogger } from './child-logger.ts'
 
 export interface ChildRuntimeNeeds {
@@ -53,7 +53,7 @@ export class ChildRuntime {
   readonly #events: ChildEvents
   readonly #log: Logger
   #dispatch: MethodDispatcher | undefined
-  #request: LoadOrder | undefined
+  #request: LoadRequest | undefined
   #source: ServiceSource | undefined
   #instance: ServiceLifecycle | undefined
   #isExiting = false
@@ -121,7 +121,7 @@ export class ChildRuntime {
     }
   }
 
-  async #load(request: LoadOrder): Promise<void> {
+  async #load(request: LoadRequest): Promise<void> {
     const { clock } = this.#needs
     this.#request = request
     this.#dispatch = new MethodDispatcher({ clock, random: this.#needs.random, log: this.#log }, request.nodeId)
@@ -193,7 +193,7 @@ export class ChildRuntime {
 
   #instanceOf(source: ServiceSource): ServiceLifecycle {
     const { clock, random } = this.#needs
-    const request = this.#request as LoadOrder
+    const request = this.#request as LoadRequest
     const { nodeId, role, folder, config, secrets, dataDirectory, callTimeoutMs, startTimeoutMs, stopTimeoutMs } =
       request
     const principal: Principal = { kind: 'node', nodeId, role, service: source.name }
@@ -236,12 +236,12 @@ export class ChildRuntime {
     this.#exit(0)
   }
 
-  #failed(error: unknown, isHopeless: boolean): void {
+  #failed(error: unknown, isFatal: boolean): void {
     const folder = this.#request?.folder as string
     this.#report({
       type: 'failed',
       reason: reasonOf(error, folder, this.#request?.isOnlyDescribed === true),
-      isHopeless,
+      isFatal,
       isUnparsable: error instanceof SyntaxError && locationOf(error, folder) === undefined,
     })
     this.#exit(1)

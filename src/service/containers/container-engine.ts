@@ -8,7 +8,7 @@ import type { Random } from '../../base/random.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import { ExecFiles } from '../processes/exec-files.ts'
 import { type GuardedContainer, guardContainers, STOP_LABEL, stopScript } from './container-guard.ts'
-import { EngineClient, ignoring } from './engine-client.ts'
+import { EngineClient, ignoreStatuses } from './engine-client.ts'
 import { EngineImages } from './engine-images.ts'
 import { EngineNetworks, INSTALLATION_LABEL } from './engine-networks.ts'
 
@@ -132,7 +132,7 @@ export class ContainerEngine implements Component {
   async remove(container: string): Promise<void> {
     await this.client
       .call('DELETE', `/containers/${container}`, { query: { force: true, v: true } })
-      .catch(ignoring(404))
+      .catch(ignoreStatuses(404))
     this.#containers.delete(container)
     this.networks.leave(container)
   }

@@ -29,7 +29,7 @@ export class EngineError extends RpcError {
 }
 
 /** Returns a rejection handler that ignores the given HTTP statuses. */
-export function ignoring(...statuses: number[]): (error: unknown) => undefined {
+export function ignoreStatuses(...statuses: number[]): (error: unknown) => undefined {
   return (error) => {
     if (!(error instanceof EngineError && statuses.includes(error.status ?? 0))) throw error
   }

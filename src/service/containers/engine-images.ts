@@ -2,7 +2,7 @@ import { codeOf, RpcError } from '../../base/errors.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { abortAfter, type Clock, MINUTE_MS } from '../../base/time.ts'
 import type { ContainerImage } from '../definition/container.ts'
-import { type EngineClient, EngineError, ignoring } from './engine-client.ts'
+import { type EngineClient, EngineError, ignoreStatuses } from './engine-client.ts'
 
 /** An engine reads the whole archive first, and then unpacks it without reporting progress. */
 const SILENCE_MS_MAX = 30 * MINUTE_MS
@@ -84,7 +84,9 @@ export class EngineImages {
         const [repository, tag] = name.split(':')
         if (repository !== this.#repository || tag === EMPTY_TAG || [...required()].map(tagOf).includes(tag ?? ''))
           continue
-        await this.#client.call('DELETE', `/images/${name}`, { query: { noprune: true } }).catch(ignoring(404, 409))
+        await this.#client
+          .call('DELETE', `/images/${name}`, { query: { noprune: true } })
+          .catch(ignoreStatuses(404, 409))
       }
     })
   }
@@ -100,7 +102,7 @@ export class EngineImages {
   }
 
   async #has(name: string): Promise<boolean> {
-    return (await this.#client.call<object>('GET', `/images/${name}/json`).catch(ignoring(404))) !== undefined
+    return (await this.#client.call<object>('GET', `/images/${name}/json`).catch(ignoreStatuses(404))) !== undefined
   }
 
   /** Docker reports a failure in the body of a successful response. */

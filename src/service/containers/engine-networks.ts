@@ -1,6 +1,6 @@
 import { SerialQueue } from '../../base/serial-queue.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
-import { type EngineClient, EngineError, ignoring } from './engine-client.ts'
+import { type EngineClient, EngineError, ignoreStatuses } from './engine-client.ts'
 import { type AddressPool, DOCKER_POOLS, freeSubnet, machineSubnets } from './free-subnets.ts'
 
 export const INSTALLATION_LABEL = 'p2p.installation'
@@ -77,7 +77,7 @@ export class EngineNetworks {
       await this.#changes.run(async () => {
         if ([...this.#used.values()].includes(name)) return
         // The engine refuses if a user has connected another container.
-        await this.#client.call('DELETE', `/networks/${name}`).catch(ignoring(403, 404, 409, 500))
+        await this.#client.call('DELETE', `/networks/${name}`).catch(ignoreStatuses(403, 404, 409, 500))
       })
     }
   }
@@ -96,10 +96,10 @@ export class EngineNetworks {
         body: { name: desired, driver: 'bridge', dns_enabled: isNamed, options, labels: this.#labels },
       })
     const inspect = () => this.#client.call<PodmanNetwork>('GET', `/libpod/networks/${name}/json`)
-    let network = (await inspect().catch(ignoring(404))) ?? (await create(name))
+    let network = (await inspect().catch(ignoreStatuses(404))) ?? (await create(name))
     if (!isIsolated(network)) {
       // Podman drops the option from its cache whenever any client reads the network through Docker's API. A change makes it reload them all.
-      await create(`${name}.reload`).catch(ignoring(409))
+      await create(`${name}.reload`).catch(ignoreStatuses(409))
       await this.#client.call('DELETE', `/networks/${name}.reload`)
       network = await inspect()
     }
@@ -112,7 +112,7 @@ export class EngineNetworks {
   /** @returns the node's address */
   async #ensureInDocker(name: string, isNamed: boolean, prefixLength: number): Promise<string | undefined> {
     const inspect = (desired: string) =>
-      this.#client.call<DockerNetwork>('GET', `/networks/${desired}`).catch(ignoring(404))
+      this.#client.call<DockerNetwork>('GET', `/networks/${desired}`).catch(ignoreStatuses(404))
     if (!(await inspect(name))) await this.#createInDocker(name, prefixLength)
     // Some programs store the address of their database, and the address of the default bridge never changes.
     return (isNamed ? undefined : gatewayOf(await inspect('bridge'))) ?? gatewayOf(await inspect(name))

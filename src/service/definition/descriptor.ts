@@ -121,7 +121,7 @@ export interface RpcRequest extends CallRequest {
 }
 
 /** `body` is JSON, or undefined (status 204) if the request contained only notifications. */
-export interface RpcAnswer {
+export interface RpcResult {
   status: number
   body: string | undefined
   /** Set instead of `body` for a stream, with one JSON value per line (application/x-ndjson). Read it to the end or call `return`. */
@@ -130,5 +130,5 @@ export interface RpcAnswer {
 
 /** JSON-RPC 2.0 handler for `POST /rpc`. Never throws on invalid input. */
 export interface RpcEndpoint {
-  handleRpc(body: Uint8Array, request: RpcRequest): Promise<RpcAnswer>
+  handleRpc(body: Uint8Array, request: RpcRequest): Promise<RpcResult>
 }

@@ -19,7 +19,7 @@ import type { MethodCall } from '../sdk/method.ts'
 import { syntaxErrorOf } from '../definition/transpile.ts'
 import { CallCounter, type CallFollower } from './call-counter.ts'
 import type { ChildChannel } from '../child/child-channel.ts'
-import type { ChildReport, LoadOrder, PongReport, Settings } from '../child/child-message.ts'
+import type { ChildReport, LoadRequest, PongReport, Settings } from '../child/child-message.ts'
 import { parseReport } from './parse-report.ts'
 import { type DriverNeeds, serviceLogOf } from './driver-needs.ts'
 import { SilenceLimit } from './silence-limit.ts'
@@ -48,8 +48,8 @@ export interface ChildHandlers {
 
 /** The part of a run that differs between a process and a thread. */
 export interface ChildLauncher {
-  prepare(): Promise<LoadOrder>
-  launch(load: LoadOrder, log: ServiceLog, handlers: ChildHandlers): LaunchedChild | Promise<LaunchedChild>
+  prepare(): Promise<LoadRequest>
+  launch(load: LoadRequest, log: ServiceLog, handlers: ChildHandlers): LaunchedChild | Promise<LaunchedChild>
 }
 
 /** One run of a service in its own process or thread, controlled over a channel. */
@@ -57,7 +57,7 @@ export class ChildRun implements InstanceRun {
   readonly #needs: DriverNeeds
   readonly #launcher: ChildLauncher
   readonly #serviceLog: ServiceLog
-  readonly #order: RunOrder
+  readonly #runSpec: RunOrder
   readonly #events: RunEvents
   readonly #calls: CallCounter
   readonly #silence: SilenceLimit
@@ -84,16 +84,16 @@ export class ChildRun implements InstanceRun {
 
   readonly ports: Readonly<Record<string, number>>
 
-  constructor(needs: DriverNeeds, launcher: ChildLauncher, order: RunOrder, events: RunEvents) {
+  constructor(needs: DriverNeeds, launcher: ChildLauncher, runSpec: RunOrder, events: RunEvents) {
     this.#needs = needs
     this.#launcher = launcher
-    this.#serviceLog = serviceLogOf(needs, order.spec.name)
-    this.#order = order
+    this.#serviceLog = serviceLogOf(needs, runSpec.spec.name)
+    this.#runSpec = runSpec
     this.#events = events
-    this.#calls = new CallCounter(order.mask)
+    this.#calls = new CallCounter(runSpec.mask)
     this.#silence = new SilenceLimit(needs.clock)
-    this.ports = order.spec.manifest.ports ?? {}
-    this.#subjects = new ActiveSubjects(order.spec.name, order.spec.permissions.subject === true)
+    this.ports = runSpec.spec.manifest.ports ?? {}
+    this.#subjects = new ActiveSubjects(runSpec.spec.name, runSpec.spec.permissions.subject === true)
     void this.#run()
   }
 
@@ -101,7 +101,7 @@ export class ChildRun implements InstanceRun {
     return this.#child?.pid
   }
 
-  get callsUnderWay(): number {
+  get callsInFlight(): number {
     return this.#calls.count
   }
 
@@ -111,7 +111,7 @@ export class ChildRun implements InstanceRun {
 
   forward(method: string, params: unknown, call: MethodCall, reply: Reply): void {
     const link = this.#link
-    if (!link) throw new RpcError('P2P_RPC_NO_INSTANCE', `${this.#order.id} is not running`, { method })
+    if (!link) throw new RpcError('P2P_RPC_NO_INSTANCE', `${this.#runSpec.id} is not running`, { method })
     forwardCall(link, method, params, call, this.#calls.begin(reply, this.#follow(method, call.subject)))
   }
 
@@ -130,13 +130,13 @@ export class ChildRun implements InstanceRun {
 
   openWeb(): Duplex {
     const { web } = this.#child ?? {}
-    if (!web) throw new RpcError('P2P_RPC_NO_INSTANCE', `${this.#order.id} is not running`)
+    if (!web) throw new RpcError('P2P_RPC_NO_INSTANCE', `${this.#runSpec.id} is not running`)
     this.#webLink ??= new WebLink(keepReading(web))
     return this.#webLink.open()
   }
 
   async idle(): Promise<void> {
-    await this.#needs.visitors?.idle(this.#order.id)
+    await this.#needs.visitors?.idle(this.#runSpec.id)
     this.#send({ type: 'drain' })
     await Promise.all([this.#calls.idle(), this.#eventRelay?.close()])
   }
@@ -153,10 +153,10 @@ export class ChildRun implements InstanceRun {
   /** This needs no timeout, because the child enforces its own timeout and always either responds or exits. */
   reconfigure(settings: Settings): Promise<void> {
     const number = ++this.#settingsCount
-    const answer = Promise.withResolvers<void>()
-    this.#pendingSettings.set(number, answer)
+    const response = Promise.withResolvers<void>()
+    this.#pendingSettings.set(number, response)
     this.#send({ type: 'reconfigure', number, ...settings })
-    return answer.promise
+    return response.promise
   }
 
   metrics(): ServiceMetricsSnapshot | undefined {
@@ -191,10 +191,10 @@ export class ChildRun implements InstanceRun {
   }
 
   async #runUntilExit(): Promise<RunExit> {
-    const order = await this.#launcher.prepare()
+    const runSpec = await this.#launcher.prepare()
     const stopped: RunExit = { cause: 'killed', reason: 'stopped before it started' }
     if (this.#isStopRequested || this.#isKillRequested) return stopped
-    const host = await this.#launcher.launch(order, this.#serviceLog, {
+    const host = await this.#launcher.launch(runSpec, this.#serviceLog, {
       onCall: (payload) => this.#link?.receive(payload),
       onControl: (message) => this.#handleMessage(message),
     })
@@ -208,21 +208,21 @@ export class ChildRun implements InstanceRun {
       serve: (method, params, context, reply) => this.#serve(method, params, context, reply),
     })
     if (this.#isKillRequested) host.kill()
-    this.#send(order)
+    this.#send(runSpec)
     if (this.#isStopRequested) this.#send({ type: 'stop' })
     const end = await host.ended
     void this.#eventRelay?.close()
     // Fail pending calls before reporting the exit.
     host.channel.ended(end.reason)
-    const found = this.#isUnparsable && order.main !== undefined ? await syntaxErrorOf(order.main) : undefined
-    if (found !== undefined) return { cause: 'hopeless', reason: messageWithLocation(found, order.folder) }
+    const found = this.#isUnparsable && runSpec.main !== undefined ? await syntaxErrorOf(runSpec.main) : undefined
+    if (found !== undefined) return { cause: 'hopeless', reason: messageWithLocation(found, runSpec.folder) }
     return this.#reportedExit ?? end
   }
 
   #handleMessage(message: unknown): void {
     const report = parseReport(message)
     const { log } = this.#needs
-    const fields = { instance: this.#order.id }
+    const fields = { instance: this.#runSpec.id }
     if (report) {
       try {
         this.#handleReport(report)
@@ -246,7 +246,7 @@ export class ChildRun implements InstanceRun {
         this.#events.ready(report)
         break
       case 'failed':
-        this.#reportedExit = { cause: report.isHopeless ? 'hopeless' : 'fault', reason: report.reason }
+        this.#reportedExit = { cause: report.isFatal ? 'hopeless' : 'fault', reason: report.reason }
         this.#isUnparsable = report.isUnparsable
         break
       case 'reconfigured':
@@ -264,7 +264,7 @@ export class ChildRun implements InstanceRun {
       case 'pong':
         this.#pong = report
         this.#silence.onPong()
-        for (const answer of this.#pings.splice(0)) answer()
+        for (const response of this.#pings.splice(0)) response()
         break
       case 'crashed':
         this.#reportedExit = { cause: 'fault', reason: report.reason }
@@ -275,7 +275,7 @@ export class ChildRun implements InstanceRun {
   }
 
   #log({ level, message, traceId, fields = {} }: Extract<ChildReport, { type: 'log' }>): void {
-    const { mask } = this.#order
+    const { mask } = this.#runSpec
     this.#serviceLog.write(level, mask?.text(message) ?? message, {
       ...(traceId !== undefined && { traceId }),
       ...(mask?.fields(fields) ?? fields),
@@ -283,10 +283,10 @@ export class ChildRun implements InstanceRun {
   }
 
   #settle({ number, reason }: Extract<ChildReport, { type: 'reconfigured' }>): void {
-    const answer = this.#pendingSettings.get(number)
+    const response = this.#pendingSettings.get(number)
     this.#pendingSettings.delete(number)
-    if (reason === undefined) answer?.resolve()
-    else answer?.reject(new Error(reason))
+    if (reason === undefined) response?.resolve()
+    else response?.reject(new Error(reason))
   }
 
   #begin(name: string): void {
@@ -296,7 +296,7 @@ export class ChildRun implements InstanceRun {
       this.#events.loaded(name)
       // The name identifies the service as a caller, so it counts only once it has been accepted.
       this.#name = name
-      this.#send({ type: this.#order.isOnlyDescribed ? 'describe' : 'initialize' })
+      this.#send({ type: this.#runSpec.isOnlyDescribed ? 'describe' : 'initialize' })
     } catch (error) {
       this.#reportedExit = { cause: 'hopeless', reason: messageOf(error) }
       this.#send({ type: 'stop' })
@@ -305,7 +305,7 @@ export class ChildRun implements InstanceRun {
 
   /** Handles a call made by the service. The caller is always identified as this service on this node, regardless of what the message claims. */
   #serve(method: string, params: RawJson | undefined, context: ReceivedHeader, reply: Reply): ServedCall {
-    if (this.#order.isOnlyDescribed) {
+    if (this.#runSpec.isOnlyDescribed) {
       throw new RpcError('P2P_RPC_ACCESS_DENIED', `A service cannot call ${method} before it is deployed`, { method })
     }
     const { clock, events: hub } = this.#needs
@@ -314,7 +314,7 @@ export class ChildRun implements InstanceRun {
     subjects.check(context.subject)
     this.#eventRelay ??= new EventRelay(
       { hub, clock, link, subjects, silence: this.#silence },
-      this.#name ?? this.#order.spec.name,
+      this.#name ?? this.#runSpec.spec.name,
     )
     const served = this.#eventRelay.serve(method, params, context, reply)
     if (served) return served
@@ -324,17 +324,17 @@ export class ChildRun implements InstanceRun {
 
   #ownPrincipal(): Principal {
     const { nodeId, role } = this.#needs.identity
-    return { kind: 'node', nodeId, role, service: this.#name ?? this.#order.spec.name }
+    return { kind: 'node', nodeId, role, service: this.#name ?? this.#runSpec.spec.name }
   }
 
-  #send(order: object): void {
+  #send(runSpec: object): void {
     const channel = this.#child?.channel
     if (!channel || channel.closed.aborted) return
     try {
-      channel.sendControl(order)
+      channel.sendControl(runSpec)
     } catch (error) {
       this.#needs.log.warning('Failed to send command to service', {
-        instance: this.#order.id,
+        instance: this.#runSpec.id,
         reason: messageOf(error),
       })
     }

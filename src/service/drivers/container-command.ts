@@ -3,13 +3,13 @@ import { messageOf, RpcError } from '../../base/errors.ts'
 import { delay } from '../../base/time.ts'
 import { attachedStreams } from '../containers/attached-streams.ts'
 import type { MountNeeds } from '../containers/container-mounts.ts'
-import { type EngineClient, ignoring } from '../containers/engine-client.ts'
+import { type EngineClient, ignoreStatuses } from '../containers/engine-client.ts'
 import { withSignal } from '../processes/exit-text.ts'
 import { familyOf, innerPidOf } from '../processes/linux-processes.ts'
 import { Container } from './container.ts'
 import type { DriverNeeds } from './driver-needs.ts'
-import type { BesideExit, BesideOrder, RunOrder } from './instance-run.ts'
-import { commandOutput } from './run-beside.ts'
+import type { ExecResult, ExecRequest, RunOrder } from './instance-run.ts'
+import { commandOutput } from './exec-command.ts'
 
 /** An engine closes a command's streams shortly before it records the exit code. */
 const POLL_MS = 100
@@ -38,7 +38,11 @@ interface ExecFacts {
  * Runs a command in a running container.
  * @throws {EngineError}; the abort reason
  */
-export async function runInside(needs: CommandNeeds, container: string, request: BesideOrder): Promise<BesideExit> {
+export async function runInContainer(
+  needs: CommandNeeds,
+  container: string,
+  request: ExecRequest,
+): Promise<ExecResult> {
   const { client } = needs.engine
   const { words, env, isTerminal } = commandOf(request)
   const Env = Object.entries(env).map(([name, value]) => `${name}=${value}`)
@@ -70,7 +74,7 @@ export async function runInside(needs: CommandNeeds, container: string, request:
     },
     async exitCode(firstOutput) {
       for (;;) {
-        const facts = await inspect().catch(ignoring(404))
+        const facts = await inspect().catch(ignoreStatuses(404))
         // The command was killed with its container.
         if (!facts) return 137
         // Docker reports 126 for every command that it cannot start.
@@ -86,7 +90,11 @@ export async function runInside(needs: CommandNeeds, container: string, request:
  * Runs a command in a new container, with a service's image, variables, files and volumes.
  * @throws {RpcError} P2P_SERVICE_LOAD_FAILED; {EngineError}; the abort reason
  */
-export async function runApart(needs: CommandNeeds, runSpec: RunOrder, request: BesideOrder): Promise<BesideExit> {
+export async function runInNewContainer(
+  needs: CommandNeeds,
+  runSpec: RunOrder,
+  request: ExecRequest,
+): Promise<ExecResult> {
   const {
     words: [command = '', ...args],
     env,
@@ -117,7 +125,7 @@ export async function runApart(needs: CommandNeeds, runSpec: RunOrder, request: 
   }
 }
 
-function commandOf({ command, args, env = {}, terminal }: BesideOrder) {
+function commandOf({ command, args, env = {}, terminal }: ExecRequest) {
   if (!terminal) return { words: [command, ...args], env, isTerminal: false }
   return { words: terminal.command, env: { TERM: terminal.type }, isTerminal: true }
 }
@@ -132,9 +140,9 @@ async function exec(client: EngineClient, container: string, settings: { Tty: bo
 async function follow(
   needs: CommandNeeds,
   service: string,
-  request: BesideOrder,
+  request: ExecRequest,
   started: StartedProcess,
-): Promise<BesideExit> {
+): Promise<ExecResult> {
   const { signal, terminal } = request
   const streams = attachedStreams(started.socket, terminal !== undefined)
   const output = commandOutput(needs, service, request)

@@ -4,7 +4,7 @@ import type { Settings } from '../child/child-message.ts'
 import { type AttachedStreams, attachedStreams } from '../containers/attached-streams.ts'
 import { guardContainers } from '../containers/container-guard.ts'
 import type { MountNeeds } from '../containers/container-mounts.ts'
-import { EngineError, ignoring } from '../containers/engine-client.ts'
+import { EngineError, ignoreStatuses } from '../containers/engine-client.ts'
 import { causeOf, exitText, isOutOfMemory, withSignal } from '../processes/exit-text.ts'
 import { familyOf, memoryOf, statOf } from '../processes/linux-processes.ts'
 import { listenersInside } from '../processes/listening-ports.ts'
@@ -12,12 +12,12 @@ import { readLines } from '../processes/output/output-lines.ts'
 import type { ServiceLog } from '../processes/output/service-log.ts'
 import type { RunUsage } from '../processes/spawn-process.ts'
 import { Container, type ContainerFacts, innerPorts, NAME_LABEL } from './container.ts'
-import { runInside } from './container-command.ts'
+import { runInContainer } from './container-command.ts'
 import { type DriverNeeds, serviceLogOf } from './driver-needs.ts'
 import { chosenPorts } from './exec-driver.ts'
 import {
-  type BesideExit,
-  type BesideOrder,
+  type ExecResult,
+  type ExecRequest,
   type Driver,
   exitOf,
   type InstanceRun,
@@ -38,12 +38,12 @@ type ContainerNeeds = DriverNeeds & MountNeeds
 
 /** Runs an image in the node's container engine. Only the node supervises it, and each run is a new container. */
 export function containerDriver(needs: ContainerNeeds): Driver {
-  return { start: (order, events) => new ContainerRun(needs, order, events) }
+  return { start: (runSpec, events) => new ContainerRun(needs, runSpec, events) }
 }
 
 class ContainerRun implements InstanceRun, RunContainer {
   readonly #needs: ContainerNeeds
-  readonly #order: RunOrder
+  readonly #runSpec: RunOrder
   readonly #events: RunEvents
   readonly #log: ServiceLog
   /** Aborted when the run is asked to stop. */
@@ -55,17 +55,17 @@ class ContainerRun implements InstanceRun, RunContainer {
   #request: 'end' | 'kill' | undefined
   #isSignalled = false
   #isOver = false
-  #unguard: (() => void) | undefined
+  #removeGuard: (() => void) | undefined
 
-  readonly callsUnderWay = 0
+  readonly callsInFlight = 0
   readonly isComputing = false
   readonly container: RunContainer = this
   ports: Readonly<Record<string, number>> = {}
 
-  constructor(needs: ContainerNeeds, order: RunOrder, events: RunEvents) {
-    const { name } = order.spec
+  constructor(needs: ContainerNeeds, runSpec: RunOrder, events: RunEvents) {
+    const { name } = runSpec.spec
     this.#needs = needs
-    this.#order = order
+    this.#runSpec = runSpec
     this.#events = events
     this.#log = serviceLogOf(needs, name)
     void this.#run()
@@ -76,15 +76,15 @@ class ContainerRun implements InstanceRun, RunContainer {
   }
 
   forward(method: string): never {
-    throw new RpcError('P2P_RPC_METHOD_NOT_FOUND', `${this.#order.id} is a container and has no methods`, { method })
+    throw new RpcError('P2P_RPC_METHOD_NOT_FOUND', `${this.#runSpec.id} is a container and has no methods`, { method })
   }
 
   openWeb(): never {
-    throw new RpcError('P2P_RPC_NO_INSTANCE', `${this.#order.id} is a container: connect to its port instead`)
+    throw new RpcError('P2P_RPC_NO_INSTANCE', `${this.#runSpec.id} is a container: connect to its port instead`)
   }
 
   async idle(): Promise<void> {
-    await this.#needs.visitors?.idle(this.#order.id)
+    await this.#needs.visitors?.idle(this.#runSpec.id)
   }
 
   async ping(): Promise<void> {}
@@ -116,19 +116,19 @@ class ContainerRun implements InstanceRun, RunContainer {
     if (this.#request !== 'kill') this.#stop('kill')
   }
 
-  run(beside: BesideOrder): Promise<BesideExit> {
-    return runInside(this.#needs, (this.#container as Container).name, beside)
+  run(request: ExecRequest): Promise<ExecResult> {
+    return runInContainer(this.#needs, (this.#container as Container).name, request)
   }
 
-  async runCheck(check: BesideOrder): Promise<BesideExit> {
-    const { web } = this.#order.spec.manifest
+  async runCheck(check: ExecRequest): Promise<ExecResult> {
+    const { web } = this.#runSpec.spec.manifest
     // A script reaches a program on the container's loopback, but a gateway does not.
     if (web) await this.requireListening(web.port, true)
     return this.run({ ...check, args: (this.#container as Container).expand(check.args, 'health.args') })
   }
 
   async requireListening(portName: string | undefined, mayBeClosed = false): Promise<void> {
-    const ports = innerPorts(this.#order.spec)
+    const ports = innerPorts(this.#runSpec.spec)
     const port = portName === undefined ? Object.values(ports)[0] : ports[portName]
     const listeners = port && this.pid !== undefined && (await listenersInside(this.pid, port.protocol))
     if (!listeners || listeners.reachable.includes(port.number)) return
@@ -172,24 +172,24 @@ class ContainerRun implements InstanceRun, RunContainer {
     this.#output?.close()
     const container = this.#container
     // No replacement may start until the engine confirms that this container is gone. If the node stops first, its guard takes over.
-    if (container) await this.#persist(() => this.#remove(container)).then(this.#unguard, () => {})
+    if (container) await this.#persist(() => this.#remove(container)).then(this.#removeGuard, () => {})
     this.#events.ended(end)
   }
 
   async #runUntilExit(): Promise<RunExit> {
     const { engine, clock } = this.#needs
-    const { spec, id } = this.#order
+    const { spec, id } = this.#runSpec
     const { signal } = this.#stopping
     this.#events.loaded(spec.name)
     this.ports = await chosenPorts(spec.manifest.ports)
     // Fails without a reserved name if the engine is down, so that the run does not wait to remove a container that never existed.
     await engine.client.call('HEAD', '/_ping', { signal })
-    const container = new Container(this.#needs, this.#order, await engine.reserve(id))
+    const container = new Container(this.#needs, this.#runSpec, await engine.reserve(id))
     this.#container = container
     await container.create(this.ports, signal)
     await this.#attach(container)
     if (spec.lease) {
-      this.#unguard = guardContainers(
+      this.#removeGuard = guardContainers(
         await engine.guarded(NAME_LABEL, container.name),
         () => this.#stop('kill'),
         spec.lease,
@@ -201,11 +201,11 @@ class ContainerRun implements InstanceRun, RunContainer {
     if (this.#request) void this.#signal(this.#request)
     this.#events.ready({ version: spec.version, description: spec.manifest.description ?? '', methods: [] })
     const state = await this.#persist(async (isRetry) => {
-      if (isRetry && (await container.inspect().catch(ignoring(404)))?.State.Running) {
+      if (isRetry && (await container.inspect().catch(ignoreStatuses(404)))?.State.Running) {
         await this.#attach(container)
         this.#events.health('healthy', undefined)
       }
-      return container.wait().catch(ignoring(404))
+      return container.wait().catch(ignoreStatuses(404))
     })
     this.#isOver = true
     const waited = new AbortController()
@@ -220,7 +220,7 @@ class ContainerRun implements InstanceRun, RunContainer {
     try {
       await container.remove()
     } catch (error) {
-      if ((await container.inspect().catch(ignoring(404)))?.State.Running) throw error
+      if ((await container.inspect().catch(ignoreStatuses(404)))?.State.Running) throw error
       this.#needs.log.warning('Failed to remove a stopped container', {
         container: container.name,
         reason: messageOf(error),
@@ -234,8 +234,8 @@ class ContainerRun implements InstanceRun, RunContainer {
     this.#output = attachedStreams(await container.attach())
     const onLine: Parameters<typeof readLines>[1]['onLine'] = ({ level, message, fields }) =>
       this.#log.write(level, message, { ...fields })
-    readLines(this.#output.stdout, { clock, level: 'INFO', onLine, mask: this.#order.mask })
-    readLines(this.#output.stderr, { clock, level: 'WARNING', onLine, mask: this.#order.mask })
+    readLines(this.#output.stdout, { clock, level: 'INFO', onLine, mask: this.#runSpec.mask })
+    readLines(this.#output.stderr, { clock, level: 'WARNING', onLine, mask: this.#runSpec.mask })
   }
 
   /** Repeats a request until it succeeds or the node stops. Meanwhile the container's state is unknown, so the instance counts as failing. */
@@ -252,7 +252,7 @@ class ContainerRun implements InstanceRun, RunContainer {
   }
 
   #exitOf({ ExitCode: code, OOMKilled }: ContainerFacts['State']): RunExit {
-    const { memoryMb } = this.#order.spec.manifest.limits ?? {}
+    const { memoryMb } = this.#runSpec.spec.manifest.limits ?? {}
     const exit = withSignal({ code, signal: null, ranOutOfMemory: OOMKilled }, true)
     const { tail } = this.#log
     // Podman 4 does not report a kill for memory.

@@ -7,7 +7,7 @@ import type { Settings } from '../child/child-message.ts'
 import type { ContainerEngine } from '../containers/container-engine.ts'
 import { STOP_LABEL } from '../containers/container-guard.ts'
 import { type MountNeeds, mountBinds, volumeFolders } from '../containers/container-mounts.ts'
-import { EngineError, ignoring } from '../containers/engine-client.ts'
+import { EngineError, ignoreStatuses } from '../containers/engine-client.ts'
 import { type ContainerImage, type ContainerProgram, hostnameOf } from '../definition/container.ts'
 import { PROCESSES_MAX } from '../definition/manifest.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
@@ -198,7 +198,7 @@ export class Container {
   async signal(signal: string): Promise<void> {
     await this.#engine.client
       .call('POST', `/containers/${this.name}/kill`, { query: { signal } })
-      .catch(ignoring(404, 409))
+      .catch(ignoreStatuses(404, 409))
   }
 
   /** Rewrites `container.files`. */

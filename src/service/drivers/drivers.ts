@@ -9,7 +9,7 @@ import type { ServiceSpec } from '../definition/service-spec.ts'
 import { transpiledSource } from '../definition/transpile.ts'
 import { confinementGap } from '../processes/confinement.ts'
 import { imageOf } from './container.ts'
-import { runApart } from './container-command.ts'
+import { runInNewContainer } from './container-command.ts'
 import { containerDriver } from './container-driver.ts'
 import type { DriverNeeds, DriverOptions, OutsideOptions } from './driver-needs.ts'
 import { ExecDriver } from './exec-driver.ts'
@@ -17,8 +17,8 @@ import { InlineDriver } from './inline-driver.ts'
 import { LogBudget } from '../processes/output/log-budget.ts'
 import { ProcessDriver } from './process-driver.ts'
 import { ProcessTable } from '../processes/process-table.ts'
-import type { BesideExit, BesideOrder, Driver, InstanceRun, RunOrder } from './instance-run.ts'
-import { runBeside } from './run-beside.ts'
+import type { ExecResult, ExecRequest, Driver, InstanceRun, RunOrder } from './instance-run.ts'
+import { execCommand } from './exec-command.ts'
 import { transpiledDirectoryOf } from '../processes/service-directories.ts'
 import { systemTools } from '../processes/system-tools.ts'
 import { ThreadDriver } from './thread-driver.ts'
@@ -44,7 +44,7 @@ export class Drivers {
   readonly #needs: DriversNeeds & DriverNeeds
   readonly #options: DriversOptions
   readonly #loader: ModuleLoader
-  readonly #made = new Map<ServiceKind, Driver>()
+  readonly #instances = new Map<ServiceKind, Driver>()
   /** Number of commands that have been run in a service's environment so far. */
   #commands = 0
   readonly #warnedKinds = new Set<ServiceKind>()
@@ -58,16 +58,16 @@ export class Drivers {
 
   /** @throws {RpcError} P2P_SERVICE_LOAD_FAILED if this node cannot run services of that kind */
   of({ kind, name }: ServiceSpec): Driver {
-    const known = this.#made.get(kind)
+    const known = this.#instances.get(kind)
     if (known) return known
     const inner = withUses(this.#make(kind, name), this.#needs.uses)
     const driver: Driver = {
-      start: (order, events) => {
-        this.#recordGrants(order.spec)
-        return inner.start(order, events)
+      start: (runSpec, events) => {
+        this.#recordGrants(runSpec.spec)
+        return inner.start(runSpec, events)
       },
     }
-    this.#made.set(kind, driver)
+    this.#instances.set(kind, driver)
     if (kind !== 'inline' && kind !== 'container') void this.#warnOfGap(kind)
     return driver
   }
@@ -85,19 +85,19 @@ export class Drivers {
 
   /**
    * @param run a running instance; if it is a container, the command runs inside it
-   * @see runBeside
+   * @see execCommand
    */
-  async runBeside(order: RunOrder, beside: BesideOrder, run?: InstanceRun): Promise<BesideExit> {
-    if (run?.container) return run.container.run(beside)
-    const { options, processes } = this.#outsideOf(order.spec.name)
-    this.#recordGrants(order.spec)
-    if (order.spec.kind !== 'container') void this.#warnOfGap('exec')
-    const id = `${order.id}.${++this.#commands}`
-    const uses = new RunUses(this.#needs.uses, order.spec)
+  async execCommand(runSpec: RunOrder, request: ExecRequest, run?: InstanceRun): Promise<ExecResult> {
+    if (run?.container) return run.container.run(request)
+    const { options, processes } = this.#outsideOf(runSpec.spec.name)
+    this.#recordGrants(runSpec.spec)
+    if (runSpec.spec.kind !== 'container') void this.#warnOfGap('exec')
+    const id = `${runSpec.id}.${++this.#commands}`
+    const uses = new RunUses(this.#needs.uses, runSpec.spec)
     const exit =
-      order.spec.kind === 'container'
-        ? runApart(this.#containerNeeds(order.spec.name), { ...order, uses }, beside)
-        : runBeside({ ...this.#needs, processes }, options, { order: { ...order, uses }, id }, beside)
+      runSpec.spec.kind === 'container'
+        ? runInNewContainer(this.#containerNeeds(runSpec.spec.name), { ...runSpec, uses }, request)
+        : execCommand({ ...this.#needs, processes }, options, { order: { ...runSpec, uses }, id }, request)
     return exit.finally(() => uses.release())
   }
 
@@ -166,13 +166,13 @@ export class Drivers {
 /** Gives each run of a driver its own {@link RunUses}, and releases them when the run ends. */
 function withUses(driver: Driver, listeners: UseListeners | undefined): Driver {
   return {
-    start(order, events) {
-      const uses = new RunUses(listeners, order.spec)
+    start(runSpec, events) {
+      const uses = new RunUses(listeners, runSpec.spec)
       const ended: typeof events.ended = (end) => {
         uses.release()
         events.ended(end)
       }
-      return driver.start({ ...order, uses }, { ...events, ended })
+      return driver.start({ ...runSpec, uses }, { ...events, ended })
     },
   }
 }

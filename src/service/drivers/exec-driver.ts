@@ -19,8 +19,8 @@ export class ExecDriver implements Driver {
     this.#options = options
   }
 
-  start(order: RunOrder, events: RunEvents): InstanceRun {
-    return new ExecRun(this.#needs, this.#options, order, events)
+  start(runSpec: RunOrder, events: RunEvents): InstanceRun {
+    return new ExecRun(this.#needs, this.#options, runSpec, events)
   }
 }
 
@@ -32,25 +32,25 @@ const HIDDEN =
 class ExecRun implements InstanceRun {
   readonly #needs: DriverNeeds & { processes: ProcessTable }
   readonly #options: DriverOptions
-  readonly #order: RunOrder
+  readonly #runSpec: RunOrder
   readonly #events: RunEvents
   #process: SpawnedProcess | undefined
   #setting: ProgramEnvironment | undefined
   #isStopRequested = false
 
-  readonly callsUnderWay = 0
+  readonly callsInFlight = 0
   readonly isComputing = false
   ports: Readonly<Record<string, number>> = {}
 
   constructor(
     needs: DriverNeeds & { processes: ProcessTable },
     options: DriverOptions,
-    order: RunOrder,
+    runSpec: RunOrder,
     events: RunEvents,
   ) {
     this.#needs = needs
     this.#options = options
-    this.#order = order
+    this.#runSpec = runSpec
     this.#events = events
     void this.#run()
   }
@@ -60,15 +60,15 @@ class ExecRun implements InstanceRun {
   }
 
   forward(method: string): never {
-    throw new RpcError('P2P_RPC_METHOD_NOT_FOUND', `${this.#order.id} is a program and has no methods`, { method })
+    throw new RpcError('P2P_RPC_METHOD_NOT_FOUND', `${this.#runSpec.id} is a program and has no methods`, { method })
   }
 
   openWeb(): never {
-    throw new RpcError('P2P_RPC_NO_INSTANCE', `${this.#order.id} is a program: connect to its port instead`)
+    throw new RpcError('P2P_RPC_NO_INSTANCE', `${this.#runSpec.id} is a program: connect to its port instead`)
   }
 
   async idle(): Promise<void> {
-    await this.#needs.visitors?.idle(this.#order.id)
+    await this.#needs.visitors?.idle(this.#runSpec.id)
   }
 
   async ping(): Promise<void> {}
@@ -88,7 +88,7 @@ class ExecRun implements InstanceRun {
 
   end(): void {
     this.#isStopRequested = true
-    this.#process?.terminate(this.#order.spec.manifest.stopSignal ?? 'SIGTERM')
+    this.#process?.terminate(this.#runSpec.spec.manifest.stopSignal ?? 'SIGTERM')
   }
 
   kill(): void {
@@ -106,7 +106,7 @@ class ExecRun implements InstanceRun {
     }
     await this.#setting?.remove().catch((error: unknown) => {
       this.#needs.log.warning('Failed to remove the files created for exec.files', {
-        instance: this.#order.id,
+        instance: this.#runSpec.id,
         reason: messageOf(error),
       })
     })
@@ -115,12 +115,12 @@ class ExecRun implements InstanceRun {
 
   async #runUntilExit(): Promise<RunExit> {
     const { files, processes } = this.#needs
-    const { spec, id } = this.#order
+    const { spec, id } = this.#runSpec
     const { limits, ports } = spec.manifest
     this.#events.loaded(spec.name)
     this.ports = await chosenPorts(ports)
     const needs = await processes.needs()
-    this.#setting = await ProgramEnvironment.prepare(files, this.#options.stateDirectory, this.#order, this.ports)
+    this.#setting = await ProgramEnvironment.prepare(files, this.#options.stateDirectory, this.#runSpec, this.ports)
     const program = this.#setting.program()
     if (this.#isStopRequested) return { cause: 'killed', reason: 'stopped before it started' }
     const serviceLog = serviceLogOf(this.#needs, spec.name)
@@ -129,7 +129,12 @@ class ExecRun implements InstanceRun {
     )
     if (this.#setting.ownFile !== undefined)
       serviceLog.write('WARNING', `${READ_ONLY_ADVICE}: ${this.#setting.ownFile}`, {})
-    const child = await spawnProcess(needs, { ...program, log: serviceLog, mask: this.#order.mask, lease: spec.lease })
+    const child = await spawnProcess(needs, {
+      ...program,
+      log: serviceLog,
+      mask: this.#runSpec.mask,
+      lease: spec.lease,
+    })
     this.#process = child
     if (this.#isStopRequested) child.kill()
     this.#events.ready({ version: spec.version, description: spec.manifest.description ?? '', methods: [] })

@@ -63,7 +63,7 @@ class InlineRun implements InstanceRun {
   readonly pid = undefined
   readonly ports = {}
   /** Always 0, because callers invoke the methods directly. */
-  readonly callsUnderWay = 0
+  readonly callsInFlight = 0
   readonly isComputing = false
 
   constructor(needs: InlineDriverNeeds, options: InlineDriverOptions, runSpec: RunOrder, events: RunEvents) {
@@ -192,11 +192,11 @@ class InlineRun implements InstanceRun {
     const main = isUnplaced ? await findMain(this.#needs.files, folder) : undefined
     const found = (main !== undefined ? await syntaxErrorOf(main) : undefined) ?? error
     const wasLoaded = this.#instance !== undefined
-    const isHopeless =
+    const isFatal =
       error instanceof RpcError
         ? error.code === 'P2P_SERVICE_LOAD_FAILED'
         : !wasLoaded && !this.#stopping.signal.aborted
-    return { cause: isHopeless ? 'hopeless' : 'fault', reason: messageWithLocation(found, folder) || messageOf(error) }
+    return { cause: isFatal ? 'hopeless' : 'fault', reason: messageWithLocation(found, folder) || messageOf(error) }
   }
 
   async #dataDirectory(): Promise<string> {

@@ -13,7 +13,7 @@ import type { LocalMethod } from '../calls/dispatch/local-method.ts'
 import type { RunUses } from './use-addresses.ts'
 import type { Settings } from '../child/child-message.ts'
 
-export interface BesideOrder {
+export interface ExecRequest {
   command: string
   args: readonly string[]
   /** Environment variables in addition to the service's. */
@@ -35,7 +35,7 @@ export interface BesideOrder {
   takeSignals?: ((send: (signal: NodeJS.Signals) => void) => void) | undefined
 }
 
-export interface BesideExit {
+export interface ExecResult {
   exit: ProcessExit
   tail: readonly LastLine[]
 }
@@ -61,8 +61,8 @@ export interface RunExit {
 
 /** Converts an error to the result of a run. If the code cannot be loaded, the run is not retried. */
 export function exitOf(error: unknown): RunExit {
-  const isHopeless = codeOf(error) === 'P2P_SERVICE_LOAD_FAILED'
-  return { cause: isHopeless ? 'hopeless' : 'fault', reason: messageOf(error) }
+  const isFatal = codeOf(error) === 'P2P_SERVICE_LOAD_FAILED'
+  return { cause: isFatal ? 'hopeless' : 'fault', reason: messageOf(error) }
 }
 
 /** Events of a run. `ended` always fires, and is the last event. */
@@ -89,7 +89,7 @@ export interface InstanceRun {
   /** Set if the run is a container. */
   readonly container?: RunContainer
   /** Number of in-flight calls, including open streams. */
-  readonly callsUnderWay: number
+  readonly callsInFlight: number
   /** Whether the process is unresponsive because it is busy with a call, and that call has not yet exceeded its method's `timeoutMs`. */
   readonly isComputing: boolean
   /**
@@ -119,9 +119,9 @@ export interface InstanceRun {
 /** The operations that must happen inside a running container. */
 export interface RunContainer {
   /** Runs a user's command. */
-  run(request: BesideOrder): Promise<BesideExit>
+  run(request: ExecRequest): Promise<ExecResult>
   /** Runs a `script` health check. */
-  runCheck(check: BesideOrder): Promise<BesideExit>
+  runCheck(check: ExecRequest): Promise<ExecResult>
   /**
    * Checks the container's own sockets, because an engine accepts connections at a published port even if nothing listens behind it.
    * @param portName defaults to the only port

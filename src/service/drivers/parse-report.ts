@@ -83,7 +83,7 @@ const REPORT = z.discriminatedUnion('type', [
   z.object({
     type: z.literal('failed'),
     reason: REASON,
-    isHopeless: z.boolean(),
+    isFatal: z.boolean(),
     isUnparsable: z.boolean(),
   }),
   z.object({ type: z.literal('forget-results') }),

@@ -1,7 +1,7 @@
 import { existsSync, realpathSync } from 'node:fs'
 import { RpcError } from '../../base/errors.ts'
 import type { DriverNeeds, DriverOptions } from './driver-needs.ts'
-import type { LoadOrder } from '../child/child-message.ts'
+import type { LoadRequest } from '../child/child-message.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
 import { isWholeSite, siteOf } from '../definition/site.ts'
 import { findMain } from './main-file.ts'
@@ -24,7 +24,7 @@ export async function prepareLoad(
   { sdkUrl, stateDirectory, callTimeoutMs }: DriverOptions,
   translations: TranspileCache,
   runSpec: RunOrder,
-): Promise<LoadOrder> {
+): Promise<LoadRequest> {
   const { spec, startTimeoutMs, stopTimeoutMs } = runSpec
   const folder = realpathSync(spec.folder)
   const site = siteOf(spec.manifest, folder, earlierFolderOf(spec))

@@ -10,7 +10,7 @@ import { nodeCommand } from '../processes/confinement.ts'
 import { causeOf, exitText, isOutOfMemory } from '../processes/exit-text.ts'
 import { ChildChannel } from '../child/child-channel.ts'
 import { type ChildHandlers, type ChildLauncher, ChildRun, type LaunchedChild } from './child-run.ts'
-import type { LoadOrder } from '../child/child-message.ts'
+import type { LoadRequest } from '../child/child-message.ts'
 import { packageFolders } from './package-folders.ts'
 import { prepareLoad } from './prepare-load.ts'
 import {
@@ -39,22 +39,22 @@ export class ProcessDriver implements Driver {
     this.#options = options
   }
 
-  start(order: RunOrder, events: RunEvents): InstanceRun {
+  start(runSpec: RunOrder, events: RunEvents): InstanceRun {
     const launcher: ChildLauncher = {
-      prepare: () => prepareLoad(this.#needs, this.#options, this.#needs.translations, order),
-      launch: (load, log, handlers) => this.#launch(order, load, log, handlers),
+      prepare: () => prepareLoad(this.#needs, this.#options, this.#needs.translations, runSpec),
+      launch: (load, log, handlers) => this.#launch(runSpec, load, log, handlers),
     }
-    return new ChildRun(this.#needs, launcher, order, events)
+    return new ChildRun(this.#needs, launcher, runSpec, events)
   }
 
   async #launch(
-    order: RunOrder,
-    load: LoadOrder,
+    runSpec: RunOrder,
+    load: LoadRequest,
     serviceLog: ServiceLog,
     handlers: ChildHandlers,
   ): Promise<LaunchedChild> {
     const { program, stateDirectory } = this.#options
-    const { spec, id } = order
+    const { spec, id } = runSpec
     if (!existsSync(process.execPath)) {
       const message = `Node.js no longer exists at ${process.execPath}, probably because it was updated. Restart the node`
       throw new RpcError('P2P_SERVICE_START_FAILED', message)
@@ -62,7 +62,7 @@ export class ProcessDriver implements Driver {
     const { memoryMb, cpus, processes = PROCESSES_MAX } = spec.manifest.limits ?? {}
     const earlier = load.site?.earlierFolder
     const elsewhere = [
-      ...(usesNeighbours(order) ? [...load.shared, ...(await packageFolders(load.folder))] : []),
+      ...(usesNeighbours(runSpec) ? [...load.shared, ...(await packageFolders(load.folder))] : []),
       ...(earlier === undefined ? [] : [earlier]),
     ]
     const confinement: Confinement = {
@@ -98,7 +98,7 @@ export class ProcessDriver implements Driver {
       limits: { memoryMb, cpus, processes },
       lease: spec.lease,
       log: serviceLog,
-      mask: order.mask,
+      mask: runSpec.mask,
     })
     const { socket, web } = child
     if (!socket || !web) throw new Error('service process has no link socket')

@@ -11,14 +11,14 @@ import { chownTree, makeWorldReadable, type ProgramUser, programUser } from '../
 import { startProblem } from '../processes/start-problem.ts'
 import { dataDirectoryOf } from '../processes/service-directories.ts'
 import { ownNodeFiles, packageManagerAdvice, servicePath } from '../processes/service-path.ts'
-import type { SpawnOrder } from '../processes/spawn-process.ts'
+import type { SpawnRequest } from '../processes/spawn-process.ts'
 import { findCommand } from '../processes/system-tools.ts'
 import { expandPlaceholders, expandUses, type Placeholders, portOf } from './placeholders.ts'
 import type { RunOrder } from './instance-run.ts'
 import { serviceVariables } from './service-variables.ts'
 
-/** The part of a {@link SpawnOrder} that the service determines. */
-type ServicePart = Pick<SpawnOrder, 'instance' | 'command' | 'cwd' | 'env' | 'confinement' | 'limits'>
+/** The part of a {@link SpawnRequest} that the service determines. */
+type ServicePart = Pick<SpawnRequest, 'instance' | 'command' | 'cwd' | 'env' | 'confinement' | 'limits'>
 
 /**
  * The environment shared by a service's main program, its health check scripts and user commands. All get the same directory, variables,

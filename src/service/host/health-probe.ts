@@ -9,7 +9,7 @@ import { type Call, formatMethodName } from '../../rpc/index.ts'
 import type { HealthCheck } from '../definition/manifest.ts'
 import type { MethodCall } from '../sdk/method.ts'
 import { portOf } from '../drivers/placeholders.ts'
-import type { BesideExit, BesideOrder, InstanceRun } from '../drivers/instance-run.ts'
+import type { ExecResult, ExecRequest, InstanceRun } from '../drivers/instance-run.ts'
 import { exitText } from '../processes/exit-text.ts'
 import { isListening, portsOf } from '../processes/listening-ports.ts'
 import { checkGrpcHealth } from './grpc-probe.ts'
@@ -24,7 +24,7 @@ export interface ProbeNeeds {
   random: Random
   identity: NodeIdentity
   /** Runs a program with the service's settings and permissions. */
-  runBeside(request: BesideOrder): Promise<BesideExit>
+  execCommand(request: ExecRequest): Promise<ExecResult>
 }
 
 /**
@@ -66,8 +66,8 @@ function probeOf(needs: ProbeNeeds, check: HealthCheck, service: string, run: In
   }
 }
 
-async function runScript(needs: ProbeNeeds, script: BesideOrder): Promise<void> {
-  const { exit, tail } = await needs.runBeside(script)
+async function runScript(needs: ProbeNeeds, script: ExecRequest): Promise<void> {
+  const { exit, tail } = await needs.execCommand(script)
   if (exit.code !== 0) throw new Error(`${script.command}: ${exitText(exit, tail, undefined)}`)
 }
 

@@ -17,7 +17,7 @@ export class LeastBusy {
       const instance = ready[(start + i) % ready.length] as InstanceSupervisor
       const run = instance.run
       if (!run) continue
-      const load = run.callsUnderWay + (ready.length > 1 && !instance.isHealthy ? UNHEALTHY_PENALTY : 0)
+      const load = run.callsInFlight + (ready.length > 1 && !instance.isHealthy ? UNHEALTHY_PENALTY : 0)
       if (load >= bestLoad) continue
       best = run
       bestLoad = load

@@ -241,7 +241,7 @@ export class NodeServiceHost implements ServiceHost {
     const runSpec = this.#runSpecOf(spec, `${name}#0`)
     const mask = new SecretMask(Object.values(spec.secrets))
     const { exit } = await this.#drivers
-      .runBeside(runSpec, { ...command, ports, mask }, run)
+      .execCommand(runSpec, { ...command, ports, mask }, run)
       .catch((error: unknown) => {
         throw mask.error(error)
       })
@@ -427,9 +427,9 @@ export class NodeServiceHost implements ServiceHost {
               clock,
               random,
               identity,
-              runBeside: (script) => {
+              execCommand: (script) => {
                 const request = { ...script, mask: runSpec.mask }
-                return run.container?.runCheck(request) ?? this.#drivers.runBeside(runSpec, request)
+                return run.container?.runCheck(request) ?? this.#drivers.execCommand(runSpec, request)
               },
             },
             check,

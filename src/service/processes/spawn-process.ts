@@ -52,7 +52,7 @@ export interface SpawnNeeds {
   reaper: OrphanReaper
 }
 
-export interface SpawnOrder {
+export interface SpawnRequest {
   instance: string
   command: readonly string[]
   cwd: string
@@ -79,17 +79,17 @@ export interface SpawnOrder {
  * Starts a process in its own process group. The group is killed when the service or the node stops. Uses a sandbox if the machine supports
  * sandboxing.
  */
-export async function spawnProcess(needs: SpawnNeeds, order: SpawnOrder): Promise<SpawnedProcess> {
+export async function spawnProcess(needs: SpawnNeeds, request: SpawnRequest): Promise<SpawnedProcess> {
   const { tools } = needs
   const foreign = needs.foreignPaths()
   if (tools.bwrap === undefined) {
     // The Node.js permission model follows links too, so a path that leaves its grant is refused here as well.
-    grantedPaths(order.confinement, foreign)
-    return spawnConfined(needs, order, undefined)
+    grantedPaths(request.confinement, foreign)
+    return spawnConfined(needs, request, undefined)
   }
-  const sandbox = await openSandbox(order.confinement, foreign, tools)
+  const sandbox = await openSandbox(request.confinement, foreign, tools)
   try {
-    return await spawnConfined(needs, order, sandbox)
+    return await spawnConfined(needs, request, sandbox)
   } finally {
     for (const descriptor of sandbox.descriptors) closeSync(descriptor)
   }
@@ -97,28 +97,32 @@ export async function spawnProcess(needs: SpawnNeeds, order: SpawnOrder): Promis
 
 async function spawnConfined(
   needs: SpawnNeeds,
-  order: SpawnOrder,
+  request: SpawnRequest,
   sandbox: Sandbox | undefined,
 ): Promise<SpawnedProcess> {
   const { tools } = needs
-  const { lease, cwd } = order
+  const { lease, cwd } = request
   if (lease && !lease.isHeld()) throw new Error('this node does not hold the singleton lease')
   const gate = lease ? GATE : []
-  const { user, folder, dataDirectory } = order.confinement
+  const { user, folder, dataDirectory } = request.confinement
   const closed = user && (closedDirectoryAbove(dataDirectory) ?? closedDirectoryAbove(folder))
-  const program = deferVariables(order)
-  const confined = confinedCommand(program.command, order.confinement, { tools, sandbox, cwd, closed })
-  const group = await limitingGroup(needs.groups, order)
+  const program = deferVariables(request)
+  const confined = confinedCommand(program.command, request.confinement, { tools, sandbox, cwd, closed })
+  const group = await limitingGroup(needs.groups, request)
   const { command, args, env, windowsVerbatimArguments } = invocationOf([...gate, ...(group?.entry ?? []), ...confined])
   const output = await openOutputPipes(user)
-  const input = order.takeInput && (await openInputPipe(user))
-  const link = order.takeLink && (await openLink(order.takeLink))
-  const windows = await openWindowsGroup(confined[0] as string, order.env['NODE_OPTIONS'], order.takeLink !== undefined)
+  const input = request.takeInput && (await openInputPipe(user))
+  const link = request.takeLink && (await openLink(request.takeLink))
+  const windows = await openWindowsGroup(
+    confined[0] as string,
+    request.env['NODE_OPTIONS'],
+    request.takeLink !== undefined,
+  )
   const stdio: StdioOptions = [
-    order.takeInput ? (input?.readFd ?? 'pipe') : 'ignore',
+    request.takeInput ? (input?.readFd ?? 'pipe') : 'ignore',
     ...(output?.writeFds ?? (['pipe', 'pipe'] as const)),
     // On Windows, a pending read on a plain pipe blocks writes to it. Elsewhere, 'overlapped' is the same as 'pipe'.
-    ...(order.takeLink ? [link?.far ?? ('overlapped' as const), 'overlapped' as const] : []),
+    ...(request.takeLink ? [link?.far ?? ('overlapped' as const), 'overlapped' as const] : []),
   ]
   if (gate.length > 0) stdio.push(...Array<'ignore'>(GATE_FD - stdio.length).fill('ignore'), 'pipe')
   if (sandbox?.descriptors.length)
@@ -134,7 +138,7 @@ async function spawnConfined(
         program.env,
         env,
         windows?.env,
-        { [MARK_VARIABLE]: needs.reaper.markOf(order.instance) },
+        { [MARK_VARIABLE]: needs.reaper.markOf(request.instance) },
       ]),
       stdio,
       // `detached` creates a process group. It is not set on Windows, where it would remove the process from the node's job object. That job
@@ -144,8 +148,8 @@ async function spawnConfined(
       windowsVerbatimArguments,
     })
     const stdin = input?.stdin ?? child.stdin
-    if (stdin) order.takeInput?.(stdin)
-    return new SpawnedProcess(needs, order, { child, output, group, link: link?.near, windows, sandbox })
+    if (stdin) request.takeInput?.(stdin)
+    return new SpawnedProcess(needs, request, { child, output, group, link: link?.near, windows, sandbox })
   } catch (error) {
     windows?.kill(undefined)
     throw error
@@ -156,7 +160,7 @@ async function spawnConfined(
   }
 }
 
-interface Started {
+interface StartedProcess {
   sandbox: Sandbox | undefined
   child: ChildProcess
   output: OutputPipes | undefined
@@ -186,26 +190,30 @@ export class SpawnedProcess {
   /** Resolves when the whole process group has exited. Rejects if the process could not be started. */
   readonly exited: Promise<ProcessExit>
 
-  constructor(needs: SpawnNeeds, order: SpawnOrder, { child, output, group, link, windows, sandbox }: Started) {
+  constructor(
+    needs: SpawnNeeds,
+    request: SpawnRequest,
+    { child, output, group, link, windows, sandbox }: StartedProcess,
+  ) {
     this.#sandbox = sandbox
     this.#needs = needs
     this.#child = child
     this.#group = group
     this.#windows = windows
-    this.#hasReader = order.takeOutput !== undefined
+    this.#hasReader = request.takeOutput !== undefined
     this.#isWrapped = needs.tools.bwrap !== undefined
     const { stdout, stderr } = output ?? child
-    const { takeLink } = order
+    const { takeLink } = request
     this.socket = link ?? (takeLink && (child.stdio[3] as Socket))
     if (takeLink && !link) this.socket?.on('data', takeLink)
     this.#output = [stdout, stderr, link].filter((stream) => stream !== null && stream !== undefined)
-    this.exited = this.#follow(order)
+    this.exited = this.#follow(request)
     const { clock } = needs
-    const { log, mask } = order
+    const { log, mask } = request
     const onLine = (line: { level: Parameters<ServiceLog['write']>[0]; message: string; fields: object }): void =>
       log.write(line.level, line.message, { ...line.fields })
-    if (stdout && stderr && order.takeOutput) {
-      order.takeOutput(stdout, stderr)
+    if (stdout && stderr && request.takeOutput) {
+      request.takeOutput(stdout, stderr)
       return
     }
     log.adviseWith((line) => {
@@ -276,7 +284,7 @@ export class SpawnedProcess {
     else if (pid !== undefined) signalTo(-pid, 'SIGKILL')
   }
 
-  async #follow({ instance, limits, lease }: SpawnOrder): Promise<ProcessExit> {
+  async #follow({ instance, limits, lease }: SpawnRequest): Promise<ProcessExit> {
     const { guard, reaper } = this.#needs
     const child = this.#child
     const group = this.#group
@@ -358,7 +366,7 @@ function lowerPriority(pid: number): void {
 /** Creates the control group for an instance. For each limit that cannot be enforced, writes a warning to the service's log. */
 async function limitingGroup(
   groups: ControlGroups | undefined,
-  { instance, limits, takeLink, log }: Pick<SpawnOrder, 'instance' | 'limits' | 'takeLink' | 'log'>,
+  { instance, limits, takeLink, log }: Pick<SpawnRequest, 'instance' | 'limits' | 'takeLink' | 'log'>,
 ): Promise<ControlGroup | undefined> {
   const { memoryMb, cpus } = limits
   const warn = (text: string): void => log.write('WARNING', text, {})

@@ -95,7 +95,7 @@ export class EtcdMember implements Component {
     const gone = new AbortController()
     void etcd.exited.then(() => gone.abort())
     const running = AbortSignal.any([signal, gone.signal])
-    const supervision = this.#tend(running)
+    const supervision = this.#superviseLoop(running)
     // Requests that wait for a busy member can occupy all connections of the shared client.
     const watchdog = createEtcdClient(this.#needs, { directory })
     const frozen = await untilFrozen(this.#needs.clock, watchdog, running)
@@ -105,7 +105,7 @@ export class EtcdMember implements Component {
   }
 
   /** Checks the member regularly until the signal aborts. Never rejects. */
-  async #tend(signal: AbortSignal): Promise<void> {
+  async #superviseLoop(signal: AbortSignal): Promise<void> {
     const { clock, files, log } = this.#needs
     const startedMs = clock.nowMs()
     while (!signal.aborted) {

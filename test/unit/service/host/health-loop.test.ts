@@ -44,14 +44,14 @@ test('checks immediately, then one interval after each result', async () => {
 test('marks an unresponsive instance as failing, and eventually for restart', async () => {
   const { clock, made, answers } = loop(never)
   made.start()
-  for (const [failures, reason, isHopeless] of [
+  for (const [failures, reason, isFatal] of [
     [1, undefined, false],
     [2, 'no response within 300 ms', false],
     [3, 'no response within 300 ms', true],
   ] as const) {
     clock.advance(300)
     await turn()
-    assert.deepEqual([answers(), made.reason, made.needsRestart], [failures, reason, isHopeless])
+    assert.deepEqual([answers(), made.reason, made.needsRestart], [failures, reason, isFatal])
     clock.advance(1_000)
     await turn()
   }

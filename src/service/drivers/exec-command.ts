@@ -6,19 +6,19 @@ import { readLines } from '../processes/output/output-lines.ts'
 import { type Advice, ServiceLog } from '../processes/output/service-log.ts'
 import { type SpawnedProcess, spawnProcess } from '../processes/spawn-process.ts'
 import { ProgramEnvironment } from './program-environment.ts'
-import type { BesideExit, BesideOrder, RunOrder } from './instance-run.ts'
+import type { ExecResult, ExecRequest, RunOrder } from './instance-run.ts'
 
 /**
  * Runs a command to completion with a service's directory, settings, secrets and permissions.
  * @param id separate from the instance's ID, so that the command is not killed with the instance
  * @throws {RpcError} P2P_SERVICE_START_FAILED if the command cannot be run; the abort reason
  */
-export async function runBeside(
+export async function execCommand(
   driverNeeds: DriverNeeds & { processes: ProcessTable },
   { stateDirectory }: DriverOptions,
   { order, id }: { order: RunOrder; id: string },
-  request: BesideOrder,
-): Promise<BesideExit> {
+  request: ExecRequest,
+): Promise<ExecResult> {
   const { files, processes } = driverNeeds
   const { command, args, env, isRelease, ports, signal, takeInput, takeSignals } = request
   const needs = await processes.needs()
@@ -75,7 +75,7 @@ function withAdvice(stderr: Readable, advice: Advice): Readable {
 export function commandOutput(
   { clock, log: nodeLog, logBudget }: DriverNeeds,
   service: string,
-  { isRelease, takeOutput, mask }: BesideOrder,
+  { isRelease, takeOutput, mask }: ExecRequest,
 ): { log: ServiceLog; take: (stdout: Readable, stderr: Readable) => void } {
   const log = isRelease
     ? new ServiceLog(clock, nodeLog.child(`Service.${service}`), logBudget.of(service))

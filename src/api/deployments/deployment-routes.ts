@@ -194,7 +194,7 @@ function registerReadRoutes(app: App, needs: RouteNeeds, { api, apiFor }: Access
       const slot = watchers.take(caller)
       const events = rolloutEvents({ ...needs, deployments }, service)
       events.once('close', () => slot[Symbol.dispose]())
-      return reply.type('text/event-stream; charset=utf-8').send(events as unknown as string)
+      return reply.type('text/event-stream; charset=utf-8').send(events)
     },
   })
 }

@@ -15,14 +15,7 @@ import { BUNDLE_MANIFEST_NAME } from './exclusions.ts'
 /** Version of the bundle format in docs/reference/protocol/bundle.md. */
 export const BUNDLE_FORMAT = 1
 
-export interface BundleFile {
-  /** Path within the service's folder, with "/" as the separator. */
-  path: string
-  sizeBytes: number
-  /** SHA-256, lower-case hex. */
-  sha256: string
-  isExecutable: boolean
-}
+export type BundleFile = z.infer<typeof FILE>
 
 /** A service method, as known when the bundle was packed. */
 export interface BundleMethod {
@@ -57,6 +50,7 @@ export interface BundleManifest {
 }
 
 const FILE = z.strictObject({
+  /** Path within the service's folder, with "/" as the separator. */
   path: z.string(),
   sizeBytes: z.int().min(0),
   sha256: z.string().regex(/^[0-9a-f]{64}$/),

@@ -7,27 +7,17 @@ import type { ArtifactDigest } from '../contract/deployment.ts'
 import { BUNDLE_LIMITS } from './bundle-limits.ts'
 
 /** A coordinator's statement about a bundle that it has accepted. */
-export interface BundleStatement {
-  cluster: string
-  digest: ArtifactDigest
-  sizeBytes: number
-  service: string
-  version: string
-}
+export type BundleStatement = z.infer<typeof STATEMENT>
 
 /** A signed {@link BundleStatement}, as it is sent and stored with the bundle. It keeps the exact text that was signed. */
-export interface SignedBundle {
-  /** JSON of a {@link BundleStatement}. */
-  statement: string
-  /** Signature, base64url. */
-  signature: string
-  /** The signing coordinator's certificate chain in PEM format, leaf first, without the root. */
-  chain: string
-}
+export type SignedBundle = z.infer<typeof SIGNED_BUNDLE>
 
 const SIGNED_BUNDLE = z.strictObject({
+  /** JSON of a {@link BundleStatement}. */
   statement: z.string().max(4_096),
+  /** Signature, base64url. */
   signature: z.string().max(1_024),
+  /** The signing coordinator's certificate chain in PEM format, leaf first, without the root. */
   chain: z.string().max(65_536),
 })
 

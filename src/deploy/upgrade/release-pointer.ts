@@ -4,35 +4,10 @@ import { tryParseJson } from '../../base/parse-json.ts'
 import type { ArtifactDigest } from '../contract/deployment.ts'
 
 /** A release delivered by an upgrade, as an unpacked bundle. */
-export interface ReleaseVersion {
-  digest: ArtifactDigest
-  version: string
-}
+export type ReleaseVersion = z.infer<typeof RELEASE>
 
 /** Records which release a node runs. Stored as `program.json` in the state directory. `null` means the installed release. */
-export interface ReleasePointer {
-  format: 1
-  /**
-   * The version that was installed when this pointer was written. If it differs from the version installed now, P2P Core has been reinstalled
-   * since.
-   */
-  installed: string
-  /** Key of the upgrade that wrote this pointer. */
-  upgrade: string
-  current: ReleaseVersion | null
-  previous: ReleaseVersion | null
-  /** Number of times `current` has been started without being confirmed. */
-  attempts: number
-  /** Whether `current` has been healthy for long enough. Once it is confirmed, a crash no longer triggers a rollback. */
-  isConfirmed: boolean
-  /**
-   * Whether other members were reachable before the node switched releases. If so, `current` is confirmed only once the node can reach another
-   * member again.
-   */
-  hadCompany: boolean
-  /** The release that failed and was rolled back, with the reason. */
-  failed?: (ReleaseVersion & { reason: string }) | undefined
-}
+export type ReleasePointer = z.infer<typeof POINTER>
 
 /** Maximum number of times that an unconfirmed release is started before it is rolled back. */
 export const RELEASE_STARTS_MAX = 2
@@ -44,13 +19,19 @@ const RELEASE = z.strictObject({
 
 const POINTER = z.strictObject({
   format: z.literal(1),
+  /** The version that was installed when this pointer was written. If another version is installed now, P2P Core has been reinstalled since. */
   installed: z.string(),
+  /** Key of the upgrade that wrote this pointer. */
   upgrade: z.string(),
   current: RELEASE.nullable(),
   previous: RELEASE.nullable(),
+  /** Number of times `current` has been started without being confirmed. */
   attempts: z.int().min(0),
+  /** Whether `current` has been healthy for long enough. Once it is confirmed, a crash no longer triggers a rollback. */
   isConfirmed: z.boolean(),
+  /** Whether other members were reachable before the switch. If so, `current` is confirmed only once the node can reach another member again. */
   hadCompany: z.boolean(),
+  /** The release that failed and was rolled back, with the reason. */
   failed: RELEASE.extend({ reason: z.string() }).optional(),
 })
 

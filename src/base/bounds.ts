@@ -3,6 +3,9 @@
  * layer accepts is never rejected by another.
  */
 
+/** Maximum number of addresses, and of names, in one certificate request. */
+export const CERTIFICATE_NAMES_MAX = 32
+
 export const JOIN_TOKEN = { usesMax: 1_000, ttlSMin: 60, ttlSMax: 30 * 24 * 3_600 } as const
 
 export const ACME_CREDENTIAL = {

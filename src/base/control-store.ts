@@ -13,8 +13,7 @@ export interface Compare {
   revision: number
 }
 
-export type Operation =
-  { type: 'put'; key: string; value: Uint8Array; leaseId?: string } | { type: 'delete'; key: string }
+export type Operation = { type: 'put'; key: string; value: Uint8Array } | { type: 'delete'; key: string }
 
 /**
  * Maximum number of operations and comparisons in one transaction. This matches etcd's default (`--max-txn-ops`). Use `transactSteps` for
@@ -56,11 +55,6 @@ export interface ControlStore {
    * @throws {StorageError} P2P_STORAGE_COMPACTED if `fromRevision` is older than the retained history
    */
   watch(prefix: string, options: { fromRevision?: number; signal: AbortSignal }): AsyncIterable<ChangeEvent>
-  /** Creates a lease. If the lease is not kept alive for `ttlMs`, all keys that were written with it are deleted. */
-  grantLease(ttlMs: number): Promise<string>
-  /** @throws {StorageError} P2P_STORAGE_LEASE_UNKNOWN if the lease has expired or been revoked */
-  keepAlive(leaseId: string): Promise<void>
-  revokeLease(leaseId: string): Promise<void>
 }
 
 /** Writes a key unconditionally. */

@@ -32,7 +32,6 @@ export const ERROR_CODES = {
   P2P_STORAGE_FAILED: { rpc: -32063, http: 500, retryable: false },
   P2P_STORAGE_FULL: { rpc: -32064, http: 507, retryable: true, exit: 75 },
   P2P_STORAGE_KEY_INVALID: { rpc: -32072, http: 400, retryable: false },
-  P2P_STORAGE_LEASE_UNKNOWN: { rpc: -32065, http: 404, retryable: false },
   P2P_STORAGE_LOCKED: { rpc: -32066, http: 409, retryable: true, exit: 75 },
   P2P_STORAGE_NOT_FOUND: { rpc: -32073, http: 404, retryable: false, exit: 78 },
   P2P_STORAGE_OUTCOME_UNKNOWN: { rpc: -32076, http: 503, retryable: false, exit: 75 },

@@ -11,8 +11,6 @@ import type { VaultState } from './vault/state.ts'
 export interface CommitRequest {
   /** Maximum number of bytes that the request writes. */
   bytes: number
-  /** Set if the keys affected by the request are not known until it has been applied. Such a request must be the last in its commit group. */
-  endsGroup?: boolean
   decide(stage: TransactionBatch): TransactionResult
 }
 
@@ -113,7 +111,6 @@ export class CommitQueue {
       if (count > 0 && bytes + waiting.bytes > TRANSACTION_BYTES_MAX) break
       count++
       bytes += waiting.bytes
-      if (waiting.endsGroup) break
     }
     this.#waitingBytes -= bytes
     return this.#waiting.splice(0, count)

@@ -179,7 +179,7 @@ async function writeRecords(
     bytes += part.byteLength
   }
   await append(headerBytes)
-  const head = { revision: state.revision, entryCount: state.size, leases: state.leases() }
+  const head = { revision: state.revision, entryCount: state.size }
   await append(sealer.seal('snapshot', encodeSnapshotHead(head), state.size === 0))
   let record = new ByteWriter()
   let left = state.size

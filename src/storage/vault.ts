@@ -131,7 +131,7 @@ class FileVault implements Vault, Component {
   constructor(needs: VaultNeeds, options: VaultOptions) {
     this.#needs = needs
     this.#options = options
-    this.#store = new VaultStore(needs, options.path)
+    this.#store = new VaultStore(options.path)
   }
 
   get store(): ControlStore {

@@ -14,18 +14,16 @@ import { transactSteps } from '../../src/base/transact-steps.ts'
 export interface ControlStoreUnderTest {
   /** An empty store, at any revision. */
   store: ControlStore
-  /** Advances time for the store's leases and processes any expiries. */
-  passTime: (ms: number) => Promise<void>
   close: () => Promise<void>
 }
 
 /** Tests that every {@link ControlStore} implementation must pass. */
 export function controlStoreSuite(name: string, make: () => Promise<ControlStoreUnderTest>): void {
-  const check = (title: string, run: (store: ControlStore, parts: ControlStoreUnderTest) => Promise<void>): void => {
+  const check = (title: string, run: (store: ControlStore) => Promise<void>): void => {
     test(title, async () => {
       const parts = await make()
       try {
-        await run(parts.store, parts)
+        await run(parts.store)
       } finally {
         await parts.close()
       }
@@ -262,54 +260,6 @@ export function controlStoreSuite(name: string, make: () => Promise<ControlStore
       stop.abort()
       assert.deepEqual(await waiting, [])
       assert.deepEqual(await collect(store.watch('', { signal: stop.signal }), 1), [])
-    })
-
-    check('deletes the keys of a lease that is not kept alive, at one revision', async (store, { passTime }) => {
-      const leaseId = await store.grantLease(1000)
-      await store.transact({
-        operations: [
-          { ...putOf('l/a', '1'), leaseId },
-          { ...putOf('l/b', '1'), leaseId },
-        ],
-      })
-      const stop = new AbortController()
-      const events = collect(store.watch('l/', { signal: stop.signal }), 2)
-      await passTime(999)
-      assert.equal((await store.range('l/')).length, 2)
-      await passTime(2)
-      assert.deepEqual((await events).map(describeEvent), ['delete l/a', 'delete l/b'])
-      assert.deepEqual(await store.range('l/'), [])
-      stop.abort()
-    })
-
-    check('keeps the keys of a lease that is kept alive', async (store, { passTime }) => {
-      const leaseId = await store.grantLease(1000)
-      await store.transact({ operations: [{ ...putOf('l/a', '1'), leaseId }] })
-      for (let i = 0; i < 5; i++) {
-        await passTime(900)
-        await store.keepAlive(leaseId)
-      }
-      assert.equal((await store.range('l/')).length, 1)
-    })
-
-    check('keeps a key that was put again without the lease', async (store, { passTime }) => {
-      const leaseId = await store.grantLease(1000)
-      await store.transact({ operations: [{ ...putOf('l/a', '1'), leaseId }] })
-      await put(store, 'l/a', bytes('2'))
-      await passTime(1001)
-      assert.equal(text((await store.get('l/a'))?.value), '2')
-    })
-
-    check('deletes the keys of a revoked lease, and refuses it from then on', async (store) => {
-      const leaseId = await store.grantLease(1000)
-      await store.transact({ operations: [{ ...putOf('l/a', '1'), leaseId }] })
-      await store.revokeLease(leaseId)
-      assert.equal(await store.get('l/a'), undefined)
-      const isUnknown = (error: unknown): boolean => codeOf(error) === 'P2P_STORAGE_LEASE_UNKNOWN'
-      await assert.rejects(store.keepAlive(leaseId), isUnknown)
-      await assert.rejects(store.revokeLease(leaseId), isUnknown)
-      await assert.rejects(store.transact({ operations: [{ ...putOf('l/a', '1'), leaseId }] }), isUnknown)
-      assert.equal(await store.get('l/a'), undefined)
     })
   })
 }

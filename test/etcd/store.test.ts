@@ -62,14 +62,7 @@ describe('with one etcd member', { skip }, () => {
   })
 
   controlStoreSuite('etcd', async () => {
-    const pending: Promise<unknown>[] = []
-    const keyspace = newKeyspace(
-      through(<T>(...args: Parameters<EtcdClient['call']>) => {
-        const call = client.call<T>(...args)
-        pending.push(call)
-        return call
-      }),
-    )
+    const keyspace = newKeyspace(client)
     const key = keysOf(keyspace).leader
     const createRevision = revisionOf(await client.call('kv/put', { key: encode(key) }))
     const ended = new AbortController()
@@ -77,10 +70,6 @@ describe('with one etcd member', { skip }, () => {
     const clock = new ManualClock()
     return {
       store: new EtcdStore({ ...needs, clock }, keyspace, fence),
-      passTime: async (ms) => {
-        clock.advance(ms)
-        await Promise.allSettled(pending)
-      },
       close: async () => ended.abort(),
     }
   })

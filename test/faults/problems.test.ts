@@ -124,15 +124,35 @@ const SITE_FAULTS: Record<string, Fault> = {
   'only-500': misbehaves('fail', 'down', /errors/),
   'some-500': misbehaves('flaky', 'degraded', /errors/),
   'failing-check': misbehaves('unhealthy', 'down', /health-check/),
-  'no-response': { ...misbehaves('hang', 'down'), inject: (site) => (site.behave('hang'), site.route({ timeout_ms: 1_000 })), repair: (site) => (site.behave(''), site.route({ timeout_ms: null })) },
+  'no-response': {
+    ...misbehaves('hang', 'down'),
+    inject: (site) => (site.behave('hang'), site.route({ timeout_ms: 1_000 })),
+    repair: (site) => (site.behave(''), site.route({ timeout_ms: null })),
+  },
   'connection-reset': misbehaves('reset', 'down'),
   'closed-port': misbehaves('close', 'down', /health-check/),
-  'memory-limit': { ...misbehaves('hoard', 'down', /out-of-memory/), manifest: { limits: { memoryMb: 100 }, health: { kind: 'tcp', restartAfter: 0 } } },
+  'memory-limit': {
+    ...misbehaves('hoard', 'down', /out-of-memory/),
+    manifest: { limits: { memoryMb: 100 }, health: { kind: 'tcp', restartAfter: 0 } },
+  },
   'one-of-two': { ...misbehaves('crash 2', 'at risk'), count: 2 },
-  removed: { verdict: 'down', inject: ({ name }, { call }) => call('DELETE', `deployments/${name}`), repair: (site) => site.deploy() },
-  'stopped-by-user': { verdict: 'down', inject: (site) => site.change('stop'), repair: (site) => site.change('start'), cause: /stopped/ },
+  removed: {
+    verdict: 'down',
+    inject: ({ name }, { call }) => call('DELETE', `deployments/${name}`),
+    repair: (site) => site.deploy(),
+  },
+  'stopped-by-user': {
+    verdict: 'down',
+    inject: (site) => site.change('stop'),
+    repair: (site) => site.change('start'),
+    cause: /stopped/,
+  },
   'stopped-on-node': { verdict: 'down', inject: onNode('stop'), repair: onNode('start'), cause: /stopped/ },
-  'scaled-to-zero': { verdict: 'down', inject: (site) => site.change('scale', { count: 0 }), repair: (site) => site.change('scale', { count: 1 }) },
+  'scaled-to-zero': {
+    verdict: 'down',
+    inject: (site) => site.change('scale', { count: 0 }),
+    repair: (site) => site.change('scale', { count: 1 }),
+  },
   'bad-update': {
     verdict: 'well',
     async inject(site, { api }) {
@@ -141,7 +161,11 @@ const SITE_FAULTS: Record<string, Fault> = {
     },
     repair: () => {},
   },
-  maintenance: { verdict: 'paused', inject: (site) => site.route({ pause: {} }), repair: (site) => site.route({ pause: null }) },
+  maintenance: {
+    verdict: 'paused',
+    inject: (site) => site.route({ pause: {} }),
+    repair: (site) => site.route({ pause: null }),
+  },
 }
 
 /** These affect every site, so they run one after another. */
@@ -180,8 +204,9 @@ const CLUSTER_FAULTS: Record<string, Fault> = {
 async function visit(port: number, host: string): Promise<'all' | 'some' | 'none'> {
   const request = () =>
     new Promise<boolean>((resolve) => {
-      get({ port, host: '127.0.0.1', headers: { host }, agent: false, signal: AbortSignal.timeout(20_000) }, (response) =>
-        resolve(response.resume().statusCode === 200),
+      get(
+        { port, host: '127.0.0.1', headers: { host }, agent: false, signal: AbortSignal.timeout(20_000) },
+        (response) => resolve(response.resume().statusCode === 200),
       ).on('error', () => resolve(false))
     })
   const results = await Promise.all(Array.from({ length: 4 }, request))
@@ -204,7 +229,9 @@ async function observe({ api, httpPort }: Sites, { name, host }: Site) {
     getJson<{ attention: Listed[] }>(api, '/api/dashboard/full-data'),
   ])
   const severityIn = (list: Listed[]) =>
-    ['error', 'warning'].find((level) => list.some((one) => one.severity === level && JSON.stringify(one).includes(name)))
+    ['error', 'warning'].find((level) =>
+      list.some((one) => one.severity === level && JSON.stringify(one).includes(name)),
+    )
   return {
     visitors,
     cluster: status.cluster_status,
@@ -256,12 +283,19 @@ async function endure(sites: Sites, name: string, fault: Fault): Promise<void> {
 describe('status, why, alerts and the overview agree with what visitors see', { concurrency: 2 }, () => {
   test('when a site fails', { concurrency: 9 }, async (t) => {
     const sites = await startSites(t)
-    await Promise.all(Object.entries(SITE_FAULTS).map(([name, fault]) => t.test(name, () => endure(sites, name, fault))))
+    await Promise.all(
+      Object.entries(SITE_FAULTS).map(([name, fault]) => t.test(name, () => endure(sites, name, fault))),
+    )
 
     await t.test('a site that answers only 500 outranks an older failed job', async () => {
-      const job = await upload(sites.api, join(makeHome(t).directory, 'report'), { 'manifest.json': { name: 'report', exec: { command: 'false' } } })
+      const job = await upload(sites.api, join(makeHome(t).directory, 'report'), {
+        'manifest.json': { name: 'report', exec: { command: 'false' } },
+      })
       await sites.call('PUT', 'deployments/report', { artifact: job, job: { kind: 'once', retries: 0 } })
-      const listed = async () => (await getJson<{ attention: object[] }>(sites.api, '/api/status')).attention.map((problem) => JSON.stringify(problem))
+      const listed = async () =>
+        (await getJson<{ attention: object[] }>(sites.api, '/api/status')).attention.map((problem) =>
+          JSON.stringify(problem),
+        )
       await eventually(listed, (problems) => problems.some((problem) => problem.includes('report')))
       const site = sites.site('shop')
       await site.deploy()

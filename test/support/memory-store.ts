@@ -1,7 +1,7 @@
 import type { ControlStore, Entry, Transaction, TransactionResult } from '../../src/base/control-store.ts'
 import { checkedTransaction } from '../../src/storage/vault/transaction-batch.ts'
 
-/** An in-memory control store without watches or leases. Set `failure` to make commits fail. */
+/** An in-memory control store without watches. Set `failure` to make commits fail. */
 export class MemoryStore implements ControlStore {
   revision = 0
   failure: Error | undefined
@@ -59,17 +59,5 @@ export class MemoryStore implements ControlStore {
 
   watch(): never {
     throw new Error('The in-memory store does not support watches')
-  }
-
-  grantLease(): never {
-    throw new Error('The in-memory store does not support leases')
-  }
-
-  keepAlive(): never {
-    throw new Error('The in-memory store does not support leases')
-  }
-
-  revokeLease(): never {
-    throw new Error('The in-memory store does not support leases')
   }
 }

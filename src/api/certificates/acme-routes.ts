@@ -1,4 +1,4 @@
-import { ACME_CREDENTIALS, CREATED_ACME_CREDENTIAL } from './schemas.ts'
+import { ACME_CREDENTIALS, CREATED_ACME_CREDENTIAL } from '../../pki/contract/api-schemas.ts'
 import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import { z } from 'zod'
 import type { Acme, AcmeAdmin, AcmeResult } from '../../pki/contract/acme.ts'

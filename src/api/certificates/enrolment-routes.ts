@@ -1,4 +1,4 @@
-import { CERTIFICATE_RESPONSES, CERTIFICATE_NONCE, CERTIFICATE_REQUEST, TRUST } from './schemas.ts'
+import { CERTIFICATE_RESPONSES, CERTIFICATE_NONCE, CERTIFICATE_REQUEST, TRUST } from '../../pki/contract/api-schemas.ts'
 import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import type { ServerResponse } from 'node:http'
 import { z } from 'zod'

@@ -9,7 +9,7 @@ import {
   PENDING_NODE,
   PENDING_NODES,
   REVOKED_CERTIFICATES,
-} from './schemas.ts'
+} from '../../pki/contract/api-schemas.ts'
 import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import { z } from 'zod'
 import type { CaRotationAdmin, RevokeOptions, TrustAdmin } from '../../pki/contract/enrolment.ts'

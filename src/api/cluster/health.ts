@@ -7,19 +7,11 @@ import { problemResponse } from '../server/problem.ts'
 import type { RequestCounts } from '../server/request-counts.ts'
 import { SECURITY_HEADERS } from '../server/security-headers.ts'
 import { traceIdOf } from '../server/trace.ts'
+import type { z } from 'zod'
+import type { HEALTH } from './schemas.ts'
 
 /** The health of a node's services. This is the only information that an anonymous caller can see. */
-export interface Health {
-  /** `degraded` means that the node responds but a service has failed. */
-  status: 'healthy' | 'degraded'
-  node_id: string
-  /**
-   * `degraded` counts the services that have failed or report that they are failing. A service that is starting or stopping counts only
-   * towards `total`.
-   */
-  services: { total: number; healthy: number; degraded: number }
-  timestamp: string
-}
+export type Health = z.infer<typeof HEALTH>
 
 export interface HealthNeeds {
   clock: Clock

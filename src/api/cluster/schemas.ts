@@ -6,8 +6,10 @@ const SERVICE_COUNTS = z.object({ total: z.int(), healthy: z.int(), degraded: z.
 
 export const HEALTH = z
   .object({
+    /** `degraded` means that the node responds but a service has failed. */
     status: z.enum(['healthy', 'degraded']),
     node_id: z.string(),
+    /** `degraded` counts the services that have failed or are failing. A service that is starting or stopping counts only towards `total`. */
     services: SERVICE_COUNTS,
     timestamp: z.iso.datetime(),
   })

@@ -1,4 +1,4 @@
-import { ARTIFACTS, LAYERS, SEGMENTS, UPLOAD } from './schemas.ts'
+import { ARTIFACTS, LAYERS, SEGMENTS, UPLOAD } from '../../deploy/contract/api-schemas.ts'
 import { Readable } from 'node:stream'
 import type { ZodTypeProvider } from 'fastify-type-provider-zod'
 import { z } from 'zod'

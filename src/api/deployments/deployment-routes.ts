@@ -1,5 +1,10 @@
 import { didYouMean } from '../../base/did-you-mean.ts'
-import { DEPLOYMENT_HISTORY, DEPLOYMENT_VARIABLES, DEPLOYMENTS, LATEST_ROLLOUT } from './schemas.ts'
+import {
+  DEPLOYMENT_HISTORY,
+  DEPLOYMENT_VARIABLES,
+  DEPLOYMENTS,
+  LATEST_ROLLOUT,
+} from '../../deploy/contract/api-schemas.ts'
 import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import { z } from 'zod'
 import { RpcError } from '../../base/errors.ts'

@@ -6,7 +6,7 @@ import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { responses } from '../server/response-schemas.ts'
 import type { Recovery } from '../types.ts'
-import { RECOVERY } from './schemas.ts'
+import { RECOVERY } from '../../deploy/contract/api-schemas.ts'
 import { CONFIRM_RECOVERY_BODY } from './requests.ts'
 
 const TAGS = ['recovery']

@@ -1,4 +1,4 @@
-import { SECRET, SECRETS } from './schemas.ts'
+import { SECRET, SECRETS } from '../../deploy/contract/api-schemas.ts'
 import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import { z } from 'zod'
 import { RpcError } from '../../base/errors.ts'

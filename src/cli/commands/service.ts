@@ -246,7 +246,7 @@ const uninstallServiceCommand = (command: Command) =>
   command
     .command('uninstall')
     .description("Stop and uninstall the system service (keeps the node's data)")
-    .option('--purge', "also delete the node's vault, plot (key file), logs and secrets")
+    .option('--purge', "also delete the node's vault, key file, logs and secrets")
     .option('-y, --yes', 'skip the confirmation prompt')
 
 /** `p2p service uninstall` */

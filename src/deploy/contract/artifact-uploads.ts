@@ -1,26 +1,12 @@
 import type { ArtifactDigest } from './deployment.ts'
+import type { Internal } from '../../base/field-names.ts'
+import type { ARTIFACT, LAYER, UPLOAD } from './api-schemas.ts'
 
 /** A complete bundle in the coordinator's store. */
-export interface StoredArtifact {
-  digest: ArtifactDigest
-  sizeBytes: number
-  service: string
-  version: string
-  /** Required permissions, in the format of `p2p deploy --grant`: `net`, `write=/var/lib/shop`. */
-  asks: string[]
-  /** Set for a container. `port` is the value of `--port`. */
-  container?: { platform: string; port?: number | undefined; network?: string | undefined }
-  /** Unix milliseconds. */
-  storedAtMs: number
-}
+export type StoredArtifact = Internal<typeof ARTIFACT>
 
 /** A gzipped layer of a container image. */
-export interface StoredLayer {
-  /** SHA-256 of the uncompressed layer, by which images refer to it. */
-  diffId: string
-  digest: ArtifactDigest
-  sizeBytes: number
-}
+export type StoredLayer = Internal<typeof LAYER>
 
 /** A gzip member of a large bundle. */
 export interface BundleSegment {
@@ -39,14 +25,7 @@ export interface BaseBundle {
 }
 
 /** State of an upload. `artifact` or `layer` is set once the upload is complete and verified. */
-export interface UploadStatus {
-  digest: ArtifactDigest
-  sizeBytes: number
-  /** Number of bytes received, which is the offset of the next chunk. */
-  offset: number
-  artifact?: StoredArtifact
-  layer?: StoredLayer
-}
+export type UploadStatus = Internal<typeof UPLOAD>
 
 /**
  * Accepts bundles in sequential chunks, then verifies and signs them; coordinators only. An interrupted upload can be resumed, even after a

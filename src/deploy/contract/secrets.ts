@@ -1,17 +1,8 @@
+import type { Internal } from '../../base/field-names.ts'
+import type { SECRET } from './api-schemas.ts'
+
 /** Secret metadata. The value is sent only to services that reference the secret. */
-export interface SecretFacts {
-  name: string
-  /** Increases each time the value changes. */
-  version: number
-  /** Unix milliseconds. */
-  updatedAtMs: number
-  /** User who set the value. */
-  by: string
-  /** Services whose deployments reference the secret. */
-  usedBy: string[]
-  /** Set in the result of `set` if the secret already had that value. */
-  isUnchanged?: true
-}
+export type SecretFacts = Internal<typeof SECRET>
 
 /** `rollout` updates the services that use the secret. `store` leaves that to their next deploy. `compare` changes nothing. */
 export const SECRET_MODES = ['rollout', 'store', 'compare'] as const

@@ -70,9 +70,6 @@ export function closableStore(store: ControlStore): Pick<Term, 'store' | 'close'
       range: (prefix, limit) => read(() => store.range(prefix, limit)),
       watch: (prefix, options) => store.watch(prefix, options),
       transact: (transaction) => write(() => store.transact(transaction)),
-      grantLease: (ttlMs) => write(() => store.grantLease(ttlMs)),
-      keepAlive: (leaseId) => write(() => store.keepAlive(leaseId)),
-      revokeLease: (leaseId) => write(() => store.revokeLease(leaseId)),
     },
     async close() {
       isClosed = true

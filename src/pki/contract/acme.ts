@@ -1,16 +1,8 @@
+import type { z } from 'zod'
+import type { ACME_CREDENTIAL } from './api-schemas.ts'
+
 /** A credential that lets a client create an ACME account (external account binding, RFC 8555 section 7.3.4). */
-export interface AcmeCredentialFacts {
-  /** Key identifier for the client's configuration. */
-  kid: string
-  /** Human-readable note, such as which application on which machine uses the credential. */
-  label: string
-  /** Allowed names: exact names, `*.DOMAIN` for all names under a domain, and IP addresses. If empty, any validated name is allowed. */
-  names: string[]
-  uses_left: number
-  created_at_ms: number
-  /** After this time the credential cannot create accounts. Existing accounts remain valid. */
-  expires_at_ms: number
-}
+export type AcmeCredentialFacts = z.infer<typeof ACME_CREDENTIAL>
 
 /** The response to an ACME request. `body` is an object (sent as JSON), a string of type `contentType`, or absent. */
 export interface AcmeResult {

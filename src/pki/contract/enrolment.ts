@@ -1,9 +1,8 @@
 import type { NodeId, NodeRole } from '../../base/identity.ts'
+import type { z } from 'zod'
+import type * as schemas from './api-schemas.ts'
 
 /* Contract between the certificate authority, the HTTP API and the CLI. Wire types use their JSON field names. */
-
-/** Maximum number of addresses, and of names, in one certificate request. */
-export const CERTIFICATE_NAMES_MAX = 32
 
 /** Maximum length of a revocation record, including its HMAC. A record for a node is about 500 characters. */
 export const SEALED_LENGTH_MAX = 2_048
@@ -30,60 +29,21 @@ export interface EnrolmentConnection {
  * Response of the public `GET /internal/ca-cert`. It must not be trusted until it has been verified with a join token, a fingerprint, or proof
  * of a shared key file.
  */
-export interface TrustResponse {
-  cluster: string
-  /** Root certificate, PEM. */
-  ca_certificate: string
-  /** Issuing CA certificate, PEM. */
-  issuing_certificate: string
-  /** SHA-256 of the root's SubjectPublicKeyInfo, lower-case hex. */
-  ca_fingerprint: string
-  /** All PEM roots that nodes should currently trust, including `ca_certificate`. Absent if that is the only root. */
-  trusted_roots?: string[]
-  /** Links from earlier roots to later ones, oldest first; absent when there has been only one root. */
-  succession?: RootSuccession[]
-}
+export type TrustResponse = z.infer<typeof schemas.TRUST>
 
 /** Link from one root to the next (RFC 4210 section 4.4): a node that trusts the first can trust the second. */
-export interface RootSuccession {
-  /** The older root, PEM. */
-  root: string
-  /** A PEM certificate for the newer root's key, signed by the older root. */
-  link: string
-}
+export type RootSuccession = NonNullable<TrustResponse['succession']>[number]
 
 /**
  * Phase of a rotation: `distributing` the new root, `renewing` node certificates under the new CA, `dropping` the old CA, or `done`. Rotating
  * only the issuing CA starts at `renewing`.
  */
-export type CaRotationPhase = 'distributing' | 'renewing' | 'dropping' | 'done'
+export type CaRotationPhase = CaRotation['phase']
 
 /** A node that is holding up a rotation. */
-export interface RotationLaggard {
-  node_id: NodeId
-  status: 'alive' | 'suspect' | 'dead' | 'left' | 'absent'
-  /** The step that the node has yet to complete: trust the new root, get a certificate from the new CA, or drop the old root. */
-  missing: 'trust' | 'certificate' | 'drop'
-}
+export type RotationLaggard = CaRotation['waiting_for'][number]
 
-export interface CaRotation {
-  kind: 'root' | 'issuing'
-  phase: CaRotationPhase
-  started_at_ms: number
-  phase_since_ms: number
-  /**
-   * SHA-256 fingerprints of the old and new root keys in lower-case hex. If only the issuing CA is rotated, these are the fingerprints of the
-   * issuing CA keys.
-   */
-  old_fingerprint: string
-  new_fingerprint: string
-  /** Number of nodes with a valid certificate, and how many of them have completed this phase. */
-  nodes_total: number
-  nodes_followed: number
-  waiting_for: RotationLaggard[]
-  /** Nodes that the rotation skips because an admin chose not to wait for them. */
-  left_behind: NodeId[]
-}
+export type CaRotation = z.infer<typeof schemas.CA_ROTATION>
 
 /** Rotation of the CA while the cluster runs; coordinator only. */
 export interface CaRotationAdmin {
@@ -105,54 +65,18 @@ export interface NonceRequest {
 }
 
 /** Response of `POST /internal/cert-nonce`: a single-use nonce, bound to this connection's TLS exporter and valid for 60 s. */
-export interface NonceResponse {
-  nonce: string
-  expires_in_ms: number
-  /** The coordinator's wall clock in Unix milliseconds, so that a node can report clock skew. */
-  time_ms: number
-  /**
-   * Proves that the coordinator has the same key file. It is the hex HMAC of the TLS exporter value, client nonce and CA fingerprint,
-   * keyed with the key file's join key.
-   */
-  plot_proof?: string
-}
+export type NonceResponse = z.infer<typeof schemas.CERTIFICATE_NONCE>
 
 /**
  * Proof that the requester may join. With `none`, the request needs manual approval. If the requester is renewing and presents a client
  * certificate, the certificate takes precedence over the proof.
  */
-export type JoinProof =
-  | { kind: 'none' }
-  | { kind: 'token'; token_id: string; mac: string }
-  | { kind: 'plot'; mac: string }
-  | { kind: 'host'; mac: string }
+export type JoinProof = CertificateRequest['proof']
 
 /** Body of `POST /internal/cert-request`. */
-export interface CertificateRequest {
-  node_id: NodeId
-  role: NodeRole
-  /** PKCS#10, PEM, at most 16 KiB. */
-  csr: string
-  ip_addresses: string[]
-  dns_names: string[]
-  /** 32 to 84 base64url characters. When asked for this challenge, the requester's challenge server responds with the key authorization. */
-  challenge: string
-  challenge_port: number
-  nonce: string
-  proof: JoinProof
-}
+export type CertificateRequest = z.infer<typeof schemas.CERTIFICATE_REQUEST>
 
-export type CertificateResponse =
-  | {
-      status: 'issued'
-      cluster: string
-      /** PEM: leaf, then issuing CA. */
-      certificate_chain: string
-      ca_certificate: string
-      /** See {@link TrustResponse}. */
-      trusted_roots?: string[]
-    }
-  | { status: 'pending'; request_id: string; fingerprint: string }
+export type CertificateResponse = z.infer<(typeof schemas.CERTIFICATE_RESPONSES)[200 | 202]>
 
 /** The coordinator's side of enrolment. Methods reject a request by throwing a PkiError whose code gives the reason. */
 export interface Enrolment {
@@ -178,61 +102,17 @@ export interface Enrolment {
 }
 
 /** A node awaiting manual approval. */
-export interface PendingNode {
-  request_id: string
-  node_id: NodeId
-  role: NodeRole
-  /** SHA-256 of the CSR's public key in lower-case hex, for the approver to compare. */
-  fingerprint: string
-  remote_address: string
-  ip_addresses: string[]
-  dns_names: string[]
+export interface PendingNode extends z.infer<typeof schemas.PENDING_NODE> {
   /** Fingerprint of a different key that currently holds this node ID. Approval revokes that key's certificates. */
   replaces?: string
-  /** Unix milliseconds. */
-  requested_at_ms: number
 }
 
 /** A node that may not join again by any means. */
-export interface NodeBan {
-  node_id: NodeId
-  /** Fingerprints of the node's keys (SHA-256, lower-case hex). These keys cannot join under another name either. */
-  key_fingerprints: string[]
-  reason?: string
-  /** Unix milliseconds. */
-  banned_at_ms: number
-}
+export type NodeBan = z.infer<typeof schemas.NODE_BAN>
 
-export interface JoinTokenFacts {
-  token_id: string
-  role: NodeRole
-  uses_left: number
-  expires_at_ms: number
-  created_at_ms: number
-}
+export type JoinTokenFacts = z.infer<typeof schemas.JOIN_TOKEN_FACTS>
 
-export interface IssuedCertificate {
-  serial: string
-  /** The node ID. For a server certificate this is `acme:ACCOUNT`, which cannot be mistaken for a node ID. */
-  node_id: NodeId
-  /** The role `server` means that the ACME server issued the certificate to a machine or application that is not a node. */
-  role: NodeRole | 'server'
-  /** Names and addresses in a server's certificate. */
-  names?: string[]
-  /** Issue time in Unix milliseconds. Earlier versions do not report it. */
-  issued_at_ms?: number
-  /** Backdated by a few minutes, to tolerate nodes whose clock is behind. */
-  not_before_ms: number
-  not_after_ms: number
-  revoked_at_ms?: number
-  /** Reason code supplied by the revoking client (RFC 5280 section 5.3.1). */
-  revocation_reason?: number
-  /**
-   * Set if the revocation was lost in a restore from backup. It is the time at which a worker reported the revocation back to this
-   * coordinator.
-   */
-  recalled_at_ms?: number
-}
+export type IssuedCertificate = z.infer<typeof schemas.ISSUED_CERTIFICATE>
 
 /** A change in the CA's records. */
 export type TrustEvent =
@@ -251,11 +131,7 @@ export interface CaRotationStep {
   leftBehind: readonly NodeId[]
 }
 
-export interface CaDescription extends TrustResponse {
-  not_after_ms: number
-  leaf_lifetime_ms: number
-  issued: IssuedCertificate[]
-}
+export type CaDescription = TrustResponse & z.infer<typeof schemas.CA>
 
 export interface RevokeOptions {
   /** Serial of the certificate in the node's own membership record. A restored coordinator may have no record of that certificate. */

@@ -6,7 +6,6 @@ import type { ControlStore } from '../../base/control-store.ts'
 import type { TlsMaterial } from '../../base/credentials.ts'
 import { codeOf, messageOf, PkiError } from '../../base/errors.ts'
 import { Listeners } from '../../base/listeners.ts'
-import { CERTIFICATE_NAMES_MAX } from '../contract/enrolment.ts'
 import type { NodeId, NodeIdentity, NodeRole } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
@@ -27,6 +26,7 @@ import type { JoinStatus } from './join-status.ts'
 import { type CertificateFacts, keyFingerprint, readCertificate, rootFingerprint } from '../x509/certificate-facts.ts'
 import { createCsr } from '../x509/csr.ts'
 import { splitCertificates } from '../x509/pem.ts'
+import { CERTIFICATE_NAMES_MAX } from '../../base/bounds.ts'
 
 /** Retry backoff. It starts short, because the coordinator is often starting at the same time. */
 const RETRY = { minMs: 250, maxMs: 30_000 }

@@ -3,7 +3,6 @@ import type { Component } from '../../base/component.ts'
 import type { ControlStore } from '../../base/control-store.ts'
 import {
   type CaDescription,
-  CERTIFICATE_NAMES_MAX,
   type CertificateRequest,
   type CertificateResponse,
   type Enrolment,
@@ -39,6 +38,7 @@ import { JoinTokenStore } from './join-token-store.ts'
 import { NONCE_LIFETIME_MS, Nonces } from './nonces.ts'
 import { PendingQueue } from './pending-queue.ts'
 import { plotProof } from '../proof.ts'
+import { CERTIFICATE_NAMES_MAX } from '../../base/bounds.ts'
 
 const PENDING_MAX = 256
 const CLIENT_NONCE = /^[A-Za-z0-9_-]{16,128}$/

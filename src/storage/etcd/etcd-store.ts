@@ -1,4 +1,3 @@
-import { assert } from '../../base/assert.ts'
 import type {
   ChangeEvent,
   Compare,
@@ -11,20 +10,16 @@ import type {
 import { messageOf, StorageError } from '../../base/errors.ts'
 import { Semaphore } from '../../base/semaphore.ts'
 import { delay } from '../../base/time.ts'
-import { LeaseTimers } from '../lease-timers.ts'
 import { QUEUED_BYTES_MAX, QUEUED_TRANSACTIONS_MAX } from '../vault/limits.ts'
-import { checkedTransaction, leaseUnknown } from '../vault/transaction-batch.ts'
+import { checkedTransaction } from '../vault/transaction-batch.ts'
 import { outcomeUnknown } from './errors.ts'
 import { EtcdError, type Failure, type FailureKind } from './failure.ts'
 import { keysOf } from './key-names.ts'
 import { entryOf, type Keyspace, readRange, seal } from './keyspace.ts'
-import { grantLease, renewLease, revokeLease } from './leases.ts'
 import type { EtcdNeeds } from './needs.ts'
 import { watchEntries } from './watch.ts'
 import { changedAt, createdAt, encode, putRequest, type RangeResponse, revisionOf, type TxnResponse } from './wire.ts'
 
-/** etcd counts leases in whole seconds, so the store expires them itself. etcd's longer lease removes the keys if the term ends first. */
-const LEASE_MARGIN_S = 30
 /** Half of the client's connections, so that a lease renewal never waits behind the store's requests. */
 const REQUESTS_MAX = 32
 const RETRY_MS = 100
@@ -85,7 +80,6 @@ export class EtcdStore implements ControlStore {
   readonly #keyspace: Keyspace
   readonly #fence: Fence
   readonly #prefix: string
-  readonly #leases: LeaseTimers
   readonly #writes = new WriteOrder()
   readonly #requests = new Semaphore(REQUESTS_MAX)
   #revision: number
@@ -98,8 +92,6 @@ export class EtcdStore implements ControlStore {
     this.#fence = fence
     this.#prefix = keysOf(keyspace).data
     this.#revision = fence.createRevision
-    this.#leases = new LeaseTimers(needs.clock, (leaseId) => void revokeLease(keyspace.client, leaseId).catch(() => {}))
-    fence.signal.addEventListener('abort', () => this.#leases.clear(), { once: true })
   }
 
   /** The revision of this term's last transaction. Other users of the same etcd cluster cause gaps. */
@@ -137,27 +129,6 @@ export class EtcdStore implements ControlStore {
     return watchEntries(this.#needs.clock, this.#keyspace, options)
   }
 
-  async grantLease(ttlMs: number): Promise<string> {
-    assert(Number.isSafeInteger(ttlMs) && ttlMs > 0, 'a lease TTL must be a positive whole number of milliseconds')
-    this.#checkTerm()
-    const leaseId = await grantLease(this.#keyspace.client, Math.ceil(ttlMs / 1000) + LEASE_MARGIN_S)
-    this.#checkTerm()
-    this.#leases.arm(leaseId, ttlMs)
-    return leaseId
-  }
-
-  async keepAlive(leaseId: string): Promise<void> {
-    this.#checkTerm()
-    this.#leases.renew(leaseId)
-    if (!(await renewLease(this.#keyspace.client, leaseId))) throw leaseUnknown(leaseId)
-  }
-
-  async revokeLease(leaseId: string): Promise<void> {
-    this.#checkTerm()
-    this.#leases.disarm(leaseId)
-    await revokeLease(this.#keyspace.client, leaseId)
-  }
-
   async #commit(compares: readonly Compare[], operations: readonly Operation[]): Promise<TransactionResult> {
     const fence = this.#fence
     const send = (): Promise<TxnResponse> =>
@@ -172,7 +143,7 @@ export class EtcdStore implements ControlStore {
       })
     const response = await this.#attempt(send, ({ kind, isRejected }) => isRejected && PASSING.has(kind)).catch(
       (error: unknown) => {
-        throw error === fence.signal.reason ? error : this.#writeError(error, operations)
+        throw error === fence.signal.reason ? error : this.#writeError(error)
       },
     )
     const succeeded = response.succeeded === true
@@ -230,19 +201,16 @@ export class EtcdStore implements ControlStore {
   #requestFor(operation: Operation): object {
     const key = this.#prefix + operation.key
     if (operation.type === 'delete') return { request_delete_range: { key: encode(key) } }
-    return putRequest(key, seal(this.#keyspace, this.#needs.random, operation.key, operation.value), operation.leaseId)
+    return putRequest(key, seal(this.#keyspace, this.#needs.random, operation.key, operation.value))
   }
 
-  #writeError(error: unknown, operations: readonly Operation[]): StorageError {
+  #writeError(error: unknown): StorageError {
     const reason = messageOf(error)
     if (!(error instanceof EtcdError && error.failure.isRejected)) {
       this.#fence.end(`a write was not confirmed (${reason})`)
       return outcomeUnknown(reason)
     }
     const { kind } = error.failure
-    if (kind === 'lease-unknown') {
-      return leaseUnknown(operations.flatMap((one) => (one.type === 'put' && one.leaseId) || []).join(', '))
-    }
     if (kind === 'too-large') {
       const message =
         'The change exceeds the request limits of etcd. Start etcd with --max-request-bytes 5242880 and at least the default --max-txn-ops'

@@ -6,8 +6,6 @@ export const VALUE_BYTES_MAX = 1024 * 1024
 export const TRANSACTION_BYTES_MAX = 4 * 1024 * 1024
 /** Maximum total size of all keys and values. They are held in memory, so this also bounds memory use. */
 export const STATE_BYTES_MAX = 256 * 1024 * 1024
-/** Maximum number of leases at a time. */
-export const LEASES_MAX = 10_000
 /** Maximum number of transactions waiting for the disk; further ones are refused with P2P_STORAGE_OVERLOADED. */
 export const QUEUED_TRANSACTIONS_MAX = 10_000
 /** Maximum size of the transactions waiting for the disk. */

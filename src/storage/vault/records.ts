@@ -1,4 +1,4 @@
-import type { Entry } from '../../base/control-store.ts'
+import type { Entry, Operation } from '../../base/control-store.ts'
 import { ByteReader } from './byte-reader.ts'
 import { ByteWriter } from './byte-writer.ts'
 
@@ -6,44 +6,31 @@ import { ByteWriter } from './byte-writer.ts'
 export const RECORD_KINDS = { snapshot: 1, entries: 2, commits: 3 } as const
 export type RecordKind = keyof typeof RECORD_KINDS
 
-export interface StoredEntry extends Entry {
-  leaseId?: string
-}
-
-export interface StoredLease {
-  leaseId: string
-  ttlMs: number
-}
-
-/** One change to the state. An `end` change ends a lease and deletes the keys that are attached to the lease at that point. */
-export type Change =
-  | { type: 'put'; key: string; value: Uint8Array; leaseId?: string }
-  | { type: 'delete'; key: string }
-  | { type: 'grant'; leaseId: string; ttlMs: number }
-  | { type: 'end'; leaseId: string }
+/*
+ * The format has room for leases, which no release has ever granted: a list in the snapshot head, an ID after each value, and two change
+ * types. They are written empty and skipped when read.
+ */
+const NO_LEASE = ''
 
 /** Changes that happen together, at one revision. */
 export interface Commit {
   revision: number
-  changes: Change[]
+  changes: Operation[]
 }
 
 /** The first record of every file. It declares how many entries follow. */
 export interface SnapshotHead {
   revision: number
   entryCount: number
-  leases: StoredLease[]
 }
 
-const CHANGE_TYPES = { put: 1, delete: 2, grant: 3, end: 4 } as const
+const CHANGE_TYPES = { put: 1, delete: 2, grantLease: 3, endLease: 4 } as const
 /** Maximum on-disk overhead of a change beyond its key and value: type, two lengths and lease ID. */
 const CHANGE_OVERHEAD_BYTES = 64
 
 /** Returns an upper bound on the encoded size of a change. */
-export function changeBytes(change: Change): number {
-  if (change.type === 'put') return CHANGE_OVERHEAD_BYTES + 3 * change.key.length + change.value.byteLength
-  if (change.type === 'delete') return CHANGE_OVERHEAD_BYTES + 3 * change.key.length
-  return CHANGE_OVERHEAD_BYTES
+export function changeBytes(change: Operation): number {
+  return CHANGE_OVERHEAD_BYTES + 3 * change.key.length + (change.type === 'put' ? change.value.byteLength : 0)
 }
 
 export function encodeCommits(commits: readonly Commit[]): Uint8Array {
@@ -60,16 +47,15 @@ export function decodeCommits(bytes: Uint8Array): Commit[] {
   const reader = new ByteReader(bytes)
   const commits = readList(reader, reader.u32(), () => ({
     revision: reader.u64(),
-    changes: readList(reader, reader.u16(), () => readChange(reader)),
+    changes: readList(reader, reader.u16(), () => readChange(reader)).filter((change) => change !== undefined),
   }))
   expectEnd(reader)
   return commits
 }
 
 export function encodeSnapshotHead(head: SnapshotHead): Uint8Array {
-  const writer = new ByteWriter().u64(head.revision).u32(head.entryCount).u32(head.leases.length)
-  for (const lease of head.leases) writer.text(lease.leaseId).u64(lease.ttlMs)
-  return writer.take()
+  const leaseCount = 0
+  return new ByteWriter().u64(head.revision).u32(head.entryCount).u32(leaseCount).take()
 }
 
 /** @throws {RangeError} if the bytes are not valid {@link encodeSnapshotHead} output */
@@ -77,77 +63,67 @@ export function decodeSnapshotHead(bytes: Uint8Array): SnapshotHead {
   const reader = new ByteReader(bytes)
   const revision = reader.u64()
   const entryCount = reader.u32()
-  const leases = readList(reader, reader.u32(), () => ({ leaseId: reader.text(), ttlMs: reader.u64() }))
+  readList(reader, reader.u32(), () => skipLease(reader))
   expectEnd(reader)
-  return { revision, entryCount, leases }
+  return { revision, entryCount }
 }
 
-export function writeEntry(writer: ByteWriter, entry: StoredEntry): void {
+export function writeEntry(writer: ByteWriter, entry: Entry): void {
   writer.text(entry.key).bytes(entry.value)
   writer.u64(entry.createRevision).u64(entry.revision).u64(entry.version)
-  writer.text(entry.leaseId ?? '')
+  writer.text(NO_LEASE)
 }
 
 /** @throws {RangeError} if the bytes are not valid {@link writeEntry} output */
-export function decodeEntries(bytes: Uint8Array): StoredEntry[] {
+export function decodeEntries(bytes: Uint8Array): Entry[] {
   const reader = new ByteReader(bytes)
-  const entries: StoredEntry[] = []
+  const entries: Entry[] = []
   while (reader.remaining > 0) entries.push(readEntry(reader))
   return entries
 }
 
-function readEntry(reader: ByteReader): StoredEntry {
-  const entry: StoredEntry = {
+function readEntry(reader: ByteReader): Entry {
+  const entry: Entry = {
     key: reader.text(),
     value: reader.bytes(),
     createRevision: reader.u64(),
     revision: reader.u64(),
     version: reader.u64(),
   }
-  const leaseId = reader.text()
-  if (leaseId) entry.leaseId = leaseId
+  reader.text() // Lease ID
   return entry
 }
 
-function writeChange(writer: ByteWriter, change: Change): void {
-  writer.u8(CHANGE_TYPES[change.type])
-  switch (change.type) {
-    case 'put':
-      writer
-        .text(change.key)
-        .bytes(change.value)
-        .text(change.leaseId ?? '')
-      break
-    case 'delete':
-      writer.text(change.key)
-      break
-    case 'grant':
-      writer.text(change.leaseId).u64(change.ttlMs)
-      break
-    case 'end':
-      writer.text(change.leaseId)
-      break
-  }
+function writeChange(writer: ByteWriter, change: Operation): void {
+  writer.u8(CHANGE_TYPES[change.type]).text(change.key)
+  if (change.type === 'put') writer.bytes(change.value).text(NO_LEASE)
 }
 
-function readChange(reader: ByteReader): Change {
+function readChange(reader: ByteReader): Operation | undefined {
   const type = reader.u8()
   switch (type) {
     case CHANGE_TYPES.put: {
-      const change: Change = { type: 'put', key: reader.text(), value: reader.bytes() }
-      const leaseId = reader.text()
-      if (leaseId) change.leaseId = leaseId
+      const change: Operation = { type: 'put', key: reader.text(), value: reader.bytes() }
+      reader.text() // Lease ID
       return change
     }
     case CHANGE_TYPES.delete:
       return { type: 'delete', key: reader.text() }
-    case CHANGE_TYPES.grant:
-      return { type: 'grant', leaseId: reader.text(), ttlMs: reader.u64() }
-    case CHANGE_TYPES.end:
-      return { type: 'end', leaseId: reader.text() }
+    case CHANGE_TYPES.grantLease:
+      skipLease(reader)
+      return undefined
+    case CHANGE_TYPES.endLease:
+      reader.text() // Lease ID
+      return undefined
     default:
       throw new RangeError(`unknown change type ${type}`)
   }
+}
+
+/** Skips the ID and the TTL of a lease. */
+function skipLease(reader: ByteReader): void {
+  reader.text()
+  reader.u64()
 }
 
 /**

@@ -1,21 +1,14 @@
-import { assertNever } from '../../base/assert.ts'
-import type { ChangeEvent, Entry } from '../../base/control-store.ts'
-import type { Change, Commit, SnapshotHead, StoredEntry, StoredLease } from './records.ts'
+import type { ChangeEvent, Entry, Operation } from '../../base/control-store.ts'
+import type { Commit, SnapshotHead } from './records.ts'
 import { SortedKeys } from './sorted-keys.ts'
 
-interface Lease {
-  ttlMs: number
-  keys: Set<string>
-}
-
 /**
- * The stored keys and leases at one revision, in memory. Commits are applied in order and always give the same
+ * The stored keys at one revision, in memory. Commits are applied in order and always give the same
  * result, so that replaying the journal rebuilds exactly what was acknowledged.
  */
 export class VaultState {
-  readonly #entries = new Map<string, StoredEntry>()
+  readonly #entries = new Map<string, Entry>()
   readonly #keys = new SortedKeys()
-  readonly #leases = new Map<string, Lease>()
   #revision = 0
   #bytes = 0
 
@@ -33,35 +26,22 @@ export class VaultState {
     return this.#bytes
   }
 
-  get leaseCount(): number {
-    return this.#leases.size
-  }
-
-  get(key: string): StoredEntry | undefined {
+  get(key: string): Entry | undefined {
     return this.#entries.get(key)
   }
 
   /** Yields the entries whose key starts with `prefix`, in key order. Do not modify the state during iteration. */
-  *range(prefix: string): Generator<StoredEntry, void, undefined> {
-    for (const key of this.#keys.withPrefix(prefix)) yield this.#entries.get(key) as StoredEntry
-  }
-
-  hasLease(leaseId: string): boolean {
-    return this.#leases.has(leaseId)
-  }
-
-  leases(): StoredLease[] {
-    return [...this.#leases].map(([leaseId, { ttlMs }]) => ({ leaseId, ttlMs }))
+  *range(prefix: string): Generator<Entry, void, undefined> {
+    for (const key of this.#keys.withPrefix(prefix)) yield this.#entries.get(key) as Entry
   }
 
   /** Initialises the state from a snapshot. Call it once on a fresh state, before restoring entries. */
   restoreHead(head: SnapshotHead): void {
     this.#revision = head.revision
-    for (const { leaseId, ttlMs } of head.leases) this.#leases.set(leaseId, { ttlMs, keys: new Set() })
   }
 
   /** @throws {RangeError} if the entry conflicts with the state restored so far */
-  restoreEntry(entry: StoredEntry): void {
+  restoreEntry(entry: Entry): void {
     if (this.#entries.has(entry.key)) throw new RangeError('a key occurs twice in the snapshot')
     if (entry.revision > this.#revision) throw new RangeError('an entry is newer than its snapshot')
     this.#set(entry)
@@ -80,39 +60,27 @@ export class VaultState {
     return commit.changes.flatMap((change) => this.#change(change))
   }
 
-  #change(change: Change): ChangeEvent[] {
-    switch (change.type) {
-      case 'put':
-        return [{ type: 'put', entry: this.#put(change.key, change.value, change.leaseId) }]
-      case 'delete':
-        return this.#delete(change.key) ? [{ type: 'delete', key: change.key, revision: this.#revision }] : []
-      case 'grant':
-        this.#leases.set(change.leaseId, { ttlMs: change.ttlMs, keys: new Set() })
-        return []
-      case 'end':
-        return this.#endLease(change.leaseId)
-      default:
-        return assertNever(change)
-    }
+  #change(change: Operation): ChangeEvent[] {
+    if (change.type === 'put') return [{ type: 'put', entry: this.#put(change.key, change.value) }]
+    return this.#delete(change.key) ? [{ type: 'delete', key: change.key, revision: this.#revision }] : []
   }
 
-  #put(key: string, value: Uint8Array, leaseId: string | undefined): Entry {
+  #put(key: string, value: Uint8Array): Entry {
     const previous = this.#entries.get(key)
-    const entry: StoredEntry = {
+    const entry: Entry = {
       key,
       value,
       createRevision: previous?.createRevision ?? this.#revision,
       revision: this.#revision,
       version: (previous?.version ?? 0) + 1,
     }
-    if (leaseId !== undefined) entry.leaseId = leaseId
     if (previous) this.#unindex(previous)
     else this.#keys.add(key)
     this.#index(entry)
     return entry
   }
 
-  #set(entry: StoredEntry): void {
+  #set(entry: Entry): void {
     this.#keys.add(entry.key)
     this.#index(entry)
   }
@@ -125,27 +93,12 @@ export class VaultState {
     return true
   }
 
-  #endLease(leaseId: string): ChangeEvent[] {
-    const keys = this.#leases.get(leaseId)?.keys ?? []
-    this.#leases.delete(leaseId)
-    return [...keys].map((key) => {
-      this.#delete(key)
-      return { type: 'delete', key, revision: this.#revision }
-    })
-  }
-
-  #index(entry: StoredEntry): void {
-    if (entry.leaseId !== undefined) {
-      const lease = this.#leases.get(entry.leaseId)
-      if (!lease) throw new RangeError('an entry refers to a lease that does not exist')
-      lease.keys.add(entry.key)
-    }
+  #index(entry: Entry): void {
     this.#entries.set(entry.key, entry)
     this.#bytes += entryBytes(entry)
   }
 
-  #unindex(entry: StoredEntry): void {
-    if (entry.leaseId !== undefined) this.#leases.get(entry.leaseId)?.keys.delete(entry.key)
+  #unindex(entry: Entry): void {
     this.#entries.delete(entry.key)
     this.#bytes -= entryBytes(entry)
   }

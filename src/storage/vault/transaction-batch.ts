@@ -7,7 +7,7 @@ import {
 import { StorageError } from '../../base/errors.ts'
 import { formatBytes } from '../../base/bytes.ts'
 import { KEY_BYTES_MAX, STATE_BYTES_MAX, TRANSACTION_BYTES_MAX, VALUE_BYTES_MAX } from './limits.ts'
-import { type Change, type Commit, changeBytes } from './records.ts'
+import { type Commit, changeBytes } from './records.ts'
 import type { VaultState } from './state.ts'
 
 /**
@@ -27,26 +27,18 @@ export class TransactionBatch {
 
   /**
    * @returns `succeeded` false if a compare fails; a transaction that changes nothing creates no commit
-   * @throws {StorageError} P2P_STORAGE_LEASE_UNKNOWN or P2P_STORAGE_FULL; only this transaction is dropped
+   * @throws {StorageError} P2P_STORAGE_FULL; only this transaction is dropped
    */
   transact(transaction: Transaction): TransactionResult {
     const holds = (transaction.compares ?? []).every(({ key, revision }) => this.#revisionOf(key) === revision)
     if (!holds) return { succeeded: false, revision: this.#revision }
-    const changes = transaction.operations.filter((operation) => !this.#isNoOp(operation)).map(toChange)
+    const changes = transaction.operations.filter((operation) => !this.#isNoOp(operation))
     if (changes.length === 0) return { succeeded: true, revision: this.#revision }
     this.#check(changes)
-    return { succeeded: true, revision: this.change(changes) }
-  }
-
-  /** Stages changes without a condition. @returns the commit's revision */
-  change(changes: Change[]): number {
     const commit: Commit = { revision: this.#revision + 1, changes }
     this.commits.push(commit)
-    for (const change of changes) {
-      if (change.type === 'put') this.#revisions.set(change.key, commit.revision)
-      else if (change.type === 'delete') this.#revisions.set(change.key, 0)
-    }
-    return commit.revision
+    for (const { type, key } of changes) this.#revisions.set(key, type === 'put' ? commit.revision : 0)
+    return { succeeded: true, revision: commit.revision }
   }
 
   get #revision(): number {
@@ -61,12 +53,11 @@ export class TransactionBatch {
     return operation.type === 'delete' && this.#revisionOf(operation.key) === 0
   }
 
-  #check(changes: Change[]): void {
+  #check(changes: Operation[]): void {
     let addedBytes = 0
     for (const change of changes) {
       if (change.type !== 'put') continue
       addedBytes += change.key.length + change.value.byteLength
-      if (change.leaseId !== undefined && !this.#state.hasLease(change.leaseId)) throw leaseUnknown(change.leaseId)
     }
     if (addedBytes > 0 && this.#state.bytes + this.#addedBytes + addedBytes > STATE_BYTES_MAX) {
       const message = `The vault is full: it holds ${formatBytes(this.#state.bytes)}, and the limit is ${formatBytes(STATE_BYTES_MAX)}. Delete data that is no longer needed`
@@ -74,14 +65,6 @@ export class TransactionBatch {
     }
     this.#addedBytes += addedBytes
   }
-}
-
-export function leaseUnknown(leaseId: string): StorageError {
-  return new StorageError(
-    'P2P_STORAGE_LEASE_UNKNOWN',
-    `Lease ${leaseId} has expired or been revoked. Request a new lease`,
-    { leaseId },
-  )
 }
 
 /**
@@ -111,7 +94,7 @@ export function checkedTransaction(transaction: Transaction): { transaction: Tra
     }
     return { ...operation, value: new Uint8Array(operation.value) }
   })
-  const bytes = operations.reduce((sum, operation) => sum + changeBytes(toChange(operation)), 0)
+  const bytes = operations.reduce((sum, operation) => sum + changeBytes(operation), 0)
   if (bytes > TRANSACTION_BYTES_MAX) {
     throw tooLarge(
       `The transaction exceeds the limit of ${formatBytes(TRANSACTION_BYTES_MAX)}. Split it into smaller transactions`,
@@ -135,8 +118,4 @@ function keyInvalid(key: string, reason: string): StorageError {
 
 function tooLarge(message: string): StorageError {
   return new StorageError('P2P_STORAGE_VALUE_TOO_LARGE', message)
-}
-
-function toChange(operation: Operation): Change {
-  return operation
 }

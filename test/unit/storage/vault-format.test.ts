@@ -168,18 +168,27 @@ test('equal records are never encrypted to equal bytes', () => {
 
 test('round-trips every kind of commit', () => {
   const commits = [
-    { revision: 1, changes: [{ type: 'grant' as const, leaseId: 'ab', ttlMs: 5 }] },
     {
       revision: 2,
       changes: [
-        { type: 'put' as const, key: 'k', value: bytesOf('v'), leaseId: 'ab' },
+        { type: 'put' as const, key: 'k', value: bytesOf('v') },
         { type: 'put' as const, key: 'é', value: bytesOf('') },
         { type: 'delete' as const, key: 'x' },
       ],
     },
-    { revision: 3, changes: [{ type: 'end' as const, leaseId: 'ab' }] },
   ]
   assert.deepEqual(decodeCommits(encodeCommits(commits)), commits)
+})
+
+test('skips the leases that the format has room for', () => {
+  const head = new ByteWriter().u64(7).u32(1).u32(1).text('ab').u64(5)
+  assert.deepEqual(decodeSnapshotHead(head.take()), { revision: 7, entryCount: 1 })
+  const commit = new ByteWriter().u32(1).u64(8).u16(3)
+  commit.u8(3).text('ab').u64(5)
+  commit.u8(4).text('cd')
+  commit.u8(1).text('k').bytes(bytesOf('v')).text('ab')
+  const changes = [{ type: 'put', key: 'k', value: bytesOf('v') }]
+  assert.deepEqual(decodeCommits(commit.take()), [{ revision: 8, changes }])
 })
 
 test('bounds-checks a header before doing any expensive work', () => {

@@ -127,7 +127,6 @@ test('rejects every operation while not running, and allows stop at any time', a
     const closed = refusal('P2P_STORAGE_CLOSED')
     await assert.rejects(vault.store.get('a'), closed)
     await assert.rejects(put(vault.store, 'a', bytesOf('1')), closed)
-    await assert.rejects(vault.store.grantLease(5), closed)
     await assert.rejects(vault.snapshot(), closed)
     await assert.rejects(vault.backup('/x'), closed)
     await assert.rejects(firstOf(vault.store.watch('', { signal: never })), closed)
@@ -249,22 +248,6 @@ test('never reuses a nonce: each open and each failed append starts a new segmen
   await reopened.stop()
 })
 
-test('a lease that expires while the disk is full is removed once there is space', async () => {
-  const w = world()
-  const vault = await openVault(w)
-  const leaseId = await vault.store.grantLease(1000)
-  await vault.store.transact({ operations: [{ type: 'put', key: 'l', value: bytesOf('1'), leaseId }] })
-  w.disk.capacityBytes = 0
-  w.clock.advance(1500)
-  await settle()
-  assert.ok(await vault.store.get('l'))
-  w.disk.capacityBytes = Infinity
-  w.clock.advance(1000)
-  await settle()
-  assert.equal(await vault.store.get('l'), undefined)
-  await vault.stop()
-})
-
 test('a failed sync permanently stops acknowledging writes and signals the failure', async () => {
   const w = world()
   const vault = await openVault(w)
@@ -339,23 +322,6 @@ test('fails watchers that fall too far behind, and keeps changes since the snaps
   const slow = reopened.store.watch('', { signal: never })
   for (let i = 0; i < 18; i++) await put(reopened.store, 'big', new Uint8Array(1024 * 1024))
   await assert.rejects(firstOf(slow), refusal('P2P_STORAGE_COMPACTED'))
-  await reopened.stop()
-})
-
-test('leases survive a restart with their full TTL', async () => {
-  const w = world()
-  const vault = await openVault(w)
-  const leaseId = await vault.store.grantLease(1000)
-  await vault.store.transact({ operations: [{ type: 'put', key: 'l', value: bytesOf('1'), leaseId }] })
-  w.clock.advance(900)
-  await vault.stop()
-  const reopened = await openVault(w)
-  w.clock.advance(900)
-  await settle()
-  assert.ok(await reopened.store.get('l'))
-  w.clock.advance(101)
-  await settle()
-  assert.equal(await reopened.store.get('l'), undefined)
   await reopened.stop()
 })
 

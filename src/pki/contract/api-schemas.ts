@@ -1,8 +1,9 @@
 import { z } from 'zod'
-import { HEX_256 } from '../server/response-schemas.ts'
-import { CERTIFICATE_NAMES_MAX } from '../../pki/contract/enrolment.ts'
+import { CERTIFICATE_NAMES_MAX } from '../../base/bounds.ts'
 import { isNodeId, ROLES } from '../../base/identity.ts'
 import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+
+/* Bodies of the HTTP API's routes for certificates. Times are in Unix milliseconds. */
 
 export const PENDING_NODE = z.object({
   request_id: z.string(),
@@ -18,7 +19,7 @@ export const PENDING_NODE = z.object({
   requested_at_ms: z.number(),
 })
 
-const JOIN_TOKEN_FACTS = z.object({
+export const JOIN_TOKEN_FACTS = z.object({
   token_id: z.string(),
   role: z.enum(ROLES),
   uses_left: z.int(),
@@ -26,14 +27,18 @@ const JOIN_TOKEN_FACTS = z.object({
   created_at_ms: z.number(),
 })
 
-const ISSUED_CERTIFICATE = z.object({
+export const ISSUED_CERTIFICATE = z.object({
   serial: z.string(),
   node_id: z
     .string()
     .register(SCHEMA_DOCS, { description: 'For a server certificate, this is `acme:` followed by the ACME account' }),
+  /** `server` means that the ACME server issued the certificate to a machine or application that is not a node. */
   role: z.enum([...ROLES, 'server']),
+  /** Names and addresses in a server's certificate. */
   names: z.array(z.string()).optional(),
+  /** Earlier versions do not report it. */
   issued_at_ms: z.number().optional(),
+  /** Backdated by a few minutes, to tolerate nodes whose clock is behind. */
   not_before_ms: z.number(),
   not_after_ms: z.number(),
   revoked_at_ms: z.number().optional(),
@@ -49,6 +54,7 @@ const ISSUED_CERTIFICATE = z.object({
 
 export const NODE_BAN = z.object({
   node_id: z.string(),
+  /** Fingerprints of the node's keys (SHA-256, lower-case hex). These keys cannot join under another name either. */
   key_fingerprints: z.array(z.string()),
   reason: z.string().optional(),
   banned_at_ms: z.number(),
@@ -59,8 +65,10 @@ export const CA_ROTATION = z.object({
   phase: z.enum(['distributing', 'renewing', 'dropping', 'done']),
   started_at_ms: z.number(),
   phase_since_ms: z.number(),
+  /** SHA-256 of the old and new root keys in lower-case hex, or of the issuing CA keys if only the issuing CA is rotated. */
   old_fingerprint: z.string(),
   new_fingerprint: z.string(),
+  /** Number of nodes with a valid certificate. */
   nodes_total: z.int(),
   nodes_followed: z.int().register(SCHEMA_DOCS, { description: 'Number of nodes that have completed this phase' }),
   waiting_for: z.array(
@@ -73,23 +81,30 @@ export const CA_ROTATION = z.object({
       }),
     }),
   ),
+  /** Nodes that the rotation skips because an admin chose not to wait for them. */
   left_behind: z.array(z.string()),
 })
 
-const ACME_CREDENTIAL = z.object({
+export const ACME_CREDENTIAL = z.object({
+  /** Key identifier for the client's configuration. */
   kid: z.string(),
+  /** Human-readable note, such as which application on which machine uses the credential. */
   label: z.string(),
+  /** Allowed names: exact names, `*.DOMAIN` for all names under a domain, and IP addresses. If empty, any validated name is allowed. */
   names: z.array(z.string()),
   uses_left: z.int(),
   created_at_ms: z.number(),
+  /** After this time the credential cannot create accounts. Existing accounts remain valid. */
   expires_at_ms: z.number(),
 })
 
+const MAC = z.string().regex(/^[0-9a-f]{64}$/, 'must be 64 lower-case hex digits')
+
 const JOIN_PROOF = z.discriminatedUnion('kind', [
   z.object({ kind: z.literal('none') }),
-  z.object({ kind: z.literal('token'), token_id: z.string().min(1).max(128), mac: HEX_256 }),
-  z.object({ kind: z.literal('plot'), mac: HEX_256 }),
-  z.object({ kind: z.literal('host'), mac: HEX_256 }),
+  z.object({ kind: z.literal('token'), token_id: z.string().min(1).max(128), mac: MAC }),
+  z.object({ kind: z.literal('plot'), mac: MAC }),
+  z.object({ kind: z.literal('host'), mac: MAC }),
 ])
 
 export const CERTIFICATE_REQUEST = z.object({
@@ -98,6 +113,7 @@ export const CERTIFICATE_REQUEST = z.object({
   csr: z.string().max(16_384).register(SCHEMA_DOCS, { description: 'PKCS#10, PEM' }),
   ip_addresses: z.array(z.string().max(64)).max(CERTIFICATE_NAMES_MAX),
   dns_names: z.array(z.string().max(253)).max(CERTIFICATE_NAMES_MAX),
+  /** Base64url. When asked for this challenge, the requester's challenge server responds with the key authorization. */
   challenge: z.string().min(32).max(128),
   challenge_port: z.int().min(1).max(65_535),
   nonce: z.string().min(1).max(256),
@@ -164,12 +180,14 @@ export const CREATED_ACME_CREDENTIAL = z.object({ hmac_key: z.string(), director
 
 export const TRUST = z.object({
   cluster: z.string(),
+  /** The root certificate and the issuing CA certificate, in PEM format. */
   ca_certificate: z.string(),
   issuing_certificate: z.string(),
   ca_fingerprint: z.string().register(SCHEMA_DOCS, { description: "SHA-256 of the root's public key, hex" }),
   trusted_roots: z.array(z.string()).optional().register(SCHEMA_DOCS, {
     description: 'All currently trusted root certificates, in PEM format. Present only if there is more than one',
   }),
+  /** Oldest first. Absent when there has been only one root. */
   succession: z
     .array(z.object({ root: z.string(), link: z.string() }))
     .optional()
@@ -182,6 +200,11 @@ export const TRUST = z.object({
 export const CERTIFICATE_NONCE = z.object({
   nonce: z.string(),
   expires_in_ms: z.number(),
+  /** The coordinator's wall clock, so that a node can report clock skew. */
   time_ms: z.number(),
+  /**
+   * Proves that the coordinator has the same key file. It is the hex HMAC of the TLS exporter value, client nonce and CA fingerprint,
+   * keyed with the key file's join key.
+   */
   plot_proof: z.string().optional(),
 })

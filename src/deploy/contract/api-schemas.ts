@@ -1,10 +1,10 @@
 import { z } from 'zod'
-import { DEPLOYMENT_STATUS, HISTORY_ENTRY, ROLLOUT } from '../../deploy/contract/deployment-schemas.ts'
-import { RECOVERY_DIFFERENCES } from '../../deploy/contract/recovery.ts'
+import { DEPLOYMENT_STATUS, HISTORY_ENTRY, ROLLOUT } from './deployment-schemas.ts'
+import { RECOVERY_DIFFERENCES } from './recovery.ts'
 import { HOST_DIFFERENCES } from '../../gateway/contract/host-recovery.ts'
 import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
 
-const ARTIFACT = z
+export const ARTIFACT = z
   .object({
     digest: z.string().register(SCHEMA_DOCS, { description: 'SHA-256 of the bundle, lower-case hex' }),
     size_bytes: z.number(),
@@ -24,7 +24,7 @@ const ARTIFACT = z
 
 export const DEPLOYMENT_VARIABLES = z.object({ env: z.record(z.string(), z.string()) })
 
-const LAYER = z.object({
+export const LAYER = z.object({
   diff_id: z.string().register(SCHEMA_DOCS, { description: 'SHA-256 of the uncompressed layer, lower-case hex' }),
   digest: z.string().register(SCHEMA_DOCS, { description: 'SHA-256 of the gzipped layer, lower-case hex' }),
   size_bytes: z.number(),

@@ -11,6 +11,8 @@ import { readBundleManifest } from '../../src/deploy/bundle/read-bundle.ts'
 import { BROWSER_FLAGS, chromiumPath } from './support/browser.ts'
 import {
   ALERTS,
+  SILENCES,
+  TARGETS,
   stubProblem,
   type DashboardStub,
   HOSTILE_SERVICE,
@@ -585,7 +587,7 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     const problems = [stubProblem('service', 'ledger', 'is down', 60, { cause: 'deploy' })]
     stub.push({ type: 'update', data: { problems, nodes: [back] }, cursor: 'c2' })
     const cleared = [{ ...ALERTS[0], is_cleared: true }]
-    stub.push({ type: 'alerts', data: { alerts: cleared, silences: [], targets: [] } })
+    stub.push({ type: 'alerts', data: { alerts: cleared, silences: SILENCES, targets: TARGETS } })
     // A problem is in the headline even before its alert fires.
     await heading(page, /^ledger is down/).waitFor()
     stub.push({ type: 'update', data: { problems: [] } })

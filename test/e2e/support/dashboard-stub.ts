@@ -359,10 +359,10 @@ export const ALERTS = [
     is_flapping: false,
   },
 ]
-const SILENCES = [
+export const SILENCES = [
   { id: '3f0a9c21b7d4', alert_id: 'service/payments', until: ago(-3_600), by: 'person:grace', reason: 'new database' },
 ]
-const TARGETS = [
+export const TARGETS = [
   { name: 'webhook hooks.example.org', waiting: 0, lost: 0, last_sent: ago(85) },
   { name: 'e-mail mail.example.org', waiting: 2, lost: 0, failure: 'connect ECONNREFUSED 10.20.0.9:587' },
 ]

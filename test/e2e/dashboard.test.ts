@@ -594,6 +594,8 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     await heading(page, 'All systems operational').waitFor()
     await page.getByText('The disk on worker-oslo-2 will be full in about 7 weeks.').waitFor()
     await hour.getByText('recovered; resolves if').first().waitFor()
+    // The stub keeps the last pushed alerts, and later tests share it.
+    stub.push({ type: 'alerts', data: { alerts: ALERTS, silences: SILENCES, targets: TARGETS } })
     await page.goto(`${stub.url}/dashboard/events?view=alerts`)
     await page.getByRole('button', { name: 'Send test' }).click()
     await page.getByText('test sent in 84 ms').waitFor()

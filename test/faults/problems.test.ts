@@ -222,11 +222,10 @@ interface Listed {
 /** What everybody says about a site at one moment. */
 async function observe({ api, httpPort }: Sites, { name, host }: Site) {
   const visitors = await visit(httpPort, host)
-  const [status, why, { alerts }, overview] = await Promise.all([
-    getJson<{ cluster_status: string; attention: Listed[] }>(api, '/api/status'),
+  const [status, why, { alerts }] = await Promise.all([
+    getJson<{ cluster_status: string; attention: Listed[]; problems: Listed[] }>(api, '/api/status'),
     getJson<{ state: string; cause?: { what: string }; remedy?: string }>(api, `/api/why/host/${host}`),
     getJson<{ alerts: Listed[] }>(api, '/api/alerts'),
-    getJson<{ attention: Listed[] }>(api, '/api/dashboard/full-data'),
   ])
   const severityIn = (list: Listed[]) =>
     ['error', 'warning'].find((level) =>
@@ -237,7 +236,8 @@ async function observe({ api, httpPort }: Sites, { name, host }: Site) {
     cluster: status.cluster_status,
     status: severityIn(status.attention),
     alert: severityIn(alerts.filter((alert) => alert.state === 'firing' && !alert.is_cleared)),
-    overview: severityIn(overview.attention),
+    // The overview shows these groups as they are.
+    overview: severityIn(status.problems),
     why: { state: why.state, cause: why.cause?.what, remedy: why.remedy },
   }
 }

@@ -153,6 +153,7 @@ test("reports a service's processes, and no desired instances if a user stopped 
   assert.deepEqual(facts, {
     status: 'running',
     version: '1.0.0',
+    cause: 'exit',
     wanted: 4,
     running: 2,
     healthy: 1,

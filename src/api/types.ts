@@ -34,7 +34,7 @@ import type * as services from './services/schemas.ts'
 import type * as timeline from './timeline/schemas.ts'
 
 export type { ApiQuery, ApiResult, ApiRoute, CallArguments, CallOptions, RouteSchemas } from './route-types.ts'
-export type { PersonRole } from '../base/identity.ts'
+export type { UserRole } from '../base/identity.ts'
 export type { LogLevel } from '../base/log.ts'
 
 export type ClusterNode = z.infer<typeof cluster.CLUSTER_NODE>
@@ -150,7 +150,7 @@ export type ServiceHistory = z.infer<typeof dashboard.SERVICE_HISTORY>
 
 /** Parts of the `initial` and `update` messages of `/ws/dashboard`. */
 export type ClusterFacts = z.infer<typeof dashboard.CLUSTER_FACTS>
-export type ServiceFigures = z.infer<typeof SERVICE_STATS>
+export type ServiceStats = z.infer<typeof SERVICE_STATS>
 export type CallEdge = z.infer<typeof CALL_EDGE>
 export type { Problem as AttentionItem } from '../telemetry/contract/problem.ts'
 /** A node as sent to the dashboard. For a node that is alive, `last_seen` is omitted because it would change with every message. */

@@ -54,14 +54,14 @@ export type AccessRole = (typeof ACCESS_ROLES)[number]
 
 /** User roles in ascending order. Each includes the permissions of the roles before it. */
 export const USER_ROLES = ['viewer', 'operator', 'admin'] as const satisfies readonly AccessRole[]
-export type PersonRole = (typeof USER_ROLES)[number]
+export type UserRole = (typeof USER_ROLES)[number]
 
-export function isUserRole(value: unknown): value is PersonRole {
-  return USER_ROLES.includes(value as PersonRole)
+export function isUserRole(value: unknown): value is UserRole {
+  return USER_ROLES.includes(value as UserRole)
 }
 
 /** Whether `role` has every permission of `other`. */
-export function includesRole(role: PersonRole, other: PersonRole): boolean {
+export function includesRole(role: UserRole, other: UserRole): boolean {
   return USER_ROLES.indexOf(role) >= USER_ROLES.indexOf(other)
 }
 
@@ -77,7 +77,7 @@ export type Principal =
   | { kind: 'anonymous' }
   | { kind: 'node'; nodeId: NodeId; role: NodeRole; service?: string }
   /** `rights` is set for a service account whose permissions do not correspond to a user role. Services see such an account as a viewer. */
-  | { kind: 'person'; name: string; role: PersonRole; rights?: 'metrics' | 'deploy' }
+  | { kind: 'person'; name: string; role: UserRole; rights?: 'metrics' | 'deploy' }
 
 export const ANONYMOUS: Principal = { kind: 'anonymous' }
 

@@ -1,4 +1,4 @@
-import type { PersonRole } from '../base/identity.ts'
+import type { UserRole } from '../base/identity.ts'
 import type { GatewayPlan, Host } from './contract/gateway-admin.ts'
 import { formatHost } from './host-name.ts'
 import { mayBeBelow, readPath } from './path-readings.ts'
@@ -7,7 +7,7 @@ import { KEYS_PATH, LOGOUT_PATH, SIGNED_IN_PATH } from './sign-in-paths.ts'
 /** The conditions that a request must satisfy. They are collected from all hosts that cover the request's path. */
 export interface AccessRules {
   pause: Host['pause']
-  login: PersonRole | undefined
+  login: UserRole | undefined
   /** The client's address must match every one of these lists. */
   allowLists: (readonly string[])[]
   /** The password must match every hash. */
@@ -61,7 +61,7 @@ export class HostTable {
   }
 
   /** Returns the minimum role required for a hostname, or undefined if the hostname does not require sign-in. */
-  loginOf(name: string): PersonRole | undefined {
+  loginOf(name: string): UserRole | undefined {
     return this.#siteOf(name)?.guarded.find(({ host }) => host.login !== undefined)?.host.login
   }
 

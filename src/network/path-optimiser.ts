@@ -49,7 +49,7 @@ interface Attempts {
 }
 
 class PathOptimiser extends PeriodicDialler {
-  readonly name = 'path keeper'
+  readonly name = 'path optimiser'
   readonly #needs: PathOptimiserNeeds
   readonly #attempts = new Map<NodeId, Attempts>()
 

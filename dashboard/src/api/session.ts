@@ -1,4 +1,4 @@
-import type { Account, CallOptions, PersonRole, SignInMethods } from '../../../src/api/types.ts'
+import type { Account, CallOptions, UserRole, SignInMethods } from '../../../src/api/types.ts'
 import { ApiError, call, setBearer } from './http.ts'
 
 /** Storage key of the access token, which the browser discards when the tab closes. Used only if the node does not issue session cookies. */
@@ -177,16 +177,16 @@ function refuse(): never {
 function meOf(token: string): CurrentUser {
   try {
     const payload = (token.split('.')[1] ?? '').replaceAll('-', '+').replaceAll('_', '/')
-    const claims = JSON.parse(atob(payload)) as { sub?: string; role?: PersonRole }
+    const claims = JSON.parse(atob(payload)) as { sub?: string; role?: UserRole }
     return { name: claims.sub ?? 'operator', role: claims.role ?? 'viewer' }
   } catch {
     return { name: 'operator', role: 'viewer' }
   }
 }
 
-const ROLES: readonly PersonRole[] = ['viewer', 'operator', 'admin']
+const ROLES: readonly UserRole[] = ['viewer', 'operator', 'admin']
 
 /** Whether the user has at least the `needed` role. */
-export function hasRole(currentUser: CurrentUser | undefined, needed: PersonRole): boolean {
+export function hasRole(currentUser: CurrentUser | undefined, needed: UserRole): boolean {
   return currentUser !== undefined && ROLES.indexOf(currentUser.role) >= ROLES.indexOf(needed)
 }

@@ -13,14 +13,14 @@ export type ButtonStyle = 'main' | 'plain' | 'harm' | 'link' | 'quiet'
 
 /** A button in the given style. */
 export function StyledButton(props: {
-  look?: ButtonStyle | undefined
+  appearance?: ButtonStyle | undefined
   isDisabled?: boolean
   onClick: () => void
   children: ReactNode
 }) {
-  const { look = 'plain', isDisabled = false, onClick, children } = props
-  if (look === 'link' || look === 'quiet') {
-    const className = look === 'quiet' ? 'link-button link-button-quiet' : 'link-button'
+  const { appearance = 'plain', isDisabled = false, onClick, children } = props
+  if (appearance === 'link' || appearance === 'quiet') {
+    const className = appearance === 'quiet' ? 'link-button link-button-quiet' : 'link-button'
     return (
       <button type="button" className={className} disabled={isDisabled} onClick={onClick}>
         {children}
@@ -29,8 +29,8 @@ export function StyledButton(props: {
   }
   return (
     <Button
-      variant={look === 'main' ? 'filled' : look === 'harm' ? 'subtle' : 'default'}
-      {...(look === 'harm' && { className: 'button-harm' })}
+      variant={appearance === 'main' ? 'filled' : appearance === 'harm' ? 'subtle' : 'default'}
+      {...(appearance === 'harm' && { className: 'button-harm' })}
       disabled={isDisabled}
       onClick={onClick}
     >
@@ -47,15 +47,15 @@ export function ConfirmButton(props: {
   children: ReactNode
   /** Label of the confirmation button. */
   confirm?: string
-  look?: ButtonStyle
+  appearance?: ButtonStyle
   isDangerous?: boolean
   isDisabled?: boolean
-  act: () => Promise<unknown>
+  perform: () => Promise<unknown>
   onDone?: () => void
 }) {
   const [isOpen, setOpen] = useState(false)
   const mutation = useMutation({
-    mutationFn: props.act,
+    mutationFn: props.perform,
     onSuccess: () => {
       setOpen(false)
       props.onDone?.()
@@ -68,7 +68,7 @@ export function ConfirmButton(props: {
   return (
     <>
       <StyledButton
-        look={props.look}
+        appearance={props.appearance}
         {...(props.isDisabled !== undefined && { isDisabled: props.isDisabled })}
         onClick={open}
       >

@@ -20,7 +20,7 @@ export function percent(value: number | null | undefined): string {
 }
 
 /** Formats a number as `0.42`, `12` or `1.2k`, or as a dash if it is unknown. */
-export function amount(value: number | null | undefined): string {
+export function formatAmount(value: number | null | undefined): string {
   if (value === null || value === undefined) return '–'
   if (value >= 10_000) return `${(value / 1000).toFixed(0)}k`
   if (value >= 1000) return `${(value / 1000).toFixed(1)}k`
@@ -29,7 +29,7 @@ export function amount(value: number | null | undefined): string {
 
 export function milliseconds(value: number | null | undefined): string {
   if (value === null || value === undefined) return '–'
-  return value >= 1000 ? `${(value / 1000).toFixed(1)} s` : `${amount(value)} ms`
+  return value >= 1000 ? `${(value / 1000).toFixed(1)} s` : `${formatAmount(value)} ms`
 }
 
 /** Converts an API timestamp (ISO 8601, Unix milliseconds or Unix seconds) to Unix milliseconds. */
@@ -52,7 +52,7 @@ export function duration(ms: number): string {
 }
 
 /** Formats a count with its noun, such as `1 line` or `1,200 lines`. */
-export function counted(count: number, noun: string): string {
+export function formatCount(count: number, noun: string): string {
   return `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`
 }
 

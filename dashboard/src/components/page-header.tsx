@@ -16,12 +16,12 @@ export function PageHeader(props: {
   action?: ReactNode
   lead?: ReactNode
   /** Action buttons, primary first. */
-  acts?: ReactNode
+  actions?: ReactNode
   /** Rarely used or destructive buttons, shown at the far end. */
   apart?: ReactNode
   children?: ReactNode
 }) {
-  const { title, tone, since, crumb, action, lead, acts, apart, children } = props
+  const { title, tone, since, crumb, action, lead, actions, apart, children } = props
   const isFilled = (tone === 'bad' || tone === 'warn') && !props.isQuiet
   return (
     <header className={isFilled ? `band band-${tone}` : 'band'}>
@@ -41,9 +41,9 @@ export function PageHeader(props: {
       </div>
       {lead !== undefined && <div className={isFilled ? 'lead' : 'lead muted'}>{lead}</div>}
       {children}
-      {(acts !== undefined || apart !== undefined) && (
+      {(actions !== undefined || apart !== undefined) && (
         <div className="acts">
-          {acts}
+          {actions}
           <span className="apart" />
           {apart}
         </div>

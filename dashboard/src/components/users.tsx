@@ -1,7 +1,7 @@
 import { Button, NativeSelect, TextInput } from '@mantine/core'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { type FormEvent, useState } from 'react'
-import type { InvitedUser, PersonRole, User, Users as UserList } from '../../../src/api/types.ts'
+import type { InvitedUser, UserRole, User, Users as UserList } from '../../../src/api/types.ts'
 import { call, messageOf } from '../api/http.ts'
 import { ConfirmButton } from './confirm-button.tsx'
 import { CopyButton } from './copy-button.tsx'
@@ -9,9 +9,9 @@ import { DataTable } from './data-table.tsx'
 import { Empty, ErrorMessage } from './empty.tsx'
 import { Section } from './section.tsx'
 import { Ago } from './time.tsx'
-import { visible } from './visible-text.ts'
+import { escapeInvisible } from './visible-text.ts'
 
-const ROLES: PersonRole[] = ['viewer', 'operator', 'admin']
+const ROLES: UserRole[] = ['viewer', 'operator', 'admin']
 
 /** Lists and manages users and service accounts. */
 export function Users() {
@@ -43,7 +43,7 @@ export function Users() {
         columns={[
           {
             title: 'Name',
-            cell: ({ name }) => <span className="name">{visible(name)}</span>,
+            cell: ({ name }) => <span className="name">{escapeInvisible(name)}</span>,
             sortBy: ({ name }) => name,
           },
           {
@@ -66,10 +66,10 @@ export function Users() {
               <span className="buttons">
                 <ConfirmButton
                   text="Reset…"
-                  title={`Reset ${visible(user.name)}`}
-                  look="link"
+                  title={`Reset ${escapeInvisible(user.name)}`}
+                  appearance="link"
                   isDangerous
-                  act={async () =>
+                  perform={async () =>
                     setInvited(await call('POST /api/users/{name}/reset', { params: { name: user.name } }))
                   }
                   onDone={renew}
@@ -80,10 +80,10 @@ export function Users() {
                 </ConfirmButton>
                 <ConfirmButton
                   text="Remove…"
-                  title={`Remove ${visible(user.name)}`}
-                  look="quiet"
+                  title={`Remove ${escapeInvisible(user.name)}`}
+                  appearance="quiet"
                   isDangerous
-                  act={() => call('DELETE /api/users/{name}', { params: { name: user.name } })}
+                  perform={() => call('DELETE /api/users/{name}', { params: { name: user.name } })}
                   onDone={renew}
                 >
                   All sessions are revoked on every node within seconds.
@@ -111,7 +111,7 @@ function SsoUsers({ people, onDone }: { people: SsoUser[]; onDone: () => void })
       columns={[
         {
           title: 'SSO user',
-          cell: ({ name }) => <span className="name">{visible(name)}</span>,
+          cell: ({ name }) => <span className="name">{escapeInvisible(name)}</span>,
           sortBy: ({ name }) => name,
         },
         { title: 'Role', cell: ({ role }) => role, sortBy: ({ role }) => ROLES.indexOf(role) },
@@ -123,10 +123,10 @@ function SsoUsers({ people, onDone }: { people: SsoUser[]; onDone: () => void })
           cell: ({ name }) => (
             <ConfirmButton
               text="Sign out…"
-              title={`Sign out ${visible(name)}`}
-              look="quiet"
+              title={`Sign out ${escapeInvisible(name)}`}
+              appearance="quiet"
               isDangerous
-              act={() => call('DELETE /api/users/{name}', { params: { name } })}
+              perform={() => call('DELETE /api/users/{name}', { params: { name } })}
               onDone={onDone}
             >
               All sessions are revoked on every node within seconds. The user can sign in again if the identity provider
@@ -152,7 +152,7 @@ function SignInMethod({ user }: { user: User }) {
 
 function AddUser({ onAdded }: { onAdded: (created: InvitedUser) => void }) {
   const [name, setName] = useState('')
-  const [role, setRole] = useState<PersonRole>('viewer')
+  const [role, setRole] = useState<UserRole>('viewer')
   const adding = useMutation({
     mutationFn: () => call('POST /api/users', { body: { name: name.trim().toLowerCase(), role } }),
     onSuccess: (created) => {
@@ -179,7 +179,7 @@ function AddUser({ onAdded }: { onAdded: (created: InvitedUser) => void }) {
           label="Role"
           data={ROLES}
           value={role}
-          onChange={(event) => setRole(event.currentTarget.value as PersonRole)}
+          onChange={(event) => setRole(event.currentTarget.value as UserRole)}
         />
         <Button type="submit" loading={adding.isPending} disabled={name.trim() === ''}>
           Invite
@@ -195,8 +195,8 @@ function ServiceAccountToken({ name, token }: { name: string; token: string }) {
   return (
     <div className="note form" role="status">
       <span>
-        New token for <b>{visible(name)}</b>. It is valid until the service account is removed, and will not be shown
-        again.
+        New token for <b>{escapeInvisible(name)}</b>. It is valid until the service account is removed, and will not be
+        shown again.
       </span>
       <code className="wrap">{token}</code>
       <div>
@@ -213,7 +213,7 @@ function InvitationLink({ invited: { user, invitation } }: { invited: InvitedUse
   return (
     <div className="note form" role="status">
       <span>
-        Send this single-use link to <b>{visible(user.name)}</b> so that they can set a password. It expires{' '}
+        Send this single-use link to <b>{escapeInvisible(user.name)}</b> so that they can set a password. It expires{' '}
         <Ago at={invitation.ends_at_ms} />
         and will not be shown again.
       </span>
@@ -226,21 +226,21 @@ function InvitationLink({ invited: { user, invitation } }: { invited: InvitedUse
 }
 
 function RoleButton({ user, onDone }: { user: User; onDone: () => void }) {
-  const [role, setRole] = useState<PersonRole>(user.role)
+  const [role, setRole] = useState<UserRole>(user.role)
   return (
     <ConfirmButton
       text={user.program ?? user.role}
-      title={`Change the role of ${visible(user.name)}`}
+      title={`Change the role of ${escapeInvisible(user.name)}`}
       confirm="Change"
-      look="link"
-      act={() => call('PUT /api/users/{name}/role', { params: { name: user.name }, body: { role } })}
+      appearance="link"
+      perform={() => call('PUT /api/users/{name}/role', { params: { name: user.name }, body: { role } })}
       onDone={onDone}
     >
       <NativeSelect
         label="Role"
         data={ROLES}
         value={role}
-        onChange={(event) => setRole(event.currentTarget.value as PersonRole)}
+        onChange={(event) => setRole(event.currentTarget.value as UserRole)}
         mb={8}
       />
       Sessions with the previous role are revoked.

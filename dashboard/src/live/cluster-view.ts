@@ -8,7 +8,7 @@ import type {
   LiveNode,
   MachineMetrics,
   NodeService,
-  ServiceFigures,
+  ServiceStats,
   TimelineEvent,
 } from '../../../src/api/types.ts'
 import type { ProblemGroup } from './problems.ts'
@@ -21,10 +21,10 @@ const CALL_POINTS_MAX = 60
 const EVENTS_MAX = 1_000
 
 type ShownCluster = Pick<ClusterFacts, 'name' | 'node_id' | 'version'>
-type CallStats = Pick<ServiceFigures, 'calls_per_s' | 'error_ratio' | 'p50_ms' | 'p99_ms'>
+type CallStats = Pick<ServiceStats, 'calls_per_s' | 'error_ratio' | 'p50_ms' | 'p99_ms'>
 
 /** Summary of a service across all nodes. Call stats are absent when metrics are unavailable. */
-export type ServiceSummary = Omit<ServiceFigures, keyof CallStats> & Partial<CallStats>
+export type ServiceSummary = Omit<ServiceStats, keyof CallStats> & Partial<CallStats>
 
 /** How the page receives updates: pushed, polled or not at all. */
 export type Connection = 'connecting' | 'live' | 'polling' | 'offline'

@@ -11,13 +11,13 @@ import { ConfirmButton } from '../components/confirm-button.tsx'
 import { CopyButton } from '../components/copy-button.tsx'
 import { DataTable } from '../components/data-table.tsx'
 import { Empty, ErrorMessage } from '../components/empty.tsx'
-import { counted, dateTime, groupHexDigits, shortDigest } from '../components/format.ts'
+import { formatCount, dateTime, groupHexDigits, shortDigest } from '../components/format.ts'
 import { PageLoading } from '../components/loading.tsx'
 import { Facts, Section } from '../components/section.tsx'
 import { Segments } from '../components/segments.tsx'
 import { State } from '../components/state.tsx'
 import { Ago, useNow } from '../components/time.tsx'
-import { visible } from '../components/visible-text.ts'
+import { escapeInvisible } from '../components/visible-text.ts'
 import { useLive } from '../live/use-live.ts'
 
 const CA_EVERY_MS = 5_000
@@ -85,7 +85,7 @@ function Chain({ ca }: { ca: Ca }) {
           <SavePem name={`${ca.cluster}-issuing`} pem={ca.issuing_certificate} />
         </li>
         <li>
-          <h3>{counted(valid.length, 'valid certificate')}</h3>
+          <h3>{formatCount(valid.length, 'valid certificate')}</h3>
           <Facts
             facts={[
               ['Next expiry', next === undefined ? '–' : <Ago at={next} />],
@@ -116,7 +116,7 @@ function SavePem({ name, pem }: { name: string; pem: string }) {
 
 function lifetime(ms: number): string {
   const days = ms / 86_400_000
-  return days >= 2 ? counted(Math.round(days), 'day') : counted(Math.round(ms / 3_600_000), 'hour')
+  return days >= 2 ? formatCount(Math.round(days), 'day') : formatCount(Math.round(ms / 3_600_000), 'hour')
 }
 
 const ROTATION_EVERY_MS = 3_000
@@ -154,7 +154,7 @@ function Rotation({ isAdmin }: { isAdmin: boolean }) {
               text="Renew all certificates"
               title="Rotate the issuing CA"
               confirm="Rotate"
-              act={() => call('POST /api/ca/rotation', { body: { kind: 'issuing' } })}
+              perform={() => call('POST /api/ca/rotation', { body: { kind: 'issuing' } })}
               onDone={onDone}
             >
               This creates a new issuing CA, issues a new certificate to every node and revokes the old CA. There is no
@@ -162,11 +162,11 @@ function Rotation({ isAdmin }: { isAdmin: boolean }) {
             </ConfirmButton>
             <ConfirmButton
               text="Rotate root CA…"
-              look="harm"
+              appearance="harm"
               title="Rotate the root CA"
               confirm="Rotate"
               isDangerous
-              act={() => call('POST /api/ca/rotation', { body: { kind: 'root' } })}
+              perform={() => call('POST /api/ca/rotation', { body: { kind: 'root' } })}
               onDone={onDone}
             >
               This creates a new root CA, distributes it to every node, issues new certificates and then retires the old
@@ -192,7 +192,7 @@ function Rotation({ isAdmin }: { isAdmin: boolean }) {
             </div>
             {isInProgress(rotation) && (
               <div>
-                {rotation.nodes_followed} of {counted(rotation.nodes_total, 'node')} updated
+                {rotation.nodes_followed} of {formatCount(rotation.nodes_total, 'node')} updated
                 <progress
                   value={rotation.nodes_followed}
                   max={Math.max(1, rotation.nodes_total)}
@@ -202,11 +202,11 @@ function Rotation({ isAdmin }: { isAdmin: boolean }) {
             )}
             {rotation.waiting_for.map(({ node_id: node, status, missing }) => (
               <p key={node} className="muted wrap">
-                {visible(node)} ({status}) {MISSING[missing] ?? missing}
+                {escapeInvisible(node)} ({status}) {MISSING[missing] ?? missing}
               </p>
             ))}
             {rotation.left_behind.length > 0 && (
-              <p className="muted wrap">Skipped: {visible(rotation.left_behind.join(', '))}</p>
+              <p className="muted wrap">Skipped: {escapeInvisible(rotation.left_behind.join(', '))}</p>
             )}
             {isAdmin && isInProgress(rotation) && rotation.waiting_for.length > 0 && (
               <div>
@@ -214,7 +214,7 @@ function Rotation({ isAdmin }: { isAdmin: boolean }) {
                   text="Skip these nodes"
                   title="Continue without the remaining nodes"
                   isDangerous
-                  act={() => call('POST /api/ca/rotation/finish', { body: { force: true } })}
+                  perform={() => call('POST /api/ca/rotation/finish', { body: { force: true } })}
                   onDone={onDone}
                 >
                   Other nodes will reject the certificates of the skipped nodes. When a skipped node returns, it fetches
@@ -269,7 +269,7 @@ function Issued({ ca, isAdmin }: { ca: Ca; isAdmin: boolean }) {
         columns={[
           {
             title: 'Node',
-            cell: (row) => <span className="name">{visible(row.names?.join(', ') ?? row.node_id)}</span>,
+            cell: (row) => <span className="name">{escapeInvisible(row.names?.join(', ') ?? row.node_id)}</span>,
             sortBy: (row) => row.node_id,
           },
           { title: 'State', cell: (row) => <State word={stateOf(row, now)} />, sortBy: (row) => stateOf(row, now) },
@@ -315,9 +315,9 @@ function Issued({ ca, isAdmin }: { ca: Ca; isAdmin: boolean }) {
                   {row.revoked_at_ms === undefined && (
                     <ConfirmButton
                       text="Renew"
-                      look="link"
-                      title={`Renew the certificate of ${visible(row.node_id)}`}
-                      act={() => renew(row.node_id)}
+                      appearance="link"
+                      title={`Renew the certificate of ${escapeInvisible(row.node_id)}`}
+                      perform={() => renew(row.node_id)}
                       onDone={onDone}
                     >
                       The node generates a new key and renews its certificate now instead of waiting until it is due.
@@ -327,10 +327,10 @@ function Issued({ ca, isAdmin }: { ca: Ca; isAdmin: boolean }) {
                   {row.revoked_at_ms === undefined && (
                     <ConfirmButton
                       text="Revoke…"
-                      look="quiet"
-                      title={`Revoke the certificates of ${visible(row.node_id)}`}
+                      appearance="quiet"
+                      title={`Revoke the certificates of ${escapeInvisible(row.node_id)}`}
                       isDangerous
-                      act={() => call('DELETE /api/nodes/{id}/certificates', { params: { id: row.node_id } })}
+                      perform={() => call('DELETE /api/nodes/{id}/certificates', { params: { id: row.node_id } })}
                       onDone={onDone}
                     >
                       All certificates of this node are revoked. Other nodes reject this node immediately, and it must
@@ -340,10 +340,10 @@ function Issued({ ca, isAdmin }: { ca: Ca; isAdmin: boolean }) {
                   )}
                   <ConfirmButton
                     text="Ban…"
-                    look="quiet"
-                    title={`Ban ${visible(row.node_id)}`}
+                    appearance="quiet"
+                    title={`Ban ${escapeInvisible(row.node_id)}`}
                     isDangerous
-                    act={() => call('POST /api/nodes/{id}/ban', { params: { id: row.node_id }, body: {} })}
+                    perform={() => call('POST /api/nodes/{id}/ban', { params: { id: row.node_id }, body: {} })}
                     onDone={onDone}
                   >
                     All certificates of this node are revoked, and its name and keys are rejected from now on, even with
@@ -419,9 +419,9 @@ function Banned({ isAdmin }: { isAdmin: boolean }) {
         keyOf={(row) => row.node_id}
         empty={null}
         columns={[
-          { title: 'Node', cell: (row) => <span className="name">{visible(row.node_id)}</span> },
+          { title: 'Node', cell: (row) => <span className="name">{escapeInvisible(row.node_id)}</span> },
           { title: 'Since', cell: (row) => <Ago at={row.banned_at_ms} /> },
-          { title: 'Reason', kind: 'wide grow', cell: ({ reason }) => visible(reason ?? '') },
+          { title: 'Reason', kind: 'wide grow', cell: ({ reason }) => escapeInvisible(reason ?? '') },
           {
             title: '',
             cell: (row) =>
@@ -429,9 +429,9 @@ function Banned({ isAdmin }: { isAdmin: boolean }) {
                 <span className="buttons">
                   <ConfirmButton
                     text="Unban"
-                    look="link"
-                    title={`Unban ${visible(row.node_id)}`}
-                    act={() => call('DELETE /api/nodes/{id}/ban', { params: { id: row.node_id } })}
+                    appearance="link"
+                    title={`Unban ${escapeInvisible(row.node_id)}`}
+                    perform={() => call('DELETE /api/nodes/{id}/ban', { params: { id: row.node_id } })}
                     onDone={() => void queries.invalidateQueries()}
                   >
                     To rejoin, the node needs a new key and either approval or a newly created join token.

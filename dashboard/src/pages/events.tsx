@@ -14,7 +14,7 @@ import { PanelLoading } from '../components/loading.tsx'
 import { Segments } from '../components/segments.tsx'
 import { State } from '../components/state.tsx'
 import { TimelineRows } from '../components/alerts/timeline.tsx'
-import { visible } from '../components/visible-text.ts'
+import { escapeInvisible } from '../components/visible-text.ts'
 import { useSearchParams } from '../live/search-params.ts'
 import { useCluster, useLive } from '../live/use-live.ts'
 
@@ -200,14 +200,14 @@ function Audit() {
         { title: '#', kind: 'num', cell: ({ seq }) => <span className="muted">{seq}</span> },
         { title: 'Time', cell: ({ time }) => <span className="mono">{dateTime(time)}</span> },
         { title: 'Node', cell: ({ node_id: node }) => node },
-        { title: 'Actor', cell: ({ who }) => visible(who) },
-        { title: 'Action', cell: ({ act }) => <span className="mono">{visible(act)}</span> },
-        { title: 'Target', kind: 'wide', cell: ({ target }) => visible(target ?? '') },
+        { title: 'Actor', cell: ({ who }) => escapeInvisible(who) },
+        { title: 'Action', cell: ({ act }) => <span className="mono">{escapeInvisible(act)}</span> },
+        { title: 'Target', kind: 'wide', cell: ({ target }) => escapeInvisible(target ?? '') },
         {
           title: 'Outcome',
           cell: ({ phase, outcome }) => (outcome ? <State word={outcome} /> : <span className="muted">{phase}</span>),
         },
-        { title: 'Details', kind: 'wide grow', cell: ({ detail }) => visible(detail ?? '') },
+        { title: 'Details', kind: 'wide grow', cell: ({ detail }) => escapeInvisible(detail ?? '') },
       ]}
     />
   )

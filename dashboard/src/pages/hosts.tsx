@@ -4,14 +4,14 @@ import { messageOf } from '../api/http.ts'
 import { PageHeader } from '../components/page-header.tsx'
 import { type Column, DataTable } from '../components/data-table.tsx'
 import { Empty, ErrorMessage } from '../components/empty.tsx'
-import { amount, milliseconds } from '../components/format.ts'
+import { formatAmount, milliseconds } from '../components/format.ts'
 import { GatewayTable } from '../components/hosts/gateways.tsx'
 import { HostButton } from '../components/hosts/host-form.tsx'
 import { SiteLink } from '../components/hosts/host-links.tsx'
 import { CertificateText, HostTarget, HostView } from '../components/hosts/host-view.tsx'
 import { PageLoading } from '../components/loading.tsx'
 import { State } from '../components/state.tsx'
-import { visible } from '../components/visible-text.ts'
+import { escapeInvisible } from '../components/visible-text.ts'
 import { hostState, useHosts } from '../live/use-hosts.ts'
 
 const route = getRouteApi('/hosts')
@@ -34,7 +34,7 @@ export function HostsPage() {
         lead={
           chosen === undefined
             ? 'Hostnames that gateways route to your services.'
-            : `Host ${visible(chosen)} no longer exists.`
+            : `Host ${escapeInvisible(chosen)} no longer exists.`
         }
         action={<HostButton />}
       >
@@ -67,7 +67,7 @@ const COLUMNS: Column<Host>[] = [
     kind: 'grow',
     cell: ({ host }) => (
       <Link to="/hosts" search={{ host }} className="name" title={host}>
-        {visible(host)}
+        {escapeInvisible(host)}
       </Link>
     ),
     sortBy: ({ host }) => host,
@@ -86,7 +86,7 @@ const COLUMNS: Column<Host>[] = [
   {
     title: 'Requests/s',
     kind: 'num wide',
-    cell: (host) => amount(host.requests_per_s),
+    cell: (host) => formatAmount(host.requests_per_s),
     sortBy: (host) => host.requests_per_s ?? -1,
   },
   {

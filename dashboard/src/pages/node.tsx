@@ -11,7 +11,7 @@ import { CopyButton } from '../components/copy-button.tsx'
 import { DataTable } from '../components/data-table.tsx'
 import { DiskUseSection } from '../components/nodes/disk-use.tsx'
 import { Empty } from '../components/empty.tsx'
-import { amount, bytes, milliseconds, toUnixMs, percent, shortDigest } from '../components/format.ts'
+import { formatAmount, bytes, milliseconds, toUnixMs, percent, shortDigest } from '../components/format.ts'
 import { GraphLanes, type GraphOf, useMetricsHistory } from '../components/graphs/graph-lanes.tsx'
 import { PageLoading } from '../components/loading.tsx'
 import { Facts, Section } from '../components/section.tsx'
@@ -20,7 +20,7 @@ import { ShortLog } from '../components/logs/short-log.tsx'
 import { State, toneOf } from '../components/state.tsx'
 import { Ago } from '../components/time.tsx'
 import { ProblemHeader } from '../components/alerts/problem-header.tsx'
-import { visible } from '../components/visible-text.ts'
+import { escapeInvisible } from '../components/visible-text.ts'
 import { WhyButton } from '../components/alerts/why.tsx'
 import type { Problem } from '../live/problems.ts'
 import { useDeployments } from '../live/use-deployments.ts'
@@ -42,7 +42,7 @@ export function NodePage() {
   if (!node) {
     return (
       <PageHeader
-        title={`Node ${visible(nodeId)} not found`}
+        title={`Node ${escapeInvisible(nodeId)} not found`}
         crumb={NODES}
         lead={
           <>
@@ -55,7 +55,7 @@ export function NodePage() {
       />
     )
   }
-  const acts = <DrainButton node={node} />
+  const actions = <DrainButton node={node} />
   const dangerousActions = <RemoveButton node={node} />
   return (
     <>
@@ -64,7 +64,7 @@ export function NodePage() {
           trouble={trouble}
           status={undefined}
           crumb={NODES}
-          acts={acts}
+          actions={actions}
           dangerousActions={dangerousActions}
         />
       ) : (
@@ -73,9 +73,9 @@ export function NodePage() {
           tone={toneOf(node.status)}
           since={stateWord(node)}
           crumb={NODES}
-          acts={
+          actions={
             <>
-              {acts}
+              {actions}
               <WhyButton why={why} />
             </>
           }
@@ -113,9 +113,9 @@ function RemoveButton({ node: { node_id: nodeId, status } }: { node: LiveNode })
       text="Remove from cluster…"
       title={`Remove ${nodeId}`}
       confirm="Remove"
-      look="harm"
+      appearance="harm"
       isDangerous
-      act={remove}
+      perform={remove}
     >
       Use this for a machine that is permanently gone. Its certificates are revoked, its services move to other nodes,
       its queued tasks never run, and its alerts stop. If it comes back, it must join again.
@@ -132,7 +132,7 @@ function DrainButton({ node: { node_id: nodeId, drain } }: { node: LiveNode }) {
         key="drain"
         text="Drain…"
         title={`Drain ${nodeId}`}
-        act={() => call('POST /api/nodes/{id}/drain', { params: { id: nodeId } })}
+        perform={() => call('POST /api/nodes/{id}/drain', { params: { id: nodeId } })}
       >
         All deployed services move to other nodes, and nothing is placed here until you undrain the node. Tasks do not
         move, so keep the node running until it shows as drained.
@@ -144,8 +144,8 @@ function DrainButton({ node: { node_id: nodeId, drain } }: { node: LiveNode }) {
       key="undrain"
       text="Undrain"
       title={`Undrain ${nodeId}`}
-      look="main"
-      act={() => call('POST /api/nodes/{id}/undrain', { params: { id: nodeId } })}
+      appearance="main"
+      perform={() => call('POST /api/nodes/{id}/undrain', { params: { id: nodeId } })}
     >
       Services can be placed on this node again.
     </ConfirmButton>
@@ -186,7 +186,7 @@ function Graphs({ node, trouble }: { node: LiveNode; trouble: Problem | undefine
       format: bytes,
       base: 1_024,
     },
-    { title: 'Load', lines: [{ name: 'Load', field: 'load_1' }], format: amount },
+    { title: 'Load', lines: [{ name: 'Load', field: 'load_1' }], format: formatAmount },
     { title: 'Event loop delay', lines: [{ name: 'Delay', field: 'loop_lag_ms' }], format: milliseconds },
   ]
   const marks = deployments
@@ -216,9 +216,9 @@ function NodeServices({ node }: { node: LiveNode }) {
   const reported = useCluster((view) => view.nodeServices[node.node_id])
   const isSilent = node.status === 'dead'
   const rows = Object.entries(node.services)
-    .map(([name, service]) => ({ name, ...service, told: reported?.[name] }))
+    .map(([name, service]) => ({ name, ...service, metrics: reported?.[name] }))
     // Sort by memory usage, so that services that have their own process come first. Users are usually most interested in those services.
-    .sort((a, b) => (b.told?.memory_bytes ?? -1) - (a.told?.memory_bytes ?? -1) || a.name.localeCompare(b.name))
+    .sort((a, b) => (b.metrics?.memory_bytes ?? -1) - (a.metrics?.memory_bytes ?? -1) || a.name.localeCompare(b.name))
   return (
     <Section title="Services" note={`${rows.length}`}>
       <DataTable
@@ -236,7 +236,7 @@ function NodeServices({ node }: { node: LiveNode }) {
             kind: 'grow',
             cell: ({ name, description }) => (
               <Link to="/services/$service" params={{ service: name }} className="name" title={description}>
-                {visible(name)}
+                {escapeInvisible(name)}
               </Link>
             ),
             sortBy: ({ name }) => name,
@@ -247,19 +247,19 @@ function NodeServices({ node }: { node: LiveNode }) {
             cell: ({ status }) => <State word={isSilent ? 'unknown' : status} />,
             sortBy: ({ status }) => status,
           },
-          { title: 'Version', kind: 'wide', cell: ({ version }) => visible(versionText(version)) },
+          { title: 'Version', kind: 'wide', cell: ({ version }) => escapeInvisible(versionText(version)) },
           stat('CPU', ({ cpu_percent: value }) => (isSilent ? undefined : value), percent),
           stat('Memory', ({ memory_bytes: value }) => (isSilent ? undefined : value), bytes),
           {
             title: '',
             kind: 'num',
-            cell: ({ name, told }) => (
+            cell: ({ name, metrics }) => (
               <span className="buttons">
                 <Link className="link" to="/logs" search={{ node: node.node_id, service: name }}>
                   Logs
                 </Link>
                 {!isSilent && (
-                  <NodeServiceButtons nodeId={node.node_id} service={name} isRunning={told?.wanted !== 0} />
+                  <NodeServiceButtons nodeId={node.node_id} service={name} isRunning={metrics?.wanted !== 0} />
                 )}
               </span>
             ),
@@ -275,12 +275,12 @@ function stat(
   of: (reported: NodeService) => number | undefined,
   format: (value: number | undefined) => string,
 ) {
-  const valueOf = ({ told }: { told: NodeService | undefined }): number | undefined => told && of(told)
+  const valueOf = ({ metrics }: { metrics: NodeService | undefined }): number | undefined => metrics && of(metrics)
   return {
     title,
     kind: 'num wide',
-    cell: (row: { told: NodeService | undefined }) => format(valueOf(row)),
-    sortBy: (row: { told: NodeService | undefined }) => valueOf(row) ?? -1,
+    cell: (row: { metrics: NodeService | undefined }) => format(valueOf(row)),
+    sortBy: (row: { metrics: NodeService | undefined }) => valueOf(row) ?? -1,
   }
 }
 
@@ -294,13 +294,13 @@ function NodeFacts({ node }: { node: LiveNode }) {
   return (
     <Facts
       facts={[
-        ['Role', [node.role, ...labels.map(([key, value]) => `${key}=${value}`)].map(visible).join(', ')],
+        ['Role', [node.role, ...labels.map(([key, value]) => `${key}=${value}`)].map(escapeInvisible).join(', ')],
         [
           'Address',
           <span className="mono">{node.addresses.map((address) => `${address}:${node.port}`).join(' ')}</span>,
         ],
         ...(node.paths
-          ? [['Network', visible(describePaths(node.paths).join('; '))] as [string, React.ReactNode]]
+          ? [['Network', escapeInvisible(describePaths(node.paths).join('; '))] as [string, React.ReactNode]]
           : []),
         ['P2P Core', `${metadata.version}, ${metadata.cpus} CPUs`],
         ['Started', <Ago at={metadata.started_at} />],

@@ -4,14 +4,14 @@ import { hasRole } from '../api/session.ts'
 import { PageHeader } from '../components/page-header.tsx'
 import { type Column, DataTable } from '../components/data-table.tsx'
 import { Empty } from '../components/empty.tsx'
-import { amount, counted, percent } from '../components/format.ts'
+import { formatAmount, formatCount, percent } from '../components/format.ts'
 import { Coordinators } from '../components/nodes/coordinators.tsx'
 import { JoinTokens, PendingNodes } from '../components/nodes/joining.tsx'
 import { NetworkPaths } from '../components/nodes/network-paths.tsx'
 import { PageLoading } from '../components/loading.tsx'
 import { NodeState } from '../components/state.tsx'
 import { Ago } from '../components/time.tsx'
-import { visible } from '../components/visible-text.ts'
+import { escapeInvisible } from '../components/visible-text.ts'
 import type { ClusterView } from '../live/cluster-view.ts'
 import { usePending } from '../components/nodes/pending.tsx'
 import { isQuiet, nodesWithProblems, type Problem, problemOfNode } from '../live/problems.ts'
@@ -33,7 +33,7 @@ export function NodesPage() {
   return (
     <>
       <PageHeader
-        title={counted(members.length, 'node')}
+        title={formatCount(members.length, 'node')}
         {...(summary && { since: <span className={summary.tone}>{summary.text}</span> })}
       />
       <div className="page">
@@ -112,7 +112,9 @@ function columnsOf(metrics: ClusterView['metrics'], troubles: readonly Problem[]
       cell: ({ node_id }) => {
         const own = problemOfNode(troubles, node_id)
         const failing = troubles.filter(({ nodes }) => nodes.includes(node_id))
-        const text = visible(own?.note.replace(/^is /, '') ?? failing.map(({ headline }) => headline).join(', '))
+        const text = escapeInvisible(
+          own?.note.replace(/^is /, '') ?? failing.map(({ headline }) => headline).join(', '),
+        )
         return (
           <span className={own?.tone ?? 'muted'} title={text}>
             {text}
@@ -130,7 +132,7 @@ function columnsOf(metrics: ClusterView['metrics'], troubles: readonly Problem[]
     stat('CPU', 'num', (known) => known.cpu_percent, percent),
     stat('Memory', 'num', (known) => known.memory.percent, percent),
     stat('Disk', 'num wide', (known) => known.disk?.percent, percent),
-    stat('Load', 'num widest', (known) => known.load_average?.[0], amount),
+    stat('Load', 'num widest', (known) => known.load_average?.[0], formatAmount),
     {
       title: 'Services',
       kind: 'num wide',

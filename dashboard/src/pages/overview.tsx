@@ -4,7 +4,7 @@ import { PageHeader } from '../components/page-header.tsx'
 import { Calls, Meter } from '../components/services/calls.tsx'
 import { type Column, DataTable } from '../components/data-table.tsx'
 import { Empty } from '../components/empty.tsx'
-import { counted, duration, toUnixMs, percent } from '../components/format.ts'
+import { formatCount, duration, toUnixMs, percent } from '../components/format.ts'
 import { PageLoading } from '../components/loading.tsx'
 import { NewDeployButton } from '../components/deploy/new-deploy-button.tsx'
 import { LastDay, LastHour } from '../components/graphs/overview-lanes.tsx'
@@ -147,7 +147,7 @@ function HealthyHeader({ services, nodes }: { services: readonly ShownService[];
       })}
       lead={
         <>
-          {counted(userServices, 'service')} on {counted(nodes, 'node')}.
+          {formatCount(userServices, 'service')} on {formatCount(nodes, 'node')}.
           {nextFull && (
             <>
               {' '}
@@ -167,8 +167,8 @@ function HealthyHeader({ services, nodes }: { services: readonly ShownService[];
 /** Formats a forecast with suitably low precision: `5 hours`, `9 days`, `7 weeks`. */
 function longTime(ms: number): string {
   const days = ms / DAY_MS
-  if (days < 2) return counted(Math.max(1, Math.round(days * 24)), 'hour')
-  return days < 21 ? counted(Math.round(days), 'day') : counted(Math.round(days / 7), 'week')
+  if (days < 2) return formatCount(Math.max(1, Math.round(days * 24)), 'hour')
+  return days < 21 ? formatCount(Math.round(days), 'day') : formatCount(Math.round(days / 7), 'week')
 }
 
 /** Sorts unhealthy services first, then by call rate. */

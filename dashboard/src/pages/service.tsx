@@ -6,7 +6,7 @@ import { ApiError, call } from '../api/http.ts'
 import { PageHeader } from '../components/page-header.tsx'
 import { DeployButton } from '../components/deploy/deploy.tsx'
 import { Empty } from '../components/empty.tsx'
-import { amount, bytes, milliseconds, toUnixMs, percent } from '../components/format.ts'
+import { formatAmount, bytes, milliseconds, toUnixMs, percent } from '../components/format.ts'
 import { type GraphGroup, GraphLanes, useMetricsHistory } from '../components/graphs/graph-lanes.tsx'
 import { ServiceAddresses } from '../components/hosts/host-links.tsx'
 import { Instances } from '../components/services/instances.tsx'
@@ -25,7 +25,7 @@ import { ShortLog } from '../components/logs/short-log.tsx'
 import { For } from '../components/time.tsx'
 import { ProblemHeader } from '../components/alerts/problem-header.tsx'
 import { VersionHistory } from '../components/deploy/version-history.tsx'
-import { visible } from '../components/visible-text.ts'
+import { escapeInvisible } from '../components/visible-text.ts'
 import { WhyButton } from '../components/alerts/why.tsx'
 import type { ShownService } from '../live/shown-service.ts'
 import { useCluster } from '../live/use-live.ts'
@@ -54,7 +54,7 @@ export function ServicePage() {
     return (
       <>
         <PageHeader
-          title={`Service ${visible(name)} not found`}
+          title={`Service ${escapeInvisible(name)} not found`}
           crumb={SERVICES}
           lead="It may have been removed or renamed."
         />
@@ -109,9 +109,9 @@ const TABS = [
 ] as const
 
 /** Returns null for a service that has no deployment, which is not an error. */
-async function orNull<T>(answer: Promise<T>): Promise<T | null> {
+async function orNull<T>(response: Promise<T>): Promise<T | null> {
   try {
-    return await answer
+    return await response
   } catch (error) {
     if (error instanceof ApiError && (error.status === 404 || error.status === 403)) return null
     throw error
@@ -165,7 +165,7 @@ function Head({
   }
   return (
     <PageHeader
-      title={visible(name)}
+      title={escapeInvisible(name)}
       tone={isStopped ? 'off' : (shown?.tone ?? 'off')}
       crumb={SERVICES}
       since={
@@ -180,9 +180,9 @@ function Head({
       {...(status === undefined
         ? { lead: 'This service runs as part of its nodes and was not installed with p2p deploy.' }
         : leadOf(status))}
-      acts={
+      actions={
         <>
-          {status && (isStopped ? <StartButton service={name} look="main" /> : <RestartButton status={status} />)}
+          {status && (isStopped ? <StartButton service={name} appearance="main" /> : <RestartButton status={status} />)}
           {deployButton}
           <WhyButton why={why} />
           {status && (
@@ -198,7 +198,7 @@ function Head({
 }
 
 function leadOf(status: DeploymentStatus): { lead?: string } {
-  const lead = moveText(status) ?? visible(status.problems.join(' '))
+  const lead = moveText(status) ?? escapeInvisible(status.problems.join(' '))
   return lead === '' ? {} : { lead }
 }
 
@@ -255,7 +255,7 @@ function Graphs(props: { name: string; shown: ShownService | undefined; marks: {
       {
         title: 'Restarts',
         lines: [{ name: 'Restarts', field: 'restarts' }],
-        format: amount,
+        format: formatAmount,
         isCounter: true,
         tone: usage.some(({ restarts }) => restarts !== usage[0]?.restarts) ? 'bad' : undefined,
       },
@@ -272,7 +272,7 @@ function Graphs(props: { name: string; shown: ShownService | undefined; marks: {
           { name: 'all', field: 'calls_per_s' },
           { name: 'failed', field: 'errors_per_s' },
         ],
-        format: amount,
+        format: formatAmount,
       },
       {
         title: 'Latency',

@@ -4,13 +4,13 @@ import { PageHeader } from '../components/page-header.tsx'
 import { type Column, DataTable } from '../components/data-table.tsx'
 import { NewDeployButton } from '../components/deploy/new-deploy-button.tsx'
 import { Empty } from '../components/empty.tsx'
-import { counted } from '../components/format.ts'
+import { formatCount } from '../components/format.ts'
 import { PageLoading } from '../components/loading.tsx'
 import { reasonSentence } from '../components/alerts/reason.ts'
 import { RestartButton } from '../components/services/service-control.tsx'
 import { callsColumn, FAILED, LATENCY, RUNNING, SERVICE_NAME, VERSION } from '../components/services/service-table.tsx'
 import { Ago, For, useNow } from '../components/time.tsx'
-import { visible } from '../components/visible-text.ts'
+import { escapeInvisible } from '../components/visible-text.ts'
 import { useSearchParams, useFields } from '../live/search-params.ts'
 import { isUnhealthy, type ShownService } from '../live/shown-service.ts'
 import { useCluster } from '../live/use-live.ts'
@@ -56,7 +56,7 @@ export function ServicesPage() {
   return (
     <>
       <PageHeader
-        title={counted(services.filter(({ isBuiltIn }) => !isBuiltIn).length, 'service')}
+        title={formatCount(services.filter(({ isBuiltIn }) => !isBuiltIn).length, 'service')}
         {...(all.length > 0 && {
           since: (
             <span className={all.some(({ tone }) => tone === 'bad') ? 'bad' : 'warn'}>{all.length} unhealthy</span>
@@ -152,7 +152,7 @@ const BROKEN: Column<ShownService>[] = [
   {
     title: 'Reason',
     kind: 'wide grow',
-    cell: ({ reason }) => <span title={visible(reason)}>{visible(reasonSentence(reason))}</span>,
+    cell: ({ reason }) => <span title={escapeInvisible(reason)}>{escapeInvisible(reasonSentence(reason))}</span>,
   },
   {
     title: '',
@@ -166,7 +166,7 @@ const BROKEN: Column<ShownService>[] = [
         >
           Logs
         </Link>
-        {status && <RestartButton status={status} look="link" />}
+        {status && <RestartButton status={status} appearance="link" />}
       </span>
     ),
   },

@@ -228,9 +228,9 @@ function Sessions({ account }: { account: Account }) {
                   <ConfirmButton
                     text="Sign out…"
                     title="Sign out this session"
-                    look="quiet"
+                    appearance="quiet"
                     isDangerous
-                    act={() => call('DELETE /auth/sessions/{id}', { params: { id: row.id } })}
+                    perform={() => call('DELETE /auth/sessions/{id}', { params: { id: row.id } })}
                     onDone={renew}
                   >
                     The client that uses this session must sign in again.

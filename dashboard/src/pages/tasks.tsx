@@ -5,12 +5,12 @@ import { hasRole } from '../api/session.ts'
 import { ConfirmButton } from '../components/confirm-button.tsx'
 import { type Column, DataTable } from '../components/data-table.tsx'
 import { Empty } from '../components/empty.tsx'
-import { counted, shortTime } from '../components/format.ts'
+import { formatCount, shortTime } from '../components/format.ts'
 import { PageLoading } from '../components/loading.tsx'
 import { PageHeader } from '../components/page-header.tsx'
 import { State } from '../components/state.tsx'
 import { Ago, useNow } from '../components/time.tsx'
-import { visible } from '../components/visible-text.ts'
+import { escapeInvisible } from '../components/visible-text.ts'
 import { useCluster, useLive } from '../live/use-live.ts'
 
 type Task = TaskList['tasks'][number] & { node: string }
@@ -50,16 +50,16 @@ export function TasksPage() {
   return (
     <>
       <PageHeader
-        title={counted(total, 'task')}
+        title={formatCount(total, 'task')}
         {...(dead > 0 && { since: <span className="bad">{dead} dead-lettered</span> })}
         lead="A task is a call that is retried until it succeeds. It is dead-lettered after its last attempt."
         {...(isOperator &&
-          dead > 0 && { acts: <TaskButtons what={counted(dead, 'dead-lettered task')} nodes={holders} /> })}
+          dead > 0 && { actions: <TaskButtons what={formatCount(dead, 'dead-lettered task')} nodes={holders} /> })}
       />
       <div className="page">
         {unknown.map(({ node, unknown: reason }) => (
           <p key={node} className="warn" role="status">
-            The tasks on {node} are unknown and not counted: {visible(reason)}
+            The tasks on {node} are unknown and not counted: {escapeInvisible(reason)}
           </p>
         ))}
         <DataTable
@@ -97,7 +97,7 @@ function columnsAt(nowMs: number): Column<Task>[] {
     { title: 'Task', kind: 'wide', cell: ({ task }) => <span className="mono">{task}</span> },
     {
       title: 'Method',
-      cell: ({ method }) => <span className="name">{visible(method)}</span>,
+      cell: ({ method }) => <span className="name">{escapeInvisible(method)}</span>,
       sortBy: (task) => task.method,
     },
     {
@@ -125,7 +125,7 @@ function columnsAt(nowMs: number): Column<Task>[] {
     {
       title: 'Last error',
       kind: 'wide grow',
-      cell: ({ reason }) => <span title={visible(reason)}>{visible(reason)}</span>,
+      cell: ({ reason }) => <span title={escapeInvisible(reason)}>{escapeInvisible(reason)}</span>,
     },
   ]
 }
@@ -151,23 +151,23 @@ function TaskButtons({ what, nodes, task }: { what: string; nodes: readonly stri
     if (failures.length > 0) throw new Error(failures.join('. '))
     if (task && responses[0]?.result?.changed === 0) throw new Error('The task has already completed or been dropped.')
   }
-  const reason = task?.reason ? ` Last error: ${visible(task.reason)}` : ''
+  const reason = task?.reason ? ` Last error: ${escapeInvisible(task.reason)}` : ''
   return (
     <>
       <ConfirmButton
         text={task ? 'Retry' : 'Retry all dead-lettered'}
         title={`Retry ${what}`}
-        look={task ? 'link' : 'main'}
-        act={change('system/retry_tasks')}
+        appearance={task ? 'link' : 'main'}
+        perform={change('system/retry_tasks')}
       >
         The next attempt starts now.{reason}
       </ConfirmButton>
       <ConfirmButton
         text={task ? 'Drop…' : 'Drop all dead-lettered…'}
         title={`Drop ${what}`}
-        look={task ? 'quiet' : 'harm'}
+        appearance={task ? 'quiet' : 'harm'}
         isDangerous
-        act={change('system/drop_tasks')}
+        perform={change('system/drop_tasks')}
       >
         A dropped task never runs and cannot be restored.
       </ConfirmButton>

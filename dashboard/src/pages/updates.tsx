@@ -8,14 +8,14 @@ import { CopyButton } from '../components/copy-button.tsx'
 import { DataTable } from '../components/data-table.tsx'
 import { DeployButton, useArtifacts } from '../components/deploy/deploy.tsx'
 import { Empty, ErrorMessage } from '../components/empty.tsx'
-import { bytes, counted, shortDigest } from '../components/format.ts'
+import { bytes, formatCount, shortDigest } from '../components/format.ts'
 import { PageLoading } from '../components/loading.tsx'
 import { NewDeployButton } from '../components/deploy/new-deploy-button.tsx'
 import { RolloutProgress, RolloutState } from '../components/deploy/rollout.tsx'
 import { Facts, Section } from '../components/section.tsx'
 import { Mark } from '../components/state.tsx'
 import { Ago } from '../components/time.tsx'
-import { actorName, visible } from '../components/visible-text.ts'
+import { actorName, escapeInvisible } from '../components/visible-text.ts'
 import { useDeployments } from '../live/use-deployments.ts'
 import { useCluster } from '../live/use-live.ts'
 
@@ -40,7 +40,11 @@ export function UpdatesPage() {
             {running.map(
               ({ deployment, rollout }) =>
                 rollout && (
-                  <RolloutProgress key={deployment.service} rollout={rollout} what={visible(deployment.service)} />
+                  <RolloutProgress
+                    key={deployment.service}
+                    rollout={rollout}
+                    what={escapeInvisible(deployment.service)}
+                  />
                 ),
             )}
           </Section>
@@ -83,14 +87,14 @@ function Deployments({ rows }: { rows: DeploymentStatus[] }) {
             title: 'Service',
             cell: ({ deployment: { service } }) => (
               <Link to="/services/$service" params={{ service }} className="name">
-                {visible(service)}
+                {escapeInvisible(service)}
               </Link>
             ),
             sortBy: ({ deployment }) => deployment.service,
           },
           {
             title: 'Version',
-            cell: ({ deployment }) => <span className="mono">{visible(versionText(deployment.version))}</span>,
+            cell: ({ deployment }) => <span className="mono">{escapeInvisible(versionText(deployment.version))}</span>,
           },
           {
             title: 'Last rollout',
@@ -109,14 +113,14 @@ function Deployments({ rows }: { rows: DeploymentStatus[] }) {
             title: 'Reason',
             kind: 'wide grow',
             cell: ({ deployment, rollout }) => {
-              const text = visible(rollout?.reason ?? deployment.reason)
+              const text = escapeInvisible(rollout?.reason ?? deployment.reason)
               return <span title={text}>{text}</span>
             },
           },
           {
             title: '',
             kind: 'num',
-            cell: (status) => <DeployButton service={status.deployment.service} status={status} look="link" />,
+            cell: (status) => <DeployButton service={status.deployment.service} status={status} appearance="link" />,
           },
         ]}
       />
@@ -135,7 +139,7 @@ function ReleaseStatus({ upgrade }: { upgrade: Rollout | undefined }) {
           facts={versions.map(([version, members]) => [
             version,
             <>
-              <Mark tone={versions.length === 1 ? 'ok' : 'warn'} /> {counted(members.length, 'node')}
+              <Mark tone={versions.length === 1 ? 'ok' : 'warn'} /> {formatCount(members.length, 'node')}
               {versions.length > 1 && (
                 <span className="muted">: {members.map(({ node_id: id }) => id).join(', ')}</span>
               )}
@@ -144,13 +148,13 @@ function ReleaseStatus({ upgrade }: { upgrade: Rollout | undefined }) {
         />
         {upgrade && upgrade.state !== 'running' && (
           <p>
-            <RolloutState state={upgrade.state} /> {visible(upgrade.to_version)}{' '}
+            <RolloutState state={upgrade.state} /> {escapeInvisible(upgrade.to_version)}{' '}
             {upgrade.ended_at_ms !== undefined && (
               <span className="muted">
                 <Ago at={upgrade.ended_at_ms} />
               </span>
             )}
-            {upgrade.reason !== undefined && <span className="bad wrap">: {visible(upgrade.reason)}</span>}
+            {upgrade.reason !== undefined && <span className="bad wrap">: {escapeInvisible(upgrade.reason)}</span>}
           </p>
         )}
         <p className="muted">
@@ -187,10 +191,10 @@ function Bundles({ deployments }: { deployments: DeploymentStatus[] }) {
         columns={[
           {
             title: 'Service',
-            cell: ({ service }) => <span className="name">{visible(service)}</span>,
+            cell: ({ service }) => <span className="name">{escapeInvisible(service)}</span>,
             sortBy: ({ service }) => service,
           },
-          { title: 'Version', cell: ({ version }) => <span className="mono">{visible(version)}</span> },
+          { title: 'Version', cell: ({ version }) => <span className="mono">{escapeInvisible(version)}</span> },
           {
             title: 'Status',
             cell: ({ service, digest }) => (
@@ -217,7 +221,7 @@ function Bundles({ deployments }: { deployments: DeploymentStatus[] }) {
             title: '',
             kind: 'num',
             cell: ({ service }) =>
-              !statusOf(service) && service !== 'p2p-core' && <DeployButton service={service} look="link" />,
+              !statusOf(service) && service !== 'p2p-core' && <DeployButton service={service} appearance="link" />,
           },
         ]}
       />

@@ -1,4 +1,4 @@
-import type { PersonRole } from '../../base/identity.ts'
+import type { UserRole } from '../../base/identity.ts'
 import { toBase64Url } from '../../base/bytes.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
@@ -14,14 +14,14 @@ const LINKS_MAX = 64
 /** Holds the secrets of single-use sign-in links. Only their hashes are kept, and only in memory, so a restart invalidates all links. */
 export class LoginLinks {
   readonly #needs: { clock: Clock; random: Random }
-  readonly #links = new Map<string, { role: PersonRole; endsMs: number }>()
+  readonly #links = new Map<string, { role: UserRole; endsMs: number }>()
 
   constructor(needs: { clock: Clock; random: Random }) {
     this.#needs = needs
   }
 
   /** Returns a new secret: 256 random bits in base64url. */
-  create(role: PersonRole): string {
+  create(role: UserRole): string {
     const secret = toBase64Url(this.#needs.random.bytes(SECRET_BYTES))
     this.#links.set(hashOfCredential(secret), { role, endsMs: this.#needs.clock.nowMs() + LOGIN_LINK_TTL_S * 1_000 })
     for (const oldest of this.#links.keys()) {
@@ -32,7 +32,7 @@ export class LoginLinks {
   }
 
   /** Redeems a secret. @returns its role, or undefined if it is unknown, used or expired */
-  redeem(secret: string): PersonRole | undefined {
+  redeem(secret: string): UserRole | undefined {
     const hash = hashOfCredential(secret)
     const link = this.#links.get(hash)
     this.#links.delete(hash)

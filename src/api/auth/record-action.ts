@@ -1,8 +1,8 @@
-import type { PersonRole } from '../../base/identity.ts'
+import type { UserRole } from '../../base/identity.ts'
 
 /**
  * Records an action for a user who has just authenticated, and resolves once the record is durable. Call it before issuing a session, token or
  * link, so that every sign-in appears in the audit log.
  * @throws {StorageError} if the record cannot be written; the action must not proceed
  */
-export type RecordAction = (user: { name: string; role: PersonRole }) => Promise<void>
+export type RecordAction = (user: { name: string; role: UserRole }) => Promise<void>

@@ -3,7 +3,7 @@ import { toBase64Url } from '../../base/bytes.ts'
 import type { Component } from '../../base/component.ts'
 import { type ControlStore, jsonValue, parseJsonValue } from '../../base/control-store.ts'
 import { RpcError } from '../../base/errors.ts'
-import { type NodeId, includesRole, type PersonRole, principalLabel } from '../../base/identity.ts'
+import { type NodeId, includesRole, type UserRole, principalLabel } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
 import type { Recovery } from '../../base/recovery.ts'
@@ -30,13 +30,13 @@ export interface AccessToken {
   token_type: 'bearer'
   /** Lifetime in seconds. */
   expires_in: number
-  role: PersonRole
+  role: UserRole
 }
 
 /** The user that a token is issued to. */
 export interface SignedInUser {
   name: string
-  role: PersonRole
+  role: UserRole
   /** ID of the session that the token belongs to. Omitted for a standalone token. */
   sid?: string
   /** When the user signed in, in Unix seconds. Defaults to now. */
@@ -57,7 +57,7 @@ export interface TokenIssuerNeeds {
 
 interface StoredCredential {
   hash: string
-  role: PersonRole
+  role: UserRole
 }
 
 /**
@@ -188,7 +188,7 @@ export class TokenIssuer implements Component {
    */
   async issue(
     credential: string,
-    options: { role?: PersonRole; ttlS?: number; record: RecordAction },
+    options: { role?: UserRole; ttlS?: number; record: RecordAction },
   ): Promise<AccessToken> {
     const stored = this.#checked(credential)
     const { role = stored.role, ttlS = TOKEN_TTL_S_DEFAULT } = options

@@ -5,7 +5,7 @@ import type { App } from '../server/fastify-app.ts'
 import { healthOf } from './health.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { clusterNodes, memberCounts } from './node-view.ts'
-import { jittered, waitForChange } from '../server/long-poll.ts'
+import { addJitter, waitForChange } from '../server/long-poll.ts'
 import { INDEX_HEADER, WATCH_QUERY } from '../server/watch-query.ts'
 import { responses } from '../server/response-schemas.ts'
 
@@ -43,7 +43,7 @@ export function registerClusterRoutes(app: App, needs: RouteNeeds): void {
     handler: async ({ query: { index, wait: waitMs }, caller }, reply) => {
       if (index === feed.index) {
         using _slot = watchers.take(caller)
-        await waitForChange({ feed, clock }, { index, waitMs: jittered(waitMs, random), response: reply.raw })
+        await waitForChange({ feed, clock }, { index, waitMs: addJitter(waitMs, random), response: reply.raw })
       }
       void reply.header(INDEX_HEADER, feed.index)
       return clusterNodes(needs, clock.wallMs())
@@ -64,7 +64,7 @@ export function registerClusterRoutes(app: App, needs: RouteNeeds): void {
       const health = healthOf({ clock, services, nodeId: () => record.nodeId })
       const problems = needs.problems?.list()
       const attention = problems?.all.filter(({ severity }) => severity !== 'info')
-      const hasProblem = attention?.some(({ node_id: about }) => about === record.nodeId) === true
+      const hasProblem = attention?.some(({ node_id: subject }) => subject === record.nodeId) === true
       const { certificateNotAfterMs, refusal, memoryRssBytes, storageBytes, sharedCache, backup, recoverySinceMs } =
         nodeFacts()
       return {

@@ -27,7 +27,7 @@ import { toCamelCase, toSnakeCase } from '../../base/field-names.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { limitsOf, requireOwnService } from '../users/service-limits.ts'
 import { rolloutEvents } from './rollout-stream.ts'
-import { jittered, waitForChange } from '../server/long-poll.ts'
+import { addJitter, waitForChange } from '../server/long-poll.ts'
 import { INDEX_HEADER, WATCH_QUERY } from '../server/watch-query.ts'
 import { responses, bodyOf } from '../server/response-schemas.ts'
 import { ROLLBACK_DEPLOYMENT_BODY, ROLLBACK_PREVIEW_QUERY, SCALE_DEPLOYMENT_BODY } from './requests.ts'
@@ -83,7 +83,7 @@ function registerReadRoutes(app: App, needs: RouteNeeds, { api, apiFor }: Access
     if (!feed) return
     if (index === feed.index) {
       using _slot = watchers.take(caller)
-      await waitForChange({ feed, clock }, { index, waitMs: jittered(waitMs, random), response: reply.raw })
+      await waitForChange({ feed, clock }, { index, waitMs: addJitter(waitMs, random), response: reply.raw })
     }
     void reply.header(INDEX_HEADER, feed.index)
   }
@@ -254,10 +254,10 @@ function requireArtifactOrDeployed(deployments: Orchestrator, service: string, b
 }
 
 function registerChangeRoutes(app: App, needs: RouteNeeds, apiFor: (service: string) => Orchestrator): void {
-  type Begin = (deployments: Orchestrator, service: string, by: string) => Promise<RolloutStatus>
+  type StartRollout = (deployments: Orchestrator, service: string, by: string) => Promise<RolloutStatus>
 
   /** Registers a route that takes no body and starts a rollout. */
-  const simple = (verb: string, summary: string, operationId: string, begin: Begin): void => {
+  const simple = (verb: string, summary: string, operationId: string, begin: StartRollout): void => {
     app.route({
       method: 'POST',
       url: `/api/deployments/:service/${verb}`,

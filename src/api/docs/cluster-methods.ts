@@ -1,4 +1,4 @@
-import type { PersonRole } from '../../base/identity.ts'
+import type { UserRole } from '../../base/identity.ts'
 import type { CallRequest } from '../../rpc/index.ts'
 import type { JsonSchema, MethodDescriptor } from '../../service/index.ts'
 import type { RouteNeeds } from '../http-needs.ts'
@@ -13,7 +13,7 @@ interface DescribedService {
     description: string
     params: JsonSchema | null
     result: JsonSchema | null
-    required_role: PersonRole
+    required_role: UserRole
     timeout_ms?: number
     cache_ttl_ms?: number
   }[]

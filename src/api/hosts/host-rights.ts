@@ -1,5 +1,5 @@
 import { RpcError } from '../../base/errors.ts'
-import { includesRole, type PersonRole, type Principal, principalLabel } from '../../base/identity.ts'
+import { includesRole, type UserRole, type Principal, principalLabel } from '../../base/identity.ts'
 import type { GatewayAdmin, Host, HostChange } from '../../gateway/contract/gateway-admin.ts'
 import { formatHost, HostTable, isDashboard } from '../../gateway/index.ts'
 
@@ -29,7 +29,7 @@ export function requireMayRoute(
 export function loosensLogin(
   admin: Pick<GatewayAdmin, 'hosts'>,
   place: Pick<Host, 'name' | 'path'>,
-  login: PersonRole | null | undefined,
+  login: UserRole | null | undefined,
 ): boolean {
   const shown = formatHost(place)
   const current = admin.hosts().find((host) => formatHost(host) === shown)?.login

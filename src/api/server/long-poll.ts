@@ -7,7 +7,7 @@ import type { ChangeFeed } from './change-feed.ts'
 const JITTER_RATIO = 1 / 16
 
 /** Returns `waitMs`, reduced at random by up to a sixteenth. */
-export function jittered(waitMs: number, random: Random): number {
+export function addJitter(waitMs: number, random: Random): number {
   return waitMs * (1 - JITTER_RATIO * random.float())
 }
 

@@ -1,6 +1,6 @@
 import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
-import { jittered } from './long-poll.ts'
+import { addJitter } from './long-poll.ts'
 import { WATCH_MS_MAX } from './watch-query.ts'
 
 export interface StreamLifetimeNeeds {
@@ -25,7 +25,7 @@ export class StreamLifetime {
 
   constructor({ clock, random, feed }: StreamLifetimeNeeds, on: { beat: () => void; end: () => void }) {
     const { stopped } = feed
-    const lifetimeTimer = clock.after(jittered(WATCH_MS_MAX, random), on.end)
+    const lifetimeTimer = clock.after(addJitter(WATCH_MS_MAX, random), on.end)
     const heartbeat = clock.every(HEARTBEAT_MS, on.beat)
     stopped.addEventListener('abort', on.end)
     this.#release = [

@@ -1,11 +1,11 @@
-import type { PersonRole } from '../../base/identity.ts'
+import type { UserRole } from '../../base/identity.ts'
 import type { Internal } from '../../base/field-names.ts'
 import type { USER_SESSION } from './schemas.ts'
 
 /** A session groups all tokens that derive from one sign-in. */
 export interface StoredSession {
   name: string
-  role: PersonRole
+  role: UserRole
   kind: SessionKind
   from: string
   created_at_ms: number
@@ -21,7 +21,7 @@ export type SessionKind = 'browser' | 'program'
 /** A signed-in user, with the role of their newest session. */
 export interface SignedInUser {
   name: string
-  role: PersonRole
+  role: UserRole
   sessions: number
   /** When the newest session started, in Unix milliseconds. */
   signedInAtMs: number

@@ -1,4 +1,4 @@
-import type { PersonRole } from '../../base/identity.ts'
+import type { UserRole } from '../../base/identity.ts'
 import { toBase64Url } from '../../base/bytes.ts'
 import { type ControlStore, jsonValue, type Operation, parseJsonValue } from '../../base/control-store.ts'
 import { RpcError } from '../../base/errors.ts'
@@ -98,7 +98,7 @@ export class Sessions {
    * @throws {StorageError}
    */
   async open(
-    { name, role }: { name: string; role: PersonRole },
+    { name, role }: { name: string; role: UserRole },
     { kind, from, ttlS, record }: SessionOptions,
     extraOperations: readonly Operation[] = [],
   ): Promise<SignedIn> {

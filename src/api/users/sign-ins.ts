@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts'
 import { RpcError } from '../../base/errors.ts'
-import { includesRole, type PersonRole } from '../../base/identity.ts'
+import { includesRole, type UserRole } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Clock } from '../../base/time.ts'
 import { addressPrefix } from '../../transport/index.ts'
@@ -25,7 +25,7 @@ interface Credentials {
 
 interface SignInOptions extends SessionOptions {
   /** Defaults to the user's role and cannot exceed it. */
-  role?: PersonRole | undefined
+  role?: UserRole | undefined
 }
 
 interface SignInsNeeds {
@@ -133,7 +133,7 @@ export class SignIns {
    * Creates a session for a user authenticated by an identity provider. The name contains a colon, so it cannot collide with a local user.
    * Returning users keep their original name.
    */
-  byProvider(user: ProviderIdentity & { role: PersonRole }, options: SessionOptions): Promise<SignedIn> {
+  byProvider(user: ProviderIdentity & { role: UserRole }, options: SessionOptions): Promise<SignedIn> {
     const { users, providerPeople, sessions, clock } = this.#needs
     assert(!isUserName(user.name), `${user.name} could collide with a local user name`)
     return users.exclusive(() =>

@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts'
 import { RpcError } from '../../base/errors.ts'
-import type { PersonRole, ServiceAccountRights } from '../../base/identity.ts'
+import type { UserRole, ServiceAccountRights } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
 import { SERVICE_ACCOUNTS_MAX } from '../../base/member.ts'
 import type { Random } from '../../base/random.ts'
@@ -66,7 +66,7 @@ export class UserAdmin {
    * @throws {RpcError} P2P_AUTH_USER_EXISTS, P2P_AUTH_PASSWORD_WEAK, P2P_RPC_TOO_MANY_ITEMS, or P2P_RPC_INVALID_PARAMS if the name is invalid
    */
   async add(
-    { name, role, password }: { name: string; role: PersonRole; password?: string | undefined },
+    { name, role, password }: { name: string; role: UserRole; password?: string | undefined },
     by: string,
   ): Promise<AddedUser> {
     const { users, clock, log } = this.#needs
@@ -102,7 +102,7 @@ export class UserAdmin {
   }
 
   /** Changes the role and revokes the user's sessions, which carry the old role. @throws {RpcError} P2P_AUTH_USER_UNKNOWN, P2P_AUTH_LAST_ADMIN */
-  setRole(name: string, role: PersonRole): Promise<User> {
+  setRole(name: string, role: UserRole): Promise<User> {
     const { users, sessions, log } = this.#needs
     return users.exclusive(async () => {
       const user = users.require(name)
@@ -231,12 +231,12 @@ function withNewToken(
  * Returns the user role that represents a service account's rights. Services see this role, and so do older releases that do not support
  * service accounts.
  */
-function roleOfServiceAccount(rights: ServiceAccountRights): PersonRole {
+function roleOfServiceAccount(rights: ServiceAccountRights): UserRole {
   return rights === 'operator' ? 'operator' : 'viewer'
 }
 
 /** Changes the role of a user or service account. @throws {RpcError} P2P_RPC_INVALID_PARAMS if a service account would become an admin */
-function withRole(user: StoredUser, role: PersonRole): StoredUser {
+function withRole(user: StoredUser, role: UserRole): StoredUser {
   const { name, program } = user
   if (!program) return { ...user, role }
   const { services: _limit, ...unlimited } = user

@@ -1,4 +1,4 @@
-import type { PersonRole, ServiceAccountRights } from '../../base/identity.ts'
+import type { UserRole, ServiceAccountRights } from '../../base/identity.ts'
 import type { PasswordHash } from '../../gateway/index.ts'
 import { OPERATOR } from '../auth/operator-credential.ts'
 import type { Internal } from '../../base/field-names.ts'
@@ -7,7 +7,7 @@ import type { PASSKEY, USER } from './schemas.ts'
 /** A user or service account as stored in the control store. Secrets are stored only as hashes, except for the TOTP secret. */
 export interface StoredUser {
   name: string
-  role: PersonRole
+  role: UserRole
   created_at_ms: number
   created_by: string
   /** Absent until the invitation is accepted. */

@@ -69,7 +69,7 @@ async function events(cli: CliContext, flags: EventFlags): Promise<void> {
   }
   const textOf = (event: TimelineEvent): string =>
     flags.output === 'json' ? `${JSON.stringify(event)}\n` : eventText(event, style)
-  const write = (told: readonly TimelineEvent[]): void => void cli.output.write(told.map(textOf).join(''))
+  const write = (batch: readonly TimelineEvent[]): void => void cli.output.write(batch.map(textOf).join(''))
   write(page.events.toReversed())
   const followed = followList<TimelineEvent>(cli, session, {
     name: 'events',
@@ -80,7 +80,7 @@ async function events(cli: CliContext, flags: EventFlags): Promise<void> {
     timeOf: (event) => event.time,
     keyOf: (event) => `${event.time} ${event.node_id} ${event.title}`,
   })
-  for await (const told of followed) write(told)
+  for await (const batch of followed) write(batch)
 }
 
 /** Builds the event filter from the flags. @throws {CliError} P2P_CLI_USAGE */

@@ -1,6 +1,6 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import type { InvitedUser, User, Users } from '../../api/types.ts'
-import { USER_ROLES, type PersonRole, SERVICE_ACCOUNT_RIGHTS } from '../../base/identity.ts'
+import { USER_ROLES, type UserRole, SERVICE_ACCOUNT_RIGHTS } from '../../base/identity.ts'
 import { CliError } from '../../base/errors.ts'
 import { confirm } from '../confirm.ts'
 import type { CliContext } from '../context.ts'
@@ -180,7 +180,7 @@ async function setUserRole(
   // The node validates the role.
   const user = await session.call('PUT /api/users/{name}/role', {
     params: { name },
-    body: { role: role as PersonRole },
+    body: { role: role as UserRole },
   })
   cli.stderr.write(`${plain(name)} now has the role ${user.role}. Their existing sessions were revoked\n`)
   await reportUnreachableGateways(cli, session)

@@ -1,8 +1,8 @@
 import { Option } from '@commander-js/extra-typings'
-import { USER_ROLES, type PersonRole } from '../../base/identity.ts'
+import { USER_ROLES, type UserRole } from '../../base/identity.ts'
 
 /** Converts `--login` to its API field. "none" removes the sign-in requirement. */
-export function loginBody(login: PersonRole | 'none' | undefined): { login?: PersonRole | null } {
+export function loginBody(login: UserRole | 'none' | undefined): { login?: UserRole | null } {
   return login === undefined ? {} : { login: login === 'none' ? null : login }
 }
 

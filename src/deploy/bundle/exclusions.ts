@@ -32,15 +32,15 @@ const TESTS = /^__tests__$|\.(test|spec)\.[cm]?[jt]sx?$/
 const BUILD_CACHE = /(^|\/)\.next\/cache$/
 
 /**
- * Decides whether a path is excluded. Returns `silent` if no program could need the path, `told` if the exclusion should be reported to the
+ * Decides whether a path is excluded. Returns `silent` if no program could need the path, `reported` if the exclusion should be reported to the
  * user, and undefined if the path is packed.
  */
-export function exclusionOf(path: string, packing: PackMode): 'silent' | 'told' | undefined {
+export function exclusionOf(path: string, packing: PackMode): 'silent' | 'reported' | undefined {
   const name = path.slice(path.lastIndexOf('/') + 1)
   if (name === BUNDLE_MANIFEST_NAME || name === DEVELOPMENT_CONFIG || name === '.git') return 'silent'
   if (packing === 'package') return undefined
   if (TOOL_FILES.test(name) || BUILD_CACHE.test(path)) return 'silent'
-  if (isCredentialName(name) || (packing === 'usual' && TESTS.test(name))) return 'told'
+  if (isCredentialName(name) || (packing === 'usual' && TESTS.test(name))) return 'reported'
   return undefined
 }
 

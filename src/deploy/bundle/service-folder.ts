@@ -101,7 +101,7 @@ class FolderWalk {
     for (const name of names.sort()) {
       const below = path === '' ? name : `${path}/${name}`
       const why = exclusionOf(below, packing)
-      if (why === 'told') this.#selection.leftOut.add(below)
+      if (why === 'reported') this.#selection.leftOut.add(below)
       if (why !== undefined || (packing === 'package' && name === PACKAGES)) continue
       await this.#addFound(join(absolute, name), below, packing)
     }

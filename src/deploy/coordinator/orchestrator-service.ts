@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { RpcError } from '../../base/errors.ts'
-import { type NodeId, type PersonRole, principalLabel } from '../../base/identity.ts'
+import { type NodeId, type UserRole, principalLabel } from '../../base/identity.ts'
 import { toSnakeCase } from '../../base/field-names.ts'
 import { defineService, method, type MethodCall, type ServiceDefinition } from '../../service/index.ts'
 import { requireUser, requireService } from '../internal-caller.ts'
@@ -34,7 +34,7 @@ export function createOrchestratorService(
     name: string,
     description: string,
     run: (service: string, by: string) => Promise<unknown>,
-    requiredRole: PersonRole = 'operator',
+    requiredRole: UserRole = 'operator',
   ) =>
     method({
       description,

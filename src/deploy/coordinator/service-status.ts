@@ -30,8 +30,8 @@ export function serviceStatus({
   leaseObstacle,
 }: StatusInput): DeploymentStatus {
   const { wanted, problems, dataProblem } = placement
-  const told = reportsOn(plan.service, reports)
-  const instances = told.flatMap(({ nodeId, report }) =>
+  const ownReports = reportsOn(plan.service, reports)
+  const instances = ownReports.flatMap(({ nodeId, report }) =>
     report.instances.map(({ id, generation = 0, state, health, restarts, reason, ports }) => ({
       nodeId,
       id,
@@ -45,27 +45,27 @@ export function serviceStatus({
     })),
   )
   const running = instances.filter(({ state }) => state === 'running')
-  const leaseProblems = told
+  const leaseProblems = ownReports
     .filter(({ report }) => report.waitsForLease)
     .map(
       ({ nodeId }) => `${nodeId}: ${leaseObstacle?.(nodeId) ?? 'waiting for other nodes to renew its singleton lease'}`,
     )
   const job = jobStatus(plan)
   const move = moveStatus(plan, reports)
-  const commandsOn = told.filter(({ report }) => report.commands).map(({ nodeId }) => nodeId)
+  const commandsOn = ownReports.filter(({ report }) => report.commands).map(({ nodeId }) => nodeId)
   const lostOn = (plan.data ?? []).filter(({ isLost }) => isLost).map(({ nodeId }) => nodeId)
   // A drain counts as stuck only if there is a problem. Otherwise the replacement instances are still starting. A job never blocks a drain,
   // because it exits on its own.
   const isStuck = !plan.job && (problems.length > 0 || instances.some(keepsCrashing))
   const stays = isStuck ? plan.nodes.map(({ nodeId }) => nodeId).filter((nodeId) => drained.has(nodeId)) : []
-  const unreachable = unreachableUses(plan, told, reports)
+  const unreachable = unreachableUses(plan, ownReports, reports)
   const unusedDataOn = isEphemeral ? [] : nodesWithUnusedData(plan, reports)
   const reasons = [
     ...withCause('deploy', keptStopped(plan)),
     // With no instances to place, the planner's only other objection is a restore that has not been confirmed.
     ...withCause(dataProblem ? 'data' : wanted === 0 ? 'recovery' : 'placement', problems),
     ...withCause('lease', leaseProblems),
-    ...told.flatMap(({ nodeId, report }) => problemsOf(nodeId, report)),
+    ...ownReports.flatMap(({ nodeId, report }) => problemsOf(nodeId, report)),
     ...withCause('dependency', unreachable),
   ]
   return {
@@ -127,7 +127,7 @@ function reportsOn(service: string, reports: StatusInput['reports']): { nodeId: 
 /** Lists the uses whose target is not running at all. If there are none, lists the uses that a node has failed to reach. */
 function unreachableUses(
   plan: ServicePlan,
-  told: readonly { nodeId: NodeId; report: AssignmentReport }[],
+  ownReports: readonly { nodeId: NodeId; report: AssignmentReport }[],
   reports: StatusInput['reports'],
 ): string[] {
   const { uses = {}, isStopped } = deploymentOf(plan)
@@ -140,7 +140,7 @@ function unreachableUses(
     return isRunning ? [] : unreachableUse(name, target, `${service} is not running. See p2p why ${service}`)
   })
   if (down.length > 0) return down
-  return told.flatMap(({ nodeId, report }) => (report.unreachableUses ?? []).map((text) => `${nodeId}: ${text}`))
+  return ownReports.flatMap(({ nodeId, report }) => (report.unreachableUses ?? []).map((text) => `${nodeId}: ${text}`))
 }
 
 function moveStatus({ service, move }: ServicePlan, reports: StatusInput['reports']): DeploymentStatus['move'] {

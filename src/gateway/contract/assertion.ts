@@ -1,4 +1,4 @@
-import type { PersonRole } from '../../base/identity.ts'
+import type { UserRole } from '../../base/identity.ts'
 
 /** The `typ` header of an assertion, which prevents confusion with other signed tokens (RFC 8725 section 3.11). */
 export const ASSERTION_TYPE = 'assertion+jwt'
@@ -11,7 +11,7 @@ export interface Assertion {
   /** The hostname, which is the JWT audience. */
   host: string
   name: string
-  role: PersonRole
+  role: UserRole
   /** ID of the session that the assertion belongs to. */
   sid: string
   /** SHA-256 of the browser's secret, base64url. */

@@ -1,5 +1,5 @@
 import type { TlsMaterial } from '../../base/credentials.ts'
-import type { NodeId, PersonRole } from '../../base/identity.ts'
+import type { NodeId, UserRole } from '../../base/identity.ts'
 
 /** Maximum number of hosts and gateways in a cluster. */
 export const HOSTS_MAX = 1_000
@@ -28,7 +28,7 @@ export interface HostSettings {
    * Minimum role that a user needs to access the host. If absent, no sign-in is required. The role applies to the whole hostname, so only a
    * host without a path can set it.
    */
-  login?: PersonRole
+  login?: UserRole
   /** Client addresses or CIDR ranges that may use the host; unrestricted if absent. */
   allow?: readonly string[]
   /** Response headers that override the headers sent by the service. An empty value removes the header. */

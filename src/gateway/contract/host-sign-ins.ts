@@ -1,4 +1,4 @@
-import type { PersonRole } from '../../base/identity.ts'
+import type { UserRole } from '../../base/identity.ts'
 
 /** A browser's request to return to a host. The browser was redirected from that host to the dashboard so that the user could sign in. */
 export interface SignInRequest {
@@ -13,7 +13,7 @@ export interface SignInRequest {
 /** A user who is signed in to the dashboard. */
 export interface SignedInUser {
   name: string
-  role: PersonRole
+  role: UserRole
   /** Session ID. */
   sid: string
   /** Absolute expiry of the session, regardless of renewals, in Unix milliseconds. */

@@ -45,7 +45,7 @@ export interface Actions {
   /** Dials peer ports. Returns a problem, or null, for each. */
   reach: [{ peers: PeerAddress[] }, (string | null)[]]
   release: [EmptyObject, null]
-  /** Takes a seat. `member` is absent if the node needs no new etcd member. */
+  /** Takes a membership record. `member` is absent if the node needs no new etcd member. */
   join: [{ seat: StoredEtcdMembership; member?: Omit<MemberOptions, 'bindAddress'> }, null]
   /** Fetches the roster from the caller and acts on it. With `bundles`, also waits until the missing bundles have been fetched. */
   sync: [{ bundles?: boolean }, null]

@@ -38,11 +38,11 @@ type PeerAuthority = Awaited<ReturnType<typeof createPeerAuthority>>
 
 /** Makes workers coordinators or voters. Every step can be repeated, so a second call finishes an interrupted one. */
 export async function addCoordinators(group: Group, addition: AddRequest): Promise<ChangedCoordinators> {
-  const { seat, config } = group
+  const { participant, config } = group
   requireConfirmed(requireControl(group).authority.recovery, 'Coordinators cannot be added yet')
-  const store = seat.stored?.store ?? (config.etcd.endpoints.length > 0 ? 'external-etcd' : 'etcd')
+  const store = participant.stored?.store ?? (config.etcd.endpoints.length > 0 ? 'external-etcd' : 'etcd')
   const entering = await checkAddition(group, store, addition)
-  if (entering.length > 0 && !seat.stored) await moveToEtcd(group, store, entering)
+  if (entering.length > 0 && !participant.stored) await moveToEtcd(group, store, entering)
   else if (entering.length > 0) await updateRoster(group, entering)
   const joiners = entering.filter(({ state }) => state === 'joining')
   for (const joiner of joiners) await admit(group, joiner)
@@ -65,7 +65,7 @@ export async function addCoordinators(group: Group, addition: AddRequest): Promi
 
 /** Copies the cluster's state into etcd and leads from there. If that fails, the node goes on with its vault. */
 async function moveToEtcd(group: Group, store: SharedStore, roster: Roster): Promise<void> {
-  const { node, seat, config, log, signal } = group
+  const { node, participant, config, log, signal } = group
   const { vault, control, rootKeyEntry, joinKey } = node
   const { cluster } = node.identity
   const dataKey = group.random.bytes(DATA_KEY_BYTES)
@@ -77,16 +77,16 @@ async function moveToEtcd(group: Group, store: SharedStore, roster: Roster): Pro
     ]
     if (authority) operations.push({ type: 'put', key: PEER_CA_KEY, value: jsonValue(authority) })
     await storeRoster(vault.store, roster, operations)
-    const client = await seat.connect(
+    const client = await participant.connect(
       store,
       peer && authority && (await memberOf(group, authority, config.nodeId, peer)),
     )
-    await seat.member?.ready(signal)
+    await participant.member?.ready(signal)
     await control.stepDown()
     await moveIn(group, { client, cluster, dataKey }, { vault, rootKeyEntry })
-    await seat.take({ cluster, store, dataKey: toBase64Url(dataKey), roster })
+    await participant.take({ cluster, store, dataKey: toBase64Url(dataKey), roster })
   } catch (error) {
-    await seat.discard().finally(async () => {
+    await participant.discard().finally(async () => {
       if (control.term) return
       await delay(group.clock, RESUME_MS, signal)
       await control.leadAsSoleCoordinator()
@@ -94,8 +94,8 @@ async function moveToEtcd(group: Group, store: SharedStore, roster: Roster): Pro
     throw error
   }
   log.info('Cluster state moved to etcd', { store })
-  await seat.updateCandidacy()
-  await seat.dropVaultState()
+  await participant.updateCandidacy()
+  await participant.dropVaultState()
   await waitUntil(group, STEP_MS, () => control.serving !== undefined)
 }
 
@@ -106,23 +106,23 @@ async function memberOf(group: Group, authority: PeerAuthority, name: NodeId, { 
 async function updateRoster(group: Group, entries: Roster): Promise<void> {
   const leadership = requireLeadership(group)
   await leadership.save(withEntries(leadership.roster, entries))
-  await group.seat.noteRoster(leadership.roster)
+  await group.participant.noteRoster(leadership.roster)
 }
 
-/** Gives a node its seat, its vote in etcd and, unless it is a voter, a coordinator's certificate. */
+/** Gives a node its membership record, its vote in etcd and, unless it is a voter, a coordinator's certificate. */
 async function admit(group: Group, joiner: RosterEntry): Promise<void> {
   const { nodeId, isVoter, peer } = joiner
   const { term, roster } = requireLeadership(group)
-  const { client, stored } = group.seat
+  const { client, stored } = group.participant
   if (!client || !stored) throw unfinishedError(nodeId, 'the node is stopping')
   const { dataKey, ...shared } = stored
-  const seat: StoredEtcdMembership = { ...shared, roster, ...(!isVoter && dataKey !== undefined && { dataKey }) }
+  const record: StoredEtcdMembership = { ...shared, roster, ...(!isVoter && dataKey !== undefined && { dataKey }) }
   const authority = await getJson<PeerAuthority>(term.store, PEER_CA_KEY)
   const member = peer && authority && (await memberOf(group, authority, nodeId, peer))
   try {
     const initialCluster = member && (await addLearner(group, client, member, term.signal))
     const isNew = member && initialCluster !== undefined
-    await group.ask(nodeId, 'join', { seat, ...(isNew && { member: { ...member, initialCluster } }) }, STEP_MS)
+    await group.ask(nodeId, 'join', { seat: record, ...(isNew && { member: { ...member, initialCluster } }) }, STEP_MS)
     if (member) await promoteMember(group, client, member.peerUrl, term.signal)
     if (!isVoter) await certify(group, nodeId)
   } catch (error) {

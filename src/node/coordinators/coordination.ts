@@ -35,7 +35,7 @@ import { MemberActions } from './member-actions.ts'
 import { finishRemoval, removeCoordinators } from './remove.ts'
 import { retireFormerCoordinators } from './retire.ts'
 import { canLead, entryOf, JOIN_KEY, type Roster, ROSTER_KEY } from './roster.ts'
-import { EtcdParticipant } from './seat.ts'
+import { EtcdParticipant } from './etcd-participant.ts'
 import { coordinatorsView, isClockOutvoted, survey, type SurveyedMember } from './status.ts'
 
 /** How often a member asks for the roster, and how often the leader checks the members. */
@@ -96,7 +96,7 @@ export class Coordination {
     return this.#participant.problem
   }
 
-  /** Starts etcd and runs for leader, if the node has a seat. The node needs no certificate for this. */
+  /** Starts etcd and runs for leader, if the node has a membership record. The node needs no certificate for this. */
   async start(): Promise<void> {
     // An interrupted move leaves entries behind. They are never read, so a full disk need not stop the node.
     if (this.#storage.hasEtcdMembership) await this.#participant.dropVaultState().catch(() => {})
@@ -116,7 +116,7 @@ export class Coordination {
       ...this.#needs,
       config: this.#options.config,
       node,
-      seat: this.#participant,
+      participant: this.#participant,
       disk: new DiskCheck(this.#needs, this.#options.config.stateDirectory),
       ask: this.#ask,
       signal: this.#stopped.signal,

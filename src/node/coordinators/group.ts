@@ -10,7 +10,7 @@ import type { Authority } from '../trust/authority.ts'
 import type { SendAction } from './actions.ts'
 import type { DiskCheck } from './disk-check.ts'
 import type { Leadership } from './leadership.ts'
-import type { EtcdParticipant } from './seat.ts'
+import type { EtcdParticipant } from './etcd-participant.ts'
 
 const POLL_MS = 100
 
@@ -18,7 +18,7 @@ const POLL_MS = 100
 export interface Group extends EtcdNeeds {
   config: NodeConfig
   node: BuiltNode
-  seat: EtcdParticipant
+  participant: EtcdParticipant
   disk: DiskCheck
   ask: SendAction
   /** Set while this node is the elected leader. */

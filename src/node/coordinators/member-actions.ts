@@ -58,25 +58,25 @@ export class MemberActions {
     crl: async ({ issuer }) => toBase64Url(await requireControl(this.#group).authority.ca.crl(issuer)),
   }
 
-  /** Fetches the leader's roster. A node that is no longer in it gives up its seat and its coordinator's certificate. */
+  /** Fetches the leader's roster. A node that is no longer in it gives up its membership record and its coordinator's certificate. */
   sync(leader: NodeId): Promise<void> {
-    const { seat, config, node, ask, log, files } = this.#group
+    const { participant, config, node, ask, log, files } = this.#group
     return this.#queue.run(async () => {
-      const response = seat.stored && !node.control.term ? await ask(leader, 'roster', {}) : null
+      const response = participant.stored && !node.control.term ? await ask(leader, 'roster', {}) : null
       if (!response) return
       const entry = entryOf(response.roster, config.nodeId)
       if (!entry) {
-        // The seat goes last: while it exists, a node that is interrupted here repeats these steps.
+        // The membership record goes last: while it exists, a node that is interrupted here repeats these steps.
         this.#operatorFileFor = ''
         await removeCoordinatorFiles(files, config.stateDirectory)
-        await seat.discard()
-        await seat.release('worker')
+        await participant.discard()
+        await participant.release('worker')
         log.info('Removed from the coordinators; continuing as a worker')
         if (node.identity.role === 'coordinator') node.trust.credentials.renewNow()
         return
       }
-      await seat.noteRoster(response.roster)
-      await seat.updateCandidacy()
+      await participant.noteRoster(response.roster)
+      await participant.updateCandidacy()
       if (node.identity.role !== 'coordinator') return
       node.deployments.mirror.want(response.bundles)
       if (canLead(entry)) await this.#writeOperatorFile(leader)
@@ -123,11 +123,11 @@ export class MemberActions {
   }
 
   async #openPeerPort(): Promise<PeerAddress[]> {
-    const { config, node, seat, clock, leadership } = this.#group
+    const { config, node, participant, clock, leadership } = this.#group
     await this.#releasePort()
     // After an interrupted `add`, the member is already listening, and etcd has recorded its address.
-    const own = entryOf(leadership?.roster ?? seat.stored?.roster ?? [], config.nodeId)?.peer
-    if (own && seat.member) return [own]
+    const own = entryOf(leadership?.roster ?? participant.stored?.roster ?? [], config.nodeId)?.peer
+    if (own && participant.member) return [own]
     const port = config.etcd.peerPort ?? node.transport.address().port + PEER_PORT_OFFSET
     const release = await holdPeerPort(port, config.bindAddress)
     this.#held = { release, timer: clock.after(HOLD_MS, () => void this.#releasePort()) }
@@ -143,13 +143,13 @@ export class MemberActions {
   }
 
   async #join({ seat: offered, member }: Actions['join'][0]): Promise<void> {
-    const { seat, node } = this.#group
+    const { participant, node } = this.#group
     if (node.control.term) throw new RpcError('P2P_CLUSTER_REFUSED', 'It is leading a cluster of its own')
     await this.#releasePort()
-    // The seat is stored first, so that a member that has a vote in etcd always starts again after a crash.
-    await seat.take(offered)
-    await seat.updateCandidacy()
-    await seat.connect(offered.store, member)
+    // The membership record is stored first, so that a member that has a vote in etcd always starts again after a crash.
+    await participant.take(offered)
+    await participant.updateCandidacy()
+    await participant.connect(offered.store, member)
   }
 
   async #writeOperatorFile(leader: NodeId): Promise<void> {

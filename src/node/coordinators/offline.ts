@@ -22,7 +22,7 @@ const needs = { clock, files, random, log }
 
 /**
  * Writes a backup of the cluster's state in etcd, from a process other than the node.
- * @param storedMembership the vault's seat entry
+ * @param storedMembership the vault's membership record entry
  * @returns undefined if this node has no access to that state
  */
 export async function backUpFromEtcd(

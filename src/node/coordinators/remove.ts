@@ -19,7 +19,7 @@ export async function removeCoordinators(group: Group, nodes: readonly NodeId[])
   const self = group.config.nodeId
   const { ca } = requireControl(group).authority
   let outcome = await preview(group, nodes)
-  if (outcome.obstacles.length > 0 && group.seat.stored) {
+  if (outcome.obstacles.length > 0 && group.participant.stored) {
     await waitUntil(group, ELECTION_MS, async () => (outcome = await preview(group, nodes)).obstacles.length === 0)
   }
   const { members, successor, obstacles } = outcome
@@ -29,14 +29,14 @@ export async function removeCoordinators(group: Group, nodes: readonly NodeId[])
   problems.push(...obstacles)
   if (problems.length > 0) throw refusal(`remove ${nodes.join(', ')}`, problems)
 
-  if (group.seat.stored) {
+  if (group.participant.stored) {
     const leadership = requireLeadership(group)
     await leadership.save(
       leadership.roster.map((one) => (nodes.includes(one.nodeId) ? { ...one, state: 'leaving' } : one)),
     )
     if (nodes.includes(self)) {
       await leadership.term.resign('this node is being removed', successor?.nodeId)
-      await group.seat.noteRoster(leadership.roster)
+      await group.participant.noteRoster(leadership.roster)
       const message = `${self} has handed over to ${successor?.nodeId}, which is finishing the removal. Repeat the request to wait for it`
       throw new StorageError('P2P_CLUSTER_NO_LEADER', message)
     }
@@ -58,7 +58,7 @@ export async function removeCoordinators(group: Group, nodes: readonly NodeId[])
 
 /** Removes the leaving members from etcd and from the roster. Each member demotes itself when it sees the new roster. */
 export async function finishRemoval(group: Group): Promise<void> {
-  const { seat, log } = group
+  const { participant, log } = group
   const leadership = requireLeadership(group)
   const { roster, term } = leadership
   // Members that are down go first, because removing a running member first could cost the quorum.
@@ -81,9 +81,9 @@ export async function finishRemoval(group: Group): Promise<void> {
   for (const { nodeId } of leaving) {
     // The member then expects its etcd process to exit.
     await sync(nodeId)
-    if (seat.member) await removeMember(group, seat.member.client, nodeId, term.signal)
+    if (participant.member) await removeMember(group, participant.member.client, nodeId, term.signal)
     await leadership.save(leadership.roster.filter((entry) => entry.nodeId !== nodeId))
-    await seat.noteRoster(leadership.roster)
+    await participant.noteRoster(leadership.roster)
     await report(nodeId)
   }
 }
@@ -100,7 +100,7 @@ async function preview(
     const blocker = 'No healthy coordinator would remain to lead. Add or start another coordinator first'
     return { members, successor, obstacles: [blocker] }
   }
-  return { members, successor, obstacles: group.seat.member ? quorumProblems(remaining) : [] }
+  return { members, successor, obstacles: group.participant.member ? quorumProblems(remaining) : [] }
 }
 
 function quorumProblems(remaining: readonly SurveyedMember[]): string[] {
@@ -115,18 +115,18 @@ function quorumProblems(remaining: readonly SurveyedMember[]): string[] {
  * so nothing is written to etcd once this node has resigned.
  */
 async function moveToVault(group: Group): Promise<void> {
-  const { seat, node, log } = group
+  const { participant, node, log } = group
   const { vault, unlock, rootKeyEntry, control } = node
-  const { keyspace, stored } = seat
+  const { keyspace, stored } = participant
   if (!keyspace || !stored) return
   // Withdraw in the same event loop turn, so that the node is not elected again while the state is being copied.
   void group.leadership?.term.resign('the state is moving to the vault')
-  const standAgain = await seat.withdraw()
+  const standAgain = await participant.withdraw()
   try {
     await moveOut(group, keyspace, { vault, unlock, rootKeyEntry })
-    await seat.release('coordinator')
+    await participant.release('coordinator')
   } catch (error) {
-    await seat.dropVaultState().catch(() => {})
+    await participant.dropVaultState().catch(() => {})
     await standAgain()
     await waitUntil(group, START_MS, () => control.serving !== undefined)
     throw error
@@ -139,5 +139,5 @@ async function moveToVault(group: Group): Promise<void> {
       log.warning('Failed to delete keys from etcd', { prefix: `/p2p/${stored.cluster}/`, reason: messageOf(error) })
     })
   }
-  await seat.discard()
+  await participant.discard()
 }

@@ -18,7 +18,7 @@ export async function retireFormerCoordinators(group: Group): Promise<void> {
   if (!store || authority.recovery.pendingSinceMs !== undefined) return
   const certified = (await getJson<NodeId[]>(store, CERTIFIED_KEY)) ?? []
   // A node that was killed just after it had moved the state to its vault still has its etcd data.
-  if (certified.length > 0 && !group.seat.stored) await group.seat.discard()
+  if (certified.length > 0 && !group.participant.stored) await group.participant.discard()
   const roster = group.leadership?.roster ?? []
   const former = certified.filter((nodeId) => nodeId !== group.config.nodeId && !entryOf(roster, nodeId))
   if (former.length === 0) return

@@ -32,41 +32,41 @@ interface TimedResult {
 }
 
 /** Reports on this node. Never rejects. */
-export async function ownStatus({ seat, disk, node, config, clock, leadership }: Group): Promise<MemberStatus> {
-  const health = seat.client && (await inspectEtcd(seat.client))
-  const entry = seat.stored && entryOf(seat.stored.roster, config.nodeId)
+export async function ownStatus({ participant, disk, node, config, clock, leadership }: Group): Promise<MemberStatus> {
+  const health = participant.client && (await inspectEtcd(participant.client))
+  const entry = participant.stored && entryOf(participant.stored.roster, config.nodeId)
   const problems: Problem[] = []
   const readd = addAgainAdvice(config.nodeId)
-  const etcd = seat.problem ?? health?.problems[0]
+  const etcd = participant.problem ?? health?.problems[0]
   if (etcd !== undefined) problems.push({ kind: 'etcd', text: etcd })
   if (disk.problem !== undefined) problems.push({ kind: 'disk', text: disk.problem })
-  if (!seat.stored || (entry?.state === 'active' && !entry.isVoter && node.identity.role !== 'coordinator')) {
+  if (!participant.stored || (entry?.state === 'active' && !entry.isVoter && node.identity.role !== 'coordinator')) {
     problems.push({ kind: 'seat', text: `It runs as a plain worker, for example after a reinstall. ${readd}` })
   }
   const host = entry?.peer?.host
   if (host !== undefined && !node.gossip.self().record.addresses.some((one) => parseHostPort(one)?.host === host)) {
     problems.push({ kind: 'address', text: `It no longer has the address ${host}, which etcd uses. ${readd}` })
   }
-  const etcdVersion = health?.version ?? seat.member?.version
+  const etcdVersion = health?.version ?? participant.member?.version
   return {
     settings: settingDigests(config),
     wallMs: clock.wallMs(),
     ...(etcdVersion !== undefined && { etcdVersion }),
     hasQuorum: health?.hasQuorum ?? false,
-    isCandidate: seat.election !== undefined && seat.problem === undefined,
+    isCandidate: participant.election !== undefined && participant.problem === undefined,
     ...(node.control.serving && leadership?.term.isCurrent() && { leadsTerm: leadership.term.number }),
-    ...(seat.changes && { seenChanges: seat.changes.seen }),
+    ...(participant.changes && { seenChanges: participant.changes.seen }),
     problems,
   }
 }
 
 /** Asks every member of the roster for its status. Works without a leader. */
 export async function survey(group: Group): Promise<SurveyedMember[]> {
-  const roster = group.leadership?.roster ?? group.seat.stored?.roster ?? []
+  const roster = group.leadership?.roster ?? group.participant.stored?.roster ?? []
   const members = await Promise.all(roster.map((entry) => surveyMember(group, entry)))
   for (const { nodeId, problems } of members) {
     const unreachable = problems.find(({ kind }) => kind === 'unreachable')
-    if (unreachable) unreachable.text += removalAdvice(members, nodeId, group.seat.stored?.store === 'etcd')
+    if (unreachable) unreachable.text += removalAdvice(members, nodeId, group.participant.stored?.store === 'etcd')
   }
   const reference = leaderAmong(members) ?? members.find(({ nodeId }) => nodeId === group.config.nodeId)
   const timekeeper = timekeeperAmong(reference ? [reference, ...members.filter((one) => one !== reference)] : members)
@@ -119,7 +119,7 @@ export function clockProblem(wallMs: number, expectedMs: number, from: NodeId): 
 /** Returns the body of `GET /api/coordinators`. */
 export async function coordinatorsView(group: Group): Promise<Coordinators> {
   const { gossip, control } = group.node
-  const store = group.seat.stored?.store
+  const store = group.participant.stored?.store
   if (store === undefined) return singleCoordinatorView(gossip, control)
   const members = await survey(group)
   const leader = leaderAmong(members)
@@ -127,7 +127,7 @@ export async function coordinatorsView(group: Group): Promise<Coordinators> {
   return {
     store,
     leader: leader?.nodeId ?? null,
-    term: leader?.status?.leadsTerm ?? Math.max(group.seat.election?.leader?.term ?? 0, ...knownTerms),
+    term: leader?.status?.leadsTerm ?? Math.max(group.participant.election?.leader?.term ?? 0, ...knownTerms),
     failures_tolerated: failuresTolerated(members, store === 'etcd'),
     coordinators: members.map((member) => ({
       node_id: member.nodeId,

@@ -1,4 +1,4 @@
-import type { PersonRole } from '../../base/identity.ts'
+import type { UserRole } from '../../base/identity.ts'
 import type { CallRequest, CallTarget } from '../../rpc/index.ts'
 
 /** A validation error in a service's configuration. */
@@ -42,7 +42,7 @@ export interface MethodDescriptor {
   /** How long a result is cached for the same parameters; 0 disables caching. */
   cacheTtlMs: number
   /** Minimum role that a user needs to call the method. */
-  requiredRole: PersonRole
+  requiredRole: UserRole
 }
 
 /** What can be learnt from a service's code without starting it. */

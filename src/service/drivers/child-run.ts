@@ -25,7 +25,7 @@ import { type DriverNeeds, serviceLogOf } from './driver-needs.ts'
 import { SilenceLimit } from './silence-limit.ts'
 import { keepReading } from '../../transport/index.ts'
 import { WebLink } from '../web/web-link.ts'
-import { exitOf, type RunExit, type RunEvents, type RunOrder, type InstanceRun } from './instance-run.ts'
+import { exitOf, type RunExit, type RunEvents, type RunSpec, type InstanceRun } from './instance-run.ts'
 import type { ServiceLog } from '../processes/output/service-log.ts'
 
 /** A child process or thread that has been started and accepts commands over its channel. */
@@ -57,7 +57,7 @@ export class ChildRun implements InstanceRun {
   readonly #needs: DriverNeeds
   readonly #launcher: ChildLauncher
   readonly #serviceLog: ServiceLog
-  readonly #runSpec: RunOrder
+  readonly #runSpec: RunSpec
   readonly #events: RunEvents
   readonly #calls: CallCounter
   readonly #silence: SilenceLimit
@@ -84,7 +84,7 @@ export class ChildRun implements InstanceRun {
 
   readonly ports: Readonly<Record<string, number>>
 
-  constructor(needs: DriverNeeds, launcher: ChildLauncher, runSpec: RunOrder, events: RunEvents) {
+  constructor(needs: DriverNeeds, launcher: ChildLauncher, runSpec: RunSpec, events: RunEvents) {
     this.#needs = needs
     this.#launcher = launcher
     this.#serviceLog = serviceLogOf(needs, runSpec.spec.name)
@@ -215,7 +215,7 @@ export class ChildRun implements InstanceRun {
     // Fail pending calls before reporting the exit.
     host.channel.ended(end.reason)
     const found = this.#isUnparsable && runSpec.main !== undefined ? await syntaxErrorOf(runSpec.main) : undefined
-    if (found !== undefined) return { cause: 'hopeless', reason: messageWithLocation(found, runSpec.folder) }
+    if (found !== undefined) return { cause: 'fatal', reason: messageWithLocation(found, runSpec.folder) }
     return this.#reportedExit ?? end
   }
 
@@ -246,7 +246,7 @@ export class ChildRun implements InstanceRun {
         this.#events.ready(report)
         break
       case 'failed':
-        this.#reportedExit = { cause: report.isFatal ? 'hopeless' : 'fault', reason: report.reason }
+        this.#reportedExit = { cause: report.isFatal ? 'fatal' : 'fault', reason: report.reason }
         this.#isUnparsable = report.isUnparsable
         break
       case 'reconfigured':
@@ -298,7 +298,7 @@ export class ChildRun implements InstanceRun {
       this.#name = name
       this.#send({ type: this.#runSpec.isOnlyDescribed ? 'describe' : 'initialize' })
     } catch (error) {
-      this.#reportedExit = { cause: 'hopeless', reason: messageOf(error) }
+      this.#reportedExit = { cause: 'fatal', reason: messageOf(error) }
       this.#send({ type: 'stop' })
     }
   }

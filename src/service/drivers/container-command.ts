@@ -8,7 +8,7 @@ import { withSignal } from '../processes/exit-text.ts'
 import { familyOf, innerPidOf } from '../processes/linux-processes.ts'
 import { Container } from './container.ts'
 import type { DriverNeeds } from './driver-needs.ts'
-import type { ExecResult, ExecRequest, RunOrder } from './instance-run.ts'
+import type { ExecResult, ExecRequest, RunSpec } from './instance-run.ts'
 import { commandOutput } from './exec-command.ts'
 
 /** An engine closes a command's streams shortly before it records the exit code. */
@@ -92,7 +92,7 @@ export async function runInContainer(
  */
 export async function runInNewContainer(
   needs: CommandNeeds,
-  runSpec: RunOrder,
+  runSpec: RunSpec,
   request: ExecRequest,
 ): Promise<ExecResult> {
   const {

@@ -24,7 +24,7 @@ import {
   type RunContainer,
   type RunEvents,
   type RunExit,
-  type RunOrder,
+  type RunSpec,
 } from './instance-run.ts'
 
 const RETRY_MS = 1_000
@@ -43,7 +43,7 @@ export function containerDriver(needs: ContainerNeeds): Driver {
 
 class ContainerRun implements InstanceRun, RunContainer {
   readonly #needs: ContainerNeeds
-  readonly #runSpec: RunOrder
+  readonly #runSpec: RunSpec
   readonly #events: RunEvents
   readonly #log: ServiceLog
   /** Aborted when the run is asked to stop. */
@@ -62,7 +62,7 @@ class ContainerRun implements InstanceRun, RunContainer {
   readonly container: RunContainer = this
   ports: Readonly<Record<string, number>> = {}
 
-  constructor(needs: ContainerNeeds, runSpec: RunOrder, events: RunEvents) {
+  constructor(needs: ContainerNeeds, runSpec: RunSpec, events: RunEvents) {
     const { name } = runSpec.spec
     this.#needs = needs
     this.#runSpec = runSpec

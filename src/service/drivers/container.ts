@@ -13,7 +13,7 @@ import { PROCESSES_MAX } from '../definition/manifest.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
 import { ExecFiles } from '../processes/exec-files.ts'
 import { expandPlaceholders, expandUses, type Placeholders, portOf } from './placeholders.ts'
-import type { RunOrder } from './instance-run.ts'
+import type { RunSpec } from './instance-run.ts'
 import { serviceVariables } from './service-variables.ts'
 import type { UseAddresses } from './use-addresses.ts'
 
@@ -65,7 +65,7 @@ export class Container {
   readonly name: string
   readonly #needs: MountNeeds
   readonly #engine: ContainerEngine
-  readonly #runSpec: RunOrder
+  readonly #runSpec: RunSpec
   readonly #program: ContainerProgram
   /** The container's IP addresses, which are known only after it has started. */
   readonly #addresses = Promise.withResolvers<string[]>()
@@ -74,7 +74,7 @@ export class Container {
   #files: ExecFiles | undefined
   #values: Placeholders
 
-  constructor(needs: MountNeeds, runSpec: RunOrder, name: string) {
+  constructor(needs: MountNeeds, runSpec: RunSpec, name: string) {
     const { spec, id } = runSpec
     this.#needs = needs
     this.#engine = needs.engine

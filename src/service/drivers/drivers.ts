@@ -17,7 +17,7 @@ import { InlineDriver } from './inline-driver.ts'
 import { LogBudget } from '../processes/output/log-budget.ts'
 import { ProcessDriver } from './process-driver.ts'
 import { ProcessTable } from '../processes/process-table.ts'
-import type { ExecResult, ExecRequest, Driver, InstanceRun, RunOrder } from './instance-run.ts'
+import type { ExecResult, ExecRequest, Driver, InstanceRun, RunSpec } from './instance-run.ts'
 import { execCommand } from './exec-command.ts'
 import { transpiledDirectoryOf } from '../processes/service-directories.ts'
 import { systemTools } from '../processes/system-tools.ts'
@@ -87,7 +87,7 @@ export class Drivers {
    * @param run a running instance; if it is a container, the command runs inside it
    * @see execCommand
    */
-  async execCommand(runSpec: RunOrder, request: ExecRequest, run?: InstanceRun): Promise<ExecResult> {
+  async execCommand(runSpec: RunSpec, request: ExecRequest, run?: InstanceRun): Promise<ExecResult> {
     if (run?.container) return run.container.run(request)
     const { options, processes } = this.#outsideOf(runSpec.spec.name)
     this.#recordGrants(runSpec.spec)

@@ -6,7 +6,7 @@ import { readLines } from '../processes/output/output-lines.ts'
 import { type Advice, ServiceLog } from '../processes/output/service-log.ts'
 import { type SpawnedProcess, spawnProcess } from '../processes/spawn-process.ts'
 import { ProgramEnvironment } from './program-environment.ts'
-import type { ExecResult, ExecRequest, RunOrder } from './instance-run.ts'
+import type { ExecResult, ExecRequest, RunSpec } from './instance-run.ts'
 
 /**
  * Runs a command to completion with a service's directory, settings, secrets and permissions.
@@ -16,7 +16,7 @@ import type { ExecResult, ExecRequest, RunOrder } from './instance-run.ts'
 export async function execCommand(
   driverNeeds: DriverNeeds & { processes: ProcessTable },
   { stateDirectory }: DriverOptions,
-  { order, id }: { order: RunOrder; id: string },
+  { order, id }: { order: RunSpec; id: string },
   request: ExecRequest,
 ): Promise<ExecResult> {
   const { files, processes } = driverNeeds

@@ -6,7 +6,7 @@ import { causeOf, exitText, isOutOfMemory, READ_ONLY, withFolderHint } from '../
 import type { Settings } from '../child/child-message.ts'
 import type { ProcessTable } from '../processes/process-table.ts'
 import { ProgramEnvironment } from './program-environment.ts'
-import { type Driver, exitOf, type RunExit, type RunEvents, type RunOrder, type InstanceRun } from './instance-run.ts'
+import { type Driver, exitOf, type RunExit, type RunEvents, type RunSpec, type InstanceRun } from './instance-run.ts'
 import { type RunUsage, type SpawnedProcess, spawnProcess } from '../processes/spawn-process.ts'
 
 /** Runs an arbitrary program. A program has no methods, and is ready once its health check passes. */
@@ -19,7 +19,7 @@ export class ExecDriver implements Driver {
     this.#options = options
   }
 
-  start(runSpec: RunOrder, events: RunEvents): InstanceRun {
+  start(runSpec: RunSpec, events: RunEvents): InstanceRun {
     return new ExecRun(this.#needs, this.#options, runSpec, events)
   }
 }
@@ -32,7 +32,7 @@ const HIDDEN =
 class ExecRun implements InstanceRun {
   readonly #needs: DriverNeeds & { processes: ProcessTable }
   readonly #options: DriverOptions
-  readonly #runSpec: RunOrder
+  readonly #runSpec: RunSpec
   readonly #events: RunEvents
   #process: SpawnedProcess | undefined
   #setting: ProgramEnvironment | undefined
@@ -45,7 +45,7 @@ class ExecRun implements InstanceRun {
   constructor(
     needs: DriverNeeds & { processes: ProcessTable },
     options: DriverOptions,
-    runSpec: RunOrder,
+    runSpec: RunSpec,
     events: RunEvents,
   ) {
     this.#needs = needs

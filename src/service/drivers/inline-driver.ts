@@ -20,7 +20,7 @@ import { withinLimit } from '../within-limit.ts'
 import type { DriverNeeds } from './driver-needs.ts'
 import type { Settings } from '../child/child-message.ts'
 import { findMain } from './main-file.ts'
-import type { Driver, RunExit, RunEvents, RunOrder, InstanceRun } from './instance-run.ts'
+import type { Driver, RunExit, RunEvents, RunSpec, InstanceRun } from './instance-run.ts'
 import { dataDirectoryOf } from '../processes/service-directories.ts'
 
 export interface InlineDriverNeeds extends DriverNeeds {
@@ -45,7 +45,7 @@ export class InlineDriver implements Driver {
     this.#options = options
   }
 
-  start(runSpec: RunOrder, events: RunEvents): InstanceRun {
+  start(runSpec: RunSpec, events: RunEvents): InstanceRun {
     return new InlineRun(this.#needs, this.#options, runSpec, events)
   }
 }
@@ -53,7 +53,7 @@ export class InlineDriver implements Driver {
 class InlineRun implements InstanceRun {
   readonly #needs: InlineDriverNeeds
   readonly #options: InlineDriverOptions
-  readonly #runSpec: RunOrder
+  readonly #runSpec: RunSpec
   readonly #events: RunEvents
   readonly #stopping = new AbortController()
   readonly #ended = Promise.withResolvers<void>()
@@ -66,7 +66,7 @@ class InlineRun implements InstanceRun {
   readonly callsInFlight = 0
   readonly isComputing = false
 
-  constructor(needs: InlineDriverNeeds, options: InlineDriverOptions, runSpec: RunOrder, events: RunEvents) {
+  constructor(needs: InlineDriverNeeds, options: InlineDriverOptions, runSpec: RunSpec, events: RunEvents) {
     this.#needs = needs
     this.#options = options
     this.#runSpec = runSpec
@@ -196,7 +196,7 @@ class InlineRun implements InstanceRun {
       error instanceof RpcError
         ? error.code === 'P2P_SERVICE_LOAD_FAILED'
         : !wasLoaded && !this.#stopping.signal.aborted
-    return { cause: isFatal ? 'hopeless' : 'fault', reason: messageWithLocation(found, folder) || messageOf(error) }
+    return { cause: isFatal ? 'fatal' : 'fault', reason: messageWithLocation(found, folder) || messageOf(error) }
   }
 
   async #dataDirectory(): Promise<string> {

@@ -41,7 +41,7 @@ export interface ExecResult {
 }
 
 /** What a service reports when it is ready. */
-export interface RunFacts extends ServiceContract {
+export interface ReadyInfo extends ServiceContract {
   version: string
   description: string
   /** Whether the service handles HTTP requests; see {@link InstanceRun.openWeb}. */
@@ -62,7 +62,7 @@ export interface RunExit {
 /** Converts an error to the result of a run. If the code cannot be loaded, the run is not retried. */
 export function exitOf(error: unknown): RunExit {
   const isFatal = codeOf(error) === 'P2P_SERVICE_LOAD_FAILED'
-  return { cause: isFatal ? 'hopeless' : 'fault', reason: messageOf(error) }
+  return { cause: isFatal ? 'fatal' : 'fault', reason: messageOf(error) }
 }
 
 /** Events of a run. `ended` always fires, and is the last event. */
@@ -72,7 +72,7 @@ export interface RunEvents {
    * @throws {RpcError} if the name is taken, which stops the run immediately
    */
   loaded(name: string): void
-  ready(facts: RunFacts): void
+  ready(facts: ReadyInfo): void
   /** Called when the service reports its health. */
   health(health: 'healthy' | 'failing', reason: string | undefined): void
   /** Called when the service's cached results are stale. */
@@ -133,18 +133,18 @@ export interface RunContainer {
 /** Runs services of one kind. */
 export interface Driver {
   /** Starts a run. Never throws; failures are reported through `events`. */
-  start(runSpec: RunOrder, events: RunEvents): InstanceRun
+  start(runSpec: RunSpec, events: RunEvents): InstanceRun
 }
 
 /**
  * Whether a service may use source files and packages outside its directory. Only local service folders may do so, because a deployed bundle
  * could otherwise import any file on the machine.
  */
-export function usesNeighbours({ spec, isOnlyDescribed }: RunOrder): boolean {
+export function usesNeighbours({ spec, isOnlyDescribed }: RunSpec): boolean {
   return spec.generation === undefined && isOnlyDescribed !== true
 }
 
-export interface RunOrder {
+export interface RunSpec {
   /** Instance ID, such as `inventory#2`. */
   id: InstanceFacts['id']
   /** The instance's position among the service's instances on this node, from 0. Its replacement has the same one. */

@@ -5,7 +5,7 @@ import type { LoadRequest } from '../child/child-message.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
 import { isWholeSite, siteOf } from '../definition/site.ts'
 import { findMain } from './main-file.ts'
-import { type RunOrder, usesNeighbours } from './instance-run.ts'
+import { type RunSpec, usesNeighbours } from './instance-run.ts'
 import { dataDirectoryOf } from '../processes/service-directories.ts'
 import { serviceVariables } from './service-variables.ts'
 import type { TranspileCache } from './transpile-cache.ts'
@@ -23,7 +23,7 @@ export async function prepareLoad(
   { files, identity }: DriverNeeds,
   { sdkUrl, stateDirectory, callTimeoutMs }: DriverOptions,
   translations: TranspileCache,
-  runSpec: RunOrder,
+  runSpec: RunSpec,
 ): Promise<LoadRequest> {
   const { spec, startTimeoutMs, stopTimeoutMs } = runSpec
   const folder = realpathSync(spec.folder)

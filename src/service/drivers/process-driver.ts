@@ -17,7 +17,7 @@ import {
   type Driver,
   type RunExit,
   type RunEvents,
-  type RunOrder,
+  type RunSpec,
   type InstanceRun,
   usesNeighbours,
 } from './instance-run.ts'
@@ -39,7 +39,7 @@ export class ProcessDriver implements Driver {
     this.#options = options
   }
 
-  start(runSpec: RunOrder, events: RunEvents): InstanceRun {
+  start(runSpec: RunSpec, events: RunEvents): InstanceRun {
     const launcher: ChildLauncher = {
       prepare: () => prepareLoad(this.#needs, this.#options, this.#needs.translations, runSpec),
       launch: (load, log, handlers) => this.#launch(runSpec, load, log, handlers),
@@ -48,7 +48,7 @@ export class ProcessDriver implements Driver {
   }
 
   async #launch(
-    runSpec: RunOrder,
+    runSpec: RunSpec,
     load: LoadRequest,
     serviceLog: ServiceLog,
     handlers: ChildHandlers,

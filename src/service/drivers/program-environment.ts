@@ -14,7 +14,7 @@ import { ownNodeFiles, packageManagerAdvice, servicePath } from '../processes/se
 import type { SpawnRequest } from '../processes/spawn-process.ts'
 import { findCommand } from '../processes/system-tools.ts'
 import { expandPlaceholders, expandUses, type Placeholders, portOf } from './placeholders.ts'
-import type { RunOrder } from './instance-run.ts'
+import type { RunSpec } from './instance-run.ts'
 import { serviceVariables } from './service-variables.ts'
 
 /** The part of a {@link SpawnRequest} that the service determines. */
@@ -25,7 +25,7 @@ type ServicePart = Pick<SpawnRequest, 'instance' | 'command' | 'cwd' | 'env' | '
  * files, user and permissions.
  */
 export class ProgramEnvironment {
-  readonly #runSpec: RunOrder
+  readonly #runSpec: RunSpec
   readonly #stateDirectory: string
   readonly #user: ProgramUser | undefined
   readonly #files: ExecFiles | undefined
@@ -34,7 +34,7 @@ export class ProgramEnvironment {
   #values: Required<Placeholders>
 
   private constructor(
-    runSpec: RunOrder,
+    runSpec: RunSpec,
     values: Required<Placeholders>,
     own: {
       stateDirectory: string
@@ -59,7 +59,7 @@ export class ProgramEnvironment {
   static async prepare(
     files: Files,
     stateDirectory: string,
-    runSpec: RunOrder,
+    runSpec: RunSpec,
     ports: Readonly<Record<string, number>>,
   ): Promise<ProgramEnvironment> {
     const { spec, id } = runSpec

@@ -9,7 +9,7 @@ import { readLines } from '../processes/output/output-lines.ts'
 import { portPipe, readPort } from '../child/port-pipe.ts'
 import { portStream } from '../child/port-stream.ts'
 import { prepareLoad } from './prepare-load.ts'
-import type { Driver, RunExit, RunEvents, RunOrder, InstanceRun } from './instance-run.ts'
+import type { Driver, RunExit, RunEvents, RunSpec, InstanceRun } from './instance-run.ts'
 import type { ServiceLog } from '../processes/output/service-log.ts'
 import type { TranspileCache } from './transpile-cache.ts'
 
@@ -23,7 +23,7 @@ export class ThreadDriver implements Driver {
     this.#options = options
   }
 
-  start(runSpec: RunOrder, events: RunEvents): InstanceRun {
+  start(runSpec: RunSpec, events: RunEvents): InstanceRun {
     const launcher: ChildLauncher = {
       prepare: () => prepareLoad(this.#needs, this.#options, this.#needs.translations, runSpec),
       launch: (_load, log, handlers) => this.#launch(runSpec, log, handlers),
@@ -31,7 +31,7 @@ export class ThreadDriver implements Driver {
     return new ChildRun(this.#needs, launcher, runSpec, events)
   }
 
-  #launch({ id, spec, mask }: RunOrder, log: ServiceLog, handlers: ChildHandlers): LaunchedChild {
+  #launch({ id, spec, mask }: RunSpec, log: ServiceLog, handlers: ChildHandlers): LaunchedChild {
     const { clock } = this.#needs
     const { memoryMb } = spec.manifest.limits ?? {}
     const web = new MessageChannel()

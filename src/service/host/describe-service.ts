@@ -2,7 +2,7 @@ import { type ErrorCode, RpcError } from '../../base/errors.ts'
 import type { Clock } from '../../base/time.ts'
 import type { ServiceContract } from '../definition/descriptor.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
-import type { Driver, RunOrder } from '../drivers/instance-run.ts'
+import type { Driver, RunSpec } from '../drivers/instance-run.ts'
 
 /** Time limit for loading the code. Kept short because a user is waiting for the deployment. */
 const DESCRIBE_MS_MAX = 10_000
@@ -20,7 +20,7 @@ export function describeService(
 ): Promise<ServiceContract> {
   const startError = (code: ErrorCode, reason: string): RpcError => new RpcError(code, reason, { service: spec.name })
   const contract = Promise.withResolvers<ServiceContract>()
-  const runSpec: RunOrder = {
+  const runSpec: RunSpec = {
     id: `${spec.name}#0`,
     spec: { ...spec, kind: 'process', instances: 1, secrets: {}, permissions: NO_PERMISSIONS },
     processStartMs: limitMs,
@@ -41,7 +41,7 @@ export function describeService(
     forgetResults: () => {},
     ended({ cause, reason }) {
       limit.cancel()
-      contract.reject(startError(cause === 'hopeless' ? 'P2P_SERVICE_LOAD_FAILED' : 'P2P_SERVICE_START_FAILED', reason))
+      contract.reject(startError(cause === 'fatal' ? 'P2P_SERVICE_LOAD_FAILED' : 'P2P_SERVICE_START_FAILED', reason))
     },
   })
   const limit = clock.after(limitMs, () => {

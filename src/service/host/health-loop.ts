@@ -15,7 +15,7 @@ export interface HealthLoopOptions {
   /** Resolves if the instance is healthy. The signal is aborted after `timeoutMs`. */
   probe: (signal: AbortSignal) => Promise<void>
   /** Whether to ignore failures until the first success. Start-up has its own time limit. */
-  isPatient: boolean
+  isTolerant: boolean
   /** Whether a timeout is currently expected and should not count as a failure. */
   isSilenceExplained?: () => boolean
   /** Called after each check. */
@@ -42,9 +42,9 @@ export class HealthLoop {
   constructor(
     clock: Clock,
     schedule: HealthSchedule,
-    { probe, isPatient, isSilenceExplained, onAnswer }: HealthLoopOptions,
+    { probe, isTolerant, isSilenceExplained, onAnswer }: HealthLoopOptions,
   ) {
-    this.#isPatient = isPatient
+    this.#isPatient = isTolerant
     this.#isSilenceExplained = isSilenceExplained ?? (() => false)
     this.#clock = clock
     this.#schedule = schedule

@@ -14,7 +14,7 @@ import type { MethodCall } from '../sdk/method.ts'
 import type { MethodCallers, ServiceSpec, ServiceState } from '../definition/service-spec.ts'
 import { stopFirstReason } from '../definition/update-order.ts'
 import { mergedMetrics } from './merged-metrics.ts'
-import type { RunFacts, InstanceRun } from '../drivers/instance-run.ts'
+import type { ReadyInfo, InstanceRun } from '../drivers/instance-run.ts'
 import type { DataFolder } from './data-folder.ts'
 import type { InstanceOwner, InstanceSupervisor } from './instance-supervisor.ts'
 import { CallGap } from './call-gap.ts'
@@ -71,7 +71,7 @@ export class InstancePool implements InstanceOwner {
   readonly #others = new Set<InstanceSupervisor>()
   /** Instances that accept calls. */
   #ready: InstanceSupervisor[] = []
-  #facts: RunFacts | undefined
+  #facts: ReadyInfo | undefined
   readonly #methods: PublishedMethods
   #startedAtMs: number | undefined
   readonly #leastBusy = new LeastBusy()

@@ -30,7 +30,7 @@ import type { HealthProbe } from './health-probe.ts'
 import { connectLocally } from './local-connection.ts'
 import { withPortHint } from './port-hint.ts'
 import type { WebClients } from '../drivers/driver-needs.ts'
-import type { Driver, RunFacts, RunOrder, InstanceRun } from '../drivers/instance-run.ts'
+import type { Driver, ReadyInfo, RunSpec, InstanceRun } from '../drivers/instance-run.ts'
 
 /** Extra time before a service's process is killed, so that the process can report that `cleanup` took too long. */
 const EXIT_MARGIN_MS = 1_000
@@ -48,7 +48,7 @@ export interface SupervisedNeeds {
   log: Logger
   driver: Driver
   /** Creates the probe for a health check. */
-  probe(check: HealthCheck, run: InstanceRun, order: RunOrder): HealthProbe
+  probe(check: HealthCheck, run: InstanceRun, runSpec: RunSpec): HealthProbe
   /** Absent if no HTTP requests are routed to services. */
   visitors?: WebClients | undefined
 }
@@ -73,7 +73,7 @@ const WORK_MS_MAX = 10_000
 export class InstanceSupervisor {
   readonly id: string
   readonly #needs: SupervisedNeeds
-  #order: RunOrder
+  #order: RunSpec
   readonly #owner: InstanceOwner
   readonly #times: InstanceTimes
   readonly #machine: InstanceMachine
@@ -83,7 +83,7 @@ export class InstanceSupervisor {
   #run: InstanceRun | undefined
   /** Covers the secrets that the current run has received, including replaced ones. */
   #mask = new SecretMask([])
-  #runFacts: RunFacts | undefined
+  #runFacts: ReadyInfo | undefined
   #wake: Timer | undefined
   #loops: HealthLoop[] = []
   #sampling: Timer | undefined
@@ -99,22 +99,22 @@ export class InstanceSupervisor {
   #exitCode: number | undefined
   readonly #stateWaiters = new Set<() => void>()
 
-  constructor(needs: SupervisedNeeds, order: RunOrder, owner: InstanceOwner) {
-    this.id = order.id
+  constructor(needs: SupervisedNeeds, runSpec: RunSpec, owner: InstanceOwner) {
+    this.id = runSpec.id
     this.#needs = needs
-    this.#order = order
+    this.#order = runSpec
     this.#owner = owner
-    this.#spec = order.spec
-    const { processStartMs, startTimeoutMs, stopTimeoutMs } = order
+    this.#spec = runSpec.spec
+    const { processStartMs, startTimeoutMs, stopTimeoutMs } = runSpec
     this.#times = {
       // The service's process enforces the timeouts for loading and `initialize` itself, and reports which step timed out.
       startTimeoutMs: processStartMs + startTimeoutMs * 2,
       drainTimeoutMs: stopTimeoutMs,
-      visitorsTimeoutMs: order.spec.manifest.stopTimeoutMs ?? Math.max(stopTimeoutMs, WEB_DRAIN_MS_MAX),
+      visitorsTimeoutMs: runSpec.spec.manifest.stopTimeoutMs ?? Math.max(stopTimeoutMs, WEB_DRAIN_MS_MAX),
       // The process also enforces the timeout for `cleanup` itself.
-      endTimeoutMs: runsProgram(order.spec.kind) ? stopTimeoutMs : stopTimeoutMs + EXIT_MARGIN_MS,
+      endTimeoutMs: runsProgram(runSpec.spec.kind) ? stopTimeoutMs : stopTimeoutMs + EXIT_MARGIN_MS,
     }
-    this.#machine = new InstanceMachine(ruleOf(order.spec), this.#times)
+    this.#machine = new InstanceMachine(ruleOf(runSpec.spec), this.#times)
   }
 
   /** Whether the instance accepts calls. */
@@ -142,7 +142,7 @@ export class InstanceSupervisor {
   }
 
   /** The information that the current run reported when it became ready; undefined until then. */
-  get runFacts(): RunFacts | undefined {
+  get runFacts(): ReadyInfo | undefined {
     return this.isReady ? this.#runFacts : undefined
   }
 
@@ -318,7 +318,7 @@ export class InstanceSupervisor {
     this.#order = { ...this.#order, mask }
     const run = driver.start(this.#order, {
       loaded: (name) => this.#owner.claim(name),
-      ready: (facts) => this.#begun(run, facts),
+      ready: (facts) => this.#onReady(run, facts),
       health: (health, reason) => {
         this.#reported = health === 'failing' ? mask.text(reason ?? 'reported by the service') : undefined
         this.#owner.changed()
@@ -333,15 +333,15 @@ export class InstanceSupervisor {
         this.#isCutOff = false
         this.#exitCause = this.#fault ?? (isOutOfMemory ? 'out-of-memory' : (causeOfOutput(reason) ?? 'exit'))
         const isDoneAtOnce = cause === 'done' && clock.nowMs() - beganMs < WORK_MS_MAX
-        const told = isDoneAtOnce ? withJobHint(reason, this.#spec) : withPortHint(reason, this.#spec.manifest)
-        this.#step({ type: 'ended', cause, reason: mask.text(told), chance: random.float() })
+        const message = isDoneAtOnce ? withJobHint(reason, this.#spec) : withPortHint(reason, this.#spec.manifest)
+        this.#step({ type: 'ended', cause, reason: mask.text(message), jitter: random.float() })
       },
     })
     this.#run = run
   }
 
   /** A program is ready when its health check first passes. Other kinds report readiness themselves. */
-  #begun(run: InstanceRun, facts: RunFacts): void {
+  #onReady(run: InstanceRun, facts: ReadyInfo): void {
     if (this.#machine.state !== 'starting') return
     this.#runFacts = facts
     const checks = checksOf(this.#spec)
@@ -354,7 +354,7 @@ export class InstanceSupervisor {
         })
       const onAnswer = (loop: HealthLoop): void => this.#onCheckResult(check, loop)
       const isSilenceExplained = (): boolean => run.isComputing
-      const options = { probe, isPatient: isProgram, isSilenceExplained, onAnswer }
+      const options = { probe, isTolerant: isProgram, isSilenceExplained, onAnswer }
       const firstIntervalMs = run.container && check.kind === 'script' ? CONTAINER_SCRIPT_MS : undefined
       return new HealthLoop(this.#needs.clock, { ...scheduleOf(check), firstIntervalMs }, options)
     })
@@ -372,9 +372,9 @@ export class InstanceSupervisor {
 
   /** Notifies the owner only if the health has changed, because checks run often and usually have the same result. */
   #notifyHealth(): void {
-    const told = this.#failing() ?? this.#waitsBecause()
-    if (told === this.#lastNotified) return
-    this.#lastNotified = told
+    const message = this.#failing() ?? this.#waitsBecause()
+    if (message === this.#lastNotified) return
+    this.#lastNotified = message
     this.#owner.changed()
   }
 
@@ -400,10 +400,10 @@ export class InstanceSupervisor {
     else if (state === 'stopping' && reason !== undefined) log.warning('Terminating service', { ...end('stopping') })
   }
 
-  /** @param isDeaf whether the instance is too unresponsive to handle a stop request */
-  #terminateRun(cause: FailureCause, reason: string, isDeaf = false): void {
+  /** @param isUnresponsive whether the instance is too unresponsive to handle a stop request */
+  #terminateRun(cause: FailureCause, reason: string, isUnresponsive = false): void {
     this.#fault = cause
-    this.#step({ type: 'unusable', reason, isDeaf })
+    this.#step({ type: 'unusable', reason, isUnresponsive })
   }
 
   /** Never rejects. */

@@ -22,7 +22,7 @@ import { DataFolder } from './data-folder.ts'
 import { describeService } from './describe-service.ts'
 import type { OutsideOptions, WebClients } from '../drivers/driver-needs.ts'
 import { Drivers } from '../drivers/drivers.ts'
-import type { RunOrder } from '../drivers/instance-run.ts'
+import type { RunSpec } from '../drivers/instance-run.ts'
 import type { UseListeners } from '../drivers/use-addresses.ts'
 import { healthProbe } from './health-probe.ts'
 import { findServiceFolders, specOfFolder } from './service-folders.ts'
@@ -442,7 +442,7 @@ export class NodeServiceHost implements ServiceHost {
     )
   }
 
-  #runSpecOf(spec: ServiceSpec, id: string): RunOrder {
+  #runSpecOf(spec: ServiceSpec, id: string): RunSpec {
     const { processStartMs, startTimeoutMs, stopTimeoutMs } = { ...this.#options, ...timesOf(spec) }
     return { id, spec, processStartMs, startTimeoutMs, stopTimeoutMs }
   }

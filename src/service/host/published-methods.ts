@@ -9,7 +9,7 @@ import { ResultsEpoch } from '../calls/dispatch/result-cache.ts'
 import type { MethodDescriptor, MethodMetrics } from '../definition/descriptor.ts'
 import { parameterNames } from '../definition/schema-check.ts'
 import type { MethodCallers } from '../definition/service-spec.ts'
-import type { RunFacts } from '../drivers/instance-run.ts'
+import type { ReadyInfo } from '../drivers/instance-run.ts'
 import type { MethodCall } from '../sdk/method.ts'
 import { createServiceMetrics } from '../sdk/service-metrics.ts'
 import type { ServiceRuntime } from '../sdk/service-runtime.ts'
@@ -41,7 +41,7 @@ export class PublishedMethods {
    * Adds the new methods before removing the old ones, so that methods in both versions stay available.
    * @param facts undefined if no instance accepts calls
    */
-  publish(service: string, facts: RunFacts | undefined): void {
+  publish(service: string, facts: ReadyInfo | undefined): void {
     const before = this.#methods
     this.forgetResults()
     this.#methods = facts ? (facts.direct ?? this.#forwardedMethods(service, facts)) : []
@@ -66,7 +66,7 @@ export class PublishedMethods {
     return this.#callers.take()
   }
 
-  #forwardedMethods(service: string, { methods }: RunFacts): LocalMethod[] {
+  #forwardedMethods(service: string, { methods }: ReadyInfo): LocalMethod[] {
     const runtime = placeholderRuntime(service)
     return methods.map((descriptor): LocalMethod => {
       const name = formatMethodName(service, descriptor.name)

@@ -1,4 +1,4 @@
-import type { PersonRole } from '../../base/identity.ts'
+import type { UserRole } from '../../base/identity.ts'
 import type { Call } from '../../rpc/index.ts'
 import { SERVICE_METHOD } from './symbols.ts'
 import type { InputOf, OutputOf, Schema } from './schema.ts'
@@ -26,7 +26,7 @@ export interface MethodOptions<
   /** Restricts the method to these services. Services on other nodes also need `public: true`. Default: no restriction. */
   callers?: readonly string[]
   /** Minimum role a user needs to call this public method. Does not apply to nodes and services. Default: `operator`. */
-  requiredRole?: PersonRole
+  requiredRole?: UserRole
   /**
    * Calls the method for each event that matches these topics or topic prefixes (`orders.*`), with the event's data as parameters. Each event
    * goes to one instance of the service. The call is queued as a task and retried until it succeeds.

@@ -1,11 +1,11 @@
 import type { Server } from 'node:http'
-import type { PersonRole } from '../../base/identity.ts'
+import type { UserRole } from '../../base/identity.ts'
 import type { ServiceRuntime } from './service-runtime.ts'
 
 /** Context of an HTTP request, passed to `fetch` along with the `Request`. */
 export interface WebCall {
   /** The signed-in user, if the site requires sign-in. Otherwise both fields are undefined. */
-  readonly caller: { readonly name?: string | undefined; readonly role?: PersonRole | undefined }
+  readonly caller: { readonly name?: string | undefined; readonly role?: UserRole | undefined }
   /** IP address of the client, even if the request came through a gateway. */
   readonly clientAddress: string
   /** Trace ID of the request. It is the same on every hop and in every related log line. */

@@ -17,13 +17,13 @@ export type InstanceEvent =
   | { type: 'start' }
   /** The instance accepts calls. */
   | { type: 'ready' }
-  /** The process has exited. `chance` is a random number in [0, 1), used for jitter. */
-  | { type: 'ended'; cause: ExitCause; reason: string; chance: number }
+  /** The process has exited. `jitter` is a random number in [0, 1), used for jitter. */
+  | { type: 'ended'; cause: ExitCause; reason: string; jitter: number }
   /**
-   * The instance failed its health check or exceeded a limit, and must be restarted. `isDeaf` means that the instance is too unresponsive to
+   * The instance failed its health check or exceeded a limit, and must be restarted. `isUnresponsive` means that the instance is too unresponsive to
    * handle a stop request.
    */
-  | { type: 'unusable'; reason: string; isDeaf: boolean }
+  | { type: 'unusable'; reason: string; isUnresponsive: boolean }
   | { type: 'stop'; hasVisitors?: boolean }
   /** All in-flight calls have finished. */
   | { type: 'drained' }
@@ -132,7 +132,7 @@ export class InstanceMachine {
     return []
   }
 
-  #onExit(nowMs: number, end: { cause: ExitCause; reason: string; chance: number }): InstanceAction[] {
+  #onExit(nowMs: number, end: { cause: ExitCause; reason: string; jitter: number }): InstanceAction[] {
     const wasStopRequested = this.#state === 'stopping' && this.#fault === undefined
     if (this.#state === 'stopped' || this.#state === 'failed' || this.#state === 'backoff') return []
     if (wasStopRequested) {
@@ -143,7 +143,7 @@ export class InstanceMachine {
     this.#reason = this.#fault ?? end.reason
     this.#fault = undefined
     const ranMs = this.#readyMs === undefined ? 0 : nowMs - this.#readyMs
-    const verdict = this.#counter.onExit(nowMs, { cause, ranMs, reason: this.#reason }, end.chance)
+    const verdict = this.#counter.onExit(nowMs, { cause, ranMs, reason: this.#reason }, end.jitter)
     switch (verdict.kind) {
       case 'again':
         this.#isKnownLoop = verdict.loop?.isKnown ?? false
@@ -162,11 +162,11 @@ export class InstanceMachine {
     return []
   }
 
-  #unusable(nowMs: number, { reason, isDeaf }: { reason: string; isDeaf: boolean }): InstanceAction[] {
+  #unusable(nowMs: number, { reason, isUnresponsive }: { reason: string; isUnresponsive: boolean }): InstanceAction[] {
     if (this.#state !== 'running' && this.#state !== 'starting') return []
     this.#fault = reason
     this.#reason = reason
-    return isDeaf ? this.#kill() : this.#end(nowMs)
+    return isUnresponsive ? this.#kill() : this.#end(nowMs)
   }
 
   #stop(nowMs: number, hasVisitors: boolean): InstanceAction[] {

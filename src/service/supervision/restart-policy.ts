@@ -15,10 +15,10 @@ export interface RestartRule {
 }
 
 /**
- * Why a run finished. `done`: it exited with code 0. `fault`: it crashed. `killed`: it received an external signal. `hopeless`: its code
+ * Why a run finished. `done`: it exited with code 0. `fault`: it crashed. `killed`: it received an external signal. `fatal`: its code
  * cannot be loaded, so a restart would not help.
  */
-export type ExitCause = 'done' | 'fault' | 'killed' | 'hopeless'
+export type ExitCause = 'done' | 'fault' | 'killed' | 'fatal'
 
 export type Verdict =
   /** Restart after `delayMs`. In a crash loop, `loop` holds the message for users, and `isKnown` is set if the loop was already reported. */
@@ -49,18 +49,18 @@ export class RestartPolicy {
   /**
    * @param nowMs time on the monotonic clock
    * @param end `ranMs` is the time spent in the state `running`; `reason` is quoted in the verdict
-   * @param chance random number in [0, 1), used for jitter
+   * @param jitter random number in [0, 1), used for jitter
    */
-  onExit(nowMs: number, end: { cause: ExitCause; ranMs: number; reason: string }, chance: number): Verdict {
+  onExit(nowMs: number, end: { cause: ExitCause; ranMs: number; reason: string }, jitter: number): Verdict {
     const { policy, endsMax, windowMs, healthyMs } = this.#rule
     const { cause, ranMs, reason } = end
-    if (cause === 'hopeless') return { kind: 'give-up', reason }
+    if (cause === 'fatal') return { kind: 'give-up', reason }
     if (cause === 'done' && policy !== 'always') return { kind: 'done' }
     if (policy === 'never') return { kind: 'give-up', reason }
     if (ranMs >= healthyMs) this.reset()
     this.#consecutiveExits++
-    if (cause === 'killed') return { kind: 'again', delayMs: Math.min(this.#delayMs(chance), KILLED_BACKOFF_MS_MAX) }
-    const delayMs = this.#delayMs(chance)
+    if (cause === 'killed') return { kind: 'again', delayMs: Math.min(this.#delayMs(jitter), KILLED_BACKOFF_MS_MAX) }
+    const delayMs = this.#delayMs(jitter)
     if (endsMax === undefined) return this.#restartIndefinitely(delayMs, reason)
     this.#crashTimesMs = [...this.#crashTimesMs.filter((atMs) => atMs > nowMs - windowMs), nowMs]
     if (this.#crashTimesMs.length < endsMax) return { kind: 'again', delayMs }
@@ -88,9 +88,9 @@ export class RestartPolicy {
     return { kind: 'again', delayMs, loop: { reason: message, isKnown: this.#consecutiveCrashes > CRASH_LOOP_EXITS } }
   }
 
-  #delayMs(chance: number): number {
+  #delayMs(jitter: number): number {
     const { backoffMsMin, backoffMsMax } = this.#rule
-    return backoffMs({ minMs: backoffMsMin, maxMs: backoffMsMax }, this.#consecutiveExits, chance)
+    return backoffMs({ minMs: backoffMsMin, maxMs: backoffMsMax }, this.#consecutiveExits, jitter)
   }
 }
 

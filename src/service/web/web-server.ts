@@ -2,7 +2,7 @@ import { type IncomingMessage, Server, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { createRequest, sendResponse } from '@remix-run/node-fetch-server'
-import { USER_ROLES, type PersonRole } from '../../base/identity.ts'
+import { USER_ROLES, type UserRole } from '../../base/identity.ts'
 import type { Random } from '../../base/random.ts'
 import { parseTraceparent } from '../../base/traceparent.ts'
 import { Cancellation, newTraceId } from '../../rpc/index.ts'
@@ -179,7 +179,7 @@ function addressOf({ headers, socket }: IncomingMessage): string {
 }
 
 /** Reads the caller from the request headers. These headers can be trusted, because the gateway removes any copies that the client sends. */
-function callerOf(headers: Headers): { name?: string; role?: PersonRole } {
+function callerOf(headers: Headers): { name?: string; role?: UserRole } {
   const name = headers.get('x-p2p-user')
   const role = USER_ROLES.find((each) => each === headers.get('x-p2p-role'))
   return { ...(name !== null && { name: decodeURI(name) }), ...(role && { role }) }

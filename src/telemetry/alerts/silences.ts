@@ -42,7 +42,7 @@ export class Silences {
     const unexpired = this.held(nowMs)
     const silence = silenceOf(request, { id: Buffer.from(random.bytes(6)).toString('hex'), by, nowMs })
     if (unexpired.length >= SILENCES_MAX)
-      throw refused(`Too many silences: the limit is ${SILENCES_MAX}. End one with: p2p alerts silence --end ID`)
+      throw invalidSilence(`Too many silences: the limit is ${SILENCES_MAX}. End one with: p2p alerts silence --end ID`)
     await this.#save([...unexpired, silence])
     return silence
   }
@@ -67,14 +67,14 @@ function silenceOf(request: SilenceRequest, { id, by, nowMs }: { id: string; by:
   const fromMs = from === undefined ? undefined : Date.parse(from)
   const untilMs = until === undefined ? NEVER_MS : Date.parse(until)
   if (alertId === undefined && rule === undefined && nodeId === undefined && service === undefined) {
-    throw refused('A silence cannot cover all alerts. Specify an alert, a rule, a node or a service')
+    throw invalidSilence('A silence cannot cover all alerts. Specify an alert, a rule, a node or a service')
   }
   if (!recurrence && !(untilMs > nowMs && untilMs <= nowMs + SILENCE_MS_MAX)) {
-    throw refused('A silence must end in the future, within one year')
+    throw invalidSilence('A silence must end in the future, within one year')
   }
-  if (fromMs !== undefined && fromMs >= untilMs) throw refused('A silence must start before it ends')
+  if (fromMs !== undefined && fromMs >= untilMs) throw invalidSilence('A silence must start before it ends')
   const problem = recurrence && scheduleProblem(recurrence.schedule, recurrence.time_zone)
-  if (problem !== undefined) throw refused(`The silence would never be active: ${problem}`)
+  if (problem !== undefined) throw invalidSilence(`The silence would never be active: ${problem}`)
   return {
     id,
     ...(alertId !== undefined && { alertId }),
@@ -95,6 +95,6 @@ function silenceOf(request: SilenceRequest, { id, by, nowMs }: { id: string; by:
   }
 }
 
-function refused(message: string): RpcError {
+function invalidSilence(message: string): RpcError {
   return new RpcError('P2P_RPC_INVALID_PARAMS', message)
 }

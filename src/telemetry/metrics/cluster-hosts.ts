@@ -46,12 +46,12 @@ export class ClusterHosts {
   readonly #clock: Clock
   readonly #membership: Membership
   readonly #routing: RoutingView
-  readonly #wanted: Wanted | undefined
+  readonly #required: Wanted | undefined
   readonly #gateways = new Map<NodeId, KnownGateway>()
   readonly #recent = new RecentRequests(HOSTS_MAX)
 
   constructor(needs: { clock: Clock; membership: Membership; gatewayAdmin: RoutingView; wanted?: Wanted }) {
-    this.#wanted = needs.wanted
+    this.#required = needs.wanted
     this.#clock = needs.clock
     this.#membership = needs.membership
     this.#routing = needs.gatewayAdmin
@@ -91,9 +91,9 @@ export class ClusterHosts {
     const routing = this.#facts(running)
     return routing.hosts.map((facts) => {
       const { host, service } = facts
-      const { calls_per_s, ...figures } = callStats(sums.get(host) ?? emptySums())
+      const { calls_per_s, ...stats } = callStats(sums.get(host) ?? emptySums())
       const state = hostState(facts, routing)
-      return { host, ...(service !== undefined && { service }), ...state, requests_per_s: calls_per_s, ...figures }
+      return { host, ...(service !== undefined && { service }), ...state, requests_per_s: calls_per_s, ...stats }
     })
   }
 
@@ -122,7 +122,7 @@ export class ClusterHosts {
     })
     const configured = this.#routing.hosts()
     if (configured.length === 0) return { nowMs, gateways, hosts: [] }
-    const wanted = this.#wanted?.()
+    const desired = this.#required?.()
     // Gossip shows a new instance within a second, whereas the reports arrive only every few seconds.
     const healthy = new Set(
       this.#membership
@@ -132,8 +132,8 @@ export class ClusterHosts {
     )
     const instancesOf = (service: string): HostFacts['instances'] => {
       if (healthy.has(service) || running.get(service)?.running) return 'running'
-      if (wanted?.get(service) === 0) return 'none-wanted'
-      return running.has(service) || wanted?.has(service) ? 'none-running' : 'unknown-service'
+      if (desired?.get(service) === 0) return 'none-wanted'
+      return running.has(service) || desired?.has(service) ? 'none-running' : 'unknown-service'
     }
     const hosts = configured.map((host) => ({
       ...host,

@@ -7,7 +7,7 @@ import { text } from 'node:stream/consumers'
 import { test, type TestContext } from 'node:test'
 import { createTokenIssuer } from '../../../src/api/coordinator/index.ts'
 import { TokenVerifier } from '../../../src/api/auth/token-verifier.ts'
-import type { PersonRole } from '../../../src/base/identity.ts'
+import type { UserRole } from '../../../src/base/identity.ts'
 import { silentLogger as log } from '../../../src/base/log.ts'
 import type { GatewayPlan, Host } from '../../../src/gateway/contract/gateway-admin.ts'
 import type { SignedInUser } from '../../../src/gateway/contract/host-sign-ins.ts'
@@ -50,7 +50,7 @@ class Browser {
 }
 
 /** Starts a gateway's admission check, a backend that echoes the user, and a coordinator. */
-async function start(t: TestContext, login: PersonRole = 'viewer', passwordHashes: string[] = []) {
+async function start(t: TestContext, login: UserRole = 'viewer', passwordHashes: string[] = []) {
   const clock = new ManualClock()
   const tokens = createTokenIssuer({ store: new MemoryStore(), clock, random, log }, { cluster: 'c1' })
   await tokens.start(new AbortController().signal)

@@ -13,20 +13,20 @@ import { Section } from '../section.tsx'
 import { Silences } from './silences.tsx'
 import { Mark, State, toneOf } from '../state.tsx'
 import { Ago, For, useNow } from '../time.tsx'
-import { visible } from '../visible-text.ts'
+import { escapeInvisible } from '../visible-text.ts'
 
 function AlertTitle({ alert: { title, service, node_id: nodeId } }: { alert: Alert }) {
   if (service !== undefined) {
     return (
       <Link to="/services/$service" params={{ service }}>
-        {visible(title)}
+        {escapeInvisible(title)}
       </Link>
     )
   }
-  if (nodeId === undefined) return visible(title)
+  if (nodeId === undefined) return escapeInvisible(title)
   return (
     <Link to="/nodes/$nodeId" params={{ nodeId }}>
-      {visible(title)}
+      {escapeInvisible(title)}
     </Link>
   )
 }
@@ -44,9 +44,9 @@ function Firing({ alert }: { alert: Alert }) {
         </b>{' '}
         <span className="muted">
           <For since={alert.since} />
-          {notes.length > 0 && `, ${visible(notes.join(', '))}`}
+          {notes.length > 0 && `, ${escapeInvisible(notes.join(', '))}`}
         </span>
-        <p className="muted">{visible(reasonSentence(alert.detail))}</p>
+        <p className="muted">{escapeInvisible(reasonSentence(alert.detail))}</p>
       </div>
       <span className="form-row">
         <AlertButtons alert={alert} />
@@ -115,7 +115,7 @@ function Targets({ targets, mayTest }: { targets: Alerts['targets']; mayTest: bo
         return (
           <div key={name} className="line-row">
             <span className="wrap">
-              {visible(name)}{' '}
+              {escapeInvisible(name)}{' '}
               <span className="muted small">
                 {waiting > 0 ? `${waiting} queued` : last === undefined ? 'nothing sent yet' : ''}
                 {waiting === 0 && last !== undefined && (
@@ -127,11 +127,13 @@ function Targets({ targets, mayTest }: { targets: Alerts['targets']; mayTest: bo
             </span>
             {result ? (
               <State
-                word={result.sent ? `test sent in ${result.duration_ms} ms` : visible(result.failure ?? 'failed')}
+                word={
+                  result.sent ? `test sent in ${result.duration_ms} ms` : escapeInvisible(result.failure ?? 'failed')
+                }
                 tone={result.sent ? 'ok' : 'bad'}
               />
             ) : (
-              failure !== undefined && <State word={visible(failure)} tone="bad" />
+              failure !== undefined && <State word={escapeInvisible(failure)} tone="bad" />
             )}
           </div>
         )

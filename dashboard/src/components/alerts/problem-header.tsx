@@ -10,12 +10,12 @@ import { versionsOf } from '../../live/version-history.ts'
 import { AlertButtons, alertNotes } from './alert-buttons.tsx'
 import { MoreMenu } from '../more-menu.tsx'
 import { PageHeader } from '../page-header.tsx'
-import { counted, duration, toUnixMs, shortTime, timeOfDay } from '../format.ts'
+import { formatCount, duration, toUnixMs, shortTime, timeOfDay } from '../format.ts'
 import { reasonSentence } from './reason.ts'
 import { RollBackButton, useHistory } from '../deploy/roll-back.tsx'
 import { RestartButton } from '../services/service-control.tsx'
 import { For, useNow } from '../time.tsx'
-import { visible } from '../visible-text.ts'
+import { escapeInvisible } from '../visible-text.ts'
 import { WhyButton } from './why.tsx'
 
 /** If a problem starts within this time after a deployment, the deployment is the likely cause. */
@@ -32,13 +32,13 @@ export function ProblemHeader(props: {
   status: DeploymentStatus | undefined
   crumb?: { to: '/nodes' | '/services'; text: string }
   /** Additional buttons. Buttons for destructive actions (`dangerousActions`) are placed at the far end. */
-  acts?: ReactNode
+  actions?: ReactNode
   dangerousActions?: ReactNode
   /** Rarely used buttons, for a drop-down. If there is one, it also gets the alert's buttons and the rollback. */
   more?: ReactNode
   hasWords?: boolean
 }) {
-  const { trouble, others = [], status, crumb, acts, dangerousActions, more, hasWords = false } = props
+  const { trouble, others = [], status, crumb, actions, dangerousActions, more, hasWords = false } = props
   const { name, headline, service, node, since, tone, alert, subject, remedy } = trouble
   const { session } = useLive()
   const now = useNow()
@@ -47,7 +47,7 @@ export function ProblemHeader(props: {
   const deploy = useDeployBefore(status, since)
   const notes = alert ? alertNotes(alert, now) : []
   const down = trouble.note === 'is down' ? others.filter(({ note }) => note === trouble.note).length : 0
-  const title = down > 0 ? `${name} and ${down} more are down` : visible(headline)
+  const title = down > 0 ? `${name} and ${down} more are down` : escapeInvisible(headline)
   const alertButtons = alert && <AlertButtons alert={alert} />
   const isOperator = hasRole(session.me, 'operator')
   // Skip the log lines in which the node reports the service's exit, because the header already shows that.
@@ -62,28 +62,29 @@ export function ProblemHeader(props: {
       {...(since !== undefined && trouble.cause !== 'job-stuck' && { since: <For since={since} /> })}
       lead={
         <>
-          {visible(reasonOf(trouble))}
+          {escapeInvisible(reasonOf(trouble))}
           {affected.length > 0 && ` Affected: ${listText(affected, ', ')}.`}
           {deploy && since !== undefined && (
             <>
               {' '}
               The problem started {duration(toUnixMs(since) - deploy.atMs)} after{' '}
-              {deploy.version === UNVERSIONED ? 'the service' : `version ${visible(deploy.version)}`} was deployed.
+              {deploy.version === UNVERSIONED ? 'the service' : `version ${escapeInvisible(deploy.version)}`} was
+              deployed.
             </>
           )}
-          {` ${visible(remedy)}`}
+          {` ${escapeInvisible(remedy)}`}
           {notes.length > 0 && <span className="muted"> {reasonSentence(notes.join(', '))}</span>}
         </>
       }
-      acts={
+      actions={
         <>
           {service !== undefined && status && !status.deployment.is_stopped && (
             <>
-              {deploy && <RollBackButton service={service} look="main" />}
-              <RestartButton status={status} look={deploy ? 'plain' : 'main'} />
+              {deploy && <RollBackButton service={service} appearance="main" />}
+              <RestartButton status={status} appearance={deploy ? 'plain' : 'main'} />
             </>
           )}
-          {service !== undefined && acts}
+          {service !== undefined && actions}
           <Link
             className={isOperator && service !== undefined ? 'button' : 'button button-main'}
             to="/logs"
@@ -94,7 +95,7 @@ export function ProblemHeader(props: {
           >
             {since === undefined ? 'Logs' : `Logs at ${shortTime(since, now)}`}
           </Link>
-          {service === undefined && acts}
+          {service === undefined && actions}
           <WhyButton why={why} />
           {more && (
             <MoreMenu>
@@ -127,9 +128,9 @@ export function ProblemHeader(props: {
           {words.map((line) => (
             <p key={`${line.timestamp}${line.message}`}>
               <span className="muted">
-                {timeOfDay(line.timestamp).slice(0, 8)} {visible(line.node_id)}
+                {timeOfDay(line.timestamp).slice(0, 8)} {escapeInvisible(line.node_id)}
               </span>{' '}
-              {visible(line.message)}
+              {escapeInvisible(line.message)}
             </p>
           ))}
         </div>
@@ -140,7 +141,7 @@ export function ProblemHeader(props: {
 
 function listText(items: readonly string[], separator: string): string {
   const more = items.length > OTHERS_MAX ? [`and ${items.length - OTHERS_MAX} more`] : []
-  return [...items.slice(0, OTHERS_MAX).map(visible), ...more].join(separator)
+  return [...items.slice(0, OTHERS_MAX).map(escapeInvisible), ...more].join(separator)
 }
 
 /** Returns the problem's details, with the nodes of the affected instances. */
@@ -148,7 +149,7 @@ function reasonOf({ detail, nodes, node, cause }: Problem): string {
   const reason = reasonSentence(detail)
   // The headline of a node's problem or a data problem already names the node.
   if (node !== undefined || nodes.length === 0 || cause === 'data' || cause === 'data-split') return reason
-  const where = nodes.length > 3 ? counted(nodes.length, 'node') : nodes.join(' and ')
+  const where = nodes.length > 3 ? formatCount(nodes.length, 'node') : nodes.join(' and ')
   return `${reason.replace(/\.$/, '')}, on ${where}.`
 }
 

@@ -7,10 +7,10 @@ import { parseTime } from '../../live/parse-time.ts'
 import { useCluster } from '../../live/use-live.ts'
 import { StyledButton } from '../confirm-button.tsx'
 import { ErrorMessage } from '../empty.tsx'
-import { counted, shortTime } from '../format.ts'
+import { formatCount, shortTime } from '../format.ts'
 import { Section } from '../section.tsx'
 import { useNow } from '../time.tsx'
-import { actorName, visible } from '../visible-text.ts'
+import { actorName, escapeInvisible } from '../visible-text.ts'
 
 const HOUR_S = 3_600
 const DAY_S = 24 * HOUR_S
@@ -41,14 +41,16 @@ export function Silences({ silences, mayChange }: { silences: readonly Silence[]
       {silences.map((silence) => (
         <div key={silence.id} className="line-row">
           <span className="wrap">
-            {visible([silence.alert_id, silence.rule, silence.node_id, silence.service].filter(Boolean).join(' · '))}{' '}
+            {escapeInvisible(
+              [silence.alert_id, silence.rule, silence.node_id, silence.service].filter(Boolean).join(' · '),
+            )}{' '}
             <span className="muted small">
               {scheduleText(silence, now)}, by {actorName(silence.by)}
-              {silence.reason === undefined ? '' : `: ${visible(silence.reason)}`}
+              {silence.reason === undefined ? '' : `: ${escapeInvisible(silence.reason)}`}
             </span>
           </span>
           {mayChange && (
-            <StyledButton look="link" onClick={() => removing.mutate(silence.id)}>
+            <StyledButton appearance="link" onClick={() => removing.mutate(silence.id)}>
               Remove
             </StyledButton>
           )}
@@ -62,7 +64,8 @@ export function Silences({ silences, mayChange }: { silences: readonly Silence[]
 function scheduleText({ from, until, recurrence }: Silence, nowMs: number): string {
   if (recurrence) {
     const { schedule, time_zone: zone, duration_s: seconds } = recurrence
-    const long = seconds < HOUR_S ? counted(Math.round(seconds / 60), 'minute') : counted(seconds / HOUR_S, 'hour')
+    const long =
+      seconds < HOUR_S ? formatCount(Math.round(seconds / 60), 'minute') : formatCount(seconds / HOUR_S, 'hour')
     return `${repeatText(schedule)} (${zone}) for ${long}`
   }
   const startText = from !== undefined && Date.parse(from) > nowMs ? `from ${shortTime(from, nowMs)} ` : ''
@@ -74,7 +77,7 @@ const WEEKDAYS = ['Sunday', 'Monday', 'Tuesday', 'Wednesday', 'Thursday', 'Frida
 /** Describes a schedule in words if it is one that this form can create. Other schedules are shown as cron expressions. */
 function repeatText(schedule: string): string {
   const [, minute, hour, day] = /^(\d+) (\d+) \* \* (\*|[0-6])$/.exec(schedule) ?? []
-  if (minute === undefined || hour === undefined) return `at "${visible(schedule)}"`
+  if (minute === undefined || hour === undefined) return `at "${escapeInvisible(schedule)}"`
   const time = `${hour.padStart(2, '0')}:${minute.padStart(2, '0')}`
   return `every ${day === '*' ? 'day' : WEEKDAYS[Number(day)]} at ${time}`
 }
@@ -107,14 +110,14 @@ function NewSilence() {
           <optgroup label="Nodes">
             {nodes.map(({ node_id: id }) => (
               <option key={id} value={`node_id:${id}`}>
-                {visible(id)}
+                {escapeInvisible(id)}
               </option>
             ))}
           </optgroup>
           <optgroup label="Services">
             {services.map(({ name }) => (
               <option key={name} value={`service:${name}`}>
-                {visible(name)}
+                {escapeInvisible(name)}
               </option>
             ))}
           </optgroup>

@@ -4,7 +4,7 @@ import type { TimelineEvent } from '../../../../src/api/types.ts'
 import { dateTime, midnight } from '../format.ts'
 import { Mark, toneOf } from '../state.tsx'
 import { useNow } from '../time.tsx'
-import { visible } from '../visible-text.ts'
+import { escapeInvisible } from '../visible-text.ts'
 
 const KINDS: Record<string, string> = {
   deploy: 'Deployment',
@@ -36,9 +36,9 @@ export function TimelineRows({ events }: { events: readonly TimelineEvent[] }) {
             <span className="hidden-text">{event.severity}</span>
           </span>
           <div className="wrap">
-            {visible(event.title)}
+            {escapeInvisible(event.title)}
             {event.detail !== undefined && event.detail !== '' && (
-              <p className="muted small wrap">{visible(event.detail)}</p>
+              <p className="muted small wrap">{escapeInvisible(event.detail)}</p>
             )}
           </div>
           <EventLinks event={event} />
@@ -57,12 +57,12 @@ function dayName(day: string, now: number): string {
 function EventLinks({ event: { kind, node_id: node, service, time } }: { event: TimelineEvent }) {
   return (
     <span className="timeline-places muted small">
-      {KINDS[kind] ?? visible(kind)}
+      {KINDS[kind] ?? escapeInvisible(kind)}
       {service !== undefined && (
         <>
           {' · '}
           <Link to="/services/$service" params={{ service }}>
-            {visible(service)}
+            {escapeInvisible(service)}
           </Link>
         </>
       )}
@@ -70,7 +70,7 @@ function EventLinks({ event: { kind, node_id: node, service, time } }: { event: 
         <>
           {' · '}
           <Link to="/nodes/$nodeId" params={{ nodeId: node }}>
-            {visible(node)}
+            {escapeInvisible(node)}
           </Link>
           {' · '}
           <Link to="/logs" search={{ node, at: time }}>

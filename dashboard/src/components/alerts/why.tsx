@@ -6,7 +6,7 @@ import { timeOfDay } from '../format.ts'
 import { reasonSentence } from './reason.ts'
 import { TimelineRows } from './timeline.tsx'
 import { For } from '../time.tsx'
-import { visible } from '../visible-text.ts'
+import { escapeInvisible } from '../visible-text.ts'
 
 /** Opens the full explanation: the cause, the preceding events, and recent warnings and errors. */
 export function WhyButton({ why }: { why: WhyAnswer | undefined }) {
@@ -25,7 +25,7 @@ function Explanation({ why }: { why: WhyAnswer }) {
   const { summary, cause, before, logs, state, remedy = '' } = why
   return (
     <div className="form">
-      <p className="wrap">{visible(summary)}</p>
+      <p className="wrap">{escapeInvisible(summary)}</p>
       {cause && (
         <div>
           <h3>
@@ -36,8 +36,8 @@ function Explanation({ why }: { why: WhyAnswer }) {
               </span>
             )}
           </h3>
-          <p className="wrap">{visible(reasonSentence(cause.text))}</p>
-          {remedy !== '' && <p className="wrap">{visible(remedy)}</p>}
+          <p className="wrap">{escapeInvisible(reasonSentence(cause.text))}</p>
+          {remedy !== '' && <p className="wrap">{escapeInvisible(remedy)}</p>}
         </div>
       )}
       {before.length > 0 && (
@@ -53,9 +53,9 @@ function Explanation({ why }: { why: WhyAnswer }) {
             {logs.map((line) => (
               <p key={`${line.timestamp}${line.message}`}>
                 <span className="muted">
-                  {timeOfDay(line.timestamp)} {visible(line.node_id)}
+                  {timeOfDay(line.timestamp)} {escapeInvisible(line.node_id)}
                 </span>{' '}
-                {visible(line.message)}
+                {escapeInvisible(line.message)}
               </p>
             ))}
           </div>

@@ -9,9 +9,9 @@ import { useLive } from '../../live/use-live.ts'
 import { type ButtonStyle, StyledButton } from '../confirm-button.tsx'
 import { Dialog } from '../dialog.tsx'
 import { ErrorMessage } from '../empty.tsx'
-import { counted, dateTime } from '../format.ts'
+import { formatCount, dateTime } from '../format.ts'
 import { type InstanceCount, InstanceCountInput, instanceCountOf, desiredCount } from '../services/instance-count.tsx'
-import { visible } from '../visible-text.ts'
+import { escapeInvisible } from '../visible-text.ts'
 
 /** Returns the bundles stored in the cluster, newest first. */
 export function useArtifacts() {
@@ -25,21 +25,21 @@ export function useArtifacts() {
 export function DeployButton(props: {
   service: string
   status?: DeploymentStatus | undefined
-  look?: ButtonStyle
+  appearance?: ButtonStyle
   text?: string
   /** Digest of the preselected version. */
   artifact?: string
 }) {
-  const { service, status, look, text = 'Deploy…', artifact } = props
+  const { service, status, appearance, text = 'Deploy…', artifact } = props
   const { session } = useLive()
   const [isOpen, setOpen] = useState(false)
   if (!hasRole(session.me, 'operator')) return null
   return (
     <>
-      <StyledButton look={look} onClick={() => setOpen(true)}>
+      <StyledButton appearance={appearance} onClick={() => setOpen(true)}>
         {text}
       </StyledButton>
-      <Dialog title={`Deploy ${visible(service)}`} isOpen={isOpen} onClose={() => setOpen(false)}>
+      <Dialog title={`Deploy ${escapeInvisible(service)}`} isOpen={isOpen} onClose={() => setOpen(false)}>
         <DeployForm service={service} status={status} artifact={artifact} onClose={() => setOpen(false)} />
       </Dialog>
     </>
@@ -86,7 +86,7 @@ export function DeployForm(props: {
     return (
       <p className="muted">
         {artifacts.error ? messageOf(artifacts.error) : 'No bundle has been uploaded for this service. '}
-        Deploy it from its folder: <code>p2p deploy ./{visible(service)}</code>
+        Deploy it from its folder: <code>p2p deploy ./{escapeInvisible(service)}</code>
       </p>
     )
   }
@@ -183,7 +183,7 @@ function askText(ask: string): string {
   if (ask === 'net') return 'use the network'
   if (ask === 'childProcess') return 'start child processes'
   if (ask === 'subject') return 'make calls on behalf of users'
-  return visible(ask.replace('=', ' '))
+  return escapeInvisible(ask.replace('=', ' '))
 }
 
 /** Previews the changes that a deployment would make. */
@@ -196,12 +196,12 @@ function PlanText({ plan, error }: { plan: DeployPlan | undefined; error: unknow
     <>
       <p>
         {from === undefined
-          ? `${visible(to)} (first deployment)`
+          ? `${escapeInvisible(to)} (first deployment)`
           : from === to
-            ? visible(to)
-            : `${visible(from)} → ${visible(to)}`}
+            ? escapeInvisible(to)
+            : `${escapeInvisible(from)} → ${escapeInvisible(to)}`}
         {touched.length > 0
-          ? `, on ${counted(touched.length, 'node')}: ${touched.map(nodeChange).join(', ')}`
+          ? `, on ${formatCount(touched.length, 'node')}: ${touched.map(nodeChange).join(', ')}`
           : changes.length === 0 && ': no changes'}
       </p>
       {from !== undefined &&
@@ -209,22 +209,22 @@ function PlanText({ plan, error }: { plan: DeployPlan | undefined; error: unknow
           .filter(({ path }) => path !== 'version' && path !== 'artifact')
           .map((change) => (
             <p key={change.path} className="wrap">
-              {visible(`${change.path}: ${change.from ?? '–'} → ${change.to ?? '–'}`)}
+              {escapeInvisible(`${change.path}: ${change.from ?? '–'} → ${change.to ?? '–'}`)}
             </p>
           ))}
       {refusals.map(({ message }) => (
         <p key={message} className="bad wrap">
-          {visible(message)}
+          {escapeInvisible(message)}
         </p>
       ))}
       {incompatible.map(({ method, what, callers }) => (
         <p key={`${method} ${what}`} className="warn wrap">
-          {visible(method)}: {visible(what)} ({visible(callers.join(', '))})
+          {escapeInvisible(method)}: {escapeInvisible(what)} ({escapeInvisible(callers.join(', '))})
         </p>
       ))}
       {warnings.map((warning) => (
         <p key={warning} className="warn wrap">
-          {visible(warning)}
+          {escapeInvisible(warning)}
         </p>
       ))}
     </>
@@ -232,7 +232,7 @@ function PlanText({ plan, error }: { plan: DeployPlan | undefined; error: unknow
 }
 
 function nodeChange({ node_id: node, from, to, replaces }: DeployPlan['nodes'][number]): string {
-  const name = visible(node)
+  const name = escapeInvisible(node)
   if (from === to) return replaces ? `${name} (replace)` : name
   return from === 0 ? `${name} +${to}` : `${name} ${from} → ${to}`
 }

@@ -11,14 +11,14 @@ import { PanelLoading } from '../loading.tsx'
 const fetchForm = () => import('./new-deploy.tsx')
 
 /** Opens the form that deploys a folder. The form is loaded on first use. */
-export function NewDeployButton({ look = 'main' }: { look?: ButtonStyle }) {
+export function NewDeployButton({ appearance = 'main' }: { appearance?: ButtonStyle }) {
   const { session } = useLive()
   const [isOpen, setOpen] = useState(false)
   const { part, error } = useLazyModule(fetchForm, isOpen)
   if (!hasRole(session.me, 'operator')) return null
   return (
     <>
-      <StyledButton look={look} onClick={() => setOpen(true)}>
+      <StyledButton appearance={appearance} onClick={() => setOpen(true)}>
         Deploy…
       </StyledButton>
       <Dialog title="Deploy a service" isOpen={isOpen} onClose={() => setOpen(false)}>

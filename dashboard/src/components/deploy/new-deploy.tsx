@@ -9,8 +9,8 @@ import { useDeployments } from '../../live/use-deployments.ts'
 import { CopyButton } from '../copy-button.tsx'
 import { DeployForm } from './deploy.tsx'
 import { ErrorMessage } from '../empty.tsx'
-import { bytes, counted } from '../format.ts'
-import { visible } from '../visible-text.ts'
+import { bytes, formatCount } from '../format.ts'
+import { escapeInvisible } from '../visible-text.ts'
 
 /** Upload chunk size. Chunks make progress visible and keep each request within its timeout. */
 const PART_BYTES = 2 ** 20
@@ -38,9 +38,9 @@ export function NewDeploy({ onClose }: { onClose: () => void }) {
     return (
       <>
         <p>
-          <b>{visible(withVersion(packed.service, packed.version))}</b>
+          <b>{escapeInvisible(withVersion(packed.service, packed.version))}</b>
           <span className="muted">
-            : {counted(packed.files, 'file')}, {bytes(packed.bytes.byteLength)}, uploaded
+            : {formatCount(packed.files, 'file')}, {bytes(packed.bytes.byteLength)}, uploaded
           </span>
         </p>
         <DeployForm service={packed.service} status={status} artifact={packed.digest} onClose={onClose} />

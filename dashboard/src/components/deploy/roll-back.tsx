@@ -13,7 +13,7 @@ import { Dialog } from '../dialog.tsx'
 import { ErrorMessage } from '../empty.tsx'
 import { shortTime } from '../format.ts'
 import { ShortTime, useNow } from '../time.tsx'
-import { visible } from '../visible-text.ts'
+import { escapeInvisible } from '../visible-text.ts'
 
 const EVERY_MS = 10_000
 
@@ -46,18 +46,18 @@ export function useRollbackPreview(service: string, generation = '', isNeeded = 
 }
 
 /** Renders nothing if there is nothing to return to or the user lacks the operator role. */
-export function RollBackButton({ service, look }: { service: string; look?: ButtonStyle }) {
+export function RollBackButton({ service, appearance }: { service: string; appearance?: ButtonStyle }) {
   const [isOpen, setOpen] = useState(false)
   const { current, target } = useRollbackPreview(service).data ?? {}
   if (!target) return null
   return (
     <>
-      <StyledButton look={look} onClick={() => setOpen(true)}>
+      <StyledButton appearance={appearance} onClick={() => setOpen(true)}>
         {target.version === current?.version
           ? 'Roll back the last change'
-          : `Roll back to ${visible(versionText(target.version))}`}
+          : `Roll back to ${escapeInvisible(versionText(target.version))}`}
       </StyledButton>
-      <Dialog title={`Roll back ${visible(service)}`} isOpen={isOpen} onClose={() => setOpen(false)}>
+      <Dialog title={`Roll back ${escapeInvisible(service)}`} isOpen={isOpen} onClose={() => setOpen(false)}>
         <RollBackForm service={service} target={target} onClose={() => setOpen(false)} />
       </Dialog>
     </>
@@ -123,7 +123,7 @@ function PreviewText({ preview, history }: { preview: RollbackPreview; history: 
   const lines = (texts: readonly string[], className: string) =>
     texts.map((text) => (
       <p key={text} className={`${className} wrap`}>
-        {visible(text)}.
+        {escapeInvisible(text)}.
       </p>
     ))
   return (
@@ -153,14 +153,18 @@ export function VersionTable(props: {
   if (!current) return null
   const changes = preview?.changes.filter(({ path }) => path !== 'version') ?? []
   const rows: [name: string, now: React.ReactNode, then: React.ReactNode][] = [
-    ['Version', visible(versionText(current.version)), target && <b>{visible(versionText(target.version))}</b>],
+    [
+      'Version',
+      escapeInvisible(versionText(current.version)),
+      target && <b>{escapeInvisible(versionText(target.version))}</b>,
+    ],
     ...changes.map(({ path, from = '–', to = '–' }): (typeof rows)[number] => [
-      visible(path),
-      visible(from),
-      <b>{visible(to)}</b>,
+      escapeInvisible(path),
+      escapeInvisible(from),
+      <b>{escapeInvisible(to)}</b>,
     ]),
     ['Deployed', <ShortTime at={current.at_ms} />, earlier && <ShortTime at={earlier.at_ms} />],
-    ['Reason', visible(current.reason) || '–', earlier && (visible(earlier.reason) || '–')],
+    ['Reason', escapeInvisible(current.reason) || '–', earlier && (escapeInvisible(earlier.reason) || '–')],
   ]
   return (
     <table className="table change">

@@ -1,7 +1,7 @@
 import type { Rollout } from '../../../../src/api/types.ts'
 import { State, type Tone } from '../state.tsx'
 import { Ago } from '../time.tsx'
-import { visible } from '../visible-text.ts'
+import { escapeInvisible } from '../visible-text.ts'
 
 const TONES: Record<string, Tone> = {
   running: 'busy',
@@ -28,10 +28,10 @@ export function RolloutProgress({ rollout, what }: { rollout: Rollout; what: str
     <div className="rollout" role="status">
       <div className="rollout-head">
         <b>
-          {isRunning ? 'Deploying' : 'Failed to deploy'} {what} {visible(to)}
+          {isRunning ? 'Deploying' : 'Failed to deploy'} {what} {escapeInvisible(to)}
         </b>
         <span className="muted small">
-          {from !== undefined && `from ${visible(from)}`}
+          {from !== undefined && `from ${escapeInvisible(from)}`}
           {at !== undefined && (
             <>
               {from !== undefined && ', '}
@@ -44,12 +44,13 @@ export function RolloutProgress({ rollout, what }: { rollout: Rollout; what: str
         </span>
       </div>
       {isRunning && <progress value={done} max={Math.max(1, wanted)} aria-label={`Rollout of ${what}`} />}
-      {reason !== undefined && <p className={isRunning ? 'muted wrap' : 'bad wrap'}>{visible(reason)}</p>}
+      {reason !== undefined && <p className={isRunning ? 'muted wrap' : 'bad wrap'}>{escapeInvisible(reason)}</p>}
       {nodes.length > 0 && (
         <ul className="rollout-nodes">
           {nodes.map(({ node_id: node, state: nodeState, reason: why }) => (
             <li key={node} title={why}>
-              <span className="muted">{visible(node)}</span> <State word={nodeState} tone={TONES[nodeState] ?? 'off'} />
+              <span className="muted">{escapeInvisible(node)}</span>{' '}
+              <State word={nodeState} tone={TONES[nodeState] ?? 'off'} />
             </li>
           ))}
         </ul>

@@ -7,7 +7,7 @@ import { reasonSentence } from '../alerts/reason.ts'
 import { RolloutState } from './rollout.tsx'
 import { Section } from '../section.tsx'
 import { ShortTime } from '../time.tsx'
-import { actorName, visible } from '../visible-text.ts'
+import { actorName, escapeInvisible } from '../visible-text.ts'
 
 /** Every deploy, restart and change of a service, newest first. */
 export function VersionHistory(props: {
@@ -26,7 +26,7 @@ export function VersionHistory(props: {
         columns={[
           {
             title: 'Version',
-            cell: ({ deployment }) => <span className="name">{visible(versionText(deployment.version))}</span>,
+            cell: ({ deployment }) => <span className="name">{escapeInvisible(versionText(deployment.version))}</span>,
           },
           { title: 'Status', cell: ({ state }) => <RolloutState state={state} /> },
           { title: 'Deployed', cell: ({ deployment }) => <ShortTime at={deployment.at_ms} /> },
@@ -35,7 +35,7 @@ export function VersionHistory(props: {
             title: 'Reason',
             kind: 'wide grow',
             cell: ({ deployment, reason }) => {
-              const text = visible(reason === undefined ? deployment.reason : reasonSentence(reason))
+              const text = escapeInvisible(reason === undefined ? deployment.reason : reasonSentence(reason))
               return <span title={text}>{text}</span>
             },
           },
@@ -51,7 +51,7 @@ export function VersionHistory(props: {
                   status={status}
                   artifact={deployment.artifact}
                   text="Redeploy…"
-                  look="link"
+                  appearance="link"
                 />
               ),
           },

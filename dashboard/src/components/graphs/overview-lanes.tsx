@@ -5,12 +5,12 @@ import type { ShownService } from '../../live/shown-service.ts'
 import { isQuiet, type Problem } from '../../live/problems.ts'
 import { useCluster } from '../../live/use-live.ts'
 import { alertNotes } from '../alerts/alert-buttons.tsx'
-import { counted, duration, toUnixMs, shortTime } from '../format.ts'
+import { formatCount, duration, toUnixMs, shortTime } from '../format.ts'
 import { Flag, Lane, Lanes, Span } from './lanes.tsx'
 import { ApproveButton } from '../nodes/pending.tsx'
 import { Mark } from '../state.tsx'
 import { useNow } from '../time.tsx'
-import { visible } from '../visible-text.ts'
+import { escapeInvisible } from '../visible-text.ts'
 
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
@@ -75,7 +75,7 @@ function ProblemLane({ trouble, services }: { trouble: Problem; services: readon
   )
   const shown = services.find((one) => one.name === service)
   const sinceMs = since === undefined ? now : toUnixMs(since)
-  const isCalm = isQuiet(trouble)
+  const isQuietProblem = isQuiet(trouble)
   const notes = alert ? alertNotes({ ...alert, is_flapping: false }, now) : []
   const deployedMs = shown?.status?.rollout?.started_at_ms
   return (
@@ -86,14 +86,14 @@ function ProblemLane({ trouble, services }: { trouble: Problem; services: readon
       name={
         <>
           <span className="state">
-            <Mark tone={isCalm ? 'off' : tone} />
+            <Mark tone={isQuietProblem ? 'off' : tone} />
             <SubjectLink trouble={trouble} />
           </span>
           <p className="muted small">
-            {visible(
+            {escapeInvisible(
               [
                 ...(restarts > 0 && trouble.is_restarting ? [] : [note.replace(/^is /, '')]),
-                ...(restarts > 0 ? [`restarted ${counted(restarts, 'time')}`] : []),
+                ...(restarts > 0 ? [`restarted ${formatCount(restarts, 'time')}`] : []),
                 ...notes,
               ].join(', '),
             )}
@@ -114,7 +114,7 @@ function ProblemLane({ trouble, services }: { trouble: Problem; services: readon
         )
       }
     >
-      <Span tone={isCalm ? 'off' : tone} fromMs={sinceMs} />
+      <Span tone={isQuietProblem ? 'off' : tone} fromMs={sinceMs} />
       {deployedMs !== undefined && (
         <Flag atMs={deployedMs} text={versionText(shown?.status?.deployment.version ?? '')} />
       )}
@@ -147,14 +147,14 @@ function SubjectLink({ trouble: { name, service, node } }: { trouble: Pick<Probl
   if (service !== undefined) {
     return (
       <Link className="name" to="/services/$service" params={{ service }} title={service}>
-        {visible(name)}
+        {escapeInvisible(name)}
       </Link>
     )
   }
-  if (node === undefined) return <b>{visible(name)}</b>
+  if (node === undefined) return <b>{escapeInvisible(name)}</b>
   return (
     <Link className="name" to="/nodes/$nodeId" params={{ nodeId: node }}>
-      {visible(name)}
+      {escapeInvisible(name)}
     </Link>
   )
 }
@@ -184,7 +184,7 @@ function PendingNodeLane({ node }: { node: PendingNode }) {
         <>
           <span className="state">
             <Mark tone="off" />
-            <b className="name">{visible(name)}</b>
+            <b className="name">{escapeInvisible(name)}</b>
           </span>
           <p className="muted small">new node, awaiting approval for {duration(now - sinceMs)}</p>
         </>
@@ -210,10 +210,10 @@ function DeployLane({ service }: { service: ShownService }) {
           <span className="state">
             <Mark tone="busy" />
             <Link className="name" to="/services/$service" params={{ service: name }}>
-              {visible(name)}
+              {escapeInvisible(name)}
             </Link>
           </span>
-          <p className="muted small">{visible(versionText(version ?? ''))} is being deployed</p>
+          <p className="muted small">{escapeInvisible(versionText(version ?? ''))} is being deployed</p>
         </>
       }
       end={<Pips running={Math.min(done, healthy)} wanted={wanted} />}
@@ -235,7 +235,7 @@ export function LastDay({ services, nodes }: { services: readonly ShownService[]
   const restarted = started.length < nodes.length ? started : []
   const lanes = [
     ...deployed.map(({ name, status }) => (
-      <ActivityLane key={name} service={name} note="deployed" end={visible(status?.deployment.reason ?? '')}>
+      <ActivityLane key={name} service={name} note="deployed" end={escapeInvisible(status?.deployment.reason ?? '')}>
         <Flag atMs={status?.deployment.at_ms ?? 0} text={versionText(status?.deployment.version ?? '')} />
       </ActivityLane>
     )),
@@ -243,7 +243,7 @@ export function LastDay({ services, nodes }: { services: readonly ShownService[]
       <ActivityLane
         key={name}
         service={name}
-        note={counted(status?.job?.runs.filter((run) => isRecent(run.at_ms)).length ?? 0, 'run')}
+        note={formatCount(status?.job?.runs.filter((run) => isRecent(run.at_ms)).length ?? 0, 'run')}
         end={word}
       >
         {status?.job?.runs.map((run) => (
@@ -297,7 +297,7 @@ function ActivityLane(props: {
         <>
           {service !== undefined ? (
             <Link className="name" to="/services/$service" params={{ service }}>
-              {visible(service)}
+              {escapeInvisible(service)}
             </Link>
           ) : (
             <Link className="name" to="/nodes/$nodeId" params={{ nodeId: node ?? '' }}>

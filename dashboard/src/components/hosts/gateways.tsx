@@ -11,7 +11,7 @@ import { DataTable } from '../data-table.tsx'
 import { Empty } from '../empty.tsx'
 import { Section } from '../section.tsx'
 import { State } from '../state.tsx'
-import { visible } from '../visible-text.ts'
+import { escapeInvisible } from '../visible-text.ts'
 
 /** Lists the gateways. Admins can add and remove them. */
 export function GatewayTable() {
@@ -36,7 +36,7 @@ export function GatewayTable() {
             title: 'Node',
             cell: ({ node_id: node }) => (
               <Link to="/nodes/$nodeId" params={{ nodeId: node }} className="name">
-                {visible(node)}
+                {escapeInvisible(node)}
               </Link>
             ),
             sortBy: ({ node_id: node }) => node,
@@ -51,8 +51,8 @@ export function GatewayTable() {
                 ) : (
                   <State word={problem === undefined ? 'serving' : 'not serving'} tone={problem ? 'bad' : 'ok'} />
                 )}{' '}
-                {problem !== undefined && <span className="muted">{visible(problem)}</span>}{' '}
-                {planProblem !== undefined && <span className="muted">{visible(planProblem)}</span>}
+                {problem !== undefined && <span className="muted">{escapeInvisible(problem)}</span>}{' '}
+                {planProblem !== undefined && <span className="muted">{escapeInvisible(planProblem)}</span>}
               </>
             ),
           },
@@ -65,10 +65,10 @@ export function GatewayTable() {
               isAdmin && (
                 <ConfirmButton
                   text="Remove…"
-                  look="quiet"
-                  title={`Remove gateway ${visible(node)}`}
+                  appearance="quiet"
+                  title={`Remove gateway ${escapeInvisible(node)}`}
                   isDangerous
-                  act={() => call('DELETE /api/gateways/{id}', { params: { id: node } })}
+                  perform={() => call('DELETE /api/gateways/{id}', { params: { id: node } })}
                   onDone={onDone}
                 >
                   The gateway finishes its in-flight requests and closes its ports. Remove its address from DNS as well.
@@ -94,7 +94,7 @@ function AddGateway({ taken, onDone }: { taken: readonly string[]; onDone: () =>
       text="Add gateway…"
       title="Add a gateway"
       confirm="Add"
-      act={() =>
+      perform={() =>
         call('PUT /api/gateways/{id}', {
           params: { id: node },
           body: { http_port: Number(http), https_port: Number(https) },
@@ -107,7 +107,7 @@ function AddGateway({ taken, onDone }: { taken: readonly string[]; onDone: () =>
           label="Node"
           value={node}
           onChange={(event) => setChosen(event.currentTarget.value)}
-          data={free.map(({ node_id: id }) => ({ value: id, label: visible(id) }))}
+          data={free.map(({ node_id: id }) => ({ value: id, label: escapeInvisible(id) }))}
         />
         <div className="form-row form-row-even">
           <NumberInput label="HTTP port" min={1} max={65_535} value={http} onChange={setHttp} />

@@ -1,7 +1,7 @@
 import { Button, Checkbox, NativeSelect, NumberInput, PasswordInput, TextInput } from '@mantine/core'
 import { useMutation, useQueryClient } from '@tanstack/react-query'
 import { type FormEvent, useState } from 'react'
-import type { Host, PersonRole } from '../../../../src/api/types.ts'
+import type { Host, UserRole } from '../../../../src/api/types.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { hasRole } from '../../api/session.ts'
 import { useLive } from '../../live/use-live.ts'
@@ -9,23 +9,27 @@ import { useServices } from '../../live/use-services.ts'
 import { type ButtonStyle, StyledButton } from '../confirm-button.tsx'
 import { Dialog } from '../dialog.tsx'
 import { ErrorMessage } from '../empty.tsx'
-import { visible } from '../visible-text.ts'
+import { escapeInvisible } from '../visible-text.ts'
 
 /** Value of the option that redirects to a URL instead of routing to a service. */
 const REDIRECT = ' '
 const MB = 1_000_000
 
 /** Opens the form to edit `host`, or to add a new host if `host` is omitted. Renders nothing if the user lacks the operator role. */
-export function HostButton({ host, look = 'plain' }: { host?: Host; look?: ButtonStyle }) {
+export function HostButton({ host, appearance = 'plain' }: { host?: Host; appearance?: ButtonStyle }) {
   const { session } = useLive()
   const [isOpen, setOpen] = useState(false)
   if (!hasRole(session.me, 'operator')) return null
   return (
     <>
-      <StyledButton look={look} onClick={() => setOpen(true)}>
+      <StyledButton appearance={appearance} onClick={() => setOpen(true)}>
         {host ? 'Edit…' : 'Add host…'}
       </StyledButton>
-      <Dialog title={host ? `Edit ${visible(host.host)}` : 'Add a host'} isOpen={isOpen} onClose={() => setOpen(false)}>
+      <Dialog
+        title={host ? `Edit ${escapeInvisible(host.host)}` : 'Add a host'}
+        isOpen={isOpen}
+        onClose={() => setOpen(false)}
+      >
         <HostForm host={host} onDone={() => setOpen(false)} />
       </Dialog>
     </>
@@ -55,7 +59,7 @@ function HostForm({ host, onDone }: { host: Host | undefined; onDone: () => void
           // A user who edits an existing host has already seen which service it routes to, so switching to another service needs no further
           // confirmation.
           move: host !== undefined,
-          ...changedField('login', host?.login, login === '' ? undefined : (login as PersonRole)),
+          ...changedField('login', host?.login, login === '' ? undefined : (login as UserRole)),
           ...(isUnlocked ? { password: null } : password !== '' && { password }),
           ...changedField('timeout_ms', host?.timeout_ms, Number(seconds) === 60 ? undefined : Number(seconds) * 1_000),
           ...changedField(
@@ -92,7 +96,7 @@ function HostForm({ host, onDone }: { host: Host | undefined; onDone: () => void
         value={target}
         onChange={(event) => setTarget(event.currentTarget.value)}
         data={[
-          ...names.map((value) => ({ value, label: `service ${visible(value)}` })),
+          ...names.map((value) => ({ value, label: `service ${escapeInvisible(value)}` })),
           { value: REDIRECT, label: 'redirect to a URL' },
         ]}
       />

@@ -2,7 +2,7 @@ import { Link } from '@tanstack/react-router'
 import type { Host } from '../../../../src/api/types.ts'
 import { addressOf, hostState, useHosts } from '../../live/use-hosts.ts'
 import { Mark } from '../state.tsx'
-import { visible } from '../visible-text.ts'
+import { escapeInvisible } from '../visible-text.ts'
 
 /** Opens a host's site in a new tab. */
 export function SiteLink({ host, className, children }: { host: Host; className?: string; children?: string }) {
@@ -10,7 +10,7 @@ export function SiteLink({ host, className, children }: { host: Host; className?
   if (address === undefined) return null
   return (
     <a className={className ?? 'link'} href={address} target="_blank" rel="noreferrer">
-      {children ?? visible(host.host)}
+      {children ?? escapeInvisible(host.host)}
     </a>
   )
 }
@@ -27,11 +27,11 @@ export function ServiceAddresses({ service }: { service: string }) {
           <Link to="/hosts" search={{ host: host.host }} title={`${hostState(host).word}: view host details`}>
             <Mark tone={hostState(host).tone} />
             <span className="hidden-text">
-              {visible(host.host)}: {hostState(host).word}
+              {escapeInvisible(host.host)}: {hostState(host).word}
             </span>
           </Link>
           <SiteLink host={host} />
-          {addressOf(host) === undefined && visible(host.host)}
+          {addressOf(host) === undefined && escapeInvisible(host.host)}
         </span>
       ))}
     </p>

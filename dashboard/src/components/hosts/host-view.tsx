@@ -8,13 +8,13 @@ import { useLive } from '../../live/use-live.ts'
 import { useWhy } from '../../live/use-why.ts'
 import { PageHeader } from '../page-header.tsx'
 import { ConfirmButton } from '../confirm-button.tsx'
-import { amount, milliseconds } from '../format.ts'
+import { formatAmount, milliseconds } from '../format.ts'
 import { type GraphGroup, GraphLanes, useMetricsHistory } from '../graphs/graph-lanes.tsx'
 import { HostButton } from './host-form.tsx'
 import { SiteLink } from './host-links.tsx'
 import { Facts, Section } from '../section.tsx'
 import { Ago } from '../time.tsx'
-import { actorName, visible } from '../visible-text.ts'
+import { actorName, escapeInvisible } from '../visible-text.ts'
 import { WhyButton } from '../alerts/why.tsx'
 
 /** Details of a host: its state, any problem, request graphs and settings. */
@@ -25,18 +25,21 @@ export function HostView({ host }: { host: Host }) {
   return (
     <>
       <PageHeader
-        title={visible(host.host)}
+        title={escapeInvisible(host.host)}
         tone={tone}
         since={word}
         crumb={{ to: '/hosts', text: 'Hosts' }}
         {...(trouble && {
-          lead: trouble.what === 'instance' ? visible(trouble.text) : visible(`${trouble.text} ${trouble.remedy}`),
+          lead:
+            trouble.what === 'instance'
+              ? escapeInvisible(trouble.text)
+              : escapeInvisible(`${trouble.text} ${trouble.remedy}`),
         })}
-        acts={
+        actions={
           <>
             {service !== undefined && trouble?.what === 'instance' && (
               <Link className="button button-main" to="/services/$service" params={{ service }}>
-                View {visible(service)}
+                View {escapeInvisible(service)}
               </Link>
             )}
             {addressOf(host) !== undefined && (
@@ -73,7 +76,7 @@ function Requests({ host }: { host: string }) {
           { name: 'all', field: 'calls_per_s' },
           { name: 'failed', field: 'errors_per_s' },
         ],
-        format: amount,
+        format: formatAmount,
       },
       {
         title: 'Response time',
@@ -97,7 +100,7 @@ function Settings({ host }: { host: Host }) {
   const { certificate, login, has_password: hasPassword } = host
   const guestAccess = hasPassword ? 'anyone with the password' : undefined
   const inherited = (rule: string): string[] =>
-    (host.inherits ?? []).filter((each) => each.rule === rule).map(({ from }) => visible(from))
+    (host.inherits ?? []).filter((each) => each.rule === rule).map(({ from }) => escapeInvisible(from))
   const guardedBy = [
     ...inherited('login').map((from) => `users who can sign in to ${from}`),
     ...inherited('password').map((from) => `anyone with the password for ${from}`),
@@ -116,7 +119,7 @@ function Settings({ host }: { host: Host }) {
                   <span key={node}>
                     {index > 0 && ', '}
                     <Link to="/nodes/$nodeId" params={{ nodeId: node }}>
-                      {visible(node)}
+                      {escapeInvisible(node)}
                     </Link>
                   </span>
                 )),
@@ -127,7 +130,7 @@ function Settings({ host }: { host: Host }) {
           ['Options', optionsText(host)],
           [
             'Response headers',
-            visible(
+            escapeInvisible(
               host.headers?.map(({ name, value }) => `${name}: ${value || '(removed)'}`).join('; ') ?? 'unchanged',
             ),
           ],
@@ -154,19 +157,19 @@ function optionsText({ port, strip_prefix: stripsPrefix, sticky, compress, grpc,
     grpc && 'gRPC',
     ...inherits.map(({ rule, from }) => rule === 'pause' && `paused with ${from}`),
   ]
-  return visible(options.filter(Boolean).join(', ') || 'none')
+  return escapeInvisible(options.filter(Boolean).join(', ') || 'none')
 }
 
 /** The service or URL that a host routes to. */
 export function HostTarget({ host: { service, redirect, is_dashboard: isDashboard } }: { host: Host }) {
   if (isDashboard) return 'this dashboard'
-  return service === undefined ? visible(redirect ?? '–') : <ServiceLink service={service} />
+  return service === undefined ? escapeInvisible(redirect ?? '–') : <ServiceLink service={service} />
 }
 
 function ServiceLink({ service }: { service: string }) {
   return (
     <Link to="/services/$service" params={{ service }}>
-      {visible(service)}
+      {escapeInvisible(service)}
     </Link>
   )
 }
@@ -176,7 +179,7 @@ export function CertificateText({ certificate, isShort = false }: Pick<Host, 'ce
   if (!certificate) return isShort ? '–' : 'none (IP addresses are served over HTTP only)'
   const { is_public: isPublic, ends_at_ms: endsMs, problem } = certificate
   if (!isPublic && isShort) return <span className="muted">cluster CA</span>
-  if (!isPublic) return visible(problem ?? 'issued by the cluster CA; browsers show a warning')
+  if (!isPublic) return escapeInvisible(problem ?? 'issued by the cluster CA; browsers show a warning')
   return endsMs === undefined ? (
     '–'
   ) : (
@@ -191,12 +194,12 @@ function PauseButton({ host }: { host: Host }) {
   const queries = useQueryClient()
   if (!hasRole(session.me, 'operator') || host.service === undefined) return null
   const isPaused = host.is_paused === true
-  const name = visible(host.host)
+  const name = escapeInvisible(host.host)
   return (
     <ConfirmButton
       text={isPaused ? 'Resume' : 'Pause…'}
       title={isPaused ? `Resume ${name}` : `Show a maintenance page at ${name}`}
-      act={() => call('PUT /api/hosts', { body: { host: host.host, pause: isPaused ? null : {} } })}
+      perform={() => call('PUT /api/hosts', { body: { host: host.host, pause: isPaused ? null : {} } })}
       onDone={() => void queries.invalidateQueries({ queryKey: ['hosts'] })}
     >
       {isPaused
@@ -214,10 +217,10 @@ function RemoveButton({ host }: { host: Host }) {
   return (
     <ConfirmButton
       text="Remove…"
-      title={`Remove ${visible(host.host)}`}
-      look="harm"
+      title={`Remove ${escapeInvisible(host.host)}`}
+      appearance="harm"
       isDangerous
-      act={() => call('DELETE /api/hosts/{host}', { params: { host: host.host } })}
+      perform={() => call('DELETE /api/hosts/{host}', { params: { host: host.host } })}
       onDone={() => {
         void queries.invalidateQueries({ queryKey: ['hosts'] })
         void navigate({ to: '/hosts' })

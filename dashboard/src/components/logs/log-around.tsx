@@ -7,12 +7,12 @@ import { useLinesAround } from '../../live/lines-around.ts'
 import type { LogFilter } from '../../live/log-filter.ts'
 import { PageHeader } from '../page-header.tsx'
 import { Empty, ErrorMessage } from '../empty.tsx'
-import { counted, dateTime, shortTime } from '../format.ts'
+import { formatCount, dateTime, shortTime } from '../format.ts'
 import { LogDensity } from './log-density.tsx'
 import { saveLines } from './log-detail.tsx'
 import { LogView } from './log-view.tsx'
 import { useNow } from '../time.tsx'
-import { visible } from '../visible-text.ts'
+import { escapeInvisible } from '../visible-text.ts'
 
 /** If an event occurred within this many milliseconds of the selected time, we assume that the user is investigating that event. */
 const NEAR_MS = 2_000
@@ -38,7 +38,7 @@ export function LogAround(props: {
     <>
       <PageHeader
         title={`Logs at ${isToday ? moment.slice(11) : shortTime(at, now)}`}
-        {...(event !== undefined && { since: visible(event) })}
+        {...(event !== undefined && { since: escapeInvisible(event) })}
         action={
           <>
             <Button variant="default" disabled={lines.length === 0} onClick={() => saveLines(lines)}>
@@ -73,7 +73,7 @@ export function LogAround(props: {
         />
       )}
       <p className="log-foot muted small">
-        {counted(lines.length, 'line')} around {moment.slice(5)}, in your time zone. Scroll to load more.
+        {formatCount(lines.length, 'line')} around {moment.slice(5)}, in your time zone. Scroll to load more.
       </p>
     </>
   )

@@ -2,7 +2,7 @@ import type { LogLine } from '../../../../src/api/types.ts'
 import { StyledButton } from '../confirm-button.tsx'
 import { CopyButton } from '../copy-button.tsx'
 import { dateTime } from '../format.ts'
-import { visible } from '../visible-text.ts'
+import { escapeInvisible } from '../visible-text.ts'
 
 /** A full log line with its fields. */
 export function LogDetail(props: { line: LogLine; onClose: () => void; onTrace: (traceId: string) => void }) {
@@ -12,17 +12,18 @@ export function LogDetail(props: { line: LogLine; onClose: () => void; onTrace: 
     <div className="log-detail" role="region" aria-label="Log line details" tabIndex={0}>
       <div className="form-row">
         <span className="muted wrap">
-          {dateTime(line.timestamp)} · {visible(line.node_id)} · {visible(line.logger_name)} · {line.level}
-          {traceId !== undefined && ` · trace ${visible(traceId)}`}
+          {dateTime(line.timestamp)} · {escapeInvisible(line.node_id)} · {escapeInvisible(line.logger_name)} ·{' '}
+          {line.level}
+          {traceId !== undefined && ` · trace ${escapeInvisible(traceId)}`}
         </span>
         <span className="push buttons">
           {traceId !== undefined && (
-            <StyledButton look="link" onClick={() => onTrace(traceId)}>
+            <StyledButton appearance="link" onClick={() => onTrace(traceId)}>
               Show all lines of this trace
             </StyledButton>
           )}
           <CopyButton text={JSON.stringify(line)} />
-          <StyledButton look="link" onClick={onClose}>
+          <StyledButton appearance="link" onClick={onClose}>
             Close
           </StyledButton>
         </span>

@@ -5,7 +5,7 @@ import { LOG_LEVELS, type LogFilter } from '../../live/log-filter.ts'
 import { parseTime } from '../../live/parse-time.ts'
 import { useCluster } from '../../live/use-live.ts'
 import { dateTime } from '../format.ts'
-import { visible } from '../visible-text.ts'
+import { escapeInvisible } from '../visible-text.ts'
 
 const MINUTE_MS = 60_000
 
@@ -80,10 +80,13 @@ export function LogFilters({ filter, onChange }: { filter: LogFilter; onChange: 
         }}
         data={[
           { value: '', label: 'All services' },
-          { group: 'Services', items: names.map((name) => ({ value: `service ${name}`, label: visible(name) })) },
+          {
+            group: 'Services',
+            items: names.map((name) => ({ value: `service ${name}`, label: escapeInvisible(name) })),
+          },
           {
             group: 'P2P Core components',
-            items: others.map((name) => ({ value: `logger ${name}`, label: visible(name) })),
+            items: others.map((name) => ({ value: `logger ${name}`, label: escapeInvisible(name) })),
           },
         ]}
       />
@@ -104,7 +107,7 @@ export function LogFilters({ filter, onChange }: { filter: LogFilter; onChange: 
       />
       {filter.host !== '' && (
         <Button variant="default" onClick={() => onChange({ host: '' })} title="Clear host filter">
-          {visible(filter.host)} ×
+          {escapeInvisible(filter.host)} ×
         </Button>
       )}
       {filter.traceId !== '' && (

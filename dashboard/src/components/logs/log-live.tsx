@@ -10,7 +10,7 @@ import { useCluster, useLive } from '../../live/use-live.ts'
 import { PageHeader } from '../page-header.tsx'
 import { StyledButton } from '../confirm-button.tsx'
 import { Empty, ErrorMessage } from '../empty.tsx'
-import { counted } from '../format.ts'
+import { formatCount } from '../format.ts'
 import { saveLines } from './log-detail.tsx'
 import { LogView } from './log-view.tsx'
 
@@ -59,7 +59,7 @@ export function LogLive(props: {
         action={
           <>
             <span className="muted small">
-              {counted(lines.length, 'line')}
+              {formatCount(lines.length, 'line')}
               {hasNextPage && <span className="wide">, more available</span>}
             </span>
             <Button
@@ -79,10 +79,10 @@ export function LogLive(props: {
         {earlier.error && <ErrorMessage>{messageOf(earlier.error)}</ErrorMessage>}
         {dropped > 0 && (
           <div className="note" role="status">
-            {counted(dropped, 'line')} {dropped === 1 ? 'was' : 'were'} dropped because logs arrived too fast or this
-            page was disconnected for too long.{' '}
+            {formatCount(dropped, 'line')} {dropped === 1 ? 'was' : 'were'} dropped because logs arrived too fast or
+            this page was disconnected for too long.{' '}
             <StyledButton
-              look="link"
+              appearance="link"
               onClick={() => {
                 cluster.clearLines()
                 void earlier.refetch()

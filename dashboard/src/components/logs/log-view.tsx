@@ -3,7 +3,7 @@ import { memo, useEffect, useLayoutEffect, useRef } from 'react'
 import type { LogLine } from '../../../../src/api/types.ts'
 import { keyOf } from '../../live/log-buffer.ts'
 import { timeOfDay } from '../format.ts'
-import { visible } from '../visible-text.ts'
+import { escapeInvisible } from '../visible-text.ts'
 
 const ROW_PX = 20
 /** Maximum number of characters shown in a row. Opening the row shows the full line. */
@@ -200,11 +200,11 @@ const LogRow = memo(function LogRow(props: {
         {SHORT_LEVELS[line.level]?.slice(0, 1) ?? '?'}
         <span className="long">{SHORT_LEVELS[line.level]?.slice(1)}</span>
       </span>
-      <span className="log-node">{visible(line.node_id)}</span>
-      <span className="log-logger muted">{visible(line.logger_name)}</span>
+      <span className="log-node">{escapeInvisible(line.node_id)}</span>
+      <span className="log-logger muted">{escapeInvisible(line.logger_name)}</span>
       <span>
-        {visible(message)}
-        <span className="log-fields">{visible(fieldsText(line, ROW_CHARACTERS_MAX - message.length))}</span>
+        {escapeInvisible(message)}
+        <span className="log-fields">{escapeInvisible(fieldsText(line, ROW_CHARACTERS_MAX - message.length))}</span>
       </span>
     </div>
   )

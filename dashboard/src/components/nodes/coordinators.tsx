@@ -4,10 +4,10 @@ import type { Coordinator, Coordinators as View } from '../../../../src/api/type
 import { call } from '../../api/http.ts'
 import { pollEvery } from '../../api/polling.ts'
 import { type Column, DataTable } from '../data-table.tsx'
-import { counted } from '../format.ts'
+import { formatCount } from '../format.ts'
 import { Section } from '../section.tsx'
 import { State, type Tone } from '../state.tsx'
-import { visible } from '../visible-text.ts'
+import { escapeInvisible } from '../visible-text.ts'
 
 const EVERY_MS = 4_000
 
@@ -59,7 +59,7 @@ export function Coordinators() {
       {data.coordinators.flatMap(({ node_id: nodeId, problems }) =>
         problems.map((problem) => (
           <p key={`${nodeId} ${problem}`} className="warn">
-            {nodeId}: {visible(problem)}
+            {nodeId}: {escapeInvisible(problem)}
           </p>
         )),
       )}
@@ -77,5 +77,5 @@ function Tolerance({ view: { store, leader, failures_tolerated: count } }: { vie
     )
   }
   if (count === 0) return <span className="warn">No machine may fail now</span>
-  return <>{counted(count, 'machine')} may fail</>
+  return <>{formatCount(count, 'machine')} may fail</>
 }

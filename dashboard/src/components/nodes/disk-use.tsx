@@ -4,7 +4,7 @@ import { callMethod } from '../../api/http.ts'
 import { DataTable } from '../data-table.tsx'
 import { bytes } from '../format.ts'
 import { Section } from '../section.tsx'
-import { visible } from '../visible-text.ts'
+import { escapeInvisible } from '../visible-text.ts'
 
 interface DiskUse {
   parts: { name: string; bytes: number; service: boolean }[]
@@ -57,11 +57,11 @@ export function DiskUseSection({ nodeId }: { nodeId: string }) {
                 <>
                   Data of{' '}
                   <Link className="name" to="/services/$service" params={{ service: name }}>
-                    {visible(name)}
+                    {escapeInvisible(name)}
                   </Link>
                 </>
               ) : (
-                (NAMES[name] ?? visible(name))
+                (NAMES[name] ?? escapeInvisible(name))
               ),
           },
           { title: 'Size', kind: 'num', cell: (part) => bytes(part.bytes) },

@@ -11,7 +11,7 @@ import { ErrorMessage } from '../empty.tsx'
 import { ApproveButton, RejectButton, usePending } from './pending.tsx'
 import { Section } from '../section.tsx'
 import { Ago } from '../time.tsx'
-import { visible } from '../visible-text.ts'
+import { escapeInvisible } from '../visible-text.ts'
 
 /** Lists the nodes that are awaiting approval. Renders nothing if there are none. */
 export function PendingNodes() {
@@ -25,12 +25,12 @@ export function PendingNodes() {
         keyOf={(node) => node.request_id}
         empty={null}
         columns={[
-          { title: 'Node', cell: (node) => <span className="name">{visible(node.node_id)}</span> },
+          { title: 'Node', cell: (node) => <span className="name">{escapeInvisible(node.node_id)}</span> },
           { title: 'Role', kind: 'wide', cell: ({ role }) => role },
           {
             title: 'Address',
             kind: 'wide',
-            cell: (node) => <span className="mono">{visible(node.remote_address)}</span>,
+            cell: (node) => <span className="mono">{escapeInvisible(node.remote_address)}</span>,
           },
           { title: 'Requested', kind: 'wide grow', cell: (node) => <Ago at={node.requested_at_ms} /> },
           {
@@ -149,9 +149,9 @@ export function JoinTokens() {
                   <ConfirmButton
                     text="Revoke…"
                     title="Revoke join token"
-                    look="quiet"
+                    appearance="quiet"
                     isDangerous
-                    act={() => call('DELETE /api/tokens/{id}', { params: { id: token.token_id } })}
+                    perform={() => call('DELETE /api/tokens/{id}', { params: { id: token.token_id } })}
                     onDone={renew}
                   >
                     The token can no longer be used. Nodes that have already joined are not affected.

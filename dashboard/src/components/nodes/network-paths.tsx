@@ -1,7 +1,7 @@
 import type { LiveNode } from '../../../../src/api/types.ts'
 import { describePaths } from '../../../../src/base/peer-paths.ts'
 import { Facts, Section } from '../section.tsx'
-import { visible } from '../visible-text.ts'
+import { escapeInvisible } from '../visible-text.ts'
 
 /** Lists the nodes that cannot dial some of their peers. Hidden if there are none. */
 export function NetworkPaths({ nodes }: { nodes: readonly LiveNode[] }) {
@@ -9,7 +9,9 @@ export function NetworkPaths({ nodes }: { nodes: readonly LiveNode[] }) {
   if (indirect.length === 0) return null
   return (
     <Section title="Network" note="Nodes that cannot dial each other">
-      <Facts facts={indirect.map(({ node_id, paths }) => [node_id, visible(describePaths(paths).join('; '))])} />
+      <Facts
+        facts={indirect.map(({ node_id, paths }) => [node_id, escapeInvisible(describePaths(paths).join('; '))])}
+      />
     </Section>
   )
 }

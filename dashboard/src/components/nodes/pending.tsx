@@ -7,7 +7,7 @@ import { useCluster, useLive } from '../../live/use-live.ts'
 import { ConfirmButton } from '../confirm-button.tsx'
 import { groupHexDigits } from '../format.ts'
 import { Facts } from '../section.tsx'
-import { visible } from '../visible-text.ts'
+import { escapeInvisible } from '../visible-text.ts'
 
 const EVERY_MS = 4_000
 /**
@@ -42,10 +42,10 @@ export function ApproveButton({ node, isLink = false }: { node: PendingNode; isL
   return (
     <ConfirmButton
       text="Approve…"
-      title={`Approve ${visible(node.node_id)}`}
+      title={`Approve ${escapeInvisible(node.node_id)}`}
       confirm="Approve"
-      look={isLink ? 'link' : 'plain'}
-      act={() =>
+      appearance={isLink ? 'link' : 'plain'}
+      perform={() =>
         call('POST /api/nodes/{id}/approve', {
           params: { id: node.request_id },
           body: { fingerprint: node.fingerprint },
@@ -61,8 +61,8 @@ export function ApproveButton({ node, isLink = false }: { node: PendingNode; isL
       <Facts
         facts={[
           ['Role', node.role],
-          ['Address', visible(node.remote_address)],
-          ['Names', visible([...node.dns_names, ...node.ip_addresses].join(', '))],
+          ['Address', escapeInvisible(node.remote_address)],
+          ['Names', escapeInvisible([...node.dns_names, ...node.ip_addresses].join(', '))],
         ]}
       />
     </ConfirmButton>
@@ -77,10 +77,10 @@ export function RejectButton({ node }: { node: PendingNode }) {
   return (
     <ConfirmButton
       text="Reject…"
-      title={`Reject ${visible(node.node_id)}`}
-      look="quiet"
+      title={`Reject ${escapeInvisible(node.node_id)}`}
+      appearance="quiet"
       isDangerous
-      act={() => call('POST /api/nodes/{id}/reject', { params: { id: node.request_id } })}
+      perform={() => call('POST /api/nodes/{id}/reject', { params: { id: node.request_id } })}
       onDone={() => void queries.invalidateQueries()}
     >
       No certificate is issued. The machine can request to join again.

@@ -2,7 +2,7 @@ import { Link } from '@tanstack/react-router'
 import type { CSSProperties } from 'react'
 import type { CallEdge } from '../../../../src/api/types.ts'
 import { DataTable } from '../data-table.tsx'
-import { amount } from '../format.ts'
+import { formatAmount } from '../format.ts'
 import { Section } from '../section.tsx'
 
 /** Maximum number of nodes in the arc diagram. With more nodes, their names would not fit below the arcs. */
@@ -18,7 +18,7 @@ export function Calls({ calls, nodes }: { calls: readonly CallEdge[]; nodes: rea
   const total = shown.reduce((sum, { calls_per_s: rate }) => sum + rate, 0)
   const max = Math.max(...shown.map(({ calls_per_s: rate }) => rate))
   return (
-    <Section title="Calls between nodes" note={`${amount(total)}/s`}>
+    <Section title="Calls between nodes" note={`${formatAmount(total)}/s`}>
       <div className="split">
         {nodes.length <= ARCS_UP_TO ? <Arcs calls={shown} nodes={nodes} most={max} /> : <span className="wide" />}
         <DataTable
@@ -42,7 +42,7 @@ export function Calls({ calls, nodes }: { calls: readonly CallEdge[]; nodes: rea
               cell: ({ calls_per_s: rate }) => (
                 <>
                   <Meter percent={(100 * rate) / max} />
-                  {amount(rate)}
+                  {formatAmount(rate)}
                 </>
               ),
             },

@@ -10,7 +10,7 @@ import { Section } from '../section.tsx'
 import { NodeServiceButtons } from './service-control.tsx'
 import { State, type Tone, toneOf } from '../state.tsx'
 import { useNow } from '../time.tsx'
-import { visible } from '../visible-text.ts'
+import { escapeInvisible } from '../visible-text.ts'
 
 /** A service instance. The data comes from the service's deployment or, with less detail, from the node that runs the instance. */
 type Instance = Omit<DeploymentStatus['instances'][number], 'generation'>
@@ -63,13 +63,15 @@ export function Instances({ service, status }: { service: string; status: Deploy
             sortBy: ({ state, health }) => `${state} ${health}`,
           },
           { title: 'Restarts', kind: 'num wide', cell: ({ restarts }) => restarts, sortBy: ({ restarts }) => restarts },
-          { title: 'Version', kind: 'wide', cell: ({ version }) => visible(versionText(version)) },
+          { title: 'Version', kind: 'wide', cell: ({ version }) => escapeInvisible(versionText(version)) },
           { title: 'CPU', kind: 'num wide', cell: ({ node_id }) => percent(statsOn(node_id)?.cpu_percent) },
           { title: 'Memory', kind: 'num wide', cell: ({ node_id }) => bytes(statsOn(node_id)?.memory_bytes) },
           {
             title: 'Reason',
             kind: 'wide grow',
-            cell: ({ reason = '' }) => <span title={visible(reason)}>{visible(reasonSentence(reason))}</span>,
+            cell: ({ reason = '' }) => (
+              <span title={escapeInvisible(reason)}>{escapeInvisible(reasonSentence(reason))}</span>
+            ),
           },
           {
             title: '',

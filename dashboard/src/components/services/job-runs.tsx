@@ -2,11 +2,11 @@ import { Link } from '@tanstack/react-router'
 import type { DeploymentStatus } from '../../../../src/api/types.ts'
 import { type Column, DataTable } from '../data-table.tsx'
 import { Empty } from '../empty.tsx'
-import { counted, dateTime, duration } from '../format.ts'
+import { formatCount, dateTime, duration } from '../format.ts'
 import { Facts, Section } from '../section.tsx'
 import { State } from '../state.tsx'
 import { useNow } from '../time.tsx'
-import { visible } from '../visible-text.ts'
+import { escapeInvisible } from '../visible-text.ts'
 
 type Run = NonNullable<DeploymentStatus['job']>['runs'][number]
 
@@ -20,15 +20,24 @@ export function JobRuns({ status: { deployment, job } }: { status: DeploymentSta
   const { runs = [], next_run_ms: nextMs, left_out: skipped, is_retried: isRetried } = job ?? {}
   const next = nextMs === undefined ? 'none' : `${dateTime(nextMs)}, in ${duration(Math.max(0, nextMs - now))}`
   const facts: [string, string][] = [
-    ['Schedule', schedule.kind === 'cron' ? `${visible(schedule.schedule)} (${visible(schedule.time_zone)})` : 'once'],
+    [
+      'Schedule',
+      schedule.kind === 'cron'
+        ? `${escapeInvisible(schedule.schedule)} (${escapeInvisible(schedule.time_zone)})`
+        : 'once',
+    ],
     ['Next run', isStopped ? 'none: the job is stopped' : isRetried ? 'the failed run will be retried' : next],
   ]
-  if (skipped) facts.push(['Skipped', `${counted(skipped.runs, 'run')}, because the current run has not finished`])
+  if (skipped) facts.push(['Skipped', `${formatCount(skipped.runs, 'run')}, because the current run has not finished`])
   const columns: Column<Run>[] = [
     { title: 'Started', cell: ({ at_ms: atMs }) => dateTime(atMs) },
     { title: 'Result', cell: ({ state }) => <State word={state} tone={TONES[state]} /> },
-    { title: 'Node', kind: 'wide', cell: ({ node_id: nodeId }) => visible(nodeId) },
-    { title: 'Exit', kind: 'wide grow', cell: ({ exit = '' }) => <span title={visible(exit)}>{visible(exit)}</span> },
+    { title: 'Node', kind: 'wide', cell: ({ node_id: nodeId }) => escapeInvisible(nodeId) },
+    {
+      title: 'Exit',
+      kind: 'wide grow',
+      cell: ({ exit = '' }) => <span title={escapeInvisible(exit)}>{escapeInvisible(exit)}</span>,
+    },
     {
       title: '',
       kind: 'num',

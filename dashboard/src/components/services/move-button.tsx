@@ -7,7 +7,7 @@ import { hasRole } from '../../api/session.ts'
 import { useCluster, useLive } from '../../live/use-live.ts'
 import { ConfirmButton } from '../confirm-button.tsx'
 import { bytes } from '../format.ts'
-import { visible } from '../visible-text.ts'
+import { escapeInvisible } from '../visible-text.ts'
 
 /**
  * Moves a stateful service and its data to another node. Renders nothing if the user lacks the operator role, or if the service is stateless
@@ -39,11 +39,11 @@ export function MoveButton({ status }: { status: DeploymentStatus }) {
   return (
     <ConfirmButton
       text="Move…"
-      title={`Move ${visible(service)}`}
+      title={`Move ${escapeInvisible(service)}`}
       isDisabled={to === undefined}
       isDangerous={begins}
       confirm={begins ? 'Start without data' : 'Move'}
-      act={() =>
+      perform={() =>
         call('POST /api/deployments/{service}/move', {
           params: { service },
           body: {
@@ -67,19 +67,19 @@ export function MoveButton({ status }: { status: DeploymentStatus }) {
         <NativeSelect label="To" value={to ?? ''} data={ids} onChange={(event) => setTo(event.currentTarget.value)} />
         {isLost ? (
           <p>
-            {visible(from)} was reinstalled and no longer has the data. If you cannot restore it, the service can start
-            without it.
+            {escapeInvisible(from)} was reinstalled and no longer has the data. If you cannot restore it, the service
+            can start without it.
           </p>
         ) : isAway ? (
           <Checkbox
             label="Start without the data"
-            description={`The data is on ${visible(from)}, which is unreachable. If that machine is permanently lost, the service can start without it.`}
+            description={`The data is on ${escapeInvisible(from)}, which is unreachable. If that machine is permanently lost, the service can start without it.`}
             checked={isWithoutData}
             onChange={(event) => setWithoutData(event.currentTarget.checked)}
           />
         ) : (
           <p className="muted small">
-            The service stops, its data is copied from {visible(from)}, and it starts on the new node.
+            The service stops, its data is copied from {escapeInvisible(from)}, and it starts on the new node.
           </p>
         )}
       </div>
@@ -91,8 +91,8 @@ export function MoveButton({ status }: { status: DeploymentStatus }) {
 export function moveText({ move }: DeploymentStatus): string | undefined {
   if (move?.state !== 'copying') return undefined
   const { to, copied_bytes: copied, size_bytes: size, reason } = move
-  const progressText = `Moving to ${visible(to)}`
-  if (reason !== undefined) return `${progressText} (waiting): ${visible(reason)}.`
+  const progressText = `Moving to ${escapeInvisible(to)}`
+  if (reason !== undefined) return `${progressText} (waiting): ${escapeInvisible(reason)}.`
   return copied < size
     ? `${progressText}: ${bytes(copied)} of ${bytes(size)} copied.`
     : `${progressText}: data copied, starting.`

@@ -6,7 +6,7 @@ import { useLive } from '../../live/use-live.ts'
 import { ConfirmButton } from '../confirm-button.tsx'
 import { InstanceCountInput, instanceCountOf, desiredCount } from './instance-count.tsx'
 import { useServiceAction } from './service-control.tsx'
-import { visible } from '../visible-text.ts'
+import { escapeInvisible } from '../visible-text.ts'
 
 /** Changes the instance count. Renders nothing if the user lacks the operator role. */
 export function ScaleButton({ deployment, data }: Pick<DeploymentStatus, 'deployment' | 'data'>) {
@@ -23,15 +23,15 @@ export function ScaleButton({ deployment, data }: Pick<DeploymentStatus, 'deploy
       text="Scale…"
       title={`Scale ${service}`}
       {...(splits && { confirm: 'Scale anyway', isDangerous: true })}
-      act={() => call('POST /api/deployments/{service}/scale', { params: { service }, body: { count: desired } })}
+      perform={() => call('POST /api/deployments/{service}/scale', { params: { service }, body: { count: desired } })}
       onDone={onDone}
     >
       <div className="form">
         <InstanceCountInput value={count} onChange={setCount} />
         {splits && (
           <p role="status">
-            This service has data on {visible(data.node_ids.join(', '))}. Instances on other nodes start without that
-            data, and removed instances leave their data behind.
+            This service has data on {escapeInvisible(data.node_ids.join(', '))}. Instances on other nodes start without
+            that data, and removed instances leave their data behind.
           </p>
         )}
       </div>

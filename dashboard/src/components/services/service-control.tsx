@@ -7,57 +7,81 @@ import { ConfirmButton, type ButtonStyle } from '../confirm-button.tsx'
 
 /** Returns helpers that run an action on a deployed service and then refresh the page's data. */
 export function useServiceAction(service: string): {
-  act: (verb: 'start' | 'stop' | 'restart') => () => Promise<unknown>
+  perform: (verb: 'start' | 'stop' | 'restart') => () => Promise<unknown>
   onDone: () => void
 } {
   const queries = useQueryClient()
   return {
-    act: (verb) => () => call(`POST /api/deployments/{service}/${verb}`, { params: { service } }),
+    perform: (verb) => () => call(`POST /api/deployments/{service}/${verb}`, { params: { service } }),
     onDone: () => void queries.invalidateQueries(),
   }
 }
 
 interface ServiceButton {
   service: string
-  look?: ButtonStyle
+  appearance?: ButtonStyle
 }
 
 /** Restarts all instances of a service, or runs a job now. Like the other buttons here, it requires the operator role. */
-export function RestartButton({ status, look = 'plain' }: { status: DeploymentStatus; look?: ButtonStyle }) {
+export function RestartButton({
+  status,
+  appearance = 'plain',
+}: {
+  status: DeploymentStatus
+  appearance?: ButtonStyle
+}) {
   const { session } = useLive()
   const { service } = status.deployment
-  const { act, onDone } = useServiceAction(service)
+  const { perform, onDone } = useServiceAction(service)
   if (!hasRole(session.me, 'operator')) return null
   if (status.job) {
     return status.running > 0 ? (
       <ConfirmButton
         text="Restart run"
         title={`Restart the current run of ${service}`}
-        look={look}
-        act={act('restart')}
+        appearance={appearance}
+        perform={perform('restart')}
         onDone={onDone}
       >
         The current run is stopped and a new one starts.
       </ConfirmButton>
     ) : (
-      <ConfirmButton text="Run now" title={`Run ${service} now`} look={look} act={act('start')} onDone={onDone}>
+      <ConfirmButton
+        text="Run now"
+        title={`Run ${service} now`}
+        appearance={appearance}
+        perform={perform('start')}
+        onDone={onDone}
+      >
         The job runs once now. Its schedule is unchanged.
       </ConfirmButton>
     )
   }
   return (
-    <ConfirmButton text="Restart" title={`Restart ${service}`} look={look} act={act('restart')} onDone={onDone}>
+    <ConfirmButton
+      text="Restart"
+      title={`Restart ${service}`}
+      appearance={appearance}
+      perform={perform('restart')}
+      onDone={onDone}
+    >
       Instances restart one at a time. With two or more instances there is no downtime.
     </ConfirmButton>
   )
 }
 
-export function StartButton({ service, look = 'plain' }: ServiceButton) {
+export function StartButton({ service, appearance = 'plain' }: ServiceButton) {
   const { session } = useLive()
-  const { act, onDone } = useServiceAction(service)
+  const { perform, onDone } = useServiceAction(service)
   if (!hasRole(session.me, 'operator')) return null
   return (
-    <ConfirmButton text="Start" title={`Start ${service}`} look={look} act={act('start')} onDone={onDone}>
+    <ConfirmButton
+      text="Start"
+      title={`Start ${service}`}
+      appearance={appearance}
+      perform={perform('start')}
+      onDone={onDone}
+    >
       Instances start on the eligible nodes.
     </ConfirmButton>
   )
@@ -65,15 +89,15 @@ export function StartButton({ service, look = 'plain' }: ServiceButton) {
 
 export function StopButton({ service }: ServiceButton) {
   const { session } = useLive()
-  const { act, onDone } = useServiceAction(service)
+  const { perform, onDone } = useServiceAction(service)
   if (!hasRole(session.me, 'operator')) return null
   return (
     <ConfirmButton
       text="Stop…"
       title={`Stop ${service} on all nodes`}
-      look="harm"
+      appearance="harm"
       isDangerous
-      act={act('stop')}
+      perform={perform('stop')}
       onDone={onDone}
     >
       Calls to this service fail until you start it again.
@@ -90,17 +114,28 @@ export function NodeServiceButtons(props: { nodeId: string; service: string; isR
     call('POST /api/dashboard/control-service', { body: { worker_id: nodeId, service_name: service, action } })
   if (!isRunning) {
     return (
-      <ConfirmButton text="Start" title={`Start ${service} on ${nodeId}`} look="link" act={control('start')}>
+      <ConfirmButton text="Start" title={`Start ${service} on ${nodeId}`} appearance="link" perform={control('start')}>
         This starts the stopped service on this node.
       </ConfirmButton>
     )
   }
   return (
     <>
-      <ConfirmButton text="Restart" title={`Restart ${service} on ${nodeId}`} look="link" act={control('restart')}>
+      <ConfirmButton
+        text="Restart"
+        title={`Restart ${service} on ${nodeId}`}
+        appearance="link"
+        perform={control('restart')}
+      >
         During the restart, calls to this instance wait or go to another node.
       </ConfirmButton>
-      <ConfirmButton text="Stop…" title={`Stop ${service} on ${nodeId}`} look="quiet" isDangerous act={control('stop')}>
+      <ConfirmButton
+        text="Stop…"
+        title={`Stop ${service} on ${nodeId}`}
+        appearance="quiet"
+        isDangerous
+        perform={control('stop')}
+      >
         The service stays stopped on this node until you start it, even if the node restarts.
       </ConfirmButton>
     </>

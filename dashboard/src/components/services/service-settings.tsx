@@ -7,7 +7,7 @@ import { CopyButton } from '../copy-button.tsx'
 import { DataTable } from '../data-table.tsx'
 import { Empty } from '../empty.tsx'
 import { Facts, Section } from '../section.tsx'
-import { visible } from '../visible-text.ts'
+import { escapeInvisible } from '../visible-text.ts'
 
 /** The variables, configuration, secret names, permissions and placement of a deployed service. */
 export function ServiceSettings({ deployment }: Pick<DeploymentStatus, 'deployment'>) {
@@ -28,12 +28,14 @@ export function ServiceSettings({ deployment }: Pick<DeploymentStatus, 'deployme
           keyOf={([name]) => name}
           empty={<Empty title="No configuration" />}
           columns={[
-            { title: 'Name', cell: ([name]) => <span className="name">{visible(name)}</span> },
+            { title: 'Name', cell: ([name]) => <span className="name">{escapeInvisible(name)}</span> },
             {
               title: 'Value',
               kind: 'grow',
               cell: ([, value]) => (
-                <span className="mono">{visible(typeof value === 'string' ? value : JSON.stringify(value))}</span>
+                <span className="mono">
+                  {escapeInvisible(typeof value === 'string' ? value : JSON.stringify(value))}
+                </span>
               ),
             },
           ]}
@@ -50,8 +52,8 @@ export function ServiceSettings({ deployment }: Pick<DeploymentStatus, 'deployme
           keyOf={([name]) => name}
           empty={<Empty title="No secrets" />}
           columns={[
-            { title: 'Name in service', cell: ([name]) => <span className="name">{visible(name)}</span> },
-            { title: 'Cluster secret', kind: 'grow', cell: ([, secret]) => visible(secret) },
+            { title: 'Name in service', cell: ([name]) => <span className="name">{escapeInvisible(name)}</span> },
+            { title: 'Cluster secret', kind: 'grow', cell: ([, secret]) => escapeInvisible(secret) },
             { title: '', kind: 'num', cell: ([, secret]) => isOperator && <SetSecretButton name={secret} /> },
           ]}
         />
@@ -67,11 +69,18 @@ export function ServiceSettings({ deployment }: Pick<DeploymentStatus, 'deployme
             ['Instances', count === 'every' ? 'one on every eligible node' : count],
             [
               'Nodes',
-              labels.length > 0 ? labels.map(([key, value]) => `${visible(key)}=${visible(value)}`).join(', ') : 'any',
+              labels.length > 0
+                ? labels.map(([key, value]) => `${escapeInvisible(key)}=${escapeInvisible(value)}`).join(', ')
+                : 'any',
             ],
             ['Reserved', reserveText(reserve)],
             ...(job?.kind === 'cron'
-              ? [['Schedule', `${visible(job.schedule)}, ${visible(job.time_zone)}`] as [string, string]]
+              ? [
+                  ['Schedule', `${escapeInvisible(job.schedule)}, ${escapeInvisible(job.time_zone)}`] as [
+                    string,
+                    string,
+                  ],
+                ]
               : []),
             [
               'Bundle',
@@ -90,8 +99,8 @@ function permissionsText(granted: DeploymentStatus['deployment']['granted'] | un
   const words = [
     ...(granted?.net ? ['network'] : []),
     ...(granted?.child_process ? ['child processes'] : []),
-    ...(granted?.read ?? []).map((path) => `read ${visible(path)}`),
-    ...(granted?.write ?? []).map((path) => `write ${visible(path)}`),
+    ...(granted?.read ?? []).map((path) => `read ${escapeInvisible(path)}`),
+    ...(granted?.write ?? []).map((path) => `write ${escapeInvisible(path)}`),
   ]
   return words.join(', ') || 'its own directory only'
 }

@@ -2,10 +2,10 @@ import { versionText } from '../../../../src/deploy/contract/deployment.ts'
 import { Link } from '@tanstack/react-router'
 import type { ShownService } from '../../live/shown-service.ts'
 import type { Column } from '../data-table.tsx'
-import { amount, milliseconds } from '../format.ts'
+import { formatAmount, milliseconds } from '../format.ts'
 import { RateLine } from '../graphs/sparkline.tsx'
 import { State } from '../state.tsx'
-import { visible } from '../visible-text.ts'
+import { escapeInvisible } from '../visible-text.ts'
 
 /* Columns shared by the service tables. */
 
@@ -13,7 +13,7 @@ export const SERVICE_NAME: Column<ShownService> = {
   title: 'Service',
   cell: ({ name }) => (
     <Link to="/services/$service" params={{ service: name }} className="name" title={name}>
-      {visible(name)}
+      {escapeInvisible(name)}
     </Link>
   ),
   sortBy: ({ name }) => name,
@@ -30,7 +30,7 @@ export const VERSION: Column<ShownService> = {
   kind: 'wide',
   cell: ({ versions, status }) => {
     const { state, from_version: from, to_version: to } = status?.rollout ?? {}
-    return visible(
+    return escapeInvisible(
       state === 'running' && from !== undefined && to !== undefined && from !== to
         ? `${versionText(from)} → ${versionText(to)}`
         : versions.map(versionText).join(', '),
@@ -65,7 +65,7 @@ export function callsColumn(rates?: Record<string, number[]>): Column<ShownServi
     cell: (service) => (
       <span className="rate">
         {rates && <RateLine rates={rates[service.name] ?? []} />}
-        <span>{amount(service.calls_per_s)}</span>
+        <span>{formatAmount(service.calls_per_s)}</span>
       </span>
     ),
     sortBy: (service) => service.calls_per_s ?? -1,

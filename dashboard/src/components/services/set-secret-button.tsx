@@ -3,7 +3,7 @@ import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { useRef } from 'react'
 import { call } from '../../api/http.ts'
 import { ConfirmButton } from '../confirm-button.tsx'
-import { visible } from '../visible-text.ts'
+import { escapeInvisible } from '../visible-text.ts'
 
 /** Replaces a secret's value. The value exists only in the input field, so it is gone once the dialog closes. */
 export function SetSecretButton({ name }: { name: string }) {
@@ -19,15 +19,15 @@ export function SetSecretButton({ name }: { name: string }) {
   return (
     <ConfirmButton
       text="Set…"
-      title={`Set secret ${visible(name)}`}
+      title={`Set secret ${escapeInvisible(name)}`}
       confirm="Save and redeploy"
-      look="link"
-      act={save}
+      appearance="link"
+      perform={save}
       onDone={() => void queries.invalidateQueries()}
     >
       <div className="form">
         <Textarea label="New value" ref={field} spellCheck={false} autoComplete="off" data-autofocus />
-        <p>Every service that uses this secret is redeployed{users ? `: ${visible(users)}` : ''}.</p>
+        <p>Every service that uses this secret is redeployed{users ? `: ${escapeInvisible(users)}` : ''}.</p>
       </div>
     </ConfirmButton>
   )

@@ -9,7 +9,7 @@ import { ConfirmButton } from '../confirm-button.tsx'
 import { type Column, DataTable } from '../data-table.tsx'
 import { Empty, ErrorMessage } from '../empty.tsx'
 import { Section } from '../section.tsx'
-import { visible } from '../visible-text.ts'
+import { escapeInvisible } from '../visible-text.ts'
 import { useServiceAction } from './service-control.tsx'
 
 const REDEPLOYS =
@@ -27,13 +27,13 @@ export function Variables({ deployment }: Pick<DeploymentStatus, 'deployment'>) 
   })
   const values = new Map(Object.entries(data?.env ?? {}))
   const columns: Column<string>[] = [
-    { title: 'Name', cell: (name) => <span className="name">{visible(name)}</span> },
+    { title: 'Name', cell: (name) => <span className="name">{escapeInvisible(name)}</span> },
     {
       title: 'Value',
       kind: 'grow',
       cell: (name) =>
         isOperator ? (
-          <span className="mono">{visible(values.get(name) ?? '')}</span>
+          <span className="mono">{escapeInvisible(values.get(name) ?? '')}</span>
         ) : (
           <span className="muted">hidden</span>
         ),
@@ -47,10 +47,10 @@ export function Variables({ deployment }: Pick<DeploymentStatus, 'deployment'>) 
             <SetVariableButton key={generation} service={service} name={name} value={values.get(name)} />
             <ConfirmButton
               text="Remove…"
-              title={`Remove ${visible(name)}`}
-              look="quiet"
+              title={`Remove ${escapeInvisible(name)}`}
+              appearance="quiet"
               isDangerous
-              act={() => setVariable(service, name, null)}
+              perform={() => setVariable(service, name, null)}
               onDone={onDone}
             >
               {REDEPLOYS}
@@ -89,10 +89,10 @@ function SetVariableButton(props: { service: string; name?: string; value?: stri
   return (
     <ConfirmButton
       text={isNew ? 'Add variable…' : 'Edit…'}
-      title={isNew ? 'Add a variable' : `Edit ${visible(name)}`}
+      title={isNew ? 'Add a variable' : `Edit ${escapeInvisible(name)}`}
       confirm="Save and redeploy"
-      look="link"
-      act={() => setVariable(service, name.trim(), value)}
+      appearance="link"
+      perform={() => setVariable(service, name.trim(), value)}
       onDone={onDone}
     >
       <div className="form">

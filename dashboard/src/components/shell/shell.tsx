@@ -11,7 +11,7 @@ import { useCluster, useLive } from '../../live/use-live.ts'
 import { useProblems } from '../../live/use-problems.ts'
 import { ClusterChart, type NodeBar } from './cluster-chart.tsx'
 import { Dialog } from '../dialog.tsx'
-import { counted, timeOfDay } from '../format.ts'
+import { formatCount, timeOfDay } from '../format.ts'
 import {
   CertificatesIcon,
   EventsIcon,
@@ -177,7 +177,7 @@ function Brand({ name, troubles }: { name: string | undefined; troubles: readonl
       <b>P2P Core</b>
       <ClusterChart bars={bars} isOffline={connection === 'offline'} />
       <span className="brand-name small" data-connection={connection}>
-        {[name, members.length > 0 ? counted(members.length, 'node') : undefined].filter(Boolean).join(' · ')}
+        {[name, members.length > 0 ? formatCount(members.length, 'node') : undefined].filter(Boolean).join(' · ')}
         {name !== undefined && ', '}
         {word}
       </span>

@@ -53,10 +53,10 @@ export function Passkeys({ account, onChange }: { account: Account; onChange: ()
                 <span className="buttons">
                   <ConfirmButton
                     text="Remove…"
-                    look="quiet"
+                    appearance="quiet"
                     title={`Remove ${row.label}`}
                     isDangerous
-                    act={() => call('DELETE /auth/passkeys/{id}', { params: { id: row.id } })}
+                    perform={() => call('DELETE /auth/passkeys/{id}', { params: { id: row.id } })}
                     onDone={onChange}
                   >
                     This passkey can no longer be used to sign in. Delete it from your device or password manager as

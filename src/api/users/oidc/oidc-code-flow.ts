@@ -1,7 +1,7 @@
 import { compactVerify, createRemoteJWKSet, customFetch as keysFetch } from 'jose'
 import { LRUCache } from 'lru-cache'
 import * as client from 'openid-client'
-import { USER_ROLES, type PersonRole } from '../../../base/identity.ts'
+import { USER_ROLES, type UserRole } from '../../../base/identity.ts'
 import { toBase64Url } from '../../../base/bytes.ts'
 import { messageOf, RpcError } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/log.ts'
@@ -213,7 +213,7 @@ export class CodeFlow implements Oidc {
   }
 
   /** Returns the highest role that any value of the claim maps to. */
-  #roleIn(claims: Claims): PersonRole {
+  #roleIn(claims: Claims): UserRole {
     const { roleClaim, roles } = this.#options
     const values = [claimAt(claims, roleClaim)].flat()
     const provided = values.map((value) => (typeof value === 'string' ? ownValue(roles, value) : undefined))

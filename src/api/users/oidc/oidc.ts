@@ -1,4 +1,4 @@
-import type { PersonRole } from '../../../base/identity.ts'
+import type { UserRole } from '../../../base/identity.ts'
 import type { Logger } from '../../../base/log.ts'
 import type { Random } from '../../../base/random.ts'
 import type { Clock } from '../../../base/time.ts'
@@ -18,7 +18,7 @@ export interface OidcOptions {
    * `realm_access.roles`.
    */
   roleClaim: string
-  roles: Readonly<Record<string, PersonRole>>
+  roles: Readonly<Record<string, UserRole>>
   /** Scopes to request, including `openid`. */
   scopes: readonly string[]
 }
@@ -54,7 +54,7 @@ export interface Oidc {
     state: string
     code: string
     issuer?: string | undefined
-  }): Promise<ProviderIdentity & { role: PersonRole }>
+  }): Promise<ProviderIdentity & { role: UserRole }>
 }
 
 /** Time allowed for signing in at the provider, in seconds. */

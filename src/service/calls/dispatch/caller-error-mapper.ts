@@ -33,8 +33,8 @@ export class CallerErrorMapper {
   #errorFor(error: unknown, invocation: Invocation): P2PError {
     const { method } = invocation
     if (isServiceError(error)) {
-      const told = jsonDetails(error)
-      const details = { method: method.name, ...told, reason: error.reason }
+      const ownDetails = jsonDetails(error)
+      const details = { method: method.name, ...ownDetails, reason: error.reason }
       return new RpcError('P2P_RPC_SERVICE_FAILED', error.message, details, { cause: error })
     }
     if (error instanceof P2PError) {

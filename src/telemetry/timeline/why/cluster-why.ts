@@ -57,13 +57,13 @@ async function serviceAnswer(needs: ClusterWhyNeeds, name: string): Promise<WhyA
   const ownEvents = await eventsOf(timeline, clock.wallMs(), { service: name })
   const reports = reportsOf(metrics, name)
   if (!figures && !deployed && ownEvents.length === 0 && reports.length === 0) return undefined
-  const told = ownEvents.flatMap(({ nodeId }) => (nodeId === undefined ? [] : [nodeId]))
+  const mentioned = ownEvents.flatMap(({ nodeId }) => (nodeId === undefined ? [] : [nodeId]))
   const nodeIds = [
     ...new Set([
       ...(figures?.nodes ?? []),
       ...reports.map(({ nodeId }) => nodeId),
       ...(deployed?.instances.map(({ nodeId }) => nodeId) ?? []),
-      ...told,
+      ...mentioned,
     ]),
   ]
   const nodes = nodeIds.slice(0, NODES_MAX).flatMap((nodeId) => {

@@ -87,11 +87,11 @@ function eventsBefore(
   background: TimelineEvent | undefined,
 ): TimelineEvent[] {
   const sinceMs = cause?.sinceMs
-  const told =
+  const related =
     sinceMs === undefined
       ? events
       : events.filter(({ timeMs }) => timeMs <= sinceMs + 1_000 && timeMs >= sinceMs - BEFORE_MS)
-  const shown = told.slice(0, EVENTS_MAX)
+  const shown = related.slice(0, EVENTS_MAX)
   if (!background || shown.includes(background)) return shown
   return [...shown.slice(0, EVENTS_MAX - 1), background]
 }

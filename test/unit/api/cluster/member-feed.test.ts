@@ -3,7 +3,7 @@ import { EventEmitter } from 'node:events'
 import { test } from 'node:test'
 import { CHANGES_MAX, createMemberFeed, type MemberChange } from '../../../../src/api/cluster/member-feed.ts'
 import type { Finding } from '../../../../src/telemetry/contract/problem.ts'
-import { jittered, waitForChange } from '../../../../src/api/server/long-poll.ts'
+import { addJitter, waitForChange } from '../../../../src/api/server/long-poll.ts'
 import { createWatcherSlots } from '../../../../src/api/server/watcher-slots.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 import { observedMembers } from '../support/observed-members.ts'
@@ -159,7 +159,7 @@ test('does not wait for a stale index or on a stopped node', async () => {
 })
 
 test('jitter shortens a wait by up to a sixteenth and never lengthens it', () => {
-  const at = (fraction: number): number => jittered(16_000, { float: () => fraction, bytes: () => new Uint8Array() })
+  const at = (fraction: number): number => addJitter(16_000, { float: () => fraction, bytes: () => new Uint8Array() })
   assert.deepEqual([at(0), at(0.5), at(1)], [16_000, 15_500, 15_000])
 })
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { requireSameProtection } from '../../../../src/api/hosts/host-rights.ts'
-import { includesRole, type PersonRole } from '../../../../src/base/identity.ts'
+import { includesRole, type UserRole } from '../../../../src/base/identity.ts'
 import type { Host, HostSettings } from '../../../../src/gateway/contract/gateway-admin.ts'
 import { formatHost, HostTable } from '../../../../src/gateway/index.ts'
 import { fc } from '../../../support/fast-check.ts'
@@ -167,7 +167,7 @@ test('no host that a deploy token may add lets a visitor reach a page that was p
     .tuple(fc.record(place), rules)
     .map(([where, rule]): Host => ({ ...where, ...rule, by: 'ada', atMs: 0 }))
   /** Whether a visitor from outside, with no password and at most this role, reaches the path of the app. */
-  const reaches = (hosts: Host[], path: string, role: PersonRole | undefined): boolean =>
+  const reaches = (hosts: Host[], path: string, role: UserRole | undefined): boolean =>
     ['a.example', 'b.example', 'c.example'].some((name) => {
       const table = new HostTable(hosts)
       const found = table.find(name, path)

@@ -29,7 +29,7 @@ function groupWith(statusOfB: 'alive' | 'dead', certificate = {}): Group {
   const control = { serving: { deployments: { admin: { deployments: { list: () => [] } } } }, authority }
   const report = { settings: settingDigests(config), hasQuorum: true, isCandidate: true, peers: [], problems: [] }
   const ask = async () => ({ ...report, wallMs: clock.wallMs() })
-  return { clock, config, node: { gossip, control }, seat: {}, leadership: { roster }, ask } as unknown as Group
+  return { clock, config, node: { gossip, control }, participant: {}, leadership: { roster }, ask } as unknown as Group
 }
 
 const add = (group: Group, ...nodes: string[]) => checkAddition(group, 'external-etcd', { nodes, voters: [] })

@@ -27,7 +27,7 @@ async function addAgain(failures: number) {
     clock,
     config,
     node: { gossip, control: { serving: { gateways: {} }, authority: { recovery: {} } } },
-    seat: { stored: { store: 'external-etcd' } },
+    participant: { stored: { store: 'external-etcd' } },
     leadership: { roster },
     signal: new AbortController().signal,
     ask,

@@ -22,7 +22,7 @@ test('a removed member deletes its files, whichever step is interrupted', async 
       files: { removeTree: remove },
       node: { control: {}, identity: { role: 'worker' } },
       ask: async () => ({ roster: [], bundles: [] }),
-      seat: {
+      participant: {
         get stored() {
           return kept.has('seat') ? {} : undefined
         },
@@ -44,8 +44,8 @@ test('the only coordinator deletes leftover etcd data, unless its state is uncon
       authority: { recovery: { pendingSinceMs } },
       term: { store: { get: async () => ({ value: jsonValue(['a']) }) } },
     }
-    const seat = { stored, discard: async () => void (isDiscarded = true) }
-    await retireFormerCoordinators({ config: { nodeId: 'a' }, node: { control }, seat } as unknown as Group)
+    const participant = { stored, discard: async () => void (isDiscarded = true) }
+    await retireFormerCoordinators({ config: { nodeId: 'a' }, node: { control }, participant } as unknown as Group)
     return isDiscarded
   }
   assert.equal(await discards(undefined), true)

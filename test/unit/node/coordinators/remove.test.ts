@@ -32,7 +32,7 @@ async function removeLeader(healthyAtMs: number) {
     clock,
     config,
     node: { gossip, control: { serving: {}, authority: { ca: { holder: () => ({}) } } } },
-    seat: { stored: { store: 'etcd' }, member: {}, noteRoster: async () => {} },
+    participant: { stored: { store: 'etcd' }, member: {}, noteRoster: async () => {} },
     leadership,
     signal: new AbortController().signal,
     ask,

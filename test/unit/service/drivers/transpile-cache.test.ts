@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { silentLogger } from '../../../../src/base/log.ts'
 import { systemFiles } from '../../../../src/platform/index.ts'
-import { usesNeighbours, type RunOrder } from '../../../../src/service/drivers/instance-run.ts'
+import { usesNeighbours, type RunSpec } from '../../../../src/service/drivers/instance-run.ts'
 import { TranspileCache } from '../../../../src/service/drivers/transpile-cache.ts'
 
 test('transpiles files outside the folder only for a service that may use them', async (t) => {
@@ -44,8 +44,8 @@ test('transpiles TypeScript packages and leaves others unchanged', async (t) => 
 })
 
 test('denies a bundle files outside its folder, whether it is run or only inspected', () => {
-  const order = (generation: number | undefined, isOnlyDescribed: boolean): RunOrder =>
-    ({ spec: { generation }, isOnlyDescribed }) as RunOrder
+  const order = (generation: number | undefined, isOnlyDescribed: boolean): RunSpec =>
+    ({ spec: { generation }, isOnlyDescribed }) as RunSpec
   assert.ok(usesNeighbours(order(undefined, false)))
   assert.ok(!usesNeighbours(order(1, false)))
   assert.ok(!usesNeighbours(order(undefined, true)))

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { describeService } from '../../../../src/service/host/describe-service.ts'
-import type { RunEvents, RunOrder, InstanceRun } from '../../../../src/service/drivers/instance-run.ts'
+import type { RunEvents, RunSpec, InstanceRun } from '../../../../src/service/drivers/instance-run.ts'
 import type { ServiceSpec } from '../../../../src/service/index.ts'
 import { SimulatedClock } from '../../../../src/testing/simulated-clock.ts'
 
@@ -19,10 +19,10 @@ const SPEC: ServiceSpec = {
 
 test('kills code that loops during loading once the time limit passes', async () => {
   const clock = new SimulatedClock()
-  const orders: RunOrder[] = []
+  const orders: RunSpec[] = []
   let wasKilled = false
   const driver = {
-    start(order: RunOrder, events: RunEvents): InstanceRun {
+    start(order: RunSpec, events: RunEvents): InstanceRun {
       orders.push(order)
       const kill = (): void => {
         wasKilled = true

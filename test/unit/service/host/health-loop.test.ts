@@ -6,7 +6,7 @@ import { turn } from '../support/node.ts'
 
 const RHYTHM = { intervalMs: 1_000, timeoutMs: 300, failures: 2, successes: 1, restartAfter: 3 }
 
-function loop(answer: () => Promise<void>, isPatient = false) {
+function loop(answer: () => Promise<void>, isTolerant = false) {
   const clock = new ManualClock()
   let asked = 0
   let answers = 0
@@ -18,7 +18,7 @@ function loop(answer: () => Promise<void>, isPatient = false) {
         new Promise<never>((_, reject) => signal.addEventListener('abort', () => reject(signal.reason))),
       ])
     },
-    isPatient,
+    isTolerant,
     onAnswer: () => answers++,
   })
   return { clock, made, asked: () => asked, answers: () => answers }

@@ -16,7 +16,7 @@ const RULE = {
   healthyMs: 5_000,
 } as const
 const TIMES = { startTimeoutMs: 30_000, drainTimeoutMs: 4_000, visitorsTimeoutMs: 30_000, endTimeoutMs: 3_000 }
-const crash: InstanceEvent = { type: 'ended', cause: 'fault', reason: 'it crashed', chance: 0 }
+const crash: InstanceEvent = { type: 'ended', cause: 'fault', reason: 'it crashed', jitter: 0 }
 
 function machine(): InstanceMachine {
   return new InstanceMachine(RULE, TIMES)
@@ -71,7 +71,7 @@ describe('an instance', () => {
     const instance = machine()
     instance.step(0, { type: 'start' })
     assert.deepEqual(instance.step(30_000, { type: 'tick' }), ['kill'])
-    instance.step(30_010, { type: 'ended', cause: 'killed', reason: 'SIGKILL', chance: 0 })
+    instance.step(30_010, { type: 'ended', cause: 'killed', reason: 'SIGKILL', jitter: 0 })
     assert.deepEqual([instance.state, instance.reason], ['backoff', 'not ready within 30000 ms'])
   })
 
@@ -94,11 +94,11 @@ describe('an instance', () => {
 
   test('is killed immediately if unresponsive, but stopped gracefully if unhealthy', () => {
     const deaf = running()
-    assert.deepEqual(deaf.step(50, { type: 'unusable', reason: 'no heartbeat', isDeaf: true }), ['kill'])
+    assert.deepEqual(deaf.step(50, { type: 'unusable', reason: 'no heartbeat', isUnresponsive: true }), ['kill'])
     const ill = running()
-    assert.deepEqual(ill.step(50, { type: 'unusable', reason: '/health: 500', isDeaf: false }), ['end'])
+    assert.deepEqual(ill.step(50, { type: 'unusable', reason: '/health: 500', isUnresponsive: false }), ['end'])
     assert.deepEqual(ill.step(3_050, { type: 'tick' }), ['kill'])
-    ill.step(3_060, { type: 'ended', cause: 'killed', reason: 'SIGKILL', chance: 0 })
+    ill.step(3_060, { type: 'ended', cause: 'killed', reason: 'SIGKILL', jitter: 0 })
     assert.deepEqual([ill.state, ill.reason], ['backoff', '/health: 500'])
   })
 
@@ -109,7 +109,7 @@ describe('an instance', () => {
     assert.deepEqual(instance.step(4_100, { type: 'tick' }), ['end'])
     assert.deepEqual(instance.step(7_100, { type: 'tick' }), ['kill'])
     assert.deepEqual(instance.step(7_200, { type: 'tick' }), [])
-    instance.step(7_200, { type: 'ended', cause: 'killed', reason: 'SIGKILL', chance: 0 })
+    instance.step(7_200, { type: 'ended', cause: 'killed', reason: 'SIGKILL', jitter: 0 })
     assert.deepEqual([instance.state, instance.wakeAtMs, instance.restarts], ['stopped', undefined, 0])
   })
 
@@ -130,9 +130,9 @@ describe('an instance', () => {
 
   test('stays stopped if it is stopped while being restarted for bad health', () => {
     const instance = running()
-    instance.step(50, { type: 'unusable', reason: 'no heartbeat', isDeaf: true })
+    instance.step(50, { type: 'unusable', reason: 'no heartbeat', isUnresponsive: true })
     assert.deepEqual(instance.step(51, { type: 'stop' }), [])
-    instance.step(60, { type: 'ended', cause: 'killed', reason: 'SIGKILL', chance: 0 })
+    instance.step(60, { type: 'ended', cause: 'killed', reason: 'SIGKILL', jitter: 0 })
     assert.equal(instance.state, 'stopped')
   })
 
@@ -153,7 +153,7 @@ describe('an instance', () => {
     for (const type of ['ready', 'drained', 'tick', 'stop'] as const)
       assert.deepEqual(instance.step(0, { type }), [], type)
     assert.deepEqual(instance.step(0, crash), [])
-    assert.deepEqual(instance.step(0, { type: 'unusable', reason: 'x', isDeaf: true }), [])
+    assert.deepEqual(instance.step(0, { type: 'unusable', reason: 'x', isUnresponsive: true }), [])
     assert.equal(instance.state, 'stopped')
     const alive = running()
     assert.deepEqual(alive.step(5, { type: 'start' }), [])
@@ -183,8 +183,8 @@ test('has at most one run, which can always finish, for any sequence of events',
         { type: 'drained' },
         { type: 'tick' },
         { type: 'tick' },
-        { type: 'unusable', reason: 'ill', isDeaf: random.float() < 0.5 },
-        ...(runs === 1 ? ([{ type: 'ready' }, { ...crash, chance: random.float() }] as InstanceEvent[]) : []),
+        { type: 'unusable', reason: 'ill', isUnresponsive: random.float() < 0.5 },
+        ...(runs === 1 ? ([{ type: 'ready' }, { ...crash, jitter: random.float() }] as InstanceEvent[]) : []),
       ]
       const event = events[Math.floor(random.float() * events.length)] as InstanceEvent
       if (event.type === 'ended') runs = 0

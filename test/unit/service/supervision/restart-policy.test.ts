@@ -79,7 +79,7 @@ describe('an instance that exits', () => {
   })
 
   test('fails immediately if its code cannot be loaded', () => {
-    const end = { cause: 'hopeless', ranMs: 0, reason: 'no class Run' } as const
+    const end = { cause: 'fatal', ranMs: 0, reason: 'no class Run' } as const
     assert.deepEqual(new RestartPolicy(RULE).onExit(0, end, 0), { kind: 'give-up', reason: 'no class Run' })
   })
 })

@@ -26,7 +26,7 @@ import { identityOptions } from '../trust/identity-options.ts'
 import { canLead, entryOf, type Roster, type SharedStore } from './roster.ts'
 import { connectToEtcd, etcdDirectory, keyspaceOf, type StoredEtcdMembership } from './stored-etcd-membership.ts'
 
-/** Separate from the seat, so that a late write cannot bring back a seat that was released. */
+/** Separate from the membership record, so that a late write cannot bring back a membership record that was released. */
 const SEEN_CHANGES_KEY = 'etcd/seen-changes'
 
 export interface EtcdParticipantNeeds extends EtcdNeeds {
@@ -67,7 +67,7 @@ export class EtcdParticipant {
     return keyspace && { ...keyspace, changes: this.changes }
   }
 
-  /** Resumes the seat in the vault, if there is one. Does not wait for etcd. */
+  /** Resumes the membership record in the vault, if there is one. Does not wait for etcd. */
   async load(): Promise<void> {
     const { store } = this.#needs.storage.vault
     this.#savedChanges = await getJson<SeenChanges>(store, SEEN_CHANGES_KEY)
@@ -103,21 +103,21 @@ export class EtcdParticipant {
     return this.#queue.run(() => this.#disconnect())
   }
 
-  /** Stores the seat. From then on, the node never uses its vault for the cluster's state. */
+  /** Stores the membership record. From then on, the node never uses its vault for the cluster's state. */
   async take(participant: StoredEtcdMembership): Promise<void> {
     const role = participant.dataKey === undefined ? 'worker' : 'coordinator'
     await this.#commit([{ type: 'put', key: ETCD_MEMBERSHIP_KEY, value: jsonValue(participant) }, CA_GUARD], role)
     this.#use(participant)
   }
 
-  /** Deletes the cluster's entries from the vault of a node that has a seat. */
+  /** Deletes the cluster's entries from the vault of a node that has a membership record. */
   async dropVaultState(): Promise<void> {
     const { vault, rootKeyEntry } = this.#needs.storage
     await vault.store.transact({ operations: [CA_GUARD] })
     await dropClusterEntries(vault.store, rootKeyEntry)
   }
 
-  /** Deletes the stored seat. @param role `coordinator` only if the vault now holds the cluster's state */
+  /** Deletes the stored membership record. @param role `coordinator` only if the vault now holds the cluster's state */
   async release(role: NodeRole): Promise<void> {
     await this.#commit(
       [ETCD_MEMBERSHIP_KEY, SEEN_CHANGES_KEY].map((key) => ({ type: 'delete', key })),
@@ -185,7 +185,7 @@ export class EtcdParticipant {
     this.changes?.adopt(this.#savedChanges)
   }
 
-  /** The seat and the role change in one commit: a coordinator without a seat would take its vault for the cluster's state. */
+  /** The membership record and the role change in one commit: a coordinator without a membership record would take its vault for the cluster's state. */
   async #commit(operations: Operation[], role: NodeRole): Promise<void> {
     const { vault, storedRole } = this.#needs.storage
     const { entries } = storedRole ?? identityOptions(this.#options.config)

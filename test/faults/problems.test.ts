@@ -30,7 +30,7 @@ const APP = `
     if (mode() === 'crash' || mode() === 'crash ' + process.env.INSTANCE || process.env.BROKEN) process.exit(3)
     if (mode() === 'finish') process.exit(0)
     if (mode() === 'hoard' && hoard.length === 0) hoard.push(Buffer.alloc(2 ** 27, 1))
-    const listens = mode() !== 'close' && mode() !== 'hoard'
+    const listens = mode() !== 'close'
     if (listens && !server.listening) server.listen(process.env.PORT, '127.0.0.1')
     if (!listens && server.listening) server.close().closeAllConnections()
   }
@@ -133,7 +133,8 @@ const SITE_FAULTS: Record<string, Fault> = {
   'closed-port': misbehaves('close', 'down', /health-check/),
   'memory-limit': {
     ...misbehaves('hoard', 'down', /out-of-memory/),
-    manifest: { limits: { memoryMb: 100 }, health: { kind: 'tcp', restartAfter: 0 } },
+    manifest: { limits: { memoryMb: 100 }, restart: { policy: 'never' } },
+    repair: restart,
   },
   'one-of-two': { ...misbehaves('crash 2', 'at risk'), count: 2 },
   removed: {
@@ -176,11 +177,10 @@ const CLUSTER_FAULTS: Record<string, Fault> = {
     inject: (_site, { cluster }) => cluster.nodes['worker']?.kill('SIGKILL'),
     repair: (_site, { cluster }) => cluster.launch('worker').ready(),
   },
-  'node-drained': {
+  'node-shut-down': {
     verdict: 'down',
-    cause: /placement/,
-    inject: (_site, { call }) => call('POST', 'nodes/worker/drain'),
-    repair: (_site, { call }) => call('POST', 'nodes/worker/undrain'),
+    inject: (_site, { cluster }) => cluster.nodes['worker']?.stop(),
+    repair: (_site, { cluster }) => cluster.launch('worker').ready(),
   },
   'no-gateway': {
     verdict: 'down',

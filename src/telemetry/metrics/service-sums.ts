@@ -10,6 +10,9 @@ import { addUsage, emptyUsage, type UsageSums } from './usage-values.ts'
  */
 const SERVICES_MAX = 2_048
 
+/** An instance that its node restarts for one of these causes keeps failing until it is back. */
+const KILLED_BY_NODE = new Set<FailureCause | undefined>(['health-check', 'out-of-memory', 'limit'])
+
 /** A service's totals across all nodes that run it. */
 export interface ServiceSums {
   wanted: number
@@ -43,7 +46,11 @@ export function sumServices(
       sums.starting += service.starting ?? 0
       sums.versions.add(service.version)
       sums.nodes.push(nodeId)
-      const isFailing = service.status === 'error' || service.healthy < service.running
+      const isMissing = service.running + (service.starting ?? 0) < service.wanted
+      const isFailing =
+        service.status === 'error' ||
+        service.healthy < service.running ||
+        (isMissing && KILLED_BY_NODE.has(service.cause))
       if (isFailing) sums.failing.push({ nodeId, reason: service.reason, cause: service.cause })
       if (areCallsOfNow) addCalls(sums.calls, service, report.seconds)
       addUsage(sums.usage, service)

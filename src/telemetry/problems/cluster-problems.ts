@@ -99,11 +99,18 @@ export class ClusterProblems implements ProblemSource {
       const own = reported.filter(({ service }) => service !== undefined && services.includes(service))
       return { ...spike, causedBy: [...own.map(({ id }) => id), `node/${spike.node_id}`] }
     })
+    const crashLoops = this.#crashLoops
+      .findings(nowMs, (service) => ids.has(`service/${service}`))
+      .map((loop): Finding => {
+        // The other instances still serve every request.
+        const { wanted = 0, healthy = 0 } = deployed.get(loop.service ?? '') ?? {}
+        return wanted > 1 && healthy > 0 ? { ...loop, severity: 'warning' } : loop
+      })
     return this.#tracker.update(
       [
         ...reported,
         ...[...deployed.values()].flatMap((status) => deploymentProblems(status, nowMs)),
-        ...this.#crashLoops.findings(nowMs, (service) => ids.has(`service/${service}`)),
+        ...crashLoops,
         ...this.#absent.findings(nowMs),
         ...spikes,
       ],

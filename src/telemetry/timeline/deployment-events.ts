@@ -14,7 +14,15 @@ export interface DeployedService
   extends Partial<
     Pick<
       DeploymentStatus,
-      'move' | 'lastMove' | 'problems' | 'strays' | 'unusedDataOn' | 'leaseProblem' | 'unreachableUses' | 'running'
+      | 'move'
+      | 'lastMove'
+      | 'problems'
+      | 'strays'
+      | 'unusedDataOn'
+      | 'leaseProblem'
+      | 'unreachableUses'
+      | 'running'
+      | 'healthy'
     >
   > {
   /** The cause of the first of `problems`. */

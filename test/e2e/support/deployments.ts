@@ -74,7 +74,8 @@ export async function upload(api: NodeApi, folder: string, files: Record<string,
   const output = `${folder}.bundle`
   rmSync(output, { force: true })
   const { digest, sizeBytes } = await packBundle(folder, output)
-  await send(api, 'POST', '/api/artifacts', { digest, size_bytes: sizeBytes })
+  const begun = await send<{ artifact?: object }>(api, 'POST', '/api/artifacts', { digest, size_bytes: sizeBytes })
+  if (begun.artifact) return digest
   const status = await send<{ artifact?: object }>(
     api,
     'PUT',

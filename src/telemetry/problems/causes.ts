@@ -76,7 +76,7 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
   clock: ['node', 'Enable time synchronisation (NTP) on both machines.'],
   'log-errors': [
     'errors',
-    'View the errors: p2p logs --node {node} --level ERROR. View the errors: p2p logs {service} --level ERROR',
+    "View the errors: p2p logs --node {node} --level ERROR. View the service's errors: p2p logs {service} --level ERROR",
   ],
   'node-certificate': ['certificate', 'To see why renewal is failing, search the log of {node} for "certificate".'],
   'server-certificate': [

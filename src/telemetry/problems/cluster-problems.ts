@@ -81,8 +81,14 @@ export class ClusterProblems implements ProblemSource {
     const members = membership.members()
     const dead = members.filter(({ status }) => status === 'dead')
     const deployed = new Map(deployments.list().map((status) => [status.deployment.service, status]))
+    const ofDeployments = [...deployed.values()].flatMap((status) => deploymentProblems(status, nowMs))
+    // A node reports a job's failed run as a failing instance. That is the same problem, and the job is not a service that is down.
+    const failedJobs = new Set(
+      ofDeployments.flatMap(({ cause, service }) => (cause === 'job-failed' ? `service/${service}` : [])),
+    )
     const reported = this.#sources
       .flatMap((findings) => findings())
+      .filter(({ id, node_id: nodeId }) => nodeId === undefined || !failedJobs.has(id))
       .map((finding) => {
         const { cause, service, node_id: nodeId } = finding
         if (cause !== 'unknown' || service === undefined || nodeId !== undefined) return finding
@@ -109,7 +115,7 @@ export class ClusterProblems implements ProblemSource {
     return this.#tracker.update(
       [
         ...reported,
-        ...[...deployed.values()].flatMap((status) => deploymentProblems(status, nowMs)),
+        ...ofDeployments,
         ...crashLoops,
         ...this.#absent.findings(nowMs),
         ...spikes,

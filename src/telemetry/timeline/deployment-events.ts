@@ -121,7 +121,7 @@ function rolloutEvent(
         type: 'deployed',
         severity: 'info',
         title: `${name} is deployed`,
-        detail: `${done} of ${wanted} instances are healthy.`,
+        ...(wanted > 0 && { detail: `${done} of ${wanted} instances are healthy.` }),
       }
     case 'rolled-back':
       return {

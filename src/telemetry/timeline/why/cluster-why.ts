@@ -23,6 +23,7 @@ export interface WhyDeployments {
     rollout?: { state: string; reason?: string; nodes: readonly { nodeId: string; reason?: string }[] }
     problems: readonly string[]
     strays?: NonNullable<DeployedService['strays']>
+    job?: DeployedService['job']
     instances: readonly { nodeId: string }[]
   }[]
 }
@@ -97,6 +98,7 @@ async function serviceAnswer(needs: ClusterWhyNeeds, name: string): Promise<WhyA
         ...deployed.deployment,
         problems: deployed.problems,
         strays: deployed.strays,
+        job: deployed.job,
         change: deployed.rollout?.state === 'running' ? { waitsBecause: waitReason(deployed.rollout) } : undefined,
       },
     }),

@@ -5,6 +5,7 @@ import type { MemberStatus } from '../../../base/member.ts'
 import type { TimelineEvent } from '../../contract/timeline.ts'
 import type { Problem } from '../../contract/problem.ts'
 import type { FailureCause } from '../../../base/failure-cause.ts'
+import type { DeployedService } from '../deployment-events.ts'
 
 /** Context for diagnosing a node or service. Times are Unix milliseconds on the coordinator's clock. */
 export interface WhyContext {
@@ -34,6 +35,7 @@ export interface ServiceWhyFacts extends WhyContext {
     /** Why fewer instances are running than desired. */
     problems: readonly string[]
     strays?: readonly StrayCopy[] | undefined
+    job?: DeployedService['job']
     /** The rollout in progress. `waitsBecause` is the reason why the rollout is waiting, if that is known. */
     change: { waitsBecause: string | undefined } | undefined
   }

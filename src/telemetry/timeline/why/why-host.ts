@@ -56,6 +56,8 @@ export function whyHost(facts: HostWhyFacts): WhyAnswer {
 function serviceObstacle({ service }: HostWhyFacts): Obstacle | undefined {
   if (!service || service.state === 'well' || service.state === 'degraded') return undefined
   const { summary, cause, remedy, name } = service
+  // This diagnosis only repeats the problem of a host, which may be another one.
+  if (cause?.code === 'service-missing') return undefined
   const text = cause && !summary.includes(cause.text) ? `${sentence(summary)} ${cause.text}` : summary
   const sinceMs = cause?.since === undefined ? undefined : Date.parse(cause.since)
   const code = cause?.code ?? 'no-instance'

@@ -37,7 +37,10 @@ const ERRORS = 3
 
 /** Presents a service's problems, with the events and log lines that led to them. */
 export function whyService(facts: ServiceWhyFacts): WhyAnswer {
-  const { name, deployment, wanted, healthy, events, nowMs } = facts
+  const { name, deployment, healthy, events, nowMs } = facts
+  const job = jobState(facts)
+  // A job has no instances between its runs.
+  const wanted = job === undefined ? facts.wanted : 0
   const problems = facts.problems.filter(({ service }) => service === name)
   const copies = (deployment?.strays ?? []).map((stray) => strayCopyText(name, stray))
   if (deployment?.isStopped) {
@@ -48,7 +51,7 @@ export function whyService(facts: ServiceWhyFacts): WhyAnswer {
     return answerOf('service', facts, { state: 'stopped', sentences, cause, problems })
   }
   const main = mainProblem(problems)
-  const sentences = [currentState(facts, main), ...copies]
+  const sentences = [job ?? currentState(facts, main), ...copies]
   if (deployment?.change) {
     const { waitsBecause: why } = deployment.change
     sentences.push(`A rollout of version ${deployment.version} is in progress${why === undefined ? '' : `; ${why}`}`)
@@ -82,8 +85,22 @@ export function whyService(facts: ServiceWhyFacts): WhyAnswer {
   return answerOf('service', facts, { state: 'well', sentences, cause: logged ?? past })
 }
 
+/** Describes a job by its runs. Returns undefined for a service, and for a job that cannot start. */
+function jobState({ name, deployment }: ServiceWhyFacts): string | undefined {
+  if (!deployment?.job) return undefined
+  const { runs = [] } = deployment.job
+  const last = runs.find(({ state }) => state === 'running') ?? runs[0]
+  // A failed run is one of the problems, which the answer names anyway.
+  if (last?.state === 'failed') return `${name} is not running`
+  if (deployment.problems.length > 0) return undefined
+  if (!last) return `${name} is a job that has not run yet`
+  if (last.state === 'running') return `${name} is a job that is running on ${last.nodeId}`
+  return `${name} is a job whose last run succeeded on ${last.nodeId}`
+}
+
 function currentState({ name, wanted, running, healthy, nodes, deployment }: ServiceWhyFacts, main?: Problem): string {
   if (main?.id === `deploy/${name}`) return `${name} is not running: ${deployment?.problems[0] ?? main.detail}`
+  if (main?.cause === 'service-missing' && !deployment && wanted === 0) return `${name} is not deployed`
   const counts =
     wanted === 0 && running === 0 ? 'no instances are desired' : `${healthy} of ${wanted} instances are healthy`
   const ill = running > healthy ? `, ${running - healthy} ${running - healthy === 1 ? 'is' : 'are'} not healthy` : ''
@@ -135,7 +152,8 @@ function findTrigger(
   facts: ServiceWhyFacts,
   { sinceMs, code, likely = code }: Cause,
 ): { event: TimelineEvent; beganMs: number } | undefined {
-  if (sinceMs === undefined || likely === 'deploy' || likely === 'node-down') return undefined
+  if (sinceMs === undefined || likely === 'deploy' || likely === 'node-down' || likely === 'service-missing')
+    return undefined
   const { events, elsewhere = [], name } = facts
   const beganMs = beginningOf(events, name, sinceMs)
   const isBefore = ({ timeMs }: TimelineEvent, withinMs: number): boolean =>

@@ -87,3 +87,10 @@ test('every cause has a complete remedy', () => {
     assert.match(remedyOf({ cause, service: 's', node_id: 'n', host: 'h' }), /^[^{}]+$/)
   }
 })
+
+test('the remedy for logged errors tells the node from the service', () => {
+  assert.match(
+    remedyOf({ cause: 'log-errors', service: 's', node_id: 'n' }),
+    /--node n .* the service's errors: p2p logs s /,
+  )
+})

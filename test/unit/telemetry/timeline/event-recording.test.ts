@@ -385,3 +385,10 @@ test('condenses an hour of errors into a few events', async () => {
   await clock.run(3_600_000)
   assert.ok(told.events.length < 12, `${told.events.length} events`)
 })
+
+test('does not count healthy instances for a deployment that wants none, such as a job', () => {
+  const told = new Remembering()
+  const rollout = { generation: 1, toVersion: '1.1.0', state: 'succeeded', done: 0, wanted: 0 } as const
+  recordDeploymentEvent(told, { ...deployed('succeeded'), rollout }, 5)
+  assert.deepEqual(told.take(), ['info hello 1.1.0 is deployed'])
+})

@@ -99,3 +99,18 @@ test('reports failing requests before certificate problems, and a paused host as
   const paused = why({ figures: { ...FIGURES, state: 'paused' }, findings: [missing('dns')] })
   assert.deepEqual([paused.state, paused.remedy], ['stopped', 'To resume the site: p2p hosts resume shop.example'])
 })
+
+test("gives the host's own remedy if its service was removed", () => {
+  const cause = { code: 'service-missing', what: 'placement', text: 'other.example is down.' } as const
+  const trouble = {
+    what: 'instance',
+    cause: cause.code,
+    text: 'No node is running shop.',
+    remedy: 'Deploy it.',
+  } as const
+  const { text, remedy } = why({
+    service: { ...SERVICE, state: 'down', cause, remedy: 'Route other.example elsewhere.' },
+    figures: { ...FIGURES, state: 'down', trouble },
+  })
+  assert.deepEqual([text, remedy], [trouble.text, trouble.remedy])
+})

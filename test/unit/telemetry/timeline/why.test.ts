@@ -91,6 +91,42 @@ describe('why a service', () => {
     assert.equal(answer.remedy, undefined)
   })
 
+  /** A cron job between its runs. */
+  function whyJob(state: 'succeeded' | 'failed', more: Given = {}) {
+    const job = { runs: [{ atMs: NOW - MINUTE, nodeId: 'w1', state, exit: 'exited with code 2' }] }
+    const problems = state === 'failed' ? ['w1: hello#1 has failed'] : []
+    const deployment = { version: '1', isStopped: false, by: 'person:ada', problems, change: undefined, job }
+    const facts = service({ wanted: 0, running: 0, healthy: 0, deployment, status: { job }, ...more })
+    return whyService({ ...facts, wanted: 1 })
+  }
+
+  test('does not report a job as down between its runs', () => {
+    const { state, summary } = whyJob('succeeded')
+    assert.equal(state, 'well')
+    assert.equal(summary, 'hello is a job whose last run succeeded on w1. No problems in the last 24 hours.')
+  })
+
+  test("reports a job's failed run once, and not as a service that is down", () => {
+    const answer = whyJob('failed', { wanted: 1, failing: [{ nodeId: 'w1', reason: 'exited with code 2' }] })
+    assert.equal(answer.summary, 'hello is not running. Job hello failed in its last run.')
+    assert.deepEqual([answer.state, answer.problems?.map(({ id }) => id)], ['degraded', ['job/hello/failed']])
+  })
+
+  test('does not blame the last deployment of a service that was removed', () => {
+    const about = { id: 'host/a.example', host: 'a.example', service: 'hello', title: 'a.example is down', detail: '' }
+    const findings: Finding[] = [
+      { ...about, cause: 'service-missing', severity: 'error', impact: 'site-down', sinceMs: NOW },
+    ]
+    const { deployment: _deployment, ...facts } = service({
+      wanted: 0,
+      running: 0,
+      healthy: 0,
+      events: [DEPLOYED],
+      findings,
+    })
+    assert.equal(whyService(facts).summary, 'hello is not deployed. a.example is down.')
+  })
+
   test('reports the last problem without a remedy once it has recovered', () => {
     const answer = whyService(
       service({

@@ -1,6 +1,7 @@
 import { resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
 import { CliError } from '../../base/errors.ts'
+import { isForceable } from '../../deploy/contract/deployment.ts'
 import { applyDeploy, checkHosts, setHosts } from '../deploy/apply-deploy.ts'
 import { askGrants } from '../deploy/ask-grants.ts'
 import { confirmReplacement } from '../deploy/confirm-replacement.ts'
@@ -18,9 +19,6 @@ import { connect } from '../session/connect.ts'
 import { INTERRUPTED } from '../session/follow/follow-rollout.ts'
 
 type Flags = FlagsOf<typeof deployCommand>
-
-/** A deploy that is refused for one of these reasons can be forced with `--force`. */
-const FORCEABLE: ReadonlySet<string> = new Set(['VERSION_BACKWARDS', 'INCOMPATIBLE', 'NO_PLACE', 'P2P_DEPLOY_BUSY'])
 
 export function register(command: Command, wrap: ActionWrapper): void {
   deployCommand(command).action(wrap(deploy))
@@ -84,7 +82,7 @@ async function deploy(cli: CliContext, target: string | undefined, flags: Flags)
   // A deploy can be refused even when the plan changes nothing.
   if (plan.refusals.length === 0 && !changesAnything(plan)) return setHosts(cli, session, service, hosts)
   if (plan.refusals.length > 0 && !flags.force) {
-    const canForce = plan.refusals.every(({ code }) => FORCEABLE.has(code))
+    const canForce = plan.refusals.every(isForceable)
     cli.stderr.write(`Nothing was changed${canForce ? '. Use --force to deploy anyway' : ''}\n`)
     return 1
   }

@@ -103,3 +103,10 @@ export type DataMove = Omit<NonNullable<DeploymentStatus['move']>, 'copiedBytes'
 export type MoveResult = NonNullable<DeploymentStatus['lastMove']>
 export type DataProblem = NonNullable<NonNullable<DeploymentStatus['data']>['problem']>
 export type JobExit = Pick<NonNullable<DeploymentStatus['job']>['runs'][number], 'exit' | 'exitCode'>
+
+const FORCEABLE: ReadonlySet<string> = new Set(['VERSION_BACKWARDS', 'INCOMPATIBLE', 'NO_PLACE', 'P2P_DEPLOY_BUSY'])
+
+/** Whether `force` overrides this reason to refuse a deployment. */
+export function isForceable({ code }: { code: string }): boolean {
+  return FORCEABLE.has(code)
+}

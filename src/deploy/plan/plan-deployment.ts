@@ -1,5 +1,11 @@
 import type { MethodDescriptor } from '../../service/index.ts'
-import { type Deployment, type DeployPlan, UNVERSIONED, type UpdateStrategy } from '../contract/deployment.ts'
+import {
+  type Deployment,
+  type DeployPlan,
+  isForceable,
+  UNVERSIONED,
+  type UpdateStrategy,
+} from '../contract/deployment.ts'
 import { type Incompatibilities, incompatibilities } from './compatibility/incompatibilities.ts'
 import { scheduleProblem } from '../../base/cron.ts'
 import { startOrder } from './dependencies.ts'
@@ -38,8 +44,6 @@ export type RefusalCode =
   | 'SCHEDULE_INVALID'
   | 'UPDATE_INVALID'
 
-const FORCEABLE: ReadonlySet<RefusalCode> = new Set(['VERSION_BACKWARDS', 'INCOMPATIBLE', 'NO_PLACE'])
-
 interface Refusal {
   code: RefusalCode
   message: string
@@ -62,7 +66,7 @@ export function planDeployment(input: PlanDeploymentInput): DeployPlan {
     ...dependencyRefusals(input),
     ...ruleRefusals(next),
   ]
-  const overridden = force ? all.filter(({ code }) => FORCEABLE.has(code)) : []
+  const overridden = force ? all.filter(isForceable) : []
   return {
     service: next.service,
     fromVersion: before?.version,

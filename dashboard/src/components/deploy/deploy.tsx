@@ -1,4 +1,4 @@
-import { versionText } from '../../../../src/deploy/contract/deployment.ts'
+import { isForceable, versionText } from '../../../../src/deploy/contract/deployment.ts'
 import { Button, Checkbox, NativeSelect, TextInput } from '@mantine/core'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
@@ -91,7 +91,7 @@ export function DeployForm(props: {
     )
   }
   const refusals = plan.data?.refusals ?? []
-  const canForce = plan.data !== undefined && (plan.data.incompatible.length > 0 || refusals.length > 0 || isForced)
+  const canForce = isForced || (refusals.length > 0 && refusals.every(isForceable))
   return (
     <form
       className="form"

@@ -128,7 +128,7 @@ function graphs<P extends HistoryPoint | ServicePoint>(
   if (!last) return `No metrics from ${plain(name)} for the last ${range} yet. Try again in a few seconds\n`
   const names = Math.max(...shown.map((graph) => graph.name.length))
   const others = names + 2 + 3 * (STAT_WIDTH + 2)
-  const available = (cli.output.isTTY ? cli.output.columns : undefined) ?? WIDTH.piped + others
+  const available = (cli.output.isTTY && cli.output.columns) || WIDTH.piped + others
   const width = Math.min(WIDTH.max, Math.max(WIDTH.min, available - others))
   // End the graph at the last sample rather than at the current time, because the node's clock may differ from ours. This also keeps the last
   // data of an offline node visible.

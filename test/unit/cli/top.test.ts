@@ -207,6 +207,9 @@ suite('p2p metrics', () => {
     const cpu = output.split('\n').find((line) => line.startsWith('CPU')) ?? ''
     assert.equal(cpu, `CPU       ${' '.repeat(30)}█${' '.repeat(28)}▃          25.0 %          62.5 %         100.0 %`)
     assert.match(output, /^w1, now/)
+    // A terminal that reports no size gets graphs as wide as a pipe does.
+    user.terminal = { columns: 0, rows: 0 }
+    assert.match((await user.run('metrics', 'w1')).output, /█ {28}▃/)
   })
 
   test('succeeds for a node that has not reported yet', async (t) => {

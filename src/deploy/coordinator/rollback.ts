@@ -194,7 +194,8 @@ function keptSecrets(
           versionIn(deployment, name) < versionIn(current, name),
       )
       const undo =
-        before && `. To restore only its previous value, roll back to generation ${before.deployment.generation}`
+        before &&
+        `. To restore only its previous value instead, roll back to generation ${before.deployment.generation}`
       return `The secret ${name} keeps its current value${undo ?? ''}`
     })
 }

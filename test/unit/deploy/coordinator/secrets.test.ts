@@ -101,7 +101,7 @@ test('keeps the current secrets when rolling back to an earlier version', async 
   await cluster.ended('web')
   const { target, restored, notes, fingerprint } = await cluster.orchestrator.previewRollback('web')
   assert.deepEqual([target, restored], [{ generation: 1, version: '1.0.0' }, []])
-  assert.match(notes.join(), /password keeps its current value.* generation 2$/)
+  assert.match(notes.join(), /password keeps its current value.* instead, roll back to generation 2$/)
   await cluster.orchestrator.rollback('web', ADA, { fingerprint })
   assert.equal(await cluster.ended('web'), 'succeeded')
   assert.deepEqual(given(), { password: 'two' })

@@ -497,6 +497,19 @@ suite('p2p deploy', () => {
     assert.equal(left.code, 0)
   })
 
+  test('stops waiting for a job that somebody stops, and fails', async (t) => {
+    const { user, node } = await shop(t)
+    node.answers['PUT /api/deployments/shop'] = { status: 202, body: { ...SUCCEEDED, nodes: [], done: 0, wanted: 0 } }
+    const job = { kind: 'once' }
+    const running = status('shop', { job: { runs: [{ at_ms: NOW_MS + 1, node_id: 'w1', state: 'running' }] } }, { job })
+    const stopped = status('shop', {}, { job, is_stopped: true })
+    const answers = [running, running, running]
+    node.answers['GET /api/deployments/shop'] = () => ({ body: answers.shift() ?? stopped })
+    const { code, stderr } = await user.run('deploy', 'shop', '--once')
+    assert.match(stderr, /w1: running\nshop was stopped, so its run has no result\. To run it again: p2p start shop\n$/)
+    assert.equal(code, 1)
+  })
+
   test('reconnects and keeps following the rollout', async (t) => {
     const { user, node } = await shop(t)
     const answers = [events(ROLLOUT), problem('P2P_HTTP_STOPPING', 503, { retryable: true }), events(SUCCEEDED)]

@@ -32,8 +32,8 @@ export async function reportJobRun(
 }
 
 /**
- * Follows a job until it has finished (including any retries), or until it turns out that no node can run it. If the output format is `table`,
- * also prints the job's last log lines.
+ * Follows a job until it has finished (including any retries), until it is stopped, or until it turns out that no node can run it. If the output
+ * format is `table`, also prints the job's last log lines.
  * @returns the exit code for the CLI; if the job failed, this is the job's exit code
  */
 export async function followJobRun(
@@ -60,7 +60,7 @@ export async function followJobRun(
     if (isWaiting) printOnce('earlier', 'Waiting for the previous run to end')
     // Otherwise a run starts immediately unless no node is eligible.
     const hasNoPlace = runs.length === 0 && !isWaiting && now.problems.length > 0 && dependsOn.length === 0
-    return hasNoPlace || (hasEnded(runs) && !isRetried)
+    return hasNoPlace || now.deployment.is_stopped || (hasEnded(runs) && !isRetried)
   }
   try {
     const status = await watchUntil(cli, session, 'GET /api/deployments/{service}', {
@@ -69,6 +69,10 @@ export async function followJobRun(
       isEnough,
     })
     const runs = runsSince(started, status)
+    if (status.deployment.is_stopped && !hasEnded(runs)) {
+      print(`${service} was stopped, so its run has no result. To run it again: p2p start ${service}`)
+      return { status, exitCode: 1 }
+    }
     if (runs.length === 0) {
       print(`${service} will start when a node is available. Check the result: p2p jobs`)
       return { status, exitCode: 1 }

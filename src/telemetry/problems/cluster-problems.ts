@@ -113,13 +113,7 @@ export class ClusterProblems implements ProblemSource {
         return wanted > 1 && healthy > 0 ? { ...loop, severity: 'warning' } : loop
       })
     return this.#tracker.update(
-      [
-        ...reported,
-        ...ofDeployments,
-        ...crashLoops,
-        ...this.#absent.findings(nowMs),
-        ...spikes,
-      ],
+      [...reported, ...ofDeployments, ...crashLoops, ...this.#absent.findings(nowMs), ...spikes],
       nowMs,
     )
   }

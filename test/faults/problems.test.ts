@@ -129,6 +129,7 @@ const SITE_FAULTS: Record<string, Fault> = {
     inject: (site) => (site.behave('hang'), site.route({ timeout_ms: 1_000 })),
     repair: (site) => (site.behave(''), site.route({ timeout_ms: null })),
   },
+  'visitors-give-up': misbehaves('hang', 'down', /errors/),
   'connection-reset': misbehaves('reset', 'down'),
   'closed-port': misbehaves('close', 'down', /health-check/),
   'memory-limit': {
@@ -201,11 +202,11 @@ const CLUSTER_FAULTS: Record<string, Fault> = {
 }
 
 /** @returns the share of a few requests that succeed */
-async function visit(port: number, host: string): Promise<'all' | 'some' | 'none'> {
+async function visit(port: number, host: string, timeoutMs: number): Promise<'all' | 'some' | 'none'> {
   const request = () =>
     new Promise<boolean>((resolve) => {
       get(
-        { port, host: '127.0.0.1', headers: { host }, agent: false, signal: AbortSignal.timeout(20_000) },
+        { port, host: '127.0.0.1', headers: { host }, agent: false, signal: AbortSignal.timeout(timeoutMs) },
         (response) => resolve(response.resume().statusCode === 200),
       ).on('error', () => resolve(false))
     })
@@ -220,8 +221,8 @@ interface Listed {
 }
 
 /** What everybody says about a site at one moment. */
-async function observe({ api, httpPort }: Sites, { name, host }: Site) {
-  const visitors = await visit(httpPort, host)
+async function observe({ api, httpPort }: Sites, { name, host }: Site, timeoutMs: number) {
+  const visitors = await visit(httpPort, host, timeoutMs)
   const [status, why, { alerts }] = await Promise.all([
     getJson<{ cluster_status: string; attention: Listed[]; problems: Listed[] }>(api, '/api/status'),
     getJson<{ state: string; cause?: { what: string }; remedy?: string }>(api, `/api/why/host/${host}`),
@@ -254,7 +255,7 @@ const EXPECTED = {
 async function agreeOn(sites: Sites, site: Site, verdict: Verdict, cause = /.*/): Promise<void> {
   const { visitors, severity, why } = EXPECTED[verdict]
   await eventually(
-    () => pause(POLL_MS).then(() => observe(sites, site)),
+    () => pause(POLL_MS).then(() => observe(sites, site, visitors === 'none' ? 4_000 : 60_000)),
     (seen) =>
       seen.visitors === visitors &&
       [seen.status, seen.alert, seen.overview].every((said) => said === severity) &&

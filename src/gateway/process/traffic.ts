@@ -16,6 +16,11 @@ import type { RequestLog } from './request-log.ts'
 const CLIENT_LEFT = 499
 const ABORTED = 502
 
+/** A client that leaves after waiting this long for a response has given up on it. */
+const GIVE_UP_MS_MIN = 2_000
+/** Long polls end that way too, so such requests count as failures only after this many in a row, with no response in between. */
+const GIVE_UPS_TOLERATED = 2
+
 /** An in-flight request. */
 interface TrackedRequest {
   host: string
@@ -46,6 +51,8 @@ export class Traffic {
   readonly #log: RequestLog
   readonly #requests = new WeakMap<ResponseTarget, TrackedRequest>()
   readonly #hosts = new Map<string, CurrentTraffic>()
+  /** Number of clients that have given up on each host since its last response. */
+  readonly #giveUps = new Map<string, number>()
 
   constructor({ clock, log }: { clock: Clock; log: RequestLog }) {
     this.#clock = clock
@@ -148,7 +155,8 @@ export class Traffic {
     const traffic = this.#of(host)
     const durationMs = (answeredMs ?? this.#clock.nowMs()) - beganMs
     // A failure with a status below 400 means a truncated response. A 4xx status is the client's fault.
-    const hasFailed = status >= 500 ? !isPaused : status < 400 && failure !== undefined
+    const isError = status >= 500 ? !isPaused : status < 400 && failure !== undefined
+    const hasFailed = this.#isHanging(visit, request, durationMs) || isError
     traffic.open--
     add(traffic.requests, Math.min(4, Math.max(0, Math.floor(status / 100) - 1)))
     add(
@@ -162,6 +170,16 @@ export class Traffic {
     const { method = 'GET', url = '/' } = request
     const common = { host, client, service, nodeId, traceId, reason: visit.cut ?? failure }
     if (!this.#log.write({ ...common, method, url, status, durationMs, hasFailed })) traffic.unlogged++
+  }
+
+  /** Notes how a request ended. @returns whether its client is one of several in a row that gave up waiting */
+  #isHanging({ host, answeredMs }: TrackedRequest, { method }: Request, durationMs: number): boolean {
+    if (answeredMs !== undefined) this.#giveUps.delete(host)
+    // The time of any other method may have gone into a slow upload.
+    if (answeredMs !== undefined || method !== 'GET' || durationMs < GIVE_UP_MS_MIN) return false
+    const count = (this.#giveUps.get(host) ?? 0) + 1
+    this.#giveUps.set(host, count)
+    return count > GIVE_UPS_TOLERATED
   }
 
   #of(host: string): CurrentTraffic {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { Agent, createServer, type IncomingMessage, request } from 'node:http'
+import { Agent, createServer, IncomingMessage, request, ServerResponse } from 'node:http'
 import { connect, createServer as createHttp2Server } from 'node:http2'
-import type { AddressInfo } from 'node:net'
+import { type AddressInfo, Socket } from 'node:net'
 import { buffer } from 'node:stream/consumers'
 import { test, type TestContext } from 'node:test'
 import type { Host } from '../../../src/gateway/contract/gateway-admin.ts'
@@ -122,4 +122,25 @@ test('counts a truncated response as a failure, but not an early client disconne
       ['WARNING', 200, 'the instance ended'],
     ],
   )
+})
+
+test('counts requests as failed once several clients in a row have given up waiting', () => {
+  const clock = new ManualClock()
+  const traffic = new Traffic({ clock, log: new RequestLog({ clock, log: collectedLines().log }) })
+  const failuresAfter = (...visits: [method: string, waitMs: number, isAnswered?: true][]): number | undefined => {
+    for (const [method, waitMs, isAnswered] of visits) {
+      const request = Object.assign(new IncomingMessage(new Socket()), { method })
+      const response = new ServerResponse(request)
+      traffic.began(SHOP, request, response, '203.0.113.9')
+      clock.advance(waitMs)
+      if (isAnswered) response.end()
+      response.emit('close')
+    }
+    return traffic.take().get('shop.example/docs')?.failures
+  }
+  const longPoll = ['GET', 30_000] as [string, number]
+  assert.equal(failuresAfter(longPoll, longPoll, ['GET', 5, true], longPoll, longPoll), 0)
+  assert.equal(failuresAfter(['GET', 100], ['POST', 30_000]), 0, 'a quick departure or a slow upload proves nothing')
+  assert.equal(failuresAfter(longPoll, longPoll), 2)
+  assert.equal(failuresAfter(['GET', 5, true], longPoll), 0)
 })

@@ -1041,7 +1041,7 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
 
   await t.test('keeps the invitation if the sign-in page fails to load', async (t) => {
     const { page } = await visit(t, browser, 'about:blank')
-    await page.route(/\/ways-in-.*\.js/, (route) => route.abort(), { times: 1 })
+    await page.route(/\/sign-in-pages-.*\.js/, (route) => route.abort(), { times: 1 })
     await page.goto(`${stub.url}/dashboard#invitation=${STUB_INVITATION}`)
     await page.getByText('Failed to load the sign-in page').waitFor()
     await page.getByRole('button', { name: 'Reload page' }).click()

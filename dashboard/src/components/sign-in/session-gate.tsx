@@ -139,7 +139,7 @@ const loadSignInPages = () => import('./sign-in-pages.tsx')
  * invitation in the URL is preserved.
  */
 function LoadFailed({ error, secret }: { error: unknown; secret: string | false }) {
-  const retryTimer = (): void => {
+  const reload = (): void => {
     if (secret === false) window.location.reload()
     else window.location.hash = `invitation=${encodeURIComponent(secret)}`
   }
@@ -147,7 +147,7 @@ function LoadFailed({ error, secret }: { error: unknown; secret: string | false 
     <main className="login">
       <Empty title="Failed to load the sign-in page">
         <p>{messageOf(error)}</p>
-        <Button mt={12} onClick={retryTimer}>
+        <Button mt={12} onClick={reload}>
           Reload page
         </Button>
       </Empty>

@@ -147,5 +147,6 @@ test('lists unused copies, and restores or deletes one only after confirmation',
     assert.equal((await user.run('data', action, 'shop', id, '--yes')).code, 0)
     assert.deepEqual((deployments.done.pop() as unknown[]).slice(0, 3), [`${action}Copy`, 'shop', id])
   }
-  assert.match(JSON.stringify(audit.written), /succeeded DELETE \/api\/data\//)
+  // The outcome is recorded after the response has been sent.
+  await until(() => audit.written.some((line) => line.startsWith('succeeded DELETE /api/data/')))
 })

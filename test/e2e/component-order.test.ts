@@ -19,7 +19,7 @@ const NODE = `
   control, coordination, kept revocations, identity,
   transport, peers, cache, uses,
   artifact store, bundle folders, bundle folders, coordinator,
-  tunnels, service, gossip, kept neighbours, log-shipper, path keeper, path monitor,
+  tunnels, service, gossip, kept neighbours, log-shipper, path optimiser, path monitor,
   revocations, known coordinators, CA of the cluster, record, certificate record, tasks,
   control plane, deploy-agent, program-agent, bundle mirror, gateway, machine-sampler, metrics-reporter`
 const API = 'revoked access tokens, sign-ins, http'

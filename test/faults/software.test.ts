@@ -77,6 +77,8 @@ scenario('etcd-snapshot', 'only a restored etcd needs confirmation', async (clea
   for (const [when, perform] of Object.entries(restores)) {
     const restore = await snapshot()
     await cluster.setSecret('lost')
+    // A change is counted shortly after its commit (docs/reference/protocol/etcd.md).
+    await pause(ROUNDS_MS / 2)
     await perform(restore)
     await eventually(
       () => signIn().then(async () => ({ when, isPending: await isPending() })),
@@ -104,8 +106,10 @@ scenario('etcd-snapshot', 'only a restored etcd needs confirmation', async (clea
 scenario('frozen-etcd', 'a frozen etcd member is restarted, unless the quorum is lost', async (cleanup) => {
   const cluster = await startThree(cleanup)
   const etcdOf = (nodeId: string): number =>
-    Number(spawnSync('pgrep', ['-x', '-P', String(cluster.node(nodeId).pid), 'etcd'], { encoding: 'utf8' }).stdout) ||
-    Number.NaN
+    Number(
+      spawnSync('pgrep', ['-f', '-P', String(cluster.node(nodeId).pid), 'etcd --data-dir'], { encoding: 'utf8' })
+        .stdout,
+    ) || Number.NaN
   const freeze = (pid: number): void => {
     process.kill(pid, 'SIGSTOP')
     // A frozen etcd would outlive a failed test.

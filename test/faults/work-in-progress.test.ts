@@ -97,11 +97,11 @@ scenario('acme-order', "the next leader finishes a certificate's order", async (
 })
 
 scenario('log-flood', 'every log line is stored once although the leader is lost', async (cleanup) => {
-  const cluster = await startThree(cleanup)
+  // A node writes its log synchronously, so it would stall whenever this process is slow to read the flood.
+  const cluster = await startThree(cleanup, { start: { prefix: ['sh', '-c', 'exec "$@" >/dev/null', 'sh'] } })
   // It does not catch up after a delay, because a burst would exceed the log budget.
   const code = `
       import { existsSync } from 'node:fs'
-      console.log('waiting for ' + process.argv[2])
       let n = 0
       setInterval(() => {
         if (n === 0 && !existsSync(process.argv[2])) return
@@ -113,15 +113,7 @@ scenario('log-flood', 'every log line is stored once although the leader is lost
   const exec = { command: 'node', args: ['main.mjs', '{data}/start'] }
   for (const service of COUNTERS) await deploy(cluster, service, code, {}, { exec })
   for (const service of COUNTERS) await succeeded(cluster.apiOf('c1'), service)
-  const triggers = await eventually(
-    async () =>
-      cluster
-        .node('w1')
-        .output()
-        .match(/(?<=waiting for )\S+\/start/g) ?? [],
-    ({ length }) => length >= COUNTERS.length,
-  )
-  for (const file of triggers) writeFileSync(file, '')
+  for (const service of COUNTERS) writeFileSync(join(cluster.cwd, 'data/w1/services', service, 'data/start'), '')
   await eventually(
     () => getJson<Page>(cluster.apiOf('c1'), `/api/logs?service=${COUNTERS[0]}&limit=1`),
     ({ logs }) => Number(logs[0]?.message.split(' ')[1]) > LINES / 5,

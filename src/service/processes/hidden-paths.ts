@@ -13,7 +13,7 @@ import { findCommand } from './system-tools.ts'
 
 const FILE_ERROR =
   /no such file|not found|ENOENT|EACCES|EROFS|permission denied|read-only file|does not exist|can(?:no|')t open|nonexistent/i
-const ABSOLUTE_PATH = /(?<![\w./:}])\/[^\s'"`‘’“”:,;()<>[\]\\]+/g
+const ABSOLUTE_PATH = /(?<![\w./:}])\/[^\s'"`\u2018\u2019\u201c\u201d:,;()<>[\]\\]+/g
 const PATHS_PER_LINE_MAX = 4
 const SCRIPT_BYTES_MAX = 64 * 1024
 

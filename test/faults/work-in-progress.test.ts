@@ -99,27 +99,37 @@ scenario('acme-order', "the next leader finishes a certificate's order", async (
 scenario('log-flood', 'every log line is stored once although the leader is lost', async (cleanup) => {
   // A node writes its log synchronously, so it would stall whenever this process is slow to read the flood.
   const cluster = await startThree(cleanup, { start: { prefix: ['sh', '-c', 'exec "$@" >/dev/null', 'sh'] } })
-  // It does not catch up after a delay, because a burst would exceed the log budget.
   const code = `
-      import { existsSync } from 'node:fs'
+      import { existsSync, readFileSync } from 'node:fs'
       let n = 0
       setInterval(() => {
-        if (n === 0 && !existsSync(process.argv[2])) return
-        const due = Math.min(${LINES}, n + ${LINES_PER_SECOND / 100})
+        const allowed = existsSync(process.argv[2]) ? Number(readFileSync(process.argv[2], 'utf8')) : 0
+        const due = Math.min(allowed, ${LINES}, n + ${LINES_PER_SECOND / 100})
         let lines = ''
         while (n < due) lines += 'count ' + ++n + '\\n'
         process.stdout.write(lines)
       }, 10)`
-  const exec = { command: 'node', args: ['main.mjs', '{data}/start'] }
+  const exec = { command: 'node', args: ['main.mjs', '{data}/allowed'] }
   for (const service of COUNTERS) await deploy(cluster, service, code, {}, { exec })
   for (const service of COUNTERS) await succeeded(cluster.apiOf('c1'), service)
-  for (const service of COUNTERS) writeFileSync(join(cluster.cwd, 'data/w1/services', service, 'data/start'), '')
-  await eventually(
-    () => getJson<Page>(cluster.apiOf('c1'), `/api/logs?service=${COUNTERS[0]}&limit=1`),
-    ({ logs }) => Number(logs[0]?.message.split(' ')[1]) > LINES / 5,
-  )
+  // The services stay at most a second's lines ahead of the store. On a slow machine, a larger backlog would exceed their log budget.
+  const floodUpTo = async (service: string, target: number): Promise<void> => {
+    const newest = async (): Promise<number> => {
+      const page = await getJson<Page>(cluster.apiOf('c2'), `/api/logs?service=${service}&limit=1`).catch(
+        () => undefined,
+      )
+      return Number(/^count (\d+)/.exec(page?.logs[0]?.message ?? '')?.[1] ?? 0)
+    }
+    for (let stored = 0; stored < target; ) {
+      writeFileSync(join(cluster.cwd, 'data/w1/services', service, 'data/allowed'), String(stored + LINES_PER_SECOND))
+      stored = await eventually(newest, (count) => count > stored)
+    }
+  }
+  await Promise.all(COUNTERS.map((service) => floodUpTo(service, LINES / 5)))
+  const rest = Promise.all(COUNTERS.map((service) => floodUpTo(service, LINES)))
   await cluster.kill('c1')
   await rm(join(cluster.cwd, 'data/c1'), { recursive: true, maxRetries: 10 })
+  await rest
   for (const nodeId of ['c2', 'c3']) {
     for (const service of COUNTERS) await checkCount(cluster, nodeId, service)
   }

@@ -13,6 +13,11 @@ export const SERVICE_NAME = describe(
   'Service name',
 )
 
+export const PROJECT_NAME = describe(
+  z.string().refine(isServiceName, 'must be 1 to 63 letters, digits, "_" or "-", beginning with a letter'),
+  'Project name',
+)
+
 export const DIGEST = describe(
   z.string().regex(/^[0-9a-f]{64}$/, 'must be the SHA-256 of the bundle, 64 lower-case hex digits'),
   'SHA-256 of the bundle, lower-case hex',
@@ -106,6 +111,7 @@ const REASON = z
 /** Body of a request to deploy, or to preview a deployment. */
 export const DEPLOY_REQUEST = z.strictObject({
   artifact: DIGEST.optional(),
+  project: describe(PROJECT_NAME.optional(), 'The project that owns the service. A service has at most one owner'),
   count: COUNT.optional(),
   placement: PLACEMENT.optional(),
   update: UPDATE.optional(),
@@ -174,6 +180,7 @@ export const DEPLOYMENT = z
     service: z.string(),
     /** Sequence number of the change, starting at 1 for each service. */
     generation: z.int(),
+    project: describe(z.string().optional(), 'The project that owns the service'),
     artifact: z.string(),
     version: z.string(),
     count: z.union([z.int(), z.literal('every')]),

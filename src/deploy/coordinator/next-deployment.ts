@@ -26,12 +26,14 @@ export interface NextDeployment {
 export function nextDeployment(next: NextDeployment): Deployment {
   const { request, base, generation, artifact, version, ports, secretVersions, by, atMs } = next
   const job = request.job === undefined ? base?.job : request.job
+  const project = request.project ?? base?.project
   const current = base ?? DEPLOYMENT_DEFAULTS
   const env = applyChanges(base?.env, request.env)
   const usesOverrides = applyChanges(base?.usesOverrides, request.uses)
   const uses = { ...next.manifestUses, ...usesOverrides }
   return withProcessGeneration(base, {
     service: request.service,
+    ...(project !== undefined && { project }),
     generation,
     processGeneration: generation,
     artifact,

@@ -51,6 +51,7 @@ function fieldsOf(deployment: Deployment): Map<string, string> {
   const add = (path: string, value: unknown): void => {
     if (value !== undefined) fields.set(path, typeof value === 'string' ? value : JSON.stringify(value))
   }
+  add('project', deployment.project)
   for (const [name, value] of sorted(placement.labels)) add(`placement.labels.${name}`, value)
   add('placement.spreadBy', placement.spreadBy)
   add('placement.perNodeMax', placement.perNodeMax)

@@ -166,6 +166,7 @@ async function prepare(
       ...requested,
       ...service.request,
       artifact: bundle.digest,
+      project: project.name,
       secrets,
     }
     // A service that is new in the file gets the network access that the project already has.

@@ -4,9 +4,11 @@ import { CliError } from '../../base/errors.ts'
 import { isForceable } from '../../deploy/contract/deployment.ts'
 import { applyDeploy, checkHosts, setHosts } from '../deploy/apply-deploy.ts'
 import { askGrants } from '../deploy/ask-grants.ts'
+import { checkSource } from '../deploy/check-source.ts'
 import { confirmReplacement } from '../deploy/confirm-replacement.ts'
 import { confirmScaling } from '../deploy/confirm-scaling.ts'
 import { deployBody, grantedOf, OMITTED_OPTIONS_HELP, withDeployment, withLocations } from '../deploy/deploy-flags.ts'
+import { readSource } from '../deploy/folder-source.ts'
 import { loginOption } from '../deploy/host-login.ts'
 import { packAndUpload, withBundle } from '../deploy/pack-and-upload.ts'
 import { requestPlan } from '../deploy/request-plan.ts'
@@ -64,12 +66,15 @@ async function deploy(cli: CliContext, target: string | undefined, flags: Flags)
   }
   requireFolder(cli, folder)
   const session = await connect(cli, flags)
-  const bundle = await packAndUpload(cli, session, resolve(cli.workingDirectory, folder), flags, (name, { web }) =>
-    checkHosts(session, name, { ...flags, manifestLogin: web?.login }),
-  )
+  const path = resolve(cli.workingDirectory, folder)
+  const source = flags.image === undefined ? await readSource(path) : undefined
+  const bundle = await packAndUpload(cli, session, path, flags, async (name, { web }) => {
+    if (flags.image === undefined) await checkSource(cli, session, { service: name, source }, flags)
+    await checkHosts(session, name, { ...flags, manifestLogin: web?.login })
+  })
   if (!bundle) return INTERRUPTED
   const { service, manifest } = bundle
-  const body = withBundle(cli, requested, bundle, flags)
+  const body = withBundle(cli, { ...requested, ...(source && { source }) }, bundle, flags)
   const hosts = { ...flags, manifestLogin: manifest.web?.login }
   let found = await requestPlan(session, service, body)
   const grant = await askGrants(cli, service, found)

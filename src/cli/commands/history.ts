@@ -1,5 +1,6 @@
 import type { Command } from '@commander-js/extra-typings'
-import { versionText } from '../../deploy/contract/deployment.ts'
+import type { DeploymentHistoryEntry } from '../../api/types.ts'
+import { commitText, versionText } from '../../deploy/contract/deployment.ts'
 import type { CliContext } from '../context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { relativeTime } from '../output/relative-time.ts'
@@ -19,6 +20,11 @@ const historyCommand = (command: Command) =>
     .option('-f, --follow', 'follow the latest rollout until it finishes')
     .addHelpText('after', '\nExamples:\n  p2p history shop\n  p2p history shop --follow\n')
 
+const COMMIT_COLUMN = {
+  title: 'COMMIT',
+  value: ({ deployment }: DeploymentHistoryEntry) => commitText(deployment.source),
+}
+
 /** `p2p history SERVICE` */
 async function history(cli: CliContext, service: string, flags: FlagsOf<typeof historyCommand>): Promise<number> {
   const session = await connect(cli, flags)
@@ -36,6 +42,7 @@ async function history(cli: CliContext, service: string, flags: FlagsOf<typeof h
     [
       { title: 'GENERATION', value: ({ deployment }) => deployment.generation, align: 'right' },
       { title: 'VERSION', value: ({ deployment }) => versionText(deployment.version) },
+      ...(entries.some(({ deployment }) => deployment.source?.commit) ? [COMMIT_COLUMN] : []),
       { title: 'STATE', value: ({ state }) => state, style: ({ state }) => ROLLOUT_STYLES[state] },
       { title: 'COUNT', value: ({ deployment }) => deployment.count, align: 'right', isOptional: true },
       { title: 'WHEN', value: ({ deployment }) => relativeTime(deployment.at_ms, cli.wallMs()) },

@@ -3,7 +3,9 @@ import type { Command } from '@commander-js/extra-typings'
 import type { DeployPlan } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
 import { refuseContainerFlags } from '../deploy/check-options.ts'
+import { checkSource } from '../deploy/check-source.ts'
 import { deployBody, OMITTED_OPTIONS_HELP, withDeployment, withLocations } from '../deploy/deploy-flags.ts'
+import { readSource } from '../deploy/folder-source.ts'
 import { packAndUpload, withBundle } from '../deploy/pack-and-upload.ts'
 import { requestPlan } from '../deploy/request-plan.ts'
 import { isComposeFile, isFolder, requireFolder, targetOf } from '../deploy/service-folder.ts'
@@ -63,6 +65,11 @@ async function plan(
   const session = await connect(cli, flags)
   const bundle = isPath ? await packAndUpload(cli, session, resolve(cli.workingDirectory, target), flags) : undefined
   if (isPath && !bundle) return INTERRUPTED
+  if (bundle && flags.image === undefined) {
+    const source = await readSource(resolve(cli.workingDirectory, target))
+    // A plan changes nothing, so it warns where a deploy asks.
+    await checkSource(cli, session, { service: bundle.service, source }, { ...flags, force: true })
+  }
   const response = await requestPlan(
     session,
     bundle?.service ?? target,

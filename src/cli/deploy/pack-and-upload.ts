@@ -75,7 +75,8 @@ export async function packAndUpload(
       ? packBundle(folder, file, options)
       : packImage(flags.image, file, options))
     await checkOptions(session, packed, flags)
-    await check?.(packed.manifest.service, packed.manifest.manifest)
+    // The second pass follows a rejected patch, and must not ask the user again.
+    if (mayPatch) await check?.(packed.manifest.service, packed.manifest.manifest)
     return packed
   })
 }

@@ -5,6 +5,7 @@ import { DEPLOYED_SERVICE } from '../../base/bounds.ts'
 import { DAY_MS, HOUR_MS } from '../../base/time.ts'
 import { USE_NAME, USE_NAME_RULE, USE_TARGET, USE_TARGET_RULE } from '../../base/uses.ts'
 import { VARIABLE_CHARACTERS_MAX, VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/variables.ts'
+import { SOURCE_CHARACTERS_MAX } from './deployment.ts'
 
 /* Schemas for the desired state. The contents of `config` and the labels are user-defined; everything else is bounded. */
 
@@ -108,6 +109,22 @@ const REASON = z
   .max(500)
   .refine((text) => !/\p{Cc}/u.test(text), 'must be one line')
 
+const SOURCE_TEXT = z.string().min(1).max(SOURCE_CHARACTERS_MAX).optional()
+/** Where a bundle came from, as reported by the client. It is only recorded, and never affects what runs. */
+const SOURCE = z.object({
+  package: describe(SOURCE_TEXT, 'Name in package.json, pyproject.toml, Cargo.toml, composer.json or go.mod'),
+  remote: describe(SOURCE_TEXT, 'Git remote as `host/path`, without credentials'),
+  path: describe(SOURCE_TEXT, 'Folder within the repository, unless it is the root'),
+  commit: describe(
+    z
+      .string()
+      .regex(/^[0-9a-f]{7,64}$/, 'must be a commit hash in lower-case hex')
+      .optional(),
+    'Git commit',
+  ),
+  is_modified: describe(z.boolean().optional(), 'Whether the folder had changes that were not committed'),
+})
+
 /** Body of a request to deploy, or to preview a deployment. */
 export const DEPLOY_REQUEST = z.strictObject({
   artifact: DIGEST.optional(),
@@ -152,6 +169,7 @@ export const DEPLOY_REQUEST = z.strictObject({
   job: describe(JOB.nullable().optional(), 'Set to null to turn a job back into a long-running service'),
   force: describe(z.boolean().optional(), 'Deploy even if the version is older or the change would break a caller'),
   reason: REASON.optional(),
+  source: describe(SOURCE.optional(), 'Where the bundle came from, for the history'),
 })
 
 /** Body of a request to move a service. */
@@ -213,6 +231,7 @@ export const DEPLOYMENT = z
     job: JOB.optional(),
     is_singleton: describe(z.literal(true).optional(), 'Set if two copies never run at once'),
     is_stopped: z.boolean(),
+    source: describe(SOURCE.optional(), 'Where the bundle came from'),
     by: describe(z.string(), 'User who created this generation'),
     at_ms: MOMENT_MS,
     /** The command that created this generation. */

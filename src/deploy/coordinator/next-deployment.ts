@@ -27,6 +27,7 @@ export function nextDeployment(next: NextDeployment): Deployment {
   const { request, base, generation, artifact, version, ports, secretVersions, by, atMs } = next
   const job = request.job === undefined ? base?.job : request.job
   const project = request.project ?? base?.project
+  const source = request.source ?? retainedSource(base, artifact)
   const current = base ?? DEPLOYMENT_DEFAULTS
   const env = applyChanges(base?.env, request.env)
   const usesOverrides = applyChanges(base?.usesOverrides, request.uses)
@@ -55,10 +56,18 @@ export function nextDeployment(next: NextDeployment): Deployment {
     ...(next.isSingleton && { isSingleton: true }),
     ...(job && { job }),
     isStopped: next.isStopped ?? false,
+    ...(source && { source }),
     by,
     atMs,
     reason: request.reason ?? (base ? reasonFor(base, artifact, env) : 'deployed for the first time'),
   })
+}
+
+/** A new bundle of unknown origin is taken for the same application, but not for the same commit. */
+function retainedSource(base: Deployment | undefined, artifact: ArtifactDigest): Deployment['source'] {
+  if (!base?.source || base.artifact === artifact) return base?.source
+  const { commit: _commit, isModified: _isModified, ...application } = base.source
+  return application
 }
 
 /** Sets the entries of `patch` and removes those that are null. */

@@ -185,3 +185,18 @@ test('opens a stored bundle whose manifest used "env" for something else', () =>
   assert.throws(() => parseManifest({ env: 'production' }), /env: must be an object/)
   assert.deepEqual(parseStoredManifest({ name: 'shop', env: 'production' }), { name: 'shop' })
 })
+
+test('records the source of a bundle, which is never a change', async (t) => {
+  const { cluster, deploy, plan } = await started(t)
+  const source = { package: 'shop', commit: 'a'.repeat(40), isModified: true }
+  const artifact = cluster.upload(service, '1.0.0')
+  await deploy({ artifact, placement, source })
+  const { changes, nodes } = await plan({ artifact, source: { package: 'blog' } })
+  assert.deepEqual([changes, nodes.filter(({ replaces }) => replaces)], [[], []])
+  await deploy({ env: { A: '1' } })
+  await deploy({ artifact: cluster.upload(service, '1.1.0') })
+  await cluster.orchestrator.rollback(service, 'ada')
+  await cluster.ended(service)
+  const sources = (await cluster.orchestrator.history(service)).map(({ deployment }) => deployment.source)
+  assert.deepEqual(sources, [source, { package: 'shop' }, source, source])
+})

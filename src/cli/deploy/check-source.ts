@@ -1,0 +1,67 @@
+import { CliError } from '../../base/errors.ts'
+import { confirm } from '../confirm.ts'
+import type { CliContext } from '../context.ts'
+import { plain } from '../output/style.ts'
+import { allDeployments } from '../session/all-services.ts'
+import type { Session } from '../session/connect.ts'
+import { currentDeployment } from './check-options.ts'
+import type { Source } from './folder-source.ts'
+
+/**
+ * Keeps a folder from silently replacing the service of another application, or duplicating its own. A service is named after its folder, so
+ * `blog/backend` and `shop/backend` get the same name, and two checkouts of one application get different ones.
+ * @param flags `force` turns the question into a warning
+ * @throws {CliError} P2P_CLI_USAGE if the user declines or there is no terminal
+ */
+export async function checkSource(
+  cli: CliContext,
+  session: Session,
+  { service, source }: { service: string; source: Source | undefined },
+  flags: { name?: string | undefined; force?: boolean | undefined },
+): Promise<void> {
+  const current = await currentDeployment(session, service)
+  if (!current) {
+    if (source && flags.name === undefined) await warnOfDuplicate(cli, session, service, source)
+    return
+  }
+  // The coordinator decides about the services of projects.
+  if (!current.source || current.project !== undefined || !isDifferent(current.source, source ?? {})) return
+  const text = plain(
+    `${service} was deployed from ${originText(current.source)}, but this folder is ${originText(source ?? {})}. It would take over the hosts, secrets and data of ${service}. To deploy it as a separate service, use --name NAME.`,
+  )
+  if (flags.force) cli.stderr.write(`warning: ${text}\n`)
+  else if (cli.input.isTTY) await confirm(cli, `${text} Replace ${plain(service)}?`, '--force')
+  else throw new CliError('P2P_CLI_USAGE', `${text} To replace ${plain(service)}, use --force`)
+}
+
+async function warnOfDuplicate(cli: CliContext, session: Session, service: string, source: Source): Promise<void> {
+  const names = (await allDeployments(session))
+    .filter(({ deployment }) => deployment.project === undefined && isSame(deployment.source ?? {}, source))
+    .map(({ deployment }) => deployment.service)
+  if (names.length === 0) return
+  const text = `${originText(source)} already runs as ${names.join(', ')}. This deploy adds a separate service, ${service}. To update ${names[0]} instead, use --name ${names[0]}`
+  cli.stderr.write(`warning: ${plain(text)}\n`)
+}
+
+/** A missing remote proves nothing, because an archive of the same code has none. An application may also gain a package name later. */
+function isDifferent(deployed: Source, folder: Source): boolean {
+  const hasRemotes = deployed.remote !== undefined && folder.remote !== undefined
+  if (hasRemotes && placeOf(deployed)?.toLowerCase() !== placeOf(folder)?.toLowerCase()) return true
+  if (deployed.package === undefined) return false
+  return folder.package === undefined ? !hasRemotes : folder.package !== deployed.package
+}
+
+function isSame(deployed: Source, folder: Source): boolean {
+  const isComparable = (deployed.package && folder.package) || (deployed.remote && folder.remote)
+  return Boolean(isComparable) && !isDifferent(deployed, folder)
+}
+
+function placeOf({ remote, path }: Source): string | undefined {
+  return remote !== undefined && path !== undefined ? `${remote}/${path}` : remote
+}
+
+function originText(source: Source): string {
+  const place = placeOf(source)
+  if (source.package === undefined) return place ?? 'not a named package'
+  return `package ${source.package}${place === undefined ? '' : ` (${place})`}`
+}

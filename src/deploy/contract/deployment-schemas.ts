@@ -103,6 +103,15 @@ const ENV = z.record(
     .nullable(),
 )
 
+const VOLUME_NAME = z
+  .string()
+  .min(1)
+  .max(255)
+  .regex(/^\P{Cc}+$/u, 'must be one line')
+const VOLUMES = z
+  .record(z.string().regex(/^[A-Za-z_][\w.-]{0,62}$/, 'must be 1 to 63 letters, digits, "_", "-" or "."'), VOLUME_NAME)
+  .refine((volumes) => Object.keys(volumes).length <= 32, 'must have at most 32 volumes')
+
 /** A single-line reason for the history. */
 const REASON = z
   .string()
@@ -154,6 +163,10 @@ export const DEPLOY_REQUEST = z.strictObject({
       .record(z.string().regex(USE_NAME, USE_NAME_RULE), z.string().regex(USE_TARGET, USE_TARGET_RULE).nullable())
       .optional(),
     "Maps each name in a `{uses:NAME}` placeholder to another service's named port, as `SERVICE:PORT`, or to null to remove it. Other uses are kept",
+  ),
+  volumes: describe(
+    VOLUMES.optional(),
+    "Maps the name that the service uses for each volume to the name of that volume in the service's project. Replaces all earlier entries",
   ),
   granted: GRANTED.optional(),
   depends_on: DEPENDENCIES.optional(),
@@ -222,6 +235,10 @@ export const DEPLOYMENT = z
     secrets: z.record(z.string(), z.string()),
     /** Those in the manifest, overridden by those that requests have set. */
     uses: describe(z.record(z.string(), z.string()).optional(), 'Ports of other services that the service may reach'),
+    volumes: describe(
+      z.record(z.string(), z.object({ name: z.string(), directory: z.string(), folder: z.string() })).optional(),
+      "The project's volumes, by the names that the service uses. Each is a folder of the data directory with the given name",
+    ),
     granted: GRANTED,
     depends_on: z.array(z.object({ service: z.string(), healthy: z.boolean() })),
     reserve: z.object({ memory_mb: z.number(), cpus: z.number() }),
@@ -305,10 +322,21 @@ export const DEPLOYMENT_STATUS = z
           node_ids: z.array(z.string()),
           lost_on: z.array(z.string()).optional(),
           /** Why the service should not run on the node that holds its data, and the command that fixes it. */
-          problem: z.object({ node_id: z.string(), text: z.string(), remedy: z.string() }).optional(),
+          problem: z
+            .object({
+              node_id: z.string(),
+              text: z.string(),
+              remedy: z.string(),
+              move_to: describe(z.string().optional(), 'A node to which the group of the service can be moved'),
+            })
+            .optional(),
         })
         .optional(),
       'Nodes that hold persistent data. The service is pinned to these nodes, and `problem` is set if one of them is unsuitable. `lost_on` lists nodes that were reinstalled and lost the data',
+    ),
+    group: describe(
+      z.array(z.string()).optional(),
+      'The services, including this one, that run on one node and move together, because they share volumes or a container network',
     ),
     move: describe(
       z
@@ -316,6 +344,7 @@ export const DEPLOYMENT_STATUS = z
           id: z.string(),
           from: z.string(),
           to: z.string(),
+          group: describe(z.array(z.string()).optional(), 'All services of the move, if there are several'),
           /**
            * In state `copying`, the service is stopped while the target node fetches its files. In state `over`, the service runs on the target
            * node and the source node removes the old copy. In state `cancelled`, the service runs on the source node again.

@@ -48,6 +48,8 @@ export interface Deployment extends Omit<Internal<typeof schemas.DEPLOYMENT>, 'e
   usesOverrides?: Uses
   /** Fixed ports from the manifest. Only one instance per node can listen on each port. */
   ports?: readonly number[]
+  /** Set for a container in a project's network: the project's name. Such a network does not span nodes. */
+  network?: string
   /** Features that a node's release must support to run this deployment. */
   requires?: readonly NodeFeature[]
 }
@@ -107,7 +109,10 @@ export interface DeploymentStatus extends Internal<typeof schemas.DEPLOYMENT_STA
 
 export type MoveRequest = Internal<typeof schemas.MOVE_REQUEST>
 /** An in-progress move of a service and its data to another node. */
-export type DataMove = Omit<NonNullable<DeploymentStatus['move']>, 'copiedBytes' | 'phase' | 'reason'>
+export interface DataMove extends Omit<NonNullable<DeploymentStatus['move']>, 'copiedBytes' | 'phase' | 'reason'> {
+  /** Data directories that move with the service, because they hold its volumes and have no service of their own. Included in `sizeBytes`. */
+  carries?: readonly { directory: string; sizeBytes: number }[]
+}
 export type MoveResult = NonNullable<DeploymentStatus['lastMove']>
 export type DataProblem = NonNullable<NonNullable<DeploymentStatus['data']>['problem']>
 export type JobExit = Pick<NonNullable<DeploymentStatus['job']>['runs'][number], 'exit' | 'exitCode'>

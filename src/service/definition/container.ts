@@ -46,8 +46,23 @@ export const CONTAINER = z.strictObject({
   publishOn: z.union([z.ipv4(), z.ipv6()], 'must be an IP address, such as 0.0.0.0').optional(),
   /** Whether a container with a web port gets the variables PORT and HOST. Default: true. */
   portVariables: z.boolean().optional(),
-  /** Names of folders in the data directory, by their paths in the container. */
+  /** Names of the deployment's volumes, or else of folders in the data directory, by their paths in the container. */
   volumes: z.record(PATH_INSIDE, WORD).optional(),
+  /** How each of `volumes` is mounted, by the same paths. */
+  volumeOptions: z
+    .record(
+      PATH_INSIDE,
+      z.strictObject({
+        readOnly: z.boolean().optional(),
+        /** A directory in the volume, which is mounted instead of the whole volume. */
+        subpath: INNER_PATH.optional(),
+        /** A directory in the service's folder, whose files are copied into the volume when it is created. */
+        seed: INNER_PATH.optional(),
+        /** Whether an empty volume stays empty instead of receiving the image's files. */
+        noCopy: z.boolean().optional(),
+      }),
+    )
+    .optional(),
   /** Paths in the service's folder, or absolute paths on the node, by their paths in the container. */
   mounts: z.record(PATH_INSIDE, PATH).optional(),
   /** Containers in the same network on the same node reach each other by their aliases. */
@@ -112,6 +127,10 @@ export function checkContainer(manifest: ContainerFields, issue: (path: string, 
   if (container.network && !permissions?.net) issue('container.network', 'requires "permissions": { "net": true }')
   for (const name of Object.keys(container.ports ?? {})) {
     if (!Object.hasOwn(ports, name)) issue('container.ports', `"${name}" must also be listed in the manifest's "ports"`)
+  }
+  for (const target of Object.keys(container.volumeOptions ?? {})) {
+    if (!Object.hasOwn(container.volumes ?? {}, target))
+      issue('container.volumeOptions', `${target} must also be listed in "volumes"`)
   }
   const allowed = [...(permissions?.read ?? []), ...(permissions?.write ?? [])]
   for (const [target, source] of Object.entries(container.mounts ?? {})) {

@@ -48,6 +48,7 @@ export const NODE_FEATURES = {
   singleton: 'singletons',
   stopFirstOnWrite: 'stopping a service with a write= grant before its replacement starts',
   uses: 'uses',
+  volumes: 'shared, read-only or seeded volumes',
 } as const
 export type NodeFeature = keyof typeof NODE_FEATURES
 

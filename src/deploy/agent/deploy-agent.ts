@@ -18,6 +18,7 @@ import { commandOutput } from './command-output.ts'
 import { CurrentPlan, type RejectedPlans } from './current-plan.ts'
 import { DataMoves } from './data-moves.ts'
 import { DataTransfers, transferCommand } from './data-transfers.ts'
+import { DataUsers } from './data-users.ts'
 import { type AgentArtifacts, loadSecrets, specOf, type SpecNeeds } from './deployment-spec.ts'
 import { NodeCopies } from './node-copies.ts'
 import { NodeLeases } from './node-leases.ts'
@@ -114,24 +115,31 @@ class VaultDeployAgent implements DeployAgent {
       artifacts: needs.artifacts,
       secretsOf: (deployment, signal) => loadSecrets(this.#state, client, deployment, signal),
     }
+    const users = new DataUsers({ ...needs, assignments: () => this.#plan.value?.assignments ?? [] })
     this.#moves = new DataMoves({
       ...shared,
+      assignment: (service) => this.#plan.assignment(service),
       read: (service, move, position, signal) => client.readData(service, move.from, position, signal),
       hasCommands: (service) => this.#commands.count(service) !== undefined,
       onChange: () => this.#reports.request(),
-      onRequested: (service) => this.#reconcilers.get(service)?.retryNow(),
+      wake: (service) => this.#reconcilers.get(service)?.retryNow(),
     })
     this.#commands = new ServiceCommands({
       ...shared,
       plan: this.#plan,
       moves: this.#moves,
+      users,
       reconcilers: this.#reconcilers,
       onChange: () => this.#reports.request(),
     })
-    this.#transfers = new DataTransfers({ ...shared, requireIdle: (name) => this.#commands.requireIdle(name) })
+    this.#transfers = new DataTransfers({
+      ...shared,
+      users,
+      requireIdle: (...names) => this.#commands.requireIdle(...names),
+    })
     this.#copies = new NodeCopies({
       ...shared,
-      assignment: (service) => this.#plan.assignment(service),
+      users,
       exclusively: (service, work) => this.#commands.changeCopies(service, work),
       onChange: () => this.#reports.request(),
     })
@@ -158,11 +166,11 @@ class VaultDeployAgent implements DeployAgent {
         measure: (service) => needs.data.measure(service),
         copies: this.#copies,
         engineProblem: async () => needs.engine?.problem(),
-        send: (service, ...request) => this.#moves.send(this.#plan.assignment(service), ...request),
+        send: (request, signal) => this.#moves.send(users.of(request.directory)[0], request, signal),
         run: (service, command, signal) => commandOutput({ ...needs, host, running }, service, command, signal),
-        transfer: (service, direction, signal) => {
+        transfer: (service, direction, signal, volume) => {
           const runCommand = (_service: string, command: HostCommand) =>
-            this.#commands.transfer(service, () => this.#transfers.run(service, direction, command))
+            this.#commands.transfer(service, () => this.#transfers.run(service, direction, command, volume))
           return commandOutput({ ...needs, host: { runCommand }, running }, service, transferCommand(direction), signal)
         },
         giveInput: (input) => running.give(input),
@@ -247,9 +255,13 @@ class VaultDeployAgent implements DeployAgent {
     }
   }
 
-  async #lacksData({ service, dataOf }: Assignment): Promise<boolean> {
+  async #lacksData({ service, deployment, dataOf }: Assignment): Promise<boolean> {
     if (dataOf === undefined || this.#installation === undefined || dataOf === this.#installation) return false
-    return !(await this.#needs.data.has(service))
+    const directories = Object.values(deployment.volumes ?? {}).map(({ directory }) => directory)
+    const found = await Promise.all(
+      (directories.length > 0 ? directories : [service]).map((name) => this.#needs.data.has(name)),
+    )
+    return found.includes(false)
   }
 
   /** Applies the current plan to every service. */

@@ -349,6 +349,8 @@ export class ServiceReconciler {
     if (!run || run.id === last?.id) return
     this.#waitsFor = missingDependency(deployment, this.#needs.membership.members())
     if (this.#waitsFor !== undefined) return
+    this.#lacksData = await this.#needs.lacksData(target)
+    if (this.#lacksData) return
     const spec = await this.#specOf(target, signal)
     if (!this.#mayStart(spec)) return
     if (this.#hostState()) await host.remove(this.service)

@@ -28,6 +28,7 @@ import { secretsForNode } from './secrets-for-node.ts'
 import { ServiceMover } from './service-mover.ts'
 import { StoredOrchestrator } from './stored-orchestrator.ts'
 import { createUpdateManagerService } from './update-manager-service.ts'
+import { withNetwork } from './volume-checks.ts'
 
 export interface DeployCoordinatorNeeds {
   clock: Clock
@@ -130,7 +131,11 @@ export function createDeployCoordinator(
         {
           orchestrator,
           load: async () => {
-            await state.load((artifact) => fixedPorts(artifacts.get(artifact)))
+            await state.load((deployment) => {
+              const facts = artifacts.get(deployment.artifact)
+              const ports = deployment.ports ?? fixedPorts(facts)
+              return withNetwork(ports.length === 0 ? deployment : { ...deployment, ports }, facts?.manifest)
+            })
             await secretStore.load()
             await callers.load()
           },

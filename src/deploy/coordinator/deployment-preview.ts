@@ -63,6 +63,7 @@ export class DeploymentPreview {
     const prepared = prepareDeployment({
       request,
       plans: state.plans(),
+      directories: state.directories(),
       generation: state.lastGeneration(request.service) + 1,
       nodes: reconciler.planNodes(),
       services: new Set(reconciler.servicesUp().keys()),

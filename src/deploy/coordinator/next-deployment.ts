@@ -15,6 +15,7 @@ export interface NextDeployment {
   isSingleton: boolean
   /** The uses in the bundle's manifest. */
   manifestUses?: Uses | undefined
+  volumes?: Deployment['volumes']
   /** Version of each secret, by its name in the cluster. */
   secretVersions: Readonly<Record<string, number>>
   isStopped?: boolean
@@ -49,6 +50,7 @@ export function nextDeployment(next: NextDeployment): Deployment {
     secrets: request.secrets ? applyChanges({}, request.secrets) : current.secrets,
     secretVersions,
     ...(Object.keys(uses).length > 0 && { uses, usesOverrides }),
+    ...(next.volumes && { volumes: next.volumes }),
     granted: request.granted ?? current.granted,
     dependsOn: request.dependsOn ?? current.dependsOn,
     reserve: request.reserve ?? current.reserve,
@@ -100,4 +102,14 @@ export function isSameApartFromSecretValues(a: Deployment, b: Deployment): boole
   return isSameProcess({ ...a, secretVersions: b.secretVersions }, b)
 }
 
-const PROCESS_FIELDS = ['artifact', 'config', 'env', 'secrets', 'secretVersions', 'uses', 'granted', 'job'] as const
+const PROCESS_FIELDS = [
+  'artifact',
+  'config',
+  'env',
+  'secrets',
+  'secretVersions',
+  'uses',
+  'volumes',
+  'granted',
+  'job',
+] as const

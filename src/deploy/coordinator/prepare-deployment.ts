@@ -28,11 +28,13 @@ import { sharedDataRemarks } from './shared-data.ts'
 import { singletonRefusal } from './singleton-refusal.ts'
 import { hasPlaceholder, unusedOptions } from './unused-options.ts'
 import { brokenUses, type UseContext, useRefusals, useWarnings } from './use-checks.ts'
+import { checkGroup, type VolumeContext, volumeRefusals, volumesFor, withNetwork } from './volume-checks.ts'
 
 export interface PreparationInput {
   request: DeployRequest
   /** Plans of all deployed services. */
   plans: readonly ServicePlan[]
+  directories: VolumeContext['directories']
   generation: number
   nodes: readonly PlanNode[]
   /** Names of all services in the cluster, including services that were not installed with `p2p deploy`. */
@@ -80,8 +82,10 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
   const next = { deployment, manifest: input.artifact?.manifest ?? {} }
   const before = base && { deployment: base, manifest: input.artifactBefore?.manifest ?? {} }
   const force = request.force ?? false
+  const group = checkGroup(deployment, input, force)
   const preview = planDeployment({
     next: deployment,
+    dataPlace: group.place,
     plans,
     nodes,
     services,
@@ -105,13 +109,15 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
     ...[
       ...variableRefusals(request, next),
       ...releaseRefusals(next),
+      ...volumeRefusals(request, next, input),
       ...useRefusals(deployment, input),
       ...engineRefusals(request.placement, input.artifact),
     ].map((message) => ({
       code: 'P2P_DEPLOY_INVALID',
       message,
     })),
-    ...outdatedRefusals(deployment, plan, nodes),
+    ...group.refusals,
+    ...outdatedRefusals(deployment, group.place ? { data: [group.place] } : plan, nodes),
     ...(force ? [] : broken.map((message) => ({ code: 'INCOMPATIBLE', message: `${message}, or use --force` }))),
     ...(force ? [] : busyRefusal(plan)),
     ...preview.refusals,
@@ -119,6 +125,7 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
   const release = releaseRemarks(request, plan, next)
   const shared = sharedDataRemarks({ ...input, before, next, placed: preview.nodes })
   const warnings = [
+    ...group.warnings,
     ...shared.warnings,
     ...hostnameWarnings(input.artifactBefore, input.artifact),
     ...preview.warnings,
@@ -160,13 +167,18 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
     ports: fixedPorts(artifact),
     isSingleton: requested?.singleton ?? false,
     manifestUses: requested?.uses,
+    volumes: volumesFor(request, base, requested, input),
     isStopped: base?.isStopped === true && changesOnlyVariables(request),
     secretVersions: Object.fromEntries(names.map((name) => [name, secretVersion(name) ?? 0])),
     by,
     atMs,
   })
   const placement = withEngineLabel(changed.placement, input.artifactBefore, artifact)
-  const next = { ...changed, placement, ...releaseSettings(request, base, requested) }
+  const unnamed = base?.hasUnnamedVolumes && !request.volumes && { hasUnnamedVolumes: true as const }
+  const next = withNetwork(
+    { ...changed, placement, ...unnamed, ...releaseSettings(request, base, requested) },
+    requested,
+  )
   const requires = requiredFeatures(next, requested)
   return requires.length > 0 ? { ...next, requires } : next
 }

@@ -17,6 +17,12 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     // The plan only warns, so that a service which already runs on such a node can still be updated.
     stopFirstOnWrite: false,
     uses: deployment.uses !== undefined,
+    // Earlier releases know only a container's folders in its own data directory.
+    volumes:
+      manifest.container?.volumeOptions !== undefined ||
+      Object.entries(deployment.volumes ?? {}).some(
+        ([name, { directory, folder }]) => directory !== deployment.service || folder !== name,
+      ),
   }
   return (Object.keys(isUsed) as NodeFeature[]).filter((feature) => isUsed[feature])
 }
@@ -24,12 +30,12 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
 /** Refuses a deployment that would have to leave or skip a node because that node's release is too old. */
 export function outdatedRefusals(
   deployment: Deployment,
-  plan: ServicePlan | undefined,
+  plan: Partial<Pick<ServicePlan, 'data' | 'nodes'>> | undefined,
   nodes: readonly PlanNode[],
 ): DeployPlan['refusals'] {
   const { placement, count } = deployment
   const dataNodes = new Set(plan?.data?.map(({ nodeId }) => nodeId))
-  const current = new Set(plan?.nodes.map(({ nodeId }) => nodeId))
+  const current = new Set(plan?.nodes?.map(({ nodeId }) => nodeId))
   const isNeeded = (node: PlanNode): boolean =>
     dataNodes.has(node.nodeId) || (isEligible(node, { placement }) && (count === 'every' || current.has(node.nodeId)))
   const texts = nodes

@@ -222,7 +222,9 @@ export function rolledBackTo(
   const secretVersions = secretsOfRollback(earlier, current, secrets)
   const isFormerValue = !isDeepStrictEqual(secretVersions, secretVersionsOf({ secrets: earlier.secrets }, secrets))
   const reason = `rollback to ${named(earlier)}${isFormerValue ? ', with its original secrets' : ''}`
-  return { ...earlier, count, placement, isStopped, secretVersions, reason }
+  // The history of release 3.0 does not record the network.
+  const network = earlier.network === undefined && earlier.volumes === undefined ? current.network : earlier.network
+  return { ...earlier, ...(network !== undefined && { network }), count, placement, isStopped, secretVersions, reason }
 }
 
 /**

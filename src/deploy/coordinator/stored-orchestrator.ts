@@ -22,6 +22,7 @@ import {
   isJobRunning,
   type ServicePlan,
 } from '../plan/index.ts'
+import { groupPlans } from '../plan/move-group.ts'
 import type { RollbackPreview, RollbackRequest } from '../contract/rollback.ts'
 import type { RetainedBundles } from './retained-versions.ts'
 import { type BundleContracts, DeploymentPreview, type DeploymentPreviewNeeds } from './deployment-preview.ts'
@@ -33,6 +34,7 @@ import { type PreparedRollback, prepareRollback, secretVersionsOf } from './roll
 import type { ServiceMover } from './service-mover.ts'
 import { rolloutStatus, serviceStatus } from './service-status.ts'
 import { singletonRefusal } from './singleton-refusal.ts'
+import { checkGroup, earlierRecord } from './volume-checks.ts'
 
 export interface StoredOrchestratorNeeds extends DeploymentPreviewNeeds {
   log: Logger
@@ -49,9 +51,11 @@ interface ChangeOptions {
   runsJob?: boolean
   /** See `changeTo`. */
   release?: 'run' | 'skip' | undefined
+  /** Set if the change may give the service other volumes. See `checkGroup`. */
+  regroup?: { force: boolean }
 }
 
-const ROLLBACK: ChangeOptions = { release: 'skip' }
+const ROLLBACK: ChangeOptions = { release: 'skip', regroup: { force: false } }
 /** Maximum time to wait for nodes to apply a plan. On removal, a service gets 5 s to finish its calls and 5 s to clean up. */
 const APPLY_WAIT_MS_MAX = 15_000
 /**
@@ -140,7 +144,10 @@ export class StoredOrchestrator implements Orchestrator {
       const { preview, deployment } = this.#preview.prepare(request, by, contracts)
       refuse(preview)
       const isNew = startsRelease(this.#needs.state.plan(request.service), deployment)
-      const status = await this.#change(deployment, { release: isNew ? 'run' : undefined })
+      const status = await this.#change(deployment, {
+        release: isNew ? 'run' : undefined,
+        regroup: { force: request.force ?? false },
+      })
       await this.#collect()
       return status
     })
@@ -209,7 +216,8 @@ export class StoredOrchestrator implements Orchestrator {
     const holders = await this.#serialise(async () => {
       const { state, callers, log } = this.#needs
       const { nodes, move } = this.#known(service)
-      if (move?.state === 'copying') {
+      // The others of a group would start before this service's data directory is back in place.
+      if (move?.state === 'copying' || (move?.state === 'cancelled' && (move.group ?? move.carries))) {
         const message = `Service ${service} is being moved to ${move.to} and has data on both nodes. Wait for the move to finish`
         throw new DeployError('P2P_DEPLOY_BUSY', message, { service })
       }
@@ -225,6 +233,9 @@ export class StoredOrchestrator implements Orchestrator {
         const message = `Service ${service} is required by ${names.join(', ')}. Remove ${names.length > 1 ? 'those services' : 'that service'} first`
         throw new DeployError('P2P_DEPLOY_REFUSED', message, { service, needed_by: names })
       }
+      const manifestOf = ({ artifact }: Deployment) => this.#needs.artifacts.get(artifact)?.manifest
+      const earlier = earlierRecord(this.#known(service), { directories: state.directories(), manifestOf })
+      if (earlier) await state.setDirectory(earlier)
       await state.removePlan(service)
       await callers.forget(service)
       log.info('Deployment removed', { service, by })
@@ -238,7 +249,8 @@ export class StoredOrchestrator implements Orchestrator {
   async move(service: string, request: MoveRequest, by: string): Promise<DeploymentStatus> {
     const plan = this.#known(service)
     // Moving back to the source cancels a move, which must always be possible.
-    const needsEngine = isContainer(deploymentOf(plan)) && plan.move?.state !== 'copying'
+    const group = groupPlans(service, this.#needs.state.plans()) ?? [plan]
+    const needsEngine = group.some((member) => isContainer(deploymentOf(member))) && plan.move?.state !== 'copying'
     const [problem] = needsEngine ? await this.#needs.checkEngines([request.to]) : []
     if (problem !== undefined)
       throw new DeployError('P2P_DEPLOY_REFUSED', `Cannot move service ${service} to ${problem}`, { service })
@@ -391,12 +403,18 @@ export class StoredOrchestrator implements Orchestrator {
   }
 
   /** Returns the plan that a change would store. @throws {DeployError} if the change is not possible */
-  #changedPlan(deployment: Deployment, { runsJob = false, release }: ChangeOptions = {}): ServicePlan {
-    const { clock, state } = this.#needs
+  #changedPlan(deployment: Deployment, { runsJob = false, release, regroup }: ChangeOptions = {}): ServicePlan {
+    const { clock, state, reconciler } = this.#needs
     const { service } = deployment
     const refusal = singletonRefusal(deployment)
     if (refusal !== undefined) throw new DeployError('P2P_DEPLOY_INVALID', `Service ${refusal}`, { service })
-    const changed = changeTo(state.plan(service), deployment, clock.wallMs(), release)
+    const cluster = () => ({ plans: state.plans(), nodes: reconciler.planNodes(), directories: state.directories() })
+    const { place, refusals = [] } = regroup ? checkGroup(deployment, cluster(), regroup.force) : {}
+    refuse({ service, refusals }, 'changed')
+    const changed = {
+      ...changeTo(state.plan(service), deployment, clock.wallMs(), release),
+      ...(place && { data: [place] }),
+    }
     const plan = runsJob && changed.job ? { ...changed, job: dueNow(changed.job, clock.wallMs()) } : changed
     this.#sizeLimit.checkChange(plan, `Service ${service} was not changed`)
     return plan
@@ -483,6 +501,7 @@ export class StoredOrchestrator implements Orchestrator {
       reports,
       drained: state.drained(),
       placement,
+      group: state.index().groups.get(plan.service),
       isEphemeral: this.#needs.artifacts.get(deploymentOf(plan).artifact)?.manifest.data === 'ephemeral',
       leaseObstacle: (nodeId) => reconciler.leaseObstacle(plan.service, nodeId),
     })

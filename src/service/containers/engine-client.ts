@@ -8,7 +8,7 @@ import { abortAfter, type Clock } from '../../base/time.ts'
 import { ignoreWriteErrors } from '../processes/ignore-write-errors.ts'
 
 /** Minor versions of the Engine API. Docker 20.10 and Podman 4 offer 1.41, and Docker 29 accepts nothing below 1.44. */
-const API_MINOR = { min: 41, preferred: 44 }
+const API_MINOR = { min: 41, preferred: 45 }
 /** Podman's native API has its own version numbers. */
 const PODMAN_PREFIX = '/v4.0.0'
 /** Generous, because a busy engine can take many seconds to create or remove a container. */

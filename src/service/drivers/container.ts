@@ -18,6 +18,8 @@ import { serviceVariables } from './service-variables.ts'
 import type { UseAddresses } from './use-addresses.ts'
 
 const FILES_DIRECTORY = '/run/secrets'
+/** The first minor version of the Engine API with subpaths. An older engine would mount the whole volume. */
+const SUBPATH_API_MINOR = 45
 const MIB = 1024 * 1024
 const CPU_PERIOD_US = 100_000
 /** Label with the container's name, because engines match names only by regular expression. */
@@ -70,6 +72,7 @@ export class Container {
   /** The container's IP addresses, which are known only after it has started. */
   readonly #addresses = Promise.withResolvers<string[]>()
   readonly #volumes: string[] = []
+  readonly #subpaths: object[] = []
   #mounts: string[] = []
   #files: ExecFiles | undefined
   #values: Placeholders
@@ -136,6 +139,7 @@ export class Container {
       },
       HostConfig: {
         Binds: [...this.#mounts, ...(await this.#fileBinds()), ...(await this.#volumeBinds())],
+        ...(this.#subpaths.length > 0 && { Mounts: this.#subpaths }),
         NetworkMode: network?.name ?? 'none',
         PortBindings: bindings,
         RestartPolicy: { Name: 'no' },
@@ -292,10 +296,21 @@ export class Container {
   /** Only a named volume receives the image's files and owner, so a new directory is mounted through one. Removing it deletes nothing. */
   async #volumeBinds(): Promise<string[]> {
     const binds: string[] = []
-    for (const { path, target, isNew } of await volumeFolders(this.#engine.stateDirectory, this.#runSpec.spec)) {
-      const volume = `${this.name}-${binds.length}`
-      binds.push(`${isNew ? volume : path}:${target}:z`)
-      if (!isNew) continue
+    const folders = await volumeFolders(this.#engine.stateDirectory, this.#runSpec.spec)
+    for (const [index, { path, target, isNew, readOnly, subpath }] of folders.entries()) {
+      const volume = `${this.name}-${index}`
+      if (subpath === undefined) binds.push(`${isNew ? volume : path}:${target}:${readOnly ? 'ro,z' : 'z'}`)
+      else {
+        // Only the engine can resolve a subpath safely, because another container may replace it with a link at any time.
+        const { name, prefix, isPodman } = await this.#engine.client.version()
+        if (isPodman || Number(prefix.split('.')[1]) < SUBPATH_API_MINOR) {
+          const message = `${target}: ${name} cannot mount a subpath of a volume. Use Docker 26 or later, or mount the whole volume`
+          throw new RpcError('P2P_SERVICE_LOAD_FAILED', message)
+        }
+        const VolumeOptions = { Subpath: subpath, NoCopy: true }
+        this.#subpaths.push({ Type: 'volume', Source: volume, Target: target, ReadOnly: readOnly, VolumeOptions })
+      }
+      if (!isNew && subpath === undefined) continue
       this.#volumes.push(volume)
       const body = {
         Name: volume,

@@ -452,9 +452,12 @@ export class InstancePool implements InstanceOwner {
     }
   }
 
-  async #isStopFirst({ manifest, permissions: { write } }: ServiceSpec): Promise<boolean> {
+  async #isStopFirst({ manifest, permissions: { write }, volumes = {} }: ServiceSpec): Promise<boolean> {
     const hasFiles = (await this.#data?.check()) ?? false
-    return this.#spec.manifest.singleton === true || stopFirstReason(manifest, { hasFiles, write }) !== undefined
+    return (
+      this.#spec.manifest.singleton === true ||
+      stopFirstReason(manifest, { hasFiles, write, volumes: Object.keys(volumes) }) !== undefined
+    )
   }
 
   /**

@@ -34,15 +34,15 @@ export function nodeCommand(args: readonly string[], confinement: Confinement, t
 }
 
 function nodePermissionArgs(
-  { permissions, folder, dataDirectory, program }: Confinement,
+  { permissions, folder, dataDirectory, volumes = [], program }: Confinement,
   { hasNetPermission, canDropNetPermission }: SystemTools,
 ): string[] {
   const { net, childProcess, read, write } = permissions
-  const reads = new Set([folder, dataDirectory, ...program, ...read, ...write])
+  const reads = new Set([folder, dataDirectory, ...volumes, ...program, ...read, ...write])
   return [
     '--permission',
     ...[...reads].map((path) => `--allow-fs-read=${allBelow(path)}`),
-    ...[dataDirectory, ...write].map((path) => `--allow-fs-write=${allBelow(path)}`),
+    ...[dataDirectory, ...volumes, ...write].map((path) => `--allow-fs-write=${allBelow(path)}`),
     // Node.js would print one warning about the network permission at every start, and another about TypeScript in packages.
     '--disable-warning=ExperimentalWarning',
     ...((net && hasNetPermission) || canDropNetPermission ? ['--allow-net'] : []),
@@ -131,7 +131,7 @@ function opening({ view }: Sandbox): string[] {
  * service's folder read-only.
  */
 function mountedPaths(
-  { permissions, folder, dataDirectory, executable, program, libraries = [] }: Confinement,
+  { permissions, folder, dataDirectory, volumes = [], executable, program, libraries = [] }: Confinement,
   closed: string | undefined,
 ): MountedPaths {
   if (closed === undefined) return { closed, readOnly: [folder], writable: [] }
@@ -141,7 +141,7 @@ function mountedPaths(
   return {
     closed,
     readOnly: [folder, ...installed, ...program, ...libraries, ...read],
-    writable: [dataDirectory, ...write],
+    writable: [dataDirectory, ...volumes, ...write],
   }
 }
 

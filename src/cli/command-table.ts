@@ -303,8 +303,8 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
   'Write a service:': [
     {
       name: 'init',
-      usage: '[options] <name>',
-      summary: 'Create a new service with example code and tests',
+      usage: '[options] [name]',
+      summary: 'Create a new service, or a p2p.yaml for an app',
       load: () => import('./commands/init.ts'),
     },
     {

@@ -23,6 +23,7 @@ export { parsePointer, type ReleasePointer, releaseToStart, type ReleaseVersion 
 export { packRelease } from './upgrade/pack-release.ts'
 export { DEVELOPMENT_CONFIG } from './bundle/exclusions.ts'
 export { git, isInCheckout } from './bundle/git.ts'
+export { folderProcesses } from './bundle/detect/folder-processes.ts'
 export { DOCKERFILES } from './bundle/detect/detect-service.ts'
 export { type PackedBundle, packBundle, packImage } from './bundle/pack-bundle.ts'
 export { type ImageConfig, parseImageConfig } from './image/bundle-image.ts'

@@ -280,7 +280,7 @@ function semanticVersion(text: string): string | undefined {
   return valid(version) === version ? version : undefined
 }
 
-async function readJsonFile(folder: string, name: string): Promise<Record<string, unknown>> {
+export async function readJsonFile(folder: string, name: string): Promise<Record<string, unknown>> {
   let bytes: Uint8Array
   try {
     bytes = await readFile(join(folder, name))

@@ -36,6 +36,9 @@ export const MONGODB = join(condaFolder('mongodb'), 'bin')
 /** An etcd that is too old for a coordinator. */
 export const OLD_ETCD = join(condaFolder('etcd'), 'bin/etcd')
 
+/** The linter for GitHub Actions workflows. */
+export const ACTIONLINT = join(condaFolder('actionlint'), 'bin/actionlint')
+
 /** Directory of `bwrap`. Most tests run without it and rely on Node.js permissions and plain mounts instead. */
 export const SANDBOX = join(PARTS_DIRECTORY, 'bubblewrap/usr/bin')
 
@@ -115,6 +118,13 @@ export const PARTS: readonly Part[] = [
     isThere: () => existsSync(OLD_ETCD),
     debianPackages: [],
     condaPackage: 'etcd=3.4.16',
+  },
+  {
+    name: 'actionlint',
+    usedBy: 'the workflow in docs/guides/ci.md',
+    isThere: () => existsSync(ACTIONLINT),
+    debianPackages: [],
+    condaPackage: 'actionlint',
   },
   {
     name: 'libfaketime',

@@ -1,6 +1,7 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { DeploymentHistoryEntry } from '../../api/types.ts'
-import { commitText, versionText } from '../../deploy/contract/deployment.ts'
+import { versionText } from '../../deploy/contract/deployment.ts'
+import { commitText } from '../../deploy/contract/source.ts'
 import type { CliContext } from '../context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { relativeTime } from '../output/relative-time.ts'

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import type { DeployRequest } from '../../api/types.ts'
 import { codeOf, messageOf } from '../../base/errors.ts'
 import { decodeText } from '../../base/text-encoding.ts'
-import { SOURCE_CHARACTERS_MAX } from '../../deploy/contract/deployment.ts'
+import { SOURCE_CHARACTERS_MAX } from '../../deploy/contract/source.ts'
 
 export type Source = NonNullable<DeployRequest['source']>
 

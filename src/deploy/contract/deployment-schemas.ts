@@ -5,7 +5,7 @@ import { DEPLOYED_SERVICE } from '../../base/bounds.ts'
 import { DAY_MS, HOUR_MS } from '../../base/time.ts'
 import { USE_NAME, USE_NAME_RULE, USE_TARGET, USE_TARGET_RULE } from '../../base/uses.ts'
 import { VARIABLE_CHARACTERS_MAX, VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/variables.ts'
-import { SOURCE_CHARACTERS_MAX } from './deployment.ts'
+import { SOURCE_CHARACTERS_MAX } from './source.ts'
 
 /* Schemas for the desired state. The contents of `config` and the labels are user-defined; everything else is bounded. */
 

@@ -1,4 +1,5 @@
-import { commitText, versionText } from '../../../../src/deploy/contract/deployment.ts'
+import { versionText } from '../../../../src/deploy/contract/deployment.ts'
+import { commitText } from '../../../../src/deploy/contract/source.ts'
 import type { DeploymentHistoryEntry, DeploymentStatus } from '../../../../src/api/types.ts'
 import { DataTable } from '../data-table.tsx'
 import { DeployButton } from './deploy.tsx'

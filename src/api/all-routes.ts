@@ -11,6 +11,7 @@ import { registerControlRoutes } from './services/control-routes.ts'
 import { registerCoordinatorRoutes } from './coordinators/coordinator-routes.ts'
 import { registerDashboardPageRoutes } from './dashboard/dashboard-page-routes.ts'
 import { registerDashboardRoutes } from './dashboard/dashboard-routes.ts'
+import { registerProjectRoutes } from './deployments/project-routes.ts'
 import { registerDeploymentRoutes } from './deployments/deployment-routes.ts'
 import { type OpenApiSource, registerDocsRoutes } from './docs/docs-routes.ts'
 import { registerEnrolmentRoutes } from './certificates/enrolment-routes.ts'
@@ -56,6 +57,7 @@ export function registerRoutes(app: App, needs: RouteNeeds, openApi: OpenApiSour
   registerAuditRoutes(app, needs)
   registerDashboardRoutes(app, needs)
   registerDeploymentRoutes(app, needs)
+  registerProjectRoutes(app, needs)
   registerControlRoutes(app, needs)
   registerArtifactRoutes(app, needs)
   registerSecretRoutes(app, needs)

@@ -25,6 +25,7 @@ import type { AlertsApi } from '../telemetry/contract/alert-schemas.ts'
 import type { ArtifactUploads } from '../deploy/contract/artifact-uploads.ts'
 import type { ChangeFeed } from './server/change-feed.ts'
 import type { DashboardSource, MachineReading } from '../telemetry/contract/dashboard-source.ts'
+import type { Projects } from '../deploy/contract/project.ts'
 import type { Orchestrator } from '../deploy/contract/orchestrator.ts'
 import type { ClusterRecovery } from '../deploy/contract/recovery.ts'
 import type { GatewayAdmin } from '../gateway/contract/gateway-admin.ts'
@@ -123,6 +124,7 @@ export interface HttpApiNeeds {
   audit?: AuditTrail
   auditReader?: AuditReader
   deployments?: Orchestrator
+  projects?: Projects
   artifacts?: ArtifactUploads
   secrets?: Secrets
   recovery?: ClusterRecovery

@@ -28,6 +28,7 @@ import type { GRAPH } from './dashboard/requests.ts'
 import type * as dashboard from './dashboard/schemas.ts'
 import type * as deployIn from './deployments/requests.ts'
 import type * as deploy from '../deploy/contract/api-schemas.ts'
+import type * as projects from '../deploy/contract/project-schemas.ts'
 import type * as hostsIn from './hosts/requests.ts'
 import type * as hosts from './hosts/schemas.ts'
 import type { FOLLOW_LOGS_QUERY } from './logs/requests.ts'
@@ -168,10 +169,16 @@ export interface RouteSchemas {
     body: typeof deployIn.ROLLBACK_DEPLOYMENT_BODY
     response: typeof ROLLOUT
   }
-  'POST /api/deployments/{service}/start': { response: typeof ROLLOUT }
+  'POST /api/deployments/{service}/start': { query: typeof deployIn.START_QUERY; response: typeof ROLLOUT }
   'POST /api/deployments/{service}/stop': { response: typeof DEPLOYMENT_STATUS }
   'POST /api/deployments/{service}/restart': { response: typeof ROLLOUT }
   'DELETE /api/deployments/{service}': object
+  'GET /api/projects': { response: typeof projects.PROJECTS }
+  'GET /api/projects/{project}': { response: typeof projects.PROJECT }
+  'GET /api/projects/{project}/definitions': { response: typeof projects.PROJECT_DEFINITIONS }
+  'POST /api/projects/{project}/plan': { body: typeof projects.PROJECT_REQUEST; response: typeof projects.PROJECT_PLAN }
+  'PUT /api/projects/{project}': { body: typeof projects.PROJECT_REQUEST; response: typeof projects.PROJECT }
+  'DELETE /api/projects/{project}': object
   'GET /api/recovery': { response: typeof deploy.RECOVERY }
   'POST /api/recovery/confirm': { body: typeof deployIn.CONFIRM_RECOVERY_BODY; response: typeof timeline.DONE }
   'GET /api/artifacts': { response: typeof deploy.ARTIFACTS }

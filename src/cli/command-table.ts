@@ -228,6 +228,18 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
       load: () => import('./commands/remove.ts'),
     },
     {
+      name: 'projects',
+      usage: '[options]',
+      summary: 'List the projects: applications of several services',
+      load: () => import('./commands/projects.ts'),
+    },
+    {
+      name: 'export',
+      usage: '[options] <names...>',
+      summary: 'Print a p2p.yaml for a project or for services',
+      load: () => import('./commands/export.ts'),
+    },
+    {
       name: 'env',
       usage: '',
       summary: 'Show or change the environment variables of a service',

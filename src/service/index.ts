@@ -22,6 +22,8 @@ export { undescribedValues } from './definition/method-descriptor.ts'
 export {
   requestedPermissions,
   type Manifest,
+  MANIFEST_FIELDS,
+  manifestIssueText,
   manifestNotes,
   parseManifest,
   parseStoredManifest,

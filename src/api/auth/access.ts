@@ -160,6 +160,12 @@ export const ACCESS = {
   'POST /api/deployments/{service}/stop': OPERATORS,
   'POST /api/deployments/{service}/restart': OPERATORS,
   'DELETE /api/deployments/{service}': ADMINS,
+  'GET /api/projects': VIEWERS,
+  'GET /api/projects/{project}': VIEWERS,
+  'GET /api/projects/{project}/definitions': OPERATORS, // may contain variables
+  'POST /api/projects/{project}/plan': OPERATORS,
+  'PUT /api/projects/{project}': OPERATORS,
+  'DELETE /api/projects/{project}': ADMINS,
   'POST /api/nodes/{id}/drain': OPERATORS,
   'POST /api/nodes/{id}/undrain': OPERATORS,
   'POST /api/dashboard/control-service': OPERATORS,
@@ -210,6 +216,8 @@ const DEPLOY_ROUTES: ReadonlySet<RouteKey> = new Set<RouteKey>([
   'PUT /api/deployments/{service}',
   'GET /api/deployments/{service}/rollback',
   'POST /api/deployments/{service}/rollback',
+  'POST /api/projects/{project}/plan',
+  'PUT /api/projects/{project}',
   'PUT /api/hosts',
   'POST /api/hosts/{host}/plan',
 ])

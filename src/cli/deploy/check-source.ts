@@ -1,3 +1,4 @@
+import type { Project } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
 import { confirm } from '../confirm.ts'
 import type { CliContext } from '../context.ts'
@@ -29,9 +30,37 @@ export async function checkSource(
   const text = plain(
     `${service} was deployed from ${originText(current.source)}, but this folder is ${originText(source ?? {})}. It would take over the hosts, secrets and data of ${service}. To deploy it as a separate service, use --name NAME.`,
   )
+  await confirmTakeover(cli, service, text, flags)
+}
+
+/** Like {@link checkSource}, for a project. A Compose project is named after its folder too. @throws {CliError} P2P_CLI_USAGE */
+export async function checkProjectSource(
+  cli: CliContext,
+  projects: readonly Project[],
+  { name, file, source = {} }: Pick<Project, 'name' | 'file' | 'source'>,
+  flags: { name?: string | undefined; environment?: string | undefined; force?: boolean | undefined },
+): Promise<void> {
+  const current = projects.find((project) => project.name === name)
+  if (current?.source && isDifferent(current.source, source)) {
+    const text = `The project ${name} was deployed from ${originText(current.source)}, but this folder is ${originText(source)}. It would take over the hosts, secrets and volumes of ${name}. To deploy it as a separate project, change "name" in ${file}.`
+    return confirmTakeover(cli, name, plain(text), flags)
+  }
+  if (current || (flags.name ?? flags.environment) !== undefined) return
+  const other = projects.find((project) => project.file === file && isSame(project.source ?? {}, source))
+  if (!other) return
+  const text = `${originText(source)} already runs as the project ${other.name}. This deploy adds a separate project, ${name}. To update ${other.name} instead, use --name ${other.name}`
+  cli.stderr.write(`warning: ${plain(text)}\n`)
+}
+
+async function confirmTakeover(
+  cli: CliContext,
+  name: string,
+  text: string,
+  flags: { force?: boolean | undefined },
+): Promise<void> {
   if (flags.force) cli.stderr.write(`warning: ${text}\n`)
-  else if (cli.input.isTTY) await confirm(cli, `${text} Replace ${plain(service)}?`, '--force')
-  else throw new CliError('P2P_CLI_USAGE', `${text} To replace ${plain(service)}, use --force`)
+  else if (cli.input.isTTY) await confirm(cli, `${text} Replace ${plain(name)}?`, '--force')
+  else throw new CliError('P2P_CLI_USAGE', `${text} To replace ${plain(name)}, use --force`)
 }
 
 async function warnOfDuplicate(cli: CliContext, session: Session, service: string, source: Source): Promise<void> {

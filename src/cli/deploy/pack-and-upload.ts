@@ -83,7 +83,11 @@ export async function packAndUpload(
 }
 
 /** Asks the coordinator for the bundle that the new version can be sent as a patch of. */
-async function findBase(session: Session, service: string, signal: AbortSignal): Promise<BaseBundle | undefined> {
+export async function findBase(
+  session: Session,
+  service: string,
+  signal: AbortSignal,
+): Promise<BaseBundle | undefined> {
   try {
     const { base } = await session.call('GET /api/segments', { query: { service }, signal })
     if (!base) return undefined

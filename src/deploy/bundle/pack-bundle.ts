@@ -25,9 +25,11 @@ import { procfileRelease } from './detect/procfile.ts'
 import { needsRouter, ROUTER_ARGUMENT } from './detect/php-site.ts'
 import type { KnownProgram } from './detect/project.ts'
 import { ignoredFiles, ignoredNotes } from './ignored-files.ts'
+import { PROJECT_FILES } from './exclusions.ts'
 import { dependenciesOf, readPackageJson, SDK_PACKAGE } from './installed-packages.ts'
 import { nativePackages } from './native-code.ts'
 import { protectPrivateFiles } from './private-files.ts'
+import { completeSettings, detectCommand, type ProjectSettings, withSettings } from './project-settings.ts'
 import { releaseFiles, releasePackages } from './release-files.ts'
 import { onlyExcludes, type Selection, selectFiles, type SelectOptions } from './service-folder.ts'
 import { addShared, usedPackages } from './source-imports.ts'
@@ -40,10 +42,10 @@ export interface PackOptions extends SegmentOptions {
   /** Service name to use instead of the folder's own. */
   name?: string | undefined
   /**
-   * Set for a service of a project, whose bundle must be the same in every checkout of a commit. Files that git ignores are left out, unless
+   * Set for a service of `p2p.yaml`, whose bundle must be the same in every checkout of a commit. Files that git ignores are left out, unless
    * they are build output or dependencies, or "files" lists them.
    */
-  isProject?: boolean
+  project?: ProjectSettings | undefined
   /** Returns the release command that the deploy sets or keeps, or null if it removes the command. Without one, the manifest's applies. */
   releaseOf?: (service: string) => Promise<string | null | undefined>
   /** The service's methods, if known. Otherwise the first node that runs this version reports them. */
@@ -80,10 +82,11 @@ export async function packBundle(folder: string, output: string, options: PackOp
   const { manifest, detection, hasOwnManifest } =
     retained && retained.detection.kind !== 'described' ? retained : preferred
   const program = detection.kind === 'program' ? detection.program : undefined
+  const hasCommand = options.project?.command !== undefined
   const notes = [
-    ...detectionNotes(folder, manifest.name as string, detection),
-    ...(options.isProject ? [] : procfileNotes(folder, detection)),
-    ...releaseNotes(folder, manifest.release),
+    ...(hasCommand && program ? [] : detectionNotes(folder, manifest.name as string, detection)),
+    ...(options.project ? [] : procfileNotes(folder, detection)),
+    ...(hasCommand ? [] : releaseNotes(folder, manifest.release)),
   ]
   if (detection !== preferred.detection) {
     notes.push(
@@ -114,11 +117,13 @@ export async function packBundle(folder: string, output: string, options: PackOp
     real,
     [exec?.command, ...(exec?.args ?? []), release, web?.files].filter((text) => text !== undefined),
   )
-  const ignored = { paths: found.paths, isLeftOut: options.isProject === true }
+  const ignored = { paths: found.paths, isLeftOut: options.project !== undefined }
   const selection =
     manifest.kind === 'exec'
       ? await programFiles(real, manifest, { program, release, ignored })
       : await serviceFiles(real, manifest, ignored)
+  // Otherwise every edit of the file would restart every service.
+  if (options.project) for (const name of PROJECT_FILES) selection.files.delete(name)
   notes.push(...ignoredNotes(found, selection.ignored))
   notes.push(...(await protectPrivateFiles(selection, manifest, hasOwnManifest)), ...manifestNotes(manifest))
   const { files, leftOut } = selection
@@ -149,8 +154,11 @@ export async function packBundle(folder: string, output: string, options: PackOp
 export async function packImage(image: string, output: string, options: PackOptions): Promise<PackedBundle> {
   const name = options.name ?? nearServiceName(image.replace(/@.*/, '').replace(/^.*\//, '').replace(/:.*/, ''))
   if (name === undefined) throw invalid('no-name', image, 'cannot be turned into a service name. Use --name.')
-  const manifest = { name, version: UNVERSIONED, kind: 'container', container: { image }, permissions: { net: true } }
-  return packDescribedContainer('', manifest as Manifest, output, { ...options, isDetected: true }, [])
+  const { project } = options
+  const plain = { name, version: UNVERSIONED, kind: 'container', container: { image }, permissions: { net: true } }
+  const manifest = (project ? withSettings(plain, project) : plain) as Manifest
+  if (project) completeSettings(Object.assign(manifest, { kind: 'container' }), project)
+  return packDescribedContainer('', manifest, output, { ...options, isDetected: true }, [])
 }
 
 async function packDescribedContainer(
@@ -170,16 +178,18 @@ async function packDescribedContainer(
 /** Reads the service's manifest and fills in the name, version and kind, plus the start command if it has to be detected. */
 async function readService(
   folder: string,
-  options: Pick<PackOptions, 'name' | 'isProject'>,
+  options: Pick<PackOptions, 'name' | 'project'>,
   overrides: Record<string, unknown> = {},
 ): Promise<{ manifest: Manifest; detection: Detection; hasOwnManifest: boolean }> {
   const found = await readJsonFile(folder, 'manifest.json')
-  const raw = Object.assign(isWebAppManifest(found) ? {} : found, overrides)
+  const { project } = options
+  const own = Object.assign(isWebAppManifest(found) ? {} : found, overrides)
+  const raw = project ? withSettings(own, project) : own
   const packageJson = await readJsonFile(folder, 'package.json')
-  const detection = await detectService(folder, raw)
+  const detection = (project && detectCommand(folder, raw, project)) ?? (await detectService(folder, raw))
   if (detection.kind === 'site') raw['web'] = { files: '.' }
   if (detection.kind === 'program') Object.assign(raw, programManifest(detection.program, raw))
-  const release = detection.kind === 'program' ? procfileRelease(folder) : undefined
+  const release = detection.kind === 'program' && project?.command === undefined ? procfileRelease(folder) : undefined
   if (release !== undefined) raw['release'] ??= release
   if (detection.kind === 'dockerfile') Object.assign(raw, { container: {}, permissions: { net: true }, ...raw })
   if (raw['container'] === false) delete raw['container']
@@ -205,12 +215,13 @@ async function readService(
     kind,
     ...(renamedFrom !== undefined && { renamedFrom }),
   } as Manifest
+  if (project) completeSettings(manifest, project)
   try {
-    parseManifest(isContainer ? withAssumedPort(manifest) : manifest)
+    parseManifest(isContainer ? withAssumedPort(manifest) : manifest, project && options.name)
   } catch (error) {
-    throw invalid('service-manifest', 'manifest.json', `is invalid: ${messageOf(error)}.`, error)
+    throw invalid('service-manifest', project ? undefined : 'manifest.json', `is invalid: ${messageOf(error)}.`, error)
   }
-  return { manifest, detection, hasOwnManifest: raw === found }
+  return { manifest, detection, hasOwnManifest: own === found }
 }
 
 /**
@@ -221,12 +232,12 @@ function originalName(
   raw: Record<string, unknown>,
   name: unknown,
   hasSdkCode: boolean,
-  options: Pick<PackOptions, 'name' | 'isProject'>,
+  options: Pick<PackOptions, 'name' | 'project'>,
 ): unknown {
   if (options.name === undefined) return undefined
   if (raw['name'] === undefined) {
     if (!hasSdkCode && (raw['secrets'] ?? raw['uses']) === undefined) return undefined
-    if (options.isProject) return '.'
+    if (options.project) return '.'
   }
   return options.name === name ? undefined : name
 }

@@ -120,7 +120,7 @@ const REASON = z
 
 const SOURCE_TEXT = z.string().min(1).max(SOURCE_CHARACTERS_MAX).optional()
 /** Where a bundle came from, as reported by the client. It is only recorded, and never affects what runs. */
-const SOURCE = z.object({
+export const SOURCE = z.object({
   package: describe(SOURCE_TEXT, 'Name in package.json, pyproject.toml, Cargo.toml, composer.json or go.mod'),
   remote: describe(SOURCE_TEXT, 'Git remote as `host/path`, without credentials'),
   path: describe(SOURCE_TEXT, 'Folder within the repository, unless it is the root'),

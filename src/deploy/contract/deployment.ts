@@ -66,6 +66,10 @@ export interface DeployRequest extends Internal<typeof schemas.DEPLOY_REQUEST> {
   service: string
   /** Set if the caller may deploy only these services. Such a caller cannot give a service access to anything else. */
   limitedTo?: readonly string[]
+  /** Set with `limitedTo` if the caller has the service's whole project: its secrets, volumes and network, and the secrets that the request stores. */
+  projectLimit?: { project: string; secrets: readonly string[] }
+  /** Whether omitted fields get their defaults instead of keeping their values. */
+  isComplete?: boolean
 }
 
 export type DeployPlan = Internal<typeof schemas.DEPLOY_PLAN>

@@ -11,6 +11,7 @@ import type { Caller, ServiceDefinition } from '../../service/index.ts'
 import { fixedPorts } from '../artifacts/artifact-facts.ts'
 import type { ArtifactDigest } from '../contract/deployment.ts'
 import type { Orchestrator } from '../contract/orchestrator.ts'
+import type { Projects } from '../contract/project.ts'
 import { SecretStore } from '../secrets/secret-store.ts'
 import type { Secrets } from '../contract/secrets.ts'
 import type { ClusterRecovery } from '../contract/recovery.ts'
@@ -22,6 +23,8 @@ import { engineCheck } from './engine-check.ts'
 import { ManagedSecrets } from './managed-secrets.ts'
 import type { OrchestratorArtifacts } from './orchestrator-artifacts.ts'
 import { createOrchestratorService } from './orchestrator-service.ts'
+import { ProjectStore } from './projects/project-store.ts'
+import { StoredProjects } from './projects/stored-projects.ts'
 import { Reconciler } from './reconciler.ts'
 import { RetainedBundles } from './retained-versions.ts'
 import { secretsForNode } from './secrets-for-node.ts'
@@ -57,6 +60,7 @@ export interface DeployCoordinatorOptions {
 /** Manages all deployments; coordinators only. */
 export interface DeployCoordinator extends Component {
   readonly orchestrator: Orchestrator
+  readonly projects: Projects
   readonly secrets: Secrets
   readonly recovery: ClusterRecovery
   /** Returns a secret's current value for the coordinator's own use, or undefined if it does not exist. */
@@ -113,10 +117,16 @@ export function createDeployCoordinator(
     isReserved,
     versionsKept,
   })
+  const records = new ProjectStore(store)
+  const projects = new StoredProjects(
+    { clock, log, state, secrets: secretStore, artifacts, orchestrator, records },
+    reconciler,
+  )
   let removal: Timer | undefined
   return {
     name: 'orchestrator',
     orchestrator,
+    projects,
     recovery: new PlanRecovery(
       { clock, random, log, calls, verifier, recovery, state, reconciler, artifacts, secrets: secretStore },
       identity,
@@ -137,6 +147,7 @@ export function createDeployCoordinator(
               return withNetwork(ports.length === 0 ? deployment : { ...deployment, ports }, facts?.manifest)
             })
             await secretStore.load()
+            await records.load()
             await callers.load()
           },
           async takeReport(report, startedAtMs) {
@@ -154,12 +165,14 @@ export function createDeployCoordinator(
     retainedBundles: async () => (await retained.all()).kept,
     async start() {
       reconciler.start()
+      projects.start()
       // Wait for the nodes' reports, which reveal whether this coordinator's state is stale. With stale state, the coordinator might remove
       // bundles that the nodes are still running.
       removal = clock.after(OLD_VERSIONS_AFTER_MS, () => void orchestrator.removeOldVersions())
     },
     async stop() {
       removal?.cancel()
+      projects.stop()
       await reconciler.stop()
     },
   }

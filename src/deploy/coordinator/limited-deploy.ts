@@ -2,13 +2,14 @@ import { isLoopback } from '../../base/is-loopback.ts'
 import { ownValue } from '../../base/own-value.ts'
 import { parseUse } from '../../base/uses.ts'
 import type { Manifest } from '../../service/index.ts'
-import type { Deployment, DeployPlan } from '../contract/deployment.ts'
+import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployment.ts'
 import { missingGrants, NO_PERMISSIONS } from '../permissions.ts'
 import { deploymentOf, lastGood, type ServicePlan } from '../plan/index.ts'
 
 export interface LimitContext {
   /** The services that the caller may deploy; undefined if the caller is not limited. */
   limitedTo: readonly string[] | undefined
+  projectLimit?: DeployRequest['projectLimit']
   /** The service's plan before the change. */
   plan: ServicePlan | undefined
   manifestOf: (deployment: Deployment) => Manifest | undefined
@@ -25,15 +26,16 @@ export function limitRefusals(next: Deployment, context: LimitContext): DeployPl
   const actions = new Set([next, ...(fallback ? [fallback] : [])].flatMap((result) => gainedAccess(result, context)))
   return [...actions].map((action) => ({
     code: 'P2P_RPC_ACCESS_DENIED',
-    message: `a token that is limited to ${limitedTo.join(', ')} cannot ${action}: ask an operator to make this change once`,
+    message: `a token that is limited to ${context.projectLimit ? `the project ${context.projectLimit.project}` : limitedTo.join(', ')} cannot ${action}: ask an operator to make this change once`,
   }))
 }
 
-function gainedAccess(result: Deployment, { limitedTo = [], plan, manifestOf }: LimitContext): string[] {
+function gainedAccess(result: Deployment, { limitedTo = [], projectLimit, plan, manifestOf }: LimitContext): string[] {
   const current = plan && deploymentOf(plan)
-  const knownSecrets = Object.values(current?.secrets ?? {})
+  const knownSecrets = [...Object.values(current?.secrets ?? {}), ...(projectLimit?.secrets ?? [])]
+  const prefix = `${projectLimit?.project ?? result.service}/`
   const secrets = Object.values(result.secrets).filter(
-    (name) => !knownSecrets.includes(name) && !name.startsWith(`${result.service}/`),
+    (name) => !knownSecrets.includes(name) && !name.startsWith(prefix),
   )
   const replaced = Object.entries(result.secretVersions ?? {}).filter(
     ([name, version]) => version < (ownValue(current?.secretVersions ?? {}, name) ?? 0),
@@ -47,18 +49,34 @@ function gainedAccess(result: Deployment, { limitedTo = [], plan, manifestOf }: 
     net: true,
     childProcess: true,
   })
+  const hasProject = projectLimit !== undefined && projectLimit.project === result.project
+  // A container of 3.0.0 is in its project's network, but does not name the project.
+  const joins = !hasProject && result.project !== undefined && result.project !== (current?.project ?? current?.network)
+  const mounted = Object.values(current?.volumes ?? {}).map(({ name }) => name)
+  const volumes = Object.values(hasProject ? {} : (result.volumes ?? {})).filter(
+    ({ name, directory }) => !mounted.includes(name) && directory !== result.service,
+  )
   return [
-    ...secrets.map((name) => `use the secret ${name}, whose name does not start with ${result.service}/`),
+    ...(joins ? [`add a service to the project ${result.project}`] : []),
+    ...volumes.map(({ name }) => `mount the volume ${name}`),
+    ...secrets.map((name) => `use the secret ${name}, whose name does not start with ${prefix}`),
     ...replaced.map(([name]) => `restore an earlier value of the secret ${name}`),
     ...uses.map((target) => `use ${target}`),
     ...grants.map((grant) => `grant ${grant}`),
-    ...(result.artifact === current?.artifact ? [] : bundleGains(manifestOf(result), current && manifestOf(current))),
+    ...(result.artifact === current?.artifact
+      ? []
+      : bundleGains(manifestOf(result), current && manifestOf(current), projectLimit?.project)),
   ]
 }
 
-function bundleGains(manifest: Manifest | undefined, before: Manifest | undefined): string[] {
+function bundleGains(
+  manifest: Manifest | undefined,
+  before: Manifest | undefined,
+  project: string | undefined,
+): string[] {
   if (!manifest) return ['use a bundle that the coordinator does not have']
-  const { kind, container: { network, publishOn } = {} } = manifest
+  const { kind, container: { network: requested, publishOn } = {} } = manifest
+  const network = requested?.name === project ? undefined : requested
   const known = before?.container
   const entersNode = (kind === 'inline' || kind === 'thread') && kind !== before?.kind
   const joinsNetwork = network !== undefined && network.name !== known?.network?.name

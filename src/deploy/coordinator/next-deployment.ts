@@ -26,12 +26,13 @@ export interface NextDeployment {
 /** Builds the deployment that results from a request. Omitted fields keep their value, or get the default for a new service. */
 export function nextDeployment(next: NextDeployment): Deployment {
   const { request, base, generation, artifact, version, ports, secretVersions, by, atMs } = next
-  const job = request.job === undefined ? base?.job : request.job
+  const kept = keptFrom(request, base)
+  const job = request.job === undefined ? kept?.job : request.job
   const project = request.project ?? base?.project
   const source = request.source ?? retainedSource(base, artifact)
-  const current = base ?? DEPLOYMENT_DEFAULTS
-  const env = applyChanges(base?.env, request.env)
-  const usesOverrides = applyChanges(base?.usesOverrides, request.uses)
+  const current = kept ?? DEPLOYMENT_DEFAULTS
+  const env = applyChanges(kept?.env, request.env)
+  const usesOverrides = applyChanges(kept?.usesOverrides, request.uses)
   const uses = { ...next.manifestUses, ...usesOverrides }
   return withProcessGeneration(base, {
     service: request.service,
@@ -63,6 +64,11 @@ export function nextDeployment(next: NextDeployment): Deployment {
     atMs,
     reason: request.reason ?? (base ? reasonFor(base, artifact, env) : 'deployed for the first time'),
   })
+}
+
+/** Returns the deployment whose values are kept where the request omits them. */
+export function keptFrom({ isComplete }: DeployRequest, base: Deployment | undefined): Deployment | undefined {
+  return isComplete ? undefined : base
 }
 
 /** A new bundle of unknown origin is taken for the same application, but not for the same commit. */

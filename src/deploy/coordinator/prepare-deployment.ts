@@ -21,7 +21,7 @@ import {
   withEngineLabel,
 } from './container-checks.ts'
 import { limitRefusals } from './limited-deploy.ts'
-import { nextDeployment, applyChanges } from './next-deployment.ts'
+import { applyChanges, keptFrom, nextDeployment } from './next-deployment.ts'
 import { releaseRefusals, releaseRemarks, releaseSettings } from './release-command.ts'
 import { outdatedRefusals, requiredFeatures } from './required-features.ts'
 import { sharedDataRemarks } from './shared-data.ts'
@@ -102,8 +102,14 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
   const refusals = [
     ...(contradiction === undefined ? [] : [{ code: 'P2P_DEPLOY_INVALID', message: contradiction }]),
     ...(input.artifact
-      ? limitRefusals(deployment, { limitedTo: request.limitedTo, plan, manifestOf: input.manifestOf })
+      ? limitRefusals(deployment, {
+          limitedTo: request.limitedTo,
+          projectLimit: request.projectLimit,
+          plan,
+          manifestOf: input.manifestOf,
+        })
       : []),
+    ...ownerRefusals(input, base),
     ...ownRefusals(input, plan, deployment),
     ...configRefusals(input, deployment),
     ...[
@@ -146,11 +152,12 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
 function deploymentFor(input: PreparationInput, base: Deployment | undefined): Deployment {
   const { request, artifact, generation, secretVersion, by, atMs } = input
   const requested = artifact?.manifest
+  const kept = keptFrom(request, base)
   // By default, each secret in the manifest maps to the cluster secret of the same name. The request can override this mapping. A copy
   // made with `--name` gets a prefix, so that a staging copy never receives the secrets of production by accident.
   const prefix = requested?.renamedFrom === undefined ? '' : `${request.service}/`
   const sameNames = Object.fromEntries((requested?.secrets ?? []).map((name) => [name, prefix + name]))
-  const secrets = applyChanges({ ...sameNames, ...retainedSecrets(input, base) }, request.secrets)
+  const secrets = applyChanges({ ...sameNames, ...retainedSecrets(input, kept) }, request.secrets)
   // A secret that is given for a variable replaces the variable's plain value.
   const replaced = Object.keys(applyChanges({}, request.secrets)).filter(
     (name) => requested && isFromSecret(requested, name),
@@ -159,7 +166,7 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
   const dependsOn = request.dependsOn ?? (request.artifact === undefined ? undefined : requested?.dependsOn)
   const names = [...new Set(Object.values(secrets))]
   const changed = nextDeployment({
-    request: { ...(!base && containerDefaults(artifact)), ...request, env, secrets, ...(dependsOn && { dependsOn }) },
+    request: { ...(!kept && containerDefaults(artifact)), ...request, env, secrets, ...(dependsOn && { dependsOn }) },
     base,
     generation,
     artifact: request.artifact ?? base?.artifact ?? '',
@@ -176,7 +183,7 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
   const placement = withEngineLabel(changed.placement, input.artifactBefore, artifact)
   const unnamed = base?.hasUnnamedVolumes && !request.volumes && { hasUnnamedVolumes: true as const }
   const next = withNetwork(
-    { ...changed, placement, ...unnamed, ...releaseSettings(request, base, requested) },
+    { ...changed, placement, ...unnamed, ...releaseSettings(request, kept, requested) },
     requested,
   )
   const requires = requiredFeatures(next, requested)
@@ -185,7 +192,14 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
 
 /** Whether a request only edits variables. Such a request leaves a stopped service stopped. */
 function changesOnlyVariables(request: DeployRequest): boolean {
-  const { service: _service, reason: _reason, force: _force, limitedTo: _limitedTo, ...rest } = request
+  const {
+    service: _service,
+    reason: _reason,
+    force: _force,
+    limitedTo: _limitedTo,
+    projectLimit: _projectLimit,
+    ...rest
+  } = request
   return Object.keys(rest).join() === 'env'
 }
 
@@ -196,6 +210,19 @@ function retainedSecrets({ artifact, artifactBefore }: PreparationInput, base: D
     requested.includes(name) || hasPlaceholder(artifact?.manifest ?? {}, 'secret', name)
   const dropped = (artifactBefore?.manifest.secrets ?? []).filter((name) => !isUsed(name))
   return Object.fromEntries(Object.entries(base?.secrets ?? {}).filter(([name]) => !dropped.includes(name)))
+}
+
+/** A service has at most one owner, and only a deploy of that project may replace its code. */
+function ownerRefusals({ request, artifact }: PreparationInput, base: Deployment | undefined): Refusal[] {
+  if (base?.project === undefined || request.project === base.project) return []
+  // The CLI of 3.0.0 deploys a Compose file without naming the project.
+  const isSameCode =
+    request.artifact === undefined ||
+    request.artifact === base.artifact ||
+    artifact?.manifest.container?.network?.name === base.project
+  if (request.project === undefined && isSameCode) return []
+  const message = `${base.service} belongs to the project ${base.project}: deploy that project to change it, or choose another name`
+  return [{ code: 'P2P_DEPLOY_REFUSED', message, key: 'name' }]
 }
 
 /** Returns the refusals that `force` cannot override. */

@@ -218,13 +218,22 @@ export function rolledBackTo(
   current: Deployment,
   secrets: Pick<SecretStore, 'version'>,
 ): Deployment {
-  const { count, placement, isStopped } = current
+  const { count, placement, isStopped, project } = current
   const secretVersions = secretsOfRollback(earlier, current, secrets)
   const isFormerValue = !isDeepStrictEqual(secretVersions, secretVersionsOf({ secrets: earlier.secrets }, secrets))
   const reason = `rollback to ${named(earlier)}${isFormerValue ? ', with its original secrets' : ''}`
   // The history of release 3.0 does not record the network.
   const network = earlier.network === undefined && earlier.volumes === undefined ? current.network : earlier.network
-  return { ...earlier, ...(network !== undefined && { network }), count, placement, isStopped, secretVersions, reason }
+  return {
+    ...earlier,
+    ...(project !== undefined && { project }),
+    ...(network !== undefined && { network }),
+    count,
+    placement,
+    isStopped,
+    secretVersions,
+    reason,
+  }
 }
 
 /**

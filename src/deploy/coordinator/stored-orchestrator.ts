@@ -25,7 +25,13 @@ import {
 import { groupPlans } from '../plan/move-group.ts'
 import type { RollbackPreview, RollbackRequest } from '../contract/rollback.ts'
 import type { RetainedBundles } from './retained-versions.ts'
-import { type BundleContracts, DeploymentPreview, type DeploymentPreviewNeeds } from './deployment-preview.ts'
+import type { PreparedDeployment } from './prepare-deployment.ts'
+import {
+  type AssumedState,
+  type BundleContracts,
+  DeploymentPreview,
+  type DeploymentPreviewNeeds,
+} from './deployment-preview.ts'
 import type { EngineCheck } from './engine-check.ts'
 import { splitNetworkWarnings } from './container-checks.ts'
 import { PlanSizeLimit } from './plan-size-limit.ts'
@@ -102,26 +108,32 @@ export class StoredOrchestrator implements Orchestrator {
   }
 
   async plan(request: DeployRequest): Promise<DeployPlan> {
-    const contracts = await this.#preview.contractsFor(request)
-    return this.#checkedPlan(request, contracts)
+    return (await this.prepare(request)).preview
+  }
+
+  async prepare(request: DeployRequest, assumed?: AssumedState): Promise<PreparedDeployment> {
+    return this.#checked(request, await this.#preview.contractsFor(request), assumed)
   }
 
   /** Previews a request, and checks the engines of the nodes that would run its containers. */
-  async #checkedPlan(request: DeployRequest, contracts: BundleContracts): Promise<DeployPlan> {
-    const { preview, deployment } = await this.#serialise(async () =>
-      this.#preview.prepare(request, 'a plan', contracts),
-    )
+  async #checked(
+    request: DeployRequest,
+    contracts: BundleContracts,
+    assumed?: AssumedState,
+  ): Promise<PreparedDeployment> {
+    const prepared = await this.#serialise(async () => this.#preview.prepare(request, 'a plan', contracts, assumed))
+    const { preview, deployment } = prepared
     if (preview.refusals.some(({ code }) => code === 'P2P_RPC_ACCESS_DENIED')) {
       await this.#serialise(() => this.#discardUpload(request))
-      return preview
+      return prepared
     }
-    if (!isContainer(deployment) || deployment.isStopped) return preview
+    if (!isContainer(deployment) || deployment.isStopped) return prepared
     const problems = await this.#needs.checkEngines(
       preview.nodes.filter(({ to }) => to > 0).map(({ nodeId }) => nodeId),
     )
-    if (request.force) return { ...preview, warnings: [...preview.warnings, ...problems] }
+    if (request.force) return { deployment, preview: { ...preview, warnings: [...preview.warnings, ...problems] } }
     const refusals = problems.map((message) => ({ code: 'P2P_DEPLOY_REFUSED', message }))
-    return { ...preview, refusals: [...preview.refusals, ...refusals] }
+    return { deployment, preview: { ...preview, refusals: [...preview.refusals, ...refusals] } }
   }
 
   /** Removes the bundle of a request that the caller was not allowed to make, unless a retained version uses it. */
@@ -138,7 +150,7 @@ export class StoredOrchestrator implements Orchestrator {
     const current = state.plan(request.service)
     const requested = artifacts.get(request.artifact ?? (current ? deploymentOf(current).artifact : ''))
     if (requested?.manifest.kind === 'container' || request.limitedTo)
-      refuse(await this.#checkedPlan(request, contracts))
+      refuse((await this.#checked(request, contracts)).preview)
     if (request.artifact !== undefined && artifacts.get(request.artifact)) await artifacts.replicate?.(request.artifact)
     return this.#serialise(async () => {
       const { preview, deployment } = this.#preview.prepare(request, by, contracts)
@@ -160,12 +172,12 @@ export class StoredOrchestrator implements Orchestrator {
     }))
   }
 
-  start(service: string, by: string): Promise<RolloutStatus> {
+  start(service: string, by: string, runsJob = true): Promise<RolloutStatus> {
     const beginning = (): Partial<Deployment> => {
       this.#refuseSecondRun(service)
       return { isStopped: false, reason: 'started' }
     }
-    return this.#vary(service, by, beginning, { runsJob: true })
+    return this.#vary(service, by, beginning, { runsJob })
   }
 
   async stop(service: string, by: string): Promise<void> {

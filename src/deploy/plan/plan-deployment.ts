@@ -204,7 +204,9 @@ function isPositive(value: number): boolean {
 function versionWarnings(before: Deployment | undefined, next: Deployment, { breaking }: Incompatibilities): string[] {
   if (!before) return []
   const warnings: string[] = []
-  if (before.version === next.version && before.artifact !== next.artifact && next.version !== UNVERSIONED) {
+  // A project's deploys are told apart by their commits.
+  const isReused = before.version === next.version && before.artifact !== next.artifact && next.project === undefined
+  if (isReused && next.version !== UNVERSIONED) {
     warnings.push(
       `Version ${next.version} was already deployed with different files. Use a new version number for each change`,
     )

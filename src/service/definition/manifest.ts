@@ -223,6 +223,9 @@ const MANIFEST = z
 
 export type Manifest = z.infer<typeof MANIFEST>
 
+/** The schema of each field, without the checks of how they combine. */
+export const MANIFEST_FIELDS = MANIFEST.shape
+
 /**
  * Known manifest fields. `files` selects what goes into the bundle. An unknown field is accepted unless it looks like a misspelling of a known
  * field.
@@ -274,7 +277,7 @@ export async function readManifest(files: Files, path: string): Promise<Manifest
 export function parseManifest(value: unknown, path = 'manifest.json'): Manifest {
   const checked = MANIFEST.safeParse(value)
   if (checked.success) return checked.data
-  throw manifestError(path, checked.error.issues.map((issue) => issueText(issue, value)).join('; '))
+  throw manifestError(path, checked.error.issues.map((issue) => manifestIssueText(issue, value)).join('; '))
 }
 
 /**
@@ -417,7 +420,8 @@ export function manifestNotes(manifest: Manifest): string[] {
   ]
 }
 
-function issueText(issue: z.core.$ZodIssue, manifest: unknown): string {
+/** Words a schema's complaint about a manifest, with the path and the fix. */
+export function manifestIssueText(issue: z.core.$ZodIssue, manifest: unknown): string {
   const path = issue.path.map(String).join('.')
   const at = path === '' ? '' : `${path}: `
   if (issue.code === 'invalid_type') {

@@ -130,6 +130,8 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
         'hosts',
         'certificates',
         'deployments',
+        'projects',
+        'projects/{project}',
       ].map((path) => `GET /api/${path}`),
       ...['', '/history', '/rollout', '/rollout/events'].map((path) => `GET /api/deployments/{service}${path}`),
       ...['metrics', 'full-data', 'history/{node}', 'services/{service}/history', 'hosts/{host}/history', 'stats'].map(
@@ -206,6 +208,8 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       'PUT /api/deployments/{service}',
       'GET /api/deployments/{service}/rollback',
       'POST /api/deployments/{service}/rollback',
+      'POST /api/projects/{project}/plan',
+      'PUT /api/projects/{project}',
       'PUT /api/hosts',
       'POST /api/hosts/{host}/plan',
     ],
@@ -256,7 +260,11 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
     ADMINS,
     ['POST /api/data/{service}/{id}/restore', 'DELETE /api/data/{service}/{id}'],
   ],
-  ['read variables and configuration', OPERATORS, ['GET /api/deployments/{service}/env', 'system/get_config']],
+  [
+    'read variables and configuration',
+    OPERATORS,
+    ['GET /api/deployments/{service}/env', 'GET /api/projects/{project}/definitions', 'system/get_config'],
+  ],
   ['list secrets', OPERATORS, ['GET /api/secrets']],
   ['set a secret that a service uses', OPERATORS, ['PUT /api/secrets/{name}']],
   ['retry or drop tasks', OPERATORS, ['system/retry_tasks', 'system/drop_tasks']],
@@ -284,7 +292,11 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
     ],
   ],
 
-  ['remove a service', ADMINS, ['DELETE /api/deployments/{service}', 'orchestrator/uninstall_service']],
+  [
+    'remove a service',
+    ADMINS,
+    ['DELETE /api/deployments/{service}', 'DELETE /api/projects/{project}', 'orchestrator/uninstall_service'],
+  ],
   [
     "export or replace a service's data",
     ADMINS,

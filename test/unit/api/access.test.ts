@@ -8,7 +8,14 @@ import { StubAudit } from './support/stub-audit.ts'
 import { StubDashboard } from './support/stub-dashboard.ts'
 import { StubGatewayAdmin } from './support/stub-gateways.ts'
 import { jsonBody, nodeConnection, type StubNode, startStubNode, strangerConnection } from './support/stub-node.ts'
-import { DIGEST, StubDeployments, StubRecovery, StubSecrets, StubUploads } from './support/stub-deployments.ts'
+import {
+  DIGEST,
+  StubDeployments,
+  stubProjects,
+  StubRecovery,
+  StubSecrets,
+  StubUploads,
+} from './support/stub-deployments.ts'
 import { stubInstaller } from './support/stub-installer.ts'
 import { StubAlerts } from './support/stub-alerts.ts'
 import { stubTimeline, stubWhy } from './support/stub-timeline.ts'
@@ -34,6 +41,7 @@ function startCoordinator(): Promise<StubNode> {
     alerts: new StubAlerts(),
     dashboard: new StubDashboard(),
     deployments: new StubDeployments(),
+    projects: stubProjects,
     artifacts: new StubUploads(),
     secrets: new StubSecrets(),
     recovery: new StubRecovery(),
@@ -47,6 +55,8 @@ const signed = (path: string): (() => { path: string; init: RequestInit }) => {
   const init = { method: 'POST', headers: { 'content-type': 'application/jose+json' }, body: '{}' }
   return () => ({ path, init })
 }
+
+const PROJECT = { services: [{ service: 'shop-web', request: { artifact: DIGEST } }] }
 
 /** A valid request for each route, and its expected status. The type ensures that no route is missing. */
 const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: RequestInit; status?: number }> = {
@@ -276,6 +286,12 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
   'GET /api/coordinators': () => ({ path: '/api/coordinators' }),
   'POST /api/coordinators/add': () => ({ path: '/api/coordinators/add', init: jsonBody({ nodes: ['w1', 'w2'] }) }),
   'POST /api/coordinators/remove': () => ({ path: '/api/coordinators/remove', init: jsonBody({ nodes: ['w1'] }) }),
+  'GET /api/projects': () => ({ path: '/api/projects' }),
+  'GET /api/projects/{project}': () => ({ path: '/api/projects/shop' }),
+  'GET /api/projects/{project}/definitions': () => ({ path: '/api/projects/shop/definitions' }),
+  'POST /api/projects/{project}/plan': () => ({ path: '/api/projects/shop/plan', init: jsonBody(PROJECT) }),
+  'PUT /api/projects/{project}': () => ({ path: '/api/projects/shop', init: jsonBody(PROJECT, 'PUT'), status: 202 }),
+  'DELETE /api/projects/{project}': () => ({ path: '/api/projects/shop', init: { method: 'DELETE' }, status: 204 }),
   'GET /api/recovery': () => ({ path: '/api/recovery' }),
   'POST /api/recovery/confirm': () => ({ path: '/api/recovery/confirm', init: jsonBody({ services: 'backup' }) }),
   'GET /api/secrets': () => ({ path: '/api/secrets' }),

@@ -47,10 +47,26 @@ export function expandScript(folder: string, line: string, depth = 0): string {
 /** Returns the Procfile's `web` process, or undefined if it has none. */
 export function procfileApp(folder: string): LookupResult {
   const declared = procfileOf(folder).get('web')
-  if (declared === undefined) return undefined
+  return declared === undefined ? undefined : programOfLine(folder, declared, PROCFILE)
+}
+
+interface LineOptions {
+  /** Names the line in messages. */
+  origin: string
+  /** Whether the program gets a port. */
+  listens: boolean
+  /** Protects the parts of a shell line that only look like placeholders. */
+  escape: (line: string) => string
+}
+
+const PROCFILE: LineOptions = { origin: `Its Procfile's "web" line`, listens: true, escape: escapePlaceholders }
+
+/** Returns how to run a command line. A plain command runs without a shell. */
+export function programOfLine(folder: string, declared: string, options: LineOptions): NonNullable<LookupResult> {
+  const { origin, listens } = options
   const line = expandScript(folder, declared)
-  if (/\bhttp\.server\b/.test(line)) {
-    const first = `Its Procfile's "web" line runs http.server, which would publish the whole folder. To do that, put {"web":{"files":"."}} in manifest.json`
+  if (options === PROCFILE && /\bhttp\.server\b/.test(line)) {
+    const first = `${origin} runs http.server, which would publish the whole folder. To do that, put {"web":{"files":"."}} in manifest.json`
     return { name: NAME, first }
   }
   const { command, args: written, env } = parseCommand(line)
@@ -59,17 +75,17 @@ export function procfileApp(folder: string): LookupResult {
     return phpServer(last?.replace(/\/$/, '') ?? '.', WHY)
   }
   const isOwn = command.includes('/') && has(folder, command)
-  if (!isOwn && !SERVERS.test(command)) return shellApp(folder, line)
+  if (!isOwn && !SERVERS.test(command)) return shellApp(folder, line, options)
   const missing = written.find((word) => /^[^-/][^:]*\.(jar|py|[cm]?js)$/.test(word) && !has(folder, word))
   if (missing !== undefined) {
-    const first = `Its Procfile's "web" line needs ${missing}, which does not exist. Build the app or correct the line`
+    const first = `${origin} needs ${missing}, which does not exist. Build the app or correct the line`
     return { name: NAME, first }
   }
   // Only the gateway should be able to reach the app. Otherwise the gateway's sign-in could be bypassed.
   const args = written.map((word) =>
     word.replace(/(^|=)(0\.0\.0\.0(?=:|$)|(?=:\{port\}))/, (_, before: string) => `${before}127.0.0.1`),
   )
-  const hasOption = (option: RegExp): boolean => args.some((word) => option.test(word))
+  const hasOption = (option: RegExp): boolean => !listens || args.some((word) => option.test(word))
   if (command === 'gunicorn' && !hasOption(/^(-b|--bind)/)) args.unshift('--bind', '127.0.0.1:{port}')
   if (/^(uvicorn|flask)$/.test(command) && !hasOption(/^(-p|--port)/)) args.push('--port', '{port}')
   if (command === 'streamlit' && !hasOption(/^--server\.port/)) args.push('--server.port', '{port}')
@@ -83,16 +99,16 @@ export function procfileApp(folder: string): LookupResult {
 }
 
 /** Runs a line in a shell. Like a plain command, it is adjusted to listen only on the loopback address, and on the port that it is given. */
-function shellApp(folder: string, written: string): KnownProgram {
+function shellApp(folder: string, written: string, { listens, escape }: LineOptions): KnownProgram {
   const line = withPython3(written)
     .replaceAll(/(?<=[\s="']|:\/\/)(0\.0\.0\.0(?![\w./])|(?=:\$\{?PORT\b))/g, '127.0.0.1')
     .replaceAll(/(?<=^|[\s(/])gunicorn(?=\s)(?![^;&|]*\s(-b|--bind))/g, 'gunicorn --bind 127.0.0.1:$$PORT')
   const env = {
     ...(has(folder, 'package.json') && NODE_ENV),
-    ...(/\buvicorn\b/.test(line) && { UVICORN_PORT: '{port}' }),
-    ...(/\bflask\b/.test(line) && { FLASK_RUN_PORT: '{port}' }),
-    ...(/\bstreamlit\b/.test(line) && { STREAMLIT_SERVER_PORT: '{port}' }),
+    ...(listens && /\buvicorn\b/.test(line) && { UVICORN_PORT: '{port}' }),
+    ...(listens && /\bflask\b/.test(line) && { FLASK_RUN_PORT: '{port}' }),
+    ...(listens && /\bstreamlit\b/.test(line) && { STREAMLIT_SERVER_PORT: '{port}' }),
   }
   // A Procfile is written for a POSIX shell, whichever system deploys it.
-  return { name: NAME, why: WHY, line, exec: { ...shellCommand(escapePlaceholders(line), 'linux'), env } }
+  return { name: NAME, why: WHY, line, exec: { ...shellCommand(escape(line), 'linux'), env } }
 }

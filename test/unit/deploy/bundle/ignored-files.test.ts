@@ -4,9 +4,12 @@ import { chmodSync, rmSync, utimesSync } from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { packBundle, type PackOptions } from '../../../../src/deploy/bundle/pack-bundle.ts'
+import { NO_PERMISSIONS } from '../../../../src/deploy/index.ts'
 import { commitFolder, runGit } from '../../../support/git-repository.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 import { writeFolder } from './support.ts'
+
+const project = { manifest: {}, listens: true, hasHosts: true, permissions: NO_PERMISSIONS, volumes: [] }
 
 const COMMITTED = {
   '.gitignore': 'node_modules\ndist/\n*.sql\n!schema.sql\n*.key\nuploads/\n*.css\nserver\n',
@@ -46,18 +49,18 @@ test('a lone service keeps the files that git ignores, with a warning that "file
 
 test('a project leaves them out, unless they are built, needed or listed', async (t) => {
   const { folder, pack } = await checkout(t)
-  const { packed, leftOut, paths } = await pack({ isProject: true })
+  const { packed, leftOut, paths } = await pack({ project })
   assert.deepEqual([packed, leftOut], [Object.keys(BUILT), ['config/master.key', 'dump.sql', 'public/uploads']])
   assert.ok(paths.includes('schema.sql'))
   await writeFolder(folder, { 'manifest.json': '{"files":[".","dump.sql"]}', 'dist/data.sql': '' })
-  assert.deepEqual((await pack({ isProject: true })).packed, [...Object.keys(BUILT), 'dump.sql'])
-  assert.deepEqual((await pack({ isProject: true }, join(folder, 'dist'))).paths, ['data.sql', 'index.html'])
+  assert.deepEqual((await pack({ project })).packed, [...Object.keys(BUILT), 'dump.sql'])
+  assert.deepEqual((await pack({ project }, join(folder, 'dist'))).paths, ['data.sql', 'index.html'])
 })
 
 test('warns if git cannot list them', async (t) => {
   const { folder, pack } = await checkout(t)
   await writeFolder(folder, { '.git/index': 'corrupt' })
-  assert.match((await pack({ isProject: true })).notes, /Warning: any files that git ignores are packed/)
+  assert.match((await pack({ project })).notes, /Warning: any files that git ignores are packed/)
 })
 
 test("a commit gives the same bundle whatever the checkout's name, times, modes and local files", async (t) => {
@@ -68,7 +71,7 @@ test("a commit gives the same bundle whatever the checkout's name, times, modes 
     await writeFolder(other, BUILT)
     chmodSync(join(other, 'schema.sql'), 0o600)
     utimesSync(join(other, 'schema.sql'), 1, 1)
-    const options = { name: 'shop', isProject: true }
+    const options = { name: 'shop', project }
     const { digest } = await pack(options)
     assert.equal((await pack(options, other)).digest, digest)
     rmSync(join(other, '.git'), { recursive: true })

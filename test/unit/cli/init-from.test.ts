@@ -2,11 +2,16 @@ import assert from 'node:assert/strict'
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { parse } from 'yaml'
+import { parseProjectFile } from '../../../src/cli/deploy/project/project-file.ts'
 import { writeFolder } from '../deploy/bundle/support.ts'
 import { fakeUser } from './fake-context.ts'
 
 const APP = { path: '.', grant: ['net'] }
+
+function parse(text: string): object {
+  const { name, services } = parseProjectFile(text, 'p2p.yaml')
+  return { name, services }
+}
 
 async function init(t: TestContext, files: Record<string, string>, ...words: string[]) {
   const user = fakeUser(t)

@@ -1,11 +1,11 @@
 import { shellCommand } from '../../../platform/os/index.ts'
 import { escapePlaceholders } from '../../../service/index.ts'
 import { readPackageJson } from '../installed-packages.ts'
-import { NODE_ENV } from './node-apps.ts'
+import { isPackageCommand, NODE_ENV, withoutNodemon } from './node-apps.ts'
 import { phpServer } from './php-site.ts'
 import { has, type KnownProgram, type LookupResult, parseCommand, text } from './project.ts'
 
-/** Programs expected to be installed on the machine. A shell finds any other, including the commands of npm packages. */
+/** Programs expected to be installed on the machine. Any other is left to a shell to find. */
 const SERVERS =
   /^(gunicorn|uvicorn|hypercorn|daphne|waitress-serve|streamlit|flask|python3?|node|bundle|ruby|puma|java|php)$/
 const NAME = 'a web app'
@@ -64,7 +64,7 @@ const PROCFILE: LineOptions = { origin: `Its Procfile's "web" line`, listens: tr
 /** Returns how to run a command line. A plain command runs without a shell. */
 export function programOfLine(folder: string, declared: string, options: LineOptions): NonNullable<LookupResult> {
   const { origin, listens } = options
-  const line = expandScript(folder, declared)
+  const line = withoutNodemon(expandScript(folder, declared))
   if (options === PROCFILE && /\bhttp\.server\b/.test(line)) {
     const first = `${origin} runs http.server, which would publish the whole folder. To do that, put {"web":{"files":"."}} in manifest.json`
     return { name: NAME, first }
@@ -75,16 +75,21 @@ export function programOfLine(folder: string, declared: string, options: LineOpt
     return phpServer(last?.replace(/\/$/, '') ?? '.', WHY)
   }
   const isOwn = command.includes('/') && has(folder, command)
+  if (!SERVERS.test(command) && isPackageCommand(folder, command)) {
+    const exec = {
+      command: `./node_modules/.bin/${command}`,
+      args: written.map(onLoopback),
+      env: { ...NODE_ENV, ...env },
+    }
+    return { name: NAME, why: WHY, exec }
+  }
   if (!isOwn && !SERVERS.test(command)) return shellApp(folder, line, options)
   const missing = written.find((word) => /^[^-/][^:]*\.(jar|py|[cm]?js)$/.test(word) && !has(folder, word))
   if (missing !== undefined) {
     const first = `${origin} needs ${missing}, which does not exist. Build the app or correct the line`
     return { name: NAME, first }
   }
-  // Only the gateway should be able to reach the app. Otherwise the gateway's sign-in could be bypassed.
-  const args = written.map((word) =>
-    word.replace(/(^|=)(0\.0\.0\.0(?=:|$)|(?=:\{port\}))/, (_, before: string) => `${before}127.0.0.1`),
-  )
+  const args = written.map(onLoopback)
   const hasOption = (option: RegExp): boolean => !listens || args.some((word) => option.test(word))
   if (command === 'gunicorn' && !hasOption(/^(-b|--bind)/)) args.unshift('--bind', '127.0.0.1:{port}')
   if (/^(uvicorn|flask)$/.test(command) && !hasOption(/^(-p|--port)/)) args.push('--port', '{port}')
@@ -96,6 +101,11 @@ export function programOfLine(folder: string, declared: string, options: LineOpt
   }
   const jar = command === 'java' ? args.find((word) => word.endsWith('.jar')) : undefined
   return { name: NAME, why: WHY, exec, ...(jar !== undefined && { files: [jar] }) }
+}
+
+/** Only the gateway should be able to reach the app. Otherwise the gateway's sign-in could be bypassed. */
+function onLoopback(word: string): string {
+  return word.replace(/(^|=)(0\.0\.0\.0(?=:|$)|(?=:\{port\}))/, (_, before: string) => `${before}127.0.0.1`)
 }
 
 /** Runs a line in a shell. Like a plain command, it is adjusted to listen only on the loopback address, and on the port that it is given. */

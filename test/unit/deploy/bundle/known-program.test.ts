@@ -105,6 +105,11 @@ test('runs framework projects and their build output without a manifest', async 
       { Procfile: 'web: npm start', 'package.json': SERVE, 'build/handler.js': '' },
       shell('(tool migrate) && (tool dev)'),
     ],
+    [{ Procfile: 'web: npm start', 'package.json': scripts('nodemon app.js'), 'app.js': '' }, 'node app.js'],
+    [
+      { ...KIT, Procfile: 'web: cross-env A=1 tool -H 0.0.0.0', 'package.json': PROJECT },
+      './node_modules/.bin/tool -H 127.0.0.1',
+    ],
     [{ Procfile: 'web: npm run other', 'package.json': SERVE }, shell('npm run other')],
     [{ 'package.json': `\ufeff${scripts('nodemon app.js')}`, 'app.js': '' }, 'node app.js'],
     [{ 'package.json': scripts('node main.js'), 'main.js': EXPRESS }, 'node main.js'],

@@ -39,7 +39,7 @@ export async function mountedFiles(
     for (const path of part.leftOut) selection.leftOut.add(path)
   }
   const paths = [...selection.files.keys()]
-  const empty = sources.find((source) => !paths.some((path) => isIn(path, source)))
+  const empty = sources.find((source) => !seeds.includes(source) && !paths.some((path) => isIn(path, source)))
   if (empty !== undefined) {
     const sentence = 'is mounted into the container, but is missing or empty. For data, use a volume instead.'
     throw bundleError('P2P_BUNDLE_FOLDER_INVALID', 'missing-mount', empty, sentence)

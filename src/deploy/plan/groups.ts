@@ -1,7 +1,6 @@
 import type { Deployment } from '../contract/deployment.ts'
 import { directoriesOf } from '../contract/volumes.ts'
 import type { NodeCapacity } from './node-capacity.ts'
-import type { PlacementInput } from './place.ts'
 import { isEligible, isGone, isPresent } from './plan-node.ts'
 
 /** The sorted members of each service's group. Services that belong to no group are omitted. */
@@ -44,7 +43,7 @@ export interface GroupHome {
 /** Returns the node of a group that has data, or that can stay where it is. @param placed the entries of the group's members */
 export function currentHome(
   members: readonly Deployment[],
-  placed: PlacementInput['placed'],
+  placed: readonly { nodeId: string; data?: string }[],
   capacities: ReadonlyMap<string, NodeCapacity>,
 ): GroupHome | undefined {
   const withData = placed.find(({ data }) => data)

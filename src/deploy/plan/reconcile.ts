@@ -281,7 +281,8 @@ function dataOn(
   }
   if (!report.hasData && !hasVolumes) return []
   const installation = facts.installation(nodeId)
-  return [{ nodeId, instances, ...(installation !== undefined && { installation }) }]
+  const own = hasVolumes && report.hasData && { hasOwnData: true as const }
+  return [{ nodeId, instances, ...(installation !== undefined && { installation }), ...own }]
 }
 
 /** Returns the same plan if nothing has changed, which is the case for most services in most passes. */
@@ -301,7 +302,7 @@ function isSamePlace(a: PlacedInstances, b: PlacedInstances | undefined): boolea
 }
 
 function isSameData(a: DataPlace, b: DataPlace | undefined): boolean {
-  return isSamePlace(a, b) && a.installation === b?.installation && a.isLost === b?.isLost
+  return isSamePlace(a, b) && a.installation === b?.installation && a.isLost === b?.isLost && a.hasOwnData === b?.hasOwnData
 }
 
 function byNodeId(a: PlannedNode, b: PlannedNode): number {

@@ -59,6 +59,8 @@ export interface DataPlace extends PlacedInstances {
   installation?: string
   /** Set if the node was reinstalled and lost the data. The service waits there until a user intervenes. */
   isLost?: true
+  /** Set if a service with volumes also has files in its own data directory. */
+  hasOwnData?: true
 }
 
 export interface PlannedNode extends PlacedInstances {

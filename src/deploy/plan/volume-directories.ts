@@ -15,7 +15,7 @@ export interface DirectoryRecord {
   /** The folders of a Compose service that release 3.0 deployed, which knew no volumes of projects. */
   unnamed?: readonly string[]
   /** Absent until a service that uses the directory has been placed. */
-  place?: Omit<DataPlace, 'instances'>
+  place?: Pick<DataPlace, 'nodeId' | 'installation'>
 }
 
 export interface VolumeRequest {
@@ -80,6 +80,8 @@ export function changedRecords(
     const isPlaced = isMoved || (held?.installation !== undefined && held.installation !== before?.place?.installation)
     const owner = before?.project ?? project
     if (owner === undefined || (added.length === 0 && !isPlaced)) return []
+    // An empty data directory must not tie a later deploy to this node.
+    if (!before && added.length === 0 && mounted.length > 0 && !held?.hasOwnData) return []
     // A service outside the project has only the name in common with the directory.
     if (directory === service && project === undefined && isMoved && deployments.every(({ network }) => !network))
       return []
@@ -129,5 +131,7 @@ export function groupDataOf(
     const plan = members.find(({ service }) => service === directory)
     return (plan?.deployments.flatMap(directoriesOf) ?? [directory]).some((each) => used.includes(each))
   })
-  return { members, directories, place: own?.data || !mounted ? undefined : { ...mounted.place, instances: 1 } }
+  if (own?.data || !mounted) return { members, directories, place: undefined }
+  const { nodeId, installation } = mounted.place
+  return { members, directories, place: { nodeId, instances: 1, ...(installation !== undefined && { installation }) } }
 }

@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs'
 import {
   chmod,
   copyFile,
@@ -102,7 +103,9 @@ export async function volumeFolders(stateDirectory: string, spec: ServiceSpec): 
   for (const [target, name] of Object.entries(volumes)) {
     const path = volumePathOf(stateDirectory, spec, name)
     const { seed, noCopy, readOnly = false, subpath } = volumeOptions[target] ?? {}
-    await ensureVolumeFolder(path, seed === undefined ? undefined : () => seedVolume(spec.folder, seed, path))
+    // A bundle has no empty directories.
+    const hasSeed = seed !== undefined && existsSync(join(spec.folder, seed))
+    await ensureVolumeFolder(path, hasSeed ? () => seedVolume(spec.folder, seed, path) : undefined)
     folders.push({ path, target, isNew: !noCopy && (await isEmpty(path)), readOnly, subpath })
   }
   for (const data of new Set(folders.map(({ path }) => dirname(path))))

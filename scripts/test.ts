@@ -41,7 +41,7 @@ const IN_SANDBOX = [
 ]
 
 /** Tests of the container driver, which otherwise run on Docker. */
-const ON_PODMAN = ['test/e2e/containers.test.ts']
+const ON_PODMAN = ['test/e2e/containers.test.ts', 'test/e2e/container-options.test.ts']
 
 /** Workers for other platforms, in a cluster with a native coordinator. They install their emulators themselves. */
 const UNDER_EMULATION = ['test/platforms/windows.ts', 'test/platforms/arm64.ts']

@@ -29,6 +29,7 @@ export {
   parseStoredManifest,
   programOf,
 } from './definition/manifest.ts'
+export { CONTAINER_OPTIONS, type NetworkSegment, privilegesOf } from './definition/container-options.ts'
 export { type ContainerImage, type ContainerProgram, hostnameOf } from './definition/container.ts'
 export { stopFirstReason } from './definition/update-order.ts'
 export {

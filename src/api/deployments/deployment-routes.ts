@@ -204,6 +204,10 @@ function registerReadRoutes(app: App, needs: RouteNeeds, { api, apiFor }: Access
   })
 }
 
+function adminMark(caller: Principal): { isAdmin?: true } {
+  return caller.kind === 'person' && caller.role === 'admin' ? { isAdmin: true } : {}
+}
+
 function registerDeployRoutes(app: App, needs: RouteNeeds, api: () => Orchestrator): void {
   const requestOf = (service: string, body: z.output<typeof DEPLOY_REQUEST>, caller: Principal): DeployRequest => {
     requireArtifactOrDeployed(api(), service, body)
@@ -211,7 +215,12 @@ function registerDeployRoutes(app: App, needs: RouteNeeds, api: () => Orchestrat
     requireOwnService(account, service)
     const project = account?.projects.find((name) => needs.projects?.get(name)?.services.includes(service))
     const projectLimit = project === undefined ? {} : { projectLimit: { project, secrets: [] } }
-    return { ...toCamelCase(body), service, ...(account && { limitedTo: account.services, ...projectLimit }) }
+    return {
+      ...toCamelCase(body),
+      service,
+      ...(account && { limitedTo: account.services, ...projectLimit }),
+      ...adminMark(caller),
+    }
   }
 
   app.route({
@@ -324,6 +333,7 @@ function registerChangeRoutes(app: App, needs: RouteNeeds, apiFor: (service: str
         generation,
         force: force === 'true',
         limitedTo: limitsFor(service, caller),
+        ...adminMark(caller),
       }),
   })
 
@@ -341,7 +351,11 @@ function registerChangeRoutes(app: App, needs: RouteNeeds, apiFor: (service: str
     handler: async ({ params: { service }, body, caller }, reply) => {
       const deployments = apiFor(service)
       const limitedTo = limitsFor(service, caller)
-      const rollout = await deployments.rollback(service, principalLabel(caller), { ...body, limitedTo })
+      const rollout = await deployments.rollback(service, principalLabel(caller), {
+        ...body,
+        limitedTo,
+        ...adminMark(caller),
+      })
       return reply.code(202).send(toSnakeCase(rollout))
     },
   })

@@ -3,6 +3,7 @@ import { resolve } from 'node:path'
 import { Option } from '@commander-js/extra-typings'
 import type { DeployPlan, DeployRequest } from '../../api/types.ts'
 import { DEPLOYED_SERVICE } from '../../base/bounds.ts'
+import { PRIVILEGE, PRIVILEGE_RULE } from '../../base/privileges.ts'
 import { CliError, messageOf } from '../../base/errors.ts'
 import { isServiceName } from '../../base/service-name.ts'
 import { decodeText } from '../../base/text-encoding.ts'
@@ -17,6 +18,7 @@ export const withDeployment = optionSet((command) =>
   command
     .optionsGroup('Projects:')
     .option('--environment <name>', 'apply this environment of p2p.yaml, as the project NAME-ENVIRONMENT')
+    .option('--merge <file>', 'merge this Compose file over the others (repeatable)', collect)
     .option('--prune', 'remove the services that are no longer in the file; their data is kept')
     .optionsGroup('Placement:')
     .addOption(new Option('--count <number>', 'total number of instances, or "every"').argParser(instanceCount))
@@ -42,7 +44,7 @@ export const withDeployment = optionSet((command) =>
     .option('--unset-secret <name>', 'stop exposing a secret to the service (repeatable)', collect)
     .option(
       '--grant <permissions>',
-      'permissions to grant: net,childProcess,subject,read=PATH,write=PATH or none',
+      'permissions to grant: net,childProcess,subject,read=PATH,write=PATH, a container privilege such as cap=NET_ADMIN, or none',
       collect,
     )
     .optionsGroup('Containers:')
@@ -240,10 +242,11 @@ export function grantedOf(texts: readonly string[]): NonNullable<DeployRequest['
     if (word === 'net') granted.net = true
     else if (word === 'childProcess') granted.child_process = true
     else if (word === 'subject') granted.subject = true
+    else if (PRIVILEGE.test(word)) granted.privileges = [...new Set([...(granted.privileges ?? []), word])]
     else if (kind !== undefined && path !== undefined) granted[kind as 'read' | 'write'].push(path)
     else if (word !== 'none') {
       throw usage(
-        `Invalid --grant "${word}": expected net, childProcess, subject, read=PATH, write=PATH or none. Paths must be absolute`,
+        `Invalid --grant "${word}": expected net, childProcess, subject, read=PATH, write=PATH or none. Paths must be absolute. A container may also get ${PRIVILEGE_RULE}`,
       )
     }
   }

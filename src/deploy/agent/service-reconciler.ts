@@ -187,7 +187,7 @@ export class ServiceReconciler {
       ...(!this.#isFetched && this.#unpacking?.percent !== undefined && { unpackedPercent: this.#unpacking.percent }),
       instances: (state?.instances ?? [])
         .slice(0, DEPLOYED_SERVICE.perNodeMax)
-        .map(({ id, generation, state: currentState, health, restarts, reason, ports }) => ({
+        .map(({ id, generation, state: currentState, health, restarts, reason, ports, isComplete }) => ({
           id,
           generation,
           state: currentState,
@@ -195,6 +195,7 @@ export class ServiceReconciler {
           restarts,
           ...(reason !== undefined && { reason }),
           ...(ports && { ports }),
+          ...(isComplete && { isComplete }),
         })),
       ...(run && { run }),
       ...(this.#failure !== undefined && { failure: this.#failure, failureCause: this.#failureCause }),

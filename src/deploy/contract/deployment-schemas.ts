@@ -1,4 +1,5 @@
 import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { PRIVILEGE, PRIVILEGES_MAX } from '../../base/privileges.ts'
 import { isServiceName } from '../../base/service-name.ts'
 import { z } from 'zod'
 import { DEPLOYED_SERVICE } from '../../base/bounds.ts'
@@ -78,6 +79,10 @@ const GRANTED = z.strictObject({
   /** Whether the service may start programs. */
   child_process: z.boolean(),
   subject: describe(z.boolean().optional(), 'Allows the service to make calls on behalf of a user'),
+  privileges: describe(
+    z.array(z.string().regex(PRIVILEGE)).max(PRIVILEGES_MAX).optional(),
+    'Power over the node for a container, such as `cap=NET_ADMIN`. Only an admin can add one',
+  ),
   /** What the service may read in addition to its own directory. Here and in `write`, directories are recursive. */
   read: describe(PATHS, 'Absolute paths'),
   write: describe(PATHS, 'Absolute paths'),

@@ -70,6 +70,8 @@ export interface DeployRequest extends Internal<typeof schemas.DEPLOY_REQUEST> {
   projectLimit?: { project: string; secrets: readonly string[] }
   /** Whether omitted fields get their defaults instead of keeping their values. */
   isComplete?: boolean
+  /** Whether the caller may grant privileges. */
+  isAdmin?: boolean
 }
 
 export type DeployPlan = Internal<typeof schemas.DEPLOY_PLAN>

@@ -3,13 +3,14 @@ import { ownValue } from '../../base/own-value.ts'
 import { parseUse } from '../../base/uses.ts'
 import type { Manifest } from '../../service/index.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployment.ts'
-import { missingGrants, NO_PERMISSIONS } from '../permissions.ts'
+import { missingGrants, missingPrivileges, NO_PERMISSIONS } from '../permissions.ts'
 import { deploymentOf, lastGood, type ServicePlan } from '../plan/index.ts'
 
 export interface LimitContext {
   /** The services that the caller may deploy; undefined if the caller is not limited. */
   limitedTo: readonly string[] | undefined
   projectLimit?: DeployRequest['projectLimit']
+  isAdmin: boolean | undefined
   /** The service's plan before the change. */
   plan: ServicePlan | undefined
   manifestOf: (deployment: Deployment) => Manifest | undefined
@@ -17,12 +18,21 @@ export interface LimitContext {
 
 /**
  * Authorises the deployment that results from a deploy or a rollback. A limited token may keep whatever the service has now, but may not gain
- * access to another service's secrets or data. That includes the version to which a failed rollout would return.
+ * access to another service's secrets or data. That includes the version to which a failed rollout would return. Only an admin may add a
+ * privilege.
  */
 export function limitRefusals(next: Deployment, context: LimitContext): DeployPlan['refusals'] {
   const { limitedTo, plan } = context
-  if (!limitedTo) return []
   const fallback = plan && lastGood(plan)
+  const held = plan ? deploymentOf(plan).granted : NO_PERMISSIONS
+  const gained = new Set(
+    [next, ...(fallback ? [fallback] : [])].flatMap(({ granted }) => missingPrivileges(granted, held)),
+  )
+  if (gained.size > 0 && !context.isAdmin) {
+    const message = `only an admin can grant ${[...gained].join(', ')}, which gives power over the node: ask an admin to make this change once`
+    return [{ code: 'P2P_RPC_ACCESS_DENIED', message }]
+  }
+  if (!limitedTo) return []
   const actions = new Set([next, ...(fallback ? [fallback] : [])].flatMap((result) => gainedAccess(result, context)))
   return [...actions].map((action) => ({
     code: 'P2P_RPC_ACCESS_DENIED',
@@ -69,13 +79,18 @@ function gainedAccess(result: Deployment, { limitedTo = [], projectLimit, plan, 
   ]
 }
 
+function publicAddresses(manifest: Manifest | undefined): Set<string> {
+  const { publishOn = [], portAddresses = {} } = manifest?.container ?? {}
+  return new Set([publishOn, ...Object.values(portAddresses)].flat().filter((address) => !isLoopback(address)))
+}
+
 function bundleGains(
   manifest: Manifest | undefined,
   before: Manifest | undefined,
   project: string | undefined,
 ): string[] {
   if (!manifest) return ['use a bundle that the coordinator does not have']
-  const { kind, container: { network: requested, publishOn } = {} } = manifest
+  const { kind, container: { network: requested } = {} } = manifest
   const network = requested?.name === project ? undefined : requested
   const known = before?.container
   const entersNode = (kind === 'inline' || kind === 'thread') && kind !== before?.kind
@@ -83,11 +98,11 @@ function bundleGains(
   const aliases = joinsNetwork
     ? []
     : (network?.aliases ?? []).filter((alias) => !known?.network?.aliases?.includes(alias))
-  const publishes = publishOn !== undefined && !isLoopback(publishOn) && publishOn !== known?.publishOn
+  const published = publicAddresses(manifest).difference(publicAddresses(before))
   return [
     ...(joinsNetwork ? [`join the container network ${network.name}`] : []),
     ...aliases.map((alias) => `take the name ${alias} in the container network ${network?.name}`),
-    ...(publishes ? [`publish ports on ${publishOn}`] : []),
+    ...[...published].map((address) => `publish ports on ${address}`),
     ...(entersNode ? [`deploy a service of kind ${kind}, which runs inside the node`] : []),
   ]
 }

@@ -4,7 +4,7 @@ import { undescribedValues } from '../../service/index.ts'
 import { type ArtifactFacts, fixedPorts } from '../artifacts/artifact-facts.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployment.ts'
 import type { ContractOfBundle } from './known-contracts.ts'
-import { missingGrants, NO_PERMISSIONS } from '../permissions.ts'
+import { missingGrants, missingPrivileges, NO_PERMISSIONS, withoutUnusedPrivileges } from '../permissions.ts'
 import { deploymentOf, planDeployment, type PlanNode, type ServicePlan } from '../plan/index.ts'
 import {
   changesWithManifest,
@@ -17,6 +17,7 @@ import {
   containerDefaults,
   engineRefusals,
   hostnameWarnings,
+  interruptedStartWarnings,
   unusedVolumes,
   withEngineLabel,
 } from './container-checks.ts'
@@ -105,6 +106,7 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
       ? limitRefusals(deployment, {
           limitedTo: request.limitedTo,
           projectLimit: request.projectLimit,
+          isAdmin: request.isAdmin,
           plan,
           manifestOf: input.manifestOf,
         })
@@ -134,6 +136,7 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
     ...group.warnings,
     ...shared.warnings,
     ...hostnameWarnings(input.artifactBefore, input.artifact),
+    ...interruptedStartWarnings(plan, input.artifactBefore),
     ...preview.warnings,
     ...unusedOptions(request, deployment, input.artifact?.manifest),
     ...variableWarnings(request, base, next),
@@ -165,8 +168,17 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
   const env = { ...request.env, ...Object.fromEntries(replaced.map((name) => [name, null])) }
   const dependsOn = request.dependsOn ?? (request.artifact === undefined ? undefined : requested?.dependsOn)
   const names = [...new Set(Object.values(secrets))]
+  const offered = request.granted ?? kept?.granted
+  const granted = offered && artifact && withoutUnusedPrivileges(offered, requested?.permissions)
   const changed = nextDeployment({
-    request: { ...(!kept && containerDefaults(artifact)), ...request, env, secrets, ...(dependsOn && { dependsOn }) },
+    request: {
+      ...(!kept && containerDefaults(artifact)),
+      ...request,
+      env,
+      secrets,
+      ...(dependsOn && { dependsOn }),
+      ...(granted && { granted }),
+    },
     base,
     generation,
     artifact: request.artifact ?? base?.artifact ?? '',
@@ -198,6 +210,7 @@ function changesOnlyVariables(request: DeployRequest): boolean {
     force: _force,
     limitedTo: _limitedTo,
     projectLimit: _projectLimit,
+    isAdmin: _isAdmin,
     ...rest
   } = request
   return Object.keys(rest).join() === 'env'
@@ -257,7 +270,8 @@ function ownRefusals(
   const missing = missingGrants(requested, granted)
   if (missing.length > 0) {
     const grant = missingGrants(requested, NO_PERMISSIONS)
-    const message = `its manifest requires permissions that are not granted (${missing.join(', ')}): use --grant ${grant.join(',')}`
+    const who = missingPrivileges(requested, granted).length > 0 ? 'as an admin, ' : ''
+    const message = `${facts?.manifest.container?.compose ? 'it' : 'its manifest'} requires permissions that are not granted (${missing.join(', ')}): ${who}use --grant ${grant.join(',')}`
     found.push({ code: 'P2P_DEPLOY_REFUSED', message, grant })
   }
   if (JSON.stringify(config).length > CONFIG_BYTES_MAX) {

@@ -99,7 +99,7 @@ interface Decision extends Pick<RollbackPreview, 'summary'>, Partial<Pick<Rollba
 function previewOf(
   needs: RollbackNeeds,
   plan: ServicePlan,
-  { limitedTo }: RollbackRequest,
+  { limitedTo, isAdmin }: RollbackRequest,
   { summary, target, result, refusals = [], notes = [] }: Decision,
 ): RollbackPreview {
   const current = deploymentOf(plan)
@@ -111,7 +111,10 @@ function previewOf(
       message: `it would need the secret ${name}, which has been deleted. Run p2p secrets set ${name}, or choose another generation`,
     }))
   // A limited token is not told which secrets of other services exist.
-  const denied = limitRefusals(result, { limitedTo, plan, manifestOf }).map(({ code, message }) => ({ code, message }))
+  const denied = limitRefusals(result, { limitedTo, isAdmin, plan, manifestOf }).map(({ code, message }) => ({
+    code,
+    message,
+  }))
   const changes = diffDeployments(current, result)
   return {
     service: plan.service,

@@ -47,6 +47,7 @@ export function serviceStatus({
     })),
   )
   const running = instances.filter(({ state }) => state === 'running')
+  const complete = ownReports.flatMap(({ report }) => report.instances.filter(({ isComplete }) => isComplete))
   const leaseProblems = ownReports
     .filter(({ report }) => report.waitsForLease)
     .map(
@@ -74,7 +75,7 @@ export function serviceStatus({
     deployment: visibleDeployment(deploymentOf(plan)),
     healthy: running.filter(({ health }) => health === 'healthy').length,
     running: running.length,
-    wanted,
+    wanted: plan.job ? wanted : Math.max(0, wanted - complete.length),
     instances,
     rollout: rolloutStatus(plan),
     problems: reasons.map(({ text }) => text),

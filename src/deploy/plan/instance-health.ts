@@ -20,10 +20,9 @@ export type Health =
 export function healthyCount(report: AssignmentReport | undefined, processGeneration: number | undefined): number {
   if (!report) return 0
   return report.instances.filter(
-    ({ generation, state, health }) =>
+    ({ generation, state, health, isComplete }) =>
       (processGeneration === undefined || generation === processGeneration) &&
-      state === 'running' &&
-      health === 'healthy',
+      (isComplete ?? (state === 'running' && health === 'healthy')),
   ).length
 }
 

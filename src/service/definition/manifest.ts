@@ -1,4 +1,5 @@
 import { didYouMean } from '../../base/did-you-mean.ts'
+import { PRIVILEGE, PRIVILEGE_RULE, PRIVILEGES_MAX } from '../../base/privileges.ts'
 import { USER_ROLES } from '../../base/identity.ts'
 import { isServiceName, SERVICE_KINDS } from '../../base/service-name.ts'
 import { resolve } from 'node:path'
@@ -99,6 +100,10 @@ const PERMISSIONS = z.strictObject({
   childProcess: z.boolean().default(false),
   // This field has no default value, because earlier releases reject any manifest that contains the field.
   subject: z.boolean().optional(),
+  privileges: z
+    .array(z.string().regex(PRIVILEGE, `must be ${PRIVILEGE_RULE}`))
+    .max(PRIVILEGES_MAX)
+    .optional(),
   read: z.array(PATH).max(64).default([]),
   write: z.array(PATH).max(64).default([]),
 })
@@ -297,9 +302,16 @@ export function programOf({ exec, container }: Manifest): ExecProgram | Containe
 
 /** Returns the permissions that a manifest requests, with relative paths resolved against the service's folder. */
 export function requestedPermissions(manifest: Manifest, folder: string): Permissions {
-  const { net, childProcess, subject, read, write } = manifest.permissions ?? PERMISSIONS_NONE
+  const { net, childProcess, subject, privileges, read, write } = manifest.permissions ?? PERMISSIONS_NONE
   const absolute = (paths: readonly string[]): string[] => paths.map((path) => resolve(folder, path))
-  return { net, childProcess, ...(subject && { subject }), read: absolute(read), write: absolute(write) }
+  return {
+    net,
+    childProcess,
+    ...(subject && { subject }),
+    ...(privileges && { privileges }),
+    read: absolute(read),
+    write: absolute(write),
+  }
 }
 
 function checkTogether(manifest: z.infer<typeof MANIFEST>, context: z.RefinementCtx): void {
@@ -315,6 +327,8 @@ function checkTogether(manifest: z.infer<typeof MANIFEST>, context: z.Refinement
   const program = programOf(manifest)
   const section = exec ? 'exec' : 'container'
   if (exec && user?.includes(':')) issue('user', 'must be a user name or a numeric user ID')
+  if (permissions?.privileges?.length && !manifest.container)
+    issue('permissions.privileges', 'applies only to containers')
   if (kind === 'exec' && !exec) issue('exec', 'is missing: kind "exec" needs { "command": … }')
   if (exec && kind !== undefined && kind !== 'exec') issue('kind', `must be "exec" when exec is set, not "${kind}"`)
   if (stopSignal !== undefined && !program)

@@ -82,6 +82,8 @@ export interface InstanceFacts {
   cause?: FailureCause
   /** Last exit code of a program that is not running. */
   exitCode?: number
+  /** Set for a set-up container that has done its work. It counts as healthy. */
+  isComplete?: true
   startedAtMs: number | undefined
   /** Resident memory. Both this field and `cpuPercent` (a percentage of one core) are undefined if the instance has no process of its own. */
   memoryBytes: number | undefined

@@ -12,7 +12,7 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
   ],
   'out-of-memory': [
     'out-of-memory',
-    'Raise limits.memoryMb in manifest.json and redeploy, or look for a memory leak with p2p top.',
+    'Raise limits.memoryMb in manifest.json (mem_limit in a Compose file) and redeploy, or look for a memory leak with p2p top.',
   ],
   limit: [
     'limit',
@@ -20,7 +20,7 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
   ],
   'health-check': [
     'health-check',
-    'Review the health check in manifest.json, and read the logs from that time: p2p logs {service}',
+    'Review the health check in manifest.json or the Compose file, and read the logs from that time: p2p logs {service}',
   ],
   disk: ['disk', 'Free up space, or enlarge the file system that holds state_directory.'],
   certificate: ['certificate', 'Run p2p ca, and search the logs: p2p logs --grep certificate'],

@@ -170,10 +170,12 @@ type GrantedPermissions = DeploymentStatus['deployment']['granted']
 function grantOf(asks: readonly string[]): GrantedPermissions {
   const paths = (kind: string): string[] =>
     asks.filter((ask) => ask.startsWith(`${kind}=`)).map((ask) => ask.slice(kind.length + 1))
+  const privileges = asks.filter((ask) => !/^(net|childProcess|subject)$|^(read|write)=/.test(ask))
   return {
     net: asks.includes('net'),
     child_process: asks.includes('childProcess'),
     ...(asks.includes('subject') && { subject: true }),
+    ...(privileges.length > 0 && { privileges }),
     read: paths('read'),
     write: paths('write'),
   }

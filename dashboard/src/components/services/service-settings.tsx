@@ -99,6 +99,7 @@ function permissionsText(granted: DeploymentStatus['deployment']['granted'] | un
   const words = [
     ...(granted?.net ? ['network'] : []),
     ...(granted?.child_process ? ['child processes'] : []),
+    ...(granted?.privileges ?? []).map(escapeInvisible),
     ...(granted?.read ?? []).map((path) => `read ${escapeInvisible(path)}`),
     ...(granted?.write ?? []).map((path) => `write ${escapeInvisible(path)}`),
   ]

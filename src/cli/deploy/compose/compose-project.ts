@@ -18,10 +18,14 @@ import { asMountError, CREDENTIAL_FIX } from './mount-advice.ts'
 const DEADLINE_MS_MIN = 120_000
 
 /** Reads a Compose file as a project. @throws {CliError} P2P_CLI_USAGE naming everything that is not supported */
-export async function readComposeProject(cli: CliContext, file: string, flags: ProjectFlags): Promise<Project> {
-  refuseServiceFlags(flags, ['host', 'login'], 'a Compose file')
+export async function readComposeProject(
+  cli: CliContext,
+  [file, ...others]: readonly [string, ...string[]],
+  flags: ProjectFlags,
+): Promise<Project> {
+  refuseServiceFlags(flags, ['host', 'login', 'merge'], 'a Compose file')
   const { force: _force, reason: _reason, ...requested } = await deployBody(cli, flags)
-  const found = await readComposeFile(cli, file)
+  const found = await readComposeFile(cli, file, ...others)
   const project = { ...found, name: flags.name ?? found.name }
   const folder = dirname(resolve(cli.workingDirectory, file))
   const { services, notes } = projectServices(file, { project, folder, environment: cli.environment })

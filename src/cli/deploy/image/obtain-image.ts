@@ -1,11 +1,13 @@
 import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
+import { writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { messageOf } from '../../../base/errors.ts'
 import { isDiskFull } from '../../../base/system-errors.ts'
 import { DOCKERFILES } from '../../../deploy/index.ts'
 import type { ContainerProgram } from '../../../service/index.ts'
 import type { CliContext } from '../../context.ts'
+import { buildArguments, isRemoteContext } from './build-arguments.ts'
 import { type EngineCommand, toolFailed } from './engine-command.ts'
 import { SavedArchive, type SavedImage } from './saved-image.ts'
 
@@ -56,35 +58,45 @@ async function build(
   tags: readonly string[],
   request: ImageRequest,
 ): Promise<void> {
-  const { context: written = '.', dockerfile, target, args = {} } = request.container.build ?? {}
-  const context = resolve(request.folder, written)
-  const candidates =
-    dockerfile === undefined ? DOCKERFILES.map((name) => join(context, name)) : [resolve(context, dockerfile)]
-  const file = candidates.find((path) => existsSync(path))
-  if (file === undefined)
-    throw toolFailed(`Cannot build ${request.service}: ${candidates[0]} does not exist. Create it, or name an image`)
-  // Values go through the environment, which other users cannot see, unless that would reconfigure the command itself.
-  const isHidden = ([name, value]: [string, string]): boolean =>
-    (cli.environment[name] ?? value) === value && !/^(DOCKER|BUILD|CONTAINER|LD_|XDG_)|_PROXY$/i.test(name)
+  const { folder, platform, container } = request
+  const { build: settings = {} } = container
+  const { context: written = '.' } = settings
+  const context = isRemoteContext(written) ? written : resolve(folder, written)
+  const file = await dockerfileOf(context, request)
+  const { options, env } = buildArguments(settings, folder, cli.environment)
   const { isOk } = await engine.run(
     [
       'build',
       // Podman's default format has no HEALTHCHECK.
       ...(engine.isPodman ? ['--format=docker'] : []),
-      ...(request.pull ? ['--pull'] : []),
-      `--platform=${request.platform}`,
+      ...(request.pull || settings.pull ? ['--pull'] : []),
+      `--platform=${platform}`,
       `--file=${file}`,
       ...tags.map((tag) => `--tag=${tag}`),
-      ...(target === undefined ? [] : [`--target=${target}`]),
-      ...Object.entries(args).map((pair) => `--build-arg=${isHidden(pair) ? pair[0] : pair.join('=')}`),
+      ...options,
       context,
     ],
-    { isShown: true, env: Object.fromEntries(Object.entries(args).filter(isHidden)) },
+    { isShown: true, env },
   )
   if (!isOk)
     throw toolFailed(
-      `The build of ${file} for ${request.platform} failed; nothing was deployed. Fix the error above and deploy again`,
+      `The build of ${file} for ${platform} failed; nothing was deployed. Fix the error above and deploy again`,
     )
+}
+
+async function dockerfileOf(context: string, { container, service, directory }: ImageRequest): Promise<string> {
+  const { dockerfile, inline } = container.build ?? {}
+  if (inline !== undefined) {
+    const path = join(directory, 'Dockerfile')
+    await writeFile(path, inline)
+    return path
+  }
+  if (isRemoteContext(context)) return dockerfile ?? 'Dockerfile'
+  const candidates =
+    dockerfile === undefined ? DOCKERFILES.map((name) => join(context, name)) : [resolve(context, dockerfile)]
+  const file = candidates.find((path) => existsSync(path))
+  if (file !== undefined) return file
+  throw toolFailed(`Cannot build ${service}: ${candidates[0]} does not exist. Create it, or name an image`)
 }
 
 async function save(engine: EngineCommand, name: string, request: ImageRequest): Promise<SavedImage> {

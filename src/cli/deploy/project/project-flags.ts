@@ -2,7 +2,7 @@ import { CliError } from '../../../base/errors.ts'
 import type { UserRole } from '../../../base/identity.ts'
 import type { PackFlags } from '../check-options.ts'
 
-export type ProjectFlags = PackFlags & { login?: UserRole | 'none' }
+export type ProjectFlags = PackFlags & { merge?: string[]; login?: UserRole | 'none' }
 
 /** The flags that mean something for every kind of project. The others describe a single service. */
 const COMMON_FLAGS = 'name label grant pull platform force reason deadline healthyFor prune detach output url profile'

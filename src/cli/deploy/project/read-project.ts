@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
 import { CliError } from '../../../base/errors.ts'
 import type { CliContext } from '../../context.ts'
+import { findComposeFiles } from '../compose/find-compose-files.ts'
 import { isComposeFile } from '../service-folder.ts'
 import type { ProjectFlags } from './project-flags.ts'
 import type { Project } from './project.ts'
@@ -24,7 +25,10 @@ export async function readProject(
     return (await import('./file-project.ts')).readFileProject(cli, file, flags)
   }
   if (flags.environment !== undefined) throw new CliError('P2P_CLI_USAGE', '--environment requires a p2p.yaml')
-  if (file !== undefined) return (await import('../compose/compose-project.ts')).readComposeProject(cli, file, flags)
+  const [first, ...others] = flags.image === undefined ? await findComposeFiles(cli, target, flags.merge) : []
+  if (first !== undefined)
+    return (await import('../compose/compose-project.ts')).readComposeProject(cli, [first, ...others], flags)
+  if (flags.merge) throw new CliError('P2P_CLI_USAGE', '--merge requires a Compose file')
   if (flags.prune) throw new CliError('P2P_CLI_USAGE', '--prune requires a p2p.yaml or a Compose file')
   return undefined
 }

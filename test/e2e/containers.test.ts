@@ -330,6 +330,27 @@ describe('containers', { skip: NO_ENGINE }, () => {
     await assert.rejects(node.exec('true', { spec }), /is a file or a symbolic link/)
   })
 
+  test('seeds a shared volume once, and mounts it read-only or in part', async (t) => {
+    const node = await start(t)
+    const volumes = { files: { name: 'files', directory: 'gone', folder: 'www' } }
+    const run = async (line: string, options: object) => {
+      const container = { volumes: { '/v': 'files' }, volumeOptions: { '/v': options } }
+      const { stdout, stderr } = await node.exec(line, {
+        spec: node.specOf(image, { user: '1000', container }, { volumes }),
+      })
+      return `${stdout}${stderr}`
+    }
+    assert.equal(
+      await run('cd /v; cat index.html; echo new >index.html; mkdir a; touch a/b', { seed: 'site' }),
+      'mounted',
+    )
+    assert.match(await run('cat /v/index.html; touch /v/c', { seed: 'site', readOnly: true }), /^new\n.*Read-only/)
+    assert.ok(existsSync(join(dataDirectoryOf(node.state, 'gone'), 'www/a/b')))
+    const { isPodman, prefix } = await node.engine.client.version()
+    if (isPodman || prefix !== '/v1.45') await assert.rejects(run('ls /v', { subpath: 'a' }), /Use Docker 26 or later/)
+    else assert.equal(await run('ls /v', { subpath: 'a' }), 'b\n')
+  })
+
   test('has room for 100 networks, and removes those that are unused', async (t) => {
     const node = await start(t)
     const inProject = (name: string) => node.specOf(image, { container: { network: { name } } })

@@ -25,15 +25,6 @@ export function engineRefusals(requested: PlacementRule | undefined, next: Artif
   return [`the image is for ${next.image.platform}, but the label requires ${label}: use --platform ${label}`]
 }
 
-/** Describes each volume of the running version whose data the next version would no longer see. */
-export function unusedVolumes(before: ArtifactFacts | undefined, next: ArtifactFacts | undefined): string[] {
-  if (!next || before?.manifest.data === 'ephemeral') return []
-  const used = Object.values(next.manifest.container?.volumes ?? {})
-  return Object.entries(before?.manifest.container?.volumes ?? {})
-    .filter(([, folder]) => !used.includes(folder))
-    .map(([path, folder]) => `volume ${folder}, which is now mounted at ${path}`)
-}
-
 /** Warns that a database which was stopped during its first import will skip the rest, and look healthy. */
 export function interruptedStartWarnings(plan: ServicePlan | undefined, before: ArtifactFacts | undefined): string[] {
   if (!plan || !isKeptStopped(plan.rollout) || Object.keys(before?.manifest.container?.volumes ?? {}).length === 0)

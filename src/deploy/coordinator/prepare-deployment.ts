@@ -18,7 +18,6 @@ import {
   engineRefusals,
   hostnameWarnings,
   interruptedStartWarnings,
-  unusedVolumes,
   withEngineLabel,
 } from './container-checks.ts'
 import { limitRefusals } from './limited-deploy.ts'
@@ -29,7 +28,14 @@ import { sharedDataRemarks } from './shared-data.ts'
 import { singletonRefusal } from './singleton-refusal.ts'
 import { hasPlaceholder, unusedOptions } from './unused-options.ts'
 import { brokenUses, type UseContext, useRefusals, useWarnings } from './use-checks.ts'
-import { checkGroup, type VolumeContext, volumeRefusals, volumesFor, withNetwork } from './volume-checks.ts'
+import {
+  abandonedVolumes,
+  checkGroup,
+  type VolumeContext,
+  volumeRefusals,
+  volumesFor,
+  withNetwork,
+} from './volume-checks.ts'
 
 export interface PreparationInput {
   request: DeployRequest
@@ -94,7 +100,7 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
     callersOf: (method) => runningCallers(input, method),
     force,
   })
-  const unused = unusedVolumes(input.artifactBefore, input.artifact).map(
+  const unused = (input.artifact ? abandonedVolumes(before, next, plans) : []).map(
     (volume) =>
       `the new version would not use the data of ${volume}: mount a volume of that name ("container.volumes" in manifest.json, or "volumes" in a Compose file)`,
   )

@@ -7,12 +7,13 @@ import type { RollbackPreview, RollbackRequest } from '../contract/rollback.ts'
 import { missingGrants } from '../permissions.ts'
 import { cancelChange, deploymentOf, diffDeployments, type ServicePlan } from '../plan/index.ts'
 import type { SecretStore } from '../secrets/secret-store.ts'
-import { unusedVolumes, withEngineLabel } from './container-checks.ts'
+import { withEngineLabel } from './container-checks.ts'
 import type { DeploymentPreviewNeeds } from './deployment-preview.ts'
 import { limitRefusals } from './limited-deploy.ts'
 import { isSameApartFromSecretValues } from './next-deployment.ts'
 import { lastOtherVersion } from './retained-versions.ts'
 import { brokenUses, useRefusals } from './use-checks.ts'
+import { abandonedVolumes } from './volume-checks.ts'
 
 interface RollbackNeeds extends DeploymentPreviewNeeds {
   /** Number of versions of each service for which the bundle is retained. */
@@ -144,7 +145,8 @@ function targetRefusals(
   const manifestOf = ({ artifact }: Deployment) => artifacts.get(artifact)?.manifest
   const context = { plans: state.plans(), nodes: reconciler.planNodes(), manifestOf }
   const messages = [...(target.uses ? useRefusals(target, context) : []), ...brokenUses(target, context)]
-  const unused = force ? [] : unusedVolumes(artifacts.get(current.artifact), bundle)
+  const described = (deployment: Deployment) => ({ deployment, manifest: manifestOf(deployment) ?? {} })
+  const unused = force || !bundle ? [] : abandonedVolumes(described(current), described(target), context.plans)
   if (unused.length > 0) {
     messages.push(
       `${named(target)} would not use the data of ${unused.join(' or ')}. To roll back anyway, use p2p rollback --force; the data stays on the node`,

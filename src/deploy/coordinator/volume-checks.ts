@@ -1,3 +1,4 @@
+import { ownValue } from '../../base/own-value.ts'
 import type { Manifest } from '../../service/index.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployment.ts'
 import { deploymentOf, type PlanNode, type ServicePlan } from '../plan/index.ts'
@@ -25,10 +26,14 @@ export interface VolumeContext {
  */
 export function withNetwork(deployment: Deployment, manifest: Manifest | undefined): Deployment {
   const { service, project, placement } = deployment
-  const name = manifest?.container?.network?.name
-  if (name === undefined || deployment.network !== undefined) return deployment
-  if (project !== undefined) return { ...deployment, network: project }
-  const isCompose = placement.labels['node'] !== undefined && service.startsWith(`${name}-`)
+  const { network, hostNamespaces, mounts = {} } = manifest?.container ?? {}
+  const name = network?.name
+  // Containers also meet in the node's own network, and in its folders.
+  const usesNode =
+    hostNamespaces?.includes('network') === true || Object.values(mounts).some((path) => path.startsWith('/'))
+  if (deployment.network !== undefined) return deployment
+  if (project !== undefined) return name !== undefined || usesNode ? { ...deployment, network: project } : deployment
+  const isCompose = name !== undefined && placement.labels['node'] !== undefined && service.startsWith(`${name}-`)
   return isCompose ? { ...deployment, network: name, hasUnnamedVolumes: true } : deployment
 }
 
@@ -108,6 +113,32 @@ export function volumeRefusals(
   return refusals
 }
 
+/** Describes each volume of the running container whose data neither the next version nor another service would see. */
+export function abandonedVolumes(
+  before: DescribedDeployment | undefined,
+  next: DescribedDeployment,
+  plans: readonly ServicePlan[],
+): string[] {
+  if (!before || before.manifest.data === 'ephemeral') return []
+  const placeOf = ({ service, volumes = {} }: Deployment, name: string): string => {
+    const { directory = service, folder = name } = ownValue(volumes, name) ?? {}
+    return `${directory}/${folder}`
+  }
+  const others = plans.filter(({ service }) => service !== next.deployment.service).map((plan) => deploymentOf(plan))
+  const used = new Set([
+    ...Object.values(next.manifest.container?.volumes ?? {}).map((name) => placeOf(next.deployment, name)),
+    ...[next.deployment, ...others].flatMap((each) =>
+      Object.keys(each.volumes ?? {}).map((name) => placeOf(each, name)),
+    ),
+  ])
+  return Object.entries(before.manifest.container?.volumes ?? {})
+    .filter(([, name]) => !used.has(placeOf(before.deployment, name)))
+    .map(
+      ([path, name]) =>
+        `volume ${ownValue(before.deployment.volumes ?? {}, name)?.name ?? name}, which is now mounted at ${path}`,
+    )
+}
+
 /** Where a deployment has to run because of its group's data, and why it cannot. */
 export interface GroupCheck {
   place: DataPlace | undefined
@@ -128,6 +159,9 @@ export function checkGroup(
   )
   if (moving) return refuse('P2P_DEPLOY_BUSY', `${moving.service} is being moved: wait for the move to finish`)
   if (directories.size > 1) {
+    const others = records.filter((each) => each.directory !== next.service || Object.keys(each.volumes).length > 0)
+    // What a removed service left in its own data directory stays there, as a copy.
+    if (force && others.length < records.length) return checkGroup(next, { plans, nodes, directories: others }, force)
     const where = [...directories].map(([nodeId, names]) => `${names.join(', ')} on ${nodeId}`).join(', and of ')
     return refuse(
       'P2P_DEPLOY_REFUSED',

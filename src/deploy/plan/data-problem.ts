@@ -12,6 +12,11 @@ export function isPinnedToData({ count, job, volumes }: Deployment): boolean {
   return volumes !== undefined || (count !== 'every' && job === undefined)
 }
 
+/** Whether a container of a project may keep files in a folder of its node. No move copies those. */
+export function usesNodeFolders({ network, granted }: Deployment): boolean {
+  return network !== undefined && granted.read.length + granted.write.length > 0
+}
+
 /** Explains why a service does not start on a reinstalled node, and how to fix it. */
 export function lostData(service: string, nodeId: NodeId, directory = service): DataProblem {
   return {
@@ -63,7 +68,12 @@ export function dataProblemOf(
   const text = `${service} stays on ${nodeId}, which ${why}, because its data is there`
   const companions = members?.map((member) => member.service).filter((name) => name !== service) ?? []
   const remedy = `run ${move} to move it with its data${companions.length > 0 ? `, together with ${companions.join(', ')}` : ''}`
-  return { nodeId, text, remedy, ...(members && other && { moveTo: other.node.nodeId }) }
+  return {
+    nodeId,
+    text,
+    remedy,
+    ...(members && other && !members.some(usesNodeFolders) && { moveTo: other.node.nodeId }),
+  }
 }
 
 /** Whether the service would fit on the given node after leaving its current node. The two nodes may be on the same machine and share ports. */

@@ -1,6 +1,7 @@
 import type { NodeId } from '../../base/identity.ts'
 import type { AssignmentReport, PlanReport } from '../model.ts'
 import { releaseNode } from './command-node.ts'
+import { usesNodeFolders } from './data-problem.ts'
 import { type Presence, unmetDependency } from './dependencies.ts'
 import { handOver } from './hand-over.ts'
 import { healthyCount } from './instance-health.ts'
@@ -239,9 +240,14 @@ function jobPass(before: ServicePlan, at: Place, facts: NodeFacts, elapsedMs: nu
   return { plan: withNodes({ ...before, job }, nodes.sort(byNodeId)), nextMs: step.nextMs }
 }
 
+function hasVolumesOrFolders(plan: ServicePlan): boolean {
+  const deployment = deploymentOf(plan)
+  return deployment.volumes !== undefined || usesNodeFolders(deployment)
+}
+
 /** Pins a service with volumes as soon as a node is told to run it or its release command, because either may write to them. */
 function withVolumePlace(plan: ServicePlan, at: Place, facts: NodeFacts): ServicePlan {
-  if (plan.data || !deploymentOf(plan).volumes) return plan
+  if (plan.data || !hasVolumesOrFolders(plan)) return plan
   const [[nodeId = plan.rollout.release?.nodeId, instances = 1] = []] = at.nodes
   const isUsed = plan.rollout.release?.nodeId === nodeId || plan.nodes.some((node) => node.nodeId === nodeId)
   if (nodeId === undefined || !isUsed) return plan
@@ -256,7 +262,7 @@ function withData(plan: ServicePlan, facts: NodeFacts): ServicePlan {
   if (nodes.length === 0) return plan
   const known = new Map(before.map((place) => [place.nodeId, place]))
   // The place of volumes is decided, not reported, so it holds even while they are empty.
-  const hasVolumes = deploymentOf(plan).volumes !== undefined
+  const hasVolumes = hasVolumesOrFolders(plan)
   const places = hasVolumes
     ? before.map((place) => nodes.find(({ nodeId }) => nodeId === place.nodeId) ?? place)
     : nodes
@@ -302,7 +308,9 @@ function isSamePlace(a: PlacedInstances, b: PlacedInstances | undefined): boolea
 }
 
 function isSameData(a: DataPlace, b: DataPlace | undefined): boolean {
-  return isSamePlace(a, b) && a.installation === b?.installation && a.isLost === b?.isLost && a.hasOwnData === b?.hasOwnData
+  return (
+    isSamePlace(a, b) && a.installation === b?.installation && a.isLost === b?.isLost && a.hasOwnData === b?.hasOwnData
+  )
 }
 
 function byNodeId(a: PlannedNode, b: PlannedNode): number {

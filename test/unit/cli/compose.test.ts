@@ -96,15 +96,52 @@ test('does not publish an exposed port on a public address', (t) => {
   assert.deepEqual([ports, container?.portAddresses], [{ tcp80: 80, tcp9000: 0 }, { tcp80: ['0.0.0.0'] }])
 })
 
+test('makes named volumes, writable folders and the mounts of volumes_from volumes of the project', (t) => {
+  const folder = folderWith(t, { 'media/logo.png': '' })
+  const volume = (source: string | undefined, target: string, more = {}) => ({
+    type: 'volume',
+    source,
+    target,
+    ...more,
+  })
+  const media = { type: 'bind', source: join(folder, 'media'), target: '/media' }
+  const { services, notes } = translated(
+    folder,
+    {
+      app: { volumes: [volume('data', '/data'), volume(undefined, '/cache'), media] },
+      backup: { volumes_from: ['app:ro'], volumes: [volume('old', '/data', { volume: { subpath: 'a' } })] },
+      proxy: { volumes: [{ ...media, read_only: true }, volume(undefined, '/tmp')] },
+    },
+    { volumes: { data: { name: 'shop_data' }, old: { name: 'archive', external: true } } },
+  )
+  const shared = { cache: 'app:/cache', media: './media' }
+  assert.deepEqual(
+    services.map(({ request }) => request.volumes),
+    [{ data: 'data', ...shared }, { old: 'archive', ...shared }, { media: './media' }],
+  )
+  const seeded = { '/media': { readOnly: true, seed: 'media' } }
+  assert.deepEqual(
+    services.map(({ manifest }) => manifest.container?.volumeOptions),
+    [{ '/media': { seed: 'media' } }, { '/cache': { readOnly: true }, '/data': { subpath: 'a' }, ...seeded }, seeded],
+  )
+  assert.match(
+    notes.join('\n'),
+    /media is writable.* copied into that volume once[^]*external volume archive .* empty at first/,
+  )
+})
+
 test('refuses everything that it cannot honour, by name', (t) => {
-  const folder = folderWith(t, { 'www/index.html': '' })
-  const shared = { volumes: [{ type: 'volume', source: 'data', target: '/a' }] }
+  const folder = folderWith(t, { 'pg/PG_VERSION': '17' })
   const published = { ports: [{ target: 80, published: '80' }] }
   const refused: [Record<string, object>, RegExp, object?][] = [
-    [{ a: shared, b: shared }, /volume data is also used by a/],
+    [{ a: {}, b: { volumes_from: ['a'] } }, /services\.b\.volumes_from: a lists no volumes/],
+    [{ a: { volumes_from: ['container:old'] } }, /container:old is not a service of this file/],
     [{ a: published, b: published }, /port 80 is also published by a/],
     [{ a: { ...published, deploy: { replicas: 2 } } }, /replicas cannot share/],
-    [{ a: { volumes: [{ type: 'bind', source: join(folder, 'www'), target: '/w' }] } }, /www contains files/],
+    [
+      { a: { volumes: [{ type: 'bind', source: join(folder, 'pg'), target: '/w' }] } },
+      /pg holds a database.*p2p data import/,
+    ],
     [{ a: { stop_signal: 'SIGSTOP' } }, /services\.a\.stop_signal: /],
   ]
   for (const [services, reason, rest] of refused) assert.throws(() => translated(folder, services, rest), reason)

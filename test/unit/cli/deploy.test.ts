@@ -828,6 +828,23 @@ function status(service: string, more: object = {}, deployment: object = {}) {
 }
 
 suite('p2p drain', () => {
+  test('moves a group that its data ties to the node', async (t) => {
+    const { user, node } = await shop(t)
+    node.answers['POST /api/nodes/w1/drain'] = { body: {} }
+    node.answers['POST /rpc'] = { body: { result: { waiting: 0, aside: 0, tasks: [] } } }
+    const group = ['db', 'web']
+    const data = { node_ids: ['w1'], problem: { node_id: 'w1', text: '', remedy: '', move_to: 'w2' } }
+    let deployments = group.map((service) => status(service, { group, data, stays: ['w1'] }))
+    node.answers['GET /api/deployments'] = () => ({ body: { deployments } })
+    node.answers['POST /api/deployments/db/move'] = () => {
+      deployments = []
+      return { status: 202, body: status('db', { group }) }
+    }
+    const { code, stderr } = await user.run('drain', 'w1')
+    assert.equal(code, 0, stderr)
+    assert.match(stderr, /Moving db, web to w2, with the data\nMoved: db, web are on w2\nDrained: w1/)
+  })
+
   test('waits until nothing is running on the node', async (t) => {
     const { user, node } = await shop(t)
     node.answers['POST /api/nodes/w1/drain'] = { body: {} }
@@ -890,6 +907,25 @@ suite('p2p drain', () => {
 suite('p2p move', () => {
   const way = (copied: number, more: object = {}) => ({
     move: { id: '1', from: 'w1', to: 'w2', state: 'copying', size_bytes: 2_048, copied_bytes: copied, ...more },
+  })
+
+  test('moves each group of a project once, and leaves what is not tied to a node', async (t) => {
+    const { user, node } = await shop(t)
+    const together = { group: ['blog-db', 'blog-web'], data: { node_ids: ['w1'] } }
+    const deployments = [
+      ...together.group.map((service) => status(service, together, { project: 'blog' })),
+      status('blog-api', {}, { project: 'blog' }),
+      status('wiki', { data: together.data }),
+    ]
+    node.answers['POST /api/deployments/blog/move'] = problem('P2P_DEPLOY_UNKNOWN_SERVICE', 404)
+    node.answers['GET /api/deployments'] = { body: { deployments } }
+    node.answers['POST /api/deployments/blog-db/move'] = { status: 202, body: status('blog-db', together) }
+    const { code, stderr } = await user.run('move', 'blog', 'w2')
+    assert.equal(code, 0, stderr)
+    assert.equal(
+      stderr,
+      'Moved: blog-db, blog-web are on w2\nblog-api stays where it is, because it is not tied to one node\n',
+    )
   })
 
   test('shows copy progress until the service is running with its data', async (t) => {

@@ -24,7 +24,7 @@ export interface ProjectService {
   /** Its name in the cluster. */
   name: string
   manifest: Manifest
-  request: Required<Pick<DeployRequest, 'count' | 'job' | 'reserve' | 'depends_on'>>
+  request: Required<Pick<DeployRequest, 'count' | 'job' | 'reserve' | 'depends_on' | 'volumes'>>
   platform: string | undefined
   /** Secret values by their names in the manifest. */
   secrets: Record<string, string>
@@ -82,11 +82,9 @@ function translate(context: ProjectContext, key: string, service: ComposeService
   const name = nameOf(key)
   const others = Object.values(project.services)
   const isJob = others.some(({ depends_on }) => depends_on[key]?.condition === 'service_completed_successfully')
-  const { tmpfs, engineSocket, volumes: stored } = splitMounts(project, service)
-  const { volumes, mounts, files, secrets, texts, read, write } = new ComposeStorage(context, key, {
-    ...service,
-    volumes: stored,
-  })
+  const { tmpfs, engineSocket } = splitMounts(project, service)
+  const storage = new ComposeStorage(context, key, service)
+  const { volumes, volumeOptions, mounts, files, secrets, texts, read, write } = storage
   const variables = withoutNulls(service.environment)
   if (Object.keys(variables).length > 0) secrets['env'] = JSON.stringify(variables)
   for (const [secret, value] of Object.entries(secrets)) {
@@ -121,6 +119,7 @@ function translate(context: ProjectContext, key: string, service: ComposeService
       portAddresses,
       portVariables: web === undefined ? undefined : false,
       volumes,
+      ...(Object.keys(volumeOptions).length > 0 && { volumeOptions }),
       mounts,
     }),
     permissions: {
@@ -134,7 +133,9 @@ function translate(context: ProjectContext, key: string, service: ComposeService
     web: web && { port: web },
     ...health,
     // A database may import a dump at its first start, and would not resume an import that was interrupted.
-    ...(stored.length > 0 && { startTimeoutMs: Math.max(health.startTimeoutMs ?? 0, START_WITH_FILES_MS) }),
+    ...(Object.keys({ ...volumes, ...mounts }).length > 0 && {
+      startTimeoutMs: Math.max(health.startTimeoutMs ?? 0, START_WITH_FILES_MS),
+    }),
     restart: restartOf(service, web !== undefined),
     update: isJob ? undefined : updateOf(context, key, service),
     limits: withoutEmpty({
@@ -165,6 +166,7 @@ function translate(context: ProjectContext, key: string, service: ComposeService
     )
   }
   const request = {
+    volumes: storage.projectVolumes,
     count,
     job: isJob ? { kind: 'once' as const, retries: 0 } : null,
     reserve: {

@@ -39,6 +39,18 @@ export const OLD_ETCD = join(condaFolder('etcd'), 'bin/etcd')
 /** The linter for GitHub Actions workflows. */
 export const ACTIONLINT = join(condaFolder('actionlint'), 'bin/actionlint')
 
+/** Directories of Debian's restic, which is the oldest that is supported, and of a current one. */
+export const RESTIC = { oldest: join(PARTS_DIRECTORY, 'restic/usr/bin'), current: join(condaFolder('restic'), 'bin') }
+
+/** A server that speaks S3. */
+export const SEAWEEDFS = join(condaFolder('seaweedfs'), 'bin/weed')
+
+/** Root of MariaDB's unpacked packages. */
+export const MARIADB = join(PARTS_DIRECTORY, 'mariadb-server-core')
+
+/** Directory of `mongodump` and `mongorestore`. */
+export const MONGO_TOOLS = join(condaFolder('mongo-tools'), 'bin')
+
 /** Directory of `bwrap`. Most tests run without it and rely on Node.js permissions and plain mounts instead. */
 export const SANDBOX = join(PARTS_DIRECTORY, 'bubblewrap/usr/bin')
 
@@ -105,6 +117,45 @@ export const PARTS: readonly Part[] = [
     isThere: () => existsSync(join(MONGODB, 'mongod')) || hasCommand('mongod'),
     debianPackages: [],
     condaPackage: 'mongodb',
+  },
+  {
+    name: 'restic 0.14',
+    usedBy: 'service backups',
+    isThere: () => existsSync(join(RESTIC.oldest, 'restic')),
+    debianPackages: [],
+    unpackedPackages: ['restic'],
+  },
+  {
+    name: 'current restic',
+    usedBy: 'service backups with a current restic',
+    isThere: () => existsSync(join(RESTIC.current, 'restic')),
+    debianPackages: [],
+    condaPackage: 'restic',
+  },
+  {
+    name: 'seaweedfs',
+    usedBy: 'service backups to S3',
+    isThere: () => existsSync(SEAWEEDFS),
+    debianPackages: [],
+    condaPackage: 'seaweedfs',
+  },
+  {
+    name: 'mariadb',
+    usedBy: 'dumps of MariaDB',
+    isThere: () => existsSync(join(MARIADB, 'usr/sbin/mariadbd')),
+    debianPackages: [],
+    // Installing them would start a server.
+    unpackedPackages: [
+      'mariadb-server-core mariadb-server mariadb-client mariadb-client-core libmariadb3',
+      'libaio1 liburing2 libpmem1 libndctl6 libdaxctl1 libnuma1',
+    ].flatMap((line) => line.split(' ')),
+  },
+  {
+    name: 'mongodump',
+    usedBy: 'dumps of MongoDB',
+    isThere: () => existsSync(join(MONGO_TOOLS, 'mongodump')),
+    debianPackages: [],
+    condaPackage: 'mongo-tools',
   },
   {
     name: 'etcd, etcdctl',

@@ -5,6 +5,7 @@ import { registerArtifactRoutes } from './deployments/artifact-routes.ts'
 import { registerAccountRoutes } from './users/account-routes.ts'
 import { registerAcmeRoutes } from './certificates/acme-routes.ts'
 import { registerAuditRoutes } from './timeline/audit-routes.ts'
+import { registerBackupRoutes } from './services/backup-routes.ts'
 import { registerSignInRoutes } from './users/sign-in-routes.ts'
 import { registerClusterRoutes } from './cluster/cluster-routes.ts'
 import { registerControlRoutes } from './services/control-routes.ts'
@@ -59,6 +60,7 @@ export function registerRoutes(app: App, needs: RouteNeeds, openApi: OpenApiSour
   registerDeploymentRoutes(app, needs)
   registerProjectRoutes(app, needs)
   registerControlRoutes(app, needs)
+  registerBackupRoutes(app, needs)
   registerArtifactRoutes(app, needs)
   registerSecretRoutes(app, needs)
   registerRecoveryRoutes(app, needs)

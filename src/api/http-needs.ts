@@ -33,6 +33,7 @@ import type { GatewayTraffic } from '../gateway/contract/host-traffic.ts'
 import type { HostRecovery } from '../gateway/contract/host-recovery.ts'
 import type { HostSignIns } from '../gateway/contract/host-sign-ins.ts'
 import type { Secrets } from '../deploy/contract/secrets.ts'
+import type { ServiceBackups } from '../deploy/contract/service-backups.ts'
 import type { RequestGuard, RateLimits } from './server/request-guard.ts'
 import type { MachineInstaller } from './install/machine-installer.ts'
 import type { MemberFeed } from './cluster/member-feed.ts'
@@ -127,6 +128,7 @@ export interface HttpApiNeeds {
   projects?: Projects
   artifacts?: ArtifactUploads
   secrets?: Secrets
+  serviceBackups?: ServiceBackups
   recovery?: ClusterRecovery
   hostRecovery?: HostRecovery
   gatewayAdmin?: GatewayAdmin

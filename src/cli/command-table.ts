@@ -264,6 +264,12 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
       load: () => import('./commands/move.ts'),
     },
     {
+      name: 'backups',
+      usage: '[options] [name]',
+      summary: 'Back up and restore the data of services',
+      load: () => import('./commands/backups.ts'),
+    },
+    {
       name: 'data',
       usage: '[options] [service]',
       summary: 'List, restore or delete unused data; export or import data',

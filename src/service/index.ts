@@ -28,6 +28,7 @@ export {
   parseManifest,
   parseStoredManifest,
   programOf,
+  RESTART_DEFAULT,
 } from './definition/manifest.ts'
 export { CONTAINER_OPTIONS, type NetworkSegment, privilegesOf } from './definition/container-options.ts'
 export { type ContainerImage, type ContainerProgram, hostnameOf } from './definition/container.ts'
@@ -63,6 +64,7 @@ export { escapePlaceholders } from './drivers/placeholders.ts'
 export { holdsService, whyNoService } from './drivers/unusable-folder.ts'
 export { confinementGap } from './processes/confinement.ts'
 export { hiddenPathFinder } from './processes/hidden-paths.ts'
+export { listenersInside } from './processes/listening-ports.ts'
 export { systemTools } from './processes/system-tools.ts'
 export { defineService, type ServiceDefinition } from './sdk/define-service.ts'
 export { method, type MethodCall } from './sdk/method.ts'

@@ -151,6 +151,15 @@ export const ACCESS = {
   'POST /api/deployments/{service}/move': OPERATORS,
   'POST /api/deployments/{service}/data/export': ADMINS,
   'POST /api/deployments/{service}/data/import': ADMINS,
+  'GET /api/backups': VIEWERS,
+  'GET /api/backups/{name}': VIEWERS,
+  'PUT /api/backups/{name}': ADMINS, // sends data and a secret to any destination
+  'DELETE /api/backups/{name}': ADMINS,
+  'POST /api/backups/{name}/run': OPERATORS,
+  'POST /api/backups/{name}/verify': OPERATORS,
+  'POST /api/backups/{name}/scan': ADMINS, // sends the key to any node
+  'POST /api/backups/{name}/restore': ADMINS,
+  'POST /api/backups/{name}/key': ADMINS,
   'GET /api/data': OPERATORS, // reads the disks of all nodes
   'POST /api/data/{service}/{id}/restore': ADMINS,
   'DELETE /api/data/{service}/{id}': ADMINS,

@@ -3,7 +3,7 @@ import { resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
 import { ConfigError } from '../../base/errors.ts'
 import { ENVIRONMENT_VARIABLES, loadConfig, type NodeConfig, secretsFrom } from '../../config/index.ts'
-import { checkBackup } from '../doctor/backup-check.ts'
+import { checkBackup, checkRestic } from '../doctor/backup-check.ts'
 import { checkEtcd } from '../doctor/etcd-check.ts'
 import { checkEngine } from '../doctor/engine-check.ts'
 import { checkSecrets, checkServices, checkStateDirectory } from '../doctor/file-checks.ts'
@@ -99,6 +99,7 @@ async function checkLocalState(
     ...(await checkSecrets(config, cli.platform)),
     ...checkStart(config, probe, cli.wallMs()),
     ...(await checkBackup(config)),
+    await checkRestic(),
     ...(await checkEtcd(config, probe)),
     ...(await checkServices(config)),
     ...(await checkSandboxes(config)),

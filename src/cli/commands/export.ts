@@ -6,6 +6,7 @@ import type { CliContext } from '../context.ts'
 import { exportedKeys } from '../deploy/project/exported-keys.ts'
 import { type ActionWrapper, type FlagsOf, withConnection } from '../options.ts'
 import { plain } from '../output/style.ts'
+import { backupDirectories } from '../session/backup-directories.ts'
 import { connect, type Session } from '../session/connect.ts'
 import { forServiceOrProject } from '../session/find-project.ts'
 
@@ -41,6 +42,12 @@ async function exportFile(cli: CliContext, names: string[], flags: FlagsOf<typeo
   const { definitions = [] } =
     owner === undefined ? {} : await session.call('GET /api/projects/{project}/definitions', { params })
   const { hosts } = await session.call('GET /api/hosts')
+  const directories = await backupDirectories(session)
+  const backupOf = (service: string) => {
+    const scheduled = directories.filter((each) => each.settings && each.services.includes(service))
+    const { settings } = scheduled.find(({ name }) => name === service) ?? scheduled[0] ?? {}
+    return settings && { backup: { ...settings, credentials: settings.credentials && `/${settings.credentials}` } }
+  }
   const shortened = (service: string): string =>
     service.startsWith(`${project}-`) ? service.slice(project.length + 1) : service
   const all = deployments.map(({ service }) => service)
@@ -64,15 +71,18 @@ async function exportFile(cli: CliContext, names: string[], flags: FlagsOf<typeo
     const { env } = await session.call('GET /api/deployments/{service}/env', { params: { service } })
     const routed = hosts.filter((host) => host.service === service)
     const definition = recorded ? (JSON.parse(recorded.definition) as Record<string, unknown>) : guessed
-    services[keys.get(service) as string] = exportedKeys({
-      project,
-      keys,
-      deployment,
-      definition,
-      env,
-      hosts: routed,
-      note,
-    })
+    services[keys.get(service) as string] = {
+      ...exportedKeys({
+        project,
+        keys,
+        deployment,
+        definition,
+        env,
+        hosts: routed,
+        note,
+      }),
+      ...backupOf(service),
+    }
   }
   cli.output.write(stringify({ name: project, services }, { lineWidth: 0, aliasDuplicateObjects: false }))
 }

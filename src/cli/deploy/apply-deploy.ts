@@ -3,6 +3,7 @@ import { codeOf } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
 import type { FlagsOf, withChange } from '../options.ts'
 import { plain } from '../output/style.ts'
+import { mentionMissingBackups } from '../session/backup-directories.ts'
 import type { Session } from '../session/connect.ts'
 import { PREPARATION_MS_MAX } from '../session/deployment-path.ts'
 import { followJobRun } from '../session/follow/report-job-run.ts'
@@ -32,6 +33,7 @@ export async function applyDeploy(
   }
   // A job has no instances to wait for, so its rollout succeeds as soon as it is created.
   if (rollout.state === 'succeeded') return reportOnce(cli, session, service, flags)
+  if (rollout.from_version === undefined && !flags.detach) await mentionMissingBackups(cli, session, service)
   return setHosts(cli, session, service, flags)
 }
 

@@ -36,6 +36,7 @@ export type ControlAction = 'start' | 'stop' | 'restart'
 export interface AgentServiceNeeds {
   membership: Membership
   load(): Promise<void>
+  backupMethods?: ServiceDefinition['methods']
   take(signed: SignedPlan): Promise<{ revision: number }>
   /** Returns the current plan with its signature. */
   signedPlan(): SignedPlan | undefined
@@ -174,6 +175,7 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
           return { problem: (await needs.engineProblem()) ?? null }
         },
       }),
+      ...needs.backupMethods,
       read_files: readMethod('read_files'),
       read_data: readMethod('read_data'),
       export_data: transferMethod('export'),

@@ -1,12 +1,13 @@
 import type { Component } from '../../base/component.ts'
 import type { ControlStore } from '../../base/control-store.ts'
 import type { NodeVerifier } from '../../base/credentials.ts'
-import { messageOf, RpcError } from '../../base/errors.ts'
+import { DeployError, messageOf, RpcError } from '../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import type { Timer } from '../../base/time.ts'
 import type { HostCommand, ServiceDefinition, ServiceHost } from '../../service/index.ts'
+import { type BackupAgent, createBackupAgent } from '../backups/agent/backup-agent.ts'
 import type { ArtifactDigest } from '../contract/deployment.ts'
 import type { ServiceData } from '../data/service-data.ts'
 import { type Assignment, deploymentsIn, type NodePlan, type PlanReport } from '../model.ts'
@@ -41,6 +42,8 @@ export interface DeployAgentNeeds extends Omit<AgentClientNeeds, 'identity'> {
   data: ServiceData
   /** The node's container engine, if it has one. `problem` returns why it does not respond. */
   engine?: { problem(): Promise<string | undefined> } | undefined
+  /** The node's state directory. A simulated node has none, and cannot make backups. */
+  stateDirectory?: string
   /** Returns the ID assigned to this node's disk at setup. @throws {Error} if the ID is unavailable */
   installation(): Promise<string>
   /** Returns the time since the machine booted, including any time spent suspended. */
@@ -89,6 +92,7 @@ class VaultDeployAgent implements DeployAgent {
   readonly #leases: NodeLeases
   readonly #transfers: DataTransfers
   readonly #copies: NodeCopies
+  readonly #backups: BackupAgent | undefined
   /** The services and moves in the plan when the disk was last scanned for unused data, as JSON. */
   #scannedFor: string | undefined
   readonly #commands: ServiceCommands
@@ -154,12 +158,14 @@ class VaultDeployAgent implements DeployAgent {
         if (this.#plan.value?.leases) this.#reports.request()
       },
     })
+    this.#backups = this.#createBackups(users)
     const running = new RunningCommands(needs.clock)
     const host = { runCommand: (service: string, command: HostCommand) => this.#commands.run(service, command) }
     this.service = createAgentService(
       {
         membership: needs.membership,
         load: () => this.#load(),
+        backupMethods: this.#backups?.methods,
         take: (signed) => this.#planQueue.run(() => this.#plan.accept(signed)),
         signedPlan: () => this.#plan.signed,
         control: (service, action, by) => this.#control(service, action, by),
@@ -201,7 +207,7 @@ class VaultDeployAgent implements DeployAgent {
     for (const unsubscribe of this.#unsubscribe.splice(0)) unsubscribe()
     this.#callerTimer?.cancel()
     this.#leases.stop()
-    await this.#transfers.stop()
+    await Promise.all([this.#transfers.stop(), this.#backups?.stop()])
     await Promise.all([...this.#reconcilers.values()].map((reconciler) => reconciler.stop()))
     await this.#copies.settled
     await this.#reports.stop()
@@ -237,7 +243,31 @@ class VaultDeployAgent implements DeployAgent {
     return { ...this.#plan.rejected }
   }
 
+  #createBackups(users: DataUsers): BackupAgent | undefined {
+    const { stateDirectory } = this.#needs
+    if (stateDirectory === undefined) return undefined
+    return createBackupAgent({
+      ...this.#needs,
+      log: this.#log,
+      identity: this.#identity,
+      stateDirectory,
+      planned: async (service, signal) => {
+        const assignment = this.#plan.assignment(service)
+        if (!assignment) throw new DeployError('P2P_DEPLOY_BUSY', `${service} is no longer deployed on this node`)
+        return { deployment: assignment.deployment, spec: await specOf(this.#specNeeds, assignment, signal) }
+      },
+      runCommand: (service, command) => this.#commands.run(service, command),
+      whileStopped: (...request) => users.whileStopped(...request),
+      exclusively: ({ service, directory }, work) =>
+        this.#commands.transfer(service, () => {
+          this.#commands.requireIdle(service, directory)
+          return work()
+        }),
+    })
+  }
+
   async #load(): Promise<void> {
+    await this.#backups?.load()
     await this.#state.load()
     this.#plan.load()
     const planned = this.#plan.value?.assignments.map(({ service }) => service) ?? []

@@ -9,8 +9,3 @@ type Mounter = Pick<Deployment, 'service' | 'volumes'>
 export function directoriesOf({ service, volumes = {} }: Mounter): string[] {
   return [...new Set([service, ...Object.values(volumes).map(({ directory }) => directory)])]
 }
-
-/** Returns the name of one of the service's volumes that lies in a data directory, if there is any. */
-export function volumeIn({ volumes = {} }: Mounter, directory: string): string | undefined {
-  return Object.values(volumes).find((volume) => volume.directory === directory)?.name
-}

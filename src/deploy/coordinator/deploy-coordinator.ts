@@ -9,9 +9,11 @@ import type { Recovery } from '../../base/recovery.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import type { Caller, ServiceDefinition } from '../../service/index.ts'
 import { fixedPorts } from '../artifacts/artifact-facts.ts'
+import { ClusterBackups } from '../backups/coordinator/cluster-backups.ts'
 import type { ArtifactDigest } from '../contract/deployment.ts'
 import type { Orchestrator } from '../contract/orchestrator.ts'
 import type { Projects } from '../contract/project.ts'
+import type { ServiceBackups } from '../contract/service-backups.ts'
 import { SecretStore } from '../secrets/secret-store.ts'
 import type { Secrets } from '../contract/secrets.ts'
 import type { ClusterRecovery } from '../contract/recovery.ts'
@@ -62,6 +64,7 @@ export interface DeployCoordinator extends Component {
   readonly orchestrator: Orchestrator
   readonly projects: Projects
   readonly secrets: Secrets
+  readonly serviceBackups: ServiceBackups
   readonly recovery: ClusterRecovery
   /** Returns a secret's current value for the coordinator's own use, or undefined if it does not exist. */
   secretValue(name: string): string | undefined
@@ -122,6 +125,11 @@ export function createDeployCoordinator(
     { clock, log, state, secrets: secretStore, artifacts, orchestrator, records },
     reconciler,
   )
+  const secretValue = (name: string): string | undefined => {
+    const version = secretStore.version(name)
+    return version === undefined ? undefined : secretStore.value(name, version)
+  }
+  const serviceBackups = new ClusterBackups({ ...needs, ...moverNeeds, identity, mover, orchestrator, secretValue })
   let removal: Timer | undefined
   return {
     name: 'orchestrator',
@@ -132,10 +140,8 @@ export function createDeployCoordinator(
       identity,
     ),
     secrets: new ManagedSecrets(secretStore, orchestrator, reconciler),
-    secretValue(name) {
-      const version = secretStore.version(name)
-      return version === undefined ? undefined : secretStore.value(name, version)
-    },
+    secretValue,
+    serviceBackups,
     services: [
       createOrchestratorService(
         {
@@ -149,6 +155,7 @@ export function createDeployCoordinator(
             await secretStore.load()
             await records.load()
             await callers.load()
+            await serviceBackups.load()
           },
           async takeReport(report, startedAtMs) {
             await reconciler.takeReport(report, startedAtMs)
@@ -165,6 +172,7 @@ export function createDeployCoordinator(
     retainedBundles: async () => (await retained.all()).kept,
     async start() {
       reconciler.start()
+      serviceBackups.start()
       projects.start()
       // Wait for the nodes' reports, which reveal whether this coordinator's state is stale. With stale state, the coordinator might remove
       // bundles that the nodes are still running.
@@ -173,6 +181,7 @@ export function createDeployCoordinator(
     async stop() {
       removal?.cancel()
       projects.stop()
+      await serviceBackups.stop()
       await reconciler.stop()
     },
   }

@@ -67,6 +67,7 @@ export async function buildControlPlane(
       store: term.store,
       audit: node.audit,
       deployments: deployments.admin.deployments,
+      serviceBackups: deployments.admin.serviceBackups,
       checkHost: gateways.checkHost,
       findings: () => [
         ...coordinator.metrics.findings(),

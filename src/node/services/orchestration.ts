@@ -7,6 +7,7 @@ import type { Projects } from '../../deploy/contract/project.ts'
 import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import type { ClusterRecovery } from '../../deploy/contract/recovery.ts'
 import type { Secrets } from '../../deploy/contract/secrets.ts'
+import type { ServiceBackups } from '../../deploy/contract/service-backups.ts'
 import { createDeployCoordinator, createUpgradeCoordinator } from '../../deploy/coordinator/index.ts'
 import type { ArtifactRepository } from '../../deploy/index.ts'
 import { systemClock as clock, systemRandom as random } from '../../platform/index.ts'
@@ -31,6 +32,7 @@ export interface Orchestration {
     deployments: Orchestrator
     projects: Projects
     secrets: Secrets
+    serviceBackups: ServiceBackups
     artifacts: ArtifactRepository
     recovery: ClusterRecovery
   }
@@ -92,6 +94,7 @@ export function createOrchestration(
       deployments: coordinator.orchestrator,
       projects: coordinator.projects,
       secrets: coordinator.secrets,
+      serviceBackups: coordinator.serviceBackups,
       artifacts: repository,
       recovery: coordinator.recovery,
     },

@@ -44,6 +44,8 @@ export interface ServiceSpec {
    * services with static files.
    */
   earlierFolder?: string | undefined
+  /** Command prefix that puts an `exec` program and its commands into a network namespace. Requires `permissions.net`. */
+  networkEntry?: readonly string[]
   /** Set for a deployed singleton, whose processes run only under this lease. */
   lease?: RunLease
 }

@@ -203,6 +203,7 @@ export class ProgramEnvironment {
         // replaced by the next version, so it is made read-only, unless the program already stores files there.
         isFolderLocked: spec.generation === undefined ? undefined : this.ownFile === undefined,
         user: this.#user,
+        networkEntry: spec.networkEntry,
       },
       limits: { memoryMb: limits?.memoryMb, cpus: limits?.cpus, processes: limits?.processes ?? PROCESSES_MAX },
     }

@@ -76,7 +76,7 @@ export function confinedCommand(
   { tools, sandbox, cwd, closed }: SandboxEnvironment,
 ): string[] {
   const { bwrap, setpriv, unshareNet = [], unshareMounts, withoutCapabilities = [], rootCapabilities } = tools
-  const { permissions, executable, user, isFolderLocked } = confinement
+  const { permissions, executable, user, isFolderLocked, networkEntry = [] } = confinement
   if (user && setpriv === undefined) {
     throw new RpcError(
       'P2P_SERVICE_START_FAILED',
@@ -86,6 +86,7 @@ export function confinedCommand(
   const asUser = user ? ['--reuid', String(user.uid), '--regid', String(user.gid), '--init-groups'] : []
   if (bwrap !== undefined && sandbox) {
     return [
+      ...networkEntry,
       ...withoutCapabilities,
       bwrap,
       ...sandbox.args,
@@ -98,7 +99,7 @@ export function confinedCommand(
       ...command,
     ]
   }
-  const offline = executable !== undefined && !permissions.net ? unshareNet : []
+  const offline = executable !== undefined && !permissions.net ? unshareNet : networkEntry
   if (setpriv === undefined) return [...offline, ...command]
   if (user && closed !== undefined && unshareMounts === undefined) {
     const message = `user: ${user.name} cannot access ${closed}, which contains the service. Run chmod o+x ${closed}`

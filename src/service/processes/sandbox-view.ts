@@ -36,6 +36,8 @@ export interface Confinement {
    * otherwise.
    */
   isFolderLocked?: boolean | undefined
+  /** See `ServiceSpec.networkEntry`. */
+  networkEntry?: readonly string[] | undefined
   /** Unix user to run as; defaults to the node's user. */
   user?: ProgramUser | undefined
 }

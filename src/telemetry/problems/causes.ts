@@ -115,6 +115,8 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
     'Keep {node} running, or start it again. To see your choices, run: p2p drain {node}',
   ],
   backup: ['data', 'Until this is fixed, back up manually: p2p storage backup FILE --config FILE'],
+  'service-backup': ['data', 'Fix the cause, then run: p2p backups run {service}'],
+  'no-service-backup': ['data', 'Schedule backups: p2p backups set {service} --to DESTINATION'],
   coordinator: ['node', 'To see the state of every coordinator: p2p coordinators'],
   'alert-delivery': ['errors', 'Fix the target, then test it: p2p alerts test'],
 }

@@ -5,6 +5,7 @@ import { ACCESS_ROLES, type AccessRole } from '../../../src/base/identity.ts'
 import { ACCESS, type AccessRule, type RouteKey } from '../../../src/api/auth/access.ts'
 import { StubAcme } from './support/stub-acme.ts'
 import { StubAudit } from './support/stub-audit.ts'
+import { stubBackups } from './support/stub-backups.ts'
 import { StubDashboard } from './support/stub-dashboard.ts'
 import { StubGatewayAdmin } from './support/stub-gateways.ts'
 import { jsonBody, nodeConnection, type StubNode, startStubNode, strangerConnection } from './support/stub-node.ts'
@@ -42,6 +43,7 @@ function startCoordinator(): Promise<StubNode> {
     dashboard: new StubDashboard(),
     deployments: new StubDeployments(),
     projects: stubProjects,
+    serviceBackups: stubBackups,
     artifacts: new StubUploads(),
     secrets: new StubSecrets(),
     recovery: new StubRecovery(),
@@ -226,6 +228,27 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
     init: jsonBody({}),
     status: 404,
   }),
+  'GET /api/backups': () => ({ path: '/api/backups' }),
+  'GET /api/backups/{name}': () => ({ path: '/api/backups/shop' }),
+  'PUT /api/backups/{name}': () => ({
+    path: '/api/backups/shop',
+    init: jsonBody({ settings: { to: '/nas' } }, 'PUT'),
+    status: 202,
+  }),
+  'DELETE /api/backups/{name}': () => ({ path: '/api/backups/shop', init: { method: 'DELETE' }, status: 204 }),
+  'POST /api/backups/{name}/run': () => ({ path: '/api/backups/shop/run', init: { method: 'POST' }, status: 202 }),
+  'POST /api/backups/{name}/verify': () => ({
+    path: '/api/backups/shop/verify',
+    init: { method: 'POST' },
+    status: 202,
+  }),
+  'POST /api/backups/{name}/scan': () => ({ path: '/api/backups/shop/scan', init: jsonBody({}), status: 202 }),
+  'POST /api/backups/{name}/restore': () => ({
+    path: '/api/backups/shop/restore',
+    init: jsonBody({ id: '0badcafe' }),
+    status: 202,
+  }),
+  'POST /api/backups/{name}/key': () => ({ path: '/api/backups/shop/key', init: { method: 'POST' } }),
   'GET /api/data': () => ({ path: '/api/data?service=shop' }),
   'POST /api/data/{service}/{id}/restore': () => ({
     path: '/api/data/shop/worker-1-3fa9c2d1/restore',

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs'
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import type { z } from 'zod'
@@ -7,6 +7,7 @@ import { CliError } from '../../../base/errors.ts'
 import type { CliContext } from '../../context.ts'
 import { plain } from '../../output/style.ts'
 import { EngineCommand, toolFailed } from '../image/engine-command.ts'
+import { MAY_HAVE_BACKUPS } from './compose-backups.ts'
 import { unusedKey } from './compose-keys.ts'
 import { PROJECT } from './compose-schema.ts'
 
@@ -17,6 +18,8 @@ export type ComposeProject = z.infer<typeof PROJECT> & {
   problems: string[]
   /** The places of keys that have no effect, by the advice about them. */
   ignored: Map<string, string[]>
+  /** The same project as YAML, if it may have backup settings. */
+  yaml?: string
 }
 
 type Path = readonly PropertyKey[]
@@ -36,14 +39,17 @@ export async function readComposeFile(cli: CliContext, file: string, ...others: 
   if (!(await engine.run(['compose', 'version'])).isOk) {
     throw toolFailed(`"${engine.name} compose" does not work on this machine. Install Docker Compose 2 or later`)
   }
-  const config = async (options: readonly string[]): Promise<string> => {
-    const { isOk, output, reason, errors } = await engine.run(['compose', ...options, 'config', '--format', 'json'])
+  const config = async (options: readonly string[], format = 'json'): Promise<string> => {
+    const { isOk, output, reason, errors } = await engine.run(['compose', ...options, 'config', '--format', format])
     if (!isOk) throw toolFailed(`Compose cannot read ${file}: ${reason}. Nothing was changed`)
     // Compose warns here about variables that are not set.
-    cli.stderr.write(errors)
+    if (format === 'json') cli.stderr.write(errors)
     return output
   }
-  const project = parseComposeProject(await config(paths.flatMap((path) => ['--file', path])), file)
+  const files = paths.flatMap((path) => ['--file', path])
+  const project = parseComposeProject(await config(files), file)
+  const texts = await Promise.all(paths.map((path) => readFile(path, 'utf8')))
+  if (texts.some((text) => MAY_HAVE_BACKUPS.test(text))) project.yaml = await config(files, 'yaml')
   await resolveVariables(project, (path) => config(['--project-directory', dirname(paths[0] ?? ''), '--file', path]))
   return project
 }

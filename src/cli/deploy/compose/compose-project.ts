@@ -10,6 +10,7 @@ import { deployBody, grantedOf } from '../deploy-flags.ts'
 import { loginBody } from '../host-login.ts'
 import { type ProjectFlags, refuseServiceFlags } from '../project/project-flags.ts'
 import type { Member, Project } from '../project/project.ts'
+import { composeBackups } from './compose-backups.ts'
 import { readComposeFile, refusal } from './compose-file.ts'
 import { type ProjectService, projectServices } from './compose-services.ts'
 import { asMountError, CREDENTIAL_FIX } from './mount-advice.ts'
@@ -28,6 +29,8 @@ export async function readComposeProject(
   const found = await readComposeFile(cli, file, ...others)
   const project = { ...found, name: flags.name ?? found.name }
   const folder = dirname(resolve(cli.workingDirectory, file))
+  const { backups, problems } = composeBackups(project.name, project.yaml)
+  project.problems.push(...problems)
   const { services, notes } = projectServices(file, { project, folder, environment: cli.environment })
   for (const note of notes) cli.stderr.write(`${plain(note)}\n`)
   const other = services.find(
@@ -42,9 +45,10 @@ export async function readComposeProject(
     isComplete: false,
     async members(session) {
       const deployed = await deployedServices(session, project.name)
-      return services.map((service) =>
-        memberOf(service, { folder, flags, requested, deployed, hosts: hosts.get(service.key) ?? [] }),
-      )
+      return services.map((service) => ({
+        ...memberOf(service, { folder, flags, requested, deployed, hosts: hosts.get(service.key) ?? [] }),
+        backup: backups.get(service.key),
+      }))
     },
   }
 }

@@ -7,6 +7,7 @@ import type { FlagsOf, withChange, withConnection, withOutput } from '../../opti
 import { changesAnything, planText, remarkLines } from '../../output/plan-text.ts'
 import { show } from '../../output/show.ts'
 import { plain, styler } from '../../output/style.ts'
+import { mentionMissingBackups } from '../../session/backup-directories.ts'
 import { connect, type Session } from '../../session/connect.ts'
 import { PREPARATION_MS_MAX } from '../../session/deployment-path.ts'
 import { followProject } from '../../session/follow/follow-project.ts'
@@ -16,6 +17,7 @@ import { askGrants } from '../ask-grants.ts'
 import { checkProjectSource } from '../check-source.ts'
 import { grantedOf } from '../deploy-flags.ts'
 import { readSource } from '../folder-source.ts'
+import { applyBackups, backupChanges, backupChangeText } from './project-backups.ts'
 import type { ProjectFlags } from './project-flags.ts'
 import type { Member, Project, WantedService } from './project.ts'
 import { createUploads } from './uploads.ts'
@@ -32,10 +34,15 @@ export async function planProject(
   const prepared = await prepare(cli, session, project, flags)
   if (!prepared) return undefined
   const plan = await requestPlan(session, project, prepared)
-  await show(cli, flags.output, plan.services, () => projectText(cli, cli.output, plan, flags))
-  if (flags.output !== 'table') cli.stderr.write(projectText(cli, cli.stderr, { ...plan, services: [] }, flags))
+  const backups = (await backupChanges(session, prepared.members)).map(backupChangeText).join('')
+  await show(cli, flags.output, plan.services, () => projectText(cli, cli.output, plan, flags) + backups)
+  if (flags.output !== 'table')
+    cli.stderr.write(projectText(cli, cli.stderr, { ...plan, services: [] }, flags) + backups)
   const isPruned = flags.prune === true && plan.unlisted.length > 0
-  return { isRefused: refusalsOf(plan).length > 0, hasChanges: isPruned || plan.services.some(changesAnything) }
+  return {
+    isRefused: refusalsOf(plan).length > 0,
+    hasChanges: isPruned || backups !== '' || plan.services.some(changesAnything),
+  }
 }
 
 /** `p2p deploy` of a project: builds and checks every service, and only then changes anything. @returns the exit code */
@@ -59,14 +66,19 @@ export async function deployProject(
   const params = { project: project.name }
   const isPruned = flags.prune === true && plan.unlisted.length > 0
   const started = await session.call('PUT /api/projects/{project}', { params, body, timeoutMs: PREPARATION_MS_MAX })
-  if (!isPruned && !plan.services.some(changesAnything) && started.deploy?.state !== 'running') return 0
+  if (!isPruned && !plan.services.some(changesAnything) && started.deploy?.state !== 'running')
+    return applyBackups(cli, session, prepared.members)
   const exitCode = await followProject(cli, session, started, flags)
-  if (exitCode !== 0 || flags.detach) return exitCode
+  if (exitCode !== 0) return exitCode
+  const backupExitCode = await applyBackups(cli, session, prepared.members)
+  if (flags.detach) return backupExitCode
+  if (plan.services.some((each) => each.from_version === undefined))
+    await mentionMissingBackups(cli, session, project.name)
   if (isPruned) cli.stderr.write(`Removed: ${plain(plan.unlisted.join(', '))}. The data stays on the nodes\n`)
   const routed = plan.services.flatMap(({ service, changes }) =>
     changes.some(({ path, to }) => path === 'host' && to) ? service : [],
   )
-  if (routed.length === 0) return 0
+  if (routed.length === 0) return backupExitCode
   const { hosts } = await session.call('GET /api/hosts')
   cli.stderr.write(
     await hostAdvice(
@@ -75,7 +87,7 @@ export async function deployProject(
       hosts.filter(({ service = '' }) => routed.includes(service)),
     ),
   )
-  return 0
+  return backupExitCode
 }
 
 interface Prepared {

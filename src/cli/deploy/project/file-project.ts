@@ -14,6 +14,7 @@ import { deployBody, grantedOf } from '../deploy-flags.ts'
 import { loginBody } from '../host-login.ts'
 import { isFolder } from '../service-folder.ts'
 import { withoutListenAddress } from '../variable-flags.ts'
+import { resolveBackup } from './project-backups.ts'
 import { fileError, type ParsedFile, parseProjectFile } from './project-file.ts'
 import { type ProjectFlags, refuseServiceFlags } from './project-flags.ts'
 import type { Member, Project } from './project.ts'
@@ -45,9 +46,12 @@ export async function readFileProject(cli: CliContext, path: string, flags: Proj
   const members: Member[] = []
   for (const [key, keys] of entries) {
     const own = keyProblems(context, keys).map(([name, text]) => problemAt(file, key, name, text))
+    const backup = resolveBackup(file.name, file.backup, keys.backup)
+    if (typeof backup === 'string') own.push(problemAt(file, key, 'backup', `backup: ${backup}`))
     problems.push(...own)
     try {
-      if (own.length === 0) members.push(await memberOf(context, key, keys))
+      if (own.length === 0 && typeof backup !== 'string')
+        members.push({ ...(await memberOf(context, key, keys)), backup })
     } catch (error) {
       if (!(error instanceof CliError)) throw error
       problems.push(problemAt(file, key, keyIn(error.message), withKeys(error.message)))

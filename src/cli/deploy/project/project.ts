@@ -1,4 +1,5 @@
 import type { ProjectRequest } from '../../../api/types.ts'
+import type { BackupSettings } from '../../../deploy/contract/service-backups.ts'
 import type { ContainerOptions, PackedBundle, PackOptions } from '../../../deploy/index.ts'
 import type { Session } from '../../session/connect.ts'
 import type { PackFlags } from '../check-options.ts'
@@ -20,6 +21,7 @@ export interface Project {
 export interface Member {
   /** Its name in the cluster. */
   name: string
+  backup?: BackupSettings | undefined
   /** Packs and uploads it. @returns undefined if the user interrupted that */
   prepare(uploads: Uploads): Promise<WantedService | undefined>
   /** Returns the file and line of one of its keys, or of the service. */

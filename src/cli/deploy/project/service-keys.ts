@@ -8,6 +8,7 @@ import { parseDuration } from '../../../config/duration.ts'
 import { COUNT } from '../../../deploy/contract/deployment-schemas.ts'
 import { PROJECT_SERVICES_MAX } from '../../../deploy/contract/project-schemas.ts'
 import { MANIFEST_FIELDS } from '../../../service/index.ts'
+import { PROJECT_BACKUP, SERVICE_BACKUP_KEYS } from './project-backups.ts'
 
 const NAME = z.string().refine(isServiceName, 'must be 1 to 63 letters, digits, "_" or "-", starting with a letter')
 const TEXT = z.string().trim().min(1)
@@ -63,6 +64,7 @@ const FLAG_KEYS = {
 }
 
 const OWN_KEYS = {
+  backup: SERVICE_BACKUP_KEYS.describe("Backup settings that override the project's, or false for no backups"),
   path: TEXT.describe('Folder to deploy, relative to the file'),
   command: TEXT.max(4_096).describe("Shell command that replaces the detected one, or the image's"),
   volumes: listOf(
@@ -91,7 +93,11 @@ const SERVICES = z
   )
 
 /** A `p2p.yaml`, after its environment has been applied and the keys that start with `x-` have been dropped. */
-export const PROJECT_FILE = z.strictObject({ name: NAME.describe('Name of the project'), services: SERVICES })
+export const PROJECT_FILE = z.strictObject({
+  name: NAME.describe('Name of the project'),
+  services: SERVICES,
+  backup: PROJECT_BACKUP.optional().describe('Backups of the data of every service'),
+})
 export type ProjectFile = z.input<typeof PROJECT_FILE>
 
 /** Returns the JSON Schema that editors use for `p2p.yaml`. */

@@ -4,7 +4,7 @@ import { text } from 'node:stream/consumers'
 import { pipeline } from 'node:stream/promises'
 import { messageOf, RpcError } from '../../base/errors.ts'
 import { systemCode } from '../../base/system-errors.ts'
-import { abortAfter, type Clock } from '../../base/time.ts'
+import { abortAfter, type Clock, delay } from '../../base/time.ts'
 import { ignoreWriteErrors } from '../processes/ignore-write-errors.ts'
 
 /** Minor versions of the Engine API. Docker 20.10 and Podman 4 offer 1.41, and Docker 29 accepts nothing below 1.44. */
@@ -15,6 +15,8 @@ const PODMAN_PREFIX = '/v4.0.0'
 const REQUEST_MS_MAX = 120_000
 const VERSION_MS_MAX = 20_000
 const PING_MS_MAX = 10_000
+/** Podman fails to describe a container whose process exits at that moment. It succeeds once it has noticed the exit. */
+const EXITING = { message: /\/proc\/\d+\/\w+: no such (process|file)/, triesMax: 50, pauseMs: 100 }
 
 /** A failed request to the container engine. */
 export class EngineError extends RpcError {
@@ -93,8 +95,15 @@ export class EngineClient {
   /** Sends a request with a time limit, and returns the parsed response. */
   call<T = undefined>(method: string, path: string, options: EngineRequest = {}): Promise<T> {
     return this.#limited(REQUEST_MS_MAX, options.signal, async (signal) => {
-      const body = await this.read(await this.open(method, path, { ...options, signal }))
-      return (body.trim() === '' ? undefined : JSON.parse(body)) as T
+      for (let tries = 1; ; tries++) {
+        try {
+          const body = await this.read(await this.open(method, path, { ...options, signal }))
+          return (body.trim() === '' ? undefined : JSON.parse(body)) as T
+        } catch (error) {
+          if (method !== 'GET' || tries >= EXITING.triesMax || !EXITING.message.test(messageOf(error))) throw error
+          await delay(this.#clock, EXITING.pauseMs, signal)
+        }
+      }
     })
   }
 

@@ -129,7 +129,7 @@ function issueLines(issue: z.core.$ZodIssue, file: Mapping): [Path, string][] {
   // Of the alternatives, the one with the right type has the useful complaint.
   const inner =
     issue.code === 'invalid_union'
-      ? issue.errors.flat().find((each) => each.code !== 'invalid_type' || each.path.length > 0)
+      ? issue.errors.flat().find((each) => !['invalid_type', 'invalid_value'].includes(each.code) || each.path.length > 0)
       : undefined
   if (inner) return issueLines({ ...inner, path: [...issue.path, ...inner.path] }, file)
   if (path[0] !== 'services' || path.length < 3) return [[path, manifestIssueText(issue, file)]]
@@ -140,6 +140,7 @@ function issueLines(issue: z.core.$ZodIssue, file: Mapping): [Path, string][] {
 }
 
 function wrongFormText([, , key, inner]: Path): string {
+  if (key === 'count') return 'must be a whole number, or "every"'
   if (inner !== undefined && (key === 'env' || key === 'label')) return 'must be text; for an empty value, write ""'
   return ['hosts', 'grant', 'after', 'volumes', 'env-file'].includes(key ?? '')
     ? 'must be a list of strings'

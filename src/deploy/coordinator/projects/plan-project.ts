@@ -23,7 +23,7 @@ export function servicesOf(project: string, plans: readonly ServicePlan[]): stri
   return inOrder(own, neededBy).map(({ service }) => service)
 }
 
-export function neededBy(deployment: Deployment): string[] {
+function neededBy(deployment: Deployment): string[] {
   return [...deployment.dependsOn.map(({ service }) => service), ...usedServices(deployment)]
 }
 

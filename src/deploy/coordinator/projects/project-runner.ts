@@ -1,5 +1,6 @@
 import { DeployError, messageOf, P2PError } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/log.ts'
+import type { DeploymentStatus } from '../../contract/deployment.ts'
 import type { HostRouter } from '../../contract/project.ts'
 import { deploymentOf, jobProgress } from '../../plan/index.ts'
 import { type ProjectNeeds, servicesOf } from './plan-project.ts'
@@ -26,7 +27,7 @@ export async function advanceDeploy(needs: RunnerNeeds, project: string): Promis
       const step = latest().steps[index] as Step
       const next = await nextState(needs, step, latest())
       if (!next) break
-      if (next.state === 'failed') await restartReplaced(needs, step, latest().by)
+      if (next.state === 'failed' && !(await restartReplaced(needs, step, latest().by))) break
       const isOver = next.state !== 'running'
       await save({ steps: latest().steps.with(index, { ...step, ...next, ...(isOver && { request: undefined }) }) })
     }
@@ -87,22 +88,22 @@ async function outcomeOf({ state }: RunnerNeeds, { service, generation }: Step):
 async function stopReplaced({ state, orchestrator }: RunnerNeeds, { replaces }: Step, by: string): Promise<boolean> {
   const left = replaces.filter((service) => state.plan(service))
   for (const service of left) if (!orchestrator.get(service).deployment.isStopped) await orchestrator.stop(service, by)
-  return orchestrator.list(left).every(({ instances }) => !instances.some((each) => ACTIVE.has(each.state)))
+  return !orchestrator.list(left).some(isActive)
 }
 
-const ACTIVE: ReadonlySet<string> = new Set(['starting', 'running', 'stopping'])
+function isActive({ instances }: DeploymentStatus): boolean {
+  return instances.some(({ state }) => state === 'starting' || state === 'running' || state === 'stopping')
+}
 
-async function restartReplaced(
-  { state, orchestrator }: RunnerNeeds,
-  { service, replaces }: Step,
-  by: string,
-): Promise<void> {
-  if (replaces.length === 0) return
+/** Starts the services that a failed step was to replace. @returns false while the failed service is still stopping */
+async function restartReplaced({ orchestrator }: RunnerNeeds, { service, replaces }: Step, by: string): Promise<boolean> {
+  if (replaces.length === 0) return true
+  const [successor] = orchestrator.list([service])
   // A step also fails if another change replaces its rollout, and then the new service may be running.
-  const successor = state.plan(service)
-  if (successor && successor.rollout.state !== 'failed' && !successor.job) return
-  for (const old of orchestrator.list(replaces))
-    if (old.deployment.isStopped) await orchestrator.start(old.deployment.service, by)
+  if (successor && successor.rollout?.state !== 'failed' && !successor.deployment.job) return true
+  if (successor && isActive(successor)) return false
+  for (const { deployment } of orchestrator.list(replaces)) if (deployment.isStopped) await orchestrator.start(deployment.service, by)
+  return true
 }
 
 async function finish(

@@ -2,7 +2,7 @@ import { parseUse } from '../../../base/uses.ts'
 import { fixedPorts } from '../../artifacts/artifact-facts.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../../contract/deployment.ts'
 import type { ProjectPlan, ProjectRequest } from '../../contract/project.ts'
-import { changeTo, deploymentOf, jobProgress, type ServicePlan, startOrder, usedServices } from '../../plan/index.ts'
+import { changeTo, deploymentOf, isKeptStopped, jobProgress, type ServicePlan, startOrder, usedServices } from '../../plan/index.ts'
 import { secretProblem } from '../../secrets/secret-store.ts'
 import type { DeploymentPreviewNeeds } from '../deployment-preview.ts'
 import type { PreparedDeployment } from '../prepare-deployment.ts'
@@ -48,7 +48,7 @@ export async function planProject(
     }
     const own = requestOf(request, each)
     const current = state.plan(service)
-    const replaces = current ? [] : predecessors(needs, each, unlisted)
+    const replaces = current && !isKeptStopped(current.rollout) ? [] : predecessors(needs, each, unlisted)
     if (request.prune) plans = plans.filter((plan) => !replaces.includes(plan.service))
     const changed = secretValues.filter(({ name, value }) => !secrets.isLatest(name, value)).map(({ name }) => name)
     const prepared = await orchestrator.prepare(own, {

@@ -152,7 +152,7 @@ test('after any edits, manual changes and interrupted deploys, one deploy gives 
       await fresh.stop()
     }
   })
-  await fc.assert(property, { numRuns: Number(process.env['P2P_SIMULATION_SEEDS'] ?? 30), seed: 38, endOnFailure: true })
+  await fc.assert(property, { numRuns: Number(process.env['P2P_SIMULATION_SEEDS'] ?? 60), seed: 38, endOnFailure: true })
 })
 
 test('rolls out independent services together, and skips those that need a failed one', async (t) => {

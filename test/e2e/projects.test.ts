@@ -113,7 +113,7 @@ test('a project of a web process, a worker, a job and a database', async (t) => 
   await t.test('converges after edits, manual changes and interrupted deploys, and loses no file', async () => {
     const disturbances: Record<string, (web: string) => Promise<unknown>> = {
       'manual changes': async (web) => {
-        await run('scale', web, '3')
+        await run('scale', web, '3', '--yes')
         await run('hosts', 'set', 'extra.example', '--service', web)
         await run('stop', 'shop-worker')
       },

@@ -1,3 +1,4 @@
+import type { Member } from '../../base/member.ts'
 import type { ServiceBackupStatus } from '../../deploy/contract/service-backups.ts'
 import type { Finding } from '../contract/problem.ts'
 import type { DeployedService } from '../timeline/deployment-events.ts'
@@ -54,20 +55,27 @@ export function backupProblems(status: ServiceBackupStatus, nowMs: number): Find
   return found
 }
 
-/** Offers a restore if a service's data is lost or offline, and says how much would be lost. */
+/**
+ * Offers a restore if a service's data is lost or its node is dead, and says how much would be lost.
+ * @param lost the directories that have a `restore_node`
+ */
 export function withRestoreRemedy(
   deployed: DeployedService,
-  backups: readonly ServiceBackupStatus[],
+  lost: readonly ServiceBackupStatus[],
+  dead: readonly Member[],
   nowMs: number,
 ): DeployedService {
-  const { problem } = deployed.data ?? {}
-  if (!problem) return deployed
-  const { service } = deployed.deployment
-  const status = backups.find(({ services, restore_node: node }) => node !== undefined && services.includes(service))
+  const { service, isStopped } = deployed.deployment
+  const status = lost.find(({ services }) => services.includes(service))
   if (!status?.last_good) return deployed
-  const { name, last_good: good, restore_node: node } = status
+  const { name, last_good: good, restore_node: node, node_id: nodeId = '' } = status
+  // The planner reports a problem only after a grace period.
+  const isDead = !isStopped && dead.some(({ record }) => record.nodeId === nodeId)
+  const waiting = { nodeId, text: `${service} is waiting for ${nodeId}, which has its data and is offline` }
+  const problem = deployed.data?.problem ?? (isDead && waiting)
+  if (!problem) return deployed
   const age = spanText(nowMs - Date.parse(good.time))
-  const first = node === problem.nodeId ? 'mount its disk' : `start ${problem.nodeId} again`
+  const first = node === nodeId ? 'mount its disk' : `start ${nodeId} again`
   const remedy = `${first}, or restore the last backup, which loses the changes of the last ${age}: p2p backups restore ${name} --node ${node}`
   return { ...deployed, data: { ...deployed.data, problem: { ...problem, remedy } } }
 }

@@ -84,8 +84,9 @@ export class ClusterProblems implements ProblemSource {
     const members = membership.members()
     const dead = members.filter(({ status }) => status === 'dead')
     const backups = this.#needs.serviceBackups?.list() ?? []
+    const lost = backups.filter(({ restore_node: node }) => node !== undefined)
     const deployed = new Map(
-      deployments.list().map((status) => [status.deployment.service, withRestoreRemedy(status, backups, nowMs)]),
+      deployments.list().map((status) => [status.deployment.service, withRestoreRemedy(status, lost, dead, nowMs)]),
     )
     const ofDeployments = [...deployed.values()].flatMap((status) => deploymentProblems(status, nowMs))
     // A node reports a job's failed run as a failing instance. That is the same problem, and the job is not a service that is down.

@@ -15,7 +15,7 @@ export {
   type PlannedNode,
   type ServicePlan,
 } from './service-plan.ts'
-export { beginMove, cancelMove, moveRefusal } from './move.ts'
+export { cancelMove } from './move.ts'
 export { type LeaseTable, leasesOf, NO_LEASES, leaseBlocker, stepLeases, withoutNode } from './lease.ts'
 export { movePhase } from './step-move.ts'
 export { commandNode } from './command-node.ts'

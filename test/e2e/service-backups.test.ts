@@ -12,6 +12,7 @@ const ROOT = join(import.meta.dirname, '../..')
 const lacks = (...parts: string[]) => ({ skip: parts.some(isLeftOut) && `needs ${parts.join(', ')}` })
 const program = (name: string, exec: object, more: object = {}): string =>
   JSON.stringify({ name, version: '1.0.0', exec, ...more })
+const NEVER = '0 0 29 2 *'
 const SERVER = { ports: { main: 0 }, permissions: { net: true } }
 const guide = fs.readFileSync(join(ROOT, 'docs/guides/programs.md'), 'utf8')
 const blockOfGuide = (language: string): string =>
@@ -78,7 +79,7 @@ x-app: &app
 services:
   web: *app
   worker: *app
-backup: { to: "node:coordinator-1", keep: 3 }
+backup: { to: "node:coordinator-1", keep: 3, cron: "${NEVER}" }
 `,
   'shop/app/package.json': '{"name":"shop","version":"1.0.0"}',
 }
@@ -100,7 +101,10 @@ test('service backups', { timeout: 900_000, ...lacks('restic 0.14') }, async (t)
   // w2 has a current restic, where it is available.
   await cluster.nodes['w2']?.stop()
   await cluster.launch('w2', startWith(isLeftOut('current restic') ? RESTIC.oldest : RESTIC.current)).event('joined')
-  const run = p2pRunner({ cwd, includesStderr: true })
+  const command = p2pRunner({ cwd, includesStderr: true })
+  // The default schedule must not start a backup in the middle of a test.
+  const run = (...args: string[]): Promise<string> =>
+    command(...args, ...(args[1] === 'set' && !args.includes('--cron') ? ['--cron', NEVER] : []))
   const json = async <T>(...args: string[]): Promise<T> =>
     JSON.parse(await p2pRunner({ cwd })(...args, '-o', 'json')) as T
   const ids = async (name: string): Promise<string[]> =>
@@ -147,15 +151,16 @@ test('service backups', { timeout: 900_000, ...lacks('restic 0.14') }, async (t)
 
   await t.test('follows the schedule, tests its first backup, and restic alone can read it', async () => {
     fs.mkdirSync(nas)
-    // Due once, at the next check.
-    const at = new Date(Date.now() + 20_000)
-    const cron = `${at.getUTCSeconds()} ${at.getUTCMinutes()} * * * *`
-    assert.match(await run('backups', 'set', 'notes', '--to', nas, '--keep', '1', '--cron', cron), /on the same disk/)
+    assert.match(
+      await run('backups', 'set', 'notes', '--to', nas, '--keep', '1', '--cron', '* * * * * *'),
+      /on the same disk/,
+    )
     const [status] = await eventually(
       () => json<{ verification?: { detail: string } }[]>('backups'),
       ([notes]) => notes?.verification !== undefined,
     )
     assert.match(status?.verification?.detail ?? '', /became healthy/)
+    await run('backups', 'set', 'notes', '--to', nas, '--keep', '1')
     const { repository, password } = await json<{ repository: string; password: string }>('backups', 'key', 'notes')
     const env = { ...startWith(RESTIC.oldest).env, RESTIC_REPOSITORY: repository, RESTIC_PASSWORD: password }
     assert.equal(

@@ -49,7 +49,7 @@ const keyCommand = (command: Command) =>
   withOutput(named(command, 'key', 'Print the repository and its password, for restic'))
 const setCommand = (command: Command) =>
   named(command, 'set', 'Schedule backups, replacing all earlier settings')
-    .requiredOption('--to <destination>', "node:NAME, a directory on the service's node, or a restic URL")
+    .option('--to <destination>', "node:NAME, a directory on the service's node, or a restic URL")
     .option('--credentials <secret>', "secret with the destination's credentials, as NAME=VALUE lines")
     .option('--cron <schedule>', 'when to back up (default: "0 3 * * *")')
     .option('--time-zone <name>', 'time zone of the schedule (default: UTC)')
@@ -141,6 +141,11 @@ function stateText({
 /** `p2p backups set NAME` */
 async function set(cli: CliContext, name: string, flags: FlagsOf<typeof setCommand>): Promise<number> {
   const { to, cron, timeZone, keep, dump, load, files, live, verify, credentials, keySecret } = flags
+  if (to === undefined)
+    throw new CliError(
+      'P2P_CLI_USAGE',
+      'The destination is missing. Add --to with node:NAME, a directory or a restic URL',
+    )
   const settings: BackupSettings = {
     to,
     cron,

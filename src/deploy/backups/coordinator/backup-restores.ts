@@ -59,7 +59,7 @@ export class BackupRestores {
     })
     Object.assign(status, { phase: 'starting', bytes: 0, total_bytes: undefined })
     const { service, isStopped } = main.target.deployment
-    await this.#untilHealthy(main.target, nodeId, signal)
+    for (const { target } of [main, ...others]) await this.#untilHealthy(target, nodeId, signal)
     const into = main.target.name === main.name ? '' : ` into ${main.target.name}`
     const next = isStopped ? `. Start it with: p2p start ${service}` : ''
     return `Restored backup ${main.backup.id} of ${main.name}${into} on ${nodeId}${next}`

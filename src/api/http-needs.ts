@@ -25,6 +25,7 @@ import type { AlertsApi } from '../telemetry/contract/alert-schemas.ts'
 import type { ArtifactUploads } from '../deploy/contract/artifact-uploads.ts'
 import type { ChangeFeed } from './server/change-feed.ts'
 import type { DashboardSource, MachineReading } from '../telemetry/contract/dashboard-source.ts'
+import type { PortConnector } from '../gateway/index.ts'
 import type { Projects } from '../deploy/contract/project.ts'
 import type { Orchestrator } from '../deploy/contract/orchestrator.ts'
 import type { ClusterRecovery } from '../deploy/contract/recovery.ts'
@@ -100,6 +101,7 @@ export interface HttpApiNeeds {
   /** External request statistics. Returns undefined while the node is not a gateway. */
   traffic?: () => GatewayTraffic | undefined
   nodeControl: NodeControl
+  connectToPort?: PortConnector
   /** Runtime state of this node's services. */
   serviceHost?: Pick<ServiceHost, 'states'>
   /** Components that only a coordinator has. On a worker, the routes that need them return 403 and list the coordinators. */

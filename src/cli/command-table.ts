@@ -210,6 +210,12 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
       load: () => import('./commands/restart.ts'),
     },
     {
+      name: 'forward',
+      usage: '[options] <target>',
+      summary: "Reach a service's port from this machine",
+      load: () => import('./commands/forward.ts'),
+    },
+    {
       name: 'exec',
       usage: '[options] <service> <command...>',
       summary: "Run a command in a service's directory, with its secrets and permissions",

@@ -24,6 +24,7 @@ export const ACCESS = {
   'POST /services/{name}/restart': OPERATORS,
   'POST /services/{name}/exec': OPERATORS,
   'PUT /services/{name}/exec/{run}': OPERATORS,
+  'GET /services/{name}/forward/{port}': OPERATORS, // rechecked while the connection is open
   'GET /metrics': AUTHENTICATED,
   'GET /metrics/targets': AUTHENTICATED,
   'GET /openapi.json': AUTHENTICATED,

@@ -28,6 +28,8 @@ export interface Session {
   call<Route extends ApiRoute>(route: Route, ...options: RouteArguments<Route>): Promise<ApiResult<Route>>
   /** Like {@link serverEvents}, with the same retries as `call`. */
   events(requestAt: (url: string) => EventsRequest, signal: AbortSignal): AsyncGenerator<ServerEvent>
+  /** Makes a request that changes nothing in its own way, with the same retries as `call`. */
+  open<T>(ask: (target: ApiTarget) => Promise<T>, signal: AbortSignal): Promise<T>
   /** Returns a session for another node, using the same login. */
   at(url: string): Session
 }
@@ -162,8 +164,11 @@ class NodeSession implements Session {
   }
 
   async *events(requestAt: (url: string) => EventsRequest, signal: AbortSignal): AsyncGenerator<ServerEvent> {
-    const open = (target: ApiTarget) => serverEvents(target, requestAt(target.url), signal)
-    yield* await this.#admitted(() => this.#finder.ask(this.#access(), open, { isRead: true, signal }), signal)
+    yield* await this.open((target) => serverEvents(target, requestAt(target.url), signal), signal)
+  }
+
+  open<T>(ask: (target: ApiTarget) => Promise<T>, signal: AbortSignal): Promise<T> {
+    return this.#admitted(() => this.#finder.ask(this.#access(), ask, { isRead: true, signal }), signal)
   }
 
   at(url: string): Session {

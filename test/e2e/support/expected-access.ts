@@ -234,6 +234,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       'metrics_dashboard/control_service',
     ],
   ],
+  ['forward a port', OPERATORS, ['GET /services/{name}/forward/{port}']],
   [
     'run a command',
     OPERATORS,

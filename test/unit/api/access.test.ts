@@ -309,6 +309,7 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
   'GET /api/coordinators': () => ({ path: '/api/coordinators' }),
   'POST /api/coordinators/add': () => ({ path: '/api/coordinators/add', init: jsonBody({ nodes: ['w1', 'w2'] }) }),
   'POST /api/coordinators/remove': () => ({ path: '/api/coordinators/remove', init: jsonBody({ nodes: ['w1'] }) }),
+  'GET /services/{name}/forward/{port}': () => ({ path: '/services/db/forward/sql', status: 426 }),
   'GET /api/projects': () => ({ path: '/api/projects' }),
   'GET /api/projects/{project}': () => ({ path: '/api/projects/shop' }),
   'GET /api/projects/{project}/definitions': () => ({ path: '/api/projects/shop/definitions' }),

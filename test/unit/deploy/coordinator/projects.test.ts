@@ -47,7 +47,7 @@ function requestOf(cluster: Cluster, file: File, more: Partial<ProjectRequest> =
     const earlier = KEYS.slice(0, index).filter((other) => file[other] && !file[other].cron)
     const request = {
       artifact,
-      volumes: hasVolume ? { uploads: 'uploads' } : {},
+      volumes: Object.fromEntries(hasVolume ? [['uploads', 'uploads']] : []),
       // The coordinator of this cluster runs no services.
       placement: { labels: { role: 'worker', ...(label && { disk: 'ssd' }) } },
       ...(count !== undefined && { count }),
@@ -69,7 +69,9 @@ async function ended(cluster: Cluster, project = 'shop'): Promise<string | undef
     if (deploy?.state !== 'running' && !isRolling) return deploy?.state
     await cluster.pass(2_000)
   }
-  throw new Error(`The deploy never ended: ${JSON.stringify([projectsOf(cluster).get(project), cluster.orchestrator.list()])}`)
+  throw new Error(
+    `The deploy never ended: ${JSON.stringify([projectsOf(cluster).get(project), cluster.orchestrator.list()])}`,
+  )
 }
 
 async function deploy(cluster: Cluster, file: File, more: Partial<ProjectRequest> = {}): Promise<string | undefined> {
@@ -85,11 +87,39 @@ async function refusalsOf(cluster: Cluster, request: ProjectRequest): Promise<st
 /** Everything about the services that does not depend on their history. */
 function stateOf(cluster: Cluster) {
   return cluster.orchestrator.list().map(({ deployment, healthy }) => {
-    const { service, project, artifact, count, placement, config, secrets, job, dependsOn, isStopped, granted, volumes } = deployment
+    const {
+      service,
+      project,
+      artifact,
+      count,
+      placement,
+      config,
+      secrets,
+      job,
+      dependsOn,
+      isStopped,
+      granted,
+      volumes,
+    } = deployment
     const values = Object.values(secrets).map((name) => cluster.coordinator?.secretValue(name))
     const env = cluster.orchestrator.variables(service)
     const mounted = Object.keys(volumes ?? {})
-    return { service, project, artifact, count, placement, config, env, values, job, dependsOn, isStopped, granted, mounted, healthy }
+    return {
+      service,
+      project,
+      artifact,
+      count,
+      placement,
+      config,
+      env,
+      values,
+      job,
+      dependsOn,
+      isStopped,
+      granted,
+      mounted,
+      healthy,
+    }
   })
 }
 
@@ -105,11 +135,19 @@ const DESCRIBED: fc.Arbitrary<Described> = fc.record(
   { requiredKeys: ['version'], noNullPrototype: true },
 )
 const FILE: fc.Arbitrary<File> = fc
-  .record({ db: DESCRIBED, web: DESCRIBED, worker: DESCRIBED, nightly: DESCRIBED }, { requiredKeys: ['web'], noNullPrototype: true })
+  .record(
+    { db: DESCRIBED, web: DESCRIBED, worker: DESCRIBED, nightly: DESCRIBED },
+    { requiredKeys: ['web'], noNullPrototype: true },
+  )
   .map((file) => ({ ...file, ...(file.nightly && { nightly: { ...file.nightly, count: 1, cron: true } }) }))
 const KEY = fc.constantFrom(...KEYS)
 const EVENT = fc.oneof(
-  fc.record({ kind: fc.constantFrom('deploy', 'prune', 'crash', 'fail'), file: FILE, key: KEY, afterMs: fc.nat(12_000) }),
+  fc.record({
+    kind: fc.constantFrom('deploy', 'prune', 'crash', 'fail'),
+    file: FILE,
+    key: KEY,
+    afterMs: fc.nat(12_000),
+  }),
   fc.record({ kind: fc.constantFrom('scale', 'stop', 'env', 'grant', 'rollback', 'remove'), key: KEY }),
 )
 
@@ -135,34 +173,55 @@ test('after any edits, manual changes and interrupted deploys, one deploy gives 
         }
         const workers = ['w1', 'w2'].map((nodeId) => used.host(nodeId))
         if (event.kind === 'fail') for (const host of workers) host.failures.set(service, new Error('it crashes'))
-        await projectsOf(used).deploy(requestOf(used, event.file, { prune: event.kind === 'prune', force: true }), NO_HOSTS, 'ada')
+        await projectsOf(used).deploy(
+          requestOf(used, event.file, { prune: event.kind === 'prune', force: true }),
+          NO_HOSTS,
+          'ada',
+        )
         await used.pass(event.afterMs)
         if (event.kind === 'crash') await used.loseCoordinatorsPower()
         projectsOf(used)
         for (const host of workers) host.failures.clear()
       }
-      assert.equal(await deploy(used, file, { prune: true, force: true }), 'succeeded', JSON.stringify(projectsOf(used).get('shop')))
+      assert.equal(
+        await deploy(used, file, { prune: true, force: true }),
+        'succeeded',
+        JSON.stringify(projectsOf(used).get('shop')),
+      )
       assert.equal(await deploy(fresh, file), 'succeeded')
       assert.deepEqual(stateOf(used), stateOf(fresh))
       const plan = await projectsOf(used).plan(requestOf(used, file))
-      const pending = plan.services.flatMap(({ changes, nodes }) => [...changes, ...nodes.filter(({ from, to }) => from !== to)])
+      const pending = plan.services.flatMap(({ changes, nodes }) => [
+        ...changes,
+        ...nodes.filter(({ from, to }) => from !== to),
+      ])
       assert.deepEqual([...pending, ...plan.unlisted], [])
     } finally {
       await used.stop()
       await fresh.stop()
     }
   })
-  await fc.assert(property, { numRuns: Number(process.env['P2P_SIMULATION_SEEDS'] ?? 60), seed: 38, endOnFailure: true })
+  await fc.assert(property, {
+    numRuns: Number(process.env['P2P_SIMULATION_SEEDS'] ?? 60),
+    seed: 38,
+    endOnFailure: true,
+  })
 })
 
 test('rolls out independent services together, and skips those that need a failed one', async (t) => {
   const cluster = await started(t)
   for (const nodeId of ['w1', 'w2']) cluster.host(nodeId).failures.set('shop-db', new Error('it crashes'))
   const file = { db: { version: 1 }, web: { version: 1 }, worker: { version: 1, needsEarlier: true } }
-  const states = () => projectsOf(cluster).get('shop')?.deploy?.steps.map(({ service, state }) => `${service} ${state}`)
+  const states = () =>
+    projectsOf(cluster)
+      .get('shop')
+      ?.deploy?.steps.map(({ service, state }) => `${service} ${state}`)
   await projectsOf(cluster).deploy(requestOf(cluster, file), NO_HOSTS, 'ada')
   assert.deepEqual(states(), ['shop-db running', 'shop-web running', 'shop-worker waiting'])
-  await assert.rejects(projectsOf(cluster).deploy(requestOf(cluster, file), NO_HOSTS, 'bob'), /ada is still deploying shop/)
+  await assert.rejects(
+    projectsOf(cluster).deploy(requestOf(cluster, file), NO_HOSTS, 'bob'),
+    /ada is still deploying shop/,
+  )
   assert.equal(await ended(cluster), 'failed')
   assert.deepEqual(states(), ['shop-db failed', 'shop-web succeeded', 'shop-worker skipped'])
 })
@@ -181,7 +240,10 @@ test('a service has one owner, and is adopted only on request and without a rest
   const other = { ...request, project: 'blog', force: true, services: [{ ...web, adopts: true }] }
   assert.match(await refusalsOf(cluster, other), /shop-web belongs to the project shop/)
   const artifact = cluster.upload('shop-web', '9.0.0')
-  await assert.rejects(cluster.orchestrator.deploy({ service: 'shop-web', artifact, force: true }, 'bob'), /belongs to the project shop/)
+  await assert.rejects(
+    cluster.orchestrator.deploy({ service: 'shop-web', artifact, force: true }, 'bob'),
+    /belongs to the project shop/,
+  )
 })
 
 test('a renamed service never runs beside its predecessor on one volume, which returns if it fails', async (t) => {
@@ -211,17 +273,29 @@ test("a project's token deploys that project for the first time, and reaches not
   const token = { project: 'shop-staging', isAdmin: false, limits: { services: [], projects: ['shop-staging'] } }
   const attempt = (changes: object, wanted: object = {}): Promise<string> => {
     const request = requestOf(cluster, { worker: { version: 1 } }, token)
-    return refusalsOf(cluster, { ...request, services: request.services.map((each) => ({ ...each, ...wanted, request: { ...each.request, ...changes } })) })
+    return refusalsOf(cluster, {
+      ...request,
+      services: request.services.map((each) => ({ ...each, ...wanted, request: { ...each.request, ...changes } })),
+    })
   }
   assert.match(await attempt({ secrets: { key: 'shop/password' } }), /cannot use the secret shop\/password/)
   assert.match(await attempt({ uses: { db: 'shop-db:sql' } }), /cannot use shop-db:sql/)
   assert.match(await attempt({ granted: { ...NET, read: ['/etc'] } }), /cannot grant read=\/etc/)
-  assert.match(await attempt({}, { secretValues: [{ name: 'shop-db/key', value: 'x' }] }), /must start with shop-staging-worker\//)
+  assert.match(
+    await attempt({}, { secretValues: [{ name: 'shop-db/key', value: 'x' }] }),
+    /must start with shop-staging-worker\//,
+  )
   assert.match(await attempt({}, { service: 'shop-db', adopts: true }), /cannot take over the service shop-db/)
   assert.match(await attempt({}, { service: 'admin' }), /names start with shop-staging-/)
-  assert.match(await refusalsOf(cluster, requestOf(cluster, { web: { version: 1, secret: 'x' } }, token)), /only an admin may replace the secret/)
+  assert.match(
+    await refusalsOf(cluster, requestOf(cluster, { web: { version: 1, secret: 'x' } }, token)),
+    /only an admin may replace the secret/,
+  )
   const limited = { service: 'shop-x', limitedTo: ['shop-x'], artifact: cluster.upload('shop-x', '1.0.0') }
-  await assert.rejects(cluster.orchestrator.deploy({ ...limited, project: 'shop', volumes: { uploads: 'uploads' } }, 'ci'), /cannot add a service to the project shop/)
+  await assert.rejects(
+    cluster.orchestrator.deploy({ ...limited, project: 'shop', volumes: { uploads: 'uploads' } }, 'ci'),
+    /cannot add a service to the project shop/,
+  )
   assert.equal(await deploy(cluster, { db: { version: 1, secret: 'staging', hasVolume: true } }, token), 'succeeded')
   assert.equal(cluster.coordinator?.secretValue('shop-db/key'), 'production')
 })

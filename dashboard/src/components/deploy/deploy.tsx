@@ -21,7 +21,7 @@ export function useArtifacts() {
   })
 }
 
-/** Opens a dialog to deploy a version that is stored in the cluster. */
+/** Opens a dialog to deploy a version that is stored in the cluster. Renders nothing for a project's service, whose code only its project replaces. */
 export function DeployButton(props: {
   service: string
   status?: DeploymentStatus | undefined
@@ -33,7 +33,7 @@ export function DeployButton(props: {
   const { service, status, appearance, text = 'Deploy…', artifact } = props
   const { session } = useLive()
   const [isOpen, setOpen] = useState(false)
-  if (!hasRole(session.me, 'operator')) return null
+  if (!hasRole(session.me, 'operator') || status?.deployment.project !== undefined) return null
   return (
     <>
       <StyledButton appearance={appearance} onClick={() => setOpen(true)}>

@@ -1,6 +1,7 @@
 import { formatBytes } from '../../../base/bytes.ts'
 import { CliError } from '../../../base/errors.ts'
-import type { BackupOperation, BackupPhase } from '../../../deploy/contract/service-backups.ts'
+import { BACKUP_PHASES, hasKnownTotal } from '../../../deploy/contract/backup-progress.ts'
+import type { BackupOperation } from '../../../deploy/contract/service-backups.ts'
 import type { CliContext } from '../../context.ts'
 import { createLiveText } from '../../output/live-text.ts'
 import { progressBar } from '../../output/progress-bar.ts'
@@ -11,16 +12,6 @@ const POLL_MS = { first: 100, max: 500 }
 /** Without a terminal, a long operation prints a line this often. */
 const LINE_EVERY_MS = 10_000
 const BAR_WIDTH = 20
-
-const PHASES: Readonly<Record<BackupPhase, string>> = {
-  waiting: 'waiting for an earlier operation',
-  opening: 'opening the repository',
-  storing: 'storing',
-  checking: 'reading back',
-  pruning: 'removing old backups',
-  restoring: 'restoring',
-  starting: 'starting the service',
-}
 
 /**
  * Shows an operation's progress until it ends, and then its result.
@@ -63,10 +54,11 @@ export async function followBackup(
   return operation
 }
 
-function progressText({ phase, bytes, total_bytes: totalBytes }: BackupOperation): string {
-  if (bytes === 0 || phase === 'pruning') return PHASES[phase]
-  if (!totalBytes || bytes > totalBytes || phase === 'checking') return `${PHASES[phase]}, ${formatBytes(bytes)}`
-  return `${PHASES[phase]} ${progressBar(bytes / totalBytes, BAR_WIDTH)} ${formatBytes(bytes)} of about ${formatBytes(totalBytes)}`
+function progressText(operation: BackupOperation): string {
+  const { phase, bytes, total_bytes: totalBytes = 0 } = operation
+  if (bytes === 0 || phase === 'pruning') return BACKUP_PHASES[phase]
+  if (!hasKnownTotal(operation)) return `${BACKUP_PHASES[phase]}, ${formatBytes(bytes)}`
+  return `${BACKUP_PHASES[phase]} ${progressBar(bytes / totalBytes, BAR_WIDTH)} ${formatBytes(bytes)} of about ${formatBytes(totalBytes)}`
 }
 
 function interrupted(name: string, { kind }: BackupOperation): never {

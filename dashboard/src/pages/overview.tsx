@@ -80,14 +80,7 @@ export function OverviewPage() {
               grouping={BY_PROJECT}
               rows={userServices.sort(busiestFirst).slice(0, ROWS_MAX)}
               keyOf={({ name }) => name}
-              columns={[
-                SERVICE_NAME,
-                RUNNING,
-                { ...VERSION, kind: 'widest' },
-                callsColumn(view.callRates),
-                FAILED,
-                LATENCY,
-              ]}
+              columns={[SERVICE_NAME, RUNNING, VERSION, callsColumn(view.callRates), FAILED, LATENCY]}
               empty={
                 <Empty title="No services yet">
                   Create one with <code>p2p init my-service</code> and deploy it with{' '}

@@ -61,7 +61,11 @@ export function ServiceSettings({ deployment }: Pick<DeploymentStatus, 'deployme
           columns={[
             { title: 'Name in service', cell: ([name]) => <span className="name">{escapeInvisible(name)}</span> },
             { title: 'Cluster secret', kind: 'grow', cell: ([, secret]) => escapeInvisible(secret) },
-            { title: '', kind: 'num', cell: ([, secret]) => isOperator && <SetSecretButton name={secret} /> },
+            {
+              title: '',
+              kind: 'num',
+              cell: ([, secret]) => isOperator && <SetSecretButton name={secret} deployment={deployment} />,
+            },
           ]}
         />
         <p className="muted">

@@ -2,7 +2,8 @@ import { P2PError } from '../../base/errors.ts'
 import type { DeployPlan } from '../../deploy/contract/deployment.ts'
 import type { HostRoute, HostSteps, ProjectPlan, ProjectRequest } from '../../deploy/contract/project.ts'
 import type { Host } from '../../gateway/contract/gateway-admin.ts'
-import { formatHost, HostTable, parseHost } from '../../gateway/index.ts'
+import { formatHost, HostTable, isDashboard, parseHost } from '../../gateway/index.ts'
+import { accessRoleOf, isAllowed } from '../auth/access.ts'
 import { type HostContext, permittedChange } from '../hosts/host-routes.ts'
 
 /** Adds the changes of hosts to a project's plan, and the reasons why the caller may not make them. */
@@ -39,16 +40,19 @@ export async function planHosts(
     }
   }
   const recorded = context.needs.projects?.get(request.project)?.hosts ?? []
-  const [removed, kept] = [[] as string[], [] as string[]]
+  const [removed, kept, warnings] = [[] as string[], [] as string[], [...found.warnings]]
   for (const { service = '', ...place } of existing) {
     const host = formatHost(place)
     if (!own.includes(service) || listed.includes(host)) continue
     const isOfUnlisted = found.unlisted.includes(service)
-    const isRemoved = isOfUnlisted ? request.prune : request.isComplete && (request.prune || recorded.includes(host))
+    const isUnwanted = isOfUnlisted ? request.prune : request.isComplete && (request.prune || recorded.includes(host))
+    const obstacle = isUnwanted ? removalObstacle(context, table, existing, place.name) : undefined
+    const isRemoved = isUnwanted && obstacle === undefined
+    if (obstacle !== undefined) warnings.push(`${host} is not removed, because ${obstacle}: p2p hosts remove ${host}`)
     if (isRemoved) removed.push(host)
     else if (recorded.includes(host)) kept.push(host)
     if (isRemoved) remarks.push({ service, changes: [{ path: 'host', from: host }] })
-    else if (request.isComplete && !isOfUnlisted)
+    else if (request.isComplete && !isOfUnlisted && !isUnwanted)
       remarks.push({ service, warnings: [`${host} also routes to it. Add it to "hosts", or use --prune to remove it`] })
   }
   const services = found.services.map((plan) => {
@@ -60,7 +64,21 @@ export async function planHosts(
       warnings: [...plan.warnings, ...added.flatMap(({ warnings = [] }) => warnings)],
     }
   })
-  return { plan: { ...found, services }, steps: { first, last, removed, owned: [...listed, ...kept] } }
+  return { plan: { ...found, services, warnings }, steps: { first, last, removed, owned: [...listed, ...kept] } }
+}
+
+/** A token that could remove a protected host could add it again without its rules. */
+function removalObstacle(
+  { caller }: HostContext,
+  table: HostTable,
+  hosts: readonly Host[],
+  name: string,
+): string | undefined {
+  if (accessRoleOf(caller) !== 'admin' && hosts.some((host) => host.name === name && isDashboard(host)))
+    return `${name} serves the dashboard. Ask an admin to run`
+  if (!isAllowed('DELETE /api/hosts/{host}', caller) && table.guardsOf(name).length > 0)
+    return `${name} has access rules. Ask an operator to run`
+  return undefined
 }
 
 function changesOf(current: Host | undefined, { host, service, login }: HostRoute): DeployPlan['changes'] {

@@ -1,5 +1,5 @@
 import { dirname, resolve } from 'node:path'
-import type { Deployment, DeployRequest } from '../../../api/types.ts'
+import type { Deployment, DeploymentStatus, DeployRequest } from '../../../api/types.ts'
 import { CliError } from '../../../base/errors.ts'
 import { ENGINE_LABEL } from '../../../base/member.ts'
 import { packContainer } from '../../../deploy/index.ts'
@@ -13,6 +13,7 @@ import type { Member, Project } from '../project/project.ts'
 import { composeBackups } from './compose-backups.ts'
 import { readComposeFile, refusal } from './compose-file.ts'
 import { type ProjectService, projectServices } from './compose-services.ts'
+import { forOutdatedNodes } from './outdated-nodes.ts'
 import { asMountError, CREDENTIAL_FIX } from './mount-advice.ts'
 
 /** A database may initialise its volume at the first start, and Compose itself would wait indefinitely. */
@@ -44,8 +45,16 @@ export async function readComposeProject(
     folder,
     isComplete: false,
     async members(session) {
-      const deployed = await deployedServices(session, project.name)
-      return services.map((service) => ({
+      const statuses = await deployedServices(session, project.name)
+      const deployed = statuses.map(({ deployment }) => deployment)
+      const { nodes } = await session.call('GET /cluster/nodes')
+      const adapted = forOutdatedNodes(services, {
+        nodes,
+        labels: labelsOf(requested, deployed[0]),
+        current: statuses.flatMap(({ instances }) => instances.map((instance) => instance.node_id)),
+      })
+      if (adapted) cli.stderr.write(`${plain(adapted.note)}\n`)
+      return (adapted?.services ?? services).map((service) => ({
         ...memberOf(service, { folder, flags, requested, deployed, hosts: hosts.get(service.key) ?? [] }),
         backup: backups.get(service.key),
       }))
@@ -66,8 +75,7 @@ interface MemberContext {
 function memberOf(service: ProjectService, { folder, flags, requested, deployed, hosts }: MemberContext): Member {
   const { name, manifest, texts, platform = flags.platform } = service
   const current = deployed.find((deployment) => deployment.service === name)
-  const { [ENGINE_LABEL]: _engine, ...existing } = (current ?? deployed[0])?.placement.labels ?? {}
-  const labels = requested.placement?.labels ?? existing
+  const labels = labelsOf(requested, current ?? deployed[0])
   const label = Object.entries(labels).map((pair) => pair.join('='))
   return {
     name,
@@ -102,6 +110,11 @@ function memberOf(service: ProjectService, { folder, flags, requested, deployed,
   }
 }
 
+function labelsOf(requested: DeployRequest, current: Deployment | undefined): Record<string, string> {
+  const { [ENGINE_LABEL]: _engine, ...existing } = current?.placement.labels ?? {}
+  return requested.placement?.labels ?? existing
+}
+
 /** Parses `--host SERVICE=NAME`. @returns the hosts by Compose service */
 function hostsOf(services: readonly ProjectService[], provided: readonly string[]): Map<string, string[]> {
   const routable = services.filter(({ manifest, request }) => manifest.web && !request.job).map(({ key }) => key)
@@ -119,13 +132,11 @@ function hostsOf(services: readonly ProjectService[], provided: readonly string[
 }
 
 /** Returns the project's deployments. Those that 3.0.0 made have no owner, and are recognised by their network. */
-async function deployedServices(session: Session, project: string): Promise<Deployment[]> {
+async function deployedServices(session: Session, project: string): Promise<DeploymentStatus[]> {
   const { artifacts } = await session.call('GET /api/artifacts')
   const { deployments } = await session.call('GET /api/deployments')
   const own = artifacts.filter(({ container }) => container?.network === project).map(({ digest }) => digest)
-  return deployments
-    .map(({ deployment }) => deployment)
-    .filter((deployment) =>
-      deployment.project === undefined ? own.includes(deployment.artifact) : deployment.project === project,
-    )
+  return deployments.filter(({ deployment }) =>
+    deployment.project === undefined ? own.includes(deployment.artifact) : deployment.project === project,
+  )
 }

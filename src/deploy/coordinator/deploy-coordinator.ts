@@ -101,7 +101,8 @@ export function createDeployCoordinator(
     { clock, random, log, membership, calls, signer, verifier, state, recovery },
     identity,
   )
-  const retained = new RetainedBundles(state, versionsKept)
+  const records = new ProjectStore(store)
+  const retained = new RetainedBundles(state, versionsKept, () => records.waitingBundles())
   const moverNeeds = { clock, random, log, calls, state, reconciler }
   const mover = new ServiceMover(moverNeeds, identity)
   const orchestrator = new StoredOrchestrator({
@@ -120,9 +121,8 @@ export function createDeployCoordinator(
     isReserved,
     versionsKept,
   })
-  const records = new ProjectStore(store)
   const projects = new StoredProjects(
-    { clock, log, state, secrets: secretStore, artifacts, orchestrator, records },
+    { clock, log, state, secrets: secretStore, artifacts, orchestrator, records, recovery },
     reconciler,
   )
   const secretValue = (name: string): string | undefined => {

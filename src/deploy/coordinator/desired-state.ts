@@ -29,6 +29,8 @@ const HISTORY = 'deploy/history/'
 const REMOVED = 'deploy/removed/'
 /** Prefix of the store keys that record where each removed service left its data. */
 const LEFT = 'deploy/left/'
+/** Prefix of the store keys that record which project a removed service belonged to. */
+const FORMER_PROJECTS = 'deploy/former-project/'
 const DIRECTORIES = 'deploy/directory/'
 const DRAINED = 'deploy/drained/'
 const NODES = 'deploy/node/'
@@ -45,6 +47,7 @@ export class DesiredState {
   #index: PlanIndex | undefined
   readonly #removed = new Map<string, number>()
   readonly #left = new Map<string, readonly NodeId[]>()
+  readonly #formerProjects = new Map<string, string>()
   readonly #directories = new Map<string, DirectoryRecord>()
   readonly #drained = new Set<NodeId>()
   readonly #sent = new Map<NodeId, SentPlan>()
@@ -65,6 +68,7 @@ export class DesiredState {
     })
     await this.#read(REMOVED, (name, generation) => this.#removed.set(name, generation as number))
     await this.#read(LEFT, (name, nodeIds) => this.#left.set(name, nodeIds as NodeId[]))
+    await this.#read(FORMER_PROJECTS, (name, project) => this.#formerProjects.set(name, project as string))
     await this.#read(DIRECTORIES, (name, record) => this.#directories.set(name, record as DirectoryRecord))
     await this.#read(DRAINED, (nodeId) => this.#drained.add(nodeId))
     await this.#read(NODES, (nodeId, provided) => this.#sent.set(nodeId, provided as SentPlan))
@@ -153,18 +157,28 @@ export class DesiredState {
   async removePlan(service: string): Promise<void> {
     const generation = this.lastGeneration(service)
     const left = this.#plans.get(service)?.data?.map(({ nodeId }) => nodeId) ?? []
+    const project = this.#plans.get(service)?.deployments.at(-1)?.project
+    const key = FORMER_PROJECTS + service
     const history = await this.#store.range(`${HISTORY}${service}/`)
     await this.#commit([
       { type: 'delete', key: SERVICES + service },
       { type: 'put', key: REMOVED + service, value: jsonValue(generation) },
       { type: 'put', key: LEFT + service, value: jsonValue(left) },
-      ...history.map(({ key }): Operation => ({ type: 'delete', key })),
+      project === undefined ? { type: 'delete', key } : { type: 'put', key, value: jsonValue(project) },
+      ...history.map((entry): Operation => ({ type: 'delete', key: entry.key })),
     ])
     this.#plans.delete(service)
     this.#sorted = undefined
     this.#index = undefined
     this.#removed.set(service, generation)
     this.#left.set(service, left)
+    if (project === undefined) this.#formerProjects.delete(service)
+    else this.#formerProjects.set(service, project)
+  }
+
+  /** Returns the project that a service belonged to when it was last removed. */
+  formerProjectOf(service: string): string | undefined {
+    return this.#formerProjects.get(service)
   }
 
   /** Returns the nodes on which a removed service left its data. */

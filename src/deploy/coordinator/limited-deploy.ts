@@ -1,7 +1,7 @@
 import { isLoopback } from '../../base/is-loopback.ts'
 import { ownValue } from '../../base/own-value.ts'
 import { parseUse } from '../../base/uses.ts'
-import type { Manifest } from '../../service/index.ts'
+import type { ContainerProgram, Manifest, NetworkSegment } from '../../service/index.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployment.ts'
 import { missingGrants, missingPrivileges, NO_PERMISSIONS } from '../permissions.ts'
 import { deploymentOf, lastGood, type ServicePlan } from '../plan/index.ts'
@@ -75,7 +75,7 @@ function gainedAccess(result: Deployment, { limitedTo = [], projectLimit, plan, 
     ...grants.map((grant) => `grant ${grant}`),
     ...(result.artifact === current?.artifact
       ? []
-      : bundleGains(manifestOf(result), current && manifestOf(current), projectLimit?.project)),
+      : bundleGains(result.service, manifestOf(result), current && manifestOf(current), projectLimit?.project)),
   ]
 }
 
@@ -84,7 +84,23 @@ function publicAddresses(manifest: Manifest | undefined): Set<string> {
   return new Set([publishOn, ...Object.values(portAddresses)].flat().filter((address) => !isLoopback(address)))
 }
 
+/** Describes what a container can reach in its network, and whose traffic it could receive. */
+function networkAccess(service: string, network: ContainerProgram['network']): Set<string> {
+  const { aliases = [], segments = { default: {} }, sharedWith } = network ?? {}
+  return new Set([
+    // Compose's own name for the container, which release 3.0 did not give it.
+    ...aliases.filter((alias) => alias !== `${service}-1`).map((alias) => `take the name ${alias}`),
+    ...Object.entries<NetworkSegment>(segments).flatMap(([name, { address }]) => [
+      `join the segment ${name}`,
+      ...(address === undefined ? [] : [`take the address ${address}`]),
+    ]),
+    // Databases often trust connections from their own loopback address.
+    ...(sharedWith === undefined ? [] : [`share the interfaces of ${sharedWith}`]),
+  ])
+}
+
 function bundleGains(
+  service: string,
   manifest: Manifest | undefined,
   before: Manifest | undefined,
   project: string | undefined,
@@ -95,13 +111,12 @@ function bundleGains(
   const known = before?.container
   const entersNode = (kind === 'inline' || kind === 'thread') && kind !== before?.kind
   const joinsNetwork = network !== undefined && network.name !== known?.network?.name
-  const aliases = joinsNetwork
-    ? []
-    : (network?.aliases ?? []).filter((alias) => !known?.network?.aliases?.includes(alias))
+  const inNetwork =
+    network && !joinsNetwork ? networkAccess(service, network).difference(networkAccess(service, known?.network)) : []
   const published = publicAddresses(manifest).difference(publicAddresses(before))
   return [
     ...(joinsNetwork ? [`join the container network ${network.name}`] : []),
-    ...aliases.map((alias) => `take the name ${alias} in the container network ${network?.name}`),
+    ...[...inNetwork].map((action) => `${action} in the container network ${network?.name}`),
     ...[...published].map((address) => `publish ports on ${address}`),
     ...(entersNode ? [`deploy a service of kind ${kind}, which runs inside the node`] : []),
   ]

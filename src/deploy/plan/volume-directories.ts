@@ -63,6 +63,10 @@ function withSuffix(name: string, separator: string, unique: string): string {
   return `${name.slice(0, 54)}${separator}${hash('sha256', unique).slice(0, 8)}`
 }
 
+function hasVolumes({ volumes, unnamed = [] }: DirectoryRecord): boolean {
+  return Object.keys(volumes).length + unnamed.length > 0
+}
+
 /** Returns the records that change when a plan is stored. */
 export function changedRecords(
   { service, deployments, data }: ServicePlan,
@@ -72,7 +76,10 @@ export function changedRecords(
   const project = deployments.findLast((deployment) => deployment.project !== undefined)?.project
   const mounted = deployments.flatMap(({ volumes = {} }) => Object.values(volumes))
   return [...new Set(deployments.flatMap(directoriesOf))].flatMap((directory) => {
-    const before = recordOf(directory)
+    const found = recordOf(directory)
+    // A name that another project once used must not make this project's volumes the other's.
+    const isFormer = directory === service && project !== undefined && found?.project !== project
+    const before = isFormer && found && !hasVolumes(found) ? undefined : found
     const added = mounted.filter(
       (volume) => volume.directory === directory && ownValue(before?.volumes ?? {}, volume.name) === undefined,
     )

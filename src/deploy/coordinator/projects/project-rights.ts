@@ -11,7 +11,7 @@ type WantedService = ProjectRequest['services'][number]
 interface RightsContext {
   request: ProjectRequest
   record: ProjectRecord
-  state: Pick<DesiredState, 'plan' | 'plans' | 'dataLeftOn'>
+  state: Pick<DesiredState, 'plan' | 'plans' | 'dataLeftOn' | 'formerProjectOf' | 'lastGeneration'>
   secrets: Pick<SecretStore, 'version'>
 }
 
@@ -51,7 +51,9 @@ function nameDenial(service: string, { request, record, state }: RightsContext):
     return `a token that is limited to ${limits.services.join(', ')} cannot deploy ${service}`
   const fix = 'ask an operator to deploy the project once'
   if (state.plan(service)) return `a token for the project ${project} cannot take over the service ${service}: ${fix}`
-  if (record.knownServices.includes(service)) return undefined
+  // Another owner may have used the name since the project had it.
+  const wasOwn = state.lastGeneration(service) === 0 || state.formerProjectOf(service) === project
+  if (wasOwn && record.knownServices.includes(service)) return undefined
   if (!service.startsWith(`${project}-`))
     return `a token for the project ${project} can only add services whose names start with ${project}-: ${fix}`
   if (state.dataLeftOn(service).length > 0)

@@ -1,5 +1,6 @@
 import { DeployError, messageOf, P2PError } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/log.ts'
+import type { Recovery } from '../../../base/recovery.ts'
 import type { DeploymentStatus } from '../../contract/deployment.ts'
 import type { HostRouter } from '../../contract/project.ts'
 import { deploymentOf, jobProgress } from '../../plan/index.ts'
@@ -8,6 +9,7 @@ import type { ProjectRecord, Step, StoredDeploy } from './project-store.ts'
 
 export interface RunnerNeeds extends ProjectNeeds {
   log: Logger
+  recovery: Pick<Recovery, 'number'>
   router: () => HostRouter
 }
 
@@ -21,6 +23,15 @@ export async function advanceDeploy(needs: RunnerNeeds, project: string): Promis
   const save = (changes: Partial<StoredDeploy>): Promise<void> =>
     records.save({ ...records.get(project), deploy: { ...latest(), ...changes } })
   if (records.get(project).deploy?.state !== 'running') return
+  // A deploy from a backup would replace newer versions, and prune services that are wanted again.
+  if (latest().recovery !== needs.recovery.number) {
+    const reason = "the coordinator's state was restored from a backup"
+    const ended = (step: Step): Step =>
+      step.state === 'waiting' || step.state === 'running'
+        ? { ...step, state: 'skipped', reason, request: undefined }
+        : step
+    return save({ state: 'failed', reason, steps: latest().steps.map(ended) })
+  }
   // Dependencies come first, so one pass also starts the steps that have just become ready.
   for (const index of latest().steps.keys()) {
     for (;;) {
@@ -96,13 +107,18 @@ function isActive({ instances }: DeploymentStatus): boolean {
 }
 
 /** Starts the services that a failed step was to replace. @returns false while the failed service is still stopping */
-async function restartReplaced({ orchestrator }: RunnerNeeds, { service, replaces }: Step, by: string): Promise<boolean> {
+async function restartReplaced(
+  { orchestrator }: RunnerNeeds,
+  { service, replaces }: Step,
+  by: string,
+): Promise<boolean> {
   if (replaces.length === 0) return true
   const [successor] = orchestrator.list([service])
   // A step also fails if another change replaces its rollout, and then the new service may be running.
   if (successor && successor.rollout?.state !== 'failed' && !successor.deployment.job) return true
   if (successor && isActive(successor)) return false
-  for (const { deployment } of orchestrator.list(replaces)) if (deployment.isStopped) await orchestrator.start(deployment.service, by)
+  for (const { deployment } of orchestrator.list(replaces))
+    if (deployment.isStopped) await orchestrator.start(deployment.service, by)
   return true
 }
 

@@ -1,5 +1,5 @@
 import { type ControlStore, jsonValue, parseJsonValue } from '../../../base/control-store.ts'
-import type { DeployRequest } from '../../contract/deployment.ts'
+import type { ArtifactDigest, DeployRequest } from '../../contract/deployment.ts'
 import type { HostRoute, ProjectDeploy, ProjectStatus, ServiceDefinitions } from '../../contract/project.ts'
 
 const PREFIX = 'deploy/project/'
@@ -16,6 +16,8 @@ export interface Step extends Omit<ProjectDeploy['steps'][number], 'rollout'> {
 
 export interface StoredDeploy extends Omit<ProjectDeploy, 'steps'> {
   steps: readonly Step[]
+  /** The number of recoveries when it began. */
+  recovery: number
   /** What is left to do when every step has succeeded. */
   last: { routes: readonly HostRoute[]; removedHosts: readonly string[]; pruned: readonly string[] }
 }
@@ -53,6 +55,12 @@ export class ProjectStore {
   /** Returns an empty record for a new project. */
   get(name: string): ProjectRecord {
     return this.#records.get(name) ?? { name, hosts: [], knownServices: [], secrets: [] }
+  }
+
+  /** Returns the bundles of the steps that have yet to start. */
+  waitingBundles(): ArtifactDigest[] {
+    const steps = this.all().flatMap(({ deploy }) => (deploy?.state === 'running' ? deploy.steps : []))
+    return steps.flatMap(({ request }) => request?.artifact ?? [])
   }
 
   async save(record: ProjectRecord): Promise<void> {

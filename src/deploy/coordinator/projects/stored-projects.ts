@@ -82,7 +82,7 @@ export class StoredProjects implements Projects {
   }
 
   deploy(request: ProjectRequest, hosts: HostSteps, by: string): Promise<ProjectStatus> {
-    const { records, clock, router } = this.#needs
+    const { records, clock, router, recovery } = this.#needs
     const { project, services, prune, file, source } = request
     return this.#queue.run(async () => {
       const { plan, steps } = await planProject(this.#needs, request)
@@ -112,7 +112,7 @@ export class StoredProjects implements Projects {
         ...claimed,
         file,
         source,
-        deploy: { number, state: 'running', by, atMs: clock.wallMs(), steps, last },
+        deploy: { number, state: 'running', by, atMs: clock.wallMs(), steps, last, recovery: recovery.number },
       })
       await this.#advance(project)
       return this.#statusOf(project)
@@ -201,7 +201,7 @@ export class StoredProjects implements Projects {
     }
   }
 
-  #deployStatus({ last: _last, steps, ...deploy }: StoredDeploy): ProjectStatus['deploy'] {
+  #deployStatus({ last: _last, recovery: _recovery, steps, ...deploy }: StoredDeploy): ProjectStatus['deploy'] {
     const shown = ({ service, state, from, generation, reason }: Step) => {
       const plan = this.#needs.state.plan(service)
       return {

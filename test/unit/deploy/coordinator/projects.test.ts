@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import fc from 'fast-check'
 import type { ProjectRequest, Projects } from '../../../../src/deploy/contract/project.ts'
+import { VAULT_PATH } from '../../storage/support.ts'
 import { Cluster } from './cluster.ts'
 
 /** A service as a file describes it. It may depend on the services before it in `KEYS`. */
@@ -19,6 +20,7 @@ type File = Partial<Record<(typeof KEYS)[number], Described>>
 
 const KEYS = ['db', 'web', 'worker', 'nightly'] as const
 const NO_HOSTS = { first: [], last: [], removed: [], owned: [] }
+const ON_WORKERS = { labels: { role: 'worker' } }
 const NET = { net: true, childProcess: false, read: [], write: [] }
 
 async function started(t?: TestContext): Promise<Cluster> {
@@ -298,4 +300,42 @@ test("a project's token deploys that project for the first time, and reaches not
   )
   assert.equal(await deploy(cluster, { db: { version: 1, secret: 'staging', hasVolume: true } }, token), 'succeeded')
   assert.equal(cluster.coordinator?.secretValue('shop-db/key'), 'production')
+})
+
+test("a project's token gets a former name back only if no other owner has used it since", async (t) => {
+  const cluster = await started(t)
+  const token = { isAdmin: false, limits: { services: [], projects: ['shop'] } }
+  const named = (more: Partial<ProjectRequest>): ProjectRequest => ({
+    ...requestOf(cluster, {}, more),
+    services: [{ service: 'db', request: { artifact: cluster.upload('db', '1.0.0'), placement: ON_WORKERS } }],
+  })
+  const remove = () => Promise.all([cluster.orchestrator.remove('db', 'ada'), cluster.pass(16_000)])
+  await projectsOf(cluster).deploy(named({}), NO_HOSTS, 'ada')
+  await ended(cluster)
+  await remove()
+  await cluster.loseCoordinatorsPower()
+  await cluster.pass(60_000)
+  assert.equal(await refusalsOf(cluster, named(token)), '')
+  await cluster.orchestrator.deploy({ service: 'db', artifact: 'db-1.0.0', placement: ON_WORKERS }, 'ada')
+  await remove()
+  assert.match(await refusalsOf(cluster, named(token)), /can only add services whose names start with shop-/)
+})
+
+test('keeps the bundle of a waiting step, and does not resume a deploy that comes from a backup', async (t) => {
+  const cluster = await started(t)
+  const file = (version: number): File => ({ db: { version }, web: { version, needsEarlier: true } })
+  await projectsOf(cluster).deploy(requestOf(cluster, file(1)), NO_HOSTS, 'ada')
+  assert.equal(projectsOf(cluster).get('shop')?.deploy?.steps[1]?.state, 'waiting')
+  assert.ok(cluster.kept?.has('1-shop-web'))
+  const backup = cluster.world.disk.contentOf(VAULT_PATH)
+  await ended(cluster)
+  await deploy(cluster, file(2))
+  await cluster.killCoordinator()
+  cluster.world.disk.overwrite(VAULT_PATH, backup)
+  await cluster.startCoordinator()
+  await cluster.pass(60_000)
+  await cluster.coordinator?.recovery.confirm('nodes', 'ada')
+  assert.equal(await ended(cluster), 'failed')
+  assert.match(projectsOf(cluster).get('shop')?.deploy?.reason ?? '', /restored from a backup/)
+  assert.equal(cluster.orchestrator.get('shop-web').deployment.artifact, '2-shop-web')
 })

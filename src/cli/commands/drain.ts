@@ -45,7 +45,7 @@ async function drain(cli: CliContext, node: string, flags: FlagsOf<typeof drainC
   let left: DeploymentStatus[]
   let tasks: NodeTasks
   try {
-    left = await untilDone(cli, session, { node, signal: interruption.signal })
+    left = await untilDone(cli, session, { node, signal: interruption.signal, movesGroups: true })
     if (left.some((status) => targetOf(status, node) !== undefined)) {
       if (!(await moveGroups(cli, session, node))) return INTERRUPTED
       left = await untilDone(cli, session, { node, signal: interruption.signal })
@@ -146,7 +146,7 @@ async function gatewayText(session: Session, node: string): Promise<string> {
 async function untilDone(
   cli: CliContext,
   session: Session,
-  { node, signal }: { node: string; signal: AbortSignal },
+  { node, signal, movesGroups = false }: { node: string; signal: AbortSignal; movesGroups?: boolean },
 ): Promise<DeploymentStatus[]> {
   let lastPrinted = ''
   const leftOf = ({ deployments }: { deployments: DeploymentStatus[] }): DeploymentStatus[] =>
@@ -156,8 +156,11 @@ async function untilDone(
     isEnough(now) {
       const left = leftOf(now)
       const text = left
-        .map(({ deployment, problems }) => {
-          const why = problems.length === 0 ? '' : ` (${problems.map(plain).join(' ')})`
+        .map((status) => {
+          const { deployment, problems } = status
+          // The problems of such a service advise the move that is about to follow.
+          const willMove = movesGroups && targetOf(status, node) !== undefined
+          const why = problems.length === 0 || willMove ? '' : ` (${problems.map(plain).join(' ')})`
           return `${plain(deployment.service)}${why}`
         })
         .join(', ')

@@ -69,7 +69,7 @@ export async function checkOptions(session: Session, packed: PackedBundle, flags
   const isNewJob = flags.once === true || flags.cron !== undefined
   if (isNewJob || (flags.job && (await currentDeployment(session, service))?.job)) {
     throw usage(
-      `--host cannot route to ${name}, because it is a job. Deploy it without --host, or as a service with --no-job`,
+      `--host cannot route to ${name}, because it is a job. Deploy it without --host${isNewJob ? '' : ', or as a service with --no-job'}`,
     )
   }
   if (manifest.container && !manifest.ports) {

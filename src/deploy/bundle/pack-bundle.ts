@@ -82,11 +82,12 @@ export async function packBundle(folder: string, output: string, options: PackOp
   const { manifest, detection, hasOwnManifest } =
     retained && retained.detection.kind !== 'described' ? retained : preferred
   const program = detection.kind === 'program' ? detection.program : undefined
+  const isInProject = options.project !== undefined
   const hasCommand = options.project?.command !== undefined
   const notes = [
-    ...(hasCommand && program ? [] : detectionNotes(folder, manifest.name as string, detection)),
+    ...(hasCommand && program ? [] : detectionNotes(folder, manifest.name as string, detection, isInProject)),
     ...(options.project ? [] : procfileNotes(folder, detection)),
-    ...(hasCommand ? [] : releaseNotes(folder, manifest.release)),
+    ...(hasCommand ? [] : releaseNotes(folder, manifest.release, isInProject)),
   ]
   if (detection !== preferred.detection) {
     notes.push(
@@ -101,7 +102,7 @@ export async function packBundle(folder: string, output: string, options: PackOp
       { ...options, isDetected: detection.kind === 'dockerfile' },
       notes,
     )
-  if (program) notes.push(...(await addSecretVariables(manifest, options)))
+  notes.push(...(await addSecretVariables(manifest, options, program !== undefined)))
   if (manifest.exec && needsRouter(manifest.exec)) {
     manifest.exec = { ...manifest.exec, args: [...manifest.exec.args, ROUTER_ARGUMENT] }
     notes.push('Added a PHP router script that returns 404 for private files, such as dotfiles, logs and databases')
@@ -117,7 +118,7 @@ export async function packBundle(folder: string, output: string, options: PackOp
     real,
     [exec?.command, ...(exec?.args ?? []), release, web?.files].filter((text) => text !== undefined),
   )
-  const ignored = { paths: found.paths, isLeftOut: options.project !== undefined }
+  const ignored = { paths: found.paths, isLeftOut: isInProject }
   const selection =
     manifest.kind === 'exec'
       ? await programFiles(real, manifest, { program, release, ignored })
@@ -170,7 +171,7 @@ async function packDescribedContainer(
 ): Promise<PackedBundle> {
   const { imageOf, isDetected } = options
   if (!imageOf) throw invalid('container', basename(folder), 'is a container, which only p2p deploy can pack.')
-  if (isDetected) notes.push(...(await addSecretVariables(manifest, options)))
+  notes.push(...(await addSecretVariables(manifest, options, isDetected)))
   const packed = await packContainer(folder, manifest, output, { ...options, imageOf })
   return { ...packed, runs: isDetected ? 'detected' : undefined, notes: [...notes, ...(packed.notes ?? [])] }
 }
@@ -250,12 +251,20 @@ function programManifest({ exec, files }: KnownProgram, raw: Record<string, unkn
 }
 
 /**
- * Passes each secret to an auto-detected program as an environment variable of the same name.
+ * Passes each secret to an auto-detected program as an environment variable of the same name. A program with a manifest receives in this
+ * way the secrets of `p2p.yaml` that its manifest does not mention.
  * @returns a note for the user that lists the variables
  */
-async function addSecretVariables(manifest: Manifest, { secretsOf }: PackOptions): Promise<string[]> {
+async function addSecretVariables(
+  manifest: Manifest,
+  { secretsOf, project }: PackOptions,
+  isDetected: boolean,
+): Promise<string[]> {
+  if (!isDetected && !project) return []
   const all = new Set([...(manifest.secrets ?? []), ...((await secretsOf?.(manifest.name as string)) ?? [])])
-  const names = [...all].filter((name) => /^[A-Za-z_]\w*$/.test(name)).sort()
+  const isMentioned = (name: string): boolean =>
+    manifest.secrets?.includes(name) === true || JSON.stringify(manifest).includes(`{secret:${name}}`)
+  const names = [...all].filter((name) => /^[A-Za-z_]\w*$/.test(name) && (isDetected || !isMentioned(name))).sort()
   const program = programOf(manifest)
   if (!program || names.length === 0) return []
   const variables = Object.fromEntries(names.map((name) => [name, `{secret:${name}}`]))

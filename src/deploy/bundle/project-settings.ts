@@ -79,6 +79,9 @@ export function completeSettings(manifest: Manifest, settings: ProjectSettings):
   }
   if (Object.keys(requested).length > 0) manifest.permissions = requested as NonNullable<Manifest['permissions']>
   if (manifest.container) return completeContainer(manifest, manifest.container, settings)
+  // A command with a port counts as a web app, whose versions may share a volume. Without hosts, it may as well be a database.
+  const mayBeDatabase = command !== undefined && manifest.web && !settings.hasHosts && !settings.manifest['web']
+  if (mayBeDatabase && volumes.length > 0) manifest.update ??= { order: 'stop-first' }
   const mounted = volumes.find(({ path }) => path !== undefined)
   if (mounted)
     throw invalid(

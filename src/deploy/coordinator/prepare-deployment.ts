@@ -31,6 +31,7 @@ import { brokenUses, type UseContext, useRefusals, useWarnings } from './use-che
 import {
   abandonedVolumes,
   checkGroup,
+  droppedVolumeWarnings,
   type VolumeContext,
   volumeRefusals,
   volumesFor,
@@ -141,6 +142,7 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
   const warnings = [
     ...group.warnings,
     ...shared.warnings,
+    ...droppedVolumeWarnings(before, deployment, plans),
     ...hostnameWarnings(input.artifactBefore, input.artifact),
     ...interruptedStartWarnings(plan, input.artifactBefore),
     ...preview.warnings,

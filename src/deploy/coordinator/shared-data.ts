@@ -24,11 +24,13 @@ export function sharedDataRemarks(change: Change): { notes: string[]; warnings: 
   }
 }
 
-function orderNotes({ next, placed, plans }: Change): string[] {
+function orderNotes({ before, next, placed, plans }: Change): string[] {
   const { service, job } = next.deployment
   if (job || !placed.some(({ replaces }) => replaces)) return []
   const write = writablePaths(next)
-  const hasFiles = plans.some((plan) => plan.service === service && (plan.data?.length ?? 0) > 0)
+  // A service with volumes has a place for its data even while its own data directory is empty.
+  const places = plans.find((plan) => plan.service === service)?.data ?? []
+  const hasFiles = places.some(({ hasOwnData }) => hasOwnData ?? !before?.deployment.volumes)
   const reason = stopFirstReason(next.manifest, {
     hasFiles,
     write,

@@ -139,6 +139,24 @@ export function abandonedVolumes(
     )
 }
 
+/** Warns about each volume that a program is the last service to give up, as when the volume's name is changed. */
+export function droppedVolumeWarnings(
+  before: DescribedDeployment | undefined,
+  next: Deployment,
+  plans: readonly ServicePlan[],
+): string[] {
+  if (!before || before.manifest.container) return []
+  const namesOf = ({ volumes = {} }: Deployment): string[] => Object.values(volumes).map(({ name }) => name)
+  const others = plans.filter(({ service }) => service !== next.service).map((plan) => deploymentOf(plan))
+  const used = [next, ...others].filter(({ project }) => project === next.project).flatMap(namesOf)
+  return namesOf(before.deployment)
+    .filter((name) => !used.includes(name))
+    .map(
+      (name) =>
+        `no service will use the volume ${name}, and a volume with a new name starts empty. Its files stay: to use them again, list ${name} under "volumes"`,
+    )
+}
+
 /** Where a deployment has to run because of its group's data, and why it cannot. */
 export interface GroupCheck {
   place: DataPlace | undefined

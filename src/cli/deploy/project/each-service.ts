@@ -10,7 +10,11 @@ export async function statusesOf(session: Session, { services }: Project): Promi
   return services.flatMap((service) => deployments.filter(({ deployment }) => deployment.service === service))
 }
 
-/** Changes services one after another. A failure does not stop the rest, which would otherwise stay down. @returns the first failing exit code */
+/**
+ * Changes services one after another. A failed rollout does not stop the rest, which would otherwise stay down. A refusal or an interruption
+ * does, and the rest is then named.
+ * @returns the first failing exit code
+ */
 export async function eachService(
   cli: CliContext,
   services: readonly string[],
@@ -18,11 +22,17 @@ export async function eachService(
 ): Promise<number> {
   let result = 0
   for (const [index, service] of services.entries()) {
-    const exitCode = await change(service)
+    const rest = services.slice(index + 1)
+    const nameRest = (): void => {
+      if (rest.length > 0) cli.stderr.write(`Not changed: ${plain(rest.join(', '))}\n`)
+    }
+    const exitCode = await change(service).catch((error: unknown) => {
+      nameRest()
+      throw error
+    })
     result ||= exitCode
     if (exitCode !== INTERRUPTED) continue
-    const rest = services.slice(index + 1)
-    if (rest.length > 0) cli.stderr.write(`Not changed: ${plain(rest.join(', '))}\n`)
+    nameRest()
     return INTERRUPTED
   }
   return result

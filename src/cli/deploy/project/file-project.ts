@@ -9,6 +9,7 @@ import { parseUse } from '../../../base/uses.ts'
 import { packBundle, packImage, type ProjectSettings, startOrder } from '../../../deploy/index.ts'
 import { escapePlaceholders } from '../../../service/index.ts'
 import type { CliContext } from '../../context.ts'
+import { plain } from '../../output/style.ts'
 import { checkOptions, type PackFlags } from '../check-options.ts'
 import { deployBody, grantedOf } from '../deploy-flags.ts'
 import { loginBody } from '../host-login.ts'
@@ -58,6 +59,7 @@ export async function readFileProject(cli: CliContext, path: string, flags: Proj
     }
   }
   if (problems.length > 0) throw fileError(problems)
+  for (const warning of inheritanceWarnings(context)) cli.stderr.write(`warning: ${plain(warning)}\n`)
   return { name: file.name, file: path, folder, isComplete: true, members: async () => members }
 }
 
@@ -124,12 +126,35 @@ function cycleProblems(file: ParsedFile): string[] {
   return [problemAt(file, first, key, `dependency cycle: ${found.cycle.join(' → ')}; remove one of the dependencies`)]
 }
 
+/** A host or a name belongs to one project, so an environment that is deployed first would take it from production. */
+function inheritanceWarnings({ file, flags }: FileContext): string[] {
+  return Object.entries(file.services).flatMap(([service, keys]) =>
+    (['hosts', 'name'] as const)
+      .filter((key) => listOf(keys[key]).length > 0 && file.inherits(['services', service, key]))
+      .map((key) =>
+        problemAt(
+          file,
+          service,
+          key,
+          `${flags.environment} inherits "${key}", which only one project can have; set it in the environment`,
+        ),
+      ),
+  )
+}
+
+/** Returns the names in a service's placeholders of one kind. */
+function placeholdersOf({ command, env, exec, container }: ServiceKeys, kind: 'volume' | 'secret'): string[] {
+  const found = JSON.stringify([command, env, exec, container]).matchAll(/\{(\w+):([\w.-]+)\}/g)
+  return [...found].flatMap(([, each, name = '']) => (each === kind ? name : []))
+}
+
 /** Returns the keys that contradict each other or the disk, each with the fix. */
-function keyProblems({ cli }: FileContext, keys: ServiceKeys): [key: string, text: string][] {
+function keyProblems({ cli, file, flags }: FileContext, keys: ServiceKeys): [key: string, text: string][] {
   const { path, image, command, exec, login, hosts, after, dependsOn } = keys
   const volumes = listOf(keys.volumes).map((text) => text.replace(/:.*/s, ''))
-  const texts = JSON.stringify([command, keys.env, exec, keys.container])
-  const unknown = [...texts.matchAll(/\{volume:([\w.-]+)\}/g)].find(([, name = '']) => !volumes.includes(name))
+  const unknown = placeholdersOf(keys, 'volume').find((name) => !volumes.includes(name))
+  // Otherwise the name would refer to a service of the cluster.
+  const removed = neededKeys(keys).find((key) => file.removed.includes(key))
   const both = Object.keys(keys.secrets ?? {}).find((name) => Object.hasOwn(keys.env ?? {}, name))
   const problems: [isProblem: unknown, key: string, text: string][] = [
     [path !== undefined && image !== undefined, 'image', '"path" and "image" cannot be combined; remove one'],
@@ -138,7 +163,12 @@ function keyProblems({ cli }: FileContext, keys: ServiceKeys): [key: string, tex
     [command !== undefined && exec, 'exec', '"command" and "exec" cannot be combined; remove one'],
     [login !== undefined && listOf(hosts).length === 0, 'login', '"login" requires "hosts"'],
     [after && dependsOn, 'dependsOn', '"after" and "dependsOn" cannot be combined; remove one'],
-    [unknown, 'env', `${unknown?.[0]} has no value; add ${unknown?.[1]} to "volumes"`],
+    [unknown, 'env', `{volume:${unknown}} has no value; add ${unknown} to "volumes"`],
+    [
+      removed,
+      listOf(after).some((text) => text.replace(/=.*/s, '') === removed) ? 'after' : 'uses',
+      `it needs ${removed}, which ${flags.environment} removes; change "uses" or "after" there too`,
+    ],
     [both, 'env', `${both} is in both "env" and "secrets"; remove one`],
   ]
   return problems.flatMap(([isProblem, key, text]) => (isProblem ? [[key, text] as [string, string]] : []))
@@ -161,6 +191,7 @@ function flagsOf(
   const dependencies = keys.dependsOn?.map((each) =>
     typeof each === 'string' ? each : `${each.service}${each.healthy ? '=healthy' : ''}`,
   )
+  const job = keys.once === true || keys.cron !== undefined
   const all = {
     ...Object.fromEntries(SAME_NAMES.map((name) => [name, keys[name]])),
     pull: flags.pull ?? (keys.pull || undefined),
@@ -175,7 +206,7 @@ function flagsOf(
     uses: Object.entries(keys.uses ?? {}).map(([name, target]) => `${name}=${inCluster(target)}`),
     config: typeof keys.config === 'string' ? keys.config : undefined,
     grant: [...listOf(keys.grant), ...(flags.grant ?? [])],
-    healthyFor: flags.healthyFor ?? keys['healthy-for'],
+    healthyFor: (job ? undefined : flags.healthyFor) ?? keys['healthy-for'],
     deadline: flags.deadline ?? keys.deadline,
     after: listOf(keys.after ?? dependencies).map(inCluster),
     releaseTimeout: keys['release-timeout'],
@@ -183,7 +214,7 @@ function flagsOf(
   }
   const given = Object.entries(all).filter(([, value]) => value !== undefined && JSON.stringify(value) !== '[]')
   // `job` would keep the current kind of job, but the file is the whole truth.
-  return { ...Object.fromEntries(given), job: keys.once === true || keys.cron !== undefined } as PackFlags
+  return { ...Object.fromEntries(given), job } as PackFlags
 }
 
 /** @throws {CliError} P2P_CLI_USAGE naming the flag that corresponds to an invalid key */
@@ -191,10 +222,10 @@ async function memberOf(context: FileContext, key: string, keys: ServiceKeys): P
   const { cli, file, names } = context
   const name = names.get(key) as string
   // A deployment's variables are passed as written. Those with placeholders go into the manifest, where the node expands them.
-  const { expanded = [], plain = [] } = Object.groupBy(Object.entries(keys.env ?? {}), ([, value]) =>
-    escapePlaceholders(String(value)) !== value ? 'expanded' : 'plain',
+  const { expanded = [], literal = [] } = Object.groupBy(Object.entries(keys.env ?? {}), ([, value]) =>
+    escapePlaceholders(String(value)) !== value ? 'expanded' : 'literal',
   )
-  const flags = { ...flagsOf(context, keys, Object.fromEntries(plain)), name }
+  const flags = { ...flagsOf(context, keys, Object.fromEntries(literal)), name }
   const { job, ...body } = await deployBody(cli, flags)
   for (const [variable] of expanded) delete body.env?.[variable]
   const manifest: Record<string, unknown> = Object.fromEntries(
@@ -209,7 +240,11 @@ async function memberOf(context: FileContext, key: string, keys: ServiceKeys): P
     command: keys.command,
     listens,
     hasHosts: flags.host !== undefined,
-    permissions: { ...granted, childProcess, net: granted.net || flags.uses !== undefined },
+    permissions: {
+      ...granted,
+      childProcess,
+      net: granted.net || flags.uses !== undefined || Object.keys(keys.ports ?? {}).length > 0,
+    },
     volumes: volumes.map(([volume, path, mode]) => ({ name: volume, path, isReadOnly: mode === 'ro' })),
   }
   const folder = keys.path === undefined ? undefined : resolve(cli.workingDirectory, keys.path)
@@ -240,6 +275,7 @@ async function memberOf(context: FileContext, key: string, keys: ServiceKeys): P
         const { service, port: targetPort } = parseUse(target)
         return names.has(service) ? [[use, `${names.get(service)}:${targetPort}`] as const] : []
       })
+      const ownSecrets = [...secrets, ...placeholdersOf(keys, 'secret')].map((own) => [own, `${file.name}/${own}`])
       const request: DeployRequest = {
         ...(dependsOn && {
           depends_on: dependsOn
@@ -253,7 +289,7 @@ async function memberOf(context: FileContext, key: string, keys: ServiceKeys): P
         artifact: bundle.digest,
         granted: { ...grantedOf(flags.grant ?? []), ...(impliesNet && { net: true }) },
         // What the folder's manifest needs comes from the project too, so that staging never receives what belongs to production.
-        secrets: { ...Object.fromEntries(secrets.map((own) => [own, `${file.name}/${own}`])), ...body.secrets },
+        secrets: { ...Object.fromEntries(ownSecrets), ...body.secrets },
         uses: { ...Object.fromEntries(ownUses), ...body.uses },
         volumes: Object.fromEntries(volumes.map(([volume]) => [volume, volume])),
       }
@@ -261,7 +297,8 @@ async function memberOf(context: FileContext, key: string, keys: ServiceKeys): P
         service: name,
         request,
         hosts: (flags.host ?? []).map((host) => ({ host, ...loginBody(keys.login ?? web?.login) })),
-        adopts: keys.name !== undefined,
+        // An environment must not take over a service that the file names for production.
+        adopts: keys.name !== undefined && !file.inherits(['services', key, 'name']),
         definition: JSON.stringify({ path, image, command, port, pull, platform, volumes: keys.volumes, ...manifest }),
       }
     },

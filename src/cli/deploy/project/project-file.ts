@@ -12,6 +12,10 @@ type Mapping = Record<string, unknown>
 export interface ParsedFile extends ProjectFile {
   /** Returns `file:line:column` of a key, or of its nearest parent that the file has. */
   placeOf(path: Path): string
+  /** Whether an environment was applied and takes this key from the rest of the file. */
+  inherits(path: Path): boolean
+  /** The keys of the services that the environment removes. */
+  removed: readonly string[]
 }
 
 /** Other spellings of a service's keys, in lower case without "_" and "-". */
@@ -54,7 +58,10 @@ export function parseProjectFile(text: string, file: string, environment?: strin
   const variant = (name: string | undefined) => {
     const own = name === undefined ? {} : (environments[name] ?? {})
     const prefix = name === undefined ? [] : ['environments', name]
-    const placeOf = (path: Path): string => data.placeOf([...prefix, ...path]) ?? data.placeOf(path) ?? at(path)
+    const placeOf = (path: Path): string =>
+      data.placeOf([...prefix, ...path]) ??
+      data.placeOf(path) ??
+      (path.length > 0 ? placeOf(path.slice(0, -1)) : at(path))
     if (!isMapping(own))
       return { value: base, placeOf, problems: [`${placeOf([])}: ${prefix.join('.')}: must be a map`] }
     const renamed = name !== undefined && typeof base['name'] === 'string' && { name: `${base['name']}-${name}` }
@@ -69,7 +76,13 @@ export function parseProjectFile(text: string, file: string, environment?: strin
   const problems = [undefined, ...Object.keys(environments)].flatMap((name) => variant(name).problems)
   if (problems.length > 0) throw fileError([...new Set(problems)])
   const { value, placeOf } = variant(environment)
-  return { ...(value as ProjectFile), placeOf }
+  const project = value as ProjectFile
+  return {
+    ...project,
+    placeOf,
+    inherits: (path) => environment !== undefined && data.placeOf(['environments', environment, ...path]) === undefined,
+    removed: Object.keys(base['services'] as Mapping).filter((key) => !Object.hasOwn(project.services, key)),
+  }
 }
 
 export function fileError(lines: readonly string[]): CliError {
@@ -129,7 +142,9 @@ function issueLines(issue: z.core.$ZodIssue, file: Mapping): [Path, string][] {
   // Of the alternatives, the one with the right type has the useful complaint.
   const inner =
     issue.code === 'invalid_union'
-      ? issue.errors.flat().find((each) => !['invalid_type', 'invalid_value'].includes(each.code) || each.path.length > 0)
+      ? issue.errors
+          .flat()
+          .find((each) => !['invalid_type', 'invalid_value'].includes(each.code) || each.path.length > 0)
       : undefined
   if (inner) return issueLines({ ...inner, path: [...issue.path, ...inner.path] }, file)
   if (path[0] !== 'services' || path.length < 3) return [[path, manifestIssueText(issue, file)]]
@@ -141,7 +156,8 @@ function issueLines(issue: z.core.$ZodIssue, file: Mapping): [Path, string][] {
 
 function wrongFormText([, , key, inner]: Path): string {
   if (key === 'count') return 'must be a whole number, or "every"'
-  if (inner !== undefined && (key === 'env' || key === 'label')) return 'must be text; for an empty value, write ""'
+  if (inner !== undefined && (key === 'env' || key === 'label'))
+    return 'must be text: put a value that starts with { or [ in quotes, and write "" for an empty one'
   return ['hosts', 'grant', 'after', 'volumes', 'env-file'].includes(key ?? '')
     ? 'must be a list of strings'
     : 'has an invalid value; see docs/reference/project-file.md'

@@ -145,7 +145,7 @@ function unrecognisedText(folder: string): string {
 }
 
 /** Returns sentences that explain the decision to the user, without final full stops. */
-export function detectionNotes(folder: string, name: string, detection: Detection): string[] {
+export function detectionNotes(folder: string, name: string, detection: Detection, isInProject: boolean): string[] {
   if (detection.kind === 'dockerfile') {
     return [
       `${name} is a container, because it has a ${detection.name} (override with "container": false in manifest.json)`,
@@ -168,7 +168,7 @@ export function detectionNotes(folder: string, name: string, detection: Detectio
   const command = program.line ?? [program.exec.command, ...program.exec.args].join(' ')
   const entry = program.exec.args.map((arg) => text(folder, arg.replace(/^(\w+):.*/, '$1.py'))).join('\n')
   return [
-    `${name} is ${program.name}, because ${program.why}. Start command: "${command}" (override with "exec" in manifest.json)`,
+    `${name} is ${program.name}, because ${program.why}. Start command: "${command}" (override with ${isInProject ? '"command" in p2p.yaml' : '"exec" in manifest.json'})`,
     ...(program.hint === undefined ? [] : [program.hint]),
     ...(SERVES_ITSELF.test(entry)
       ? [
@@ -194,11 +194,13 @@ export function procfileNotes(folder: string, detection: Detection): string[] {
 }
 
 /** Explains what happens to the `release` line of a Procfile. @param release the release command in the completed manifest */
-export function releaseNotes(folder: string, release: string | undefined): string[] {
+export function releaseNotes(folder: string, release: string | undefined, isInProject: boolean): string[] {
   const line = procfileRelease(folder)
   if (line === undefined) return []
   if (line === release)
-    return [`Release command from the Procfile: "${line}" (override with --release or --no-release)`]
+    return [
+      `Release command from the Procfile: "${line}" (override with ${isInProject ? '"release" in p2p.yaml' : '--release or --no-release'})`,
+    ]
   const reason =
     release === undefined
       ? 'To run it on each deploy, set "release" in manifest.json'

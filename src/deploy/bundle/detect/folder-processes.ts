@@ -27,7 +27,7 @@ export async function folderProcesses(folder: string): Promise<FolderProcesses> 
     const notes =
       kind === 'described'
         ? ['web runs as its manifest.json or main file describes']
-        : detectionNotes(folder, 'web', detection)
+        : detectionNotes(folder, 'web', detection, true)
     const needsNetwork = kind === 'program' || kind === 'dockerfile' || (raw as Manifest).permissions?.net === true
     // An image has its own programs, so its commands stay as they are written.
     return { main: { notes, needsNetwork }, others: kind === 'dockerfile' ? new Map(lines) : others }

@@ -90,6 +90,7 @@ async function start() {
   return {
     cluster,
     written,
+    request,
     begin,
     settle,
     async deploy(service: string, shape: Shape): Promise<string | undefined> {
@@ -124,6 +125,21 @@ test('places all instances and jobs of a volume on one node, also if they are de
   assert.deepEqual([group, job?.runs[0]?.nodeId], [['nightly', 'web', 'worker'], home])
   assert.deepEqual(deployment.volumes, { uploads: { name: 'uploads', directory: 'shop_volumes', folder: 'uploads' } })
   assert.equal(world.written.get('uploads')?.length, 3)
+})
+
+test('the plan of a program names a volume that falls out of use, and does not count volumes as its own files', async () => {
+  await using world = await start()
+  const plan = (volumes: string[]) =>
+    world.cluster.orchestrator.plan(world.request('web', { volumes, isProgram: true }))
+  await world.deploy('web', { volumes: ['uploads', 'cache'], isProgram: true })
+  await world.deploy('worker', { volumes: ['cache'], isProgram: true })
+  const same = await plan(['uploads'])
+  assert.doesNotMatch(String(same.warnings), /volume/)
+  assert.match(String(same.notes), /stop-first, because it can write to the volume uploads/)
+  assert.match(
+    String((await plan(['media'])).warnings),
+    /no service will use the volume uploads, .* list uploads under "volumes"/,
+  )
 })
 
 test('moves a group together, with a volume whose first service is gone', async () => {

@@ -30,6 +30,14 @@ test('prefers a Dockerfile to a page, but not to a service or an explicit manife
   assert.equal(await kindOf({ ...described({ version: '1.0.0' }), 'main.ts': 'export default 1' }), 'process')
 })
 
+test("assumes no port for a container in the node's or another container's network", async (t) => {
+  const permissions = { net: true, privileges: ['hostNetwork'] }
+  for (const container of [{ hostNamespaces: ['network'] }, { network: { name: 'shop', sharedWith: 'db' } }]) {
+    const { manifest } = await packed(t, { ...DOCKERFILE, ...described({ permissions, container }) })
+    assert.equal(manifest.ports, undefined)
+  }
+})
+
 test('takes the port, volumes and health check from the image, and packs no source files', async (t) => {
   const { manifest, files } = await packed(
     t,

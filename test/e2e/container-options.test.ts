@@ -117,6 +117,20 @@ describe('Compose services in an engine', { skip: NO_ENGINE }, () => {
     await node.shows('wget -qO- 127.0.0.1', 'web')
   })
 
+  test('lets a service with a restart policy crash while it starts, but not for ever', async (t) => {
+    const node = await start(t, { app: { restart: 'always', expose: ['80'] } })
+    const spec = node.specOf('app')
+    assert.equal(spec.manifest.container?.startRetries, 8)
+    const crashing = (generation: number, line: string): Promise<void> => {
+      const container = { ...spec.manifest.container, startRetries: 2, args: ['-c', line], volumes: { '/v': 'v' } }
+      return node.host.deploy({ ...spec, generation, manifest: { ...spec.manifest, container } })
+    }
+    await crashing(1, `echo >>/v/starts; [ $(wc -l </v/starts) -gt 2 ] || exit 3; httpd; ${WAIT}`)
+    assert.partialDeepStrictEqual(node.instances('app'), [{ state: 'running', restarts: 2, mayRetry: true }])
+    await assert.rejects(crashing(2, 'echo >>/v/failures; exit 4'), /exited with code 4/)
+    await node.shows('wc -l </v/failures', '3')
+  })
+
   test('starts with an unused port, and counts a set-up container as complete', async (t) => {
     const node = await start(t, { app: { ...serving('app'), expose: ['81', '80'] }, setup: shell('true') })
     await node.deploy('app')

@@ -187,7 +187,7 @@ export class ServiceReconciler {
       ...(!this.#isFetched && this.#unpacking?.percent !== undefined && { unpackedPercent: this.#unpacking.percent }),
       instances: (state?.instances ?? [])
         .slice(0, DEPLOYED_SERVICE.perNodeMax)
-        .map(({ id, generation, state: currentState, health, restarts, reason, ports, isComplete }) => ({
+        .map(({ id, generation, state: currentState, health, restarts, reason, ports, isComplete, mayRetry }) => ({
           id,
           generation,
           state: currentState,
@@ -196,6 +196,7 @@ export class ServiceReconciler {
           ...(reason !== undefined && { reason }),
           ...(ports && { ports }),
           ...(isComplete && { isComplete }),
+          ...(mayRetry && { mayRetry }),
         })),
       ...(run && { run }),
       ...(this.#failure !== undefined && { failure: this.#failure, failureCause: this.#failureCause }),

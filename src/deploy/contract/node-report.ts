@@ -36,6 +36,8 @@ const INSTANCE = z.object({
   ports: optional(PORTS),
   /** Set for a set-up container that has done its work. */
   isComplete: optional(z.literal(true)),
+  /** Set while the instance's crashes are too few to fail a rollout. */
+  mayRetry: optional(z.literal(true)),
 })
 
 const RUN = z.object({

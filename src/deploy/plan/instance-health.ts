@@ -37,6 +37,11 @@ export function restartCount(report: AssignmentReport | undefined, processGenera
   return own.reduce((sum, { restarts }) => sum + restarts, 0)
 }
 
+/** Whether the instances of the given process generation have crashed no more often than their manifest allows. */
+export function mayRetry(report: AssignmentReport | undefined, processGeneration: number): boolean {
+  return (report?.instances ?? []).every((instance) => instance.generation !== processGeneration || instance.mayRetry)
+}
+
 /**
  * Compares a node's report with its assignment.
  * @param planFailure why the node did not accept its newest plan
@@ -70,7 +75,7 @@ export function healthOf(
   const own = report.instances.filter(({ generation }) => generation === desired.processGeneration)
   const failed = own.find(({ state }) => state === 'failed')
   if (failed) return { kind: 'bad', reason: failed.reason ?? 'it crashed too many times', isFinal: true }
-  if (restartsMax !== undefined) {
+  if (restartsMax !== undefined && !mayRetry(report, desired.processGeneration)) {
     const ended = own.find(({ state }) => state === 'backoff')
     if (ended || restartCount(report, desired.processGeneration) > restartsMax) {
       const reason = ended?.reason ?? own.find(({ restarts }) => restarts > 0)?.reason

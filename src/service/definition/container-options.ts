@@ -70,6 +70,8 @@ export const NETWORK = z.strictObject({
 export const CONTAINER_OPTIONS = z.strictObject({
   /** Behave as under Docker Compose wherever that differs from other services. */
   compose: z.boolean().optional(),
+  /** How often a new instance may crash and be restarted before its deploy fails. */
+  startRetries: z.int().min(0).max(100).optional(),
   /** Changes the timing of the image's HEALTHCHECK, in nanoseconds as there. `p2p deploy` turns it into `health`. */
   healthTiming: z
     .partialRecord(z.enum(['Interval', 'Timeout', 'StartPeriod', 'Retries']), z.number().positive())
@@ -109,6 +111,8 @@ export const CONTAINER_OPTIONS = z.strictObject({
   cpuset: SHORT_TEXT.optional(),
   /** Memory and swap together; -1 for unlimited swap. */
   memorySwapMb: z.int().min(-1).optional(),
+  /** The memory that the container keeps when the node runs short. */
+  memoryReservationMb: z.int().min(6).optional(),
   privileged: z.boolean().optional(),
   devices: z
     .array(

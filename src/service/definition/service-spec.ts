@@ -86,6 +86,8 @@ export interface InstanceFacts {
   exitCode?: number
   /** Set for a set-up container that has done its work. It counts as healthy. */
   isComplete?: true
+  /** Set while the instance has not crashed more often than `container.startRetries` allows. */
+  mayRetry?: true
   startedAtMs: number | undefined
   /** Resident memory. Both this field and `cpuPercent` (a percentage of one core) are undefined if the instance has no process of its own. */
   memoryBytes: number | undefined

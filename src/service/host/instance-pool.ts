@@ -508,7 +508,7 @@ export class InstancePool implements InstanceOwner {
 
   /** Stops instances that are still starting. Otherwise, the operation that is waiting for them would block the queue. */
   #abortStart(): void {
-    const starting = [...this.#instances, ...this.#others].filter((instance) => instance.facts().state === 'starting')
+    const starting = [...this.#instances, ...this.#others].filter(({ isStarting }) => isStarting)
     void this.#retire(starting)
   }
 

@@ -157,6 +157,19 @@ export class InstanceSupervisor {
     return this.#run
   }
 
+  /** Whether the instance is starting, or waits for another attempt that `container.startRetries` allows. */
+  get isStarting(): boolean {
+    const { state } = this.#machine
+    return state === 'starting' || (state === 'backoff' && this.#mayRetry)
+  }
+
+  get #mayRetry(): boolean {
+    const { startRetries = 0 } = this.#spec.manifest.container ?? {}
+    const { state, restarts } = this.#machine
+    const crashes = restarts - this.#restartsBefore + (state === 'backoff' ? 1 : 0)
+    return startRetries > 0 && crashes <= startRetries
+  }
+
   facts(): InstanceFacts {
     const { state, restarts, reason, wakeAtMs } = this.#machine
     const isAlive = state === 'starting' || state === 'running' || state === 'stopping'
@@ -176,6 +189,7 @@ export class InstanceSupervisor {
       ...(why !== undefined && { cause: this.#cause() }),
       ...(!isAlive && this.#exitCode !== undefined && { exitCode: this.#exitCode }),
       ...(this.#isComplete && { isComplete: true as const }),
+      ...(this.#mayRetry && { mayRetry: true as const }),
       startedAtMs: isAlive ? this.#startedAtMs : undefined,
       memoryBytes: isAlive ? this.#usage?.memoryBytes : undefined,
       cpuPercent: isAlive ? this.#usage?.cpuPercent : undefined,
@@ -245,7 +259,7 @@ export class InstanceSupervisor {
    * @returns the reason for the failure; undefined on success
    */
   async settled(signal?: AbortSignal): Promise<string | undefined> {
-    await this.#until(() => this.#machine.state !== 'starting', signal)
+    await this.#until(() => !this.isStarting, signal)
     const { state, reason } = this.#machine
     return state === 'running' || this.#isComplete ? undefined : (reason ?? `instance state is ${state}`)
   }

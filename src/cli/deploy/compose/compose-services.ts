@@ -15,6 +15,8 @@ const NAME_LENGTH_MAX = 63
 const STOP_MS_DEFAULT = 10_000
 const CPU_PERIOD_US = 100_000
 const START_WITH_FILES_MS = 600_000
+/** With the growing delay between restarts, an app has about 20 s to find its database. */
+const START_RETRIES = 8
 const SECRET_BYTES_MAX = 64 * 1_024
 
 /** One service of a Compose file, as an ordinary service. */
@@ -103,6 +105,8 @@ function translate(context: ProjectContext, key: string, service: ComposeService
   }
   const quota = Math.max(0, service.cpu_quota ?? 0) / (service.cpu_period || CPU_PERIOD_US)
   const pids = service.pids_limit ?? limits?.pids ?? 0
+  const restart = restartOf(service, web !== undefined)
+  const asksForRestarts = Boolean(service.restart || service.deploy?.restart_policy) && restart?.['policy'] !== 'never'
   const manifest = withoutEmpty({
     name,
     version: UNVERSIONED,
@@ -112,6 +116,7 @@ function translate(context: ProjectContext, key: string, service: ComposeService
       ...commandOf(context, key, service),
       ...options,
       compose: true,
+      startRetries: asksForRestarts && !isJob ? START_RETRIES : undefined,
       healthTiming: timing,
       envSecret: 'env' in secrets ? 'env' : undefined,
       files,
@@ -136,7 +141,7 @@ function translate(context: ProjectContext, key: string, service: ComposeService
     ...(Object.keys({ ...volumes, ...mounts }).length > 0 && {
       startTimeoutMs: Math.max(health.startTimeoutMs ?? 0, START_WITH_FILES_MS),
     }),
-    restart: restartOf(service, web !== undefined),
+    restart,
     update: isJob ? undefined : updateOf(context, key, service),
     limits: withoutEmpty({
       memoryMb: megabytes(service.mem_limit ?? limits?.memory),
@@ -170,7 +175,7 @@ function translate(context: ProjectContext, key: string, service: ComposeService
     count,
     job: isJob ? { kind: 'once' as const, retries: 0 } : null,
     reserve: {
-      memory_mb: megabytes(service.mem_reservation ?? reservations?.memory) ?? 0,
+      memory_mb: options.memoryReservationMb ?? 0,
       cpus: reservations?.cpus ?? 0,
     },
     depends_on: Object.entries(service.depends_on)
@@ -189,7 +194,7 @@ function serviceNameOf(project: string, key: string): string {
 }
 
 /** Unlike Compose, a cluster restarts a service by default. Only one without ports may finish with code 0. */
-function restartOf({ restart, deploy }: ComposeService, hasPort: boolean): object | undefined {
+function restartOf({ restart, deploy }: ComposeService, hasPort: boolean): Record<string, unknown> | undefined {
   const [written, count] = restart?.split(':') ?? []
   const { condition = written ?? (hasPort ? 'always' : 'on-failure'), max_attempts: retries = Number(count) } =
     deploy?.restart_policy ?? {}

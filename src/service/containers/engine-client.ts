@@ -187,13 +187,18 @@ export class EngineClient {
     this.#version = undefined
     const code = systemCode(error)
     const fix =
-      code === 'EACCES'
-        ? "Add the node's user to the group that owns the socket, then restart the node"
-        : 'Start Docker or Podman, or correct container_engine'
+      code === 'EACCES' ? socketAccessFix(this.socketPath) : 'Start Docker or Podman, or correct container_engine'
     return new EngineError(
       `Cannot reach the container engine at ${this.socketPath} (${code ?? messageOf(error)}). ${fix}`,
     )
   }
+}
+
+/** Says how the node's user gets access to an engine's socket. Podman's belongs to root, and lies in a directory that only root may enter. */
+export function socketAccessFix(socketPath: string): string {
+  return socketPath.startsWith('/run/podman/') || socketPath.startsWith('/var/run/podman/')
+    ? 'Move the socket and give it to the group of the node\'s user, as "Prepare the nodes" in the containers guide shows'
+    : "Add the node's user to the group that owns the socket, then restart the node"
 }
 
 /** Sends a request body. Only errors of the source go to `onError`, because the request reports its own. */

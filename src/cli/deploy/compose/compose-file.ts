@@ -36,9 +36,8 @@ export async function readComposeFile(cli: CliContext, file: string, ...others: 
   const missing = [file, ...others].find((each) => !existsSync(resolve(cli.workingDirectory, each)))
   if (missing !== undefined) throw new CliError('P2P_CLI_USAGE', `Compose file "${missing}" not found. Check the path`)
   const engine = await EngineCommand.find(cli, new AbortController().signal)
-  if (!(await engine.run(['compose', 'version'])).isOk) {
-    throw toolFailed(`"${engine.name} compose" does not work on this machine. Install Docker Compose 2 or later`)
-  }
+  const found = await engine.composeProblem()
+  if (found) throw toolFailed(`${found.cause}. ${found.fix}`)
   const config = async (options: readonly string[], format = 'json'): Promise<string> => {
     const { isOk, output, reason, errors } = await engine.run(['compose', ...options, 'config', '--format', format])
     if (!isOk) throw toolFailed(`Compose cannot read ${file}: ${reason}. Nothing was changed`)

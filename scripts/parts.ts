@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process'
-import { existsSync, globSync, mkdirSync, readFileSync } from 'node:fs'
+import { existsSync, globSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 
 /** An external program that the tests need, and how to install it. */
@@ -13,6 +13,8 @@ export interface Part {
   debianPackages: readonly string[]
   /** Debian packages that are unpacked into one directory under {@link PARTS_DIRECTORY}, named after the first, instead of being installed. */
   unpackedPackages?: readonly string[]
+  /** The Debian suite of `unpackedPackages`, if it is not this machine's. Their directory is then named after the suite. */
+  suite?: string
   /** An npm package that is installed under {@link PARTS_DIRECTORY}. */
   npmPackage?: string
   /**
@@ -59,8 +61,11 @@ export function fakeTimeLibrary(): string | undefined {
   return globSync('/usr/lib/*/faketime/libfaketimeMT.so.1')[0]
 }
 
-/** Root of the unpacked packages of Docker and Podman. */
+/** Root of the unpacked packages of Docker 20.10 and Podman. */
 export const ENGINES = join(PARTS_DIRECTORY, 'docker.io')
+
+/** Root of a current Docker with Buildx and Compose, and of the newer libraries that it needs. It lies over {@link ENGINES}. */
+export const CURRENT_DOCKER = join(PARTS_DIRECTORY, 'sid')
 
 /** @param name the package name, optionally with a version, such as `nodejs=26` */
 function condaFolder(name: string): string {
@@ -282,6 +287,17 @@ export const PARTS: readonly Part[] = [
     ].flatMap((line) => line.split(' ')),
   },
   {
+    name: 'current Docker',
+    usedBy: 'containers and Compose files on Docker 28 or later',
+    isThere: () => existsSync(join(CURRENT_DOCKER, 'usr/sbin/dockerd')),
+    debianPackages: [],
+    suite: 'sid',
+    unpackedPackages: [
+      'docker.io docker-cli docker-buildx docker-compose containerd runc tini-static',
+      'libc6 libseccomp2 libsystemd0',
+    ].flatMap((line) => line.split(' ')),
+  },
+  {
     name: 'tini',
     usedBy: 'the init process of the container',
     isThere: () => hasCommand('tini'),
@@ -324,13 +340,13 @@ export function installMissing(parts: readonly Part[]): void {
     }
   }
   const packages = parts.flatMap((part) => part.debianPackages)
-  const unpacked = parts.flatMap((part) => (part.unpackedPackages ? [part.unpackedPackages] : []))
+  const unpacked = parts.filter((part) => part.unpackedPackages)
   const mayInstall = process.platform === 'linux' && process.getuid?.() === 0 && hasCommand('apt-get')
   if (packages.length + unpacked.length === 0 || !mayInstall) return
   const env = { ...process.env, DEBIAN_FRONTEND: 'noninteractive' }
   try {
     execFileSync('apt-get', ['update', '-qq'], { stdio: ['ignore', 'ignore', 'inherit'], env })
-    for (const names of unpacked) unpack(names)
+    for (const part of unpacked) unpack(part)
     if (packages.length === 0) return
     execFileSync('apt-get', ['install', '-y', '-qq', '--no-install-recommends', ...packages], {
       stdio: ['ignore', 'ignore', 'inherit'],
@@ -341,9 +357,39 @@ export function installMissing(parts: readonly Part[]): void {
   }
 }
 
-function unpack(names: readonly string[]): void {
-  const folder = join(PARTS_DIRECTORY, names[0] as string)
-  mkdirSync(folder, { recursive: true })
-  const script = `apt-get download -qq "$@" 2>/dev/null && for each in *.deb; do dpkg-deb -x "$each" . && rm "$each"; done`
-  execFileSync('sh', ['-c', script, 'sh', ...names], { cwd: folder, stdio: ['ignore', 'ignore', 'inherit'] })
+/** The directory appears only when it is complete. */
+function unpack({ unpackedPackages: names = [], suite }: Part): void {
+  const folder = join(PARTS_DIRECTORY, suite ?? (names[0] as string))
+  const partial = `${folder}.partial`
+  rmSync(partial, { recursive: true, force: true })
+  mkdirSync(partial, { recursive: true })
+  const lists = join(partial, 'apt')
+  const options = suite === undefined ? [] : fetchSuite(suite, lists)
+  const script = `apt-get download -qq "$@" && for each in *.deb; do dpkg-deb -x "$each" . && rm "$each" || exit; done`
+  const args = ['-c', script, 'sh', '-o', 'APT::Sandbox::User=root', ...options, ...names]
+  execFileSync('sh', args, { cwd: partial, stdio: ['ignore', 'ignore', 'inherit'] })
+  for (const path of [lists, folder]) rmSync(path, { recursive: true, force: true })
+  renameSync(partial, folder)
+}
+
+/**
+ * Fetches the package lists of another suite from this machine's Debian mirror, and leaves the machine's own lists alone.
+ * @returns the options with which apt uses them
+ */
+function fetchSuite(suite: string, directory: string): string[] {
+  const query = ['indextargets', '--format', '$(REPO_URI)', 'Origin: Debian', 'Label: Debian']
+  const [mirror] = execFileSync('apt-get', query, { encoding: 'utf8' }).split('\n')
+  const sources = join(directory, 'sources.list')
+  mkdirSync(join(directory, 'lists/partial'), { recursive: true })
+  writeFileSync(sources, `deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] ${mirror} ${suite} main\n`)
+  const options = [
+    `Dir::Etc::SourceList=${sources}`,
+    'Dir::Etc::SourceParts=-',
+    `Dir::State::Lists=${directory}/lists`,
+    `Dir::Cache=${directory}`,
+    'Acquire::Languages=none',
+    'APT::Sandbox::User=root',
+  ].flatMap((option) => ['-o', option])
+  execFileSync('apt-get', [...options, 'update', '-qq'], { stdio: ['ignore', 'ignore', 'inherit'] })
+  return options
 }

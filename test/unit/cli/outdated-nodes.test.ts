@@ -18,7 +18,9 @@ function adapted(container: object, labels: Record<string, string> = { node: 'ol
 }
 
 test("drops Docker's defaults only if the project has to run on release 3.0", () => {
-  assert.deepEqual(adapted({ ports, labels: { a: 'b' }, tty: true }), { ports })
+  assert.deepEqual(adapted({ ports, labels: { a: 'b' }, tty: true, startRetries: 8, memoryReservationMb: 8 }), {
+    ports,
+  })
   assert.deepEqual(adapted({}, {}, ['old']), {})
   assert.equal(adapted({}, {}), undefined)
   assert.equal(adapted({}, {}, ['upgraded']), undefined)

@@ -33,13 +33,15 @@ export function forOutdatedNodes(
   const names = candidates.map(({ node_id: node }) => node).join(', ')
   return {
     services: services.map(withoutDockerDefaults),
-    note: `Release 3.0 on ${names} lacks Docker's defaults: containers get at most 512 threads, no setuid programs, no swap beyond their memory limit, and a new address at each start. The keys labels, tty and stdin_open have no effect. To change that, run p2p upgrade and deploy again`,
+    note: `Release 3.0 on ${names} lacks Docker's defaults: containers get at most 512 threads, no setuid programs, no swap beyond their memory limit, a new address at each start, and no second try after a crash during a deploy. The keys labels, tty and stdin_open have no effect. To change that, run p2p upgrade and deploy again`,
   }
 }
 
 function withoutDockerDefaults(service: ProjectService): ProjectService {
   const {
     compose: _compose,
+    startRetries: _startRetries,
+    memoryReservationMb: _memoryReservationMb,
     labels: _labels,
     tty: _tty,
     openStdin: _openStdin,

@@ -58,9 +58,9 @@ await withCleanup(async (cleanup) => {
     return { seconds: (performance.now() - startMs) / 1_000, cpu: cpuSeconds(pids) - cpu }
   }
   await p2p('login', '--credential-file', operatorFile)
-  const exec = { command: 'sh', args: ['-c', 'touch "$0/started"; exec sleep 86400', '{data}'] }
+  const exec = { command: 'sh', args: ['-c', 'touch "$DATA/started"; exec sleep 86400'], env: { DATA: '{data}' } }
   await deploy('files', { 'manifest.json': JSON.stringify({ exec }) })
-  const data = (await p2p('exec', 'files', '--', 'sh', '-c', 'echo "$P2P_DATA_DIRECTORY"')).trim()
+  const data = (await p2p('exec', 'files', '--', 'sh', '-c', 'echo "$DATA"')).trim()
   const write = (index: number): void => writeFileSync(join(data, `file-${index}`), randomBytes(MIB))
   for (let index = 0; index < megabytes; index++) write(index)
 
@@ -87,7 +87,8 @@ await withCleanup(async (cleanup) => {
       plainRestore: await restic('restore', 'latest', '--target', join(place, 'restored')),
       restore: await ours('restore', 'files', '--yes'),
     })
-    for (const { id } of JSON.parse(await p2p('data', 'files', '-o', 'json')) as { id: string }[]) await p2p('data', 'delete', 'files', id, '--yes')
+    const { copies } = JSON.parse(await p2p('data', 'files', '-o', 'json')) as { copies: { id: string }[] }
+    for (const { id } of copies) await p2p('data', 'delete', 'files', id, '--yes')
     rmSync(place, { recursive: true })
   }
   for (const unit of ['seconds', 'cpu'] as const) {
@@ -117,7 +118,7 @@ await withCleanup(async (cleanup) => {
   const pgbench = (...args: string[]) => p2p('exec', 'db', '--', 'pgbench', '-h', '127.0.0.1', '-U', 'postgres', ...args)
   await pgbench('-i', '-s', '5')
   await p2p('backups', 'set', 'db', '--to', 'node:coordinator-1', ...NEVER)
-  const [report, backup] = await Promise.all([pgbench('-n', '-c', '4', '-T', '45'), timed(() => p2p('backups', 'run', 'db'))])
+  const [report, backup] = await Promise.all([pgbench('-n', '-c', '4', '-T', '30'), timed(() => p2p('backups', 'run', 'db'))])
   const counts = report.match(/number of (transactions actually processed|failed transactions): \d+/g)?.join(', ')
-  console.log(`pgbench for 45 s, during a backup of ${backup.seconds.toFixed(1)} s: ${counts}`)
+  console.log(`pgbench for 30 s, during a backup of ${backup.seconds.toFixed(1)} s: ${counts}`)
 })

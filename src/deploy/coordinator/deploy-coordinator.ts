@@ -119,6 +119,7 @@ export function createDeployCoordinator(
     copies: new ClusterCopies({ ...moverNeeds, mover }, identity),
     checkEngines: engineCheck({ clock, random, calls }, identity),
     isReserved,
+    isBackupSecret: (name): boolean => serviceBackups.usesSecret(name),
     versionsKept,
   })
   const projects = new StoredProjects(

@@ -24,6 +24,7 @@ export interface DeploymentPreviewNeeds {
   callers: CallerLedger
   /** Whether the name is reserved for a built-in service. */
   isReserved: (service: string) => boolean
+  isBackupSecret: (name: string) => boolean
 }
 
 /** The state in which a service of a project is planned: that after the services before it have been deployed. */
@@ -80,6 +81,7 @@ export class DeploymentPreview {
       callersOf: (method) => callers.callersOf(request.service, method).map((caller) => this.#namedByKind(caller)),
       secretVersion: assumed?.secretVersion ?? ((name) => secrets.version(name)),
       isReserved,
+      isBackupSecret: this.#needs.isBackupSecret,
       by,
       atMs: clock.wallMs(),
     })

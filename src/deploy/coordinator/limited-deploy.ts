@@ -14,6 +14,8 @@ export interface LimitContext {
   /** The service's plan before the change. */
   plan: ServicePlan | undefined
   manifestOf: (deployment: Deployment) => Manifest | undefined
+  /** Whether a secret holds the credentials of a backup destination. */
+  isBackupSecret: (name: string) => boolean
 }
 
 /**
@@ -40,13 +42,18 @@ export function limitRefusals(next: Deployment, context: LimitContext): DeployPl
   }))
 }
 
-function gainedAccess(result: Deployment, { limitedTo = [], projectLimit, plan, manifestOf }: LimitContext): string[] {
+function gainedAccess(
+  result: Deployment,
+  { limitedTo = [], projectLimit, plan, manifestOf, isBackupSecret }: LimitContext,
+): string[] {
   const current = plan && deploymentOf(plan)
   const knownSecrets = [...Object.values(current?.secrets ?? {}), ...(projectLimit?.secrets ?? [])]
   const prefix = `${projectLimit?.project ?? result.service}/`
   const secrets = Object.values(result.secrets).filter(
     (name) => !knownSecrets.includes(name) && !name.startsWith(prefix),
   )
+  const held = Object.values(current?.secrets ?? {})
+  const credentials = Object.values(result.secrets).filter((name) => !held.includes(name) && isBackupSecret(name))
   const replaced = Object.entries(result.secretVersions ?? {}).filter(
     ([name, version]) => version < (ownValue(current?.secretVersions ?? {}, name) ?? 0),
   )
@@ -70,6 +77,7 @@ function gainedAccess(result: Deployment, { limitedTo = [], projectLimit, plan, 
     ...(joins ? [`add a service to the project ${result.project}`] : []),
     ...volumes.map(({ name }) => `mount the volume ${name}`),
     ...secrets.map((name) => `use the secret ${name}, whose name does not start with ${prefix}`),
+    ...credentials.map((name) => `use the secret ${name}, which holds the credentials of backups`),
     ...replaced.map(([name]) => `restore an earlier value of the secret ${name}`),
     ...uses.map((target) => `use ${target}`),
     ...grants.map((grant) => `grant ${grant}`),

@@ -62,6 +62,7 @@ export interface PreparationInput {
   /** Returns a secret's latest version, or undefined if it does not exist. */
   secretVersion: (name: string) => number | undefined
   isReserved: (service: string) => boolean
+  isBackupSecret: (name: string) => boolean
   by: string
   atMs: number
 }
@@ -116,6 +117,7 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
           isAdmin: request.isAdmin,
           plan,
           manifestOf: input.manifestOf,
+          isBackupSecret: input.isBackupSecret,
         })
       : []),
     ...ownerRefusals(input, base),

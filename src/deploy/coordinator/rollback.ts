@@ -112,7 +112,13 @@ function previewOf(
       message: `it would need the secret ${name}, which has been deleted. Run p2p secrets set ${name}, or choose another generation`,
     }))
   // A limited token is not told which secrets of other services exist.
-  const denied = limitRefusals(result, { limitedTo, isAdmin, plan, manifestOf }).map(({ code, message }) => ({
+  const denied = limitRefusals(result, {
+    limitedTo,
+    isAdmin,
+    plan,
+    manifestOf,
+    isBackupSecret: needs.isBackupSecret,
+  }).map(({ code, message }) => ({
     code,
     message,
   }))

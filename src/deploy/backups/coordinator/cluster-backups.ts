@@ -71,6 +71,11 @@ export class ClusterBackups implements ServiceBackups {
     return this.#records.load()
   }
 
+  /** Whether a secret holds the credentials of a destination. */
+  usesSecret(name: string): boolean {
+    return [...this.#records.all.values()].some(({ settings }) => settings?.credentials === name)
+  }
+
   start(): void {
     this.#timer = this.#needs.clock.every(CHECK_MS, () => this.#startDue())
   }

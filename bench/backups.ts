@@ -34,7 +34,9 @@ function loopbackBytes(): number {
 
 /** Returns the CPU time of processes and of the children that they have waited for. */
 function cpuSeconds(pids: readonly number[]): number {
-  const ticks = pids.flatMap((pid) => readFileSync(`/proc/${pid}/stat`, 'utf8').replace(/.*\) /, '').split(' ').slice(11, 15))
+  const ticks = pids.flatMap((pid) =>
+    readFileSync(`/proc/${pid}/stat`, 'utf8').replace(/.*\) /, '').split(' ').slice(11, 15),
+  )
   return ticks.reduce((sum, each) => sum + Number(each), 0) / 100
 }
 
@@ -75,7 +77,12 @@ await withCleanup(async (cleanup) => {
   const rounds = []
   for (let round = 0; round < Number(values.rounds); round++) {
     const place = join(cwd, `round-${round}`)
-    const env = { PATH, RESTIC_REPOSITORY: join(place, 'plain'), RESTIC_PASSWORD: 'benchmark', RESTIC_CACHE_DIR: join(place, 'cache') }
+    const env = {
+      PATH,
+      RESTIC_REPOSITORY: join(place, 'plain'),
+      RESTIC_PASSWORD: 'benchmark',
+      RESTIC_CACHE_DIR: join(place, 'cache'),
+    }
     const restic = (...args: string[]) => timed(() => promisify(execFile)('restic', ['--quiet', ...args], { env }))
     mkdirSync(place)
     await restic('init')
@@ -94,12 +101,17 @@ await withCleanup(async (cleanup) => {
   for (const unit of ['seconds', 'cpu'] as const) {
     const rows = {
       backup: rounds.map((round) => [round.backup[unit], round.plainBackup[unit]] as const),
-      'backup, against backup and check --read-data': rounds.map((round) => [round.backup[unit], round.plainBackup[unit] + round.plainCheck[unit]] as const),
+      'backup, against backup and check --read-data': rounds.map(
+        (round) => [round.backup[unit], round.plainBackup[unit] + round.plainCheck[unit]] as const,
+      ),
       restore: rounds.map((round) => [round.restore[unit], round.plainRestore[unit]] as const),
     }
     for (const [name, pairs] of Object.entries(rows)) {
-      const of = (value: (pair: readonly [number, number]) => number, digits: number): string => spread(pairs.map(value), digits)
-      console.log(`${name}, ${unit}: ${of(([own]) => own, 1)}, restic ${of(([, plain]) => plain, 1)}, ratio ${of(([own, plain]) => own / plain, 2)}`)
+      const of = (value: (pair: readonly [number, number]) => number, digits: number): string =>
+        spread(pairs.map(value), digits)
+      console.log(
+        `${name}, ${unit}: ${of(([own]) => own, 1)}, restic ${of(([, plain]) => plain, 1)}, ratio ${of(([own, plain]) => own / plain, 2)}`,
+      )
     }
   }
   console.log(`peak growth of the node's memory: ${spread(growthMb, 0)} MB`)
@@ -109,16 +121,28 @@ await withCleanup(async (cleanup) => {
   for (let index = 50; index < megabytes; index += 100) write(index)
   const before = loopbackBytes()
   await p2p('backups', 'run', 'files')
-  console.log(`traffic after a change of 1 % of the files: ${((100 * (loopbackBytes() - before)) / MIB / megabytes).toFixed(1)} % of the data`)
+  console.log(
+    `traffic after a change of 1 % of the files: ${((100 * (loopbackBytes() - before)) / MIB / megabytes).toFixed(1)} % of the data`,
+  )
 
   const start = '[ -d "$PGDATA" ] || initdb -U postgres -A trust --no-sync; exec postgres -h 127.0.0.1 -k "$PGDATA"'
   const postgres = { command: 'sh', args: ['-c', start], env: { PGDATA: '{data}/main', PGPORT: '{port}' } }
-  const manifest = { user: 'postgres', exec: postgres, ports: { sql: 0 }, permissions: { net: true }, stopSignal: 'SIGINT' }
+  const manifest = {
+    user: 'postgres',
+    exec: postgres,
+    ports: { sql: 0 },
+    permissions: { net: true },
+    stopSignal: 'SIGINT',
+  }
   await deploy('db', { 'manifest.json': JSON.stringify(manifest) }, '--grant', 'net', '--deadline', '2m')
-  const pgbench = (...args: string[]) => p2p('exec', 'db', '--', 'pgbench', '-h', '127.0.0.1', '-U', 'postgres', ...args)
+  const pgbench = (...args: string[]) =>
+    p2p('exec', 'db', '--', 'pgbench', '-h', '127.0.0.1', '-U', 'postgres', ...args)
   await pgbench('-i', '-s', '5')
   await p2p('backups', 'set', 'db', '--to', 'node:coordinator-1', ...NEVER)
-  const [report, backup] = await Promise.all([pgbench('-n', '-c', '4', '-T', '30'), timed(() => p2p('backups', 'run', 'db'))])
+  const [report, backup] = await Promise.all([
+    pgbench('-n', '-c', '4', '-T', '30'),
+    timed(() => p2p('backups', 'run', 'db')),
+  ])
   const counts = report.match(/number of (transactions actually processed|failed transactions): \d+/g)?.join(', ')
   console.log(`pgbench for 30 s, during a backup of ${backup.seconds.toFixed(1)} s: ${counts}`)
 })

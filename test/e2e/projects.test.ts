@@ -52,22 +52,33 @@ test('a project of a web process, a worker, a job and a database', async (t) => 
   const run = p2pRunner({ cwd, includesStderr: true })
   const json = async (...args: string[]) => JSON.parse(await p2pRunner({ cwd })(...args, '-o', 'json'))
   const page = async (path = '/', host = 'shop.example'): Promise<string> => {
-    const [response] = (await once(get({ port: httpPort, path, agent: false, headers: { host } }), 'response')) as [IncomingMessage]
+    const [response] = (await once(get({ port: httpPort, path, agent: false, headers: { host } }), 'response')) as [
+      IncomingMessage,
+    ]
     return text(response)
   }
-  const shows = (start: string) => eventually(() => page().catch(String), (body) => body.startsWith(start))
+  const shows = (start: string) =>
+    eventually(
+      () => page().catch(String),
+      (body) => body.startsWith(start),
+    )
   await run('login')
   await run('gateways', 'add', 'coordinator-1', '--http-port', String(httpPort), '--https-port', String(httpsPort))
 
   await t.test('is refused with the line of a missing secret before anything changes', async () => {
-    await assert.rejects(run('deploy', 'shop'), /shop\/p2p\.yaml:\d+:\d+: secret shop\/password is not set[^]*Nothing was changed/)
+    await assert.rejects(
+      run('deploy', 'shop'),
+      /shop\/p2p\.yaml:\d+:\d+: secret shop\/password is not set[^]*Nothing was changed/,
+    )
     assert.deepEqual([await json('projects'), await json('hosts')], [[], []])
   })
 
   await t.test('is deployed for the first time from CI, with a token that can deploy nothing else', async () => {
     const { code } = await p2p(['secrets', 'set', 'shop/password'], { cwd, input: 'secret' })
     assert.equal(code, 0)
-    const P2P_TOKEN = (await p2pRunner({ cwd })('users', 'add', 'ci', '--program', 'deploy', '--project', 'shop')).trim()
+    const P2P_TOKEN = (
+      await p2pRunner({ cwd })('users', 'add', 'ci', '--program', 'deploy', '--project', 'shop')
+    ).trim()
     const { ca_fingerprint: P2P_FINGERPRINT } = await json('ca', 'show')
     const ci = p2pRunner({ cwd: folder, includesStderr: true, env: { P2P_URL: url, P2P_TOKEN, P2P_FINGERPRINT } })
     await ci('deploy')
@@ -75,7 +86,10 @@ test('a project of a web process, a worker, a job and a database', async (t) => 
     await assert.rejects(ci('deploy', '--name', 'blog'), /limited to the project shop/)
     await assert.rejects(ci('remove', 'shop', '--yes'), /P2P_RPC_ACCESS_DENIED/)
     assert.match(await run('history', 'shop'), /shop-web .* [0-9a-f]{7} /)
-    await eventually(() => run('logs', 'shop'), (lines) => lines.includes('the worker is up'))
+    await eventually(
+      () => run('logs', 'shop'),
+      (lines) => lines.includes('the worker is up'),
+    )
     assert.match(await run('why', 'shop'), /shop-db[^]*shop-worker/)
   })
 
@@ -107,7 +121,12 @@ test('a project of a web process, a worker, a job and a database', async (t) => 
     write({ ...rest, site: webWith('renamed') })
     await run('deploy', 'shop', '--prune')
     await shows('renamed|rows of secret|from-worker')
-    assert.deepEqual((await json('projects'))[0].services.toSorted(), ['shop-db', 'shop-nightly', 'shop-site', 'shop-worker'])
+    assert.deepEqual((await json('projects'))[0].services.toSorted(), [
+      'shop-db',
+      'shop-nightly',
+      'shop-site',
+      'shop-worker',
+    ])
   })
 
   await t.test('converges after edits, manual changes and interrupted deploys, and loses no file', async () => {
@@ -124,17 +143,27 @@ test('a project of a web process, a worker, a job and a database', async (t) => 
         await node.exited
         node = startNode(t, config, { cwd })
         await node.ready()
-        await eventually(() => p2p(['history', 'shop', '--follow'], { cwd }), ({ stderr }) => !stderr.includes('error:'))
+        await eventually(
+          () => p2p(['history', 'shop', '--follow'], { cwd }),
+          ({ stderr }) => !stderr.includes('error:'),
+        )
       },
     }
-    const edit = fc.record({ key: fc.constantFrom('web', 'site'), count: fc.integer({ min: 1, max: 2 }), hasJob: fc.boolean() })
+    const edit = fc.record({
+      key: fc.constantFrom('web', 'site'),
+      count: fc.integer({ min: 1, max: 2 }),
+      hasJob: fc.boolean(),
+    })
     const edits = fc.sample(edit, { numRuns: 3, seed: 38 })
     const stored = ['from-worker']
     let web = 'shop-site'
     for (const [index, [name, disturb]] of Object.entries(disturbances).entries()) {
       const { key, count, hasJob } = edits[index] as (typeof edits)[number]
       stored.push(`upload-${index}`)
-      await eventually(() => page(`/upload-${index}`), (body) => body.endsWith(`upload-${index}`))
+      await eventually(
+        () => page(`/upload-${index}`),
+        (body) => body.endsWith(`upload-${index}`),
+      )
       const { db, worker, nightly } = SERVICES
       write({ db, worker, [key]: webWith(name, { count }), ...(hasJob && { nightly }) })
       await disturb(web)
@@ -142,7 +171,10 @@ test('a project of a web process, a worker, a job and a database', async (t) => 
       web = `shop-${key}`
       await shows(`${name}|rows of secret|${stored.join()}`)
       assert.doesNotMatch(await run('plan', 'shop', '--prune'), /warning/)
-      assert.deepEqual((await json('hosts')).map(({ host }: { host: string }) => host), ['shop.example'])
+      assert.deepEqual(
+        (await json('hosts')).map(({ host }: { host: string }) => host),
+        ['shop.example'],
+      )
     }
   })
 })

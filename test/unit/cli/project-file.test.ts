@@ -41,7 +41,9 @@ test('takes variables as they are written, and a flag in either spelling', () =>
 test('merges an environment by key, replaces lists, and removes what is null', () => {
   assert.deepEqual(parsed(FILE, 'staging'), {
     name: 'shop-staging',
-    services: { web: { path: '.', count: 2, hosts: ['staging.example'], env: { DEBUG: 'True', RATE: '1.10', KEEP: 'kept' } } },
+    services: {
+      web: { path: '.', count: 2, hosts: ['staging.example'], env: { DEBUG: 'True', RATE: '1.10', KEEP: 'kept' } },
+    },
   })
   assert.throws(() => parsed(FILE, 'stagin'), /p2p\.yaml:14:1: there is no environment stagin\. Did you mean staging\?/)
 })
@@ -72,7 +74,10 @@ test('reports every problem on its own line, also in an anchor or an environment
 
 test("does not repeat a secret's value that was written in place of its name", () => {
   const text = 'name: a\nservices:\n  web: { path: ., secrets: { KEY: "hunter2 hunter2" } }\n'
-  assert.throws(() => parsed(text), ({ message }: Error) => /must be a secret's name/.test(message) && !message.includes('hunter2'))
+  assert.throws(
+    () => parsed(text),
+    ({ message }: Error) => /must be a secret's name/.test(message) && !message.includes('hunter2'),
+  )
 })
 
 test('refuses aliases that expand without bound, through lists or through merge keys', () => {
@@ -81,7 +86,10 @@ test('refuses aliases that expand without bound, through lists or through merge 
       const entries = Array.from({ length: 9 }, (_each, index) => `k${index}: ${use(`a${level}`)}`)
       return `x-${level + 1}: &a${level + 1} { ${entries.join(', ')} }`
     })
-    assert.throws(() => parsed(['x-0: &a0 { a: 1 }', ...levels].join('\n')), /p2p\.yaml:\d+:\d+: aliases expand to more than/)
+    assert.throws(
+      () => parsed(['x-0: &a0 { a: 1 }', ...levels].join('\n')),
+      /p2p\.yaml:\d+:\d+: aliases expand to more than/,
+    )
   }
 })
 
@@ -90,12 +98,22 @@ test('has a key for each flag of p2p deploy that describes a service', async () 
   const ofCommand = /^(url|profile|output|detach|force|reason|environment|prune|merge|unset-.*|no-.*)$/
   const flags = (deploy?.options ?? []).map(({ long = '' }) => long.slice(2)).filter((flag) => !ofCommand.test(flag))
   assert.ok(flags.length > 25)
-  assert.deepEqual(flags.filter((flag) => !(flag in SERVICE.shape) && !(`${flag}s` in SERVICE.shape)), [])
+  assert.deepEqual(
+    flags.filter((flag) => !(flag in SERVICE.shape) && !(`${flag}s` in SERVICE.shape)),
+    [],
+  )
 })
 
 test('the JSON Schema is current, and the reference names every key', () => {
   const regenerate = 'run: node --conditions=source test/unit/cli/project-schema.ts'
-  assert.deepEqual(JSON.parse(readFileSync(SCHEMA_FILE, 'utf8')), JSON.parse(JSON.stringify(projectJsonSchema())), regenerate)
+  assert.deepEqual(
+    JSON.parse(readFileSync(SCHEMA_FILE, 'utf8')),
+    JSON.parse(JSON.stringify(projectJsonSchema())),
+    regenerate,
+  )
   const page = readFileSync(join(SCHEMA_FILE, '../project-file.md'), 'utf8')
-  assert.deepEqual(Object.keys(SERVICE.shape).filter((key) => !page.includes(`\`${key}\``)), [])
+  assert.deepEqual(
+    Object.keys(SERVICE.shape).filter((key) => !page.includes(`\`${key}\``)),
+    [],
+  )
 })

@@ -2,7 +2,15 @@ import { parseUse } from '../../../base/uses.ts'
 import { fixedPorts } from '../../artifacts/artifact-facts.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../../contract/deployment.ts'
 import type { ProjectPlan, ProjectRequest } from '../../contract/project.ts'
-import { changeTo, deploymentOf, isKeptStopped, jobProgress, type ServicePlan, startOrder, usedServices } from '../../plan/index.ts'
+import {
+  changeTo,
+  deploymentOf,
+  isKeptStopped,
+  jobProgress,
+  type ServicePlan,
+  startOrder,
+  usedServices,
+} from '../../plan/index.ts'
 import { secretProblem } from '../../secrets/secret-store.ts'
 import type { DeploymentPreviewNeeds } from '../deployment-preview.ts'
 import type { PreparedDeployment } from '../prepare-deployment.ts'

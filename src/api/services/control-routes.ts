@@ -11,7 +11,6 @@ import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { registerDataRoutes } from './data-routes.ts'
 import { registerExecRoute } from './exec-route.ts'
-import { registerForwardRoute } from './forward-route.ts'
 import { responses } from '../server/response-schemas.ts'
 import { CONTROL_SERVICE_BODY } from './requests.ts'
 
@@ -22,7 +21,6 @@ const CONTROL_MS_MAX = 60_000
 export function registerControlRoutes(app: App, needs: RouteNeeds): void {
   registerServiceControl(app, needs)
   registerExecRoute(app, needs)
-  registerForwardRoute(app)
   registerDataRoutes(app, needs)
   registerDraining(app, needs)
 }

@@ -75,15 +75,7 @@ function instances(count: number): string {
   return `${count} ${count === 1 ? 'instance' : 'instances'}`
 }
 
-export function remarkLines(
-  {
-    notes = [],
-    incompatible,
-    warnings,
-    refusals,
-  }: Pick<DeployPlan, 'notes' | 'incompatible' | 'warnings' | 'refusals'>,
-  style: Style,
-): string[] {
+function remarkLines({ notes = [], incompatible, warnings, refusals }: DeployPlan, style: Style): string[] {
   return [
     ...notes.map((text) => plain(text)),
     // If nothing calls a method, a breaking change to that method is listed under the warnings instead of here.

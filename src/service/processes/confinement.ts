@@ -34,15 +34,15 @@ export function nodeCommand(args: readonly string[], confinement: Confinement, t
 }
 
 function nodePermissionArgs(
-  { permissions, folder, dataDirectory, volumes = [], program }: Confinement,
+  { permissions, folder, dataDirectory, program }: Confinement,
   { hasNetPermission, canDropNetPermission }: SystemTools,
 ): string[] {
   const { net, childProcess, read, write } = permissions
-  const reads = new Set([folder, dataDirectory, ...volumes, ...program, ...read, ...write])
+  const reads = new Set([folder, dataDirectory, ...program, ...read, ...write])
   return [
     '--permission',
     ...[...reads].map((path) => `--allow-fs-read=${allBelow(path)}`),
-    ...[dataDirectory, ...volumes, ...write].map((path) => `--allow-fs-write=${allBelow(path)}`),
+    ...[dataDirectory, ...write].map((path) => `--allow-fs-write=${allBelow(path)}`),
     // Node.js would print one warning about the network permission at every start, and another about TypeScript in packages.
     '--disable-warning=ExperimentalWarning',
     ...((net && hasNetPermission) || canDropNetPermission ? ['--allow-net'] : []),
@@ -76,7 +76,7 @@ export function confinedCommand(
   { tools, sandbox, cwd, closed }: SandboxEnvironment,
 ): string[] {
   const { bwrap, setpriv, unshareNet = [], unshareMounts, withoutCapabilities = [], rootCapabilities } = tools
-  const { permissions, executable, user, isFolderLocked, networkEntry = [] } = confinement
+  const { permissions, executable, user, isFolderLocked } = confinement
   if (user && setpriv === undefined) {
     throw new RpcError(
       'P2P_SERVICE_START_FAILED',
@@ -86,7 +86,6 @@ export function confinedCommand(
   const asUser = user ? ['--reuid', String(user.uid), '--regid', String(user.gid), '--init-groups'] : []
   if (bwrap !== undefined && sandbox) {
     return [
-      ...networkEntry,
       ...withoutCapabilities,
       bwrap,
       ...sandbox.args,
@@ -99,7 +98,7 @@ export function confinedCommand(
       ...command,
     ]
   }
-  const offline = executable !== undefined && !permissions.net ? unshareNet : networkEntry
+  const offline = executable !== undefined && !permissions.net ? unshareNet : []
   if (setpriv === undefined) return [...offline, ...command]
   if (user && closed !== undefined && unshareMounts === undefined) {
     const message = `user: ${user.name} cannot access ${closed}, which contains the service. Run chmod o+x ${closed}`
@@ -132,7 +131,7 @@ function opening({ view }: Sandbox): string[] {
  * service's folder read-only.
  */
 function mountedPaths(
-  { permissions, folder, dataDirectory, volumes = [], executable, program, libraries = [] }: Confinement,
+  { permissions, folder, dataDirectory, executable, program, libraries = [] }: Confinement,
   closed: string | undefined,
 ): MountedPaths {
   if (closed === undefined) return { closed, readOnly: [folder], writable: [] }
@@ -142,7 +141,7 @@ function mountedPaths(
   return {
     closed,
     readOnly: [folder, ...installed, ...program, ...libraries, ...read],
-    writable: [dataDirectory, ...volumes, ...write],
+    writable: [dataDirectory, ...write],
   }
 }
 

@@ -4,7 +4,6 @@ import { call } from '../../api/http.ts'
 import { hasRole } from '../../api/session.ts'
 import { useLive } from '../../live/use-live.ts'
 import { ConfirmButton } from '../confirm-button.tsx'
-import { ServiceChangeNote } from '../projects/project-note.tsx'
 import { InstanceCountInput, instanceCountOf, desiredCount } from './instance-count.tsx'
 import { useServiceAction } from './service-control.tsx'
 import { escapeInvisible } from '../visible-text.ts'
@@ -35,7 +34,6 @@ export function ScaleButton({ deployment, data }: Pick<DeploymentStatus, 'deploy
             that data, and removed instances leave their data behind.
           </p>
         )}
-        <ServiceChangeNote service={service} />
       </div>
     </ConfirmButton>
   )

@@ -20,33 +20,23 @@ export async function signInByToken(
 ): Promise<Login> {
   const accessToken = readToken(cli, flags.tokenFile)
   const place = await coordinatorOf(cli, url, flags)
-  return tokenLogin(new LeaderFinder(cli, { url: place.url, profile: flags.profile }), { ...place, accessToken })
-}
-
-/** Asks the coordinator whose token this is. */
-export async function tokenLogin(
-  finder: LeaderFinder,
-  target: { url: string; caCertificate: string; accessToken: string },
-): Promise<Login> {
+  const target = { ...place, accessToken }
+  const finder = new LeaderFinder(cli, { url: place.url, profile: flags.profile })
   const { name, role, program } = await finder.call(target, 'GET /auth/session')
   const { cluster } = await finder.call(target, 'GET /api/status')
   return {
-    url: target.url,
+    url: place.url,
     cluster,
-    ca_certificate: target.caCertificate,
-    access_token: target.accessToken,
+    ca_certificate: place.caCertificate,
+    access_token: accessToken,
     expires_at_ms: NEVER_MS,
     role,
     name,
     is_program: true,
     ...(program && { program }),
     credential_file: '',
-    credential_url: target.url,
+    credential_url: place.url,
   }
-}
-
-export function isServiceAccountToken(text: string): boolean {
-  return /^P2PP1-[\w-]+$/.test(text)
 }
 
 function readToken(cli: CliContext, file: string): string {
@@ -56,7 +46,7 @@ function readToken(cli: CliContext, file: string): string {
   } catch (error) {
     throw new CliError('P2P_CLI_USAGE', `Cannot read --token-file ${file}: ${messageOf(error)}`)
   }
-  if (isServiceAccountToken(text)) return text
+  if (/^P2PP1-[\w-]+$/.test(text)) return text
   throw new CliError(
     'P2P_CLI_USAGE',
     `${file} does not contain a service account token. An admin can create one with: p2p users add NAME --program viewer`,

@@ -8,7 +8,7 @@ import { install, lockedPackages } from './install-program.ts'
 const root = resolve(import.meta.dirname, '..')
 
 /** Update this after each release (docs/checklists/release.md). */
-export const PREVIOUS_RELEASE = { version: '3.1.0', commit: '5fdb34f11b1cc077d38e4be34212cd48371d98df' }
+export const PREVIOUS_RELEASE = { version: '3.2.0', commit: '7eb56c58c20b4a9d39d70d1bf49e9653e12403ff' }
 
 /** Builds and installs the previous release, unless an earlier run has. @returns the path of its `p2p` command */
 export function previousRelease(): string {

@@ -1,7 +1,7 @@
 export { createAuthenticator } from './auth/authenticator.ts'
 export { FollowedRevocations } from './auth/followed-revocations.ts'
 export { signInFacts } from './auth/sign-in-facts.ts'
-export { serveAcme } from './certificates/serve-acme.ts'
+export { acmeRouteOf, serveAcme } from './certificates/serve-acme.ts'
 export { createHttpApi } from './http-api.ts'
 export type { HttpApiNeeds } from './http-needs.ts'
 export type { Architecture, MachineInstaller, ReleaseDownload } from './install/machine-installer.ts'

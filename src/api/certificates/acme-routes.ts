@@ -68,8 +68,6 @@ export function registerAcmeRoutes(app: App, needs: RouteNeeds): void {
           path: request.url,
           body: request.body,
           isSameHost: LOOPBACK.test(remoteAddress),
-          route: url.replace(/:(\w+)/g, '{$1}'),
-          target: Object.values(request.params as Record<string, string>).join(' '),
           from: remoteAddress,
           traceId: request.id,
         } as const

@@ -1,5 +1,6 @@
 import type { AuditAction, AuditTrail } from '../../base/audit.ts'
 import type { Acme, AcmeCall, AcmeResult } from '../../pki/contract/acme.ts'
+import { ACCESS } from '../auth/access.ts'
 
 /**
  * Requests that are written to the audit log before the client receives the result. Other ACME requests are not audited, because they are only
@@ -11,6 +12,27 @@ const AUDITED_ROUTES: ReadonlySet<string> = new Set([
   '/acme/order/{id}/finalize',
   '/acme/revoke-cert',
 ])
+
+const ROUTES = Object.keys(ACCESS)
+  .filter((key) => key.startsWith('POST /acme/'))
+  .map((key) => key.slice('POST '.length))
+  .map((route) => ({ route, pattern: new RegExp(`^${route.replace(/\{\w+\}/g, '([^/?]+)')}(?:\\?|$)`) }))
+
+const NOT_FOUND: AcmeResult = {
+  status: 404,
+  headers: {},
+  contentType: 'application/problem+json',
+  body: { type: 'urn:ietf:params:acme:error:malformed', detail: 'Resource not found', status: 404 },
+}
+
+/** Returns the route of a POST request's path and the values of its parameters, as the audit log records them. */
+export function acmeRouteOf(path: string): { route: string; target: string } | undefined {
+  for (const { route, pattern } of ROUTES) {
+    const match = pattern.exec(path)
+    if (match) return { route, target: match.slice(1).join(' ') }
+  }
+  return undefined
+}
 
 /** Serves an ACME request on the leader, whichever node received it. */
 export async function serveAcme(
@@ -24,7 +46,11 @@ export async function serveAcme(
   if (call.kind === 'nonce') {
     return { status: 204, headers: { 'replay-nonce': acme.nonce(), link: `<${base}/acme/directory>;rel="index"` } }
   }
-  const { route, path, target, from, traceId, isSameHost, body } = call
+  const { path, from, traceId, isSameHost, body } = call
+  // The ACME server acts on the path and ignores surplus segments, so any other spelling could escape the audit log.
+  const found = acmeRouteOf(path)
+  if (!found) return NOT_FOUND
+  const { route, target } = found
   const action: AuditAction = {
     act: `POST ${route}`,
     who: 'anonymous',

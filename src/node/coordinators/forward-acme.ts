@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { coordinatorOnly } from '../../api/index.ts'
+import { acmeRouteOf, coordinatorOnly } from '../../api/index.ts'
 import { codeOf, messageOf, RpcError } from '../../base/errors.ts'
 import type { NodeIdentity } from '../../base/identity.ts'
 import { leaderOf } from '../../base/leader.ts'
@@ -19,9 +19,7 @@ const CALL = z.discriminatedUnion('kind', [
   z.object({
     kind: z.literal('post'),
     base: TEXT,
-    route: TEXT.startsWith('/acme/'),
     path: TEXT,
-    target: TEXT,
     from: TEXT,
     traceId: TEXT,
     isSameHost: z.boolean(),
@@ -37,8 +35,16 @@ export async function forwardAcme(membership: Membership, ask: SendAction, call:
   const self = membership.self().record
   const leader = leaderOf(membership)?.record
   if (!leader || leader.nodeId === self.nodeId) throw coordinatorOnly(membership, 'issue certificates')
-  // The leader validates challenges, so a loopback address means its machine.
-  const forwarded = call.kind === 'post' && hostOf(leader) !== hostOf(self) ? { ...call, isSameHost: false } : call
+  const forwarded =
+    call.kind === 'post'
+      ? {
+          ...call,
+          // A leader of release 3.2 requires these fields. Later releases ignore them.
+          ...acmeRouteOf(call.path),
+          // The leader validates challenges, so a loopback address means its machine.
+          isSameHost: call.isSameHost && hostOf(leader) === hostOf(self),
+        }
+      : call
   try {
     return await ask(leader.nodeId, 'acme', forwarded, FORWARD_MS)
   } catch (error) {

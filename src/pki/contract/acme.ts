@@ -20,9 +20,7 @@ export type AcmeCall =
   | (Pick<AcmeRequest, 'base' | 'path' | 'isSameHost'> & {
       kind: 'post'
       body: unknown
-      /** For the audit log: the route, the values of its parameters, the client's address and the trace ID. */
-      route: string
-      target: string
+      /** For the audit log: the client's address and the trace ID. */
       from: string
       traceId: string
     })

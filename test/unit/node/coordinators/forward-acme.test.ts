@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { serveAcme } from '../../../../src/api/index.ts'
+import type { AuditAction, AuditTrail } from '../../../../src/base/audit.ts'
 import { RpcError } from '../../../../src/base/errors.ts'
 import type { NodeRole } from '../../../../src/base/identity.ts'
 import type { SendAction } from '../../../../src/node/coordinators/actions.ts'
@@ -15,8 +16,6 @@ const POST = {
   kind: 'post',
   base: 'https://a.test:8001',
   path: '/acme/new-order',
-  route: '/acme/new-order',
-  target: '',
   from: '127.0.0.1',
   traceId: 't',
   isSameHost: true,
@@ -70,4 +69,33 @@ test('names a leader of an earlier release, and asks for a retry if the leader f
     message: /b\.test:8001/,
   })
   await assert.rejects(failing(new Error('the channel closed')), { code: 'P2P_CLUSTER_NO_LEADER' })
+})
+
+test('the leader audits the path that it serves, whatever route the forwarding node claims', async () => {
+  const acme = new StubAcme()
+  const audited: string[] = []
+  const begin = async ({ act, target }: AuditAction) => void audited.push(`${act} ${target}`)
+  const forward = (path: string) => {
+    const params = { ...POST, path, route: '/acme/new-order', target: 'other' }
+    const call = forwardedCall(params, { nodeId: 'w', role: 'worker' })
+    return serveAcme({ acme, audit: { begin } as unknown as AuditTrail }, call, signal)
+  }
+  await forward('/acme/order/o1/finalize')
+  assert.deepEqual(audited, ['POST /acme/order/{id}/finalize o1'])
+  for (const path of [
+    '/acme/order/o1/finalize/',
+    '/acme/revoke-cert/x',
+    '/x/new-account',
+    'https://key-change/acme/directory',
+  ])
+    assert.equal((await forward(path)).status, 404, path)
+  assert.equal(acme.posted.length, 1)
+})
+
+test('sends the route and target that a leader of release 3.2 requires', async () => {
+  const sent: unknown[] = []
+  const ask = (async (_nodeId: string, _action: string, params: unknown) => void sent.push(params)) as SendAction
+  const call = { ...POST, path: '/acme/authorization/o1/0', isSameHost: false }
+  await forwardAcme(standbyOfB(), ask, call)
+  assert.deepEqual(sent, [{ ...call, route: '/acme/authorization/{id}/{index}', target: 'o1 0' }])
 })

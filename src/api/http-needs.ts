@@ -84,6 +84,8 @@ export interface HttpApiNeeds {
   leaderBlocker?: () => string | undefined
   /** On a coordinator or voter that knows no leader: returns the members and whether they are reachable. */
   leaderlessView?: () => Coordinators | undefined
+  /** Reads the credential in this coordinator's `operator.json`, which it can check without a leader. */
+  ownOperatorCredential?: () => Promise<string | undefined>
   /** Passes an ACME request to the leader. @throws {RpcError} P2P_HTTP_COORDINATOR_ONLY, P2P_CLUSTER_NO_LEADER */
   forwardAcme?: (call: AcmeCall) => Promise<AcmeResult>
   /** Whether this node runs the control plane now. */

@@ -24,7 +24,7 @@ import { singleCoordinatorView } from './control/single-coordinator.ts'
 import type { ComponentStack } from './lifecycle.ts'
 import type { NodeOptions } from './options.ts'
 import { assetsDirectory } from './release-files.ts'
-import { operatorFilePath } from './trust/state-files.ts'
+import { operatorFilePath, readOperatorFile } from './trust/state-files.ts'
 
 const REVOKED_TIMEOUT_MS = 10_000
 /** A worker serves without a coordinator, so it waits only briefly for one before it reports that it is ready. */
@@ -165,6 +165,7 @@ function apiNeeds(
     isLeading: () => control.isLeading,
     leaderBlocker: () => node.coordination.loaded?.obstacle,
     leaderlessView: () => node.coordination.loaded?.leaderlessView(),
+    ownOperatorCredential: async () => (await readOperatorFile(files, config.stateDirectory))?.credential,
     async forwardAcme(call) {
       // Only a node that is or was one of several coordinators can be in the directory URL of a client.
       if (!node.storedRole && !node.coordination.loaded) throw coordinatorOnly(gossip, 'issue certificates')

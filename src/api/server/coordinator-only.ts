@@ -20,7 +20,7 @@ export function coordinatorOnly(membership: Membership, what: string): RpcError 
   }
   const alive = leaderOf(membership)?.record
   const hasSingle = alive !== undefined && alive.term === undefined
-  if (!hasSingle && membership.members().some((member) => member.record.term !== undefined)) return noLeader(membership)
+  if (!hasSingle && membership.members().some((member) => member.record.term !== undefined)) return noLeader()
   const coordinators = membership
     .members()
     .filter((member) => member.record.role === 'coordinator' && member.status === 'alive')
@@ -49,15 +49,10 @@ export function coordinatorPart<Part>(part: Part | undefined, membership: Member
   }
 }
 
-function noLeader(membership: Membership): RpcError {
-  const missing = membership
-    .members()
-    .filter(({ record, status }) => record.term !== undefined && status !== 'alive')
-    .map(({ record }) => record.nodeId)
-  const cause =
-    missing.length > 0
-      ? `Unreachable coordinators: ${missing.join(', ')}. If this persists, start them`
-      : 'If this persists, check that etcd and the other coordinators are running'
-  const message = `${membership.self().record.nodeId} knows no leader, so nothing was done. An election takes up to 10 s. ${cause}. If a majority is lost for good, see: p2p coordinators recover --help`
-  return new RpcError('P2P_CLUSTER_NO_LEADER', message, { coordinators: coordinatorAddresses(membership) })
+/** Anyone may see this error, so it names no node. See `addLeaderlessDetails`. */
+function noLeader(): RpcError {
+  return new RpcError(
+    'P2P_CLUSTER_NO_LEADER',
+    'This node knows no leader, so nothing was done. An election takes up to 10 s. If this persists, check that etcd and the other coordinators are running. If a majority is lost for good, see: p2p coordinators recover --help',
+  )
 }

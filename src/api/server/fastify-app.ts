@@ -20,6 +20,7 @@ import { isAudited, isAuditedOpenRoute } from '../auth/audited.ts'
 import type { RecordAction } from '../auth/record-action.ts'
 import { forbiddenKeyIn, isTooDeep, RPC_LIMITS } from '../../rpc/index.ts'
 import { CredentialWatch } from './credential-watch.ts'
+import { addLeaderlessDetails } from './leaderless-details.ts'
 import { recordRejectedToken } from './rejected-tokens.ts'
 import { pathOf, toProblem } from './fastify-problem.ts'
 import type { RouteNeeds } from '../http-needs.ts'
@@ -205,14 +206,9 @@ export function createApp(needs: RouteNeeds): App {
     const detail = [reply.statusCode, actFailure, actNote].filter((part) => part !== undefined).join(' ')
     request.endAct?.(reply.statusCode < 400 && actFailure === undefined ? 'succeeded' : 'failed', detail)
   })
-  app.setErrorHandler((error, request, reply) => {
+  app.setErrorHandler(async (error, request, reply) => {
     const problem = toProblem(error, request, log)
-    const blocker = problem.code === 'P2P_CLUSTER_NO_LEADER' && isSignedIn(request, reply) && needs.leaderBlocker?.()
-    if (blocker && !problem.detail.includes(blocker)) problem.detail += `. Cause: ${blocker}`
-    // Nobody can sign in without a leader, so the refusal itself must say which members are missing.
-    const needsLeader = problem.code === 'P2P_CLUSTER_NO_LEADER' || problem.code === 'P2P_HTTP_COORDINATOR_ONLY'
-    const state = needsLeader && needs.leaderlessView?.()
-    if (state) problem.details = { ...problem.details, state }
+    await addLeaderlessDetails(needs, problem, request)
     return reply.code(problem.status).headers(problemHeaders(problem)).send(problemBytes(problem))
   })
   app.setNotFoundHandler((request) => {

@@ -7,8 +7,9 @@ import type { CliContext } from '../context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { facts, type OutputFormat, show, table } from '../output/show.ts'
 import { plain } from '../output/style.ts'
-import { connect } from '../session/connect.ts'
-import { COORDINATORS_ADVICE } from '../session/leader-finder.ts'
+import { checkedUrl, connect, type ConnectionFlags, hasEnvironmentLogin } from '../session/connect.ts'
+import { COORDINATORS_ADVICE, LeaderFinder } from '../session/leader-finder.ts'
+import { DEFAULT_PROFILE, readLogin } from '../session/sign-in/login-file.ts'
 import { recoverCommand, recoverCoordinator } from './recover-coordinator.ts'
 
 /** Each new member has to start etcd and copy the state, and etcd accepts one change every 5 s. */
@@ -55,14 +56,15 @@ const listCommand = (command: Command) => withOutput(withConnection(command))
 async function listCoordinators(cli: CliContext, flags: FlagsOf<typeof listCommand>): Promise<void> {
   const view = await connect(cli, flags)
     .then((session) => session.call('GET /api/coordinators'))
-    .catch((error: unknown) => viewFromRefusal(cli, error))
+    .catch((error: unknown) => viewFromRefusal(cli, flags, error))
   await show(cli, flags.output, view, () => textOf(cli, view))
 }
 
-/** Signing in and renewing a login need a leader, but a survivor's refusal lists the members. */
-function viewFromRefusal(cli: CliContext, error: unknown): Coordinators {
+/** Signing in and renewing a login need a leader, but a survivor's refusal lists the members if it recognises the credential. */
+async function viewFromRefusal(cli: CliContext, flags: ConnectionFlags, error: unknown): Promise<Coordinators> {
   if (!(error instanceof P2PError)) throw error
-  const { state } = error.details
+  const needsLeader = error.code === 'P2P_CLUSTER_NO_LEADER' || error.code === 'P2P_HTTP_COORDINATOR_ONLY'
+  const state = error.details.state ?? (needsLeader && (await stateForExpiredLogin(cli, flags)))
   if (state) {
     cli.stderr.write(
       'The details need a leader or a signed-in coordinator. This shows only which members are reachable\n',
@@ -71,6 +73,18 @@ function viewFromRefusal(cli: CliContext, error: unknown): Coordinators {
   }
   if (!error.message.includes(COORDINATORS_ADVICE)) throw error
   throw new CliError(error.code, error.message.replace(COORDINATORS_ADVICE, ''), error.details)
+}
+
+/** Sends the stored access token although it has expired, which `connect` never does. */
+async function stateForExpiredLogin(cli: CliContext, flags: ConnectionFlags): Promise<unknown> {
+  const profile = flags.profile ?? DEFAULT_PROFILE
+  const login = flags.profile === undefined && hasEnvironmentLogin(cli) ? undefined : readLogin(cli, profile)
+  if (!login) return undefined
+  const chosen = checkedUrl(flags.url)
+  const finder = new LeaderFinder(cli, chosen ? { url: chosen, isChosen: true } : { url: login.url, profile })
+  return finder
+    .call({ caCertificate: login.ca_certificate, accessToken: login.access_token }, 'GET /api/coordinators')
+    .catch((error: unknown) => (error instanceof P2PError ? error.details.state : undefined))
 }
 
 const addCommand = (command: Command) =>

@@ -118,3 +118,16 @@ test('warns that a removed, revoked or banned node is no longer a gateway', asyn
     }
   }
 })
+
+test('shows the members with an expired login that cannot be renewed without a leader', async (t) => {
+  const { user, node } = await cluster(t)
+  const state = { ...VIEW, leader: null }
+  node.answers['POST /auth/token'] = {
+    body: { access_token: 'old', token_type: 'bearer', expires_in: 1, role: 'admin' },
+  }
+  assert.equal((await user.run('login')).code, 0)
+  node.answers['POST /auth/token'] = problem('P2P_CLUSTER_NO_LEADER', 503)
+  node.answers['GET /api/coordinators'] = problem('P2P_AUTH_TOKEN_EXPIRED', 401, { details: { state } })
+  const shown = await user.run('coordinators', '-o', 'json')
+  assert.deepEqual([shown.code, JSON.parse(shown.output)], [0, state])
+})

@@ -28,7 +28,7 @@ test('without a leader, the error names the missing coordinators and the cause',
   assert.equal(refusal.status, 503)
   assert.equal(refusal.headers.get('p2p-no-leader'), 'true')
   assert.equal(refusal.json().code, 'P2P_CLUSTER_NO_LEADER')
-  assert.match(refusal.json().detail, /Unreachable coordinators: b\..*p2p coordinators recover.*etcd has no quorum/)
+  assert.match(refusal.json().detail, /p2p coordinators recover.*Unreachable coordinators: b\..*etcd has no quorum/)
 })
 
 test('only signed-in callers get the list of coordinators, which follows the leader', async () => {
@@ -65,11 +65,34 @@ test('lists every address, and names the public address of the leader to a clien
   )
 })
 
-test('a survivor that knows no other coordinator names the recovery, and lists the members when it refuses a sign-in', async () => {
-  const membership = new MemberTable('a').coordinator('a', { term: 0 })
-  const state = { store: 'etcd' as const, leader: null, term: 0, failures_tolerated: 0, coordinators: [] }
-  await using node = await startStubNode({ membership, leaderlessView: () => state })
-  const { detail, details } = (await node.ask('/acme/directory')).json()
-  assert.match(detail, /p2p coordinators recover --help$/)
-  assert.deepEqual(details.state, state)
+const STATE = { store: 'etcd' as const, leader: null, term: 0, failures_tolerated: 0, coordinators: [] }
+
+test('a survivor names the recovery to anyone, but the coordinators only to authenticated callers', async () => {
+  const own = `P2PO1-${'a'.repeat(43)}`
+  await using node = await startStubNode({
+    membership: threeCoordinators().coordinator('c', { term: 0 }),
+    tokenIssuer: undefined,
+    leaderlessView: () => STATE,
+    leaderBlocker: () => 'etcd has no quorum',
+    ownOperatorCredential: async () => own,
+  })
+  const signIn = (credential: string) => node.ask('/auth/token', jsonBody({ credential }))
+  for (const refusal of [await node.ask('/acme/directory'), await signIn(`P2PO1-${'b'.repeat(43)}`)]) {
+    assert.match(refusal.json().detail, /^This node knows no leader.*p2p coordinators recover --help$/)
+    assert.equal(refusal.json().details, undefined)
+  }
+  for (const refusal of [await signIn(own), await node.ask('/api/secrets', { token: await node.tokenFor('admin') })]) {
+    assert.deepEqual(refusal.json().details.state, STATE)
+    assert.ok(refusal.json().details.coordinators.includes('b.test:8001'))
+  }
+})
+
+test('a survivor lists the members for a login that has expired, but not for a forged one', async () => {
+  await using node = await startStubNode({ leaderlessView: () => STATE })
+  const token = await node.tokenFor('viewer')
+  node.clock.advance(13 * 3_600_000)
+  const expired = (await node.ask('/api/coordinators', { token })).json()
+  assert.deepEqual([expired.code, expired.details.state], ['P2P_AUTH_TOKEN_EXPIRED', STATE])
+  const forged = await node.ask('/api/coordinators', { token: token.replace(/[^.]+$/, 'A'.repeat(86)) })
+  assert.deepEqual([forged.status, forged.json().details], [401, undefined])
 })

@@ -2,7 +2,7 @@ import { didYouMean } from '../../base/did-you-mean.ts'
 import { z } from 'zod'
 import { NetworkError, RpcError } from '../../base/errors.ts'
 import type { TimelineEvent } from '../../telemetry/contract/timeline.ts'
-import { formatHost, parseHost } from '../../gateway/index.ts'
+import { encodePath, formatHost, HostTable, parseHost } from '../../gateway/index.ts'
 import { isAllowed } from '../auth/access.ts'
 import { coordinatorOnly, coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
@@ -92,8 +92,11 @@ export function registerTimelineRoutes(app: App, needs: RouteNeeds): void {
     handler: async ({ params: { kind, name }, caller }) => {
       if (!needs.why) throw coordinatorOnly(membership, 'explain the state of services, nodes and hosts')
       const mayProbe = isAllowed('GET /api/hosts/{host}/check', caller)
-      const shown = kind === 'host' ? formatHost(parseHost(name)) : name
-      const answer = await needs.why.why(kind, shown, { mayProbe })
+      const requested = kind === 'host' ? parseHost(name) : undefined
+      const hosts = requested && new HostTable(needs.gatewayAdmin?.hosts() ?? [])
+      const host = requested && (hosts?.find(requested.name, encodePath(requested.path)) ?? requested)
+      const options = { mayProbe, ...(requested && { requested: formatHost(requested) }) }
+      const answer = await needs.why.why(kind, host ? formatHost(host) : name, options)
       if (answer) return answer
       const names = {
         node: () => membership.members().map(({ record }) => record.nodeId),

@@ -76,6 +76,8 @@ export type WhyCategory = NonNullable<WhyAnswer['cause']>['what']
 export interface WhyOptions {
   /** Whether the diagnosis may send network probes to check that a host is reachable. */
   mayProbe?: boolean
+  /** The hostname and path to probe, which may be one of many that the host serves. */
+  requested?: string
 }
 
 /** Diagnoses problems from the coordinator's data. */

@@ -118,12 +118,12 @@ function waitReason({
 async function hostAnswer(
   needs: ClusterWhyNeeds,
   name: string,
-  { mayProbe = false }: WhyOptions,
+  { mayProbe = false, requested = name }: WhyOptions,
 ): Promise<WhyAnswer | undefined> {
   const { clock, metrics, logs, checkHost } = needs
   const figures = metrics.hosts().find(({ host }) => host === name)
   if (!figures) return undefined
-  const findings = mayProbe ? ((await checkHost?.(name).catch(probeFailure)) ?? []) : []
+  const findings = mayProbe ? ((await checkHost?.(requested).catch(probeFailure)) ?? []) : []
   const [service, { lines }] = await Promise.all([
     figures.service === undefined ? undefined : serviceAnswer(needs, figures.service),
     logs.query({ host: name, level: 'WARNING' }, { limit: LINES_MAX }),

@@ -85,3 +85,20 @@ test('explains services and nodes, and suggests a similar name for an unknown on
   assert.equal(noNode.code, 'P2P_NETWORK_NODE_UNKNOWN')
   assert.equal((await node.ask('/api/why/moon/x', { token })).status, 400)
 })
+
+test('explains the host that serves a hostname or path, and probes what was asked for', async () => {
+  const asked: unknown[] = []
+  const hosts = () => [{ name: '*.shop.example', path: '/', service: 'shop', by: 'ada', atMs: 0 }]
+  await using node = await startStubNode({
+    gatewayAdmin: { hosts } as never,
+    why: { why: async (_kind, name, options) => void asked.push([name, options?.requested]) },
+  })
+  const token = await node.tokenFor('viewer')
+  for (const name of ['Blue.shop.example', 'blue.shop.example%2Fcart', 'a.b.shop.example'])
+    await node.ask(`/api/why/host/${name}`, { token })
+  assert.deepEqual(asked, [
+    ['*.shop.example', 'blue.shop.example'],
+    ['*.shop.example', 'blue.shop.example/cart'],
+    ['a.b.shop.example', 'a.b.shop.example'],
+  ])
+})

@@ -1,5 +1,5 @@
 import { type IncomingMessage, request as httpRequest } from 'node:http'
-import { type Duplex, pipeline } from 'node:stream'
+import type { Duplex } from 'node:stream'
 import { messageOf } from '../../base/errors.ts'
 import type { Clock } from '../../base/time.ts'
 import type { Host } from '../contract/gateway-admin.ts'
@@ -64,6 +64,8 @@ export async function passSocket(
     traffic.responded(socket, response.statusCode as number)
     const sent = withHostHeaders(pairsOf(response), host)
     if (response.statusCode === 101) {
+      // A TLS socket would otherwise stop sending as soon as the client does.
+      socket.allowHalfOpen = true
       socket.off('end', onClientEnd).write(headText(response, sent), 'latin1')
       if (head.length > 0) tunnel.stream.write(head)
       tunnel.stream.once('close', close).pipe(socket).pipe(tunnel.stream)
@@ -71,7 +73,9 @@ export async function passSocket(
       // Node.js has already removed the chunked encoding, so the end of the body is signalled by closing the connection.
       const retained = sent.filter(([name]) => !/^(?:connection|keep-alive|transfer-encoding)$/i.test(name))
       socket.write(headText(response, [...retained, ['connection', 'close']]), 'latin1')
-      pipeline(response, socket.resume(), () => socket.destroy())
+      // `pipeline` would add more listeners than a TLS socket allows without a warning.
+      response.once('error', () => socket.destroy()).once('end', close)
+      response.pipe(socket.resume(), { end: false })
     }
   } catch (error) {
     if (socket.destroyed) return

@@ -35,11 +35,15 @@ export class ProxyProtocol {
   attach(server: Server): void {
     const listeners = server.listeners('connection') as ((socket: Socket) => void)[]
     server.removeAllListeners('connection').on('connection', (socket) => {
-      const serve = (): void => {
-        for (const listener of listeners) listener.call(server, socket)
+      const serve = (some: typeof listeners): void => {
+        for (const listener of some) listener.call(server, socket)
       }
-      if (this.#senders.check(plainAddress(socket.remoteAddress))) this.#readHeader(socket, serve)
-      else serve()
+      if (this.#senders.check(plainAddress(socket.remoteAddress))) this.#readHeader(socket, () => serve(listeners))
+      else if (server instanceof TlsServer) {
+        // Only the server's own listener, which starts the handshake, has to wait. Connection limits apply immediately.
+        serve(listeners.slice(1))
+        this.#refuseHeader(socket, () => serve(listeners.slice(0, 1)))
+      } else serve(listeners)
     })
     if (server instanceof TlsServer) {
       server.prependListener('secureConnection', (socket) => {
@@ -47,11 +51,32 @@ export class ProxyProtocol {
       })
     }
     server.prependListener('clientError', ({ rawPacket }: { rawPacket?: Buffer }, socket: Socket) => {
-      if (!rawPacket || !hasProxySignature(rawPacket)) return
-      const message =
-        'Refused an unexpected PROXY protocol header. If your load balancer sent it, run: p2p gateways add NODE --proxy-protocol ADDRESS'
-      this.#warn(message, { from: plainAddress(socket.remoteAddress) })
+      if (rawPacket && hasProxySignature(rawPacket)) this.#warnUnexpected(socket)
     })
+  }
+
+  /** Checks the first bytes of a TLS connection, because the error of a failed handshake does not include them. */
+  #refuseHeader(socket: Socket, serve: () => void): void {
+    const close = (): void => void socket.destroy()
+    const timer = this.#clock.after(HEADER_MS_MAX, close)
+    socket.on('error', close).once('close', () => timer.cancel())
+    socket.once('readable', () => {
+      timer.cancel()
+      const bytes = socket.read() as Buffer | null
+      if (bytes === null) return close()
+      if (hasProxySignature(bytes)) {
+        this.#warnUnexpected(socket)
+        return close()
+      }
+      socket.unshift(bytes)
+      serve()
+    })
+  }
+
+  #warnUnexpected(socket: Socket): void {
+    const message =
+      'Refused an unexpected PROXY protocol header. If your load balancer sent it, run: p2p gateways add NODE --proxy-protocol ADDRESS'
+    this.#warn(message, { from: plainAddress(socket.remoteAddress) })
   }
 
   #readHeader(socket: Socket, serve: () => void): void {

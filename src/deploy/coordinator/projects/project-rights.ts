@@ -8,6 +8,9 @@ import type { ProjectRecord } from './project-store.ts'
 type Refusals = DeployPlan['refusals']
 type WantedService = ProjectRequest['services'][number]
 
+/** The usual names of environments. They are reserved in advance, because a token controls the file that would declare them. */
+const ENVIRONMENTS = 'dev development preview prod production qa stage staging test testing uat'.split(' ')
+
 interface RightsContext {
   request: ProjectRequest
   record: ProjectRecord
@@ -53,15 +56,21 @@ function nameDenial(service: string, { request, record, projects, state }: Right
     return `a token that is limited to ${limits.services.join(', ')} cannot deploy ${service}`
   const fix = 'ask an operator to deploy the project once'
   if (state.plan(service)) return `a token for the project ${project} cannot take over the service ${service}: ${fix}`
-  // The names of shop-staging also start with shop-.
-  const nearer = [...projects, ...(request.expectedProjects ?? [])].find(
-    (other) => other.startsWith(`${project}-`) && `${service}-`.startsWith(`${other}-`),
-  )
-  if (nearer !== undefined)
-    return `a token for the project ${project} cannot add ${service}, because that name is reserved for the project ${nearer}: choose another name, or ${fix}`
+  const reservedFor = (others: readonly string[]): string | undefined => {
+    // The names of shop-staging also start with shop-.
+    const nearer = others.find((other) => other.startsWith(`${project}-`) && `${service}-`.startsWith(`${other}-`))
+    return (
+      nearer &&
+      `a token for the project ${project} cannot add ${service}, because that name is reserved for the project ${nearer}: choose another name, or ${fix}`
+    )
+  }
+  const taken = reservedFor([...projects, ...(request.expectedProjects ?? [])])
+  if (taken) return taken
   // Another owner may have used the name since the project had it.
   const wasOwn = state.lastGeneration(service) === 0 || state.formerProjectOf(service) === project
   if (wasOwn && record.knownServices.includes(service)) return undefined
+  const reserved = reservedFor(ENVIRONMENTS.map((environment) => `${project}-${environment}`))
+  if (reserved) return reserved
   if (!service.startsWith(`${project}-`))
     return `a token for the project ${project} can only add services whose names start with ${project}-: ${fix}`
   if (state.dataLeftOn(service).length > 0)

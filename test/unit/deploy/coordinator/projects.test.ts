@@ -365,11 +365,31 @@ test("a project's token cannot take the names of a project whose name extends it
       services: [{ service, request: { artifact: cluster.upload(service, '1.0.0'), placement: ON_WORKERS } }],
     })
   assert.equal(await attempt('shop-mail-worker'), '')
-  assert.match(await attempt('shop-staging-db', ['shop-staging']), /reserved for the project shop-staging/)
-  await deploy(cluster, { web: { version: 1 } }, { project: 'shop-staging' })
+  assert.match(await attempt('shop-eu-db', ['shop-eu']), /reserved for the project shop-eu/)
+  await deploy(cluster, { web: { version: 1 } }, { project: 'shop-eu' })
+  for (const service of ['shop-eu-db', 'shop-eu'])
+    assert.match(await attempt(service), /reserved for the project shop-eu/)
   for (const service of ['shop-staging-db', 'shop-staging'])
-    assert.match(await attempt(service), /reserved for the project shop-staging/)
+    assert.match(await attempt(service), /reserved for the project shop-staging/, 'before that project exists')
   assert.equal(await attempt('shop-staging2'), '')
+})
+
+test("a project's token keeps a service that an operator has named like an environment", async (t) => {
+  const cluster = await started(t)
+  const services = [
+    { service: 'shop-test-db', request: { artifact: cluster.upload('shop-test-db', '1.0.0'), placement: ON_WORKERS } },
+  ]
+  await projectsOf(cluster).deploy({ ...requestOf(cluster, {}), services }, NO_HOSTS, 'ada')
+  assert.equal(await ended(cluster), 'succeeded')
+  const asToken = (owned: string[]) =>
+    refusalsOf(cluster, {
+      ...requestOf(cluster, {}, { isAdmin: false, limits: { services: owned, projects: ['shop'] } }),
+      services,
+    })
+  assert.equal(await asToken(['shop-test-db']), '')
+  await projectsOf(cluster).remove('shop', 'ada')
+  await cluster.pass(60_000)
+  assert.doesNotMatch(await asToken([]), /reserved/)
 })
 
 test("a project's token deploys that project for the first time, and reaches nothing else", async (t) => {

@@ -4,6 +4,7 @@
  */
 
 import { isLoopback } from './is-loopback.ts'
+import { isPrivateAddress } from './private-address.ts'
 
 /**
  * Chooses the `HOST:PORT` at which another machine can reach the coordinator.
@@ -14,10 +15,6 @@ import { isLoopback } from './is-loopback.ts'
 export function addressForOthers(reached: string, announced: readonly string[]): string | undefined {
   return [reached, ...announced].find((address) => !isLoopback(address.replace(/:\d+$/, '')))
 }
-
-/** Private IPv4 ranges (RFC 1918), shared address space (RFC 6598) and unique local IPv6 addresses (RFC 4193). */
-const PRIVATE =
-  /^(?:(?:10\.\d+|192\.168|172\.(?:1[6-9]|2\d|3[01])|100\.(?:6[4-9]|[7-9]\d|1[01]\d|12[0-7]))\.\d+\.\d+:|\[f[cd]..:)/i
 
 /**
  * Suggests an address to use instead of `chosen` on a machine in another network.
@@ -30,7 +27,8 @@ export function addressHint(
   const [local] = addresses
   if (found.includes(chosen) && local !== undefined && !found.includes(local))
     return `Workers have reached the coordinator at ${chosen}. In the coordinator's own network, you can also use ${local}.`
-  if (!PRIVATE.test(chosen)) return undefined
+  const host = chosen.replace(/^\[|\]?:\d+$/g, '')
+  if (!isPrivateAddress(host) || isLoopback(host)) return undefined
   const other = found[0] ?? "the coordinator's public address"
   return `${chosen} is a private address. On a machine in another network, replace it with ${other}.`
 }

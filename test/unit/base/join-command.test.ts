@@ -15,7 +15,7 @@ test('says when the printed address works only in some networks', () => {
   assert.match(addressHint('203.0.113.1:8001', cloud) ?? '', /also use 172\.31\.0\.10:8001/)
   for (const address of ['10.0.0.1:8001', '100.64.0.1:8001', '[fd77:1::1]:8001'])
     assert.match(addressHint(address, {}) ?? '', /coordinator's public address/)
-  for (const address of ['172.32.0.1:8001', '10.example:8001', '[2001:db8::1]:8001'])
+  for (const address of ['172.32.0.1:8001', '10.example:8001', '127.0.0.1:8001', '[::1]:8001', '[2001:db8::1]:8001'])
     assert.equal(addressHint(address, {}), undefined)
 })
 

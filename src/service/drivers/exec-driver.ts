@@ -173,7 +173,7 @@ export async function chosenPorts(ports: Readonly<Record<string, number>> = {}):
   return Object.fromEntries(await Promise.all(chosen))
 }
 
-/** Finds a free port. If another process binds the port before the service does, the service exits and gets a different port on restart. */
+/** Finds a free port. If another process binds the port before the service does, its supervisor starts it again with another. */
 function freePort(): Promise<number> {
   return new Promise((resolve, reject) => {
     const server = createServer()

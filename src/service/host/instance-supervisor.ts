@@ -28,7 +28,7 @@ import type { ServiceExitFields, ServiceExitOutcome } from '../supervision/servi
 import { HealthLoop } from './health-loop.ts'
 import type { HealthProbe } from './health-probe.ts'
 import { connectLocally } from './local-connection.ts'
-import { withPortHint } from './port-hint.ts'
+import { hasLostChosenPort, withPortHint } from './port-hint.ts'
 import type { WebClients } from '../drivers/driver-needs.ts'
 import type { Driver, ReadyInfo, RunSpec, InstanceRun } from '../drivers/instance-run.ts'
 
@@ -40,6 +40,8 @@ const WEB_DRAIN_MS_MAX = 30_000
 const SAMPLE_MS = 5_000
 /** Longest delay between the script checks of a starting container. In Podman, each command leaves two processes behind for minutes. */
 const CONTAINER_SCRIPT_MS = 1_000
+/** How often an instance gets new ports without counting a crash. A program may also report a conflict that new ports do not solve. */
+const PORT_RETRIES_MAX = 3
 const MIB = 1024 * 1024
 
 export interface SupervisedNeeds {
@@ -98,6 +100,7 @@ export class InstanceSupervisor {
   #exitCause: FailureCause = 'exit'
   #exitCode: number | undefined
   #isComplete = false
+  #portRetries = 0
   readonly #stateWaiters = new Set<() => void>()
 
   constructor(needs: SupervisedNeeds, runSpec: RunSpec, owner: InstanceOwner) {
@@ -352,6 +355,7 @@ export class InstanceSupervisor {
         this.#owner.changed()
       },
       ended: ({ cause, reason, isOutOfMemory, exitCode }) => {
+        if (cause === 'fault' && this.#retryWithOtherPorts(reason, clock.nowMs() - beganMs)) return
         this.#exitCode = exitCode
         this.#isComplete = cause === 'done' && this.#machine.state !== 'stopping' && mayComplete(this.#spec)
         this.#isCutOff = false
@@ -362,6 +366,24 @@ export class InstanceSupervisor {
       },
     })
     this.#run = run
+  }
+
+  /** A chosen port is free until the program binds it, so another process may be faster. That must not fail a rollout. */
+  #retryWithOtherPorts(reason: string, ranMs: number): boolean {
+    const { state } = this.#machine
+    if ((state !== 'starting' && state !== 'running') || this.#portRetries >= PORT_RETRIES_MAX) return false
+    const ports = this.#run?.ports ?? {}
+    // The other process may have passed the health check.
+    if (!hasLostChosenPort(reason, this.#spec.manifest, ports, state === 'starting' || ranMs < WORK_MS_MAX))
+      return false
+    this.#portRetries++
+    this.#needs.log.warning('A port of the service is in use. Starting it again with other ports', {
+      instance: this.id,
+      ports,
+    })
+    for (const loop of this.#loops.splice(0)) loop.stop()
+    this.#step({ type: 'retry' })
+    return true
   }
 
   /** A program is ready when its health check first passes. Other kinds report readiness themselves. */

@@ -19,6 +19,8 @@ export type InstanceEvent =
   | { type: 'ready' }
   /** The process has exited. `jitter` is a random number in [0, 1), used for jitter. */
   | { type: 'ended'; cause: ExitCause; reason: string; jitter: number }
+  /** The process has exited through no fault of its own, and is replaced without counting a restart. */
+  | { type: 'retry' }
   /**
    * The instance failed its health check or exceeded a limit, and must be restarted. `isUnresponsive` means that the instance is too unresponsive to
    * handle a stop request.
@@ -100,6 +102,8 @@ export class InstanceMachine {
         return this.#ready(nowMs)
       case 'ended':
         return this.#onExit(nowMs, event)
+      case 'retry':
+        return this.#state === 'starting' || this.#state === 'running' ? this.#spawn(nowMs) : []
       case 'unusable':
         return this.#unusable(nowMs, event)
       case 'stop':

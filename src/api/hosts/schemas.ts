@@ -1,6 +1,7 @@
 import { z } from 'zod'
 import { USER_ROLES } from '../../base/identity.ts'
 import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { FINDING_SUBJECTS, GATEWAY_STATES, PLAN_STATES } from '../../gateway/contract/gateway-admin.ts'
 import { HOST_STATS } from '../../telemetry/contract/dashboard-schemas.ts'
 
 export const GATEWAY = z
@@ -15,12 +16,12 @@ export const GATEWAY = z
       .array(z.string())
       .optional()
       .register(SCHEMA_DOCS, { description: 'Addresses whose connections must start with a PROXY protocol header' }),
-    state: z.enum(['starting', 'running', 'failed', 'drained', 'away']).optional(),
+    state: z.enum(GATEWAY_STATES).optional(),
     problem: z.string().optional().register(SCHEMA_DOCS, { description: 'Why the gateway is not accepting requests' }),
     warning: z.string().optional().register(SCHEMA_DOCS, {
       description: 'Host features that this gateway does not support because it runs an older release',
     }),
-    plan_state: z.enum(['pending', 'unsaved']).optional().register(SCHEMA_DOCS, {
+    plan_state: z.enum(PLAN_STATES).optional().register(SCHEMA_DOCS, {
       description:
         'Set if the gateway has not confirmed the current hosts (`pending`), or applies them but could not store them (`unsaved`)',
     }),
@@ -104,7 +105,7 @@ export const HOST_FINDINGS = z
   .object({
     findings: z.array(
       z.object({
-        subject: z.enum(['service', 'gateways', 'dns', 'port', 'certificate']),
+        subject: z.enum(FINDING_SUBJECTS),
         is_fine: z.boolean(),
         text: z.string(),
         remedy: z.string().optional(),

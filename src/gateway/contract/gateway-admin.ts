@@ -89,9 +89,11 @@ export interface CustomCertificate {
   atMs: number
 }
 
+export const FINDING_SUBJECTS = ['service', 'gateways', 'dns', 'port', 'certificate'] as const
+
 /** Result of checking one step of the route from a client to a host's service. */
 export interface HostFinding {
-  subject: 'service' | 'gateways' | 'dns' | 'port' | 'certificate'
+  subject: (typeof FINDING_SUBJECTS)[number]
   isFine: boolean
   text: string
   /** How to fix the problem, if the check failed. */
@@ -142,12 +144,15 @@ export type HostChange = Omit<Host, keyof HostSettings> & {
   settings?: { [Name in keyof HostSettings]?: HostSettings[Name] | null }
 }
 
+export const GATEWAY_STATES = ['starting', 'running', 'failed', 'drained', 'away'] as const
+export const PLAN_STATES = ['pending', 'unsaved'] as const
+
 /**
  * A gateway's last reported state. `starting` means that it has not reported since it was configured. A `failed` gateway keeps retrying
  * automatically.
  */
 export interface GatewayState {
-  state: 'starting' | 'running' | 'failed' | 'drained' | 'away'
+  state: (typeof GATEWAY_STATES)[number]
   problem?: string
   /** Set if the gateway runs an older release that does not support host options. See `olderGatewayWarning`. */
   isOlder?: true
@@ -157,7 +162,7 @@ export interface GatewayState {
 
 /** A gateway has not confirmed the current hosts (`pending`), or applies them but could not store them (`unsaved`). */
 export interface PlanProblem {
-  state: 'pending' | 'unsaved'
+  state: (typeof PLAN_STATES)[number]
   /** A sentence that names the gateway, the cause and the consequence. */
   text: string
   /** How long this has been the case. */

@@ -1,6 +1,7 @@
 import type { NodeId } from '../../base/identity.ts'
 import type { MemberStatus } from '../../base/member.ts'
 import type { PlanProblem } from '../../gateway/contract/gateway-admin.ts'
+import type { GatewayTraffic } from '../../gateway/contract/host-traffic.ts'
 import type { HostStats } from '../contract/dashboard-schemas.ts'
 import type { Finding, ProblemCause } from '../contract/problem.ts'
 import { RECENT_MINUTES } from '../metrics/recent-requests.ts'
@@ -22,16 +23,12 @@ export interface RoutingFacts {
   hosts: readonly HostFacts[]
 }
 
-export interface GatewayFacts {
+export interface GatewayFacts extends Pick<GatewayTraffic, 'problem' | 'crashes'> {
   nodeId: NodeId
   /** Whether the gateway was deliberately taken out of service. */
   isDrained?: boolean
   /** Undefined if the node is no longer a member. */
   status: MemberStatus | undefined
-  /** Why the gateway is not accepting requests. */
-  problem?: string | undefined
-  /** How often the gateway process has crashed recently, and why. */
-  crashes?: string | undefined
   plan?: PlanProblem | undefined
 }
 

@@ -126,12 +126,22 @@ test('mounts read-only folders that have no files, and refuses a missing file', 
 })
 
 test('warns about a mount that a node is likely to refuse', (t) => {
-  const volumes = ['/', '/sys', '/var/run'].map((source) => ({ type: 'bind', source, target: `/host${source}` }))
+  const volumes = ['/var', '/sys', '/run/dbus'].map((source) => ({ type: 'bind', source, target: `/host${source}` }))
   const { notes } = translated(folderWith(t, {}), { exporter: { volumes } })
   assert.deepEqual(
     notes.map((note) => /mounts (\S+)\. It will not start/.exec(note)?.[1]),
-    ['/', '/var/run'],
+    ['/var'],
   )
+})
+
+test('refuses a mount that no node would start', (t) => {
+  for (const source of ['/', '/dev', '/dev/shm', '/run', '/var/run/']) {
+    const volumes = [{ type: 'bind', source, target: '/host', read_only: true }]
+    assert.throws(
+      () => translated(folderWith(t, {}), { exporter: { volumes } }),
+      /services\.exporter\.volumes.* cannot be mounted.*mount only the paths/,
+    )
+  }
 })
 
 test('mounts a secret at an absolute target', (t) => {

@@ -15,8 +15,10 @@ import { splitMounts } from './compose-options.ts'
 const DATABASE_FILES = new Set(['PG_VERSION', 'ibdata1', 'WiredTiger'])
 /** A name with an extension, other than that of a directory such as `conf.d`. */
 const FILE_NAME = /\.(?!d$)\w+$/
-/** Paths that hold a node's state, its in-memory secrets or its engine's socket, unless it is configured otherwise. */
-const EXPOSES_NODE = /^\/(dev(\/shm)?|(var\/)?run|var(\/lib)?)?\/?$/
+/** Paths that always contain a directory for in-memory secrets, so no node mounts them. */
+const EXPOSES_SECRETS = /^\/(dev(\/shm)?|(var\/)?run)?\/?$/
+/** Paths that contain a node's state, unless it is configured otherwise. */
+const EXPOSES_STATE = /^\/var(\/lib)?\/?$/
 const SECRET_TARGET = /^(?:\/run\/secrets\/)?([A-Za-z_][\w.-]{0,57})$/
 
 type VolumeOptions = NonNullable<ContainerProgram['volumeOptions']>
@@ -85,7 +87,16 @@ export class ComposeStorage {
     if (type === 'volume' || source === undefined) return this.#addVolume(mount)
     const path = this.#inFolder(source)
     if (path === undefined) {
-      if (EXPOSES_NODE.test(source))
+      if (EXPOSES_SECRETS.test(source)) {
+        const example = /^\/dev\/?$/.test(source)
+          ? '. List a device under "devices"'
+          : ', such as /proc, /sys or /run/dbus'
+        return this.#refuse(
+          'volumes',
+          `${source} cannot be mounted, because it contains the secrets of the node's services; mount only the paths that the container needs${example}`,
+        )
+      }
+      if (EXPOSES_STATE.test(source))
         this.#context.note(
           `Warning: ${this.#service} mounts ${source}. It will not start if that path contains the node's state, its secrets or the engine's socket. Mount narrower paths`,
         )

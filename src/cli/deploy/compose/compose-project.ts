@@ -2,7 +2,7 @@ import { dirname, resolve } from 'node:path'
 import type { Deployment, DeployRequest } from '../../../api/types.ts'
 import { CliError } from '../../../base/errors.ts'
 import { ENGINE_LABEL } from '../../../base/member.ts'
-import { packContainer } from '../../../deploy/index.ts'
+import { missingGrants, NO_PERMISSIONS, packContainer } from '../../../deploy/index.ts'
 import type { CliContext } from '../../context.ts'
 import { plain } from '../../output/style.ts'
 import { deployBody, grantedOf } from '../deploy-flags.ts'
@@ -92,6 +92,7 @@ function memberOf(service: ProjectService, { folder, flags, requested, deployed,
   const label = Object.entries(labels).map((pair) => pair.join('='))
   return {
     name,
+    grants: missingGrants({ ...NO_PERMISSIONS, ...manifest.permissions }, NO_PERMISSIONS),
     async prepare(uploads) {
       const bundle = await uploads.upload(
         { ...flags, label, ...(platform && { platform }) },

@@ -23,6 +23,8 @@ export interface Member {
   /** Its name in the cluster. */
   name: string
   backup?: BackupSettings | undefined
+  /** What it needs from `--grant`. Undefined if the file holds the grants. */
+  grants?: readonly string[]
   /** Packs and uploads it. @returns undefined if the user interrupted that */
   prepare(uploads: Uploads): Promise<WantedService | undefined>
   /** Returns the file and line of one of its keys, or of the service. */

@@ -40,7 +40,8 @@ export interface PeerChannel {
    *   too slowly and the send queue is full; P2P_TRANSPORT_TOO_LARGE beyond the frame limit
    */
   send(kind: FrameKind, payload: Uint8Array, rest?: Uint8Array, lane?: number): void
-  close(reason?: string): void
+  /** @param options.keepsStreams whether the connection remains for its open streams, in case the peer is only silent for a while */
+  close(reason?: string, options?: { keepsStreams: boolean }): void
 }
 
 /** The state of a channel's bulk data. See {@link PeerChannel.send}. */

@@ -49,7 +49,7 @@ export class GossipSender {
     const channel = this.#needs.peers.get(nodeId)
     if (!channel) return
     this.#closedLocally.add(channel)
-    channel.close('membership probes on this channel got no response')
+    channel.close('membership probes on this channel got no response', { keepsStreams: true })
   }
 
   /** Whether this node closed the channel, by {@link disconnect}. */

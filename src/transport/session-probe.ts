@@ -25,6 +25,12 @@ export interface ProbeThresholds {
  */
 export const BUSY_BYTES = 2 * 1024
 
+/**
+ * Number of checks without a reply after which established connections are given up. They must survive an outage of 30 s, and TCP doubles its
+ * retransmission timeout, so the silence can last twice as long as the outage.
+ */
+export const LOST_CHECKS = 70
+
 /** Uses PING to distinguish a dead session from an idle one. Any received data counts as a sign of life. */
 export class SessionProbe {
   readonly #session: Pingable
@@ -37,6 +43,11 @@ export class SessionProbe {
   constructor(session: Pingable, probeThresholds: ProbeThresholds) {
     this.#session = session
     this.#thresholds = probeThresholds
+  }
+
+  /** Whether a PING has had no reply for {@link LOST_CHECKS}. */
+  get isLost(): boolean {
+    return (this.#checksSincePing ?? 0) >= LOST_CHECKS
   }
 
   /**

@@ -37,12 +37,15 @@ export interface ChannelParts {
   limits: ChannelLimits
   /** The peer's read budget per event loop turn, shared by all its channels. */
   share: TurnShare
+  hasStreams: (channel: Channel) => boolean
   /** Called for every frame; must not throw. */
   onFrame: (channel: Channel, kind: number, payload: Uint8Array) => void
 }
 
 /** The frame kind with which a sender announces that it will start no new calls on this channel. The frame has no payload. */
 export const RELEASE_KIND = 0
+/** The frame kind with which a sender announces that it has closed the channel for everything but its open streams. It has no payload. */
+const STREAMS_ONLY_KIND = 5
 /**
  * Bytes in the middle of a large frame are only copied, not processed, so they are cheaper. This is how many copied bytes count as one byte of
  * the peer's read budget.
@@ -79,6 +82,7 @@ export class Channel implements PeerChannel {
   readonly #closed = new AbortController()
   readonly #disconnected = new AbortController()
   readonly #finish: () => void
+  readonly #hasStreams: () => boolean
   #hasCarriedCalls = false
   #isOutOfUse = false
   /** Whether a call or response has been sent since the last frame arrived. */
@@ -98,6 +102,7 @@ export class Channel implements PeerChannel {
     this.#carrier = parts.carrier
     this.#clock = parts.clock
     this.#limits = parts.limits
+    this.#hasStreams = () => parts.hasStreams(this)
     this.#writer = new FrameWriter(parts.carrier.stream)
     const pings = parts.carrier.pings ?? (this.#framePings = new FramePings((kind) => this.#signal(kind)))
     this.#pings = new TimedPings(pings, parts.clock)
@@ -124,7 +129,7 @@ export class Channel implements PeerChannel {
     return this.#closed.signal
   }
 
-  /** Aborted when streams stop working too. This is later than `closed` if a retired channel still has open streams. */
+  /** Aborted when streams stop working too. This is later than `closed` if a retired or silent channel still has open streams. */
   get disconnected(): AbortSignal {
     return this.#disconnected.signal
   }
@@ -154,8 +159,8 @@ export class Channel implements PeerChannel {
     if (kind !== 'gossip') this.#isAwaitingResponse = true
   }
 
-  close(reason = 'this node closed it'): void {
-    if (!this.#markClosed(reason)) return
+  close(reason = 'this node closed it', { keepsStreams = false } = {}): void {
+    if ((keepsStreams && this.#closeExceptStreams(reason)) || !this.#markClosed(reason)) return
     this.#carrier.end()
     const cutting = this.#clock.after(this.#limits.closeGraceMs, () => {
       this.#carrier.destroy()
@@ -170,7 +175,12 @@ export class Channel implements PeerChannel {
     this.#carrier.destroy()
   }
 
-  /** Call once per check period. Closes the channel if the peer is unresponsive. */
+  /** Like {@link cut}, but open streams continue if the connection recovers. */
+  abandon(reason: string): void {
+    if (!this.#closeExceptStreams(reason)) this.cut(reason)
+  }
+
+  /** Call once per check period. Closes the channel if the peer is unresponsive, and its streams if that lasts. */
   checkAlive(): void {
     if (this.disconnected.aborted) return
     const isReceiving = this.#bytesSinceCheck >= BUSY_BYTES
@@ -180,7 +190,10 @@ export class Channel implements PeerChannel {
     if (isReceiving || isSending) this.#busyMs = this.#clock.nowMs()
     const isAwaiting = this.#isAwaitingResponse || isSending
     const extraChecks = Math.floor(this.#pings.graceMs / this.#limits.checkMs)
-    if (!this.#probe.check(isAwaiting, extraChecks)) this.cut('the peer stopped responding')
+    const isResponding = this.#probe.check(isAwaiting, extraChecks)
+    if (this.#probe.isLost && !isResponding) this.cut('the peer stopped responding')
+    else if (!isResponding) this.abandon('the peer stopped responding')
+    else if (this.closed.aborted && !this.#hasStreams()) this.close('its last stream has ended')
     // From now on, liveness depends on the reply to the PING.
     this.#isAwaitingResponse = false
   }
@@ -209,13 +222,13 @@ export class Channel implements PeerChannel {
    * cannot move to another channel, so the connection then remains for them alone. They are authenticated from end to end, and therefore do
    * not depend on the channel's certificate.
    */
-  retire(graceMs: number, hasStreams: () => boolean = () => false): void {
+  retire(graceMs: number): void {
     this.#isOutOfUse = true
     let periods = 0
     const closing = this.#clock.every(graceMs, () => {
       const isBusy = this.#clock.nowMs() - this.#busyMs < graceMs / 10
       if (isBusy && ++periods < RETIRED_PERIODS_MAX) return
-      if (hasStreams()) this.#closed.abort(this.#closedError('it was retired'))
+      if (this.#hasStreams()) this.#closed.abort(this.#closedError('it was retired'))
       else this.close('it was retired')
     })
     this.disconnected.addEventListener('abort', () => closing.cancel(), { once: true })
@@ -242,6 +255,10 @@ export class Channel implements PeerChannel {
     const parser = new FrameParser(limits.frameBytesMax, (kind, payload) => {
       hasFrame = true
       if (this.disconnected.aborted || this.#framePings?.take(kind)) return
+      if (kind === STREAMS_ONLY_KIND) {
+        this.close('the peer closed it', { keepsStreams: true })
+        return
+      }
       this.#noteUse(kind)
       if (kind !== FRAGMENT_KIND) {
         deliver(kind, payload)
@@ -273,6 +290,14 @@ export class Channel implements PeerChannel {
 
   #noteUse(kind: number): void {
     if (kind !== FRAME_KINDS.gossip && kind !== RELEASE_KIND) this.#hasCarriedCalls = true
+  }
+
+  /** @returns false, without closing anything, if there are no streams that both ends would keep */
+  #closeExceptStreams(reason: string): boolean {
+    if (this.disconnected.aborted || !this.#carrier.keepsStreams || !this.#hasStreams()) return false
+    if (!this.closed.aborted) this.#signal(STREAMS_ONLY_KIND)
+    this.#closed.abort(this.#closedError(reason))
+    return true
   }
 
   /** @returns false if the channel was already disconnected */

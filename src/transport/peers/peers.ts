@@ -438,7 +438,7 @@ class ChannelRegistry implements MovablePeers, Component {
     const share = this.#channelsOf(facts.peer.nodeId)[0]?.share ?? new TurnShare(TURN_BYTES)
     const shared = { clock: this.#clock, limits: this.#limits, share, onFrame: this.#onFrame }
     const relayed = via && { relay: via.peer.nodeId, remoteAddress: via.remoteAddress }
-    const channel = new Channel({ carrier, ...facts, ...relayed, ...shared })
+    const channel = new Channel({ carrier, ...facts, ...relayed, ...shared, hasStreams: (own) => this.#relay.hasStreams(own) })
     if (!via && carrier.acceptsStreams) this.#relay.attach(channel)
     return channel
   }
@@ -452,8 +452,8 @@ class ChannelRegistry implements MovablePeers, Component {
     const peerId = channel.peer.nodeId
     const replaced = this.#channels.get(peerId)?.channel
     this.#channels.set(peerId, { channel, peerDial, verified: { issuer, notAfterMs, verifiedUnder }, via })
-    if (isMove) replaced?.retire(this.#limits.moveGraceMs, () => this.#relay.hasStreams(replaced))
-    else replaced?.cut('the peer opened a newer channel')
+    if (isMove) replaced?.retire(this.#limits.moveGraceMs)
+    else replaced?.abandon('the peer opened a newer channel')
     this.#cutSurplus(peerId)
     this.#unfinished.add(channel)
     void channel.finished.then(() => this.#unfinished.delete(channel))
@@ -469,9 +469,13 @@ class ChannelRegistry implements MovablePeers, Component {
     return [...this.#unfinished].filter(({ peer }) => peer.nodeId === nodeId)
   }
 
-  /** Closes a peer's oldest channels to stay within the limit. A well-behaved peer never replaces its channel often enough to reach that limit. */
+  /**
+   * Closes a peer's oldest channels to stay within the limit, starting with those that carry no streams. A well-behaved peer rarely replaces
+   * its channel often enough to reach that limit.
+   */
   #cutSurplus(nodeId: NodeId): void {
-    const channels = this.#channelsOf(nodeId)
+    const rank = (channel: Channel): number => Number(this.#relay.hasStreams(channel))
+    const channels = this.#channelsOf(nodeId).sort((a, b) => rank(a) - rank(b))
     const surplus = Math.max(0, channels.length + 1 - this.#limits.channelsPerPeerMax)
     for (const channel of channels.slice(0, surplus)) channel.cut('the peer has too many channels')
   }
@@ -481,7 +485,12 @@ class ChannelRegistry implements MovablePeers, Component {
     if (this.#channels.get(peerId)?.channel === channel) this.#channels.delete(peerId)
     this.#log.debug('Channel closed', { peer: peerId, why: messageOf(channel.closed.reason) })
     // Listeners were already notified when the channel was retired.
-    if (!channel.isOutOfUse) this.#notify(this.#closeListeners, channel)
+    if (channel.isOutOfUse) return
+    this.#notify(this.#closeListeners, channel)
+    if (channel.disconnected.aborted) return
+    // The streams remain, but calls on the channels inside them must fail now.
+    for (const relayed of [...this.#channels.values()].filter(({ via }) => via === channel))
+      relayed.channel.cut(`the channel to ${peerId} was lost`)
   }
 
   /** Retires a channel. Calls in flight still get responses, as do calls that the peer sends before it learns that the channel is retired. */
@@ -489,7 +498,7 @@ class ChannelRegistry implements MovablePeers, Component {
     const peerId = channel.peer.nodeId
     if (this.#channels.get(peerId)?.channel !== channel) return
     this.#channels.delete(peerId)
-    channel.retire(this.#limits.moveGraceMs, () => this.#relay.hasStreams(channel))
+    channel.retire(this.#limits.moveGraceMs)
     this.#notify(this.#closeListeners, channel)
   }
 

@@ -14,6 +14,8 @@ export interface Carrier {
   readonly acceptsFragments?: boolean
   /** Whether the peer accepts and relays streams. Earlier releases do not. */
   readonly acceptsStreams?: boolean
+  /** Whether the peer keeps streams open after a channel has closed for calls. Releases before 3.2.0 do not. */
+  readonly keepsStreams?: boolean
   /** Resolves when the connection is closed. */
   readonly closed: Promise<void>
   /** Closes the connection after flushing pending writes. */

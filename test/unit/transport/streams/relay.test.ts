@@ -2,11 +2,13 @@ import assert from 'node:assert/strict'
 import { createHash, randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { connect, performServerHandshake } from 'node:http2'
-import { type AddressInfo, createServer } from 'node:net'
+import { type AddressInfo, connect as connectTcp, createServer, type Socket } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { connect as connectTls, type TLSSocket } from 'node:tls'
 import type { PeerChannel } from '../../../../src/base/peer.ts'
+import { LOST_CHECKS } from '../../../../src/transport/session-probe.ts'
 import { CHANNEL_WINDOW_BYTES } from '../../../../src/transport/streams/stream-limits.ts'
+import { ManualClock } from '../../../support/manual-clock.ts'
 import { until } from '../../../support/until.ts'
 import { createTestAuthority } from '../certificates.ts'
 import { HOST, NEVER, readToEnd, startTestNode, type TestNode, type TestNodeOptions } from '../nodes.ts'
@@ -121,6 +123,60 @@ test('keeps a tunnel open after the channel that carries it is replaced, but acc
   socket.destroy()
   far.destroy()
   await until(() => ofB.closed.aborted)
+})
+
+/** Connects `a` to `b` through a relay, and lets the line between `a` and the relay fall silent until `a` has closed that channel. */
+async function silenceTunnel(t: TestContext) {
+  const clock = new ManualClock(Date.now())
+  const a = await start(t, 'a', { clock, peerLimits: { probeThresholds: { idleChecks: 1, responseChecks: 2 } } })
+  const [b, relay] = [await start(t, 'b'), await start(t, 'relay')]
+  const ends: Socket[] = []
+  const line = createServer((near) => {
+    const far = connectTcp(relay.port, HOST)
+    for (const end of [near, far]) ends.push(end.on('error', () => {}))
+    near.pipe(far).pipe(near)
+  }).listen(0, HOST)
+  t.after(() => {
+    line.close()
+    for (const end of ends) end.destroy()
+  })
+  await once(line, 'listening')
+  await join(relay, b)
+  const channel = await a.peers.open({ addresses: [`${HOST}:${(line.address() as AddressInfo).port}`] })
+  const relayed = await a.peers.open(hidden('b'))
+  const sockets = accepted(b)
+  const { socket: near } = await a.peers.connect(hidden('b'), ['test'], NEVER)
+  await until(() => sockets.length === 1)
+  const ofRelay = relay.peers.get('a') as PeerChannel
+  for (const end of ends) end.cork()
+  clock.advance(5_000)
+  assert.match(channel.closed.reason.message, /stopped responding/)
+  assert.deepEqual([relayed.closed.aborted, a.peers.list()], [true, []])
+  const recover = (): void => ends.forEach((end) => end.uncork())
+  return { a, relay, clock, ofRelay, near, far: sockets[0] as TLSSocket, recover }
+}
+
+for (const isReplaced of [false, true]) {
+  test(`keeps the tunnels of a silent channel that is ${isReplaced ? 'replaced' : 'closed'} at both ends`, async (t) => {
+    const { a, relay, clock, ofRelay, near, far, recover } = await silenceTunnel(t)
+    near.write('sent during the outage')
+    clock.advance(60_000)
+    if (isReplaced) await a.peers.open({ addresses: [relay.address] })
+    recover()
+    assert.equal(String(await once(far, 'data')), 'sent during the outage')
+    assert.ok(ofRelay.closed.aborted)
+    far.write('reply')
+    assert.equal(String(await once(near, 'data')), 'reply')
+  })
+}
+
+test('closes the tunnels of a silent channel in the end, or at once if its peer is revoked', async (t) => {
+  for (const isRevoked of [false, true]) {
+    const { a, relay, clock, near } = await silenceTunnel(t)
+    if (isRevoked) a.revocations.revoke(relay.leaf.serial)
+    else clock.advance(LOST_CHECKS * 1_000)
+    await new Promise((resolve) => near.resume().once('close', resolve))
+  }
 })
 
 test('fails with a retryable error when the relay stops, and then uses another relay', async (t) => {

@@ -6,6 +6,7 @@ import type { Clock } from '../../base/time.ts'
 import { FrameWriter } from '../../base/frame-writer.ts'
 import { FRAME_HEADER_BYTES, FrameParser } from '../../base/frames.ts'
 import { BUSY_BYTES, type ProbeThresholds, SessionProbe } from '../session-probe.ts'
+import { EARLIER_WINDOWS, type PeerWindows, WINDOWS } from '../streams/stream-limits.ts'
 import type { Carrier } from './carriers/carrier.ts'
 import { BulkSender } from './bulk-sender.ts'
 import { FRAGMENT_KIND, laneKey, Reassembly } from './fragments.ts'
@@ -132,6 +133,10 @@ export class Channel implements PeerChannel {
   /** Aborted when streams stop working too. This is later than `closed` if a retired or silent channel still has open streams. */
   get disconnected(): AbortSignal {
     return this.#disconnected.signal
+  }
+
+  get peerWindows(): PeerWindows {
+    return this.#carrier.acceptsWideStreams ? WINDOWS : EARLIER_WINDOWS
   }
 
   /** Whether the channel has carried anything other than gossip, in either direction. */

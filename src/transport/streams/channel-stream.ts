@@ -1,10 +1,9 @@
 import { Duplex } from 'node:stream'
-import type { Clock, Timer } from '../../base/time.ts'
-import { StreamWindow } from './stream-window.ts'
+import type { Clock } from '../../base/time.ts'
 import {
-  CHANNEL_WINDOW_BYTES,
   DATA_BYTES_MAX,
   FRAME_COST_BYTES,
+  type PeerWindows,
   WINDOW_BYTES_MAX,
   WINDOW_BYTES_MIN,
 } from './stream-limits.ts'
@@ -14,10 +13,8 @@ export const STREAM_FRAMES = { open: 1, accept: 2, data: 3, ack: 4, end: 5, rese
 
 /** Smaller amounts are acknowledged together with later data. */
 const ACK_BYTES_MIN = WINDOW_BYTES_MIN / 4
-/** Bytes are acknowledged once they fill a quarter of the peer's window, or after this delay. Each acknowledgement wakes up the peer. */
-const ACK_DELAY_MS = 50
-/** Data counts as bulk only once this share of the window's growth is in flight. Below that, the link is keeping up. */
-const LIGHT_SHARE = 1 / 2
+/** Data counts as bulk, and is paced by the channel, once this many bytes are in flight. Below that, the link is keeping up. */
+const LIGHT_BYTES_MAX = WINDOW_BYTES_MIN
 /** How long a stream outlives its peer. Closing it discards the data that TLS has decrypted but not yet delivered. */
 const LINGER_MS = 1_000
 /** The most that a well-behaved sender has in flight on a stream with the minimum window. */
@@ -26,6 +23,7 @@ const SMALL_BYTES_MAX = WINDOW_BYTES_MIN + FRAME_COST_BYTES
 /** The channel of a stream, with the byte counts that all its streams share. */
 export interface StreamLink {
   readonly clock: Clock
+  readonly peerWindows: PeerWindows
   /** Unacknowledged bytes of all streams. */
   inFlight: number
   send(type: number, id: number, body?: Uint8Array, isBulk?: boolean): void
@@ -33,19 +31,21 @@ export interface StreamLink {
   buffer(change: number): 'free' | 'congested' | 'full'
 }
 
-/** A byte stream inside a channel. Bytes are acknowledged when they are read, so a slow reader slows down the writer at the other end. */
+/**
+ * A byte stream inside a channel. Bytes are acknowledged when they are read, so a slow reader slows down the writer at the other end. The window
+ * only bounds memory: it grows by what has been read. The channel around the stream and the connection inside it adapt to the link's rate.
+ */
 export class ChannelStream extends Duplex {
   readonly #link: StreamLink
   readonly #id: number
-  readonly #window = new StreamWindow()
-  /** An estimate, from the acknowledgements that this end has sent. */
-  readonly #peerWindow = new StreamWindow()
+  #windowBytes = WINDOW_BYTES_MIN
+  /** Bytes sent and not yet acknowledged. */
+  #inFlight = 0
   readonly #accepted = Promise.withResolvers<void>()
   #unsent: { bytes: Buffer; done: () => void } | undefined
   readonly #unread: Uint8Array[] = []
   #unreadBytes = 0
   #unacknowledged = 0
-  #ackTimer: Timer | undefined
   #isReading = false
   #hasPeerEnded = false
   #isPeerGone = false
@@ -124,8 +124,7 @@ export class ChannelStream extends Duplex {
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
     const reason = error ?? new Error('the stream was closed')
     this.#accepted.reject(reason)
-    this.#link.inFlight -= this.#window.inFlight
-    this.#ackTimer?.cancel()
+    this.#link.inFlight -= this.#inFlight
     this.#unread.length = 0
     this.#count(-this.#unreadBytes)
     // As with a TCP socket, closing without an error lets the peer read what was already sent.
@@ -138,21 +137,14 @@ export class ChannelStream extends Duplex {
     const unsent = this.#unsent
     if (!unsent) return
     const link = this.#link
-    const nowMs = link.clock.nowMs()
-    const windowBytes = this.#window.bytes(nowMs)
     while (unsent.bytes.length > 0 && !this.#isPeerGone) {
-      const shared = this.#window.inFlight + CHANNEL_WINDOW_BYTES - link.inFlight
-      const allowed = Math.max(WINDOW_BYTES_MIN, Math.min(windowBytes, shared))
-      const length = Math.min(unsent.bytes.length, DATA_BYTES_MAX, allowed - this.#window.inFlight)
+      const shared = this.#inFlight + link.peerWindows.channelBytes - link.inFlight
+      const allowed = Math.max(WINDOW_BYTES_MIN, Math.min(this.#windowBytes, shared))
+      const length = Math.min(unsent.bytes.length, DATA_BYTES_MAX, allowed - this.#inFlight)
       if (length <= 0) return
-      this.#window.sent(nowMs, length + FRAME_COST_BYTES)
+      this.#inFlight += length + FRAME_COST_BYTES
       link.inFlight += length + FRAME_COST_BYTES
-      link.send(
-        STREAM_FRAMES.data,
-        this.#id,
-        unsent.bytes.subarray(0, length),
-        link.inFlight > (windowBytes - WINDOW_BYTES_MIN) * LIGHT_SHARE + ACK_BYTES_MIN,
-      )
+      link.send(STREAM_FRAMES.data, this.#id, unsent.bytes.subarray(0, length), link.inFlight > LIGHT_BYTES_MAX)
       unsent.bytes = unsent.bytes.subarray(length)
     }
     this.#unsent = undefined
@@ -161,12 +153,14 @@ export class ChannelStream extends Duplex {
 
   #onAck(body: Buffer): void {
     const bytes = body.length < 5 ? Number.POSITIVE_INFINITY : body.readUInt32BE(0)
-    if (bytes > this.#window.inFlight) {
+    if (bytes > this.#inFlight) {
       this.destroy(new Error('invalid acknowledgement'))
       return
     }
     this.#link.inFlight -= bytes
-    this.#window.acknowledged(this.#link.clock.nowMs(), bytes, body[4] === 1)
+    this.#inFlight -= bytes
+    const isCongested = body[4] === 1
+    this.#windowBytes = isCongested ? WINDOW_BYTES_MIN : Math.min(this.#link.peerWindows.streamBytes, this.#windowBytes + bytes)
     this.#flush()
   }
 
@@ -183,21 +177,15 @@ export class ChannelStream extends Duplex {
 
   #deliver(bytes: Uint8Array): void {
     this.#unacknowledged += bytes.length + FRAME_COST_BYTES
-    const { clock } = this.#link
-    if (this.#unacknowledged >= this.#peerWindow.bytes(clock.nowMs()) / 4) this.#acknowledge()
-    else if (this.#unacknowledged >= ACK_BYTES_MIN)
-      this.#ackTimer ??= clock.after(ACK_DELAY_MS, () => this.#acknowledge())
+    if (this.#unacknowledged >= ACK_BYTES_MIN) this.#acknowledge()
     // `push` can call `_read` synchronously, and that request must not be overwritten.
     this.#isReading = false
     if (this.push(bytes)) this.#isReading = true
   }
 
   #acknowledge(): void {
-    this.#ackTimer?.cancel()
-    this.#ackTimer = undefined
     if (this.destroyed || this.#isPeerGone) return
     const isCongested = this.#link.buffer(0) !== 'free'
-    this.#peerWindow.acknowledged(this.#link.clock.nowMs(), this.#unacknowledged, isCongested)
     const ack = Buffer.allocUnsafe(5)
     ack.writeUInt32BE(this.#unacknowledged)
     ack[4] = Number(isCongested)

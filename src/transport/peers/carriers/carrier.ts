@@ -16,6 +16,8 @@ export interface Carrier {
   readonly acceptsStreams?: boolean
   /** Whether the peer keeps streams open after a channel has closed for calls. Releases before 3.2.0 do not. */
   readonly keepsStreams?: boolean
+  /** Whether the peer accepts the larger stream windows of release 3.2.0. */
+  readonly acceptsWideStreams?: boolean
   /** Resolves when the connection is closed. */
   readonly closed: Promise<void>
   /** Closes the connection after flushing pending writes. */

@@ -21,7 +21,7 @@ const VERSION = '2'
 export const CHANNEL_PROTOCOL = `p2p/${VERSION}`
 
 /** The optional features that this node announces in its opening line. */
-const FEATURES = { fragments: true, streams: true, keepsStreams: true }
+const FEATURES = { fragments: true, streams: true, keepsStreams: true, wideStreams: true }
 
 const LINE_FEED = 0x0a
 
@@ -91,6 +91,7 @@ function carrierOn(socket: TLSSocket, opening: Record<string, unknown>): Carrier
     acceptsFragments: opening['fragments'] === true,
     acceptsStreams: opening['streams'] === true,
     keepsStreams: opening['keepsStreams'] === true,
+    acceptsWideStreams: opening['wideStreams'] === true,
     closed: new Promise((resolve) => (socket.closed ? resolve() : socket.once('close', () => resolve()))),
     end: () => void socket.end(),
     destroy: () => void socket.destroy(),

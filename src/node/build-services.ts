@@ -69,8 +69,8 @@ export async function buildServices(
       membership: gossip,
       transport: access.transport,
       revocations: trust.revocations,
-      connect: (to, signal) =>
-        peers.connect(gossip.targetOf(to) ?? { nodeId: to, addresses: [] }, ['http/1.1'], signal),
+      peers,
+      targetOf: (nodeId) => gossip.targetOf(nodeId) ?? { nodeId, addresses: [] },
       // Another node may open a tunnel before the services exist. It is refused, because there are no permits yet.
       services: () => services.host,
       permits: () => permits(),

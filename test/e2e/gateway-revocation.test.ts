@@ -8,7 +8,7 @@ import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import type { TlsMaterial } from '../../src/base/credentials.ts'
 import type { GatewaySettings } from '../../src/gateway/contract/gateway-settings.ts'
-import { TunnelConnection } from '../../src/gateway/process/tunnel-connection.ts'
+import { NodeConnections } from '../../src/gateway/process/node-connections.ts'
 import { acceptTunnels } from '../../src/gateway/tunnel/upgrade-to-tunnels.ts'
 import { gatewayAuthority } from '../../src/node/gateway/gateway-control.ts'
 import { systemClock } from '../../src/platform/index.ts'
@@ -25,9 +25,13 @@ async function openTunnel({ address, cluster, gateway, plan }: TestGateway, iden
     plan: { gateway, identity, hosts: [], certificates: [], permits: plan().permits },
     services: { shop: [node] },
   }
-  const { stream } = await new TunnelConnection(systemClock, node, notCalledBack, () => {}).open('shop', settings)
-  return stream
+  const connections = new NodeConnections({ clock: systemClock, dialBack: notCalledBack, onDraining() {} })
+  connections.applySettings(settings)
+  return (await connections.open(node.nodeId, 'shop')).stream
 }
+
+/** A tunnel that is cut while a ping is in flight closes with an error. */
+const closing = (tunnel: Duplex): Promise<unknown> => new Promise((resolve) => tunnel.once('close', resolve))
 
 const REFUSED = { code: 'P2P_TRANSPORT_UNREACHABLE', message: /the peer refused the tunnel upgrade \(403\)/ }
 
@@ -41,7 +45,7 @@ test('a removed gateway finishes its requests, then its tunnels are closed and i
   })
   await door.lead('shop.example', 'shop')
   const { identity } = door.plan()
-  const isCut = once(await openTunnel(door, identity), 'close')
+  const isCut = closing(await openTunnel(door, identity))
 
   const url = { port: door.gateway.httpPort, path: '/slow', headers: { host: 'shop.example' } }
   const [answer] = (await once(request(url).end(), 'response')) as [IncomingMessage]
@@ -67,7 +71,7 @@ test('revoking a node revokes all certificates of its gateway and removes the ga
   // The certificate was renewed, and the old one is still valid.
   const identities = [1, 2].map(() => gatewayAuthority(door.ca).certify({ gateway: 'edge-2' }))
   const tunnels = await Promise.all(identities.map(async (identity) => openTunnel(door, await identity)))
-  const areCut = tunnels.map((tunnel) => once(tunnel, 'close'))
+  const areCut = tunnels.map(closing)
 
   await door.ca.revokeNode('edge-2')
   await Promise.all(areCut)

@@ -1,6 +1,6 @@
 import { once } from 'node:events'
-import type { ClientHttp2Session } from 'node:http2'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
 import type { Command } from '@commander-js/extra-typings'
 import { connectForward, PORT_FORWARD_PROTOCOL, forwardConnection } from '../../api/index.ts'
 import { CliError, codeOf, messageOf, P2PError } from '../../base/errors.ts'
@@ -45,23 +45,15 @@ async function forward(cli: CliContext, target: string, flags: FlagsOf<typeof fo
   const stopping = new AbortController()
   const stopped = AbortSignal.any([signal, stopping.signal])
   signal.addEventListener('abort', () => ended.resolve())
-  let current: Promise<ClientHttp2Session> | undefined
-  const dial = async (): Promise<ClientHttp2Session> => {
-    const path = `/services/${service}/forward/${port}`
-    const socket = await session
+  const path = `/services/${service}/forward/${port}`
+  const dial = (): Promise<Duplex> =>
+    session
       .open((node) => upgradeConnection(node, path, PORT_FORWARD_PROTOCOL, stopped), stopped)
       .catch(explainOldRelease)
-    return connectForward(socket, systemClock).once('close', () => {
-      current = undefined
-      // Dialling again tells a revoked login from a lost connection.
-      if (!stopped.aborted) cli.pause(REDIAL_MS, stopped).then(tunnels).catch(report)
-    })
-  }
-  const tunnels = (): Promise<ClientHttp2Session> =>
-    (current ??= dial().catch((error: unknown) => {
-      current = undefined
-      throw error
-    }))
+  const tunnels = connectForward(systemClock, dial, () => {
+    // Dialling again tells a revoked login from a lost connection.
+    if (!stopped.aborted) cli.pause(REDIAL_MS, stopped).then(tunnels.connect).catch(report)
+  })
   const report = (error: unknown): void => {
     if (stopped.aborted) return
     const isFinal =
@@ -74,15 +66,13 @@ async function forward(cli: CliContext, target: string, flags: FlagsOf<typeof fo
   const clients = new Set<Socket>()
   const server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
     clients.add(socket.on('error', () => {}).once('close', () => clients.delete(socket)))
-    tunnels()
-      .then((open) => forwardConnection(open, socket))
-      .catch((error: unknown) => {
-        socket.resetAndDestroy()
-        report(error)
-      })
+    forwardConnection(tunnels, socket).catch((error: unknown) => {
+      socket.resetAndDestroy()
+      report(error)
+    })
   })
   try {
-    await tunnels()
+    await tunnels.connect()
     await once(server.listen(flags.port ?? 0, LOOPBACK), 'listening').catch((error: unknown) => {
       throw new CliError(
         'P2P_CLI_USAGE',
@@ -97,7 +87,7 @@ async function forward(cli: CliContext, target: string, flags: FlagsOf<typeof fo
     interruption.dispose()
     server.close()
     for (const socket of clients) socket.resetAndDestroy()
-    await current?.then((open) => open.destroy()).catch(() => {})
+    tunnels.close()
   }
 }
 

@@ -13,7 +13,7 @@ import { BodyError, isTimeout } from './refusals.ts'
 import { RequestBody } from './request-body.ts'
 import type { ResponseFilter } from './response-relay.ts'
 import type { Traffic } from './traffic.ts'
-import type { Tunnel } from './tunnel.ts'
+import { abandon, type Tunnel } from './tunnel.ts'
 import type { Tunnels } from './tunnels.ts'
 
 /**
@@ -150,6 +150,10 @@ async function exchange(
     if (tunnel.sticky) affinity?.pin(tunnel.sticky, head.headers)
     return host.compress ? compression.encoderFor(host.name, response, head) : undefined
   }
+  // A request that can be sent elsewhere does not wait for a silent node. Any other request continues if the line recovers.
+  const stopWatching = tunnel.connection.watch.onSilent(() => {
+    if (!body && SAFE_METHODS.includes(dispatched.method) && !response.headersSent) abandon(tunnel)
+  })
   try {
     const options = { isMissingHeld, filter }
     const isPassed = await (host.grpc
@@ -158,6 +162,7 @@ async function exchange(
     isComplete = true
     return isPassed
   } finally {
+    stopWatching()
     tunnels.release(targetOf(host), tunnel, isComplete)
   }
 }

@@ -1,8 +1,8 @@
 import type { ClientHttp2Stream } from 'node:http2'
 import type { Client } from 'undici'
 import type { NodeId } from '../../base/identity.ts'
+import type { TunnelConnection } from '../tunnel/tunnel-connection.ts'
 import type { StickyTunnel } from './affinity.ts'
-import type { LivenessCheck } from './liveness-check.ts'
 
 /** A tunnel to one instance, with its HTTP/1.1 client. It carries one request at a time. */
 export interface Tunnel {
@@ -13,8 +13,12 @@ export interface Tunnel {
   readonly port?: string | undefined
   readonly stream: ClientHttp2Stream
   readonly client: Client
-  /** Liveness check for the node. */
-  readonly pulse: LivenessCheck
+  readonly connection: TunnelConnection
   /** Set if the tunnel was opened for a client with a sticky session. */
   readonly sticky?: StickyTunnel | undefined
+}
+
+/** Fails the request that is waiting on a tunnel whose node has fallen silent. */
+export function abandon({ nodeId, stream }: Tunnel): void {
+  stream.destroy(new Error(`${nodeId} stopped responding`))
 }

@@ -6,9 +6,10 @@ import type { Clock, Timer } from '../../base/time.ts'
 import type { GatewaySettings, ServiceNode } from '../contract/gateway-settings.ts'
 import { parseTarget, stickyOrder } from '../tunnel/tunnel-target.ts'
 import type { Affinity } from './affinity.ts'
+import type { DialBack } from './dial-node.ts'
 import { clientOn } from './instance-client.ts'
+import { NodeConnections } from './node-connections.ts'
 import { speaksHttp2 } from './pass-http2.ts'
-import { type DialBack, TunnelConnection } from './tunnel-connection.ts'
 import type { Tunnel } from './tunnel.ts'
 
 /** Maximum time that a request waits for an instance, for example while the instance or its node restarts or a replacement starts. */
@@ -40,7 +41,7 @@ export class Tunnels {
   readonly #clock: Clock
   readonly #random: Random
   #settings: GatewaySettings | undefined
-  readonly #connections = new Map<NodeId, { node: ServiceNode; connection: TunnelConnection }>()
+  readonly #connections: NodeConnections
   /** Idle tunnels by service, most recently used last. */
   readonly #idle = new Map<string, { tunnel: Tunnel; expiry: Timer }[]>()
   /** Number of in-flight requests by node and service. */
@@ -54,30 +55,19 @@ export class Tunnels {
   /** Nodes that have already triggered a warning because they do not support sticky sessions. */
   readonly #notSticky = new Set<NodeId>()
   readonly #log: Logger
-  readonly #dialBack: DialBack
 
   constructor(needs: { clock: Clock; random: Random; log: Logger; callBack: DialBack }) {
     this.#log = needs.log
-    this.#dialBack = needs.callBack
+    const onDraining = (nodeId: NodeId, instance: string): void => this.#drain(nodeId, instance)
+    this.#connections = new NodeConnections({ clock: needs.clock, dialBack: needs.callBack, onDraining })
     this.#clock = needs.clock
     this.#random = needs.random
   }
 
   /** Applies new settings, including the nodes on which each service runs. */
   applySettings(settings: GatewaySettings): void {
-    // Open tunnels continue; new tunnels authenticate with the new identity.
-    const hasNewIdentity = settings.plan.identity.keyPem !== this.#settings?.plan.identity.keyPem
     this.#settings = settings
-    const current = new Map(
-      Object.values(settings.services)
-        .flat()
-        .map((node) => [node.nodeId, node]),
-    )
-    for (const [nodeId, { node, connection }] of this.#connections) {
-      if (!hasNewIdentity && current.get(nodeId)?.addresses.join() === node.addresses.join()) continue
-      connection.close()
-      this.#connections.delete(nodeId)
-    }
+    this.#connections.applySettings(settings)
     for (const wake of [...this.#waiting.values()].flatMap((set) => [...set])) wake()
   }
 
@@ -147,9 +137,7 @@ export class Tunnels {
   release(service: string, tunnel: Tunnel, isReusable: boolean): void {
     this.#count(service, tunnel.nodeId, -1)
     if (this.#streams.size > 0) this.#streams.get(parseTarget(service).service)?.delete(tunnel)
-    // A connection that has been replaced closes only after its last tunnel.
-    const isReplaced = tunnel.stream.session?.closed === true
-    if (!isReusable || isReplaced || tunnel.stream.closed || this.#draining.has(keyOf(tunnel))) {
+    if (!isReusable || !tunnel.connection.isUsable || tunnel.stream.closed || this.#draining.has(keyOf(tunnel))) {
       end(tunnel)
       return
     }
@@ -165,7 +153,7 @@ export class Tunnels {
 
   close(): void {
     for (const idle of this.#idle.values()) for (const { tunnel } of idle.splice(0)) end(tunnel)
-    for (const { connection } of this.#connections.values()) connection.close()
+    this.#connections.close()
   }
 
   async #reuse(
@@ -176,7 +164,8 @@ export class Tunnels {
   ): Promise<Tunnel | undefined> {
     for (;;) {
       const tunnel = this.#takeIdle(service, failed, fits)
-      if (!tunnel || !isNonIdempotent || ((await tunnel.pulse.isAlive()) && !tunnel.stream.closed)) return tunnel
+      if (!tunnel || !isNonIdempotent || ((await tunnel.connection.watch.isAlive()) && !tunnel.stream.closed))
+        return tunnel
       this.release(service, tunnel, false)
     }
   }
@@ -190,7 +179,8 @@ export class Tunnels {
     for (let last = next(); last; last = next()) {
       const { tunnel, expiry } = last
       expiry.cancel()
-      if (tunnel.nodeId !== failed && !tunnel.stream.closed && this.#runsOn(service, tunnel.nodeId)) {
+      const isOpen = !tunnel.stream.closed && !tunnel.connection.watch.isSilent
+      if (tunnel.nodeId !== failed && isOpen && this.#runsOn(service, tunnel.nodeId)) {
         this.#count(service, tunnel.nodeId, 1)
         return tunnel
       }
@@ -215,15 +205,10 @@ export class Tunnels {
 
   /** Opens a tunnel to an instance on that node. @throws {TransportError} P2P_TRANSPORT_UNREACHABLE */
   async open(service: string, node: ServiceNode, affinity?: Affinity): Promise<Tunnel> {
-    const settings = this.#settings as GatewaySettings
     const { nodeId } = node
-    const known = this.#connections.get(nodeId)?.connection
-    const connection =
-      known ?? new TunnelConnection(this.#clock, node, this.#dialBack, (instance) => this.#drain(nodeId, instance))
-    if (!known) this.#connections.set(nodeId, { node, connection })
     this.#count(service, nodeId, 1)
     try {
-      const { stream, isSticky, ...of } = await connection.open(service, settings, affinity)
+      const { stream, isSticky, ...of } = await this.#connections.open(nodeId, service, affinity)
       if (affinity && !isSticky && !this.#notSticky.has(nodeId)) {
         this.#notSticky.add(nodeId)
         this.#log.warning(
@@ -252,7 +237,7 @@ export class Tunnels {
 
   /**
    * Returns the service's nodes in the order in which they should be tried. If the client is pinned to a node, that node comes first.
-   * Otherwise two nodes are chosen at random, and the less loaded node comes first.
+   * Otherwise two nodes are chosen at random, and the less loaded node comes first. Silent nodes come last.
    */
   #ranked(service: string, failed: NodeId | undefined, affinity: Affinity | undefined): ServiceNode[] {
     const nodes = this.#settings?.services[service] ?? []
@@ -262,7 +247,9 @@ export class Tunnels {
     if (!first || !second) return first ? [first] : []
     const isSecondFreer = !affinity && this.#load(service, second.nodeId) < this.#load(service, first.nodeId)
     const ranked = isSecondFreer ? [second, first, ...rest] : [first, second, ...rest]
-    return ranked.sort((a, b) => Number(a.nodeId === failed) - Number(b.nodeId === failed))
+    const doubt = ({ nodeId }: ServiceNode): number =>
+      this.#connections.pool.isSilent(nodeId) ? 2 : Number(nodeId === failed)
+    return ranked.sort((a, b) => doubt(a) - doubt(b))
   }
 
   /** Returns the number of in-flight requests, biased so that the gateway's own node wins ties. */

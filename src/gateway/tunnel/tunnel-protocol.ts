@@ -41,7 +41,9 @@ export const TUNNEL_PATH = '/tunnel'
 export const DRAINING_PATH = '/draining'
 /** Maximum number of tunnels per connection. */
 export const TUNNELS_MAX = 10_000
-/** Flow-control window of a tunnel. Beyond this many bytes in flight, the writer waits for the reader. */
+/** Initial flow-control window of a tunnel. Beyond this many bytes in flight, the writer waits for the reader. */
 export const TUNNEL_WINDOW_BYTES = 192 * 1024
-/** Flow-control window of a whole connection. With HTTP/2's default of 64 KiB, tunnels would block each other on every round trip. */
-export const CONNECTION_WINDOW_BYTES = 4 * 1024 * 1024
+/** Twice as much as TCP keeps in flight with Linux's default buffers. */
+export const TUNNEL_WINDOW_BYTES_MAX = 8 * 1024 * 1024
+/** Flow-control window of a whole connection. It limits only the data in flight, and not the data that waits for readers. */
+export const CONNECTION_WINDOW_BYTES = 2 * TUNNEL_WINDOW_BYTES_MAX

@@ -1,16 +1,10 @@
 import { request } from 'node:http'
-import {
-  type ClientHttp2Session,
-  connect,
-  type Http2Session,
-  performServerHandshake,
-  type ServerHttp2Session,
-} from 'node:http2'
+import { type ClientHttp2Session, connect, performServerHandshake, type ServerHttp2Session } from 'node:http2'
 import type { Duplex } from 'node:stream'
 import type { TLSSocket } from 'node:tls'
 import type { Clock } from '../../base/time.ts'
 import { keepReading } from '../../transport/index.ts'
-import { PINGS_MAX, watchLinkRate } from './slow-link-window.ts'
+import { SessionWatch } from './session-watch.ts'
 import {
   CONNECTION_WINDOW_BYTES,
   TUNNEL_WINDOW_BYTES,
@@ -18,7 +12,12 @@ import {
   TUNNELS_PATH,
   TUNNELS_PROTOCOL,
 } from './tunnel-protocol.ts'
+import { TunnelWindows } from './tunnel-windows.ts'
 
+/** Maximum number of unanswered pings. On a slow link, their replies can wait behind a transfer. */
+const PINGS_MAX = 120
+/** The side that opens tunnels pings every other second, so the side that accepts them pings only after this many seconds of silence. */
+const SERVER_IDLE_CHECKS = 5
 /** Memory limit in megabytes for all tunnels of a connection. */
 const SESSION_MEMORY_MB = 256
 /**
@@ -64,14 +63,14 @@ export function acceptTunnels(socket: Duplex, take: () => void, protocol = TUNNE
   })
 }
 
-/** Starts the HTTP/2 session of the side that opens tunnels. @param initialWindowSize the receive window of each tunnel, in bytes */
-export function connectTunnels(socket: Duplex, initialWindowSize: number): ClientHttp2Session {
+/** Starts the HTTP/2 session of the side that opens tunnels. */
+export function connectTunnels(socket: Duplex): ClientHttp2Session {
   const session = connect('https://node', {
     createConnection: () => keepReading(socket),
     maxOutstandingPings: PINGS_MAX,
     maxSessionMemory: SESSION_MEMORY_MB,
     peerMaxConcurrentStreams: TUNNELS_MAX,
-    settings: { initialWindowSize, enablePush: false },
+    settings: { initialWindowSize: TUNNEL_WINDOW_BYTES, enablePush: false },
   })
   session.once('connect', () => session.destroyed || session.setLocalWindowSize(CONNECTION_WINDOW_BYTES))
   // The error is also emitted on each stream.
@@ -89,15 +88,6 @@ export function serveTunnels(socket: Duplex, clock: Clock): ServerHttp2Session {
     streamResetRate: RESETS_MAX,
   })
   session.setLocalWindowSize(CONNECTION_WINDOW_BYTES)
-  adaptWindows(session, clock)
-  return session
-}
-
-/** Shrinks the windows of the data that this side receives while the link is slow. */
-export function adaptWindows(session: Http2Session, clock: Clock): void {
-  watchLinkRate(session, clock, (limitBytes) => {
-    const initialWindowSize = Math.min(limitBytes, TUNNEL_WINDOW_BYTES)
-    if (initialWindowSize !== session.localSettings.initialWindowSize && !session.pendingSettingsAck)
-      session.settings({ initialWindowSize })
-  })
+  const windows = new TunnelWindows(session, clock, new SessionWatch(session, clock, SERVER_IDLE_CHECKS).pings)
+  return session.on('error', () => {}).on('stream', (tunnel) => windows.add(tunnel))
 }

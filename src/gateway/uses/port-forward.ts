@@ -2,17 +2,17 @@
  * `p2p forward` upgrades a connection to the coordinator's API, and then speaks the protocol of `uses` (see use-protocol.ts). The upgrade
  * request names the target, so a stream cannot choose another. The coordinator passes each stream on to an instance.
  */
-import { once } from 'node:events'
-import type { ClientHttp2Session, Http2Stream, ServerHttp2Session, ServerHttp2Stream } from 'node:http2'
+import type { Http2Stream, ServerHttp2Session, ServerHttp2Stream } from 'node:http2'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { messageOf } from '../../base/errors.ts'
 import type { Clock } from '../../base/time.ts'
-import { TUNNEL_PATH, TUNNEL_WINDOW_BYTES } from '../tunnel/tunnel-protocol.ts'
-import { adaptWindows, connectTunnels, serveTunnels } from '../tunnel/upgrade-to-tunnels.ts'
+import type { TunnelConnection } from '../tunnel/tunnel-connection.ts'
+import { TunnelPool } from '../tunnel/tunnel-pool.ts'
+import { serveTunnels } from '../tunnel/upgrade-to-tunnels.ts'
 import { reset, spliceTcp } from './splice-tcp.ts'
-import { USE_STATUS, watchSession } from './use-protocol.ts'
+import { USE_STATUS } from './use-protocol.ts'
 
 export const PORT_FORWARD_PROTOCOL = 'p2p-port-forward'
 
@@ -23,7 +23,6 @@ export function serveForward(
   connect: () => Promise<Socket | Http2Stream>,
 ): ServerHttp2Session {
   const session = serveTunnels(socket, clock)
-  watchSession(clock, session)
   const pass = async (stream: ServerHttp2Stream): Promise<void> => {
     stream.on('error', () => {})
     const connection = await connect().catch(messageOf)
@@ -36,21 +35,36 @@ export function serveForward(
   return session.on('stream', (stream) => void pass(stream))
 }
 
-/** Starts the client's session on an upgraded connection. */
-export function connectForward(socket: Duplex, clock: Clock): ClientHttp2Session {
-  const session = connectTunnels(socket, TUNNEL_WINDOW_BYTES)
-  watchSession(clock, session)
-  adaptWindows(session, clock)
-  return session
+/** The client's connections to the coordinator. */
+export interface ForwardClient {
+  /** Returns the connection for new streams, and dials if there is none. */
+  connect: () => Promise<TunnelConnection>
+  close(): void
+}
+
+/**
+ * @param dial opens an upgraded connection
+ * @param onClose called when any connection has closed
+ */
+export function connectForward(clock: Clock, dial: () => Promise<Duplex>, onClose: () => void): ForwardClient {
+  const pool = new TunnelPool({
+    clock,
+    dial: async () => ({ socket: await dial(), detours: 0 }),
+    onConnection: ({ session }) => void session.once('close', onClose),
+  })
+  return {
+    connect: async () => (await pool.connect('coordinator')).connection,
+    close: () => pool.cut('the forward has ended'),
+  }
 }
 
 /** Carries one local connection. @throws {Error} with the reason if no instance accepts it */
-export async function forwardConnection(session: ClientHttp2Session, socket: Socket): Promise<void> {
-  const stream = session.request({ ':method': 'POST', ':path': TUNNEL_PATH }).on('error', () => {})
-  const closed = once(stream, 'close').then(() =>
-    Promise.reject(new Error('the connection to the coordinator was lost')),
-  )
-  const [headers] = (await Promise.race([once(stream, 'response'), closed])) as [{ ':status': number }]
-  if (headers[':status'] !== USE_STATUS.open) throw new Error(await text(stream.end()))
+export async function forwardConnection(client: ForwardClient, socket: Socket): Promise<void> {
+  const connection = await client.connect()
+  const { stream, status } = await connection.open({}).catch(async () => {
+    if (connection.watch.isSilent) return (await client.connect()).open({})
+    throw new Error('the connection to the coordinator was lost')
+  })
+  if (status !== USE_STATUS.open) throw new Error(await text(stream.end()))
   spliceTcp(stream, socket)
 }

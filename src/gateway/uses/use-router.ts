@@ -34,7 +34,7 @@ export async function connectToTarget(
     if (nodeId === self) return local.instances(target).some(({ health }) => health === 'healthy') ? 0 : 3
     const { status, record } = membership.get(nodeId) ?? {}
     const isHealthy = record?.services.some(({ name, health }) => name === service && health === 'healthy')
-    return (status === 'alive' ? (isHealthy ? 1 : 4) : 5) + random.float()
+    return (status === 'alive' && !remote.isSilent(nodeId) ? (isHealthy ? 1 : 4) : 5) + random.float()
   }
   // A service in a local folder has no permit, and can use only the services on its own node.
   const ranked = (permit?.to ?? [self]).map((nodeId) => ({ nodeId, rank: rankOf(nodeId) }))

@@ -8,7 +8,7 @@ import { SERVICE_HEADER } from '../tunnel/tunnel-protocol.ts'
 import { acceptTunnels, serveTunnels } from '../tunnel/upgrade-to-tunnels.ts'
 import type { LocalTargets } from './local-target.ts'
 import { spliceTcp } from './splice-tcp.ts'
-import { USE_STATUS, USES_PROTOCOL, watchSession } from './use-protocol.ts'
+import { USE_STATUS, USES_PROTOCOL } from './use-protocol.ts'
 
 export interface UseServerNeeds {
   clock: Clock
@@ -45,7 +45,6 @@ export class UseServer {
       const session = serveTunnels(socket, this.#needs.clock)
       this.#sessions.add(session)
       session.once('close', () => this.#sessions.delete(session))
-      watchSession(this.#needs.clock, session)
       session.on('stream', (stream, headers) => void this.#onTunnel(stream, headers, facts.identity))
     }
     acceptTunnels(socket, take, USES_PROTOCOL)

@@ -438,7 +438,13 @@ class ChannelRegistry implements MovablePeers, Component {
     const share = this.#channelsOf(facts.peer.nodeId)[0]?.share ?? new TurnShare(TURN_BYTES)
     const shared = { clock: this.#clock, limits: this.#limits, share, onFrame: this.#onFrame }
     const relayed = via && { relay: via.peer.nodeId, remoteAddress: via.remoteAddress }
-    const channel = new Channel({ carrier, ...facts, ...relayed, ...shared, hasStreams: (own) => this.#relay.hasStreams(own) })
+    const channel = new Channel({
+      carrier,
+      ...facts,
+      ...relayed,
+      ...shared,
+      hasStreams: (own) => this.#relay.hasStreams(own),
+    })
     if (!via && carrier.acceptsStreams) this.#relay.attach(channel)
     return channel
   }

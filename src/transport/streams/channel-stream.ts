@@ -160,7 +160,9 @@ export class ChannelStream extends Duplex {
     this.#link.inFlight -= bytes
     this.#inFlight -= bytes
     const isCongested = body[4] === 1
-    this.#windowBytes = isCongested ? WINDOW_BYTES_MIN : Math.min(this.#link.peerWindows.streamBytes, this.#windowBytes + bytes)
+    this.#windowBytes = isCongested
+      ? WINDOW_BYTES_MIN
+      : Math.min(this.#link.peerWindows.streamBytes, this.#windowBytes + bytes)
     this.#flush()
   }
 

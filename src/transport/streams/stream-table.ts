@@ -2,7 +2,13 @@ import { codeOf } from '../../base/errors.ts'
 import type { PeerChannel } from '../../base/peer.ts'
 import type { Clock } from '../../base/time.ts'
 import { ChannelStream, STREAM_FRAMES, type StreamLink } from './channel-stream.ts'
-import { CHANNEL_WINDOW_BYTES, FRAME_COST_BYTES, type PeerWindows, type StreamLimits, WINDOW_BYTES_MIN } from './stream-limits.ts'
+import {
+  CHANNEL_WINDOW_BYTES,
+  FRAME_COST_BYTES,
+  type PeerWindows,
+  type StreamLimits,
+  WINDOW_BYTES_MIN,
+} from './stream-limits.ts'
 
 /** A frame starts with its type and the stream's ID. */
 const HEADER_BYTES = 5

@@ -40,7 +40,9 @@ async function startGateway(t: TestContext, files: readonly (readonly string[])[
     }),
   )
   t.after(() => Promise.all(clients.map((client) => client.destroy())))
-  const tunnelTo = (at: number): Tunnel => ({ nodeId: String(at), client: clients[at] }) as unknown as Tunnel
+  const connection = { watch: { onSilent: () => () => {} } }
+  const tunnelTo = (at: number): Tunnel =>
+    ({ nodeId: String(at), client: clients[at], connection }) as unknown as Tunnel
   const tunnels = {
     take: async () => tunnelTo(0),
     pickOtherNode: (_service: string, nodes: readonly string[]) =>

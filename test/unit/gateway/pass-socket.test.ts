@@ -32,7 +32,8 @@ async function pass(socket: Duplex, response: string | undefined): Promise<Duple
   instance.once('data', () => instance.write(response ?? ''))
   const take = async () => {
     if (response === undefined) throw new Error('no instance')
-    return { nodeId: 'worker-1', stream: Object.assign(stream, { close: ignore }) }
+    const connection = { watch: { onSilent: () => ignore } }
+    return { nodeId: 'worker-1', connection, stream: Object.assign(stream, { close: ignore }) }
   }
   const tunnels = { take, markStream: ignore, release: ignore } as unknown as Tunnels
   const traffic = { forwarded: ignore, responded: ignore, failed: ignore } as unknown as Traffic

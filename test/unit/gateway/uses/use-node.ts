@@ -41,8 +41,7 @@ export async function startUseNode(authority: TestAuthority, nodeId: string, opt
     membership,
     services: options.services ?? (() => listed),
     permits: () => permits,
-    connect: (id, signal) =>
-      node.peers.connect({ nodeId: id, addresses: [addresses.get(id) ?? ''] }, ['http/1.1'], signal),
+    targetOf: (id) => ({ nodeId: id, addresses: [addresses.get(id) ?? ''] }),
   })
   await tunnels.start(NEVER)
   const stop = async (): Promise<void> => {

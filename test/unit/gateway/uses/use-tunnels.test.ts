@@ -233,6 +233,67 @@ test('keeps open connections when a certificate expires, and dials again for new
   assert.deepEqual([String(reply), String(await readAll(old.end('after')))], ['new', 'after'])
 })
 
+/** Returns the address of a line to the node, which counts the bytes that it carries and can fall silent. */
+async function lineTo(t: TestContext, { port }: UseNode) {
+  const ends: Socket[] = []
+  let isSilent = false
+  const tap = await listen(t, (socket) => {
+    if (isSilent) return
+    const onward = connect(port, '127.0.0.1').on('error', () => {})
+    ends.push(socket, onward)
+    socket.once('close', () => onward.destroy()).pipe(onward).pipe(socket)
+  })
+  const setSilent = (value: boolean): void => {
+    isSilent = value
+    for (const end of ends) end[value ? 'cork' : 'uncork']()
+  }
+  return { address: `127.0.0.1:${tap}`, setSilent, bytes: () => ends.reduce((sum, end) => sum + end.bytesRead, 0) }
+}
+
+async function echo(socket: Socket, text: string): Promise<string> {
+  socket.write(text)
+  return String(await once(socket, 'data'))
+}
+
+test('keeps the connections to a silent node, sends new ones elsewhere, and resets them in the end', async (t) => {
+  const { b, c, clock, addresses, run, dial, ask } = await cluster(t)
+  const line = await lineTo(t, b)
+  addresses.set('b', line.address)
+  await run(b, (socket) => socket.pipe(socket))
+  await run(c, (socket) => socket.end('c'), 'failing')
+  const old = dial()
+  assert.equal(await echo(old, 'before'), 'before')
+  line.setSilent(true)
+  const reply = echo(old, 'during')
+  clock.advance(60_000)
+  assert.equal(await ask(), 'c')
+  line.setSilent(false)
+  assert.equal(await reply, 'during')
+  line.setSilent(true)
+  clock.advance(75_000)
+  await assert.rejects(readAll(old), { code: 'ECONNRESET' })
+})
+
+for (const dialler of ['a', 'b'] as const) {
+  test(`leaves the relay for new connections once ${dialler} has opened a direct channel`, async (t) => {
+    const { a, b, c, addresses, run, dial } = await cluster(t)
+    for (const node of [a, b]) await node.peers.open({ addresses: [c.address] })
+    addresses.set('b', '')
+    await run(b, (socket) => socket.pipe(socket))
+    const old = dial()
+    assert.equal(await echo(old, 'relayed'), 'relayed')
+    const line = await lineTo(t, dialler === 'a' ? b : a)
+    if (dialler === 'a') addresses.set('b', line.address)
+    await (dialler === 'a' ? a : b).peers.open({ addresses: [line.address] })
+    await until(async () => {
+      const before = line.bytes()
+      await readAll(dial().end(Buffer.alloc(50_000)))
+      return line.bytes() - before > 100_000
+    })
+    assert.equal(await echo(old, 'still open'), 'still open')
+  })
+}
+
 test('shows no row on the wire between nodes', async (t) => {
   const { b, addresses, run, dial } = await cluster(t)
   const seen: Buffer[] = []

@@ -87,6 +87,7 @@ class Link {
     })
     rpc.start()
     const channel = new Channel({
+      hasStreams: () => false,
       carrier: { stream, acceptsFragments, closed: new Promise(() => {}), end() {}, destroy() {} },
       peer: { cluster: 'test', role: 'worker', nodeId },
       peerSerial: '01',

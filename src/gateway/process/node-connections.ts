@@ -1,0 +1,104 @@
+import { createInterface } from 'node:readline'
+import { messageOf, TransportError } from '../../base/errors.ts'
+import type { NodeId } from '../../base/identity.ts'
+import type { Clock } from '../../base/time.ts'
+import type { GatewaySettings, ServiceNode } from '../contract/gateway-settings.ts'
+import { TunnelPool } from '../tunnel/tunnel-pool.ts'
+import {
+  CLIENT_TAG_HEADER,
+  DRAINING_PATH,
+  INSTANCE_HEADER,
+  PERMIT_HEADER,
+  PINNED_HEADER,
+  PORT_HEADER,
+  SERVICE_HEADER,
+} from '../tunnel/tunnel-protocol.ts'
+import { parseTarget } from '../tunnel/tunnel-target.ts'
+import type { Affinity } from './affinity.ts'
+import { type DialBack, dialNode } from './dial-node.ts'
+import type { Tunnel } from './tunnel.ts'
+
+export interface NodeConnectionsNeeds {
+  clock: Clock
+  dialBack: DialBack
+  /** Called with the ID of an instance that is about to stop. */
+  onDraining: (nodeId: NodeId, instance: string) => void
+}
+
+interface OpenTunnel extends Pick<Tunnel, 'stream' | 'instance' | 'port' | 'connection'> {
+  /**
+   * Whether the node took the client's sticky session into account when it chose the instance. Nodes that run older releases ignore sticky
+   * sessions.
+   */
+  isSticky: boolean
+}
+
+/** The gateway's connections to the nodes that run its services. */
+export class NodeConnections {
+  readonly pool: TunnelPool
+  #settings: GatewaySettings | undefined
+  #nodes = new Map<NodeId, ServiceNode>()
+
+  constructor(needs: NodeConnectionsNeeds) {
+    this.pool = new TunnelPool({
+      clock: needs.clock,
+      dial: async (nodeId, detoursMax) => {
+        const node = this.#nodes.get(nodeId)
+        if (!node || !this.#settings) throw new Error('it no longer accepts requests')
+        return dialNode(needs, node, this.#settings, detoursMax > 0)
+      },
+      onConnection(connection, nodeId) {
+        createInterface({ input: connection.follow(DRAINING_PATH) })
+          // readline re-emits the stream's errors, and an unhandled error would crash the process.
+          .on('error', () => {})
+          .on('line', (instance) => needs.onDraining(nodeId, instance))
+      },
+    })
+  }
+
+  /** Open tunnels continue. New tunnels use the new addresses, and authenticate with the new identity. */
+  applySettings(settings: GatewaySettings): void {
+    const hasNewIdentity = settings.plan.identity.keyPem !== this.#settings?.plan.identity.keyPem
+    const before = this.#nodes
+    this.#settings = settings
+    this.#nodes = new Map(
+      Object.values(settings.services)
+        .flat()
+        .map((node) => [node.nodeId, node]),
+    )
+    for (const [nodeId, { addresses }] of before) {
+      if (hasNewIdentity || this.#nodes.get(nodeId)?.addresses.join() !== addresses.join()) this.pool.retire(nodeId)
+    }
+  }
+
+  /** Closes each connection once its last tunnel has closed. */
+  close(): void {
+    for (const nodeId of this.#nodes.keys()) this.pool.retire(nodeId)
+  }
+
+  /**
+   * Opens a tunnel to an instance of the service on that node.
+   * @throws {TransportError} P2P_TRANSPORT_UNREACHABLE, in which case nothing was sent to any instance
+   */
+  async open(nodeId: NodeId, service: string, affinity?: Affinity): Promise<OpenTunnel> {
+    try {
+      const { connection } = await this.pool.connect(nodeId)
+      const { stream, status, headers } = await connection.open({
+        [SERVICE_HEADER]: service,
+        [PERMIT_HEADER]: this.#settings?.plan.permits[service] ?? '',
+        ...(affinity && { [CLIENT_TAG_HEADER]: affinity.client, [PINNED_HEADER]: affinity.instance }),
+      })
+      const [instance, port] = [String(headers[INSTANCE_HEADER]), headers[PORT_HEADER]?.toString()]
+      if (status === 200) return { stream, instance, port, connection, isSticky: CLIENT_TAG_HEADER in headers }
+      stream.resume().close()
+      const hint =
+        parseTarget(service).port === undefined
+          ? ''
+          : '; a named port must be declared in the manifest and requires an upgraded node'
+      throw new Error(`no instance of ${service} is accepting requests (${status})${hint}`)
+    } catch (error) {
+      const message = `Cannot open a tunnel to ${nodeId}: ${messageOf(error)}`
+      throw new TransportError('P2P_TRANSPORT_UNREACHABLE', message, { nodeId })
+    }
+  }
+}

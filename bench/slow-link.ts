@@ -13,7 +13,7 @@ import { CLUSTER, createBenchNode } from './support/bench-node.ts'
 
 /*
  * Measures bulk transfers, and small calls beside them, between two node processes on a slow link. Each process has its own network namespace.
- * tc's token bucket limits the rate, and support/delay-line.py adds delay and loss. Needs Linux, root and Python 3.
+ * tc's token bucket limits the rate, and test/support/delay-line.py adds delay and loss. Needs Linux, root and Python 3.
  *   node --conditions=source bench/slow-link.ts [--seconds 30] [--link NAME] [--congestion cubic]
  */
 
@@ -98,7 +98,7 @@ function percentile(values: number[], share: number): number {
 async function measure(link: Link, seconds: number, congestion: string): Promise<void> {
   const authority = await createTestAuthority(CLUSTER)
   const material = await authority.issue({ nodeId: 'near' })
-  const script = join(import.meta.dirname, 'support', 'delay-line.py')
+  const script = join(import.meta.dirname, '../test/support/delay-line.py')
   const line = spawn('python3', [script, String(link.roundTripMs / 2), String(link.lossRatio)])
   await once(line.stdout, 'data')
   const execArgv = ['--net', process.execPath, '--conditions=source']

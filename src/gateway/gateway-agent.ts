@@ -129,7 +129,10 @@ class GatewayAgent implements Component {
     if (isOutdated)
       log.warning('The stored gateway plan is outdated; accepting no requests until the coordinator sends one')
     this.#unsubscribe = [
-      membership.onChange(() => this.#update()),
+      membership.onChange(({ member: { record }, isRemoved }) => {
+        this.#update()
+        if (isRemoved && revocations.isRevoked(record.certificateSerial)) this.#needs.process.disconnect(record.nodeId)
+      }),
       revocations.onChange(() => void this.#changes.run(() => this.#stopIfRevoked())),
     ]
     await this.#changes.run(() => this.#stopIfRevoked())

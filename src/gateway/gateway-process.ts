@@ -120,6 +120,11 @@ export class GatewayProcess {
     if (this.#running) this.#send(this.#running, { type: 'sign-ins', facts })
   }
 
+  /** Makes the process reset its tunnels to a revoked node. */
+  disconnect(nodeId: NodeId): void {
+    if (this.#running) this.#send(this.#running, { type: 'revoked', nodeId })
+  }
+
   /** Sets the handler for calls from the process. */
   onQuestion(handler: CallHandler): void {
     this.#handleCall = handler

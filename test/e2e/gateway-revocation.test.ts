@@ -86,6 +86,20 @@ test('revoking a node revokes all certificates of its gateway and removes the ga
   assert.equal((await door.ask('shop.example')).body, 'shop', 'the other gateway keeps serving')
 })
 
+test('a gateway resets its downloads from a node that has been revoked', async (t) => {
+  const door = await startTestGateway(t, {
+    shop: ({ url }, response) => (url === '/endless' ? response.write('begun') : response.end('shop')),
+  })
+  await door.lead('shop.example', 'shop')
+  const url = { port: door.gateway.httpPort, path: '/endless', headers: { host: 'shop.example' } }
+  const [answer] = (await once(request(url).end(), 'response')) as [IncomingMessage]
+  // Another certificate stands in for the node's own, which the gateway's node needs here.
+  await door.certify('edge-2', 'worker')
+  await door.ca.revokeNode('edge-2')
+  door.remove(door.ca.revokedSerials()[0] as string)
+  await assert.rejects(text(answer), { code: 'ECONNRESET' })
+})
+
 test('a node that the gateway cannot reach dials the gateway', async (t) => {
   const programs = { shop: (_request: unknown, response: ServerResponse) => response.end('shop') }
   const door = await startTestGateway(t, programs, { isBehindNat: true })

@@ -60,6 +60,7 @@ export type GatewayCommand =
   | { type: 'settings'; settings: GatewaySettings }
   | { type: 'sign-ins'; facts: SignInFacts }
   | { type: 'answer'; id: number; answer?: unknown; error?: { code: string | undefined; message: string } }
+  | { type: 'revoked'; nodeId: NodeId }
   | { type: 'stop' }
 
 /**

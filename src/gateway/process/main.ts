@@ -92,6 +92,10 @@ export function runGateway(
       questions.answer(command)
       return
     }
+    if (command.type === 'revoked') {
+      tunnels.disconnect(command.nodeId)
+      return
+    }
     if (command.type === 'sign-ins') {
       admission.applyFacts(command.facts)
       return

@@ -151,6 +151,11 @@ export class Tunnels {
     idle.push({ tunnel, expiry: this.#clock.after(IDLE_MS_MAX, forget) })
   }
 
+  /** Resets all tunnels to a revoked node. */
+  disconnect(nodeId: NodeId): void {
+    this.#connections.pool.cut('its certificate was revoked', (pooled) => pooled.nodeId === nodeId)
+  }
+
   close(): void {
     for (const idle of this.#idle.values()) for (const { tunnel } of idle.splice(0)) end(tunnel)
     this.#connections.close()

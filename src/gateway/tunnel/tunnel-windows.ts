@@ -7,8 +7,10 @@ import { TUNNEL_WINDOW_BYTES, TUNNEL_WINDOW_BYTES_MAX } from './tunnel-protocol.
 const CREDIT_FACTOR = 2
 /** One HTTP/2 frame. */
 const WINDOW_BYTES_MIN = 16 * 1024
-/** A window of up to this size saves system calls even on a LAN. It grows further only while the path has no queue. */
+/** A window of up to this size saves system calls even on a LAN. */
 const LAN_WINDOW_BYTES = 1024 * 1024
+/** A window needs this much for each millisecond of the path's round trip at 2 Gbit/s. More would only lengthen the queue. */
+const BYTES_PER_PATH_MS = 512 * 1024
 const CHECK_MS = 1_000
 /** Minimum time between two measurements. */
 const MEASURE_MS = 20
@@ -92,10 +94,9 @@ export class TunnelWindows {
       const nowMs = this.#clock.nowMs()
       const [roundTripMs, deliveredBytes] = [nowMs - atMs, this.#receivedBytes - atBytes]
       if (deliveredBytes <= WINDOW_BYTES_MIN) path.remeasure(nowMs)
-      const mayGrow = path.bytes * CREDIT_FACTOR < LAN_WINDOW_BYTES || roundTripMs < 2 * path.pathMs
       // Each tunnel has a window of its own, so several can deliver more than one window together.
       const inFlightBytes = Math.min(deliveredBytes, path.bytes)
-      path.adjust({ roundTripMs, inFlightBytes, deliveredBytes, isLimited: mayGrow && inFlightBytes >= path.bytes / 2 })
+      path.adjust({ roundTripMs, inFlightBytes, deliveredBytes, isLimited: inFlightBytes >= path.bytes / 2 })
       this.#apply()
     })
   }
@@ -105,7 +106,8 @@ export class TunnelWindows {
     this.#recountAtBytes = this.#receivedBytes + RECOUNT_BYTES
     // Node.js closes a session that has too many unacknowledged SETTINGS frames.
     if (session.destroyed || session.closed || session.pendingSettingsAck) return
-    const bytes = Math.floor(Math.min(this.#path.bytes * CREDIT_FACTOR, affordableWindowBytes()))
+    const usefulBytes = Math.max(LAN_WINDOW_BYTES, this.#path.pathMs * BYTES_PER_PATH_MS)
+    const bytes = Math.floor(Math.min(this.#path.bytes * CREDIT_FACTOR, usefulBytes, affordableWindowBytes()))
     if (Math.abs(bytes - this.#windowBytes) < this.#windowBytes * CHANGE_SHARE_MIN) return
     this.#windowBytes = bytes
     session.settings({ initialWindowSize: bytes })

@@ -220,6 +220,11 @@ export async function startTestGateway(
       isDrained = isNow
       onDrain()
     },
+    /** Reports that gossip has removed the node, whose certificate had this serial. */
+    remove(certificateSerial: string): void {
+      const removed = { ...member(), record: { ...member().record, certificateSerial } }
+      for (const listener of listeners) listener({ member: removed, previous: 'dead', isRemoved: true })
+    },
     /** Returns the last plan sent to the gateway. */
     plan: () => plan as GatewayPlan,
     certify,

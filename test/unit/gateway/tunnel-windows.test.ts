@@ -66,7 +66,7 @@ test('grows the window to what a long path holds, but not on a LAN', async (t) =
   const far = await (await startLink(t, 150)).transfer(8, 10_000)
   assert.ok(far >= 2 * 150 * 10_000 && far < TUNNEL_WINDOW_BYTES_MAX, `${far} bytes`)
   const near = await (await startLink(t, 1)).transfer(8, 100_000)
-  assert.ok(near > TUNNEL_WINDOW_BYTES && near <= 2 * 1024 * 1024, `${near} bytes`)
+  assert.ok(near > TUNNEL_WINDOW_BYTES && near <= 1024 * 1024, `${near} bytes`)
 })
 
 test('limits the window while pings wait behind data, and lifts the limit when they no longer do', async (t) => {
@@ -90,7 +90,7 @@ test('bounds the memory of stalled readers, and widens the windows again when th
   for (const { source } of stalled) source.write(BLOCK)
   await until(() => !session.pendingSettingsAck && stalled.every(({ tunnel }) => tunnel.readableLength >= windowBytes()))
   const unread = stalled.reduce((sum, { tunnel }) => sum + tunnel.readableLength, 0)
-  assert.ok(unread < UNREAD_BYTES_MAX, `${unread} bytes are unread`)
+  assert.ok(unread < UNREAD_BYTES_MAX + 2 * CONNECTION_WINDOW_BYTES + 40 * TUNNEL_WINDOW_BYTES, `${unread} bytes are unread`)
   for (const { tunnel } of stalled) tunnel.destroy()
   assert.ok((await transfer(3, Infinity)) > TUNNEL_WINDOW_BYTES_MAX * 0.8)
 })

@@ -290,7 +290,7 @@ for (const dialler of ['a', 'b'] as const) {
       await readAll(dial().end(Buffer.alloc(50_000)))
       return line.bytes() - before > 100_000
     })
-    assert.equal(await echo(old, 'still open'), 'still open')
+    assert.equal(String(await readAll(old.end('still open'))), 'still open')
   })
 }
 

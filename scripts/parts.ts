@@ -321,6 +321,12 @@ export const PARTS: readonly Part[] = [
     debianPackages: ['iproute2', 'nftables', 'procps'],
   },
   {
+    name: 'delay line',
+    usedBy: 'connections across a line with delay and packet loss',
+    isThere: () => hasCommand('python3') && existsSync('/dev/net/tun'),
+    debianPackages: ['python3'],
+  },
+  {
     name: 'systemd-nspawn',
     usedBy: 'running a node as a systemd service across reboots',
     isThere: canBootMachines,

@@ -106,7 +106,9 @@ export class TunnelPool<Path extends Dialled = Dialled> {
       this.connect(nodeId).catch(() => {})
     })
     const retry =
-      path.detours > 0 ? clock.every(SHORTER_PATH_RETRY_MS, () => isCurrent() && void this.shortenPath(nodeId)) : undefined
+      path.detours > 0
+        ? clock.every(SHORTER_PATH_RETRY_MS, () => isCurrent() && void this.shortenPath(nodeId))
+        : undefined
     pooled.connection.session.once('close', () => {
       retry?.cancel()
       if (isCurrent()) this.#current.delete(nodeId)

@@ -47,7 +47,12 @@ async function talk(route: Route, count: number): Promise<Record<string, Promise
   Readable.from(blocks(count)).pipe(busy)
   const echoed = digestOf(busy).catch(String)
   void echoed.then(async () => idle.end(Buffer.concat(await Readable.from(blocks(1)).toArray())))
-  return { upload: uploaded, download: digestOf(download).catch(String), echo: echoed, idle: digestOf(idle).catch(String) }
+  return {
+    upload: uploaded,
+    download: digestOf(download).catch(String),
+    echo: echoed,
+    idle: digestOf(idle).catch(String),
+  }
 }
 
 async function rateOf(route: Route, direction: string, seconds: number): Promise<number> {
@@ -58,7 +63,11 @@ async function rateOf(route: Route, direction: string, seconds: number): Promise
   } else {
     const upload = send(route, 'POST', '/sink', { 'content-length': 1e12 })
     const block = Buffer.alloc(256 * 1024)
-    new Readable({ read() { this.push(block) } }).pipe(upload)
+    new Readable({
+      read() {
+        this.push(block)
+      },
+    }).pipe(upload)
     createInterface({ input: await responseTo(upload) }).on('line', (line) => (bytes = Number(line)))
   }
   await setTimeout(WARM_UP_MS)

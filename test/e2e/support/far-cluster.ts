@@ -140,5 +140,6 @@ async function startLine(t: Cleanup, routers: Record<'near' | 'far', TestMachine
     run(router, `ip route add default dev ${device}`)
     if (mbit) run(router, `tc qdisc add dev ${device} root tbf rate ${mbit}mbit burst 256kb latency 200ms`)
   }
-  return ({ oneWayMs, lossRatio }: LineState, seed = 0): void => void line.stdin.write(`${oneWayMs} ${lossRatio} ${seed}\n`)
+  return ({ oneWayMs, lossRatio }: LineState, seed = 0): void =>
+    void line.stdin.write(`${oneWayMs} ${lossRatio} ${seed}\n`)
 }

@@ -42,7 +42,10 @@ async function startLink(t: TestContext, pathMs: number) {
   download.tunnel.on('data', (chunk: Buffer) => (missing -= chunk.length))
   const windowBytes = (): number => session.localSettings.initialWindowSize ?? 0
   /** Each round delivers the given bytes while a ping is in flight. @returns the resulting window */
-  const run = async (rounds: number, round: (windowBytes: number) => { bytes: number; ms: number }): Promise<number> => {
+  const run = async (
+    rounds: number,
+    round: (windowBytes: number) => { bytes: number; ms: number },
+  ): Promise<number> => {
     for (let left = rounds; left > 0; left--) {
       const { bytes, ms } = round(windowBytes())
       missing = Math.floor(bytes)
@@ -88,9 +91,14 @@ test('bounds the memory of stalled readers, and widens the windows again when th
   const stalled: Awaited<ReturnType<typeof open>>[] = []
   while (stalled.length < 40) stalled.push(await open())
   for (const { source } of stalled) source.write(BLOCK)
-  await until(() => !session.pendingSettingsAck && stalled.every(({ tunnel }) => tunnel.readableLength >= windowBytes()))
+  await until(
+    () => !session.pendingSettingsAck && stalled.every(({ tunnel }) => tunnel.readableLength >= windowBytes()),
+  )
   const unread = stalled.reduce((sum, { tunnel }) => sum + tunnel.readableLength, 0)
-  assert.ok(unread < UNREAD_BYTES_MAX + 2 * CONNECTION_WINDOW_BYTES + 40 * TUNNEL_WINDOW_BYTES, `${unread} bytes are unread`)
+  assert.ok(
+    unread < UNREAD_BYTES_MAX + 2 * CONNECTION_WINDOW_BYTES + 40 * TUNNEL_WINDOW_BYTES,
+    `${unread} bytes are unread`,
+  )
   for (const { tunnel } of stalled) tunnel.destroy()
   assert.ok((await transfer(3, Infinity)) > TUNNEL_WINDOW_BYTES_MAX * 0.8)
 })

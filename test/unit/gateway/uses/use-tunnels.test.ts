@@ -241,7 +241,10 @@ async function lineTo(t: TestContext, { port }: UseNode) {
     if (isSilent) return
     const onward = connect(port, '127.0.0.1').on('error', () => {})
     ends.push(socket, onward)
-    socket.once('close', () => onward.destroy()).pipe(onward).pipe(socket)
+    socket
+      .once('close', () => onward.destroy())
+      .pipe(onward)
+      .pipe(socket)
   })
   const setSilent = (value: boolean): void => {
     isSilent = value

@@ -38,5 +38,6 @@ test('every path delivers the same bytes as plain TCP through loss, delay and pa
   const plain = results['plain TCP'] ?? {}
   assert.match(plain['upload'] ?? '', /^[\da-f]{64}$/)
   assert.deepEqual([plain['download'], plain['echo']], [plain['upload'], plain['upload']], 'plain TCP survives')
+  assert.equal(plain['late'], 'late')
   assert.deepEqual(results, Object.fromEntries(routes.map(({ name }) => [name, plain])))
 })

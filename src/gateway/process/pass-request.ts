@@ -13,7 +13,7 @@ import { BodyError, isTimeout } from './refusals.ts'
 import { RequestBody } from './request-body.ts'
 import type { ResponseFilter } from './response-relay.ts'
 import type { Traffic } from './traffic.ts'
-import { abandon, type Tunnel } from './tunnel.ts'
+import type { Tunnel } from './tunnel.ts'
 import type { Tunnels } from './tunnels.ts'
 
 /**
@@ -21,6 +21,11 @@ import type { Tunnels } from './tunnels.ts'
  * responding.
  */
 const SAFE_METHODS: readonly string[] = ['GET', 'HEAD', 'OPTIONS']
+
+/** A request is retried only once, because it may be what makes instances crash. */
+const ATTEMPTS_MAX = 2
+/** A silent connection is not the request's fault, and several nodes can fall silent together. */
+const SILENT_ATTEMPTS_MAX = 4
 
 /** Default time limit for the first byte of a response. */
 export const FIRST_BYTE_MS_MAX = 60_000
@@ -68,23 +73,24 @@ export async function passRequest(needs: Needs, incoming: ProxiedRequest): Promi
   const service = targetOf(host)
   const mayRetry = SAFE_METHODS.includes(request.method ?? 'GET')
   const onWait = (): void => traffic.waits(response)
-  const tunnel = await tunnels.take(service, gone.signal, { isNonIdempotent: !mayRetry, isHttp2, onWait, affinity })
+  let tunnel = await tunnels.take(service, gone.signal, { isNonIdempotent: !mayRetry, isHttp2, onWait, affinity })
   if (hasBody(request)) {
     // A streaming call may be idle for a long time.
     const silenceMsMax = isHttp2 && isGrpcCall(request) ? Infinity : undefined
     await passWithBody(needs, incoming, tunnel, new RequestBody(clock, bodyBytesMax, silenceMsMax))
     return
   }
-  try {
-    if (isAsset(request)) await passAsset(needs, incoming, tunnel)
-    else await exchange(needs, incoming, tunnel)
-  } catch (error) {
-    if (!mayRetry || response.headersSent || gone.signal.aborted || isTimeout(error)) throw error
-    const other = await tunnels
-      .take(service, gone.signal, { failed: tunnel.nodeId, isHttp2, affinity })
-      .catch(() => undefined)
-    if (!other) throw error
-    await exchange(needs, incoming, other)
+  for (let attempt = 1; ; attempt++) {
+    try {
+      await (attempt === 1 && isAsset(request) ? passAsset : exchange)(needs, incoming, tunnel)
+      return
+    } catch (error) {
+      if (!mayRetry || response.headersSent || gone.signal.aborted || isTimeout(error)) throw error
+      if (attempt >= (tunnel.connection.watch.isSilent ? SILENT_ATTEMPTS_MAX : ATTEMPTS_MAX)) throw error
+      tunnel = await tunnels.take(service, gone.signal, { failed: tunnel.nodeId, isHttp2, affinity }).catch(() => {
+        throw error
+      })
+    }
   }
 }
 
@@ -150,10 +156,8 @@ async function exchange(
     if (tunnel.sticky) affinity?.pin(tunnel.sticky, head.headers)
     return host.compress ? compression.encoderFor(host.name, response, head) : undefined
   }
-  // A request that can be sent elsewhere does not wait for a silent node. Any other request continues if the line recovers.
-  const stopWatching = tunnel.connection.watch.onSilent(() => {
-    if (!body && SAFE_METHODS.includes(dispatched.method) && !response.headersSent) abandon(tunnel)
-  })
+  const mayRepeat = (): boolean => !body && SAFE_METHODS.includes(dispatched.method) && !response.headersSent
+  const stopWatching = tunnels.abandonIfSilent(targetOf(host), tunnel, mayRepeat)
   try {
     const options = { isMissingHeld, filter }
     const isPassed = await (host.grpc

@@ -11,7 +11,6 @@ import { CLIENT_GONE } from './pass-response.ts'
 import { FIRST_BYTE_MS_MAX } from './pass-request.ts'
 import { failureOf, ResponseTimeout } from './refusals.ts'
 import type { Traffic } from './traffic.ts'
-import { abandon } from './tunnel.ts'
 import type { Tunnels } from './tunnels.ts'
 
 /** Time allowed for a client to read the last bytes of a closing connection. */
@@ -61,7 +60,7 @@ export async function passSocket(
     const passed = ['connection', 'Upgrade', 'upgrade', 'websocket', ...headers]
     traffic.forwarded(socket, tunnel.nodeId, passed)
     const { timeoutMs = FIRST_BYTE_MS_MAX } = host
-    const stopWatching = tunnel.connection.watch.onSilent(() => abandon(tunnel))
+    const stopWatching = tunnels.abandonIfSilent(service, tunnel)
     const response = await handshake(clock, tunnel.stream, { path, headers: passed }, timeoutMs).finally(stopWatching)
     traffic.responded(socket, response.statusCode as number)
     const sent = withHostHeaders(pairsOf(response), host)

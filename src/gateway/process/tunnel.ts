@@ -17,8 +17,3 @@ export interface Tunnel {
   /** Set if the tunnel was opened for a client with a sticky session. */
   readonly sticky?: StickyTunnel | undefined
 }
-
-/** Fails the request that is waiting on a tunnel whose node has fallen silent. */
-export function abandon({ nodeId, stream }: Tunnel): void {
-  stream.destroy(new Error(`${nodeId} stopped responding`))
-}

@@ -117,6 +117,22 @@ export class Tunnels {
     }
   }
 
+  /**
+   * Fails a tunnel's request if its connection falls silent while another one could serve the request. Without such an alternative, the
+   * request waits, and continues if the line recovers.
+   * @param mayRepeat whether the request can still be sent again
+   * @returns a function that stops watching
+   */
+  abandonIfSilent(service: string, { nodeId, stream, connection }: Tunnel, mayRepeat = () => true): () => void {
+    return connection.watch.onSilent(() => {
+      if (
+        mayRepeat() &&
+        this.#settings?.services[service]?.some((node) => !this.#connections.pool.isSilent(node.nodeId))
+      )
+        stream.destroy(new Error(`${nodeId} stopped responding`))
+    })
+  }
+
   /** Marks a tunnel's request as long-lived: a WebSocket, an event stream or a gRPC stream. */
   markStream(service: string, tunnel: Tunnel): void {
     const name = parseTarget(service).service

@@ -39,5 +39,5 @@ export interface PeerWindows {
 }
 
 export const WINDOWS: PeerWindows = { streamBytes: WINDOW_BYTES_MAX, channelBytes: CHANNEL_WINDOW_BYTES }
-/** The limits of releases before 3.2.0. */
+/** The limits of releases before 3.3.0. */
 export const EARLIER_WINDOWS: PeerWindows = { streamBytes: 2 * 1024 * 1024, channelBytes: 4 * 1024 * 1024 }

@@ -39,6 +39,10 @@ async function digestOf(source: AsyncIterable<Buffer>): Promise<string> {
 async function talk(route: Route, count: number): Promise<Record<string, Promise<string>>> {
   while ((await responseTo(send(route, 'GET', '/').end()).catch(() => undefined))?.resume().statusCode !== 200)
     await setTimeout(250)
+  // The response is due after the last pause has begun.
+  const late = responseTo(send(route, 'GET', `/at/${Date.now() + count * 75}`).end())
+    .then(text)
+    .catch(String)
   const upload = send(route, 'POST', '/')
   const uploaded = responseTo(upload).then(text).catch(String)
   Readable.from(blocks(count)).pipe(upload)
@@ -48,6 +52,7 @@ async function talk(route: Route, count: number): Promise<Record<string, Promise
   const echoed = digestOf(busy).catch(String)
   void echoed.then(async () => idle.end(Buffer.concat(await Readable.from(blocks(1)).toArray())))
   return {
+    late,
     upload: uploaded,
     download: digestOf(download).catch(String),
     echo: echoed,

@@ -78,7 +78,9 @@ export async function startFarCluster(t: Cleanup, nodes: readonly FarNode[], opt
       mkdirSync(join(cwd, name))
       copyFileSync(join(import.meta.dirname, 'far-server.ts'), join(cwd, name, 'main.mts'))
       const exec = { command: process.execPath, args: ['main.mts', '{port}'] }
-      await deploy(name, { exec, ports: { http: SERVER_PORT }, web: { port: 'http' } }, '--host', `${name}.example`)
+      await deploy(name, { exec, ports: { http: SERVER_PORT }, web: { port: 'http' } })
+      // TCP's backoff can delay a response for longer than the default timeout.
+      await ask('hosts', 'set', `${name}.example`, '--service', name, '--timeout', '5m')
     }),
   )
   for (const name of nodes) {

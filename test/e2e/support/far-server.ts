@@ -18,8 +18,9 @@ function* flood(): Generator<Buffer> {
 
 if (process.argv[1]?.endsWith('main.mts')) {
   const server = createServer({ requestTimeout: 0 }, (request, response) => {
-    const [, action, count] = (request.url ?? '').split('/')
-    if (action === 'download') Readable.from(blocks(Number(count))).pipe(response)
+    const [, action, number] = (request.url ?? '').split('/')
+    if (action === 'download') Readable.from(blocks(Number(number))).pipe(response)
+    else if (action === 'at') void setTimeout(Number(number) - Date.now()).then(() => response.end('late'))
     else if (action === 'flood') Readable.from(flood(), { highWaterMark: 1 }).pipe(response)
     else if (action === 'sink') {
       // Reports the bytes received so far, ten times a second.

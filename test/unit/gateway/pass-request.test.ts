@@ -40,14 +40,13 @@ async function startGateway(t: TestContext, files: readonly (readonly string[])[
     }),
   )
   t.after(() => Promise.all(clients.map((client) => client.destroy())))
-  const connection = { watch: { onSilent: () => () => {} } }
-  const tunnelTo = (at: number): Tunnel =>
-    ({ nodeId: String(at), client: clients[at], connection }) as unknown as Tunnel
+  const tunnelTo = (at: number): Tunnel => ({ nodeId: String(at), client: clients[at] }) as unknown as Tunnel
   const tunnels = {
     take: async () => tunnelTo(0),
     pickOtherNode: (_service: string, nodes: readonly string[]) =>
       nodes.length < clients.length ? { nodeId: String(nodes.length) } : undefined,
     open: async (_service: string, { nodeId }: ServiceNode) => tunnelTo(Number(nodeId)),
+    abandonIfSilent: () => () => {},
     release() {},
   } as unknown as Tunnels
   const traffic = { forwarded() {}, waits() {} } as unknown as Traffic

@@ -32,10 +32,9 @@ async function pass(socket: Duplex, response: string | undefined): Promise<Duple
   instance.once('data', () => instance.write(response ?? ''))
   const take = async () => {
     if (response === undefined) throw new Error('no instance')
-    const connection = { watch: { onSilent: () => ignore } }
-    return { nodeId: 'worker-1', connection, stream: Object.assign(stream, { close: ignore }) }
+    return { nodeId: 'worker-1', stream: Object.assign(stream, { close: ignore }) }
   }
-  const tunnels = { take, markStream: ignore, release: ignore } as unknown as Tunnels
+  const tunnels = { take, markStream: ignore, release: ignore, abandonIfSilent: () => ignore } as unknown as Tunnels
   const traffic = { forwarded: ignore, responded: ignore, failed: ignore } as unknown as Traffic
   const proxied = { service: 'shop', host: HOST, socket, head: Buffer.alloc(0), headers: [], path: '/' }
   await passSocket({ tunnels, traffic, clock: new SimulatedClock() }, { ...proxied, affinity: undefined })

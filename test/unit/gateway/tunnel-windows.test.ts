@@ -40,6 +40,7 @@ async function startLink(t: TestContext, pathMs: number) {
   const download = await open()
   let missing = 0
   download.tunnel.on('data', (chunk: Buffer) => (missing -= chunk.length))
+  const isIncomplete = (): boolean => missing > 0
   const windowBytes = (): number => session.localSettings.initialWindowSize ?? 0
   /** Each round delivers the given bytes while a ping is in flight. @returns the resulting window */
   const run = async (
@@ -50,7 +51,7 @@ async function startLink(t: TestContext, pathMs: number) {
       const { bytes, ms } = round(windowBytes())
       missing = Math.floor(bytes)
       download.source.write(BLOCK.subarray(0, missing))
-      while (missing > 0) await once(download.tunnel, 'data')
+      while (isIncomplete()) await once(download.tunnel, 'data')
       clock.advance(ms)
       reply(null)
       await until(() => !session.pendingSettingsAck)

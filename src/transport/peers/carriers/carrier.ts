@@ -14,9 +14,9 @@ export interface Carrier {
   readonly acceptsFragments?: boolean
   /** Whether the peer accepts and relays streams. Earlier releases do not. */
   readonly acceptsStreams?: boolean
-  /** Whether the peer keeps streams open after a channel has closed for calls. Releases before 3.2.0 do not. */
+  /** Whether the peer keeps streams open after a channel has closed for calls. Releases before 3.3.0 do not. */
   readonly keepsStreams?: boolean
-  /** Whether the peer accepts the larger stream windows of release 3.2.0. */
+  /** Whether the peer accepts the larger stream windows of release 3.3.0. */
   readonly acceptsWideStreams?: boolean
   /** Resolves when the connection is closed. */
   readonly closed: Promise<void>

@@ -150,6 +150,16 @@ test('the guide to losing every machine', { timeout: 900_000, skip: missing && `
     assert.equal(await machines.contents(), '42\npicture\n')
   })
 
+  await t.test("with the coordinator's backup and another build", async (own) => {
+    const machines = await newMachines(own, safe)
+    const [restoreCoordinator, , startAgain] = blocksOf(page, "With the coordinator's backup")
+    for (const folder of ['db', 'web']) fs.writeFileSync(join(machines.cwd, 'shop', folder, 'build'), '2')
+    await machines.addWorker('worker-2', await machines.follow(restoreCoordinator, recoveryKey))
+    assert.match(await machines.shell('p2p deploy shop --detach'), /artifact[^]*p2p backups restore shop-db/)
+    await machines.follow(startAgain)
+    assert.equal(await machines.contents(), '42\npicture\n')
+  })
+
   await t.test('with only the keys', async (own) => {
     const machines = await newMachines(own, safe)
     const [deploy, restore] = blocksOf(page, 'With only the keys')

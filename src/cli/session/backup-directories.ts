@@ -28,11 +28,24 @@ export async function findDirectories(session: Session, name: string): Promise<S
   )
 }
 
-/** Mentions data without backups after the first deploy of a service or project. Never rejects, because the deploy has succeeded. */
-export async function mentionMissingBackups(cli: CliContext, session: Session, name: string): Promise<void> {
+/**
+ * Mentions data without backups after the first deploy of a service or project. Never rejects, because the deploy has succeeded.
+ * @param withVolumes the services that mount volumes, which count even while they are empty
+ */
+export async function mentionMissingBackups(
+  cli: CliContext,
+  session: Session,
+  name: string,
+  withVolumes: readonly string[] = [],
+): Promise<void> {
   const directories = await findDirectories(session, name).catch(() => [])
-  if (!directories.some((each) => each.has_data && !each.settings)) return
-  cli.stderr.write(
-    `The data of ${plain(name)} is not backed up. To change that: p2p backups set ${plain(name)} --to DESTINATION\n`,
-  )
+  const covered = new Set(directories.flatMap(({ settings, services }) => (settings ? services : [])))
+  const isMissing = ({ settings, has_data: hasData, services }: ServiceBackupStatus): boolean =>
+    !settings && (hasData || services.some((service) => withVolumes.includes(service) && !covered.has(service)))
+  const missing = directories.filter(isMissing).map((each) => each.name)
+  if (missing.length === 0) return
+  for (const subject of covered.size === 0 ? [plain(name)] : missing.map(plain))
+    cli.stderr.write(
+      `The data of ${subject} is not backed up. To change that: p2p backups set ${subject} --to DESTINATION\n`,
+    )
 }

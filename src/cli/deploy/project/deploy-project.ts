@@ -76,8 +76,11 @@ export async function deployProject(
   if (exitCode !== 0) return exitCode
   const backupExitCode = await applyBackups(cli, session, prepared.members)
   if (flags.detach) return backupExitCode
+  const withVolumes = body.services.flatMap(({ service, request: { volumes = {} } }) =>
+    Object.keys(volumes).length > 0 ? service : [],
+  )
   if (plan.services.some((each) => each.from_version === undefined))
-    await mentionMissingBackups(cli, session, project.name)
+    await mentionMissingBackups(cli, session, project.name, withVolumes)
   if (isPruned) cli.stderr.write(`Removed: ${plain(plan.unlisted.join(', '))}. The data stays on the nodes\n`)
   const routed = plan.services.flatMap(({ service, changes }) =>
     changes.some(({ path, to }) => path === 'host' && to) ? service : [],

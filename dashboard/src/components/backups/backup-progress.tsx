@@ -53,10 +53,10 @@ function Running({ operation }: { operation: BackupOperation }) {
   )
 }
 
-function Result({ operation: { kind, state, message = '', notes } }: { operation: BackupOperation }) {
-  const lines = [`${KINDS[kind]} ${state}. ${message}`, ...notes].map((line) => (
-    <p key={line}>{escapeInvisible(line)}</p>
-  ))
+function Result({ operation: { kind, state, data, message = '', notes } }: { operation: BackupOperation }) {
+  // "Restore failed" would suggest that the data is unchanged. The message then begins with what happened to it.
+  const result = state === 'failed' && data ? message : `${KINDS[kind]} ${state}. ${message}`
+  const lines = [result, ...notes].map((line) => <p key={line}>{escapeInvisible(line)}</p>)
   return state === 'failed' ? (
     <ErrorMessage>{lines}</ErrorMessage>
   ) : (

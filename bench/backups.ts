@@ -3,7 +3,7 @@
  * sides take turns to go first.
  * Then measures the traffic to another node after 1 % of the files have changed, and runs pgbench during a backup of PostgreSQL. Needs Linux,
  * root, a build, and the restic that `npm run test:full` installs.
- *   node --conditions=source bench/backups.ts [--rounds 3] [--megabytes 2048]
+ *   node --conditions=source bench/backups.ts [--rounds 3] [--megabytes 2048] [--live]
  */
 import '../test/e2e/support/own-network.ts'
 import { execFile, execFileSync } from 'node:child_process'
@@ -20,7 +20,11 @@ import { spread } from './support/spread.ts'
 const MIB = 1_024 * 1_024
 const NEVER = ['--cron', '0 0 29 2 *']
 const { values } = parseArgs({
-  options: { rounds: { type: 'string', default: '3' }, megabytes: { type: 'string', default: '2048' } },
+  options: {
+    rounds: { type: 'string', default: '3' },
+    megabytes: { type: 'string', default: '2048' },
+    live: { type: 'boolean' },
+  },
 })
 const megabytes = Number(values.megabytes)
 
@@ -93,7 +97,7 @@ await withCleanup(async (cleanup) => {
     }
     mkdirSync(place)
     await plain('restic -q init')
-    await p2p('backups', 'set', 'files', '--to', place, ...NEVER)
+    await p2p('backups', 'set', 'files', '--to', place, ...NEVER, ...(values.live ? ['--live'] : []))
     const [plainBackup, backup] = await inTurn(
       () => plain(`restic -q backup ${data}`),
       () => ours('run', 'files', '-o', 'json'),

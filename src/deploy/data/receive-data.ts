@@ -19,6 +19,8 @@ import { DATA_ITEM, type DataPosition, type SentEntry } from './data-stream.ts'
 
 /** A pipe delivers small chunks, and each write is a round trip to another thread. */
 const LOCAL_WRITE_BYTES = 1_024 * 1_024
+/** The disk starts writing after this much, which leaves little for the final sync. */
+const LOCAL_SYNC_BYTES = 128 * 1_024 * 1_024
 
 type FileEntry = Extract<SentEntry, { kind: 'file' }>
 
@@ -50,6 +52,9 @@ export class DataReceiver {
   readonly #onProgress: OnProgress
   readonly #isLocal: boolean
   #syncsEach = true
+  /** Set while a background sync runs, and kept if it fails, because the kernel reports a write error only once. */
+  #syncing: Promise<void> | undefined
+  #syncedBytes = 0
   #entries = 0
   #storedBytes = 0
   #position = 0
@@ -101,8 +106,10 @@ export class DataReceiver {
       for await (const item of items) {
         try {
           if (item instanceof Uint8Array) await this.#append(item)
-          else if (await this.#take(DATA_ITEM.parse(item)))
+          else if (await this.#take(DATA_ITEM.parse(item))) {
+            await this.#syncing
             return this.#syncsEach ? undefined : await syncFileSystem(this.#root)
+          }
         } catch (error) {
           throw fileError('write', this.#current, error)
         }
@@ -199,6 +206,10 @@ export class DataReceiver {
     file.pendingBytes += chunk.length
     if (!this.#isLocal || file.pendingBytes >= LOCAL_WRITE_BYTES) await flush(file)
     this.#advance(chunk.length, chunk.length)
+    if (this.#syncsEach || this.#syncing || this.#storedBytes < this.#syncedBytes + LOCAL_SYNC_BYTES) return
+    this.#syncedBytes = this.#storedBytes
+    this.#syncing = syncFileSystem(this.#root).then(() => (this.#syncing = undefined))
+    this.#syncing.catch(() => {})
   }
 
   #skip(bytes: number): void {

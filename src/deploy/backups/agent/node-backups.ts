@@ -5,7 +5,7 @@ import { cutReason } from '../../../base/cut-text.ts'
 import { messageOf } from '../../../base/errors.ts'
 import { isWithin } from '../../../base/is-within.ts'
 import type { Logger } from '../../../base/log.ts'
-import { delay, HOUR_MS } from '../../../base/time.ts'
+import { delay, HOUR_MS, idleTimer } from '../../../base/time.ts'
 import {
   dataDirectoryOf,
   type HostCommand,
@@ -229,14 +229,11 @@ export class NodeBackups {
     const env = toolVariables(spec.manifest, running?.ports ?? spec.manifest.ports ?? {})
     const line = format === 'dump' ? dump : toolsOf(format).dump
     const silent = new AbortController()
-    const watch = () =>
-      this.#needs.clock.after(DUMP_SILENCE_MS_MAX, () =>
-        silent.abort(new Error('The dump command was stopped, because it printed nothing for an hour')),
-      )
-    let timer = watch()
+    const timer = idleTimer(this.#needs.clock, DUMP_SILENCE_MS_MAX, () =>
+      silent.abort(new Error('The dump command was stopped, because it printed nothing for an hour')),
+    )
     const watched: WriteChunk = (chunk) => {
-      timer.cancel()
-      timer = watch()
+      timer.restart()
       return output(chunk)
     }
     const script = {

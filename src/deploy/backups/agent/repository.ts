@@ -1,7 +1,8 @@
 import { posix } from 'node:path'
+import { Readable } from 'node:stream'
 import { z } from 'zod'
 import { cutText } from '../../../base/cut-text.ts'
-import { abortAfter, type Clock, isoTime, MINUTE_MS, untilAborted } from '../../../base/time.ts'
+import { abortAfter, type Clock, HOUR_MS, isoTime, MINUTE_MS, untilAborted } from '../../../base/time.ts'
 import type { BackupFormat, BackupSettings, ServiceBackup } from '../../contract/service-backups.ts'
 import { BACKUPS_MAX, MISSING_REMEDY } from '../backup-task.ts'
 import { ResticError, type ResticProcess, startRestic } from './restic-process.ts'
@@ -24,6 +25,10 @@ const OPEN_MS_MAX = 2 * MINUTE_MS
 /** A transfer fails if restic neither reads nor writes for this long, so that a hung destination cannot keep a service stopped. */
 const STALL_MS_MAX = 5 * MINUTE_MS
 const RETRIES_MAX = { opening: 2, transfer: 20 }
+/** A pipe holds so little that restic would otherwise wait whenever its reader does. A chunk has about 64 KiB. */
+const READ_AHEAD_CHUNKS = 48
+/** Checking and pruning are silent until they finish, and take hours in a large repository on a slow line. */
+const MAINTENANCE_MS_MAX = 12 * HOUR_MS
 const OUTPUT_CHARACTERS_MAX = 16 * 1_024 * 1_024
 
 const SNAPSHOTS = z.array(z.object({ id: z.string(), time: z.string(), paths: z.array(z.string()) })).nullable()
@@ -115,9 +120,9 @@ export class Repository {
 
   /** Lists the backups, newest first. */
   async list(ifMissing: 'fail' | 'create' | 'ignore' = 'fail'): Promise<ServiceBackup[]> {
-    const text = await this.#open(['snapshots', '--no-lock', '--json', TAG]).catch(async (error: unknown) => {
+    const text = await this.#run(['snapshots', '--no-lock', '--json', TAG]).catch(async (error: unknown) => {
       if (ifMissing === 'fail' || !(error instanceof RepositoryError) || error.kind !== 'missing') throw error
-      if (ifMissing === 'create') await this.#open(['init'])
+      if (ifMissing === 'create') await this.#run(['init'])
       return '[]'
     })
     return backupsOf(SNAPSHOTS.parse(JSON.parse(text)))
@@ -134,14 +139,14 @@ export class Repository {
       text.split(',').map((part) => `--keep-${KEEP_FLAGS[part.slice(-1)]}=${part.slice(0, -1)}`)
     const policy = typeof keep === 'number' ? [`--keep-last=${keep}`] : ['--keep-within=1d', ...periods(keep)]
     const args = ['forget', '--dry-run', '--no-lock', '--json', '--quiet', '--group-by=', TAG, ...policy]
-    const [group] = POLICY_RESULT.parse(JSON.parse((await this.#open(args)).trim() || '[]')) ?? []
+    const [group] = POLICY_RESULT.parse(JSON.parse((await this.#run(args)).trim() || '[]')) ?? []
     const removed = group?.remove ?? []
     return { backups: backupsOf([...(group?.keep ?? []), ...removed]), expired: backupsOf(removed).map(({ id }) => id) }
   }
 
   /** Removes the locks of processes that are gone, which also proves that the repository can be opened. */
   async unlock(): Promise<void> {
-    await this.#open(['unlock'])
+    await this.#run(['unlock'])
   }
 
   /** Stores a stream. If `produce` fails, no snapshot is made. */
@@ -179,32 +184,34 @@ export class Repository {
   /** Streams a backup. restic authenticates every part. It takes no lock, so a full or read-only destination can be restored from. */
   async *read({ id, format }: Pick<ServiceBackup, 'id' | 'format'>): AsyncGenerator<Uint8Array> {
     const restic = this.#start(['dump', '--no-lock', id, `/${FILE_NAMES[format]}`], RETRIES_MAX.transfer)
-    const chunks = restic.stdout[Symbol.asyncIterator]()
+    const ahead = Readable.from(restic.stdout, { highWaterMark: READ_AHEAD_CHUNKS })
+    const chunks = ahead[Symbol.asyncIterator]()
     try {
       for (;;) {
-        const next = await this.#unlessStalled(chunks.next(), this.#signal)
+        const next = await (ahead.readableLength > 0 ? chunks.next() : this.#unlessStalled(chunks.next(), this.#signal))
         if (next.done) break
-        yield next.value
+        yield next.value as Buffer
       }
       await restic.done
     } finally {
+      ahead.destroy()
       await restic.stop()
     }
   }
 
   /** Checks that every part of every snapshot is in a file of the repository, without reading those files. */
   async checkStructure(): Promise<void> {
-    await textOf(this.#start(['check', '--no-lock', '--quiet'], RETRIES_MAX.opening))
+    await this.#run(['check', '--no-lock', '--quiet'], MAINTENANCE_MS_MAX)
   }
 
   async forget(id: string): Promise<void> {
-    await this.#open(['forget', id])
+    await this.#run(['forget', id])
   }
 
   /** Removes backups, and the data that only they need. */
   async prune(ids: readonly string[]): Promise<void> {
     const prune = (): Promise<string> =>
-      textOf(this.#start(['forget', '--quiet', '--prune', ...ids], RETRIES_MAX.transfer))
+      this.#run(['forget', '--quiet', '--prune', ...ids], MAINTENANCE_MS_MAX, RETRIES_MAX.transfer)
     await prune().catch(async (error: unknown) => {
       if (!(error instanceof RepositoryError) || error.kind !== 'locked') throw error
       await this.unlock()
@@ -212,10 +219,10 @@ export class Repository {
     })
   }
 
-  #open(args: readonly string[]): Promise<string> {
-    const late = (): Error => new Error(`${this.#place} did not respond for ${OPEN_MS_MAX / MINUTE_MS} minutes`)
-    return abortAfter(this.#clock, OPEN_MS_MAX, { signal: this.#signal, late }, (signal) =>
-      textOf(this.#start(args, RETRIES_MAX.opening, signal)),
+  #run(args: readonly string[], limitMs = OPEN_MS_MAX, retriesMax = RETRIES_MAX.opening): Promise<string> {
+    const late = (): Error => new Error(`${this.#place} did not respond for ${limitMs / MINUTE_MS} minutes`)
+    return abortAfter(this.#clock, limitMs, { signal: this.#signal, late }, (signal) =>
+      textOf(this.#start(args, retriesMax, signal)),
     )
   }
 

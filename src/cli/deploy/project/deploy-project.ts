@@ -19,6 +19,7 @@ import { deployOneByOne, planOneByOne } from '../compose/outdated-coordinator.ts
 import { grantedOf } from '../deploy-flags.ts'
 import { readSource } from '../folder-source.ts'
 import { withKeys } from './flag-keys.ts'
+import { withGrantCommand } from './grant-command.ts'
 import { applyBackups, backupChanges, backupChangeText } from './project-backups.ts'
 import type { ProjectFlags } from './project-flags.ts'
 import type { Member, Project, WantedService } from './project.ts'
@@ -38,9 +39,9 @@ export async function planProject(
   const plan = await requestPlan(session, project, prepared)
   const changes = prepared.hasOldCoordinator ? [] : await backupChanges(session, prepared.members)
   const backups = changes.map(backupChangeText).join('')
-  await show(cli, flags.output, plan.services, () => projectText(cli, cli.output, plan, flags) + backups)
+  await show(cli, flags.output, plan.services, () => projectText(cli, cli.output, plan, prepared, flags) + backups)
   if (flags.output !== 'table')
-    cli.stderr.write(projectText(cli, cli.stderr, { ...plan, services: [] }, flags) + backups)
+    cli.stderr.write(projectText(cli, cli.stderr, { ...plan, services: [] }, prepared, flags) + backups)
   const isPruned = flags.prune === true && plan.unlisted.length > 0
   return {
     isRefused: refusalsOf(plan).length > 0,
@@ -60,7 +61,7 @@ export async function deployProject(
   const { body } = prepared
   let plan = await requestPlan(session, project, prepared)
   if (!project.isComplete && (await addGrants(cli, body, plan))) plan = await requestPlan(session, project, prepared)
-  cli.stderr.write(projectText(cli, cli.stderr, plan, flags))
+  cli.stderr.write(projectText(cli, cli.stderr, plan, prepared, flags))
   const refusals = refusalsOf(plan)
   if (refusals.length > 0) {
     cli.stderr.write(`Nothing was changed${refusals.every(isForceable) ? '. Use --force to deploy anyway' : ''}\n`)
@@ -218,9 +219,11 @@ function refusalsOf({ refusals, services }: ProjectPlan): DeployPlan['refusals']
 function projectText(
   cli: CliContext,
   stream: CliContext['output'],
-  plan: ProjectPlan,
+  planned: ProjectPlan,
+  { members }: Prepared,
   { prune }: ProjectFlags,
 ): string {
+  const { plan, advice } = withGrantCommand(planned, members, cli.argv)
   const style = styler(stream, cli.environment)
   const unlisted = plain(plan.unlisted.join(', '))
   const pruned = prune
@@ -230,6 +233,6 @@ function projectText(
     : unlisted === ''
       ? []
       : [`No longer in the file, but still deployed: ${unlisted}. To remove them, deploy with --prune`]
-  const lines = [...pruned, ...remarkLines({ ...plan, incompatible: [] }, style)]
+  const lines = [...pruned, ...remarkLines({ ...plan, incompatible: [] }, style), ...(advice ? [plain(advice)] : [])]
   return [...plan.services.map((each) => planText(each, style)), ...lines.map((line) => `${line}\n`)].join('')
 }

@@ -222,7 +222,7 @@ function checkImage({ kind, image }: BundleManifest): void {
 }
 
 /** Validates file names, counts and sizes. @throws {DeployError} P2P_BUNDLE_INVALID, P2P_BUNDLE_TOO_LARGE, P2P_BUNDLE_ENTRY_FORBIDDEN */
-async function checkFiles(files: readonly BundleFile[]): Promise<void> {
+export async function checkFiles(files: readonly BundleFile[]): Promise<void> {
   if (files.length > BUNDLE_LIMITS.fileCountMax) {
     throw tooLarge(
       'too-many-files',

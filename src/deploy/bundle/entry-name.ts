@@ -84,31 +84,28 @@ function fault(reason: string, sentence: string): NameFault {
  */
 export async function checkNames(paths: readonly string[]): Promise<void> {
   const spelled = new Map<string, string>()
-  const files = new Set<string>()
   const folders = new Set<string>()
-  const check = (path: string): void => {
+  const add = (path: string): void => {
     const folded = fold(path)
     const other = spelled.get(folded)
-    if (other !== undefined && other !== path) {
+    if (other === undefined) return void spelled.set(folded, path)
+    if (other !== path) {
       throw forbidden(
         path,
         'ambiguous-name',
         `and ${JSON.stringify(other)} are the same name on some systems. Rename one of them.`,
       )
     }
-    spelled.set(folded, path)
+    if (folders.has(path)) throw forbidden(path, 'file-and-folder', 'is used as both a file and a directory.')
+    throw forbidden(path, 'duplicate-entry', 'appears twice.')
   }
-  for (const [index, path] of paths.entries()) {
+  for (let index = 0; index < paths.length; index++) {
     if (index % FILES_PER_TURN === FILES_PER_TURN - 1) await nextTurn()
+    const path = paths[index] as string
     const found = nameFault(path)
     if (found) throw forbidden(path, found.reason, `${found.sentence}. Do not use this bundle.`)
-    for (const folder of newFolders(path, folders)) check(folder)
-    check(path)
-    if (files.has(path)) throw forbidden(path, 'duplicate-entry', 'appears twice.')
-    files.add(path)
-  }
-  for (const folder of folders) {
-    if (files.has(folder)) throw forbidden(folder, 'file-and-folder', 'is used as both a file and a directory.')
+    for (const folder of newFolders(path, folders)) add(folder)
+    add(path)
   }
 }
 

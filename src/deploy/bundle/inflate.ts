@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
-import { createGunzip } from 'node:zlib'
+import { createGunzip, gunzip as gunzipOnce } from 'node:zlib'
 import { DeployError, messageOf } from '../../base/errors.ts'
 import type { ArtifactDigest } from '../contract/deployment.ts'
 import { bundleError } from './bundle-error.ts'
@@ -40,6 +40,25 @@ export async function* inflate(
     throw bundleError('P2P_BUNDLE_DAMAGED', 'trailing-garbage', undefined, 'has trailing data. Fetch or pack it again.')
   }
   if (digest !== undefined) input.checkDigest(digest)
+}
+
+/**
+ * Starts decompressing a small gzip stream in a single trip to the thread pool, which costs a fraction of {@link inflate}.
+ * @param sizeBytes the expected size of the result
+ * @returns the same data and errors as {@link inflate}
+ */
+export function inflateAhead(bytes: Uint8Array, sizeBytes: number, signal: AbortSignal): AsyncIterable<Uint8Array> {
+  const whole = new Promise<Uint8Array | undefined>((resolve) => {
+    gunzipOnce(bytes, { info: true, chunkSize: sizeBytes + 1, maxOutputLength: sizeBytes }, (error, result) => {
+      const found = error ? undefined : (result as unknown as { buffer: Buffer; engine: { bytesWritten: number } })
+      resolve(found?.engine.bytesWritten === bytes.byteLength ? found.buffer : undefined)
+    })
+  })
+  return (async function* () {
+    const result = await whole
+    // If anything is wrong, streaming finds out what.
+    yield* result ? [result] : inflate(Readable.from([bytes]), undefined, signal)
+  })()
 }
 
 /** Counts and hashes the bytes passing through. Also records any error from the source, which zlib would otherwise report as its own. */

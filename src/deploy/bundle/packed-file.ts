@@ -16,10 +16,13 @@ export interface PackedFile {
   absolute?: string
   /** Reads the content from the beginning; may be called more than once. */
   content(): AsyncIterable<Uint8Array>
+  /** Set for a small file on disk: reads it without the overhead of a stream. The next call, for any file, overwrites the result. */
+  peek?: (() => Buffer) | undefined
 }
 
 const READ_BYTES = 64 * 1_024
 const READ_FLAGS = constants.O_RDONLY | (constants.O_NOFOLLOW ?? 0)
+const peeked = Buffer.allocUnsafe(READ_BYTES)
 
 /** Creates an in-memory file. */
 export function generatedFile(path: string, bytes: Uint8Array, isExecutable = false): PackedFile {
@@ -27,7 +30,8 @@ export function generatedFile(path: string, bytes: Uint8Array, isExecutable = fa
 }
 
 export function readable(file: PackedFile): ReadableFile {
-  return { path: file.path, sizeBytes: file.sizeBytes, text: () => text(file.content()) }
+  const read = async (): Promise<string> => (file.peek ? new TextDecoder().decode(file.peek()) : text(file.content()))
+  return { path: file.path, sizeBytes: file.sizeBytes, text: read }
 }
 
 /** Returns the first chunk of a file, which is enough to recognise its format. */
@@ -36,14 +40,15 @@ export async function firstPart(file: PackedFile): Promise<Buffer> {
   return Buffer.alloc(0)
 }
 
-/** @param absolute real path of the regular file that `facts` describes */
-export function fileOnDisk(path: string, absolute: string, facts: { size: number; mode: number }): PackedFile {
+/** @param absolute real path of the regular file that has this size and mode */
+export function fileOnDisk(path: string, absolute: string, { size, mode }: { size: number; mode: number }): PackedFile {
   return {
     path,
     absolute,
-    sizeBytes: facts.size,
-    isExecutable: isExecutableFile(absolute, facts.mode),
-    content: () => readPlainFile(absolute, path, facts.size),
+    sizeBytes: size,
+    isExecutable: isExecutableFile(absolute, mode),
+    content: () => readPlainFile(absolute, path, size),
+    peek: size < READ_BYTES ? () => readSmallFile(absolute, path, size) : undefined,
   }
 }
 
@@ -54,7 +59,7 @@ async function* readPlainFile(
   sizeBytes: number,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   if (sizeBytes < READ_BYTES) {
-    yield readSmallFile(absolute, path, sizeBytes)
+    yield Buffer.from(readSmallFile(absolute, path, sizeBytes))
     return
   }
   const handle = await open(absolute, READ_FLAGS).catch((error: unknown) => {
@@ -76,17 +81,16 @@ async function* readPlainFile(
 }
 
 /**
- * Reads a file synchronously. Packages contain thousands of small files, for which the overhead of asynchronous I/O would exceed the time
- * spent reading.
+ * Reads a file synchronously into a shared buffer. Packages contain thousands of small files, for which the overhead of asynchronous I/O
+ * would exceed the time spent reading.
  */
-function readSmallFile(absolute: string, path: string, sizeBytes: number): Uint8Array {
+function readSmallFile(absolute: string, path: string, sizeBytes: number): Buffer {
   let descriptor: number | undefined
   try {
     descriptor = openSync(absolute, READ_FLAGS)
     // Read one extra byte to detect a file that has grown.
-    const buffer = Buffer.allocUnsafe(sizeBytes + 1)
-    if (readSync(descriptor, buffer, 0, sizeBytes + 1, 0) !== sizeBytes) throw fileChangedError(path)
-    return buffer.subarray(0, sizeBytes)
+    if (readSync(descriptor, peeked, 0, sizeBytes + 1, 0) !== sizeBytes) throw fileChangedError(path)
+    return peeked.subarray(0, sizeBytes)
   } catch (error) {
     throw error instanceof DeployError ? error : fileChangedError(path, error)
   } finally {

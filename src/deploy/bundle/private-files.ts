@@ -30,9 +30,17 @@ export async function protectPrivateFiles(
     .map(readable)
   const credentials: string[] = []
   const warnings: string[] = []
+  const folders = new Map<string, boolean>()
+  const hasCredentialName = (path: string): boolean => {
+    const slash = path.lastIndexOf('/')
+    if (slash < 0) return isCredentialName(path)
+    const folder = path.slice(0, slash)
+    if (!folders.has(folder)) folders.set(folder, hasCredentialName(folder))
+    return folders.get(folder) || isCredentialName(path.slice(slash + 1))
+  }
   for (const file of own) {
     const { path } = file
-    const kind = path.split('/').some(isCredentialName) ? 'credentials' : await credentialIn(file)
+    const kind = hasCredentialName(path) ? 'credentials' : await credentialIn(file)
     if (kind === undefined) continue
     credentials.push(path)
     if (named.includes(path)) continue

@@ -1,15 +1,22 @@
 import { createHash, type Hash, hash as hashOnce } from 'node:crypto'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { BundleSegment } from '../contract/artifact-uploads.ts'
 import type { ArtifactDigest } from '../contract/deployment.ts'
 import { bundleError } from './bundle-error.ts'
 import { BUNDLE_LIMITS } from './bundle-limits.ts'
-import { type BundleFile, type BundleManifest, decodeBundleManifest } from './bundle-manifest.ts'
+import {
+  type BundleFile,
+  type BundleManifest,
+  decodeAcceptedManifest,
+  decodeBundleManifest,
+} from './bundle-manifest.ts'
+import { FILES_PER_TURN } from './entry-name.ts'
 import { BUNDLE_MANIFEST_NAME } from './exclusions.ts'
 import { ByteReader } from './byte-reader.ts'
 import { unexpectedEntry } from './unexpected-entry.ts'
-import { inflate, MeasuredSource } from './inflate.ts'
+import { inflate, inflateAhead, MeasuredSource } from './inflate.ts'
 import { checkSegmentCount, idOfFiles, notASegment, peekHeader } from './segments.ts'
-import { TAR_BLOCK_BYTES, tarHeader } from './tar-header.ts'
+import { TAR_BLOCK_BYTES, tarEntryBytes, tarHeader } from './tar-header.ts'
 
 export interface ReadBundleOptions {
   /** Expected SHA-256 of the bytes. */
@@ -34,6 +41,10 @@ export type FileContent = AsyncIterable<Uint8Array> | Iterable<Uint8Array>
 /** An archive ends with two blocks of zeros. */
 const END_BYTES = 2 * TAR_BLOCK_BYTES
 const ZEROS = new Uint8Array(TAR_BLOCK_BYTES)
+const expectedHeader = new Uint8Array(TAR_BLOCK_BYTES)
+/** Segments up to this size, compressed and not, are decompressed in memory while earlier ones are verified. */
+const AHEAD_BYTES_MAX = 1_024 * 1_024
+const AHEAD_SEGMENTS_MAX = 2
 
 /**
  * Reads and verifies an entire bundle. The format is canonical: after the manifest, every byte except file contents is known in advance, and
@@ -92,6 +103,18 @@ async function readSegments(source: AsyncIterable<Uint8Array>, options: ReadBund
     if (!(await reader.isAtEnd())) throw wrongSegment()
     return head
   })
+  const pending: { files: readonly BundleFile[]; content: AsyncIterable<Uint8Array> }[] = []
+  const verifyPending = async (keptCount: number): Promise<void> => {
+    for (const { files, content } of pending.splice(0, pending.length - keptCount)) {
+      await reading(content, async (reader) => {
+        for (const [index, file] of files.entries()) {
+          if (index % FILES_PER_TURN === 0) await nextTurn()
+          await takeFile(reader, file, manifest, onFile)
+        }
+        if (!(await reader.isAtEnd())) throw wrongSegment()
+      })
+    }
+  }
   for (let index = 0; index < manifest.files.length; ) {
     const segment = await peek()
     if (!segment) throw notASegment()
@@ -101,11 +124,15 @@ async function readSegments(source: AsyncIterable<Uint8Array>, options: ReadBund
       for await (const _part of take(segment)) continue
       continue
     }
-    await reading(inflate(take(segment), undefined, signal), async (reader) => {
-      for (const file of files) await takeFile(reader, file, manifest, onFile)
-      if (!(await reader.isAtEnd())) throw wrongSegment()
-    })
+    const entryBytes = files.reduce((sum, { sizeBytes }) => sum + tarEntryBytes(sizeBytes), 0)
+    const isSmall = Math.max(entryBytes, segment.sizeBytes) <= AHEAD_BYTES_MAX
+    const content = isSmall
+      ? inflateAhead(await new ByteReader(take(segment)).take(segment.sizeBytes, undefined), entryBytes, signal)
+      : inflate(take(segment), undefined, signal)
+    pending.push({ files, content })
+    await verifyPending(isSmall ? AHEAD_SEGMENTS_MAX : 0)
   }
+  await verifyPending(0)
   await reading(withoutFiles(), (reader) => takeEnd(reader, manifest))
   if (await peek()) throw wrongSegment()
   measured.checkDigest(options.digest)
@@ -127,21 +154,22 @@ async function reading<T>(source: AsyncIterable<Uint8Array>, read: (reader: Byte
 }
 
 async function takeHead(reader: ByteReader, options: ReadBundleOptions): Promise<BundleManifest> {
-  const { manifest, bytes } = await takeManifest(reader)
+  const bytes = await takeManifest(reader)
+  const manifest = await decodeBundleManifest(bytes)
   checkRatio(manifest, options.sizeBytes)
   await options.onManifest?.(manifest, bytes)
   return manifest
 }
 
 /**
- * Reads only a bundle's manifest, without verifying the files against it.
+ * Reads only a bundle's manifest, without validating its list of files or verifying the files against it. Unpacking does both.
  * @throws {DeployError} the same errors as {@link readBundle}
  */
 export async function readBundleManifest(
   source: AsyncIterable<Uint8Array>,
   signal: AbortSignal,
 ): Promise<BundleManifest> {
-  return (await reading(inflate(source, undefined, signal), takeManifest)).manifest
+  return decodeAcceptedManifest(await reading(inflate(source, undefined, signal), takeManifest))
 }
 
 /** Checks the compression ratio. @throws {DeployError} P2P_BUNDLE_TOO_LARGE if the ratio indicates a decompression bomb */
@@ -153,7 +181,7 @@ export function checkRatio(manifest: BundleManifest, bundleBytes: number): void 
   throw bundleError('P2P_BUNDLE_TOO_LARGE', 'bomb', undefined, sentence)
 }
 
-async function takeManifest(reader: ByteReader): Promise<{ manifest: BundleManifest; bytes: Uint8Array }> {
+async function takeManifest(reader: ByteReader): Promise<Uint8Array> {
   const header = await reader.take(TAR_BLOCK_BYTES, undefined)
   const sizeBytes = Number.parseInt(Buffer.from(header.subarray(124, 135)).toString('latin1'), 8)
   if (!(sizeBytes >= 0) || !isEqual(header, tarHeader(BUNDLE_MANIFEST_NAME, sizeBytes, false))) {
@@ -169,7 +197,7 @@ async function takeManifest(reader: ByteReader): Promise<{ manifest: BundleManif
   }
   const bytes = await reader.take(sizeBytes, BUNDLE_MANIFEST_NAME)
   await takePadding(reader, sizeBytes, BUNDLE_MANIFEST_NAME)
-  return { manifest: await decodeBundleManifest(bytes), bytes }
+  return bytes
 }
 
 async function takeFile(
@@ -179,7 +207,7 @@ async function takeFile(
   onFile: (file: BundleFile, content: FileContent) => Promise<void>,
 ): Promise<void> {
   const header = reader.takeBuffered(TAR_BLOCK_BYTES) ?? (await reader.take(TAR_BLOCK_BYTES, file.path))
-  if (!isEqual(header, tarHeader(file.path, file.sizeBytes, file.isExecutable))) {
+  if (!isEqual(header, tarHeader(file.path, file.sizeBytes, file.isExecutable, expectedHeader))) {
     throw unexpectedEntry(header, file, manifest)
   }
   // Most files are small enough that streaming would cost more than hashing and writing them.

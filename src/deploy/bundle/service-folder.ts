@@ -134,7 +134,7 @@ class FolderWalk {
       const why = exclusionOf(below, packing)
       if (why === 'reported') this.#selection.leftOut.add(below)
       if (why !== undefined || (packing === 'package' && name === PACKAGES)) continue
-      await this.#addFound(join(absolute, name), below, packing)
+      await this.#addFound(absolute + sep + name, below, packing)
     }
   }
 

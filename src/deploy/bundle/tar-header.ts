@@ -12,9 +12,15 @@ const PREFIX_BYTES_MAX = 155
 /**
  * Creates the header of a regular file (POSIX.1-1988, "ustar"): owner 0, time 0, mode 755 or 644. Each file has exactly one valid header, so
  * the reader compares headers instead of parsing them.
+ * @param block overwritten and returned
  */
-export function tarHeader(path: string, sizeBytes: number, isExecutable: boolean): Uint8Array {
-  const block = (template ??= commonFields()).slice()
+export function tarHeader(
+  path: string,
+  sizeBytes: number,
+  isExecutable: boolean,
+  block = new Uint8Array(TAR_BLOCK_BYTES),
+): Uint8Array {
+  block.set((template ??= commonFields()))
   const { prefix, name } = splitTarPath(path) ?? { prefix: '', name: '' }
   put(block, 0, name)
   put(block, 100, isExecutable ? '000755 ' : '000644 ')
@@ -27,6 +33,11 @@ export function tarHeader(path: string, sizeBytes: number, isExecutable: boolean
 /** Returns the zeros that follow content of this size. */
 export function tarPadding(sizeBytes: number): Uint8Array {
   return new Uint8Array(-sizeBytes & (TAR_BLOCK_BYTES - 1))
+}
+
+/** Returns the size of an entry with its header and padding. */
+export function tarEntryBytes(sizeBytes: number): number {
+  return TAR_BLOCK_BYTES + sizeBytes + (-sizeBytes & (TAR_BLOCK_BYTES - 1))
 }
 
 let template: Uint8Array | undefined

@@ -1,8 +1,9 @@
-import { createHash } from 'node:crypto'
+import { createHash, hash as hashOnce } from 'node:crypto'
 import { createReadStream } from 'node:fs'
 import { type FileHandle, open, rm } from 'node:fs/promises'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { createGzip } from 'node:zlib'
 import type { BaseBundle } from '../contract/artifact-uploads.ts'
 import type { ArtifactDigest } from '../contract/deployment.ts'
@@ -13,14 +14,16 @@ import {
   BUNDLE_FORMAT,
   type BundleFile,
   type BundleManifest,
+  checkFiles,
   decodeBundleManifest,
   encodeBundleManifest,
 } from './bundle-manifest.ts'
+import { FILES_PER_TURN } from './entry-name.ts'
 import { BUNDLE_MANIFEST_NAME } from './exclusions.ts'
 import type { NativePackage } from './native-code.ts'
 import { fileChangedError, type PackedFile } from './packed-file.ts'
 import { checkRatio } from './read-bundle.ts'
-import { TAR_BLOCK_BYTES, tarHeader, tarPadding } from './tar-header.ts'
+import { TAR_BLOCK_BYTES, tarEntryBytes, tarHeader, tarPadding } from './tar-header.ts'
 import { planSegments, writeSegments } from './write-segments.ts'
 
 export interface PackedBundle {
@@ -74,25 +77,14 @@ export async function packFiles(
 ): Promise<PackedBundle> {
   const archiveBytes = files.reduce((sum, file) => sum + TAR_BLOCK_BYTES + file.sizeBytes, 0)
   const large = archiveBytes >= SEGMENTED_BYTES_MIN ? segmenting : undefined
-  const listed: BundleFile[] = []
-  for (const file of files) {
-    signal?.throwIfAborted()
-    listed.push({
-      path: file.path,
-      sizeBytes: file.sizeBytes,
-      sha256: await hashOf(file, large?.hashes),
-      isExecutable: file.isExecutable,
-    })
-    large?.onProgress?.((HASHING_SHARE * listed.length) / files.length)
-  }
+  const [listed, base] = await Promise.all([listFiles(files, signal, large), large?.baseOf?.(metadata.service)])
   const head = encodeBundleManifest({ format: BUNDLE_FORMAT, ...metadata, files: listed })
-  const [manifest, base] = await Promise.all([checkedHead(head), large?.baseOf?.(metadata.service)])
+  const manifest = await checkedManifest(head, metadata, listed)
   const handle = await open(output, 'wx', 0o600)
   let written: { sizeBytes: number; reusedBytes: number }
   try {
     if (large) {
-      const entries = (from: number, to: number) =>
-        joinChunks(tarEntries(files.slice(from, to), listed.slice(from, to)), WRITE_BYTES)
+      const entries = (from: number, to: number) => segmentEntries(files.slice(from, to), listed.slice(from, to))
       const onProgress = (sizeBytes: number, fraction: number): void => {
         checkSize(sizeBytes)
         large.onProgress?.(HASHING_SHARE + (1 - HASHING_SHARE) * fraction)
@@ -118,22 +110,41 @@ async function measure(path: string): Promise<{ digest: ArtifactDigest; sizeByte
   return { digest: hash.digest('hex'), sizeBytes: stream.bytesRead }
 }
 
-async function hashOf(file: PackedFile, known: Map<string, string> | undefined): Promise<string> {
-  const key = `${file.sizeBytes} ${file.absolute}`
-  const found = known?.get(key)
-  if (found !== undefined) return found
+async function listFiles(
+  files: readonly PackedFile[],
+  signal: AbortSignal | undefined,
+  { hashes, onProgress }: SegmentOptions = {},
+): Promise<BundleFile[]> {
+  const listed: BundleFile[] = []
+  for (const file of files) {
+    // Lets signal handlers and the request for the base run.
+    if (listed.length % FILES_PER_TURN === FILES_PER_TURN - 1) await nextTurn()
+    signal?.throwIfAborted()
+    const { path, sizeBytes, isExecutable, absolute } = file
+    const key = `${sizeBytes} ${absolute}`
+    const sha256 = hashes?.get(key) ?? (file.peek ? hashOnce('sha256', file.peek()) : await hashOf(file))
+    if (absolute !== undefined) hashes?.set(key, sha256)
+    listed.push({ path, sizeBytes, sha256, isExecutable })
+    onProgress?.((HASHING_SHARE * listed.length) / files.length)
+  }
+  return listed
+}
+
+async function hashOf(file: PackedFile): Promise<string> {
   const hash = createHash('sha256')
   for await (const part of file.content()) hash.update(part)
-  const digest = hash.digest('hex')
-  if (file.absolute !== undefined) known?.set(key, digest)
-  return digest
+  return hash.digest('hex')
 }
 
 /**
  * Runs the same validation on the manifest as a reader of the bundle does. This happens before anything is written, so that a packed bundle is
  * always accepted.
  */
-async function checkedHead(head: Uint8Array): Promise<BundleManifest> {
+async function checkedManifest(
+  head: Uint8Array,
+  metadata: Omit<BundleManifest, 'format' | 'files'>,
+  files: readonly BundleFile[],
+): Promise<BundleManifest> {
   if (head.byteLength > BUNDLE_LIMITS.manifestBytesMax) {
     throw bundleError(
       'P2P_BUNDLE_TOO_LARGE',
@@ -142,7 +153,9 @@ async function checkedHead(head: Uint8Array): Promise<BundleManifest> {
       `has too many files or methods to list in ${BUNDLE_LIMITS.manifestBytesMax} bytes. Exclude some files with "files" in manifest.json.`,
     )
   }
-  return await decodeBundleManifest(head)
+  const manifest = await decodeBundleManifest(encodeBundleManifest({ format: BUNDLE_FORMAT, ...metadata, files: [] }))
+  await checkFiles(files)
+  return { ...manifest, files }
 }
 
 async function* tar(
@@ -171,6 +184,24 @@ async function* tarEntries(
     if (hash.digest('hex') !== listed[index]?.sha256) throw fileChangedError(file.path)
     yield tarPadding(file.sizeBytes)
   }
+}
+
+/** Like {@link tarEntries}, for one segment. Small files go straight into one buffer, because streaming them costs as much as compressing them. */
+async function* segmentEntries(
+  files: readonly PackedFile[],
+  listed: readonly BundleFile[],
+): AsyncGenerator<Uint8Array, void, undefined> {
+  if (!files.every((file) => file.peek)) return yield* joinChunks(tarEntries(files, listed), WRITE_BYTES)
+  const entries = new Uint8Array(files.reduce((sum, file) => sum + tarEntryBytes(file.sizeBytes), 0))
+  let at = 0
+  for (const [index, { path, sizeBytes, isExecutable, peek }] of files.entries()) {
+    const bytes = peek?.()
+    if (!bytes || hashOnce('sha256', bytes) !== listed[index]?.sha256) throw fileChangedError(path)
+    tarHeader(path, sizeBytes, isExecutable, entries.subarray(at, at + TAR_BLOCK_BYTES))
+    entries.set(bytes, at + TAR_BLOCK_BYTES)
+    at += tarEntryBytes(sizeBytes)
+  }
+  yield entries
 }
 
 /** Writes the archive as a single gzip member. @returns its size */

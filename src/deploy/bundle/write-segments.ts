@@ -7,7 +7,7 @@ import type { BaseBundle } from '../contract/artifact-uploads.ts'
 import type { BundleFile } from './bundle-manifest.ts'
 import { BUNDLE_MANIFEST_NAME } from './exclusions.ts'
 import { checkSegmentCount, encodeHeader, idOfFiles, type Reference, SEGMENT_HEADER_BYTES } from './segments.ts'
-import { TAR_BLOCK_BYTES, tarHeader, tarPadding } from './tar-header.ts'
+import { TAR_BLOCK_BYTES, tarEntryBytes, tarHeader, tarPadding } from './tar-header.ts'
 
 /** A part of the archive that is compressed on its own. */
 export interface PlannedSegment {
@@ -22,6 +22,8 @@ const SEGMENT_BYTES_MEAN = 256 * 1_024
 const SEGMENT_BYTES_MAX = 512 * 1_024
 /** Size of the header that zlib writes, which is replaced by the segment's own. */
 const GZIP_HEADER_BYTES = 10
+/** Number of segments that are compressed at the same time. This leaves one thread of the pool for writing. */
+const COMPRESSIONS_MAX = 3
 
 /**
  * Divides an archive into segments.
@@ -46,13 +48,11 @@ export function planSegments(
     literal(tarHeader(BUNDLE_MANIFEST_NAME, head.byteLength, false), head.subarray(0, at)),
     ...list.map((length) => literal(head.subarray(at, (at += length)))),
     literal(head.subarray(at), tarPadding(head.byteLength)),
-    ...runsOf(files, ({ sizeBytes }) => TAR_BLOCK_BYTES + sizeBytes + (-sizeBytes & (TAR_BLOCK_BYTES - 1))).map(
-      ([from, to]) => ({
-        id: idOfFiles(files.slice(from, to)),
-        fileCount: to - from,
-        content: () => entries(from, to),
-      }),
-    ),
+    ...runsOf(files, ({ sizeBytes }) => tarEntryBytes(sizeBytes)).map(([from, to]) => ({
+      id: idOfFiles(files.slice(from, to)),
+      fileCount: to - from,
+      content: () => entries(from, to),
+    })),
     literal(new Uint8Array(2 * TAR_BLOCK_BYTES)),
   ]
 }
@@ -93,22 +93,34 @@ export async function writeSegments(
 ): Promise<{ sizeBytes: number; reusedBytes: number }> {
   checkSegmentCount(segments.length)
   const stored = referencesTo(base)
+  const missing = segments.filter((segment) => !stored.has(keyOf(segment)))
+  const compressing: Readable[] = []
+  const nextCompressed = (): Readable => {
+    for (const segment of missing.splice(0, COMPRESSIONS_MAX - compressing.length))
+      compressing.push(compress(segment, signal))
+    return compressing.shift() as Readable
+  }
   let [position, sizeBytes, reusedBytes] = [0, 0, 0]
   let previous: Reference | undefined
   let previousPosition = 0
-  for (const [index, segment] of segments.entries()) {
-    const reference = stored.get(`${segment.id} ${segment.fileCount}`)
-    if (reference && previous && previous.offset + previous.sizeBytes === reference.offset) {
-      previous.sizeBytes += reference.sizeBytes
-    } else {
-      if (previous) await writeAt(output, encodeHeader(previous), previousPosition)
-      previous = reference && { ...reference }
-      previousPosition = position
-      position += reference ? SEGMENT_HEADER_BYTES : await compress(output, position, segment, signal)
+  try {
+    for (const [index, segment] of segments.entries()) {
+      signal?.throwIfAborted()
+      const reference = stored.get(keyOf(segment))
+      if (reference && previous && previous.offset + previous.sizeBytes === reference.offset) {
+        previous.sizeBytes += reference.sizeBytes
+      } else {
+        if (previous) await writeAt(output, encodeHeader(previous), previousPosition)
+        previous = reference && { ...reference }
+        previousPosition = position
+        position += reference ? SEGMENT_HEADER_BYTES : await writeSegment(output, position, segment, nextCompressed())
+      }
+      sizeBytes += reference?.sizeBytes ?? position - previousPosition
+      reusedBytes += reference?.sizeBytes ?? 0
+      onProgress(sizeBytes, (index + 1) / segments.length)
     }
-    sizeBytes += reference?.sizeBytes ?? position - previousPosition
-    reusedBytes += reference?.sizeBytes ?? 0
-    onProgress(sizeBytes, (index + 1) / segments.length)
+  } finally {
+    for (const unused of compressing) unused.destroy()
   }
   if (previous) await writeAt(output, encodeHeader(previous), previousPosition)
   return { sizeBytes, reusedBytes }
@@ -118,28 +130,37 @@ function referencesTo(base: BaseBundle | undefined): Map<string, Reference> {
   const references = new Map<string, Reference>()
   if (!base) return references
   let offset = 0
-  for (const { id, fileCount, sizeBytes } of base.segments) {
-    references.set(`${id} ${fileCount}`, { bundle: base.digest, offset, sizeBytes })
-    offset += sizeBytes
+  for (const segment of base.segments) {
+    references.set(keyOf(segment), { bundle: base.digest, offset, sizeBytes: segment.sizeBytes })
+    offset += segment.sizeBytes
   }
   return references
 }
 
+function keyOf({ id, fileCount }: Pick<PlannedSegment, 'id' | 'fileCount'>): string {
+  return `${id} ${fileCount}`
+}
+
+/** Starts compressing a segment. The stream buffers a chunk or two, and then waits for its reader. */
+function compress(segment: PlannedSegment, signal: AbortSignal | undefined): Readable {
+  const gzip = createGzip({ chunkSize: 128 * 1_024 })
+  // The stream's reader gets the same error.
+  pipeline(Readable.from(segment.content()), gzip, { signal }).catch(() => {})
+  return gzip
+}
+
 /** @returns the segment's compressed size */
-async function compress(
+async function writeSegment(
   output: FileHandle,
   position: number,
   segment: PlannedSegment,
-  signal: AbortSignal | undefined,
+  compressed: AsyncIterable<Buffer>,
 ): Promise<number> {
   let sizeBytes = SEGMENT_HEADER_BYTES - GZIP_HEADER_BYTES
-  const store = async (chunks: AsyncIterable<Buffer>): Promise<void> => {
-    for await (const chunk of chunks) {
-      await writeAt(output, chunk, position + sizeBytes)
-      sizeBytes += chunk.byteLength
-    }
+  for await (const chunk of compressed) {
+    await writeAt(output, chunk, position + sizeBytes)
+    sizeBytes += chunk.byteLength
   }
-  await pipeline(Readable.from(segment.content()), createGzip({ chunkSize: 128 * 1_024 }), store, { signal })
   await writeAt(output, encodeHeader({ id: segment.id, fileCount: segment.fileCount, sizeBytes }), position)
   return sizeBytes
 }

@@ -92,8 +92,8 @@ test('rejects segments that do not hold what their headers say', async (t) => {
   const raw = segments.map(({ offset, sizeBytes }) => first.bytes.subarray(offset, offset + sizeBytes))
   const data = segments.findIndex(({ fileCount }) => fileCount > 0)
   const content = (index: number): Buffer => gunzipSync(raw[index] as Buffer)
-  const replaced = (index: number, bytes: Buffer, header = {}): Buffer[] => {
-    const body = gzipSync(bytes).subarray(10)
+  const replaced = (index: number, bytes: Buffer, header = {}, after = Buffer.alloc(0)): Buffer[] => {
+    const body = Buffer.concat([gzipSync(bytes).subarray(10), after])
     const sizeBytes = SEGMENT_HEADER_BYTES + body.byteLength
     const segment = { id: '', fileCount: 0, ...segments[index], sizeBytes, ...header }
     return raw.with(index, Buffer.concat([encodeHeader(segment), body]))
@@ -104,6 +104,8 @@ test('rejects segments that do not hold what their headers say', async (t) => {
     'other file count': replaced(data, content(data), { fileCount: 1e6 }),
     'other content': replaced(data, content(data).fill('x', 512, 520)),
     'extra entry': replaced(data, Buffer.concat([content(data), content(data)])),
+    'missing bytes': replaced(data, content(data).subarray(0, -512)),
+    'data after the gzip trailer': replaced(data, content(data), {}, Buffer.alloc(8)),
     'missing segment': raw.toSpliced(data, 1),
     'swapped segments': raw.toSpliced(data, 2, raw[data + 1] as Buffer, raw[data] as Buffer),
     'missing end': raw.slice(0, -1),

@@ -164,11 +164,13 @@ const ZOD_CUTS = Object.fromEntries(
 )
 
 /**
- * Frequently used commands that only query the API. Each also gets a bundle of its own, which bin/p2p.cjs prefers: one CommonJS file loads
- * several times faster than the forty chunks that such a command shares with the rest of the program.
+ * Frequently used commands. Each also gets a bundle of its own, which bin/p2p.cjs prefers: one CommonJS file loads several times faster than
+ * the forty chunks that such a command shares with the rest of the program.
  */
 const FREQUENT_COMMANDS = ['nodes', 'services', 'call', 'logs', 'status', 'events', 'why']
-/** Packages that those commands load on demand. */
+/** The same for commands that always need the packages below, which are therefore part of their bundles and their code caches. */
+const PACKING_COMMANDS = ['deploy', 'plan']
+/** Packages that the other commands load on demand. */
 const LAZY_PACKAGES = ['yaml', 'semver', 'zod']
 
 const COMMON_JS = {
@@ -193,6 +195,7 @@ function onlyCommand({ name, usage, summary }: CommandEntry): Plugin {
         path,
         namespace: 'unused',
       }))
+      if (PACKING_COMMANDS.includes(name)) return
       pluginBuild.onResolve({ filter: new RegExp(`^(${LAZY_PACKAGES.join('|')})$`) }, ({ path }) => ({
         path: `./package-${path}.cjs`,
         external: true,
@@ -215,10 +218,19 @@ const lazyChildProcess: Plugin = {
   },
 }
 
+/** Provides `import.meta.url` in a CommonJS bundle. */
+function withModuleUrl(file: string): Pick<BuildOptions, 'banner' | 'define'> {
+  const url = `require("node:url").pathToFileURL(require.resolve("./${file}")).href`
+  return {
+    banner: { js: `${COMMON_JS.banner.js}const __moduleUrl = ${url};` },
+    define: { 'import.meta.url': '__moduleUrl' },
+  }
+}
+
 function buildCommands(): Promise<BuildResult<{ write: false }>>[] {
   const commands = Object.values(COMMANDS)
     .flat()
-    .filter(({ name }) => FREQUENT_COMMANDS.includes(name))
+    .filter(({ name }) => [...FREQUENT_COMMANDS, ...PACKING_COMMANDS].includes(name))
   return [
     build({
       ...COMMON_JS,
@@ -230,7 +242,9 @@ function buildCommands(): Promise<BuildResult<{ write: false }>>[] {
       build({
         ...COMMON_JS,
         entryPoints: { [`chunks/command-${command.name}`]: join(root, 'bin/command.ts') },
-        plugins: [onlyCommand(command), lazyChildProcess, ...PROGRAM.plugins],
+        ...(PACKING_COMMANDS.includes(command.name)
+          ? { plugins: [onlyCommand(command), ...PROGRAM.plugins], ...withModuleUrl(`command-${command.name}.cjs`) }
+          : { plugins: [onlyCommand(command), lazyChildProcess, ...PROGRAM.plugins] }),
       }),
     ),
   ]

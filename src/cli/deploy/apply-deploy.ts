@@ -9,7 +9,7 @@ import { PREPARATION_MS_MAX } from '../session/deployment-path.ts'
 import { followJobRun } from '../session/follow/report-job-run.ts'
 import { reportRollout } from '../session/follow/report-rollout.ts'
 import { hostAdvice } from '../session/host-advice.ts'
-import { sendWithSource } from './folder-source.ts'
+import { sendWithSource } from './request-plan.ts'
 import { loginBody } from './host-login.ts'
 
 type Login = Parameters<typeof loginBody>[0]

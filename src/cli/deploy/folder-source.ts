@@ -1,9 +1,9 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { DeployRequest } from '../../api/types.ts'
-import { codeOf, messageOf } from '../../base/errors.ts'
 import { decodeText } from '../../base/text-encoding.ts'
 import { SOURCE_CHARACTERS_MAX } from '../../deploy/contract/source.ts'
+import { git, isInCheckout } from '../../deploy/index.ts'
 
 export type Source = NonNullable<DeployRequest['source']>
 
@@ -44,7 +44,6 @@ async function packageName(folder: string): Promise<string | undefined> {
 }
 
 async function readCheckout(folder: string): Promise<Source> {
-  const { git, isInCheckout } = await import('../../deploy/index.ts')
   if (!isInCheckout(folder)) return {}
   const read = (...args: string[]): Promise<string | undefined> => git(folder, ...args).catch(() => undefined)
   const [commit, prefix, changes, remotes] = await Promise.all([
@@ -71,19 +70,4 @@ function remoteName(address: string): string | undefined {
   const name = `${url.hostname.toLowerCase()}/${url.pathname.replace(/^\/+/, '')}`.replace(/(\.git)?\/*$/, '')
   // A password with an unescaped slash makes the rest of the credentials look like a path.
   return name.includes('@') ? undefined : name
-}
-
-/** Sends a request, and repeats it without `source` and `grows_batches` if the coordinator's release rejects them. A rejected request changes nothing. */
-export async function sendWithSource<Result>(
-  body: DeployRequest,
-  send: (body: DeployRequest) => Promise<Result>,
-): Promise<Result> {
-  try {
-    return await send(body)
-  } catch (error) {
-    const { source, grows_batches: grows, ...rest } = body
-    const isUnknown = codeOf(error) === 'P2P_HTTP_BODY_INVALID' && /"(source|grows_batches)"/.test(messageOf(error))
-    if (!isUnknown || !(source ?? grows)) throw error
-    return send(rest)
-  }
 }

@@ -1,8 +1,7 @@
 import type { DeployPlan, DeployRequest } from '../../api/types.ts'
-import { CliError, codeOf } from '../../base/errors.ts'
+import { CliError, codeOf, messageOf } from '../../base/errors.ts'
 import type { Session } from '../session/connect.ts'
 import { PREPARATION_MS_MAX } from '../session/deployment-path.ts'
-import { sendWithSource } from './folder-source.ts'
 
 /**
  * Asks the coordinator what a deploy would change.
@@ -30,4 +29,19 @@ async function outdatedCoordinator(session: Session, service: string): Promise<s
   if (response !== 'P2P_HTTP_NOT_FOUND') return undefined
   const { nodes } = await session.call('GET /cluster/nodes')
   return nodes.find(({ role, status }) => role === 'coordinator' && status === 'alive')?.node_id
+}
+
+/** Sends a request, and repeats it without `source` and `grows_batches` if the coordinator's release rejects them. A rejected request changes nothing. */
+export async function sendWithSource<Result>(
+  body: DeployRequest,
+  send: (body: DeployRequest) => Promise<Result>,
+): Promise<Result> {
+  try {
+    return await send(body)
+  } catch (error) {
+    const { source, grows_batches: grows, ...rest } = body
+    const isUnknown = codeOf(error) === 'P2P_HTTP_BODY_INVALID' && /"(source|grows_batches)"/.test(messageOf(error))
+    if (!isUnknown || !(source ?? grows)) throw error
+    return send(rest)
+  }
 }

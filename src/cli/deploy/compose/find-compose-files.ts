@@ -2,6 +2,7 @@ import { existsSync, readFileSync, statSync } from 'node:fs'
 import { basename, delimiter, dirname, isAbsolute, join, resolve } from 'node:path'
 import { parseEnv } from 'node:util'
 import { P2PError } from '../../../base/errors.ts'
+import { detectService } from '../../../deploy/index.ts'
 import type { CliContext } from '../../context.ts'
 import { plain } from '../../output/style.ts'
 import { isComposeFile, isFolder } from '../service-folder.ts'
@@ -44,7 +45,6 @@ export async function findComposeFiles(
 /** Many apps have a Compose file only for development, so an app that has yet to be built counts too. */
 async function isService(folder: string): Promise<boolean> {
   if (existsSync(join(folder, 'manifest.json'))) return true
-  const { detectService } = await import('../../../deploy/index.ts')
   return detectService(folder, {}).then(
     () => true,
     (error: unknown) => !(error instanceof P2PError && error.details['reason'] === 'no-service'),

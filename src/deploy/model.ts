@@ -1,4 +1,4 @@
-import type { DataMove, Deployment } from './contract/deployment.ts'
+import type { ArtifactDigest, DataMove, Deployment } from './contract/deployment.ts'
 import type { LeaseReport } from './contract/node-report.ts'
 import type { NodeId } from '../base/identity.ts'
 import type { UsePermit } from '../base/uses.ts'
@@ -42,6 +42,8 @@ export interface NodePlan {
   assignments: readonly Assignment[]
   /** The permits for `uses` that name this node at either end. */
   permits?: readonly UsePermit[]
+  /** Bundles of services that wait for their dependencies, and will probably be assigned next. The node fetches them in the meantime. */
+  upcoming?: readonly ArtifactDigest[]
   isDraining: boolean
   /** Leases that this node holds or witnesses. Present, even if empty, while the coordinator needs reports on this node's leases. */
   leases?: readonly Lease[]

@@ -23,6 +23,7 @@ import { DataUsers } from './data-users.ts'
 import { type AgentArtifacts, loadSecrets, specOf, type SpecNeeds } from './deployment-spec.ts'
 import { NodeCopies } from './node-copies.ts'
 import { NodeLeases } from './node-leases.ts'
+import { Prefetcher } from './prefetcher.ts'
 import { RecentCallers } from './recent-callers.ts'
 import { ReleaseRunner } from './release-runner.ts'
 import { RunningCommands } from './running-command.ts'
@@ -88,6 +89,7 @@ class VaultDeployAgent implements DeployAgent {
   readonly #specNeeds: SpecNeeds
   readonly #reconcilers = new Map<string, ServiceReconciler>()
   readonly #releases = new Map<string, ReleaseRunner>()
+  readonly #prefetcher: Prefetcher
   readonly #moves: DataMoves
   readonly #leases: NodeLeases
   readonly #transfers: DataTransfers
@@ -119,6 +121,7 @@ class VaultDeployAgent implements DeployAgent {
       artifacts: needs.artifacts,
       secretsOf: (deployment, signal) => loadSecrets(this.#state, client, deployment, signal),
     }
+    this.#prefetcher = new Prefetcher(shared)
     const users = new DataUsers({ ...needs, assignments: () => this.#plan.value?.assignments ?? [] })
     this.#moves = new DataMoves({
       ...shared,
@@ -208,7 +211,7 @@ class VaultDeployAgent implements DeployAgent {
     this.#callerTimer?.cancel()
     this.#leases.stop()
     await Promise.all([this.#transfers.stop(), this.#backups?.stop()])
-    await Promise.all([...this.#reconcilers.values()].map((reconciler) => reconciler.stop()))
+    await Promise.all([this.#prefetcher, ...this.#reconcilers.values()].map((each) => each.stop()))
     await this.#copies.settled
     await this.#reports.stop()
     await Promise.all([...this.#releases.values()].map((runner) => runner.stop()))
@@ -307,6 +310,7 @@ class VaultDeployAgent implements DeployAgent {
       const runner = assignment?.release ? this.#releaseRunner(service) : this.#releases.get(service)
       runner?.setTarget(assignment?.release)
     }
+    this.#prefetcher.setTarget(this.#plan.value?.upcoming ?? [], this.#assignedArtifacts())
     const places = JSON.stringify(
       [...desired.values()].map(({ service, instances, move }) => [service, instances, move]),
     )
@@ -395,8 +399,12 @@ class VaultDeployAgent implements DeployAgent {
   }
 
   #requiredArtifacts(): Set<ArtifactDigest> {
-    const planned = this.#plan.value?.assignments.flatMap(deploymentsIn).map(({ artifact }) => artifact) ?? []
-    return new Set([...planned, ...[...this.#state.artifacts().values()].flat()])
+    const { upcoming = [] } = this.#plan.value ?? {}
+    return new Set([...this.#assignedArtifacts(), ...upcoming, ...[...this.#state.artifacts().values()].flat()])
+  }
+
+  #assignedArtifacts(): ArtifactDigest[] {
+    return this.#plan.value?.assignments.flatMap(deploymentsIn).map(({ artifact }) => artifact) ?? []
   }
 
   async #control(service: string, action: ControlAction, by: string): Promise<void> {

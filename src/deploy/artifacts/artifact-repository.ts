@@ -47,6 +47,8 @@ interface Upload {
   writer: ArtifactWriter
   /** Set for an image layer. */
   diffId: string | undefined
+  /** A layer is verified while it arrives, which saves its uploader most of the wait. */
+  verifying?: Promise<void> | undefined
   /** Set while a chunk is being received or the bundle is being verified. */
   isBusy: boolean
   expiry: Timer
@@ -137,12 +139,15 @@ export class ArtifactRepository implements ArtifactUploads, Component {
   async commit(digest: ArtifactDigest, authorise: Authorise = () => {}): Promise<UploadStatus> {
     const existing = await this.status(digest)
     if (existing?.artifact || existing?.layer) return existing
-    return this.#exclusively(digest, async ({ writer, diffId }) => {
+    return this.#exclusively(digest, async (upload) => {
+      const { writer, diffId, verifying } = upload
       const { sizeBytes, offset } = writer
       if (offset < sizeBytes) throw misplacedError(writer, `${sizeBytes - offset} bytes are missing`)
       try {
         if (diffId !== undefined) {
-          await verifyLayer(writer.content(), diffId, this.#stopped.signal)
+          // If the file cannot be read now, the next attempt starts again.
+          upload.verifying = undefined
+          await (verifying ?? verifyLayer(writer.content(), diffId, this.#stopped.signal))
           await writer.commitLayer(diffId)
           return { digest, sizeBytes, offset, layer: { diffId, digest, sizeBytes } }
         }
@@ -263,7 +268,10 @@ export class ArtifactRepository implements ArtifactUploads, Component {
     this.#pendingStarts++
     try {
       const writer = await this.#store.write(digest, sizeBytes, this.#stopped.signal, diffId ? 'layer' : 'bundle')
-      this.#uploads.set(digest, { writer, diffId, isBusy: false, expiry: this.#expire(digest) })
+      const verifying = diffId === undefined ? undefined : verifyLayer(writer.follow(), diffId, this.#stopped.signal)
+      // `commit` reports a failure.
+      verifying?.catch(() => {})
+      this.#uploads.set(digest, { writer, diffId, verifying, isBusy: false, expiry: this.#expire(digest) })
       return { digest, sizeBytes, offset: writer.offset }
     } finally {
       this.#pendingStarts--

@@ -31,6 +31,8 @@ export class ArtifactWriter {
   readonly #hash: Hash = createHash('sha256')
   #offset = 0
   #isOpen = true
+  /** Wakes the reader of {@link follow}. */
+  #onChange: (() => void) | undefined
 
   /** @param path the file's path, used in error messages */
   constructor(digest: ArtifactDigest, sizeBytes: number, path: string, file: OpenFile, owner: WriterOwner) {
@@ -73,15 +75,32 @@ export class ArtifactWriter {
     await this.#orDiscard(() => this.#file.write(this.#offset, chunk))
     this.#hash.update(chunk)
     this.#offset += chunk.byteLength
+    this.#onChange?.()
   }
 
-  /** Reads the bytes written so far, from the beginning. */
-  async *content(): AsyncGenerator<Uint8Array, void, undefined> {
-    for (let offset = 0; offset < this.#offset; ) {
+  /** Reads the bytes written so far, from `start`. */
+  async *content(start = 0): AsyncGenerator<Uint8Array, void, undefined> {
+    for (let offset = start; offset < this.#offset; ) {
       const chunk = await this.#file.read(offset, Math.min(CHUNK_BYTES_MAX, this.#offset - offset))
       if (chunk.byteLength === 0) return
       offset += chunk.byteLength
       yield chunk
+    }
+  }
+
+  /** Reads the whole artifact while it is being written. Ends early if the writer closes. Only one reader may do so at a time. */
+  async *follow(): AsyncGenerator<Uint8Array, void, undefined> {
+    for (let offset = 0; offset < this.sizeBytes && this.#isOpen; ) {
+      if (offset === this.#offset) {
+        await new Promise<void>((resolve) => (this.#onChange = resolve))
+        continue
+      }
+      const start = offset
+      for await (const chunk of this.content(start)) {
+        offset += chunk.byteLength
+        yield chunk
+      }
+      if (offset === start) return
     }
   }
 
@@ -134,6 +153,7 @@ export class ArtifactWriter {
 
   async #end(): Promise<void> {
     this.#isOpen = false
+    this.#onChange?.()
     await this.#file.close()
   }
 

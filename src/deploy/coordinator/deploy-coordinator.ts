@@ -97,11 +97,22 @@ export function createDeployCoordinator(
   const state = new DesiredState(store)
   const callers = new CallerLedger(store, clock)
   const secretStore = new SecretStore({ store, clock, log })
+  const records = new ProjectStore(store)
   const reconciler = new Reconciler(
-    { clock, random, log, membership, calls, signer, verifier, state, recovery },
+    {
+      clock,
+      random,
+      log,
+      membership,
+      calls,
+      signer,
+      verifier,
+      state,
+      recovery,
+      upcomingBundles: () => records.upcomingBundles(),
+    },
     identity,
   )
-  const records = new ProjectStore(store)
   const retained = new RetainedBundles(state, versionsKept, () => records.waitingBundles())
   const moverNeeds = { clock, random, log, calls, state, reconciler }
   const mover = new ServiceMover(moverNeeds, identity)

@@ -49,6 +49,8 @@ export interface ReconcilerNeeds {
   verifier: NodeVerifier
   state: DesiredState
   recovery: Recovery
+  /** See `NodePlan.upcoming`. */
+  upcomingBundles(): ReadonlyMap<NodeId, readonly ArtifactDigest[]>
 }
 
 interface StoredReport {
@@ -463,11 +465,13 @@ export class Reconciler {
     const nodeIds = new Set([...membership.members().map(({ record }) => record.nodeId), ...state.sentNodes()])
     const assigned = new Map([...nodeIds].map((nodeId) => [nodeId, this.assignmentsOf(nodeId)]))
     const all = this.#permits(assigned)
+    const bundles = this.#needs.upcomingBundles()
     await allDone(
       [...assigned].map(([nodeId, planned]) => {
         const isDraining = state.drained().has(nodeId)
         const permits = all.filter(({ from, to }) => from.includes(nodeId) || to.includes(nodeId))
         const leases = leasesOf(state.leases(), nodeId)
+        const upcoming = bundles.get(nodeId)
         // A node that was downgraded would run a singleton without a lease.
         const canLease = this.#reports.get(nodeId)?.report.leases !== undefined
         const assignments = canLease ? planned : planned.filter(({ deployment }) => !deployment.isSingleton)
@@ -476,6 +480,7 @@ export class Reconciler {
           nodeId,
           assignments,
           ...(permits.length > 0 && { permits }),
+          ...(upcoming && { upcoming }),
           isDraining,
           ...(leases && { leases }),
         })

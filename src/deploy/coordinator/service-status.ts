@@ -179,10 +179,14 @@ export function rolloutStatus({ service, rollout }: ServicePlan): RolloutStatus 
     ...(rollout.release && { release: releaseStatus(rollout.release) }),
     done,
     wanted,
-    nodes: nodes.map(({ nodeId, state: progress, reason: why }) => ({
-      nodeId,
-      state: progress,
-      ...(why !== undefined && { reason: why }),
+    nodes: nodes.map((node) => ({
+      nodeId: node.nodeId,
+      // The planner counts a node as starting from the moment that it is assigned, but the node fetches first.
+      state:
+        node.state === 'starting' && node.generation === to && node.pendingMs + node.fetchingMs === 0
+          ? 'fetching'
+          : node.state,
+      ...(node.reason !== undefined && { reason: node.reason }),
     })),
     startedAtMs,
     endedAtMs,

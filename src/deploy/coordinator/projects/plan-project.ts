@@ -88,6 +88,10 @@ export async function planProject(
         plans.some((plan) => plan.service === name && isWatchedWith(deploymentOf(plan), prepared.deployment)),
       ),
       replaces,
+      ...(after.length > 0 &&
+        preview.changes.some(({ path }) => path === 'artifact') && {
+          prefetchOn: preview.nodes.flatMap(({ nodeId, to }) => (to > 0 ? nodeId : [])),
+        }),
       request: own,
     })
   }

@@ -1,4 +1,5 @@
 import { type ControlStore, jsonValue, parseJsonValue } from '../../../base/control-store.ts'
+import type { NodeId } from '../../../base/identity.ts'
 import type { ArtifactDigest, DeployRequest } from '../../contract/deployment.ts'
 import type { HostRoute, ProjectDeploy, ProjectStatus, ServiceDefinitions } from '../../contract/project.ts'
 
@@ -12,6 +13,8 @@ export interface Step extends Omit<ProjectDeploy['steps'][number], 'rollout'> {
   watchedWith?: readonly string[]
   /** Services that are being pruned and must stop first, because they hold one of this service's volumes or ports. */
   replaces: readonly string[]
+  /** The nodes that will probably run it. Set if it waits for other steps and has a new bundle. */
+  prefetchOn?: readonly NodeId[]
   /** Dropped once the step has started. */
   request?: DeployRequest | undefined
 }
@@ -61,8 +64,21 @@ export class ProjectStore {
 
   /** Returns the bundles of the steps that have yet to start. */
   waitingBundles(): ArtifactDigest[] {
-    const steps = this.all().flatMap(({ deploy }) => (deploy?.state === 'running' ? deploy.steps : []))
-    return steps.flatMap(({ request }) => request?.artifact ?? [])
+    return this.#currentSteps().flatMap(({ request }) => request?.artifact ?? [])
+  }
+
+  /** Returns the bundles that each node should fetch while their steps wait. */
+  upcomingBundles(): Map<NodeId, ArtifactDigest[]> {
+    const bundles = new Map<NodeId, ArtifactDigest[]>()
+    for (const { request, prefetchOn = [] } of this.#currentSteps()) {
+      if (request?.artifact === undefined) continue
+      for (const nodeId of prefetchOn) bundles.set(nodeId, [...(bundles.get(nodeId) ?? []), request.artifact])
+    }
+    return bundles
+  }
+
+  #currentSteps(): Step[] {
+    return this.all().flatMap(({ deploy }) => (deploy?.state === 'running' ? deploy.steps : []))
   }
 
   async save(record: ProjectRecord): Promise<void> {

@@ -464,3 +464,24 @@ test('keeps the bundle of a waiting step, and does not resume a deploy that come
   assert.match(projectsOf(cluster).get('shop')?.deploy?.reason ?? '', /restored from a backup/)
   assert.equal(cluster.orchestrator.get('shop-web').deployment.artifact, '2-shop-web')
 })
+
+test('a node fetches the bundle of a service that still waits for its dependency', async (t) => {
+  const cluster = await started(t)
+  const file = (version: number): File => ({ db: { version }, web: { version, needsEarlier: true } })
+  await deploy(cluster, file(1))
+  const workerOf = (service: string) =>
+    cluster.workers.get(cluster.orchestrator.get(service).instances[0]?.nodeId ?? '')
+  const [db, web] = [workerOf('shop-db'), workerOf('shop-web')]
+  assert.ok(db && web && db !== web)
+  const download = Promise.withResolvers<void>()
+  db.artifacts.gate = download.promise
+  const begun = await projectsOf(cluster).deploy(requestOf(cluster, file(2)), NO_HOSTS, 'ada')
+  assert.equal(begun.deploy?.steps[0]?.rollout?.nodes[0]?.state, 'fetching')
+  await cluster.pass(2_000)
+  assert.equal(projectsOf(cluster).get('shop')?.deploy?.steps[1]?.state, 'waiting')
+  assert.deepEqual(web.artifacts.fetched, ['1-shop-web', '2-shop-web'])
+  download.resolve()
+  assert.equal(await ended(cluster), 'succeeded')
+  assert.deepEqual(db.artifacts.fetched, ['1-shop-db', '2-shop-db'])
+  assert.equal(web.agent?.plan()?.upcoming, undefined)
+})

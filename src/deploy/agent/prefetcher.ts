@@ -1,0 +1,41 @@
+import { messageOf } from '../../base/errors.ts'
+import type { Logger } from '../../base/log.ts'
+import { SerialQueue } from '../../base/serial-queue.ts'
+import type { ArtifactDigest } from '../contract/deployment.ts'
+import type { AgentArtifacts } from './deployment-spec.ts'
+
+/** Fetches bundles and loads images ahead of their rollouts, one at a time. Each is tried once: the rollout retries, and reports a failure. */
+export class Prefetcher {
+  readonly #needs: { artifacts: AgentArtifacts; log: Logger }
+  readonly #queue = new SerialQueue()
+  readonly #fetches = new Map<ArtifactDigest, AbortController>()
+
+  constructor(needs: { artifacts: AgentArtifacts; log: Logger }) {
+    this.#needs = needs
+  }
+
+  /** @param assigned bundles whose rollouts have reached this node. Their fetches are not interrupted */
+  setTarget(upcoming: readonly ArtifactDigest[], assigned: readonly ArtifactDigest[]): void {
+    const { artifacts, log } = this.#needs
+    for (const [digest, fetch] of this.#fetches) {
+      if (upcoming.includes(digest) || assigned.includes(digest)) continue
+      fetch.abort(new Error('the bundle is no longer needed'))
+      this.#fetches.delete(digest)
+    }
+    for (const digest of upcoming) {
+      if (this.#fetches.has(digest)) continue
+      const fetch = new AbortController()
+      this.#fetches.set(digest, fetch)
+      this.#queue
+        .run(async () => {
+          if (!fetch.signal.aborted && !artifacts.has(digest)) await artifacts.ensure(digest, fetch.signal)
+        })
+        .catch((error: unknown) => log.debug('Failed to prefetch a bundle', { digest, reason: messageOf(error) }))
+    }
+  }
+
+  async stop(): Promise<void> {
+    this.setTarget([], [])
+    await this.#queue.settled
+  }
+}

@@ -91,6 +91,27 @@ export function startBuilder(first: TestEngine, directory: string): Promise<Test
   return launch(kind, [...dockerd(kind, `unix://${socketPath}`, directory), ...apart], socketPath, directory)
 }
 
+/** Starts a current Docker in the network namespace of a test machine. Call {@link startEngine} first. */
+export function startEngineOn(machine: string, directory: string): Promise<TestEngine> {
+  const socketPath = `/run/test-engine/${machine}.sock`
+  const apart = ['--exec-root', `/run/${machine}`, '--pidfile', `/run/${machine}.pid`, '--bridge', 'docker1']
+  // The machine's control interface has the name of the default bridge.
+  execFileSync('sh', [
+    '-c',
+    'ip -n $0 link add docker1 type bridge && ip -n $0 address add 172.17.0.1/16 dev docker1',
+    machine,
+  ])
+  // `ip netns exec` would hide the control groups.
+  const enter = ['nsenter', `--net=/run/netns/${machine}`]
+  mkdirSync(directory)
+  return launch(
+    'docker',
+    [...enter, ...dockerd('docker', `unix://${socketPath}`, directory), ...apart],
+    socketPath,
+    directory,
+  )
+}
+
 function dockerd(kind: EngineKind, host: string, directory: string): string[] {
   const own =
     kind === 'docker' ? ['--feature=containerd-snapshotter=true', '--ip6tables=false'] : ['--oom-score-adjust=0']

@@ -1,0 +1,272 @@
+/*
+ * Measures deploys beside Docker Compose and Docker Swarm, with default options. Three machines are network namespaces with a Docker each,
+ * and the user has a fourth Docker. Needs root and the programs that `npm test` fetches. Exits with 1 if a request failed during an update.
+ *   node --conditions=source bench/orchestrators.ts [--rounds 3] [compose] [start] [kill] [update] [loss]
+ */
+import { eventually, makeHome, p2pRunner } from '../test/e2e/support/node-process.ts'
+import { makeNetwork, type TestMachine } from '../test/e2e/support/namespaces.ts'
+import { busyboxImage, startEngine, startEngineOn, type TestEngine } from '../test/e2e/support/engine.ts'
+import { execFile, spawn } from 'node:child_process'
+import { EventEmitter, once } from 'node:events'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { Agent, get } from 'node:https'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { text } from 'node:stream/consumers'
+import { setTimeout as pause } from 'node:timers/promises'
+import { parseArgs, promisify } from 'node:util'
+import { startCluster } from '../test/e2e/support/cluster.ts'
+import { withCleanup } from '../test/support/cleanup.ts'
+import { spread } from './support/spread.ts'
+
+const SCENARIOS = ['compose', 'start', 'kill', 'update', 'loss']
+const { values: flags, positionals } = parseArgs({
+  options: { rounds: { type: 'string', default: '3' } },
+  allowPositionals: true,
+})
+const unknown = positionals.filter((name) => !SCENARIOS.includes(name))
+if (unknown.length > 0) throw new Error(`Unknown scenario: ${unknown.join(', ')}. Available: ${SCENARIOS.join(', ')}`)
+const chosen = positionals.length > 0 ? positionals : SCENARIOS
+
+const IMAGE = 'localhost/web:1'
+const SERVER = { Cmd: ['sh', '-c', 'httpd -h /etc; trap exit TERM; sleep 100000 & wait'] }
+const PAGE = { name: 'etc/index.html', content: 'ok\n' }
+/** As large as the files of Redis. */
+const DATABASE_BYTES = 40_000_000
+const WAIT_MS_MAX = 300_000
+
+/** One service on the three machines. */
+interface Orchestrator {
+  name: string
+  /** Resolves when the command returns. So does `update`. */
+  create(count: number, hasClients?: boolean): Promise<unknown>
+  update(edition: number): Promise<unknown>
+  remove(): Promise<unknown>
+  /** Whether it considers all three machines available. */
+  isComplete: () => Promise<boolean>
+}
+
+const results = new Map<string, Map<string, number[]>>()
+
+/** Records the seconds from now until each of the promises resolves, by the name of its row. */
+async function measure(tool: string, rows: Record<string, Promise<unknown>>): Promise<void> {
+  const startedMs = performance.now()
+  await Promise.all(
+    Object.entries(rows).map(async ([row, done]) => {
+      await done
+      const seconds = (performance.now() - startedMs) / 1_000
+      const tools = results.get(row) ?? new Map<string, number[]>()
+      results.set(row, tools.set(tool, [...(tools.get(tool) ?? []), seconds]))
+      console.error(`${row}, ${tool}: ${seconds.toFixed(2)} s`)
+    }),
+  )
+}
+
+async function docker({ socketPath }: TestEngine, ...args: string[]): Promise<string> {
+  return (await promisify(execFile)('/usr/bin/docker', ['--host', `unix://${socketPath}`, ...args])).stdout.trim()
+}
+
+function composeFile(database: string, edition: number): string {
+  const environment = { EDITION: edition }
+  const healthcheck = { test: 'wget -q -O - 127.0.0.1', interval: '1s' }
+  const healthy = { condition: 'service_healthy' }
+  const stores = ['db', 'cache'].map((name) => [
+    name,
+    { image: database, environment, volumes: [`${name}:/data`], healthcheck },
+  ])
+  const apps = ['web', 'api', 'admin', 'worker', 'mailer', 'clock'].map((name) => [
+    name,
+    { image: IMAGE, environment, depends_on: { db: healthy, cache: healthy } },
+  ])
+  return JSON.stringify({ services: Object.fromEntries([...stores, ...apps]), volumes: { db: {}, cache: {} } })
+}
+
+await withCleanup(async (t) => {
+  const user = await startEngine('docker')
+  t.after(() => user.stop())
+  const home = makeHome(t)
+  const cwd = home.directory
+  const plans = [2, 3, 4].map((host) => ({ eth0: `10.77.1.${host}/24` }))
+  const machines = makeNetwork(t, plans, { hasRouter: true }) as [TestMachine, TestMachine, TestMachine]
+  const engines = (await Promise.all(machines.map(({ name }) => startEngineOn(name, join(cwd, name))))) as [
+    TestEngine,
+    TestEngine,
+    TestEngine,
+  ]
+  t.after(() => Promise.all(engines.map((engine) => engine.stop())))
+  const [manager] = engines
+  await user.load(await busyboxImage(SERVER, [PAGE]), IMAGE)
+  console.log((await user.client.version()).name)
+
+  // The engines' events show what runs, whatever an orchestrator believes, and cost far less than polling.
+  const running = new Map<string, TestEngine>()
+  const changes = new EventEmitter()
+  for (const engine of engines) {
+    const filters = ['--filter=event=start', '--filter=event=die', '--format={{.Action}} {{.Actor.ID}}']
+    const events = spawn('/usr/bin/docker', ['--host', `unix://${engine.socketPath}`, 'events', ...filters])
+    t.after(() => void events.kill())
+    createInterface(events.stdout).on('line', (line) => {
+      const [action, id = ''] = line.split(' ')
+      if (action === 'start') running.set(id, engine)
+      else running.delete(id)
+      changes.emit('change')
+    })
+  }
+  const until = async (isReached: () => boolean): Promise<void> => {
+    const signal = AbortSignal.timeout(WAIT_MS_MAX)
+    while (!isReached()) await once(changes, 'change', { signal })
+  }
+
+  const [first, second, third] = machines
+  const engineOf = (index: number) => ({ container_engine: `unix://${engines[index]?.socketPath}` })
+  const cluster = await startCluster(t, home, {
+    config: engineOf(0),
+    workers: { w1: engineOf(1), w2: engineOf(2) },
+    machines: { 'coordinator-1': first, w1: second, w2: third },
+  })
+  // As with Swarm, the commands run on the manager's machine.
+  const env = { DOCKER_HOST: `unix://${user.socketPath}`, XDG_CACHE_HOME: join(cwd, 'cache') }
+  const p2p = p2pRunner({ cwd, env, prefix: first.prefix })
+  await p2p('login', '--credential-file', cluster.operatorFile)
+  const deploy = (edition: number, ...more: string[]) =>
+    p2p('deploy', '--image', IMAGE, '--name', 'web', '--grant', 'net', '--env', `EDITION=${edition}`, ...more)
+  const ours: Orchestrator = {
+    name: 'P2P Core',
+    create: (count, hasClients) =>
+      deploy(0, '--count', String(count), ...(hasClients ? ['--port', '80', '--host', 'web.example'] : [])),
+    update: (edition) => deploy(edition),
+    remove: () => p2p('remove', 'web', '--yes'),
+    isComplete: async () => (await p2p('nodes', '-o', 'json')).match(/"status": *"alive"/g)?.length === 3,
+  }
+  const service = (...args: string[]) => docker(manager, 'service', ...args)
+  const swarm: Orchestrator = {
+    name: 'Swarm',
+    create: (count) => service('create', '--name=web', `--replicas=${count}`, '--no-resolve-image', IMAGE),
+    update: (edition) => service('update', `--env-add=EDITION=${edition}`, '--no-resolve-image', 'web'),
+    remove: () => service('rm', 'web'),
+    isComplete: async () => (await docker(manager, 'node', 'ls')).match(/\bReady\b/g)?.length === 3,
+  }
+  if (chosen.some((name) => name !== 'compose')) {
+    for (const engine of engines)
+      await engine.load(await busyboxImage({ ...SERVER, Labels: { for: 'swarm' } }, [PAGE]), IMAGE)
+    await docker(manager, 'swarm', 'init', `--advertise-addr=${first.address}`)
+    const token = await docker(manager, 'swarm', 'join-token', '--quiet', 'worker')
+    for (const engine of engines.slice(1)) await docker(engine, 'swarm', 'join', `--token=${token}`, first.address)
+  }
+
+  async function clear(orchestrator: Orchestrator): Promise<void> {
+    await orchestrator.remove()
+    await until(() => running.size === 0)
+    for (const engine of engines)
+      await eventually(
+        () => docker(engine, 'ps', '--all', '--quiet'),
+        (ids) => ids === '',
+      )
+  }
+
+  /** Each round has a new project and a new database image, which the cluster has to receive. */
+  async function compose(round: number): Promise<void> {
+    const [project, database] = [`shop${round}`, `localhost/database:${round}`]
+    const content = readFileSync(process.execPath).subarray(round, round + DATABASE_BYTES)
+    await user.load(await busyboxImage(SERVER, [PAGE, { name: 'etc/database', content }]), database)
+    mkdirSync(join(cwd, project))
+    const file = join(cwd, project, 'compose.yaml')
+    const steps = { 'First deploy': 1, 'Nothing changed': 1, 'One variable changed in every service': 2 }
+    const tools = [
+      [
+        'P2P Core',
+        () => p2p('deploy', file, '--grant', 'net', '--label', 'node=w1'),
+        () => p2p('remove', project, '--yes'),
+      ],
+      [
+        'Compose',
+        () => docker(user, 'compose', '--file', file, 'up', '--detach', '--wait'),
+        () => docker(user, 'compose', '--file', file, 'down'),
+      ],
+    ] as const
+    for (const [tool, up, down] of tools) {
+      for (const [row, edition] of Object.entries(steps)) {
+        writeFileSync(file, composeFile(database, edition))
+        await measure(tool, { [row]: up() })
+      }
+      await down()
+    }
+  }
+
+  async function start(orchestrator: Orchestrator): Promise<void> {
+    await measure(orchestrator.name, {
+      '50 containers run': until(() => running.size === 50),
+      '50 containers: the command returns': orchestrator.create(50),
+    })
+  }
+
+  async function kill(orchestrator: Orchestrator): Promise<void> {
+    await orchestrator.create(3)
+    const [id, engine] = [...running].at(-1) as [string, TestEngine]
+    process.kill(Number(await docker(engine, 'inspect', '--format={{.State.Pid}}', id)), 'SIGKILL')
+    await measure(orchestrator.name, {
+      'A killed container is replaced': until(() => !running.has(id) && running.size === 3),
+    })
+  }
+
+  /** Only our update is under load, because Swarm's load balancer needs IPVS, which a kernel may lack. */
+  async function update(orchestrator: Orchestrator): Promise<void> {
+    await orchestrator.create(12, true)
+    const stopClient = orchestrator === ours ? await startClient(first.controlAddress) : undefined
+    const old = [...running.keys()]
+    await measure(orchestrator.name, {
+      '12 instances are updated': until(() => running.size === 12 && !old.some((id) => running.has(id))),
+      '12 instances: the command returns': orchestrator.update(1),
+    })
+    await stopClient?.()
+  }
+
+  /** The machine falls silent, as after a power failure: it closes no connection. */
+  async function loss(orchestrator: Orchestrator): Promise<void> {
+    await orchestrator.create(6)
+    third.setLink('eth0', 'down')
+    const survivors = (): number => [...running.values()].filter((engine) => engine !== engines[2]).length
+    await measure(orchestrator.name, { "A lost machine's containers run elsewhere": until(() => survivors() === 6) })
+    third.setLink('eth0', 'up')
+    for (const each of [ours, swarm]) await eventually(each.isComplete, Boolean)
+  }
+
+  if (chosen.includes('update')) await p2p('gateways', 'add', 'coordinator-1')
+  const scenarios = Object.entries({ start, kill, update, loss }).filter(([name]) => chosen.includes(name))
+  for (let round = 1; round <= Number(flags.rounds); round++) {
+    if (chosen.includes('compose')) await compose(round)
+    for (const [, scenario] of scenarios) {
+      for (const orchestrator of round % 2 === 1 ? [ours, swarm] : [swarm, ours]) {
+        await scenario(orchestrator)
+        await clear(orchestrator)
+      }
+    }
+  }
+})
+
+for (const [row, tools] of results)
+  console.log(`${row}: ${[...tools].map(([tool, seconds]) => `${tool} ${spread(seconds, 1)} s`).join(', ')}`)
+
+/** Sends about 20 requests a second through the gateway. @returns a function that stops it and reports the failures */
+async function startClient(host: string): Promise<() => Promise<void>> {
+  const agent = new Agent({ keepAlive: true, servername: 'web.example', rejectUnauthorized: false })
+  const ask = (): Promise<string> =>
+    new Promise<string>((resolve, reject) => {
+      const options = { agent, host, headers: { host: 'web.example' } }
+      get(options, (response) => resolve(text(response).then(() => String(response.statusCode)))).on('error', reject)
+    }).catch(String)
+  await eventually(ask, (status) => status === '200')
+  const statuses: string[] = []
+  const stopped = new AbortController()
+  const asking = (async () => {
+    for (; !stopped.signal.aborted; await pause(50)) statuses.push(await ask())
+  })()
+  return async () => {
+    stopped.abort()
+    await asking
+    agent.destroy()
+    const failures = statuses.filter((status) => status !== '200')
+    console.log(`${failures.length} of ${statuses.length} requests failed ${[...new Set(failures)].join(', ')}`)
+    if (failures.length > 0) process.exitCode = 1
+  }
+}

@@ -9,7 +9,7 @@ import { CliError, codeOf, messageOf } from '../../base/errors.ts'
 import { isDiskFull } from '../../base/system-errors.ts'
 import type { DeployRequest } from '../../api/types.ts'
 import type { BaseBundle } from '../../deploy/contract/artifact-uploads.ts'
-import type { ContainerOptions, PackedBundle } from '../../deploy/index.ts'
+import { type ContainerOptions, packBundle, type PackedBundle, packImage, packRelease } from '../../deploy/index.ts'
 import type { Manifest } from '../../service/index.ts'
 import type { CliContext } from '../context.ts'
 import { createLiveText } from '../output/live-text.ts'
@@ -60,7 +60,6 @@ export async function packAndUpload(
 ): Promise<UploadedBundle | undefined> {
   // bin/p2p.cjs keeps V8's young generation small, which makes packing many files spend much of its time collecting garbage.
   setFlagsFromString('--semi-space-growth-factor=2')
-  const { packBundle, packImage } = await import('../../deploy/index.ts')
   return packThenUpload(cli, session, async (file, signal, mayPatch) => {
     const options = {
       signal,
@@ -109,7 +108,8 @@ export function imageProvider(needs: ImageNeeds): ContainerOptions['imageOf'] {
   return async (container, service, folder) => {
     // Layers do not name their service, so ask whether the caller may deploy it before any are uploaded.
     // One answer serves a whole project, whose plan checks each service.
-    if (!needs.shared?.size) await findBase(needs.session, service, needs.signal)
+    const check = (): Promise<unknown> => findBase(needs.session, service, needs.signal)
+    await (needs.shared ? (needs.shared.access ??= check()) : check())
     return (await import('./image/deploy-image.ts')).localImage(needs, container, service, folder)
   }
 }
@@ -126,7 +126,6 @@ export async function uploadRelease(
   tarball: string,
   isNeeded: (version: string) => Promise<boolean>,
 ): Promise<UploadedBundle | undefined> {
-  const { packRelease } = await import('../../deploy/index.ts')
   return packThenUpload(cli, session, (file, signal) => packRelease(tarball, file, signal), { isNeeded })
 }
 

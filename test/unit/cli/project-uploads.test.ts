@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
@@ -6,7 +7,9 @@ import { test } from 'node:test'
 import { pack } from 'tar-stream'
 import { ENGINE_LABEL } from '../../../src/base/member.ts'
 import type { CliContext } from '../../../src/cli/context.ts'
-import { createUploads, withSharedLists } from '../../../src/cli/deploy/project/uploads.ts'
+import { prepareMembers } from '../../../src/cli/deploy/project/prepare-members.ts'
+import type { Member, WantedService } from '../../../src/cli/deploy/project/project.ts'
+import { withSharedLists } from '../../../src/cli/deploy/project/uploads.ts'
 import type { Session } from '../../../src/cli/session/connect.ts'
 import { packImage } from '../../../src/deploy/index.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
@@ -17,6 +20,10 @@ const DOCKER = `#!/bin/sh
 echo "$1" >>"$HOME/calls"
 case $1 in image) cat "$HOME/id" ;; save) cat "$HOME/image.tar" ;; esac
 `
+
+function rethrow(_member: Member, error: unknown): never {
+  throw error
+}
 
 test('an unchanged project needs no export, and no request for each service', async (t) => {
   const home = temporaryDirectory(t)
@@ -48,13 +55,20 @@ test('an unchanged project needs no export, and no request for each service', as
     }
     const call = async (route: string) => (routes.push(route), everything)
     const session = { call, events: assert.fail, open: assert.fail, at: assert.fail } as unknown as Session
-    const uploads = createUploads(cli, withSharedLists(session))
-    for (const name of ['web', 'api', 'worker']) {
-      const bundle = await uploads.upload({ job: true }, (file, shared) =>
-        packImage('app:1', file, { ...shared, name }),
-      )
-      digests.push(bundle?.digest ?? '')
-    }
+    const members = ['web', 'api', 'worker'].map(
+      (name): Member => ({
+        name,
+        namesImage: true,
+        async prepare(uploads) {
+          const bundle = await uploads.upload({ job: true }, (file, shared) =>
+            packImage('app:1', file, { ...shared, name }),
+          )
+          return { service: name, request: { artifact: bundle?.digest ?? '' } }
+        },
+      }),
+    )
+    const services = await prepareMembers(cli, withSharedLists(session), members, rethrow)
+    digests.push(...(services ?? []).map(({ request }) => request.artifact ?? ''))
     return { routes, exports: readFileSync(join(home, 'calls'), 'utf8').match(/^save$/gm)?.length ?? 0 }
   }
   assert.equal((await deploy('one')).exports, 1)
@@ -66,4 +80,34 @@ test('an unchanged project needs no export, and no request for each service', as
   layers.length = 0
   await assert.rejects(deploy('two'), /exported app:1 without its layer/)
   assert.match(readFileSync(join(home, 'calls'), 'utf8'), /^save$/m)
+})
+
+test('services with an image are prepared ahead, and are cancelled silently when an earlier one fails', async (t) => {
+  let printed = ''
+  const cli = {
+    stderr: { write: (text: string) => (printed += text) },
+    interruption: () => ({ signal: t.signal, dispose() {} }),
+  } as unknown as CliContext
+  const started: string[] = []
+  const cacheStarted = Promise.withResolvers<void>()
+  const member = (name: string, namesImage: boolean, work: (signal: AbortSignal) => Promise<unknown>): Member => ({
+    name,
+    namesImage,
+    async prepare(uploads): Promise<WantedService | undefined> {
+      await uploads.upload({ job: true }, async (_file, { signal }) => {
+        started.push(name)
+        await work(signal)
+        throw new Error(`${name} has failed`)
+      })
+      return undefined
+    },
+  })
+  const members = [
+    member('web', false, () => cacheStarted.promise),
+    member('worker', false, async () => {}),
+    member('cache', true, (signal) => (cacheStarted.resolve(), once(signal, 'abort'))),
+  ]
+  await assert.rejects(prepareMembers(cli, {} as Session, members, rethrow), /web has failed/)
+  assert.deepEqual(started.toSorted(), ['cache', 'web'])
+  assert.equal(printed, '')
 })

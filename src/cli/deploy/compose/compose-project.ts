@@ -93,6 +93,7 @@ function memberOf(service: ProjectService, { folder, flags, requested, deployed,
   return {
     name,
     grants: missingGrants({ ...NO_PERMISSIONS, ...manifest.permissions }, NO_PERMISSIONS),
+    namesImage: manifest.container?.image !== undefined,
     async prepare(uploads) {
       const bundle = await uploads.upload(
         { ...flags, label, ...(platform && { platform }) },

@@ -26,9 +26,41 @@ export interface ImageNeeds {
   flags: PackFlags
   /** A directory that is removed after the deploy. */
   temporary: string
+  /** In a project, it also aborts when the service has been packed or has failed. */
   signal: AbortSignal
-  /** Images that earlier services of the same project have uploaded. */
-  shared?: Map<string, { config: string; layers: StoredLayer[] }>
+  shared?: SharedImages
+}
+
+/** What the services of a project are uploading or have uploaded. If an upload fails, it yields undefined, and the next service tries. */
+export interface SharedImages {
+  images: Map<string, Promise<{ config: string; layers: StoredLayer[] } | undefined>>
+  /** By diff ID. */
+  layers: Map<string, Promise<StoredLayer | undefined>>
+  /** Rejects if the caller may not deploy. */
+  access?: Promise<unknown>
+}
+
+/** Waits for the service that uploads the same thing. If there is none, the caller has to upload it, and to report the result. */
+async function joinUpload<T>(
+  uploads: Map<string, Promise<T | undefined>> | undefined,
+  key: string,
+  signal: AbortSignal,
+): Promise<{ known?: T; report?: (result: T) => void }> {
+  if (!uploads) return {}
+  for (let other = uploads.get(key); other; other = uploads.get(key)) {
+    const known = await other
+    if (known) return { known }
+    if (uploads.get(key) === other) break
+  }
+  signal.throwIfAborted()
+  const { promise, resolve } = Promise.withResolvers<T | undefined>()
+  const giveUp = (): void => resolve(undefined)
+  signal.addEventListener('abort', giveUp, { once: true })
+  uploads.set(
+    key,
+    promise.finally(() => signal.removeEventListener('abort', giveUp)),
+  )
+  return { report: resolve }
 }
 
 /** Builds or pulls a service's image for the platform of the nodes that will run it. */
@@ -43,6 +75,7 @@ export async function localImage(
   const platform = await platformOf(needs, service, current?.placement.labels ?? {})
   const pull = flags.pull === true
   const key = JSON.stringify([container.image ?? [folder, container.build], platform, pull])
+  const { known, report } = await joinUpload(needs.shared?.images, key, signal)
   const obtain = async (): Promise<Pick<LocalImage, 'config' | 'upload'>> => {
     const engine = await EngineCommand.find(cli, signal)
     const directory = await mkdtemp(join(needs.temporary, 'image-'))
@@ -55,12 +88,11 @@ export async function localImage(
     const image = await obtainImage(cli, engine, { container, service, folder, platform, pull, directory, isStored })
     const upload = async (): Promise<StoredLayer[]> => {
       const layers = await uploadLayers(needs, image, container.image ?? service, found)
-      needs.shared?.set(key, { config: image.config, layers })
+      report?.({ config: image.config, layers })
       return layers
     }
     return { config: image.config, upload }
   }
-  const known = needs.shared?.get(key)
   const image = known ? { config: known.config, upload: async () => known.layers } : await obtain()
   // In a project, the file says everything.
   const stored =
@@ -114,7 +146,7 @@ async function platformOf(
 }
 
 async function uploadLayers(
-  { cli, session, signal }: ImageNeeds,
+  { cli, session, signal, shared }: ImageNeeds,
   { facts, layerFiles }: SavedImage,
   name: string,
   found: Map<string, StoredLayer> | undefined,
@@ -123,7 +155,8 @@ async function uploadLayers(
   const sent: number[] = []
   const layers: StoredLayer[] = []
   for (const [index, diffId] of facts.diffIds.entries()) {
-    let layer = known.get(diffId)
+    const joined = known.has(diffId) ? {} : await joinUpload(shared?.layers, diffId, signal)
+    let layer = known.get(diffId) ?? joined.known
     if (!layer) {
       const saved = layerFiles[index]
       if (saved === undefined) {
@@ -140,6 +173,7 @@ async function uploadLayers(
       )
       layer = { diffId, digest, sizeBytes }
       known.set(diffId, layer)
+      joined.report?.(layer)
       sent.push(sizeBytes)
     }
     layers.push(layer)

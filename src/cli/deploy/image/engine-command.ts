@@ -27,13 +27,13 @@ export interface RunResult {
   reason: string
 }
 
-const foundCommands = new WeakMap<CliContext, EngineCommand>()
+const foundCommands = new WeakMap<CliContext['environment'], EngineCommand>()
 
 /** The user's `docker` or `podman` command, with its contexts, logins and build cache. */
 export class EngineCommand {
   readonly name: string
-  /** Also true for a `docker` command that only starts Podman. */
-  isPodman = false
+  /** The output of `--version`. */
+  #version = ''
   readonly #cli: CliContext
   readonly #signal: AbortSignal
 
@@ -43,15 +43,24 @@ export class EngineCommand {
     this.#signal = signal
   }
 
+  /** Also true for a `docker` command that only starts Podman. */
+  get isPodman(): boolean {
+    return /podman/i.test(this.#version)
+  }
+
+  /** False if `save` is known to lack the option `--platform`, which came with Docker 28. */
+  get maySavePlatform(): boolean {
+    return !(Number(/^Docker version (\d+)/.exec(this.#version)?.[1]) < 28)
+  }
+
   /** @throws {CliError} P2P_CLI_TOOL_FAILED if neither command is installed */
   static async find(cli: CliContext, signal: AbortSignal): Promise<EngineCommand> {
-    const known = foundCommands.get(cli)
-    if (known) return Object.assign(new EngineCommand(cli, known.name, signal), { isPodman: known.isPodman })
-    for (const name of ['docker', 'podman']) {
+    const known = foundCommands.get(cli.environment)
+    for (const name of known ? [known.name] : ['docker', 'podman']) {
       const command = new EngineCommand(cli, name, signal)
       try {
-        command.isPodman = /podman/i.test((await command.run(['--version'])).output)
-        foundCommands.set(cli, command)
+        command.#version = known ? known.#version : (await command.run(['--version'])).output
+        foundCommands.set(cli.environment, command)
         return command
       } catch (error) {
         if (systemCode(error) !== 'ENOENT') throw error

@@ -72,8 +72,9 @@ async function knownOrSaved(
     if (await request.isStored(facts.diffIds)) return { config, facts, layerFiles: facts.diffIds.map(() => undefined) }
   }
   const image = await save(engine, name, request)
-  // The name may have passed to another image in the meantime.
-  if (id !== undefined && id === (await idOf(engine, name))) await known.remember(key, image.config)
+  // The name may have passed to another image in the meantime. Only in the classic image store does the export show the ID.
+  if (id !== undefined && (id === image.facts.id || id === (await idOf(engine, name))))
+    await known.remember(key, image.config)
   return image
 }
 
@@ -148,9 +149,11 @@ async function save(engine: EngineCommand, name: string, request: ImageRequest):
   }
   // Docker 28 and later can hold one image for several platforms. Earlier versions reject the option.
   const exported = (): Promise<SavedImage[]> =>
-    attempt([`--platform=${platform}`]).catch((error: unknown) =>
-      isDiskFull(error) ? Promise.reject(error) : attempt([]),
-    )
+    engine.maySavePlatform
+      ? attempt([`--platform=${platform}`]).catch((error: unknown) =>
+          isDiskFull(error) ? Promise.reject(error) : attempt([]),
+        )
+      : attempt([])
   const images = await exported()
     .catch((error: unknown) =>
       INCOMPLETE.test(messageOf(error))

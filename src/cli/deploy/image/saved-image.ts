@@ -2,10 +2,11 @@ import { createHash } from 'node:crypto'
 import { createReadStream, createWriteStream } from 'node:fs'
 import { readFile, stat } from 'node:fs/promises'
 import { join, posix } from 'node:path'
-import type { Readable } from 'node:stream'
+import { PassThrough, Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { pipeline } from 'node:stream/promises'
-import { createGzip, createZstdDecompress } from 'node:zlib'
+import { promisify } from 'node:util'
+import { createZstdDecompress, gzip } from 'node:zlib'
 import { extract } from 'tar-stream'
 import { z } from 'zod'
 import { type ImageConfig, parseImageConfig } from '../../../deploy/index.ts'
@@ -14,8 +15,13 @@ import { type ImageConfig, parseImageConfig } from '../../../deploy/index.ts'
 const MANIFEST = z.array(z.object({ Config: z.string(), Layers: z.array(z.string()).nullish() }))
 const GZIP_MAGIC = '1f8b'
 const ZSTD_MAGIC = '28b52ffd'
-/** Compresses about twice as fast as the default level, at the cost of a few percent in size. */
-const GZIP_LEVEL = 3
+/** A layer is compressed in blocks, several at a time. Each becomes a member of the gzip file. */
+const BLOCK_BYTES = 1_024 * 1_024
+/** The size of the thread pool of Node.js. */
+const GZIP_THREADS = 4
+/** Level 3 compresses about twice as fast as the default level, at the cost of a few percent in size. */
+const GZIP_OPTIONS = { level: 3, chunkSize: BLOCK_BYTES }
+const gzipBlock = promisify(gzip)
 
 export interface SavedImage {
   config: string
@@ -87,12 +93,38 @@ export async function gzippedLayer(
 ): Promise<{ file: string; digest: string; sizeBytes: number }> {
   const magic = (await buffer(createReadStream(saved, { end: 3 }))).toString('hex')
   const file = magic.startsWith(GZIP_MAGIC) ? saved : `${saved}.gz`
-  if (file !== saved) {
-    const decoders = magic === ZSTD_MAGIC ? [createZstdDecompress()] : []
-    const gzip = createGzip({ level: GZIP_LEVEL, chunkSize: 256 * 1_024 })
-    await pipeline([createReadStream(saved), ...decoders, gzip, createWriteStream(file, { mode: 0o600 })], { signal })
-  }
   const hash = createHash('sha256')
-  for await (const chunk of createReadStream(file, { signal })) hash.update(chunk as Buffer)
+  if (file === saved) for await (const chunk of createReadStream(file, { signal })) hash.update(chunk as Buffer)
+  else {
+    async function* compress(source: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+      const blocks = Readable.from(inBlocks(source), { highWaterMark: 1 })
+      const members = blocks.map((block: Buffer) => gzipBlock(block, GZIP_OPTIONS), { concurrency: GZIP_THREADS })
+      for await (const member of members as AsyncIterable<Buffer>) {
+        hash.update(member)
+        yield member
+      }
+    }
+    const decoder = magic === ZSTD_MAGIC ? createZstdDecompress() : new PassThrough()
+    const source = createReadStream(saved, { highWaterMark: BLOCK_BYTES })
+    await pipeline(source, decoder, compress, createWriteStream(file, { mode: 0o600 }), { signal })
+  }
   return { file, digest: hash.digest('hex'), sizeBytes: (await stat(file)).size }
+}
+
+/** Cuts at fixed offsets, so that a layer always gets the same digest and an interrupted upload can resume. */
+async function* inBlocks(source: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  let block = Buffer.allocUnsafe(BLOCK_BYTES)
+  let filled = 0
+  for await (const chunk of source) {
+    for (let at = 0; at < chunk.byteLength; ) {
+      const copied = chunk.copy(block, filled, at)
+      at += copied
+      filled += copied
+      if (filled < BLOCK_BYTES) continue
+      yield block
+      block = Buffer.allocUnsafe(BLOCK_BYTES)
+      filled = 0
+    }
+  }
+  yield block.subarray(0, filled)
 }

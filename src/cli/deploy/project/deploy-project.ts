@@ -20,10 +20,11 @@ import { grantedOf } from '../deploy-flags.ts'
 import { readSource } from '../folder-source.ts'
 import { withKeys } from './flag-keys.ts'
 import { withGrantCommand } from './grant-command.ts'
+import { prepareMembers } from './prepare-members.ts'
 import { applyBackups, backupChanges, backupChangeText } from './project-backups.ts'
 import type { ProjectFlags } from './project-flags.ts'
-import type { Member, Project, WantedService } from './project.ts'
-import { createUploads, withSharedLists } from './uploads.ts'
+import type { Member, Project } from './project.ts'
+import { withSharedLists } from './uploads.ts'
 
 type PlanFlags = ProjectFlags & FlagsOf<typeof withConnection> & FlagsOf<typeof withOutput>
 
@@ -126,19 +127,12 @@ async function prepare(
   )
   const shared = withSharedLists(session)
   const members = await project.members(shared, hasOldCoordinator)
-  const uploads = createUploads(cli, shared)
-  const services: WantedService[] = []
   const problems: { member: Member; error: P2PError }[] = []
-  for (const member of members) {
-    try {
-      const wanted = await member.prepare(uploads)
-      if (!wanted) return undefined
-      services.push(wanted)
-    } catch (error) {
-      if (!member.placeOf || !(error instanceof P2PError) || !/^P2P_(BUNDLE_|CLI_USAGE)/.test(error.code)) throw error
-      problems.push({ member, error })
-    }
-  }
+  const services = await prepareMembers(cli, shared, members, (member, error) => {
+    if (!member.placeOf || !(error instanceof P2PError) || !/^P2P_(BUNDLE_|CLI_USAGE)/.test(error.code)) throw error
+    problems.push({ member, error })
+  })
+  if (!services) return undefined
   const [first] = problems
   if (first) {
     const lines = problems.map(({ member, error }) => `${member.placeOf?.()}: ${withKeys(messageOf(error))}`)

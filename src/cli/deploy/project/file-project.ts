@@ -254,6 +254,7 @@ async function memberOf(context: FileContext, key: string, keys: ServiceKeys): P
   return {
     name,
     placeOf: (own) => file.placeOf(['services', key, ...(own === undefined ? [] : [own])]),
+    namesImage: folder === undefined,
     async prepare(uploads) {
       const secretsOf = async (): Promise<string[]> => Object.keys(body.secrets ?? {})
       const bundle = await uploads.upload(

@@ -25,6 +25,8 @@ export interface Member {
   backup?: BackupSettings | undefined
   /** What it needs from `--grant`. Undefined if the file holds the grants. */
   grants?: readonly string[]
+  /** Whether it runs a finished image, so that preparing it builds nothing. */
+  namesImage?: boolean
   /** Packs and uploads it. @returns undefined if the user interrupted that */
   prepare(uploads: Uploads): Promise<WantedService | undefined>
   /** Returns the file and line of one of its keys, or of the service. */

@@ -2,7 +2,7 @@ import { dirname } from 'node:path'
 import type { CliContext } from '../../context.ts'
 import { allDeployments } from '../../session/all-services.ts'
 import type { Session } from '../../session/connect.ts'
-import type { ImageNeeds } from '../image/deploy-image.ts'
+import type { SharedImages } from '../image/deploy-image.ts'
 import { findBase, imageProvider, packThenUpload } from '../pack-and-upload.ts'
 import type { Uploads } from './project.ts'
 
@@ -31,8 +31,9 @@ export function withSharedLists(session: Session): Session {
   }
 }
 
-export function createUploads(cli: CliContext, session: Session): Uploads {
-  const images: ImageNeeds['shared'] = new Map()
+/** @returns a function that provides the uploads of one service */
+export function createUploads(session: Session): (cli: CliContext) => Uploads {
+  const shared: SharedImages = { images: new Map(), layers: new Map() }
   /** The service for which each folder was uploaded last. The next one is sent as a patch of it, which differs only in the manifest. */
   const uploadedFor = new Map<string, string>()
   const hashes = new Map<string, string>()
@@ -40,24 +41,27 @@ export function createUploads(cli: CliContext, session: Session): Uploads {
   const isStored = async (digest: string): Promise<boolean> =>
     (await allDeployments(session)).some(({ deployment }) => deployment.artifact === digest) &&
     (await session.call('GET /api/artifacts')).artifacts.some((artifact) => artifact.digest === digest)
-  return {
+  return (cli) => ({
     session,
     async upload(flags, pack, folder) {
       const sibling = folder === undefined ? undefined : uploadedFor.get(folder)
       const bundle = await packThenUpload(
         cli,
         session,
-        (file, signal, mayPatch) =>
-          pack(file, {
+        (file, signal, mayPatch) => {
+          const ended = new AbortController()
+          const needs = { cli, session, flags, temporary: dirname(file), shared }
+          return pack(file, {
             signal,
             hashes,
-            imageOf: imageProvider({ cli, session, flags, temporary: dirname(file), signal, shared: images }),
+            imageOf: imageProvider({ ...needs, signal: AbortSignal.any([signal, ended.signal]) }),
             baseOf: mayPatch ? (service) => findBase(session, sibling ?? service, signal) : undefined,
-          }),
+          }).finally(() => ended.abort(new Error('packing has ended')))
+        },
         { isStored },
       )
       if (bundle && folder !== undefined) uploadedFor.set(folder, bundle.service)
       return bundle
     },
-  }
+  })
 }

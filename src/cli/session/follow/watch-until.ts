@@ -6,7 +6,7 @@ import type { Session } from '../connect.ts'
 
 /** How long each long poll waits at the coordinator for a change. */
 const WAIT_S = 25
-/** Delay between polls, which batches rapid changes and stays under the node's rate limit. */
+/** Minimum interval between polls, which batches rapid changes and stays under the node's rate limit. */
 const PAUSE_MS = 500
 /** The default rate limit allows one request in this time. */
 const PROJECT_PAUSE_MS = 300
@@ -21,7 +21,7 @@ type WatchedRoute = 'GET /api/deployments' | 'GET /api/deployments/{service}' | 
  * @throws a non-retryable error, or the signal's reason
  */
 export async function watchUntil<Route extends WatchedRoute>(
-  cli: Pick<CliContext, 'pause' | 'stderr'>,
+  cli: Pick<CliContext, 'pause' | 'stderr' | 'wallMs'>,
   session: Session,
   route: Route,
   {
@@ -41,10 +41,13 @@ export async function watchUntil<Route extends WatchedRoute>(
     }) as Promise<ApiResult<Route>>
   for (;;) {
     try {
+      const askedMs = cli.wallMs()
       const response = await ask()
       lastReason = undefined
       if (isEnough(response)) return response
-      await cli.pause(route === 'GET /api/projects/{project}' ? PROJECT_PAUSE_MS : PAUSE_MS, signal)
+      const intervalMs = route === 'GET /api/projects/{project}' ? PROJECT_PAUSE_MS : PAUSE_MS
+      // A long poll has already waited. Two changes in quick succession, such as the last two of a rollout, then show without delay.
+      await cli.pause(Math.max(0, intervalMs - Math.max(0, cli.wallMs() - askedMs)), signal)
     } catch (error) {
       if (signal.aborted || !(error instanceof P2PError) || !error.facts.retryable) throw error
       const why = messageOf(error)

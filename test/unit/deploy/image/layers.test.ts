@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { createReadStream, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { type TestContext, test } from 'node:test'
@@ -19,7 +19,9 @@ import {
   type SignedBundle,
 } from '../../../../src/deploy/index.ts'
 import { isImageFailure } from '../../../../src/deploy/image/image-failure.ts'
+import { verifyLayer } from '../../../../src/deploy/image/verify-layer.ts'
 import { SimulatedRandom, simulatedSigner, simulatedVerifier as verifier } from '../../../../src/testing/index.ts'
+import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 import { DIRECTORY, never, readAll, world } from '../artifacts/support.ts'
 import { CLUSTER as cluster, COORDINATOR, chunksOf, sha256 } from '../bundle/support.ts'
 import { folderWith, imageWith } from './support.ts'
@@ -204,4 +206,18 @@ test('reads exported layers that are plain, gzipped, zstd-compressed, linked or 
   for (const saved of image?.layerFiles ?? [])
     found.push(saved && sha256(gunzipSync(readFileSync((await gzippedLayer(saved, never)).file))))
   assert.deepEqual(found, [...layers.slice(0, 4).map(({ layer }) => layer.diffId), undefined])
+})
+
+test('compresses a layer of many blocks to the same bytes, however it was exported', async (t) => {
+  const directory = temporaryDirectory(t)
+  const content = Buffer.alloc(5_500_000, 'a layer whose blocks all differ')
+  const digests = new Set<string>()
+  for (const [name, bytes] of Object.entries({ plain: content, zstd: zstdCompressSync(content) })) {
+    writeFileSync(join(directory, name), bytes)
+    const { file, digest } = await gzippedLayer(join(directory, name), never)
+    assert.equal(sha256(readFileSync(file)), digest)
+    await verifyLayer(createReadStream(file), sha256(content), never)
+    digests.add(digest)
+  }
+  assert.equal(digests.size, 1)
 })

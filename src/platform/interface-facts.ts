@@ -18,6 +18,7 @@ const TAP_WINDOWS_MAC = /^00:ff:/i
 const TUNNEL_NAME = /^(?:utun|tun|wg|tailscale|zt|ppp|ipsec|gif)\d*$|wireguard|tailscale|openvpn|zerotier|\bvpn\b/i
 
 const currentInterfaces = lastKnown(networkInterfaces)
+let known = { interfaces: '', facts: [] as InterfaceFact[] }
 
 /**
  * Returns the addresses of every interface that is up. Tunnels are detected by device type on Linux, and by the missing hardware address on
@@ -25,8 +26,16 @@ const currentInterfaces = lastKnown(networkInterfaces)
  * address.
  */
 export function interfaceFacts(): InterfaceFact[] {
+  const current = currentInterfaces()
+  const interfaces = JSON.stringify(current)
+  // Nodes poll this function, and the details take several file reads per interface.
+  if (interfaces !== known.interfaces) known = { interfaces, facts: factsOf(current) }
+  return [...known.facts]
+}
+
+function factsOf(interfaces: ReturnType<typeof networkInterfaces>): InterfaceFact[] {
   const temporary = temporaryAddresses(platform === 'linux' ? readText('/proc/net/if_inet6') : undefined)
-  return Object.entries(currentInterfaces()).flatMap(([name, all = []]) => {
+  return Object.entries(interfaces).flatMap(([name, all = []]) => {
     const addresses = all.filter(({ address }) => !temporary.has(address))
     const mac = addresses.find(({ internal }) => !internal)?.mac
     const isTunnel = isTunnelInterface({ name, mac, system: platform })

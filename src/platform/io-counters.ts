@@ -1,4 +1,4 @@
-import { readdirSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { readdir, readFile } from 'node:fs/promises'
 import { platform } from 'node:process'
 
@@ -45,7 +45,8 @@ const linuxCounters = (): IoCounters => {
   }
   return {
     async network() {
-      return parseNetDev(await readFile('/proc/net/dev', 'utf8'), counted)
+      // This runs every second, and a trip to the thread pool would cost more than the read.
+      return parseNetDev(readFileSync('/proc/net/dev', 'utf8'), counted)
     },
     ...linuxOthers,
   }

@@ -1,4 +1,7 @@
+import { closeSync, openSync, read, readFileSync } from 'node:fs'
 import { readdir, readFile } from 'node:fs/promises'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { promisify } from 'node:util'
 
 /** Unit of CPU time in /proc. It is 1/USER_HZ, and USER_HZ is 100 on every Linux that Node.js supports (time(7)). */
 const TICK_MS = 10
@@ -10,6 +13,8 @@ const KIB = 1_024
 const COUNTED_BYTES_MAX = 8 * KIB ** 3
 /** Maximum number of processes that are counted for one service. */
 const PROCESSES_MAX = 256
+/** Number of processes that a scan of /proc examines in one turn of the event loop. This takes about a millisecond. */
+const PROCESSES_PER_TURN = 64
 
 export interface ProcessStat {
   /** Start time in ticks since boot. Distinguishes the process from an earlier one with the same PID. */
@@ -22,7 +27,7 @@ export interface ProcessStat {
  * @returns undefined if the process has exited
  */
 export async function statOf(pid: number): Promise<ProcessStat | undefined> {
-  const text = await readProc(`${pid}/stat`)
+  const text = readCounters(`${pid}/stat`)
   if (text === undefined) return undefined
   // The second field is the process name in parentheses, which may contain any character, so split only the text after it.
   const fields = text.slice(text.lastIndexOf(')') + 2).split(' ')
@@ -53,14 +58,14 @@ interface ResidentMemory {
 
 /** Reads /proc/pid/status (proc_pid_status(5)). */
 export async function residentOf(pid: number): Promise<ResidentMemory | undefined> {
-  const text = await readProc(`${pid}/status`)
+  const text = readCounters(`${pid}/status`)
   if (text === undefined) return undefined
   return { own: sizeIn(text, 'RssAnon'), shared: sizeIn(text, 'RssFile') + sizeIn(text, 'RssShmem') }
 }
 
 /** Reads the proportional set size, which divides each page among the processes that share it (proc_pid_smaps(5)). */
 async function proportionalOf(pid: number): Promise<number | undefined> {
-  const text = await readProc(`${pid}/smaps_rollup`)
+  const text = await readFile(`/proc/${pid}/smaps_rollup`, 'utf8').catch(() => undefined)
   return text === undefined ? undefined : sizeIn(text, 'Pss')
 }
 
@@ -71,7 +76,7 @@ function sizeIn(text: string, name: string): number {
 
 /** Returns the ID that a process has in its own PID namespace, or undefined if the process has exited. */
 export async function innerPidOf(pid: number): Promise<string | undefined> {
-  return /^NSpid:\s+\d+.*\s(\d+)$/m.exec((await readProc(`${pid}/status`)) ?? '')?.[1]
+  return /^NSpid:\s+\d+.*\s(\d+)$/m.exec(readCounters(`${pid}/status`) ?? '')?.[1]
 }
 
 /** Lists a process and its descendants. */
@@ -79,7 +84,7 @@ export async function familyOf(pid: number): Promise<number[]> {
   const family = [pid]
   for (let i = 0; i < family.length && family.length < PROCESSES_MAX; i++) {
     const parent = family[i] as number
-    const children = await readProc(`${parent}/task/${parent}/children`)
+    const children = readCounters(`${parent}/task/${parent}/children`)
     family.push(...(children ?? '').split(' ').filter(Boolean).map(Number))
   }
   return family
@@ -93,9 +98,8 @@ export async function isGroupAlive(group: number): Promise<boolean> {
     return (error as NodeJS.ErrnoException).code === 'EPERM'
   }
   if (process.platform !== 'linux') return true
-  for (const name of await readdir('/proc').catch(() => [])) {
-    if (!/^\d+$/.test(name)) continue
-    const text = (await readProc(`${name}/stat`)) ?? ''
+  for await (const pid of allProcesses()) {
+    const text = readCounters(`${pid}/stat`) ?? ''
     const [state, , memberOf] = text.slice(text.lastIndexOf(')') + 2).split(' ', 3)
     if (Number(memberOf) === group && state !== 'Z' && state !== 'X') return true
   }
@@ -106,15 +110,45 @@ export async function isGroupAlive(group: number): Promise<boolean> {
 export async function processesWith(variable: string, isNeeded: (value: string) => boolean): Promise<number[]> {
   const prefix = `${variable}=`
   const found: number[] = []
-  for (const name of await readdir('/proc').catch(() => [])) {
-    if (!/^\d+$/.test(name)) continue
-    const environment = await readProc(`${name}/environ`)
+  const buffer = Buffer.allocUnsafe(64 * KIB)
+  for await (const pid of allProcesses()) {
+    const environment = await environmentOf(pid, buffer).catch(() => undefined)
     const value = environment?.split('\0').find((entry) => entry.startsWith(prefix))
-    if (value !== undefined && isNeeded(value.slice(prefix.length))) found.push(Number(name))
+    if (value !== undefined && isNeeded(value.slice(prefix.length))) found.push(pid)
   }
   return found
 }
 
-async function readProc(path: string): Promise<string | undefined> {
-  return readFile(`/proc/${path}`, 'utf8').catch(() => undefined)
+async function* allProcesses(): AsyncGenerator<number> {
+  const names = (await readdir('/proc').catch(() => [])).filter((name) => /^\d+$/.test(name))
+  for (const [index, name] of names.entries()) {
+    if (index % PROCESSES_PER_TURN === 0) await nextTurn()
+    yield Number(name)
+  }
+}
+
+const readInto = promisify(read)
+
+/** Reading a process's memory can wait for a disk, so only the read itself goes through the thread pool. */
+async function environmentOf(pid: number, buffer: Buffer): Promise<string> {
+  const fd = openSync(`/proc/${pid}/environ`, 'r')
+  try {
+    const parts: Buffer[] = []
+    for (;;) {
+      const { bytesRead } = await readInto(fd, buffer, 0, buffer.length, null)
+      parts.push(Buffer.from(buffer.subarray(0, bytesRead)))
+      if (bytesRead < buffer.length) return Buffer.concat(parts).toString()
+    }
+  } finally {
+    closeSync(fd)
+  }
+}
+
+/** Reads a file that the kernel fills from its counters. That takes microseconds, and a tenth of the CPU time of a trip to the thread pool. */
+function readCounters(path: string): string | undefined {
+  try {
+    return readFileSync(`/proc/${path}`, 'utf8')
+  } catch {
+    return undefined
+  }
 }

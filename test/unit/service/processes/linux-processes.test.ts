@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { test } from 'node:test'
-import { familyOf, memoryOf } from '../../../../src/service/processes/linux-processes.ts'
+import { familyOf, memoryOf, processesWith } from '../../../../src/service/processes/linux-processes.ts'
 
 const MIB = 1024 * 1024
 /** Fills 48 MiB, then forks four times: the children share these pages as long as nobody writes to them. */
@@ -25,4 +25,14 @@ test('counts memory shared by forked processes once', { skip: process.platform !
 
 test('reports no usage for exited processes', async () => {
   assert.equal(await memoryOf([2 ** 30]), 0)
+})
+
+test('finds a variable at the end of a large environment', { skip: process.platform !== 'linux' }, async (t) => {
+  const mark = `é-${process.pid}`
+  const env = { FIRST: 'x'.repeat(100_000), P2P_TEST_MARK: mark }
+  const child = spawn('/bin/cat', { env })
+  t.after(() => child.kill())
+  child.stdin.write('.')
+  await once(child.stdout, 'data')
+  assert.deepEqual(await processesWith('P2P_TEST_MARK', (value) => value === mark), [child.pid])
 })

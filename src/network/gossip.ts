@@ -411,8 +411,8 @@ class SwimGossip implements Gossip, Acquaintable, Component {
   #arm(): void {
     if (!this.#isRunning || !this.#swim) return
     const dueMs = this.#swim.nextDueMs
-    // An early tick is harmless, so the timer is replaced only if it would fire too late.
-    if (this.#tickTimer && this.#tickMs <= dueMs) return
+    // An early tick would be harmless, but would wake an idle node for the timeout of every probe that was answered.
+    if (this.#tickTimer && this.#tickMs === dueMs) return
     this.#tickTimer?.cancel()
     this.#tickMs = dueMs
     this.#tickTimer = this.#needs.clock.after(Math.max(0, dueMs - this.#needs.clock.nowMs()), () => {
@@ -439,17 +439,26 @@ class SwimGossip implements Gossip, Acquaintable, Component {
   // ---- Listeners ----
 
   #onChanged({ nodeId, previous }: Extract<SwimOutput, { type: 'changed' }>): void {
-    this.#members = undefined
     const state = this.#swim?.get(nodeId)
+    // A new member may also have evicted another.
+    if (!state || previous === undefined) this.#members = undefined
     if (!state) return
     if (state.status !== previous) this.#swim?.noteSince(nodeId, this.#needs.clock.wallMs())
     const member = this.get(nodeId) as Member
+    this.#replaceListed(member)
     this.#logChange(member, previous)
     this.#notify({ member, previous })
     this.#removeIfRevoked(member)
     if (member.record.role !== 'coordinator' && nodeId !== this.#options.nodeId) return
     this.#seeds.check()
     this.#coordinators.check(nodeId)
+  }
+
+  /** Most changes affect a known member, and need not rebuild and sort the list. */
+  #replaceListed(member: Member): void {
+    const index = this.#members?.findIndex(({ record }) => record.nodeId === member.record.nodeId) ?? -1
+    if (this.#members && index >= 0) this.#members[index] = member
+    else this.#members = undefined
   }
 
   #notify(event: MemberEvent): void {
@@ -488,7 +497,11 @@ class SwimGossip implements Gossip, Acquaintable, Component {
     if (status === 'dead') this.#log.warning('Member is dead', fields)
     else if (status === 'suspect') this.#log.info('Member is suspect', fields)
     else if (status === 'left') this.#log.info('Member left', fields)
-    else this.#log.info(previous === undefined ? 'Member discovered' : 'Member is alive again', fields)
+    else if (previous !== undefined) this.#log.info('Member is alive again', fields)
+    // If every worker logged every other worker, a cluster of n nodes would start with n * n lines.
+    else if (record.role === 'worker' && this.#own.current.role === 'worker')
+      this.#log.debug('Member discovered', fields)
+    else this.#log.info('Member discovered', fields)
   }
 
   #isOneOfSeveralCoordinators(nodeId: NodeId): boolean {

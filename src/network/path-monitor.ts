@@ -24,6 +24,8 @@ const CHECK_INTERVAL_MS = 2_000
 const RETRY = { minMs: 5_000, maxMs: 60_000 }
 /** How long a successful test of the reverse direction stays valid. */
 const CONFIRMED_MS = 600_000
+/** Each test of the reverse direction costs a handshake, so the time between tests grows with the cluster, and their total rate does not. */
+const TEST_MS_PER_MEMBER = 500
 /** Maximum number of concurrent dials. */
 const DIALS_MAX = 4
 /** Every member receives each update of a gossip record, so the minimum time between updates grows with the cluster. */
@@ -51,6 +53,7 @@ class PathMonitor extends PeriodicDialler {
   #watched = new Map<NodeId, WatchedPath>()
   #published: PeerPath[] = []
   #publishedMs = Number.NEGATIVE_INFINITY
+  #testedMs = Number.NEGATIVE_INFINITY
 
   constructor(needs: PathMonitorNeeds) {
     super(needs.clock, CHECK_INTERVAL_MS)
@@ -82,7 +85,7 @@ class PathMonitor extends PeriodicDialler {
       if (channel?.relay !== undefined) paths.push({ nodeId, state, relay: channel.relay })
       else if (watched.failures > 0) paths.push({ nodeId, state })
     }
-    this.#dialDue(clock.nowMs())
+    this.#dialDue(clock.nowMs(), members.length)
     this.#publish(paths, members.length)
   }
 
@@ -93,10 +96,12 @@ class PathMonitor extends PeriodicDialler {
     return channel.dialled ? undefined : 'inbound'
   }
 
-  #dialDue(nowMs: number): void {
+  #dialDue(nowMs: number, memberCount: number): void {
     const due = [...this.#watched].filter(([, { dueMs }]) => dueMs <= nowMs).sort(([, a], [, b]) => a.dueMs - b.dueMs)
     // Half of all channels in a healthy cluster are inbound, so these tests are spread out.
-    const firstInbound = due.find(([, { state }]) => state === 'inbound')
+    const mayTest = nowMs - this.#testedMs >= memberCount * TEST_MS_PER_MEMBER
+    const firstInbound = due.find(([, { state, failures }]) => state === 'inbound' && (mayTest || failures > 0))
+    if (firstInbound?.[1].failures === 0) this.#testedMs = nowMs
     const chosen = due.filter((entry) => entry[1].state !== 'inbound' || entry === firstInbound)
     for (const [nodeId, watched] of chosen.slice(0, DIALS_MAX - this.dialCount)) {
       this.inBackground((signal) => this.#dial(nodeId, watched, signal))

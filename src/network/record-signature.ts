@@ -33,6 +33,8 @@ const CHAIN_LENGTH_MAX = 4
 const CLOCK_TOLERANCE_MS = 5 * 60_000
 /** Maximum number of cached chains: one per possible member. */
 const CHAINS_MAX = 4_096
+/** Maximum number of cached CA certificates. A cluster has two, and a few more during a rotation. */
+const ISSUERS_MAX = 32
 
 interface CheckedChain {
   identity: NodeIdentity
@@ -74,6 +76,7 @@ export function createRecordVerifier(needs: RecordVerifierNeeds): CachingVerifie
   const longest = new LRUCache<NodeId, CheckedChain>(BOUNDS)
   let trustPem = ''
   let trustId = ''
+  const issuers = new Issuers()
   const isRevoked = ({ serials }: CheckedChain, from = 0): boolean =>
     serials.slice(from).some((serial) => revocations.isRevoked(serial))
   return {
@@ -85,7 +88,7 @@ export function createRecordVerifier(needs: RecordVerifierNeeds): CachingVerifie
       }
       trustPem = current
       const id = trustId + hash('sha256', certificateChainPem, 'base64')
-      const chain = chains.get(id) ?? checkChain(certificateChainPem, trustPem)
+      const chain = chains.get(id) ?? checkChain(certificateChainPem, trustPem, issuers)
       if (!chain) return undefined
       chains.set(id, chain)
       const wallMs = clock.wallMs()
@@ -111,10 +114,36 @@ function digestFor(key: KeyObject): 'sha256' | null {
   return key.asymmetricKeyType === 'ed25519' || key.asymmetricKeyType === 'ed448' ? null : 'sha256'
 }
 
+/** All nodes share a few CA certificates, so each is parsed once, and its signature is verified once. */
+class Issuers {
+  readonly #parsed = new LRUCache<string, X509Certificate>({ max: ISSUERS_MAX })
+  readonly #signers = new WeakMap<X509Certificate, X509Certificate>()
+
+  parse(pem: string): X509Certificate[] | undefined {
+    const blocks = pem.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? []
+    try {
+      return blocks.slice(0, CHAIN_LENGTH_MAX * 2).map((block) => {
+        const certificate = this.#parsed.get(block) ?? new X509Certificate(block)
+        if (certificate.ca) this.#parsed.set(block, certificate)
+        return certificate
+      })
+    } catch {
+      return undefined
+    }
+  }
+
+  isIssuedBy(certificate: X509Certificate, issuer: X509Certificate): boolean {
+    if (this.#signers.get(certificate) === issuer) return true
+    const isIssued = issuer.ca && certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey)
+    if (isIssued) this.#signers.set(certificate, issuer)
+    return isIssued
+  }
+}
+
 /** Follows the chain from the leaf to a trust anchor (RFC 5280 section 6.1, the parts that apply to our CA). */
-function checkChain(certificateChainPem: string, trustPem: string): CheckedChain | undefined {
-  const chain = parseCertificates(certificateChainPem)
-  const anchors = parseCertificates(trustPem)
+function checkChain(certificateChainPem: string, trustPem: string, issuers: Issuers): CheckedChain | undefined {
+  const chain = issuers.parse(certificateChainPem)
+  const anchors = issuers.parse(trustPem)
   const [leaf] = chain ?? []
   if (!chain || !anchors || !leaf || leaf.ca || chain.length > CHAIN_LENGTH_MAX) return undefined
   const identity = identityOf(leaf)
@@ -122,13 +151,13 @@ function checkChain(certificateChainPem: string, trustPem: string): CheckedChain
   const path: X509Certificate[] = []
   for (const [index, certificate] of chain.entries()) {
     path.push(certificate)
-    const anchor = anchors.find((candidate) => isIssuedBy(certificate, candidate))
+    const anchor = anchors.find((candidate) => issuers.isIssuedBy(certificate, candidate))
     if (anchor) {
       path.push(anchor)
       return describe(path, identity, leaf)
     }
     const issuer = chain[index + 1]
-    if (!issuer || !isIssuedBy(certificate, issuer)) return undefined
+    if (!issuer || !issuers.isIssuedBy(certificate, issuer)) return undefined
   }
   return undefined
 }
@@ -141,10 +170,6 @@ function describe(path: readonly X509Certificate[], identity: NodeIdentity, leaf
     notBeforeMs: Math.max(...path.map((certificate) => certificate.validFromDate.getTime())),
     notAfterMs: Math.min(...path.map((certificate) => certificate.validToDate.getTime())),
   }
-}
-
-function isIssuedBy(certificate: X509Certificate, issuer: X509Certificate): boolean {
-  return issuer.ca && certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey)
 }
 
 /** Returns the certificate's SPIFFE ID, or undefined unless it has exactly one URI SAN (SPIFFE X.509-SVID section 2). */
@@ -160,13 +185,4 @@ function identityOf(certificate: X509Certificate): NodeIdentity | undefined {
 function alternativeNames(text: string): [string, string][] {
   const entries = text.matchAll(/([A-Za-z ]+):("(?:[^"\\]|\\.)*"|[^,]*)(?:, |$)/gy)
   return [...entries].map((entry) => [entry[1] as string, entry[2] as string])
-}
-
-function parseCertificates(pem: string): X509Certificate[] | undefined {
-  const blocks = pem.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? []
-  try {
-    return blocks.slice(0, CHAIN_LENGTH_MAX * 2).map((block) => new X509Certificate(block))
-  } catch {
-    return undefined
-  }
 }

@@ -53,7 +53,9 @@ export function createKnownPeers({ store, membership, peers, log }: KnownPeersNe
       saved = (await getJson<KnownPeer[]>(store, KEY)) ?? []
       // Failures are ignored: gossip keeps dialling the coordinators, and the other nodes dial too.
       dialling = Promise.allSettled(saved.map((peer) => peers.open(peer, stopped.signal)))
-      unsubscribe = membership.onChange(scheduleWrite)
+      unsubscribe = membership.onChange(({ member: { record } }) => {
+        if (saved.length < SAVED_MAX || saved.some(({ nodeId }) => nodeId === record.nodeId)) scheduleWrite()
+      })
     },
     async stop() {
       unsubscribe?.()

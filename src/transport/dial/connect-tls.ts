@@ -4,7 +4,10 @@ import { messageOf, TransportError } from '../../base/errors.ts'
 import { parseHostPort } from '../host-port.ts'
 
 /** The TLS options that differ between verified and unverified connections. */
-export type TlsOptions = Pick<ConnectionOptions, 'ca' | 'cert' | 'key' | 'minVersion' | 'rejectUnauthorized'> & {
+export type TlsOptions = Pick<
+  ConnectionOptions,
+  'ca' | 'cert' | 'key' | 'minVersion' | 'secureContext' | 'rejectUnauthorized'
+> & {
   /** Protocols to offer through ALPN. Default: `h2`. */
   protocols?: readonly string[]
   /** Server name for SNI. Default: the hostname in the address. */

@@ -1,7 +1,7 @@
 import type { X509Certificate } from 'node:crypto'
 import type { Duplex } from 'node:stream'
-import type { TLSSocket } from 'node:tls'
-import type { Credentials, RevocationList } from '../../base/credentials.ts'
+import { createSecureContext, type SecureContext, type TLSSocket } from 'node:tls'
+import type { Credentials, RevocationList, TlsMaterial } from '../../base/credentials.ts'
 import { TransportError } from '../../base/errors.ts'
 import { formatSpiffeId, type NodeId, type NodeIdentity } from '../../base/identity.ts'
 import type { PeerChannel } from '../../base/peer.ts'
@@ -53,18 +53,10 @@ export async function connectToPeer(
   protocols: readonly string[],
   stream?: Duplex,
 ): Promise<PeerConnection> {
-  const { certificateChainPem, keyPem, trustPem } = trust.credentials.current()
+  const material = trust.credentials.current()
   const socket = await connectTls(
     address,
-    {
-      cert: certificateChainPem,
-      key: keyPem,
-      ca: trustPem,
-      minVersion: 'TLSv1.3',
-      rejectUnauthorized: true,
-      protocols,
-      stream,
-    },
+    { secureContext: contextOf(material), rejectUnauthorized: true, protocols, stream },
     signal,
   )
   const certificate = socket.getPeerX509Certificate() as X509Certificate
@@ -76,13 +68,23 @@ export async function connectToPeer(
   if (rejection === undefined) {
     const remoteAddress = plainAddress(socket.remoteAddress)
     const notAfterMs = certificate.validToDate.getTime()
-    const verified = { issuer: certificate.issuerCertificate, notAfterMs, verifiedUnder: trustPem }
+    const verified = { issuer: certificate.issuerCertificate, notAfterMs, verifiedUnder: material.trustPem }
     const remotePort = socket.remotePort ?? 0
     return { socket, peer: peer as NodeIdentity, serial, ...verified, address, remoteAddress, remotePort }
   }
   socket.destroy()
   const message = `Cannot verify the node at ${address}: ${rejection}.`
   throw new TransportError('P2P_TRANSPORT_IDENTITY_MISMATCH', message, { address, expected: expected.nodeId })
+}
+
+/** Parsing the key and the certificates costs about as much as a handshake, so all dials with the same material share one context. */
+const contexts = new WeakMap<TlsMaterial, SecureContext>()
+
+function contextOf(material: TlsMaterial): SecureContext {
+  const { certificateChainPem: cert, keyPem: key, trustPem: ca } = material
+  const context = contexts.get(material) ?? createSecureContext({ cert, key, ca, minVersion: 'TLSv1.3' })
+  contexts.set(material, context)
+  return context
 }
 
 function identityMismatch(peer: NodeIdentity | undefined, expected: ExpectedPeer): string | undefined {

@@ -369,3 +369,30 @@ test('stops reporting a seed that its coordinator has left, but keeps one that s
   assert.deepEqual(gossip.targetOf('a')?.addresses, ['172.31.0.11:8001', 'a:8001'])
   assert.deepEqual(await moveTo('a:8001'), ['a:8001'])
 })
+
+test('an idle node wakes about once per probe, and not for the timeout of an answered probe', async (t) => {
+  const world = new World()
+  await world.pair()
+  await world.clock.run(120_000)
+  const after = world.clock.after.bind(world.clock)
+  let fired = 0
+  t.mock.method(world.clock, 'after', (delayMs: number, fn: () => void) =>
+    after(delayMs, () => {
+      // Shorter timers deliver frames in the simulated network.
+      if (delayMs >= 100) fired++
+      fn()
+    }),
+  )
+  await world.clock.run(100_000)
+  assert.ok(fired >= 180 && fired <= 240, `${fired} timers fired on two nodes in 100 s`)
+})
+
+test('logs each new worker once in the whole cluster', async () => {
+  const world = new World()
+  const nodes = [await world.node('a', { role: 'coordinator' })]
+  for (const nodeId of 'bcde') nodes.push(await world.node(nodeId, { seeds: ['a:8001'] }))
+  await world.until(() => nodes.every(({ gossip }) => gossip.members().length === nodes.length))
+  const loggers = world.lines.filter((line) => line.endsWith('Member discovered')).map((line) => line[0])
+  // Each worker logs only the coordinator.
+  assert.equal(loggers.sort().join(''), 'aaaabcde')
+})

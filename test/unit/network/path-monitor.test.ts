@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
+import { silentLogger } from '../../../src/base/log.ts'
 import type { Member, MemberStatus } from '../../../src/base/member.ts'
 import type { PeerPath } from '../../../src/base/peer-paths.ts'
 import { createPathMonitor } from '../../../src/network/index.ts'
@@ -79,3 +81,29 @@ test('does not reopen a relayed channel that was released, and keeps reporting i
   for (let check = 0; check < 10; check++) await watched.reports([{ nodeId: 'b', state: 'relayed', relay: 'relay' }])
   assert.equal(open.mock.callCount(), 0)
 })
+
+for (const size of [4, 200]) {
+  test(`tests the reverse direction of only three inbound channels in five minutes, among ${size} nodes`, async (t) => {
+    const clock = new ManualClock()
+    const members = Array.from(
+      { length: size },
+      (_, index) => ({ status: 'alive', record: { nodeId: `n${index}`, addresses: [] } }) as unknown as Member,
+    )
+    const direct = t.mock.fn(async () => ({ socket: { destroy: () => {} } }))
+    const peers = { get: () => ({ dialled: false }), paths: { direct } } as unknown as TestNode['peers']
+    const gossip = {
+      self: () => members[0] as Member,
+      members: () => members,
+      targetOf: () => undefined,
+      update: () => {},
+    }
+    const component = createPathMonitor({ peers, gossip, clock, random: systemRandom, log: silentLogger })
+    await component.start(NEVER)
+    t.after(() => component.stop())
+    for (let check = 0; check < 150; check++) {
+      clock.advance(2_000)
+      await setImmediate()
+    }
+    assert.equal(direct.mock.callCount(), 3)
+  })
+}

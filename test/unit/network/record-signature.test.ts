@@ -156,3 +156,15 @@ test('reports the latest expiry among the unrevoked certificates of a signer', a
   revoked.push(new X509Certificate(long.chain).serialNumber.toLowerCase())
   assert.equal(check.certifiedUntil('a'), 0)
 })
+
+test('verifies one certificate for each new signer, because the CA is verified once', async (t) => {
+  const signers = await Promise.all(['a', 'b', 'c', 'd'].map((nodeId) => signed(nodeId)))
+  const verify = t.mock.method(X509Certificate.prototype, 'verify')
+  const check = verifier()
+  const counts = signers.map(({ signature, chain }) => {
+    verify.mock.resetCalls()
+    assert.ok(check.verify(bytes, signature, chain))
+    return verify.mock.callCount()
+  })
+  assert.deepEqual(counts, [2, 1, 1, 1])
+})

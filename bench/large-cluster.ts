@@ -2,7 +2,7 @@
  * Runs a coordinator and many workers as real `p2p` processes on loopback. Measures joining, the idle cluster, a deploy to every node, its
  * update, and the commands and requests that list every node. Needs Linux, a build, and about 60 MB of memory per node.
  *   node --conditions=source bench/large-cluster.ts [--nodes 10] [--settle-seconds 45] [--idle-seconds 20] [--command PATH]
- *     [--worker-nice 0]           lowers the workers' priority, so that the coordinator gets more than one node's share of the cores
+ *     [--grow-to 200]             then adds workers to the running cluster, and measures it again; all workers get a lower priority
  *     [--screenshots DIRECTORY]   saves the dashboard's node and service pages; needs Chromium
  *     [--profiles DIRECTORY]      saves a profile of the nodes in each phase, for `perf report`; this slows them down
  *     [--logs DIRECTORY]          saves the logs of all nodes
@@ -10,6 +10,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { setPriority } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -39,8 +40,10 @@ import {
 } from './real-cluster/process-usage.ts'
 import { spread } from './support/spread.ts'
 
-/** Starting a node takes about a second of CPU time, so more at once would only compete for the cores. */
-const STARTS_AT_ONCE = 4
+/** Starting a node takes over a second of CPU time, so many more at once would run into timeouts. */
+const STARTS_AT_ONCE = 10
+/** If workers fill the cores, the coordinator and the commands need more than one worker's share. Normally they have their own machines. */
+const WORKER_NICENESS = 10
 const ROUNDS = 3
 const SERVICE = 'sleep'
 /** Sleeps, and writes a line on each SIGUSR1. */
@@ -59,12 +62,18 @@ const { values: options } = parseArgs({
     'settle-seconds': { type: 'string', default: '45' },
     'idle-seconds': { type: 'string', default: '20' },
     command: { type: 'string', default: P2P },
-    'worker-nice': { type: 'string', default: '0' },
+    'grow-to': { type: 'string' },
     screenshots: { type: 'string' },
     logs: { type: 'string' },
     profiles: { type: 'string' },
   },
 })
+
+interface LogLine {
+  node_id: string
+  message: string
+  timestamp: string
+}
 
 const interrupted = new AbortController()
 const { signal } = interrupted
@@ -72,7 +81,8 @@ for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(name, () => inter
 
 class LargeCluster {
   readonly #cleanup: Cleanup
-  readonly #size: number
+  #size: number
+  #workerNiceness = 0
   readonly #home: Home
   /** The coordinator comes first. */
   readonly #nodes: NodeProcess[] = []
@@ -87,16 +97,44 @@ class LargeCluster {
 
   async measure(): Promise<void> {
     console.log(`\n${this.#size} nodes; values per worker are the median (least–most)`)
-    await this.#timed('join', () => this.#join())
+    await this.#timed('join', () => this.#startCoordinator().then(() => this.#addWorkers()))
     await this.#p2p('login', '--credential-file', this.#operatorFile)
-    await pause(Number(options['settle-seconds']) * 1_000, undefined, { signal })
-    await this.#profiled('idle', () => this.#idle())
+    await this.#idle()
     await this.#timed('deploy', () => this.#deploy('1.0.0'))
     await this.#timed('update', () => this.#deploy('1.0.1'))
+    await this.#measureRequests()
+    this.#reportFalseAlarms()
+  }
+
+  /** New workers start the service as they join, so it is running while the cluster is idle. */
+  async growTo(size: number): Promise<void> {
+    console.log(`\ngrowing to ${size} nodes`)
+    this.#size = size
+    this.#workerNiceness = WORKER_NICENESS
+    for (const { pid } of this.#nodes.slice(1)) setPriority(pid, WORKER_NICENESS)
+    await this.#timed('join', async () => {
+      await this.#addWorkers()
+      await eventually(
+        () => this.#healthyCount(),
+        (count) => count === size,
+      )
+    })
+    await this.#idle()
+    await this.#measureRequests()
+    this.#reportFalseAlarms()
+    await this.#timed('update', () => this.#deploy('1.0.2'))
+    this.#reportFalseAlarms()
+  }
+
+  async #measureRequests(): Promise<void> {
     await repeated('p2p nodes', () => this.#p2p('nodes'))
     await this.#followLogs()
     for (const path of DASHBOARD_REQUESTS) await repeated(`GET ${path}`, () => getJson(this.#api, path))
-    if (options.screenshots !== undefined) await this.#screenshots(options.screenshots)
+    const isLargest = this.#size >= Number(options['grow-to'] ?? 0)
+    if (options.screenshots !== undefined && isLargest) await this.#screenshots(options.screenshots)
+  }
+
+  #reportFalseAlarms(): void {
     const named = (line: RegExp): number =>
       new Set(this.#nodes.flatMap((node) => [...node.output().matchAll(line)].map(([, name]) => name))).size
     const [suspect, dead] = [/Member is suspect node=(\S+)/g, /Member is dead node=(\S+)/g].map(named)
@@ -111,16 +149,19 @@ class LargeCluster {
     writeFileSync(join(options.logs, `${this.#size}.log`), logs)
   }
 
-  async #join(): Promise<void> {
+  async #startCoordinator(): Promise<void> {
     const port = await freePort()
     const { url, operatorFile } = await this.#start('c1', { port, coordinator_mode: true }).ready()
     this.#operatorFile = operatorFile as string
     this.#api = { ...(await signIn(url, this.#operatorFile)), url }
-    let started = 1
+  }
+
+  async #addWorkers(): Promise<void> {
+    const coordinator = new URL(this.#api.url).host
     const startWorkers = async (): Promise<void> => {
-      while (started < this.#size) {
-        const name = `w${started++}`
-        await this.#start(name, { port: 0, coordinator_addresses: [`127.0.0.1:${port}`] }).ready()
+      while (this.#nodes.length < this.#size) {
+        const name = `w${this.#nodes.length}`
+        await this.#start(name, { port: 0, coordinator_addresses: [coordinator] }).ready()
       }
     }
     await Promise.all(Array.from({ length: STARTS_AT_ONCE }, startWorkers))
@@ -136,13 +177,18 @@ class LargeCluster {
     const file = this.#home.config(name, { bind_address: '127.0.0.1', rate_limit_enabled: false, ...config })
     const env: Record<string, string> =
       options.profiles === undefined ? {} : { NODE_OPTIONS: '--perf-basic-prof-only-functions' }
-    const prefix = config['coordinator_mode'] ? [] : ['nice', '-n', options['worker-nice']]
+    const prefix = config['coordinator_mode'] ? [] : ['nice', '-n', String(this.#workerNiceness)]
     const node = startNode(this.#cleanup, file, { command: options.command, env, prefix, cwd: this.#home.directory })
     this.#nodes.push(node)
     return node
   }
 
   async #idle(): Promise<void> {
+    await pause(Number(options['settle-seconds']) * 1_000, undefined, { signal })
+    await this.#profiled('idle', () => this.#measureIdle())
+  }
+
+  async #measureIdle(): Promise<void> {
     const pids = this.#nodes.map(({ pid }) => pid)
     const seconds = Number(options['idle-seconds'])
     const before = pids.map(threadUsage)
@@ -165,8 +211,12 @@ class LargeCluster {
     writeFileSync(join(folder, 'run'), PROGRAM, { mode: 0o755 })
     writeFileSync(join(folder, 'manifest.json'), JSON.stringify({ name: SERVICE, version, exec: { command: './run' } }))
     await this.#p2p('deploy', SERVICE, '--every')
-    const { healthy } = await getJson<{ healthy: number }>(this.#api, `/api/deployments/${SERVICE}`)
+    const healthy = await this.#healthyCount()
     if (healthy !== this.#size) throw new Error(`Only ${healthy} of ${this.#size} instances are healthy`)
+  }
+
+  async #healthyCount(): Promise<number> {
+    return (await getJson<{ healthy: number }>(this.#api, `/api/deployments/${SERVICE}`)).healthy
   }
 
   /** Measures the time until `p2p logs -f` has shown a stored line of every node, and then a new line of every node. */
@@ -174,12 +224,13 @@ class LargeCluster {
     const marked = await processesWith(MARK_VARIABLE, (mark) => mark.startsWith(`${this.#home.directory}/`))
     const shells = marked.filter((pid) => readFileSync(`/proc/${pid}/comm`, 'utf8') === 'run\n')
     let startedMs = performance.now()
+    const openedMs = Date.now()
     const follower = this.#spawn('logs', '-f', SERVICE, '-o', 'json', '--limit', String(this.#size * 20))
     const stored = new Set<string>()
     const live = new Set<string>()
     for await (const text of createInterface({ input: follower.stdout })) {
-      const { node_id: nodeId, message } = JSON.parse(text) as { node_id: string; message: string }
-      if (message === 'signalled' && live.add(nodeId).size === this.#size) break
+      const { node_id: nodeId, message, timestamp } = JSON.parse(text) as LogLine
+      if (message === 'signalled' && Date.parse(timestamp) >= openedMs && live.add(nodeId).size === this.#size) break
       if (stored.has(nodeId) || stored.add(nodeId).size < this.#size) continue
       console.log(`p2p logs -f, a stored line of every node: ${(performance.now() - startedMs).toFixed(0)} ms`)
       startedMs = performance.now()
@@ -273,6 +324,11 @@ async function repeated(name: string, work: () => Promise<unknown>): Promise<voi
 for (const size of options.nodes.split(',').map(Number)) {
   await withCleanup(async (cleanup) => {
     const cluster = new LargeCluster(cleanup, size)
-    await untilAborted(cluster.measure(), signal).finally(() => cluster.kill())
+    try {
+      await untilAborted(cluster.measure(), signal)
+      if (options['grow-to'] !== undefined) await untilAborted(cluster.growTo(Number(options['grow-to'])), signal)
+    } finally {
+      cluster.kill()
+    }
   })
 }

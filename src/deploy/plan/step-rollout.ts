@@ -5,6 +5,10 @@ import { type Health, healthOf, healthyCount, mayRetry, restartCount } from './i
 import { isReleasing, releaseDueMs, type ReleaseInput, releaseText, stepRelease } from './release.ts'
 import { type Rollout, type RolloutNode, waitingNode } from './rollout.ts'
 
+/** Maximum number of nodes that fetch the bundle of a first deployment at the same time. */
+const FIRST_FETCHES_MAX = 12
+/** A slow or stuck download stops holding up other nodes after this long. */
+const FETCH_SLOT_MS = 10_000
 /** Maximum time for a node to accept its plan and fetch the artifact without any progress. */
 const FETCH_MS_MAX = 15 * 60_000
 /** Maximum time that a rollout waits for the service's dependencies. */
@@ -108,7 +112,8 @@ class Step {
       if (this.#input.problems.length > 0) rollout.reason = this.#input.problems.join(' ')
       return
     }
-    if (this.#isAtOnce) {
+    if (rollout.from === undefined && update.kind !== 'all-at-once') this.#assignFirst()
+    else if (this.#isAtOnce) {
       for (const node of rollout.nodes) if (!this.#isNew(node)) this.#assign(node, rollout.to)
     } else {
       this.#assignNextBatch()
@@ -237,6 +242,15 @@ class Step {
     if (health.kind === 'good' || health.reason === undefined) delete node.reason
     else node.reason = health.reason
     return health
+  }
+
+  /** A first deployment waits for no instance, but limits the downloads. Later nodes then get the bundle from earlier ones. */
+  #assignFirst(): void {
+    const { nodes, to } = this.#rollout
+    let slots = FIRST_FETCHES_MAX - nodes.filter(holdsFetchSlot).length
+    for (const node of nodes) {
+      if (!this.#isNew(node) && (!this.#input.isUp(node.nodeId) || slots-- > 0)) this.#assign(node, to)
+    }
   }
 
   #assignNextBatch(): void {
@@ -384,6 +398,8 @@ class Step {
     if (state !== 'running') return undefined
     const dueMs = heldMs === undefined ? [] : [this.#heldMsMax() - heldMs]
     if (heldMs === undefined && isReleasing(release)) dueMs.push(releaseDueMs(release))
+    if (this.#rollout.from === undefined && nodes.some((node) => node.state === 'waiting'))
+      dueMs.push(...nodes.filter(holdsFetchSlot).map(({ fetchingMs }) => FETCH_SLOT_MS - fetchingMs))
     for (const node of nodes) {
       if (node.isAway || (!node.isTouched && node.pendingMs === 0)) continue
       if (node.state === 'watching') dueMs.push(this.#healthyMs() - node.healthyForMs)
@@ -400,4 +416,8 @@ function seconds(ms: number): string {
 
 function reasonSuffix(reason: string | undefined): string {
   return reason === undefined ? '' : `: ${reason}`
+}
+
+function holdsFetchSlot({ state, isAway, fetchingMs }: RolloutNode): boolean {
+  return state === 'fetching' && !isAway && fetchingMs < FETCH_SLOT_MS
 }

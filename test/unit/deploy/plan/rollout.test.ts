@@ -9,7 +9,7 @@ const CANARY = { kind: 'canary', nodes: 1, watchMs: 60_000, batch: 2 } as const
 
 /** Creates a cluster where generation 1 runs on every node. */
 function running(count: number, fields: Partial<Deployment> = {}): Cluster {
-  const cluster = new Cluster(nodes(count), deployment({ count, ...fields })).run(8)
+  const cluster = new Cluster(nodes(count), deployment({ count, ...fields })).run(8 + Math.floor(count / 12))
   assert.equal(cluster.plan.rollout.state, 'succeeded')
   return cluster
 }
@@ -32,6 +32,20 @@ test('starts a first deployment on all nodes at once and succeeds after the heal
   cluster.run(1)
   assert.equal(cluster.plan.rollout.state, 'succeeded')
   assert.equal(cluster.plan.rollout.endedAtMs, cluster.wallMs)
+})
+
+test('lets twelve nodes at a time fetch a first deployment, and does not wait for their instances', () => {
+  const cluster = new Cluster(nodes(30), deployment({ count: 30 }))
+  cluster.behaviour.set('*/1', 'slow')
+  assert.deepEqual([most(cluster, 1), most(cluster.run(1), 1), most(cluster.run(1), 1)], [12, 24, 30])
+})
+
+test('lets further nodes fetch a first deployment when the downloads take over ten seconds', () => {
+  const cluster = new Cluster(nodes(30), deployment({ count: 30 }))
+  cluster.behaviour.set('*/1', 'no-artifact')
+  assert.equal(most(cluster.run(9), 1), 12)
+  assert.equal(cluster.nextMs, 1_000)
+  assert.equal(most(cluster.run(1), 1), 24)
 })
 
 test('fails a first deployment that crashes and keeps it stopped', () => {

@@ -248,6 +248,28 @@ test('a node in a large cluster keeps a bounded number of channels and rarely di
   assert.ok(dialsPerNodeAndSecond < 0.01, `${dialsPerNodeAndSecond} dials per node per second`)
 })
 
+test('a long series of routine changes costs each node few frames, and delays no other change', async () => {
+  const cluster = await running({ nodes: 40, seed: 99 })
+  const service = { description: '', health: 'healthy' as const, methods: [] }
+  const framesSent = () => cluster.nodeIds.reduce((sum, nodeId) => sum + cluster.gossip(nodeId).stats().framesSent, 0)
+  const rollOut = async (version: string): Promise<void> => {
+    for (const nodeId of cluster.nodeIds.slice(1)) {
+      cluster.gossip(nodeId).update({ services: [{ ...service, name: 'everywhere', version }] })
+      await cluster.run(250)
+    }
+  }
+  for (const version of ['1', '2']) await rollOut(version)
+  const before = framesSent()
+  await rollOut('3')
+  const perNodeAndSecond = (framesSent() - before) / 40 / 9.75
+  // Most of these pull a record or deliver one. Rumours at full speed would add another 15.
+  assert.ok(perNodeAndSecond < 13, `${perNodeAndSecond} frames per node and second`)
+  cluster.gossip('n1').update({ services: [{ ...service, name: 'rare', version: '1' }] })
+  const isKnownTo = (nodeId: string) => cluster.gossip(nodeId).get('n1')?.record.services[0]?.name === 'rare'
+  await cluster.runUntil('the rare service known everywhere', () => cluster.nodeIds.every(isKnownTo), 1_000)
+  await converged(cluster, 10_000)
+})
+
 test('pausing all nodes but one causes no false accusations', async () => {
   const cluster = await running({ nodes: 5, seed: 94 })
   const stopped = ['n1', 'n2', 'n3', 'n4']

@@ -5,6 +5,7 @@ interface Broadcast {
   rumour: Rumour
   bytes: number
   transmits: number
+  isUrgent: boolean
   /** Increases with each rumour. Among rumours with equal transmit counts, the newest is sent first. */
   id: number
 }
@@ -39,9 +40,17 @@ export class BroadcastQueue {
     return this.#dropped
   }
 
-  /** @param bytes the rumour's encoded size */
-  enqueue(rumour: Rumour, bytes: number): void {
-    this.#broadcasts.set(rumour.nodeId, { rumour, bytes, transmits: 0, id: this.#nextId++ })
+  get hasUrgent(): boolean {
+    return this.#broadcasts.values().some(({ isUrgent }) => isUrgent)
+  }
+
+  /**
+   * @param bytes the rumour's encoded size
+   * @param isRoutine whether the rumour may be delayed. It may not if it replaces an urgent one, whose news it carries too.
+   */
+  enqueue(rumour: Rumour, bytes: number, isRoutine = false): void {
+    const isUrgent = !isRoutine || this.#broadcasts.get(rumour.nodeId)?.isUrgent === true
+    this.#broadcasts.set(rumour.nodeId, { rumour, bytes, isUrgent, transmits: 0, id: this.#nextId++ })
     this.#sorted = undefined
     if (this.#broadcasts.size <= this.#rumoursMax) return
     const last = this.#order().pop()

@@ -6,6 +6,7 @@ import { type Claim, isGone, type MemberState, type Members, outranks } from './
 import type { Alive, DeadMessage, DigestEntry, Rumour, SignedRecord, Suspect } from './message.ts'
 import type { SwimOutput } from './output.ts'
 import type { SwimProfile } from './profile.ts'
+import { isRoutine } from './routine-change.ts'
 import { Suspicion, suspicionTimes } from './suspicion.ts'
 
 export type ClaimOutput =
@@ -153,15 +154,16 @@ export class Claims {
     // A suspicion needs a timer, so add the member as alive. The suspicion is applied afterwards.
     if (!this.#members.add(signed, { incarnation, status: status === 'suspect' ? 'alive' : status })) return false
     const { nodeId } = signed.record
-    this.#broadcastIfAlive(nodeId)
+    this.#broadcastIfAlive(nodeId, isRoutine(this.#members, signed.record))
     this.#emit({ type: 'changed', nodeId, previous: undefined })
     return true
   }
 
   setRecord(nodeId: NodeId, signed: SignedRecord): void {
     this.#unwitnessed.delete(nodeId)
+    const mayWait = isRoutine(this.#members, signed.record, this.#members.get(nodeId)?.record)
     this.#members.change(nodeId, { signed })
-    this.#broadcastIfAlive(nodeId)
+    this.#broadcastIfAlive(nodeId, mayWait)
     this.#emit({ type: 'changed', nodeId, previous: this.#members.get(nodeId)?.status })
   }
 
@@ -226,7 +228,7 @@ export class Claims {
     this.#members.change(this.#selfId, { incarnation: Math.max(self.incarnation, claimedIncarnation) + 1 })
     this.#refutations++
     this.#awareness.applyDelta(1)
-    this.#broadcastIfAlive(this.#selfId)
+    this.#broadcastIfAlive(this.#selfId, false)
     this.#emit({ type: 'changed', nodeId: this.#selfId, previous: self.status })
   }
 
@@ -239,9 +241,9 @@ export class Claims {
    * Broadcasts a member's new gossip record only if the member is live. The records of dead and departed members spread through the state
    * exchange instead.
    */
-  #broadcastIfAlive(nodeId: NodeId): void {
+  #broadcastIfAlive(nodeId: NodeId, mayWait: boolean): void {
     const member = this.#members.get(nodeId)
-    if (member && !isGone(member.status)) this.#broadcast(this.#aliveRumour(member))
+    if (member && !isGone(member.status)) this.#broadcast(this.#aliveRumour(member), mayWait)
   }
 
   #rumourOf(member: MemberState): Rumour {
@@ -262,7 +264,7 @@ export class Claims {
     return { type: 'alive', nodeId, incarnation, recordVersion: record.recordVersion }
   }
 
-  #broadcast(rumour: Rumour): void {
-    this.#queue.enqueue(rumour, encodeMessage(rumour).length)
+  #broadcast(rumour: Rumour, mayWait = false): void {
+    this.#queue.enqueue(rumour, encodeMessage(rumour).length, mayWait)
   }
 }

@@ -27,6 +27,11 @@ export interface SwimProfile {
   /** Number of members that queued rumours are sent to in each gossip interval. */
   gossipNodes: number
   /**
+   * In clusters of more than `membersMin`, a node sends at most `burst` frames of routine rumours at full speed, and then one per `intervalMs`.
+   * A long rollout would otherwise keep every node gossiping at its highest rate. memberlist has no such limit.
+   */
+  routineFrames: { membersMin: number; burst: number; intervalMs: number }
+  /**
    * A suspicion is shortened once this many members have received "connection refused" from the suspect. A refused connection is strong
    * evidence, since it shows that nothing is listening at the suspect's address.
    */
@@ -56,6 +61,8 @@ export const LAN_PROFILE: SwimProfile = {
   retransmitMult: 4,
   gossipIntervalMs: 200,
   gossipNodes: 3,
+  // A single change takes up to 16 frames, so it is not delayed.
+  routineFrames: { membersMin: 32, burst: 40, intervalMs: 1_000 },
   refusalsForVerdict: 2,
   refusedSuspicionMs: 700,
   redialMs: 250,

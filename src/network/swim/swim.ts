@@ -107,6 +107,8 @@ export class Swim {
   #dueMs: number
   #probeMs: number
   #gossipMs = 0
+  /** When the allowance for routine rumours is full again. */
+  #refilledMs = 0
   #exchangeMs: number
   #rejoinMs: number
   #isLeaving = false
@@ -350,12 +352,11 @@ export class Swim {
       if (nowMs >= this.#exchangeMs) this.#exchangeWithOne()
       if (nowMs >= this.#rejoinMs) this.#rejoinSome()
     }
-    if (this.#queue.size > 0 && nowMs >= this.#gossipMs) this.#gossip()
+    if (nowMs >= this.#gossipDueMs()) this.#gossip()
   }
 
   #computeDue(): number {
-    const gossipMs = this.#queue.size > 0 ? this.#gossipMs : Number.POSITIVE_INFINITY
-    const probingMs = Math.min(this.#probe.nextDueMs, gossipMs)
+    const probingMs = Math.min(this.#probe.nextDueMs, this.#gossipDueMs())
     if (this.#isLeaving) return probingMs
     return Math.min(probingMs, this.#claims.nextDueMs, this.#probeMs, this.#exchangeMs, this.#rejoinMs)
   }
@@ -398,11 +399,26 @@ export class Swim {
     }
   }
 
+  get #isLimited(): boolean {
+    return this.#members.living > this.#profile.routineFrames.membersMin && !this.#queue.hasUrgent
+  }
+
+  #gossipDueMs(): number {
+    if (this.#queue.size === 0) return Number.POSITIVE_INFINITY
+    const { burst, intervalMs } = this.#profile.routineFrames
+    return this.#isLimited ? Math.max(this.#gossipMs, this.#refilledMs - burst * intervalMs) : this.#gossipMs
+  }
+
   #gossip(): void {
-    this.#gossipMs = this.#nowMs + this.#profile.gossipIntervalMs
-    for (const nodeId of this.#choice.peers(this.#profile.gossipNodes)) {
+    const { gossipIntervalMs, gossipNodes, routineFrames } = this.#profile
+    const costMs = this.#isLimited ? routineFrames.intervalMs : 0
+    this.#gossipMs = this.#nowMs + gossipIntervalMs
+    for (const nodeId of this.#choice.peers(gossipNodes)) {
       const rumours = this.#takeRumours()
-      if (rumours.length > 0) this.#send(nodeId, rumours)
+      if (rumours.length === 0) return
+      this.#send(nodeId, rumours)
+      this.#refilledMs = Math.max(this.#refilledMs, this.#nowMs) + costMs
+      if (costMs > 0 && this.#refilledMs - this.#nowMs > routineFrames.burst * costMs) return
     }
   }
 

@@ -21,6 +21,8 @@ export class EngineImages {
   readonly #changes = new SerialQueue()
   /** Names whose load is running or has failed. The containerd image store lists an image before it has unpacked it. */
   readonly #incomplete = new Set<string>()
+  /** Lookups in flight, which instances that start together share. */
+  readonly #lookups = new Map<string, Promise<boolean>>()
 
   constructor(clock: Clock, client: EngineClient, installation: string) {
     this.#clock = clock
@@ -96,7 +98,9 @@ export class EngineImages {
   async #ensure(tag: string, create: (name: string) => Promise<void>): Promise<string> {
     const name = `${this.#repository}:${tag}`
     const isLoaded = async (): Promise<boolean> => (await this.#has(name)) && !this.#incomplete.has(name)
-    if (await isLoaded()) return name
+    const lookup = this.#lookups.get(name) ?? isLoaded().finally(() => this.#lookups.delete(name))
+    this.#lookups.set(name, lookup)
+    if (await lookup) return name
     return this.#changes.run(async () => {
       if (await isLoaded()) return name
       this.#incomplete.add(name)

@@ -55,6 +55,9 @@ export class EngineNetworks {
   readonly #used = new Map<string, string[]>()
   readonly #addresses = new Map<string, StableAddresses>()
   readonly #changes = new SerialQueue()
+  /** Networks that were found in Docker while containers have been waiting to join. A busy engine takes long to describe one. */
+  readonly #found = new Map<string, NetworkFacts>()
+  #joiningCount = 0
 
   constructor(client: EngineClient, installation: string) {
     this.#client = client
@@ -86,26 +89,31 @@ export class EngineNetworks {
       container,
       segments.map(({ name }) => name),
     )
-    return this.#changes.run(async () => {
-      const joined: EngineNetwork[] = []
-      for (const segment of segments) {
-        const { name, aliases = named?.aliases } = segment
-        const { nodeAddress, subnet } = await this.#ensure({ ...segment, isNamed: !!named, prefixLength })
-        let address = slot === undefined ? undefined : segment.address
-        if (compose && named && slot !== undefined && subnet !== undefined) {
-          const addresses = this.#addresses.get(name) ?? new StableAddresses(subnet)
-          this.#addresses.set(name, addresses)
-          address = addresses.take(container, `${spec.name}#${slot}`, address)
+    this.#joiningCount++
+    return this.#changes
+      .run(async () => {
+        const joined: EngineNetwork[] = []
+        for (const segment of segments) {
+          const { name, aliases = named?.aliases } = segment
+          const { nodeAddress, subnet } = await this.#ensure({ ...segment, isNamed: !!named, prefixLength })
+          let address = slot === undefined ? undefined : segment.address
+          if (compose && named && slot !== undefined && subnet !== undefined) {
+            const addresses = this.#addresses.get(name) ?? new StableAddresses(subnet)
+            this.#addresses.set(name, addresses)
+            address = addresses.take(container, `${spec.name}#${slot}`, address)
+          }
+          const endpoint = {
+            ...(slot !== undefined && aliases && { Aliases: aliases }),
+            // With a new hardware address, neighbours would send to the old one until their ARP caches expire.
+            ...(address && { IPAMConfig: { IPv4Address: address }, MacAddress: hardwareAddressOf(address) }),
+          }
+          joined.push({ name, nodeAddress, endpoint })
         }
-        const endpoint = {
-          ...(slot !== undefined && aliases && { Aliases: aliases }),
-          // With a new hardware address, neighbours would send to the old one until their ARP caches expire.
-          ...(address && { IPAMConfig: { IPv4Address: address }, MacAddress: hardwareAddressOf(address) }),
-        }
-        joined.push({ name, nodeAddress, endpoint })
-      }
-      return joined
-    })
+        return joined
+      })
+      .finally(() => {
+        if (--this.#joiningCount === 0) this.#found.clear()
+      })
   }
 
   leave(container: string): void {
@@ -122,6 +130,7 @@ export class EngineNetworks {
       await this.#changes.run(async () => {
         if (this.#used.values().some((used) => used.includes(name))) return
         this.#addresses.delete(name)
+        this.#found.delete(name)
         // The engine refuses if a user has connected another container.
         await this.#client.call('DELETE', `/networks/${name}`).catch(ignoreStatuses(403, 404, 409, 500))
       })
@@ -170,13 +179,17 @@ export class EngineNetworks {
 
   async #ensureInDocker(network: DesiredNetwork): Promise<NetworkFacts> {
     const { name, isNamed } = network
+    const known = this.#found.get(name)
+    if (known) return known
     const inspect = (desired: string) =>
       this.#client.call<DockerNetwork>('GET', `/networks/${desired}`).catch(ignoreStatuses(404))
     const found = (await inspect(name)) ?? (await this.#createInDocker(network).then(() => inspect(name)))
     // Some programs store the address of their database, and the address of the default bridge never changes.
     const nodeAddress = (isNamed ? undefined : gatewayOf(await inspect('bridge'))) ?? gatewayOf(found)
     const subnets = found && found.Labels?.[AUTOMATIC_LABEL] === undefined ? subnetsOf(found) : []
-    return { nodeAddress, subnet: subnets.find((subnet) => subnet.includes('.')) }
+    const facts = { nodeAddress, subnet: subnets.find((subnet) => subnet.includes('.')) }
+    if (found) this.#found.set(name, facts)
+    return facts
   }
 
   /** Left to itself, Docker gives each network a whole block of its pools, and its built-in pools have only 31. */

@@ -146,12 +146,20 @@ await withCleanup(async (t) => {
     remove: () => service('rm', 'web'),
     isComplete: async () => (await docker(manager, 'node', 'ls')).match(/\bReady\b/g)?.length === 3,
   }
+  // Each of our services has a network of its own, in which Docker sets up a DNS server for every container. Its default bridge has none.
+  const swarmWithNetwork: Orchestrator = {
+    ...swarm,
+    name: 'Swarm with a network',
+    create: (count) =>
+      service('create', '--name=web', `--replicas=${count}`, '--network=own', '--no-resolve-image', IMAGE),
+  }
   if (chosen.some((name) => name !== 'compose')) {
     for (const engine of engines)
       await engine.load(await busyboxImage({ ...SERVER, Labels: { for: 'swarm' } }, [PAGE]), IMAGE)
     await docker(manager, 'swarm', 'init', `--advertise-addr=${first.address}`)
     const token = await docker(manager, 'swarm', 'join-token', '--quiet', 'worker')
     for (const engine of engines.slice(1)) await docker(engine, 'swarm', 'join', `--token=${token}`, first.address)
+    await docker(manager, 'network', 'create', '--scope=swarm', '--driver=bridge', 'own')
   }
 
   async function clear(orchestrator: Orchestrator): Promise<void> {
@@ -235,8 +243,9 @@ await withCleanup(async (t) => {
   const scenarios = Object.entries({ start, kill, update, loss }).filter(([name]) => chosen.includes(name))
   for (let round = 1; round <= Number(flags.rounds); round++) {
     if (chosen.includes('compose')) await compose(round)
-    for (const [, scenario] of scenarios) {
-      for (const orchestrator of round % 2 === 1 ? [ours, swarm] : [swarm, ours]) {
+    for (const [name, scenario] of scenarios) {
+      const all = name === 'start' ? [ours, swarm, swarmWithNetwork] : [ours, swarm]
+      for (const orchestrator of round % 2 === 1 ? all : all.toReversed()) {
         await scenario(orchestrator)
         await clear(orchestrator)
       }

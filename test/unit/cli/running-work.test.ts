@@ -8,6 +8,7 @@ async function announced(action: Parameters<typeof announceWork>[3], runs: objec
   const host = {
     stderr: { write: (text: string) => (stderr += text) },
     pause: async () => {},
+    wallMs: () => 0,
     interruption: () => ({ signal: new AbortController().signal, dispose: () => {} }),
   }
   const call = async () => ({ deployments: [{ deployment: { service: 'backup' }, job: { runs: [runs.shift()] } }] })

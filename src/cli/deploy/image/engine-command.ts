@@ -14,6 +14,7 @@ export interface RunOptions {
   /** Whether the user sees the command's output as it runs. */
   isShown?: boolean
   env?: Readonly<Record<string, string>>
+  onSpawn?: () => void
   /** Consumes the standard output. */
   read?: (output: Readable) => Promise<void>
 }
@@ -32,8 +33,8 @@ const foundCommands = new WeakMap<CliContext['environment'], EngineCommand>()
 /** The user's `docker` or `podman` command, with its contexts, logins and build cache. */
 export class EngineCommand {
   readonly name: string
-  /** The output of `--version`. */
-  #version = ''
+  /** The output of `--version`. Other commands need not wait for it. */
+  #version = Promise.resolve('')
   readonly #cli: CliContext
   readonly #signal: AbortSignal
 
@@ -44,13 +45,13 @@ export class EngineCommand {
   }
 
   /** Also true for a `docker` command that only starts Podman. */
-  get isPodman(): boolean {
-    return /podman/i.test(this.#version)
+  async isPodman(): Promise<boolean> {
+    return /podman/i.test(await this.#version)
   }
 
   /** False if `save` is known to lack the option `--platform`, which came with Docker 28. */
-  get maySavePlatform(): boolean {
-    return !(Number(/^Docker version (\d+)/.exec(this.#version)?.[1]) < 28)
+  async maySavePlatform(): Promise<boolean> {
+    return !(Number(/^Docker version (\d+)/.exec(await this.#version)?.[1]) < 28)
   }
 
   /** @throws {CliError} P2P_CLI_TOOL_FAILED if neither command is installed */
@@ -59,7 +60,8 @@ export class EngineCommand {
     for (const name of known ? [known.name] : ['docker', 'podman']) {
       const command = new EngineCommand(cli, name, signal)
       try {
-        command.#version = known ? known.#version : (await command.run(['--version'])).output
+        if (known) command.#version = known.#version
+        else await command.#askVersion()
         foundCommands.set(cli.environment, command)
         return command
       } catch (error) {
@@ -69,6 +71,17 @@ export class EngineCommand {
     throw toolFailed(
       'Neither docker nor podman is installed on this machine, which builds and pulls the images. Install one of them. To deploy a folder without its Dockerfile, set "container": false in manifest.json',
     )
+  }
+
+  /** Resolves as soon as the command has started. @throws if it cannot be started */
+  async #askVersion(): Promise<void> {
+    const started = Promise.withResolvers<void>()
+    const running = this.run(['--version'], { onSpawn: started.resolve })
+    this.#version = running.then(
+      ({ output }) => output,
+      () => '',
+    )
+    await Promise.race([started.promise, running])
   }
 
   /** @throws {CliError} P2P_CLI_TOOL_FAILED if the engine does not respond */
@@ -91,7 +104,7 @@ export class EngineCommand {
   }
 
   /** @throws if the command cannot be started; the error of `read`; an AbortError */
-  async run(args: readonly string[], { isShown = false, env, read }: RunOptions = {}): Promise<RunResult> {
+  async run(args: readonly string[], { isShown = false, env, onSpawn, read }: RunOptions = {}): Promise<RunResult> {
     const { stderr, environment, workingDirectory: cwd } = this.#cli
     const child = spawn(this.name, args, {
       cwd,
@@ -99,6 +112,7 @@ export class EngineCommand {
       stdio: ['ignore', 'pipe', 'pipe'],
       signal: this.#signal,
     })
+    if (onSpawn) child.once('spawn', onSpawn)
     let errors = ''
     child.stderr.setEncoding('utf8').on('data', (part: string) => {
       errors = (errors + part).slice(-ERROR_CHARACTERS_MAX)

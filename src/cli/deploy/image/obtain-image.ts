@@ -100,13 +100,14 @@ async function build(
   const context = isRemoteContext(written) ? written : resolve(folder, written)
   const file = await dockerfileOf(context, request)
   const { options, env } = buildArguments(settings, folder, cli.environment)
+  const isPodman = await engine.isPodman()
   // Only Buildx has this option. Its drivers, except for the default one, otherwise keep the image in their cache.
-  const canLoad = !engine.isPodman && (await engine.run(['build', '--help'], { env })).output.includes('--load')
+  const canLoad = !isPodman && (await engine.run(['build', '--help'], { env })).output.includes('--load')
   const { isOk } = await engine.run(
     [
       'build',
       // Podman's default format has no HEALTHCHECK.
-      ...(engine.isPodman ? ['--format=docker'] : []),
+      ...(isPodman ? ['--format=docker'] : []),
       ...(canLoad ? ['--load'] : []),
       ...(request.pull || settings.pull ? ['--pull'] : []),
       `--platform=${platform}`,
@@ -148,8 +149,8 @@ async function save(engine: EngineCommand, name: string, request: ImageRequest):
     return archive.images()
   }
   // Docker 28 and later can hold one image for several platforms. Earlier versions reject the option.
-  const exported = (): Promise<SavedImage[]> =>
-    engine.maySavePlatform
+  const exported = async (): Promise<SavedImage[]> =>
+    (await engine.maySavePlatform())
       ? attempt([`--platform=${platform}`]).catch((error: unknown) =>
           isDiskFull(error) ? Promise.reject(error) : attempt([]),
         )

@@ -113,6 +113,8 @@ async function prepare(
   flags: ProjectFlags,
   mayPrompt = false,
 ): Promise<Prepared | undefined> {
+  // A Compose file always needs all the lists.
+  const shared = withSharedLists(session, !project.isComplete)
   const [known, source] = await Promise.all([
     session.call('GET /api/projects').catch((error: unknown) => unlessOldRelease(error, project)),
     readSource(project.folder),
@@ -125,7 +127,6 @@ async function prepare(
     { name: project.name, file, source },
     { ...flags, force: flags.force === true || !mayPrompt },
   )
-  const shared = withSharedLists(session)
   const members = await project.members(shared, hasOldCoordinator)
   const problems: { member: Member; error: P2PError }[] = []
   const services = await prepareMembers(cli, shared, members, (member, error) => {

@@ -9,7 +9,7 @@ import type { Uploads } from './project.ts'
 const SHARED_LISTS: readonly string[] = ['GET /cluster/nodes', 'GET /api/deployments', 'GET /api/artifacts']
 
 /** Returns a session that fetches each list once for all services of a project. A request per service would soon exceed the rate limit. */
-export function withSharedLists(session: Session): Session {
+export function withSharedLists(session: Session, isEager = false): Session {
   const lists = new Map<string, Promise<unknown>>()
   const send = session.call.bind(session) as (route: string, options?: object) => Promise<unknown>
   const call: typeof send = (route, options) => {
@@ -18,6 +18,8 @@ export function withSharedLists(session: Session): Session {
     lists.set(route, list)
     return list
   }
+  // Whoever uses a list gets its error.
+  if (isEager) for (const route of SHARED_LISTS) call(route).catch(() => {})
   return {
     get url() {
       return session.url

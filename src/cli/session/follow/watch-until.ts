@@ -6,10 +6,12 @@ import type { Session } from '../connect.ts'
 
 /** How long each long poll waits at the coordinator for a change. */
 const WAIT_S = 25
-/** Minimum interval between polls, which batches rapid changes and stays under the node's rate limit. */
+/** Average interval between polls, which batches rapid changes and stays under the node's rate limit. */
 const PAUSE_MS = 500
 /** The default rate limit allows one request in this time. */
 const PROJECT_PAUSE_MS = 300
+/** The time that long polls have waited pays for this many without a delay, so the quick last changes of a rollout show immediately. */
+const SAVED_POLLS_MAX = 6
 /** Delay before retrying an unreachable node. */
 const RETRY_MS = 2_000
 
@@ -31,6 +33,8 @@ export async function watchUntil<Route extends WatchedRoute>(
   }: CallOptions<Route> & { signal: AbortSignal; isEnough: (response: ApiResult<Route>) => boolean },
 ): Promise<ApiResult<Route>> {
   let index: string | undefined
+  const intervalMs = route === 'GET /api/projects/{project}' ? PROJECT_PAUSE_MS : PAUSE_MS
+  let creditMs = 0
   let lastReason: string | undefined
   const ask = (): Promise<ApiResult<Route>> =>
     session.call(route as 'GET /api/deployments/{service}', {
@@ -45,9 +49,9 @@ export async function watchUntil<Route extends WatchedRoute>(
       const response = await ask()
       lastReason = undefined
       if (isEnough(response)) return response
-      const intervalMs = route === 'GET /api/projects/{project}' ? PROJECT_PAUSE_MS : PAUSE_MS
-      // A long poll has already waited. Two changes in quick succession, such as the last two of a rollout, then show without delay.
-      await cli.pause(Math.max(0, intervalMs - Math.max(0, cli.wallMs() - askedMs)), signal)
+      creditMs = Math.min(creditMs + Math.max(0, cli.wallMs() - askedMs), SAVED_POLLS_MAX * intervalMs) - intervalMs
+      await cli.pause(Math.max(0, -creditMs), signal)
+      creditMs = Math.max(0, creditMs)
     } catch (error) {
       if (signal.aborted || !(error instanceof P2PError) || !error.facts.retryable) throw error
       const why = messageOf(error)

@@ -16,7 +16,9 @@ const MANIFEST = {
   permissions: { net: true },
 }
 const ECHO = `import { createServer } from 'node:net'
-createServer({ allowHalfOpen: true }, (socket) => socket.on('error', () => {}).pipe(socket)).listen(Number(process.argv[2]), '127.0.0.1')`
+createServer({ allowHalfOpen: true }, (socket) => {
+  socket.on('error', () => {}).on('data', (bytes) => String(bytes) === 'reset' && socket.resetAndDestroy()).pipe(socket)
+}).listen(Number(process.argv[2]), '127.0.0.1')`
 
 test("p2p forward reaches another node's port, follows the service, and ends with the caller's access", async (t) => {
   const home = makeHome(t)
@@ -53,6 +55,10 @@ test("p2p forward reaches another node's port, follows the service, and ends wit
   const echoes = async (bytes: Buffer): Promise<void> => assert.ok(bytes.equals(await buffer(dial().end(bytes))))
   await Promise.all([echoes(randomBytes(5_000_000)), echoes(randomBytes(10))])
 
+  const broken = dial()
+  broken.write('reset')
+  await once(broken.resume(), 'error')
+
   await run('stop', 'db')
   await assert.rejects(echoes(randomBytes(10)), /ECONNRESET|EPIPE/)
   await run('deploy', 'db', '--label', 'node=coordinator-1')
@@ -67,6 +73,7 @@ test("p2p forward reaches another node's port, follows the service, and ends wit
   const [[code], stderr] = await ended
   assert.notEqual(code, 0)
   assert.match(stderr, /Cannot reach db:sql: db is not running[^]*error: /)
+  assert.match(stderr, /A connection to db:sql was reset[^]*Cannot reach/)
   const audit = await run('audit')
   assert.match(audit, /on-call.*forward.*db:sql.*succeeded/)
   assert.match(audit, /ci.*forward.*db:sql.*refused/)

@@ -63,10 +63,14 @@ async function forward(cli: CliContext, target: string, flags: FlagsOf<typeof fo
     if (isFinal) ended.reject(error)
     else cli.stderr.write(`Cannot reach ${plain(target)}: ${plain(messageOf(error))}\n`)
   }
+  const onReset = (): void => {
+    if (!stopped.aborted)
+      cli.stderr.write(`A connection to ${plain(target)} was reset by the instance, or lost on the way\n`)
+  }
   const clients = new Set<Socket>()
   const server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
     clients.add(socket.on('error', () => {}).once('close', () => clients.delete(socket)))
-    forwardConnection(tunnels, socket).catch((error: unknown) => {
+    forwardConnection(tunnels, socket, onReset).catch((error: unknown) => {
       socket.resetAndDestroy()
       report(error)
     })

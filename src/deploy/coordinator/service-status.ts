@@ -142,7 +142,9 @@ function unreachableUses(
     const isRunning = reportsOn(service, reports).some(({ report }) =>
       report.instances.some(({ state }) => state === 'running'),
     )
-    return isRunning ? [] : unreachableUse(name, target, `${service} is not running. See p2p why ${service}`)
+    return isRunning
+      ? []
+      : unreachableUse(name, target, `${service} is not running on any online node. See p2p why ${service}`)
   })
   if (down.length > 0) return down
   return ownReports.flatMap(({ nodeId, report }) => (report.unreachableUses ?? []).map((text) => `${nodeId}: ${text}`))

@@ -12,7 +12,7 @@ export const NO_SITE: Refusal = {
 const UNAVAILABLE: Refusal = {
   status: 503,
   title: 'Back in a moment',
-  text: 'This site is starting. Please try again.',
+  text: 'This site is starting or cannot be reached. Please try again.',
   headers: { 'retry-after': '5' },
 }
 export const PAUSED: Refusal = {

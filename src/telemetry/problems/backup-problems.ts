@@ -75,7 +75,7 @@ export function withRestoreRemedy(
   const problem = deployed.data?.problem ?? (isDead && waiting)
   if (!problem) return deployed
   const age = spanText(nowMs - Date.parse(good.time))
-  const first = node === nodeId ? 'mount its disk' : `start ${nodeId} again`
-  const remedy = `${first}, or restore the last backup, which loses the changes of the last ${age}: p2p backups restore ${name} --node ${node}`
+  const first = node === nodeId ? 'mount its disk, or' : `start ${nodeId} again, or make sure that it is off and`
+  const remedy = `${first} restore the last backup, which loses the changes of the last ${age}: p2p backups restore ${name} --node ${node}`
   return { ...deployed, data: { ...deployed.data, problem: { ...problem, remedy } } }
 }

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import { execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import * as fs from 'node:fs'
+import { type AddressInfo, createServer } from 'node:net'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { MARIADB, MONGO_TOOLS, MONGODB, RESTIC, SEAWEEDFS } from '../../scripts/parts.ts'
@@ -147,6 +149,14 @@ test('service backups', { timeout: 900_000, ...lacks('restic 0.14') }, async (t)
     await assert.rejects(run('backups', 'set', 'notes', '--to', 'node:nowhere'), /nowhere is unknown/)
     await assert.rejects(run('backups', 'set', 'notes', '--to', nas, '--dump', 'cat'), /dump needs load/)
     await assert.rejects(run('backups', 'run', 'notes'), /has no backups\. Set them up/)
+  })
+
+  await t.test('does not take a broken connection for a missing repository', async (own) => {
+    const server = createServer((socket) => socket.on('error', () => {}).once('data', () => socket.end()))
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    own.after(() => server.close())
+    const to = `rest:http://127.0.0.1:${(server.address() as AddressInfo).port}`
+    await assert.rejects(run('backups', 'set', 'notes', '--to', to), /Check that this node can reach the destination/)
   })
 
   await t.test('follows the schedule, tests its first backup, and restic alone can read it', async () => {

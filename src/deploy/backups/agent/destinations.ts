@@ -67,7 +67,7 @@ export class Destinations {
     const uploads = { to: nodeId, bodies: new Map<string, AsyncIterable<Uint8Array>>() }
     const send = (request: StoreRequest, until: AbortSignal) => this.#needs.send(nodeId, name, request, until)
     const onFailure = (error: unknown): void => failed.abort(new Error(`${to}: ${messageOf(error)}`))
-    const bridge = await openRestBridge({ send, uploads: uploads.bodies, onFailure })
+    const bridge = await openRestBridge({ clock: this.#needs.clock, send, uploads: uploads.bodies, onFailure })
     this.#uploads.add(uploads)
     try {
       // The last variable only has the bridge's password masked in errors.

@@ -65,7 +65,8 @@ const CAUSES = [
   ],
   [
     'unreachable',
-    /connection refused|no such host|timeout|unreachable|x509/i,
+    // Go names the request if it got no response. restic then asks whether there is a repository, as it does for a missing one.
+    /connection re(?:fused|set)|no such host|timeout|unreachable|x509|\b(?:Head|Get|Post|Put) \\?"https?:/i,
     'Check that this node can reach the destination',
   ],
   [

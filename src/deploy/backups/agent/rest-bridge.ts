@@ -3,13 +3,17 @@ import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { codeOf } from '../../../base/errors.ts'
+import { type Clock, delay } from '../../../base/time.ts'
 import { STORE_REQUEST, type StoreItem, type StoreRequest } from '../backup-task.ts'
 
 /** restic retries a failed request, which carries a transfer over a connection that breaks. */
 const FAILURES_IN_A_ROW_MAX = 8
+/** The pause before the bridge repeats a `stat`, with which restic opens a repository, and which it does not retry itself. */
+const STAT_RETRY_MS = 3_000
 const LIST_TYPE = 'application/vnd.x.restic.rest.v2'
 
 export interface RestBridgeNeeds {
+  clock: Clock
   send(request: StoreRequest, signal: AbortSignal): Promise<AsyncIterable<StoreItem>>
   /** The request bodies that the other node may fetch, by ID. */
   uploads: Map<string, AsyncIterable<Uint8Array>>
@@ -31,15 +35,20 @@ export async function openRestBridge(
     }
     const closed = new AbortController()
     response.once('close', () => closed.abort())
-    forward(needs, request, response, closed.signal).then(
-      () => (failures = 0),
-      (error: unknown) => {
+    const attempt = async (): Promise<void> => {
+      try {
+        await forward(needs, request, response, closed.signal)
+        failures = 0
+      } catch (error) {
         if (closed.signal.aborted) return
         const isPermanent = codeOf(error) === 'P2P_DEPLOY_REFUSED' || codeOf(error) === 'P2P_RPC_ACCESS_DENIED'
         if (isPermanent || ++failures >= FAILURES_IN_A_ROW_MAX) needs.onFailure(error)
+        else if (request.method === 'HEAD' && !response.headersSent)
+          return delay(needs.clock, STAT_RETRY_MS, closed.signal).then(attempt, () => {})
         response.destroy()
-      },
-    )
+      }
+    }
+    void attempt()
   })
   await once(server.listen(0, '127.0.0.1'), 'listening')
   return {

@@ -6,7 +6,7 @@ export interface StrayCopy {
   nodeId: NodeId
   /** When the copy was given up, in Unix milliseconds. */
   sinceMs: number
-  /** When the node returned and reported that the copy had kept running. Absent while that is unknown. */
+  /** When the node returned and reported that the copy had kept running. Absent while that is unknown; `sinceMs` if it was not running. */
   untilMs?: number | undefined
   /** Set if the copy left data on the node. */
   hasData?: true | undefined
@@ -17,5 +17,6 @@ export function strayCopyText(service: string, { nodeId, sinceMs, untilMs }: Str
   if (untilMs === undefined) {
     return `A second copy of ${service} may still be running on ${nodeId}, which is not responding. To rule that out, set "singleton": true in manifest.json`
   }
+  if (untilMs === sinceMs) return `${nodeId} has returned, and was no longer running ${service}`
   return `An extra copy of ${service} kept running on ${nodeId} while that node was unreachable, between ${isoSecond(sinceMs)} and ${isoSecond(untilMs)}`
 }

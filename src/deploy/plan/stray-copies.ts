@@ -51,7 +51,8 @@ export function withStrays(before: ServicePlan, after: ServicePlan, facts: Stray
       const hasData = (hadData || report?.hasData) && isPinnedToData(deploymentOf(after)) && !planned(stray.nodeId)
       const isOverlap = hasRun && (isElsewhere || after.job !== undefined)
       if (stray.untilMs === undefined && !isOverlap && !hasData) return []
-      return [{ ...place, untilMs: stray.untilMs ?? wallMs, ...(hasData && { hasData: true as const }) }]
+      const untilMs = stray.untilMs ?? (isOverlap ? wallMs : stray.sinceMs)
+      return [{ ...place, untilMs, ...(hasData && { hasData: true as const }) }]
     })
   const all = [...fresh, ...strays].slice(0, STRAYS_MAX)
   return all.length > 0 ? { ...rest, strays: all } : rest

@@ -67,6 +67,7 @@ test('p2p why mentions a second copy, its data, and what a singleton is waiting 
   const split = why({ strays: [{ ...stray, untilMs: 60_000, hasData: true }] })
   assert.match(split.summary, /kept running on w1 .* db has a second set of data on w1/)
   assert.equal(split.state, 'degraded')
+  assert.doesNotMatch(why({ strays: [{ ...stray, untilMs: 0, hasData: true }] }).summary, /kept running/)
   assert.match(why({ leaseProblem: 'w2: waiting for w1' }, 0).cause?.text ?? '', /On w2: waiting for w1/)
 })
 

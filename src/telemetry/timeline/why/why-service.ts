@@ -154,7 +154,8 @@ function findTrigger(
 ): { event: TimelineEvent; beganMs: number } | undefined {
   if (sinceMs === undefined || likely === 'deploy' || likely === 'node-down' || likely === 'service-missing')
     return undefined
-  const { events, elsewhere = [], name } = facts
+  const { events, elsewhere = [], name, nodes } = facts
+  if (nodes.length > 0 && nodes.every(({ status }) => status === 'dead')) return undefined
   const beganMs = beginningOf(events, name, sinceMs)
   const isBefore = ({ timeMs }: TimelineEvent, withinMs: number): boolean =>
     timeMs <= beganMs && beganMs - timeMs < withinMs

@@ -2,7 +2,8 @@
  * Runs a coordinator and many workers as real `p2p` processes on loopback. Measures joining, the idle cluster, a deploy to every node, its
  * update, and the commands and requests that list every node. Needs Linux, a build, and about 60 MB of memory per node.
  *   node --conditions=source bench/large-cluster.ts [--nodes 10] [--settle-seconds 45] [--idle-seconds 20] [--command PATH]
- *     [--grow-to 200]             then adds workers to the running cluster, and measures it again; all workers get a lower priority
+ *     [--grow-to 200]             then adds workers to the running cluster, and measures it again
+ *     [--worker-nice 10]          the workers' niceness; with 0, busy workers can starve the coordinator, which normally has its own machine
  *     [--screenshots DIRECTORY]   saves the dashboard's node and service pages; needs Chromium
  *     [--profiles DIRECTORY]      saves a profile of the nodes in each phase, for `perf report`; this slows them down
  *     [--logs DIRECTORY]          saves the logs of all nodes
@@ -10,7 +11,6 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { setPriority } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -18,6 +18,7 @@ import { parseArgs } from 'node:util'
 import { untilAborted } from '../src/base/time.ts'
 import { processesWith } from '../src/service/processes/linux-processes.ts'
 import { MARK_VARIABLE } from '../src/service/processes/orphan-reaper.ts'
+import { BROWSER_FLAGS, chromiumPath } from '../test/e2e/support/browser.ts'
 import { getJson, type NodeApi, signIn } from '../test/e2e/support/node-api.ts'
 import {
   type Cleanup,
@@ -40,10 +41,8 @@ import {
 } from './real-cluster/process-usage.ts'
 import { spread } from './support/spread.ts'
 
-/** Starting a node takes over a second of CPU time, so many more at once would run into timeouts. */
-const STARTS_AT_ONCE = 10
-/** If workers fill the cores, the coordinator and the commands need more than one worker's share. Normally they have their own machines. */
-const WORKER_NICENESS = 10
+/** Starting a node takes about two seconds of CPU time. More at once would starve the running nodes, which then suspect each other. */
+const STARTS_AT_ONCE = 3
 const ROUNDS = 3
 const SERVICE = 'sleep'
 /** Sleeps, and writes a line on each SIGUSR1. */
@@ -62,6 +61,7 @@ const { values: options } = parseArgs({
     'settle-seconds': { type: 'string', default: '45' },
     'idle-seconds': { type: 'string', default: '20' },
     command: { type: 'string', default: P2P },
+    'worker-nice': { type: 'string', default: '10' },
     'grow-to': { type: 'string' },
     screenshots: { type: 'string' },
     logs: { type: 'string' },
@@ -82,7 +82,6 @@ for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(name, () => inter
 class LargeCluster {
   readonly #cleanup: Cleanup
   #size: number
-  #workerNiceness = 0
   readonly #home: Home
   /** The coordinator comes first. */
   readonly #nodes: NodeProcess[] = []
@@ -110,8 +109,6 @@ class LargeCluster {
   async growTo(size: number): Promise<void> {
     console.log(`\ngrowing to ${size} nodes`)
     this.#size = size
-    this.#workerNiceness = WORKER_NICENESS
-    for (const { pid } of this.#nodes.slice(1)) setPriority(pid, WORKER_NICENESS)
     await this.#timed('join', async () => {
       await this.#addWorkers()
       await eventually(
@@ -177,7 +174,7 @@ class LargeCluster {
     const file = this.#home.config(name, { bind_address: '127.0.0.1', rate_limit_enabled: false, ...config })
     const env: Record<string, string> =
       options.profiles === undefined ? {} : { NODE_OPTIONS: '--perf-basic-prof-only-functions' }
-    const prefix = config['coordinator_mode'] ? [] : ['nice', '-n', String(this.#workerNiceness)]
+    const prefix = config['coordinator_mode'] ? [] : ['nice', '-n', options['worker-nice']]
     const node = startNode(this.#cleanup, file, { command: options.command, env, prefix, cwd: this.#home.directory })
     this.#nodes.push(node)
     return node
@@ -243,7 +240,6 @@ class LargeCluster {
 
   async #screenshots(directory: string): Promise<void> {
     const { chromium } = await import('playwright-core')
-    const { BROWSER_FLAGS, chromiumPath } = await import('../test/e2e/support/browser.ts')
     const browser = await chromium.launch({ executablePath: chromiumPath(), args: BROWSER_FLAGS })
     this.#cleanup.after(() => browser.close())
     const page = await browser.newPage({ ignoreHTTPSErrors: true, viewport: { width: 1440, height: 1400 } })

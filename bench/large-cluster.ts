@@ -143,6 +143,7 @@ class LargeCluster {
     for (const node of this.#nodes) node.kill('SIGKILL')
     if (options.logs === undefined) return
     const logs = this.#nodes.map((node) => node.output()).join('\n')
+    mkdirSync(options.logs, { recursive: true })
     writeFileSync(join(options.logs, `${this.#size}.log`), logs)
   }
 

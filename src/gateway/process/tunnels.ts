@@ -118,17 +118,15 @@ export class Tunnels {
   }
 
   /**
-   * Fails a tunnel's request if its connection falls silent while another one could serve the request. Without such an alternative, the
-   * request waits, and continues if the line recovers.
+   * Fails a tunnel's request if its connection falls silent while another node could serve the request. Otherwise the request waits, and
+   * continues if the line recovers. A newer connection to the same node is no alternative, because it may be about to fall silent too.
    * @param mayRepeat whether the request can still be sent again
    * @returns a function that stops watching
    */
   abandonIfSilent(service: string, { nodeId, stream, connection }: Tunnel, mayRepeat = () => true): () => void {
     return connection.watch.onSilent(() => {
-      if (
-        mayRepeat() &&
-        this.#settings?.services[service]?.some((node) => !this.#connections.pool.isSilent(node.nodeId))
-      )
+      const others = this.#settings?.services[service]?.filter((node) => node.nodeId !== nodeId) ?? []
+      if (mayRepeat() && others.some((node) => !this.#connections.pool.isSilent(node.nodeId)))
         stream.destroy(new Error(`${nodeId} stopped responding`))
     })
   }

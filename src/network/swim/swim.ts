@@ -463,7 +463,7 @@ export class Swim {
         this.#onChanged(output)
         return
       case 'second-look':
-        if (this.#choice.shouldConfirm(output.nodeId, output.wanted)) this.#probeAgain(output.nodeId)
+        if (this.#random.float() < output.wanted / this.#members.living) this.#probeAgain(output.nodeId)
         return
       case 'last-probe':
         if (output.isPathSilent) this.#outputs.push({ type: 'disconnect', nodeId: output.nodeId })

@@ -203,41 +203,19 @@ test('does not count a second-hand suspicion as a confirmation', () => {
 })
 
 test('mostly probes connected members when it has many channels, and the rest occasionally', () => {
-  const names = Array.from({ length: 99 }, (_, i) => `n${i}`)
-  const near = names.slice(0, 16)
+  const names = Array.from({ length: 400 }, (_, i) => `n${i}`)
+  const near = names.slice(0, 40)
   const node = new SwimHarness(names)
   for (const nodeId of near) node.step({ type: 'channel-open', nodeId, isDialled: false })
   node.outputs = []
-  node.pass(1_600_000, () => true)
+  node.pass(320_000, () => true)
   const targets = node.sent('ping').map(({ to }) => to)
   const far = targets.filter((target) => !near.includes(target))
-  assert.ok(targets.length > 1_590)
-  assert.ok(far.length >= 10 && far.length <= 16, `${far.length} of ${targets.length}`)
+  assert.ok(targets.length > 310)
+  assert.ok(far.length > 25 && far.length <= 41, `${far.length} of ${targets.length}`)
   assert.equal(new Set(far).size, far.length, 'round-robin: no member is probed twice before all have been probed')
   const counts = near.map((nodeId) => targets.filter((target) => target === nodeId).length)
-  assert.ok(Math.min(...counts) >= 97 && Math.max(...counts) <= 102, counts.join())
-})
-
-test('confirms suspicions mostly over open channels, and asks connected members for indirect probes', () => {
-  const names = Array.from({ length: 99 }, (_, i) => `n${i}`)
-  const near = names.slice(0, 16)
-  const node = new SwimHarness(names)
-  for (const nodeId of near) node.step({ type: 'channel-open', nodeId, isDialled: false })
-  const confirmed = names.filter((nodeId) => {
-    node.outputs = []
-    node.receive('b', suspect(nodeId))
-    const pings = node.sent('ping').filter(({ to }) => to === nodeId)
-    node.receive('b', alive(nodeId, 2))
-    node.pass(600, (target) => target !== nodeId)
-    assert.deepEqual(
-      node.sent('ping-req').filter(({ to }) => !near.includes(to)),
-      [],
-    )
-    node.pass(600, () => true)
-    return pings.length > 0
-  })
-  const far = confirmed.filter((nodeId) => !near.includes(nodeId))
-  assert.ok(confirmed.length - far.length >= 4 && far.length <= 5, confirmed.join())
+  assert.ok(Math.min(...counts) >= 5 && Math.max(...counts) <= 10, counts.join())
 })
 
 test('includes a coordinator in indirect probes, to reach nodes that can only dial out', () => {

@@ -1,5 +1,6 @@
 import type { ProjectPlan } from '../../../api/types.ts'
 import { PRIVILEGE } from '../../../base/privileges.ts'
+import { commandLine } from '../../system-service/run-tool.ts'
 import type { Member } from './project.ts'
 
 /**
@@ -16,7 +17,7 @@ export function withGrantCommand(
   if (refused.length === 0 || !members.some(({ grants }) => grants)) return { plan, advice: '' }
   const all = [...new Set([...members.flatMap(({ grants }) => grants ?? []), ...refused])]
   const others = argv.filter((word, at) => !/^--grant(?:=|$)/.test(word) && argv[at - 1] !== '--grant')
-  const command = ['p2p', ...others, '--grant', all.join(',')].map(shellWord).join(' ')
+  const command = commandLine(['p2p', ...others, '--grant', all.join(',')])
   const who = refused.some((grant) => PRIVILEGE.test(grant)) ? ' as an admin' : ''
   const services = plan.services.map((each) => ({
     ...each,
@@ -25,8 +26,4 @@ export function withGrantCommand(
     ),
   }))
   return { plan: { ...plan, services }, advice: `To grant all these permissions, run${who}: ${command}` }
-}
-
-function shellWord(word: string): string {
-  return /^[\w./:=,@-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`
 }

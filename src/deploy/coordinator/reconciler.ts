@@ -17,6 +17,7 @@ import { contextOfNode } from '../node-call.ts'
 import {
   AWAY_GRACE_MS,
   deploymentOf,
+  healthyCount,
   idleAssignment,
   leasesOf,
   leaseBlocker,
@@ -426,7 +427,7 @@ export class Reconciler {
       ...missing.map((nodeId): PlanNode => {
         const isDraining = drained.has(nodeId)
         const capacity = { cpus: 0, memoryBytes: 0 }
-        return { nodeId, role: 'worker', labels: {}, capacity, status: 'dead', awayForMs, isDraining }
+        return { nodeId, role: 'worker', labels: {}, capacity, status: 'dead', awayForMs, isUnseen: true, isDraining }
       }),
     ]
   }
@@ -449,8 +450,13 @@ export class Reconciler {
    */
   servicesUp(): ReadonlyMap<string, Presence> {
     const up = new Map<string, Presence>()
-    for (const member of this.#needs.membership.members().filter(isPresent)) {
-      for (const { name, health } of member.record.services) {
+    for (const { record } of this.#needs.membership.members().filter(isPresent)) {
+      const healths = new Map(record.services.map(({ name, health }) => [name, health]))
+      // A report arrives before the gossip record that says the same.
+      for (const assignment of this.#reports.get(record.nodeId)?.report.assignments ?? [])
+        if (healths.get(assignment.service) === 'starting' && healthyCount(assignment, undefined) > 0)
+          healths.set(assignment.service, 'healthy')
+      for (const [name, health] of healths) {
         if (health !== 'healthy' && health !== 'failing') continue
         const { running, healthy } = up.get(name) ?? { running: 0, healthy: 0 }
         up.set(name, { running: running + 1, healthy: healthy + (health === 'healthy' ? 1 : 0) })

@@ -35,3 +35,21 @@ export function handOver({ target, wanted, leaving, healthy, keepsUntilPlaced }:
   }
   return retained
 }
+
+/**
+ * Decides which temporary instances run: no more than there are regular instances that are not healthy. When a failed node returns, they
+ * therefore stay until its own instances serve again.
+ */
+export function neededTemporary(
+  placed: ReadonlyMap<NodeId, number>,
+  { target, healthy }: Pick<HandOverInput, 'target' | 'healthy'>,
+): Map<NodeId, number> {
+  let missing = 0
+  for (const [nodeId, instances] of target) missing += Math.max(0, instances - (healthy.get(nodeId) ?? 0))
+  const needed = new Map<NodeId, number>()
+  for (const [nodeId, instances] of placed) {
+    if (missing > 0) needed.set(nodeId, Math.min(instances, missing))
+    missing -= instances
+  }
+  return needed
+}

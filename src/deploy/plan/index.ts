@@ -33,3 +33,4 @@ export {
 export { diffDeployments } from './diff-deployments.ts'
 export { planDeployment, type PlanDeploymentInput, type RefusalCode } from './plan-deployment.ts'
 export { versionGoesBackwards } from './version.ts'
+export { healthyCount } from './instance-health.ts'

@@ -4,7 +4,7 @@ import type { DataProblem, Deployment } from '../contract/deployment.ts'
 import { isPinnedToData, dataProblemOf } from './data-problem.ts'
 import { bestHome, currentHome, type GroupHome, groupsOf } from './groups.ts'
 import { NodeCapacity, type PortTable } from './node-capacity.ts'
-import { AWAY_GRACE_MS, isGone, isPresent, outdatedText, type PlanNode } from './plan-node.ts'
+import { isGone, isPresent, needsReplacements, nextChangeMs, outdatedText, type PlanNode } from './plan-node.ts'
 import { compareBest, compareRank, type RankedNode, RankedQueue } from './ranked-queue.ts'
 import { placementProblems } from './placement-problems.ts'
 import { usedServices, withUseRequirement } from './uses.ts'
@@ -15,15 +15,17 @@ export interface PlacementInput {
   nodes: readonly PlanNode[]
   /**
    * Instances in the nodes' current plans. `data` is `there` if the node holds the service's persistent data, or `lost` if the data was lost
-   * when the node was reinstalled.
+   * when the node was reinstalled. `temporary` instances are in addition to `instances`.
    */
-  placed: readonly { service: string; nodeId: NodeId; instances: number; data?: 'there' | 'lost' }[]
+  placed: readonly { service: string; nodeId: NodeId; instances: number; temporary?: number; data?: 'there' | 'lost' }[]
 }
 
 export interface ServicePlacement {
   service: string
   /** Instances by node; nodes with none are omitted. */
   nodes: ReadonlyMap<NodeId, number>
+  /** Additional instances by node, which may run while those of a failed node do not. */
+  temporary?: ReadonlyMap<NodeId, number>
   wanted: number
   /** Why instances are unplaced or on unsuitable nodes, including the fix; empty if there are no problems. */
   problems: string[]
@@ -34,7 +36,7 @@ export interface ServicePlacement {
 export interface Placement {
   /** Placements in the order of the deployments. */
   services: ServicePlacement[]
-  /** Time until the instances of an offline node are rescheduled; undefined if no node is offline. */
+  /** Time until the instances of an offline node are replaced or rescheduled; undefined if no node is offline. */
   nextMs: number | undefined
 }
 
@@ -92,13 +94,14 @@ export function place({ deployments, nodes, placed }: PlacementInput): Placement
     }
   }
   for (const members of grouped.values()) Draft.reportSplit(members)
-  const gracesMs = nodes
-    .filter((node) => !isPresent(node) && !isGone(node))
-    .map((node) => AWAY_GRACE_MS - node.awayForMs)
-  return {
-    services: drafts.map((draft) => draft.result()),
-    nextMs: gracesMs.length > 0 ? Math.min(...gracesMs) : undefined,
+  const services = drafts.map((draft) => draft.result())
+  // Temporary instances come last, so that they only get the capacity that is left.
+  for (const [index, service] of services.entries()) {
+    const temporary = drafts[index]?.placeTemporary()
+    if (temporary) service.temporary = temporary
   }
+  const changesMs = nodes.flatMap((node) => nextChangeMs(node) ?? [])
+  return { services, nextMs: changesMs.length > 0 ? Math.min(...changesMs) : undefined }
 }
 
 /** Sorts the most constrained deployments first: deployments that run on every node come first, and the rest are ordered by size, then by name. */
@@ -118,7 +121,9 @@ class Draft {
   home: GroupHome | undefined
   #groupProblem: string | undefined
   readonly #capacities: ReadonlyMap<NodeId, NodeCapacity>
-  readonly #counts = new Map<NodeId, number>()
+  #counts = new Map<NodeId, number>()
+  /** The node of each temporary instance that is in a plan. */
+  #temporary: NodeCapacity[] = []
   /** Number of instances for each value of the `spreadBy` label. */
   readonly #groups = new Map<string, number>()
   readonly #perNodeMax: number
@@ -149,9 +154,10 @@ class Draft {
   keep(before: PlacementInput['placed']): void {
     const { count, isStopped } = this.deployment
     if (isStopped) return
-    for (const { nodeId, instances, data } of before) {
+    for (const { nodeId, instances, temporary = 0, data } of before) {
       const capacity = this.#capacities.get(nodeId)
       if (!capacity) continue
+      for (let i = 0; i < temporary && isPresent(capacity.node); i++) this.#temporary.push(capacity)
       if (data && isPinnedToData(this.deployment)) this.#dataNodes.set(capacity, data)
       else if (!this.#isHome(capacity)) continue
       else if (this.home?.hasData) this.#dataNodes.set(capacity, 'there')
@@ -166,8 +172,44 @@ class Draft {
 
   /** Places the missing instances. */
   fill(): void {
-    const { count, isStopped, placement } = this.deployment
-    if (isStopped || (count !== 'every' && this.#total >= count)) return
+    const { count, isStopped } = this.deployment
+    if (!isStopped) this.#fillTo(count)
+  }
+
+  /**
+   * Adds a temporary instance for each replica on a failed node. If the node returns within the grace period, its own instances carry on, with
+   * their connections. Otherwise the temporary ones stay. A single instance gets none, because it may not expect a second one beside it.
+   * @returns the temporary instances by node, including those that may no longer be needed
+   */
+  placeTemporary(): ReadonlyMap<NodeId, number> | undefined {
+    const { count, job, isSingleton } = this.deployment
+    if (count === 'every' || count < 2 || job || isSingleton || this.home || this.#dataNodes.size > 0) return undefined
+    const regular = this.#counts
+    let failed = 0
+    for (const [nodeId, instances] of regular)
+      if (needsReplacements((this.#capacities.get(nodeId) as NodeCapacity).node)) failed += instances
+    if (failed === 0 && this.#temporary.length === 0) return undefined
+    this.#counts = new Map(regular)
+    const total = this.#total + failed
+    this.#keepTemporary(Number.POSITIVE_INFINITY)
+    this.#fillTo(total)
+    const added = [...this.#counts].map(([nodeId, all]) => [nodeId, all - (regular.get(nodeId) ?? 0)] as const)
+    return new Map(added.filter(([, instances]) => instances > 0))
+  }
+
+  /** Keeps temporary instances where they are, until there are `count` instances. */
+  #keepTemporary(count: number): void {
+    this.#temporary = this.#temporary.filter((capacity) => {
+      if (this.#total >= count) return true
+      if (this.#isHome(capacity) && this.#hasPlace(capacity) && this.#canKeepInstances(capacity)) this.#put(capacity)
+      return false
+    })
+  }
+
+  #fillTo(count: Deployment['count']): void {
+    if (count !== 'every') this.#keepTemporary(count)
+    if (count !== 'every' && this.#total >= count) return
+    const { placement } = this.deployment
     const candidates = [...this.#capacities.values()]
       .filter((capacity) => this.#isHome(capacity) && capacity.node.status === 'alive' && !capacity.node.isDraining)
       .filter(

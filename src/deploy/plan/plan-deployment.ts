@@ -117,7 +117,7 @@ function placementOf({ next, plans, nodes, dataPlace }: PlanDeploymentInput): {
   const ownPlacement = place({ deployments, nodes, placed }).services.at(-1)
   const to = ownPlacement?.nodes ?? new Map<string, number>()
   const current = plans.find(({ service }) => service === next.service)?.nodes ?? []
-  const from = new Map(current.map(({ nodeId, instances }) => [nodeId, instances]))
+  const from = new Map(current.map(({ nodeId, instances, temporary = 0 }) => [nodeId, instances - temporary]))
   const nodeIds = [...new Set([...from.keys(), ...to.keys()])].sort()
   return {
     moves: nodeIds.map((nodeId) => ({ nodeId, from: from.get(nodeId) ?? 0, to: to.get(nodeId) ?? 0 })),

@@ -18,6 +18,8 @@ export interface PlanNode {
   status: MemberStatus
   /** How long the node has been offline; 0 while it is online. */
   awayForMs: number
+  /** Set if the node only counts as `dead` because it has not been seen since the coordinator started. */
+  isUnseen?: true
   isDraining: boolean
   /** Port that the node itself listens on. */
   port?: number
@@ -31,6 +33,8 @@ export interface PlanNode {
 
 /** An offline node keeps its instances for this long, so that a reboot does not cause rescheduling. */
 export const AWAY_GRACE_MS = 30_000
+/** Time for a node to refute its death before its replicas get temporary replacements. */
+const REPLACE_AFTER_MS = 2_000
 
 /** Returns the labels that placement rules match against: the node's own, plus `role` and `node`. */
 export function labelsOf(node: PlanNode): Readonly<Record<string, string>> {
@@ -62,4 +66,16 @@ export function isPresent(node: PlanNode): boolean {
 /** Whether the node has been offline long enough for its instances to be rescheduled. */
 export function isGone(node: PlanNode): boolean {
   return !isPresent(node) && node.awayForMs >= AWAY_GRACE_MS
+}
+
+/** Whether the node has failed, but still keeps its instances. A node that has left is usually restarting. */
+export function needsReplacements(node: PlanNode): boolean {
+  return node.status === 'dead' && !node.isUnseen && node.awayForMs >= REPLACE_AFTER_MS && !isGone(node)
+}
+
+/** Returns the time until {@link needsReplacements} or {@link isGone} may change, or undefined if only an event can change them. */
+export function nextChangeMs(node: PlanNode): number | undefined {
+  if (isPresent(node) || isGone(node)) return undefined
+  const isEarly = node.status === 'dead' && node.awayForMs < REPLACE_AFTER_MS
+  return (isEarly ? REPLACE_AFTER_MS : AWAY_GRACE_MS) - node.awayForMs
 }

@@ -3,7 +3,7 @@ import type { AssignmentReport, PlanReport } from '../model.ts'
 import { releaseNode } from './command-node.ts'
 import { usesNodeFolders } from './data-problem.ts'
 import { type Presence, unmetDependency } from './dependencies.ts'
-import { handOver } from './hand-over.ts'
+import { handOver, neededTemporary } from './hand-over.ts'
 import { healthyCount } from './instance-health.ts'
 import { type JobPlan, jobRunOn, jobProgress, stepJob } from './job.ts'
 import { moveDueMs, stepMoves } from './step-move.ts'
@@ -114,10 +114,12 @@ function isSettled(plan: ServicePlan, at: ServicePlacement, facts: NodeFacts): b
   if (plan.rollout.state !== 'succeeded' || plan.deployments.length > 1 || plan.nodes.length !== at.nodes.size)
     return false
   if (plan.job || plan.move || plan.movedForMs !== undefined || plan.strays) return false
-  return plan.nodes.every(({ nodeId, instances, runId }) => {
+  if (at.temporary) return false
+  return plan.nodes.every(({ nodeId, instances, temporary, runId }) => {
     const node = facts.present(nodeId)
     return (
       at.nodes.get(nodeId) === instances &&
+      temporary === undefined &&
       runId === undefined &&
       node !== undefined &&
       isEligible(node, deploymentOf(plan))
@@ -191,11 +193,12 @@ function plannedNodes(plan: ServicePlan, at: Place, facts: NodeFacts): PlannedNo
     deployment.isSingleton
       ? Number(facts.report(nodeId, plan.service)?.hasArtifact ?? 0)
       : facts.healthy(nodeId, plan.service)
+  const healthy = new Map([...at.nodes.keys()].map((nodeId) => [nodeId, ready(nodeId)]))
   const retained = handOver({
     target: at.nodes,
     wanted: isStuck ? Number.POSITIVE_INFINITY : at.wanted,
     leaving: new Map(leaving.map(({ nodeId, instances }) => [nodeId, instances])),
-    healthy: new Map([...at.nodes.keys()].map((nodeId) => [nodeId, ready(nodeId)])),
+    healthy,
     keepsUntilPlaced: new Set(
       leaving.map(({ nodeId }) => nodeId).filter((nodeId) => isStuck || facts.present(nodeId)?.isDraining),
     ),
@@ -203,13 +206,29 @@ function plannedNodes(plan: ServicePlan, at: Place, facts: NodeFacts): PlannedNo
   for (const nodeId of retained.keys()) {
     if (!generations.has(nodeId)) generations.set(nodeId, current.get(nodeId)?.generation as number)
   }
-  return [...generations]
-    .map(([nodeId, of]) => ({
-      nodeId,
-      generation: of,
-      instances: (at.nodes.get(nodeId) ?? 0) + (retained.get(nodeId) ?? 0),
-    }))
-    .sort(byNodeId)
+  const planned = [...generations].map(([nodeId, of]) => ({
+    nodeId,
+    generation: of,
+    instances: (at.nodes.get(nodeId) ?? 0) + (retained.get(nodeId) ?? 0),
+  }))
+  if (!at.temporary) return planned.sort(byNodeId)
+  // A rollout does not watch nodes with only temporary instances, so they run the last good generation. All at once allows no such mix.
+  const good = !isForward ? generation : rollout.update.kind === 'all-at-once' ? undefined : rollout.from
+  return withTemporary(planned, neededTemporary(at.temporary, { target: at.nodes, healthy }), good).sort(byNodeId)
+}
+
+/** @param generation for nodes that have no other instances. If it is undefined, they get none */
+function withTemporary(
+  planned: readonly PlannedNode[],
+  added: ReadonlyMap<NodeId, number>,
+  generation: number | undefined,
+): PlannedNode[] {
+  const nodes = new Map(planned.map((node) => [node.nodeId, node]))
+  for (const [nodeId, temporary] of added) {
+    const node = nodes.get(nodeId) ?? (generation === undefined ? undefined : { nodeId, generation, instances: 0 })
+    if (node) nodes.set(nodeId, { ...node, instances: node.instances + temporary, temporary })
+  }
+  return [...nodes.values()]
 }
 
 function jobPass(before: ServicePlan, at: Place, facts: NodeFacts, elapsedMs: number): PlanStep {
@@ -301,7 +320,7 @@ function withNodes(plan: ServicePlan, nodes: readonly PlannedNode[]): ServicePla
 }
 
 function isSameNode(a: PlannedNode, b: PlannedNode | undefined): boolean {
-  return isSamePlace(a, b) && a.generation === b?.generation && a.runId === b.runId
+  return isSamePlace(a, b) && a.generation === b?.generation && a.runId === b.runId && a.temporary === b.temporary
 }
 
 function isSamePlace(a: PlacedInstances, b: PlacedInstances | undefined): boolean {

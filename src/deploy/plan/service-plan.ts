@@ -67,6 +67,8 @@ export interface DataPlace extends PlacedInstances {
 
 export interface PlannedNode extends PlacedInstances {
   generation: number
+  /** How many of the instances only replace those of a failed node until it returns. */
+  temporary?: number
   /** Run of a job on this node. */
   runId?: string
 }
@@ -162,10 +164,13 @@ export function placedInstances(plans: readonly ServicePlan[]): PlacementInput['
     const first = releaseNode === undefined ? [] : [{ nodeId: releaseNode, instances: 1 }]
     // A service that has just been given a volume may still run on another node.
     const isAway = places && deploymentOf(plan).volumes && !nodes.some(({ nodeId }) => places.has(nodeId))
-    const placed: readonly PlacedInstances[] = nodes.length > 0 && !isAway ? nodes : data.length > 0 ? data : first
-    for (const { nodeId, instances } of placed) {
+    const placed: readonly Omit<PlannedNode, 'generation'>[] =
+      nodes.length > 0 && !isAway ? nodes : data.length > 0 ? data : first
+    for (const { nodeId, instances, temporary } of placed) {
       const place = places?.get(nodeId)
-      all.push({ service, nodeId, instances, ...(place && { data: place.isLost ? 'lost' : 'there' }) })
+      // A temporary instance that has written data counts as a regular one.
+      if (place) all.push({ service, nodeId, instances, data: place.isLost ? 'lost' : 'there' })
+      else all.push({ service, nodeId, instances: instances - (temporary ?? 0), ...(temporary && { temporary }) })
     }
   }
   return all

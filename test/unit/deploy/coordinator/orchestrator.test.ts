@@ -733,16 +733,16 @@ describe('nodes', () => {
   })
 
   test("are replaced 30 s after dying, even if the coordinator's clock changes", async () => {
-    await deployed('web', '1.0.0', { count: 2 })
+    await deployed('web', '1.0.0', { count: 1 })
     for (const byMs of [-600_000, 40 * 86_400_000]) {
       const [victim] = Object.keys(cluster.running('web')) as [string]
       await cluster.killWorker(victim)
       await cluster.pass(1_000)
       cluster.machine.jumpWall(byMs)
       await cluster.pass(20_000)
-      assert.equal(Object.keys(cluster.running('web')).length, 1)
+      assert.equal(Object.keys(cluster.running('web')).length, 0)
       await cluster.pass(20_000)
-      assert.equal(Object.keys(cluster.running('web')).length, 2)
+      assert.equal(Object.keys(cluster.running('web')).length, 1)
       await cluster.startWorker(victim)
       await cluster.pass(10_000)
     }

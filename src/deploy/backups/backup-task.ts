@@ -1,4 +1,5 @@
 import { z } from 'zod'
+import { codeOf } from '../../base/errors.ts'
 import { isServiceName } from '../../base/service-name.ts'
 import {
   BACKUP_FORMAT,
@@ -13,6 +14,14 @@ import {
 
 /** The streams of a task send an item every second, so a longer silence means that the other node is gone. */
 export const TASK_IDLE_MS_MAX = 60_000
+
+/** How long a backup or a test restore waits for a lost connection. TCP can take twice as long to recover as an outage of 30 s lasts. */
+export const RESUME_MS_MAX = 70_000
+
+/** Whether a call between the nodes of a task may succeed if it is repeated. A lost connection also ends a grant, until the leader renews it. */
+export function isConnectionFailure(error: unknown): boolean {
+  return /^P2P_(?:TRANSPORT|RPC)_/.test(codeOf(error) ?? '')
+}
 
 export const MISSING_REMEDY =
   'If the destination is a disk, mount it. If the backups are lost, start again with p2p backups set and --new-repository'

@@ -6,6 +6,8 @@ import { outdatedText, type PlanNode, type ServicePlan, isEligible } from '../pl
 /** Lists the features that a node needs to run a deployment. A node of an earlier release would silently ignore them. */
 export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}): NodeFeature[] {
   const isUsed: Record<NodeFeature, boolean> = {
+    // The leader checks this for each backup.
+    backupResume: false,
     containerOptions: usesContainerOptions(manifest),
     containers: manifest.kind === 'container',
     env: Object.keys({ ...manifest.env, ...deployment.env }).length > 0,

@@ -380,6 +380,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       ['deploy_agent/read_upload', { upload: '00000000-0000-4000-8000-000000000000' }],
       ['deploy_agent/renew_lease', { id: 'x' }],
       ['deploy_agent/restore_copy', COPY],
+      ['deploy_agent/resume_backup_task', { id: 'x' }],
       ['deploy_agent/run_backup_task', { task: { action: 'probe' } }],
       ['deploy_agent/take_plan', { plan: '', signature: '', chain: '' }],
       ['deploy_agent/use_repository', { name: 'x', request: { op: 'check' } }],

@@ -12,6 +12,7 @@ import { HostedRepositories } from './hosted-repositories.ts'
 import { NodeBackups, type NodeBackupsNeeds } from './node-backups.ts'
 
 const AGENT = 'deploy_agent'
+const TASK_ID = z.string().max(64)
 
 export interface BackupAgentNeeds extends Omit<NodeBackupsNeeds, 'destinations'> {
   random: Random
@@ -49,10 +50,19 @@ export function createBackupAgent(needs: BackupAgentNeeds): BackupAgent {
       run_backup_task: method({
         ...internal,
         description: "Makes, restores or prunes backups of a service's data; called by the leader",
-        params: z.strictObject({ task: BACKUP_TASK }),
-        handler({ task }, { caller, signal }) {
+        params: z.strictObject({ task: BACKUP_TASK, id: TASK_ID.optional() }),
+        handler({ task, id }, { caller, signal }) {
           requireLeader(caller, `${AGENT}/run_backup_task`, 'orchestrator', membership)
-          return backups.run(task, signal)
+          return backups.run(task, id, signal)
+        },
+      }),
+      resume_backup_task: method({
+        ...internal,
+        description: 'Reports on a backup task again after a lost connection; called by the leader',
+        params: z.strictObject({ id: TASK_ID }),
+        handler({ id }, { caller, signal }) {
+          requireLeader(caller, `${AGENT}/resume_backup_task`, 'orchestrator', membership)
+          return backups.resume(id, signal)
         },
       }),
       grant_repository: method({

@@ -25,6 +25,8 @@ export class HostedRepositories {
   readonly #needs: HostedRepositoriesNeeds
   readonly #root: string
   readonly #grants = new Set<Grant>()
+  /** An upload can outlast its grant, which the leader renews after a lost connection. */
+  readonly #writes = new Set<{ name: string }>()
 
   constructor(needs: HostedRepositoriesNeeds, root: string) {
     this.#needs = needs
@@ -35,7 +37,8 @@ export class HostedRepositories {
   async *grant(grant: Grant, signal: AbortSignal): AsyncGenerator<{ path: string }> {
     const path = join(this.#root, grant.name)
     const revoke = (): void => void this.#grants.delete(grant)
-    if (![...this.#grants].some(({ name }) => name === grant.name)) await new RepositoryFiles(path).discardIncoming()
+    const isInUse = [...this.#grants, ...this.#writes].some(({ name }) => name === grant.name)
+    if (!isInUse) await new RepositoryFiles(path).discardIncoming()
     signal.throwIfAborted()
     this.#grants.add(grant)
     signal.addEventListener('abort', revoke)
@@ -54,16 +57,14 @@ export class HostedRepositories {
     const isCovered = [...this.#grants].some(
       (grant) => grant.node === node && grant.name === name && allows(grant.access, request),
     )
-    if (isCovered) return this.#serve(node, new RepositoryFiles(join(this.#root, name)), request, signal)
+    if (isCovered) return this.#serve(node, name, request, signal)
     throw new RpcError('P2P_RPC_ACCESS_DENIED', `Node ${node} may not ${request.op} files of the backups of ${name}`)
   }
 
-  async *#serve(
-    node: NodeId,
-    files: RepositoryFiles,
-    request: StoreRequest,
-    signal: AbortSignal,
-  ): AsyncGenerator<StoreItem> {
+  async *#serve(node: NodeId, name: string, request: StoreRequest, signal: AbortSignal): AsyncGenerator<StoreItem> {
+    const files = new RepositoryFiles(join(this.#root, name))
+    const write = { name }
+    if (request.op === 'write') this.#writes.add(write)
     try {
       switch (request.op) {
         case 'create':
@@ -90,6 +91,8 @@ export class HostedRepositories {
       }
     } catch (error) {
       throw error instanceof P2PError ? error : new DeployError('P2P_DEPLOY_REFUSED', messageOf(error))
+    } finally {
+      this.#writes.delete(write)
     }
   }
 

@@ -5,7 +5,7 @@ import { cutReason } from '../../../base/cut-text.ts'
 import { messageOf } from '../../../base/errors.ts'
 import { isWithin } from '../../../base/is-within.ts'
 import type { Logger } from '../../../base/log.ts'
-import { delay, HOUR_MS, idleTimer } from '../../../base/time.ts'
+import { HOUR_MS, idleTimer } from '../../../base/time.ts'
 import {
   dataDirectoryOf,
   type HostCommand,
@@ -21,16 +21,25 @@ import {
   resticProblem,
   type ServiceBackup,
 } from '../../contract/service-backups.ts'
-import type { BackupTask, RepositoryAccess, TaskEvent, TaskOf, TaskProgress, TaskResult } from '../backup-task.ts'
+import {
+  type BackupTask,
+  isConnectionFailure,
+  type RepositoryAccess,
+  type TaskEvent,
+  type TaskOf,
+  type TaskProgress,
+  type TaskResult,
+} from '../backup-task.ts'
 import { toolsOf, toolVariables } from '../databases.ts'
 import { BackupRestorer, type BackupRestorerNeeds } from './backup-restorer.ts'
 import type { Destinations, OpenRepository } from './destinations.ts'
 import type { WriteChunk } from './repository.ts'
 import { startRestic } from './restic-process.ts'
+import { RunningTask } from './running-task.ts'
 import { runScript } from './service-script.ts'
 import { Spool } from './spool.ts'
 
-const PROGRESS_MS = 1_000
+const OPENING: TaskProgress = { phase: 'opening', bytes: 0 }
 const NOTES_MAX = 10
 const BLOCK_BYTES = 1_024 * 1_024
 /** A dump that hangs would hold up every later operation, including a restore. Some dumps write a file first, and print nothing meanwhile. */
@@ -61,7 +70,8 @@ export class NodeBackups {
   readonly #restorer: BackupRestorer
   readonly #stopping = new AbortController()
   /** The last task of each directory. A new leader's task waits until the previous leader's has been undone. */
-  readonly #running = new Map<string | symbol, Promise<unknown>>()
+  readonly #running = new Map<string | symbol, RunningTask>()
+  readonly #resumable = new Map<string, RunningTask>()
 
   constructor(needs: NodeBackupsNeeds) {
     this.#needs = needs
@@ -76,37 +86,41 @@ export class NodeBackups {
 
   async stop(): Promise<void> {
     this.#stopping.abort(new Error('The node is stopping'))
-    await Promise.all(this.#running.values())
+    await Promise.all(this.#running.values().map(({ outcome }) => outcome))
   }
 
-  async *run(task: BackupTask, gone: AbortSignal): AsyncGenerator<TaskEvent> {
-    const ended = new AbortController()
-    const signal = AbortSignal.any([gone, ended.signal, this.#stopping.signal])
-    const run: Run = { signal, progress: { phase: 'opening', bytes: 0 } }
+  /** @param id lets the leader resume the task */
+  async *run(task: BackupTask, id: string | undefined, gone: AbortSignal): AsyncGenerator<TaskEvent> {
     const key = 'directory' in task ? task.directory : Symbol()
-    const outcome: Promise<TaskEvent> = Promise.resolve(this.#running.get(key))
-      .then(() => this.#perform(task, run))
-      .then(
-        (result) => ({ result }),
-        (error: unknown) => ({
-          failure: cutReason(messageOf(signal.aborted ? signal.reason : error)),
-          ...(run.data && { data: run.data }),
-        }),
-      )
-      .finally(() => {
-        if (this.#running.get(key) === outcome) this.#running.delete(key)
-        ended.abort()
-      })
-    this.#running.set(key, outcome)
-    try {
-      while (!ended.signal.aborted) {
-        yield { ...run.progress }
-        await delay(this.#needs.clock, PROGRESS_MS, ended.signal).catch(() => {})
+    const previous = this.#running.get(key)
+    previous?.forbidResume()
+    let run: Run | undefined
+    const perform = async (cancelled: AbortSignal): Promise<TaskEvent> => {
+      const signal = AbortSignal.any([cancelled, this.#stopping.signal])
+      await previous?.outcome
+      run = { signal, progress: OPENING }
+      try {
+        return { result: await this.#perform(task, run) }
+      } catch (error) {
+        const failure = cutReason(messageOf(signal.aborted ? signal.reason : error))
+        return { failure, ...(run.data && { data: run.data }) }
+      } finally {
+        if (this.#running.get(key) === running) this.#running.delete(key)
       }
-      yield await outcome
-    } finally {
-      ended.abort(new Error('The leader cancelled the task'))
     }
+    const running: RunningTask = new RunningTask(this.#needs.clock, () => run?.progress ?? OPENING, perform)
+    this.#running.set(key, running)
+    if (id !== undefined) {
+      this.#resumable.set(id, running)
+      running.allowResume(() => this.#resumable.delete(id))
+    }
+    yield* running.follow(gone)
+  }
+
+  async *resume(id: string, gone: AbortSignal): AsyncGenerator<TaskEvent> {
+    const running = this.#resumable.get(id)
+    if (running) yield* running.follow(gone)
+    else yield { failure: 'The task was interrupted, because the node restarted or was cut off for too long' }
   }
 
   async #perform(task: BackupTask, run: Run): Promise<TaskResult> {
@@ -277,9 +291,10 @@ export class NodeBackups {
       }
     }
     const checks = checkFiles ? await Promise.allSettled([repository.checkStructure(), check(checkFiles)]) : []
-    const [damage] = checks.flatMap((result) => (result.status === 'rejected' ? messageOf(result.reason) : []))
+    const failures = checks.flatMap((result): unknown[] => (result.status === 'rejected' ? [result.reason] : []))
+    const damage = failures.filter((error) => !isConnectionFailure(error)).map(messageOf)[0]
     let readBytes = backup.size_bytes
-    if (!checkFiles || damage) {
+    if (!checkFiles || failures.length > 0) {
       const reading = enter(run, 'checking')
       for await (const chunk of repository.read(backup)) reading.bytes += chunk.length
       readBytes = reading.bytes

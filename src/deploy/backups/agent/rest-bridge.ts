@@ -4,10 +4,10 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { AddressInfo } from 'node:net'
 import { codeOf } from '../../../base/errors.ts'
 import { type Clock, delay } from '../../../base/time.ts'
-import { STORE_REQUEST, type StoreItem, type StoreRequest } from '../backup-task.ts'
+import { RESUME_MS_MAX, STORE_REQUEST, type StoreItem, type StoreRequest } from '../backup-task.ts'
 
-/** restic retries a failed request, which carries a transfer over a connection that breaks. */
-const FAILURES_IN_A_ROW_MAX = 8
+/** restic retries a failed request, but only a few times. The bridge therefore delays the failure, so that the retries outlast an outage. */
+const FAILURE_DELAY_MS = 10_000
 /** The pause before the bridge repeats a `stat`, with which restic opens a repository, and which it does not retry itself. */
 const STAT_RETRY_MS = 3_000
 const LIST_TYPE = 'application/vnd.x.restic.rest.v2'
@@ -27,7 +27,7 @@ export async function openRestBridge(
 ): Promise<{ url: string; password: string; close(): void }> {
   const password = randomBytes(24).toString('hex')
   const expected = hash('sha256', `Basic ${Buffer.from(`p2p:${password}`).toString('base64')}`, 'buffer')
-  let failures = 0
+  let failingSinceMs: number | undefined
   const server = createServer({ requestTimeout: 0 }, (request, response) => {
     if (!timingSafeEqual(hash('sha256', request.headers.authorization ?? '', 'buffer'), expected)) {
       response.writeHead(401).end()
@@ -38,13 +38,16 @@ export async function openRestBridge(
     const attempt = async (): Promise<void> => {
       try {
         await forward(needs, request, response, closed.signal)
-        failures = 0
+        failingSinceMs = undefined
       } catch (error) {
         if (closed.signal.aborted) return
-        const isPermanent = codeOf(error) === 'P2P_DEPLOY_REFUSED' || codeOf(error) === 'P2P_RPC_ACCESS_DENIED'
-        if (isPermanent || ++failures >= FAILURES_IN_A_ROW_MAX) needs.onFailure(error)
+        const { clock } = needs
+        failingSinceMs ??= clock.nowMs()
+        if (codeOf(error) === 'P2P_DEPLOY_REFUSED' || clock.nowMs() - failingSinceMs >= RESUME_MS_MAX)
+          needs.onFailure(error)
         else if (request.method === 'HEAD' && !response.headersSent)
-          return delay(needs.clock, STAT_RETRY_MS, closed.signal).then(attempt, () => {})
+          return delay(clock, STAT_RETRY_MS, closed.signal).then(attempt, () => {})
+        else await delay(clock, FAILURE_DELAY_MS, closed.signal).catch(() => {})
         response.destroy()
       }
     }

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import type { Writable } from 'node:stream'
 import { SecretMask } from '../../../base/secret-mask.ts'
 import { systemCode } from '../../../base/system-errors.ts'
-import type { Clock } from '../../../base/time.ts'
+import { type Clock, MINUTE_MS } from '../../../base/time.ts'
 
 /** Time that restic gets to remove its lock after an interrupt. */
 const INTERRUPT_MS = 3_000
@@ -23,7 +23,7 @@ export class ResticError extends Error {}
 
 export interface ResticOptions {
   env: Readonly<Record<string, string>>
-  /** restic retries a failed request for up to 15 minutes, even if the credentials are wrong. */
+  /** restic retries a failed request for up to 15 minutes, even if the credentials are wrong. A minute without retries resets the count. */
   retriesMax: number
   signal: AbortSignal
 }
@@ -53,8 +53,11 @@ export function startRestic(clock: Clock, args: readonly string[], options: Rest
   }
   let errors = ''
   let retries = 0
+  let outputMs = clock.nowMs()
   child.stderr.setEncoding('utf8').on('data', (text: string) => {
     if (retries > retriesMax) return
+    if (clock.nowMs() - outputMs > MINUTE_MS) retries = 0
+    outputMs = clock.nowMs()
     errors = (errors + text).slice(-ERROR_CHARACTERS_MAX)
     retries += text.split('retrying after').length - 1
     if (retries > retriesMax) interrupt()

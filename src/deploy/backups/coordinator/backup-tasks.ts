@@ -1,15 +1,18 @@
 import { z } from 'zod'
+import { toHex } from '../../../base/bytes.ts'
 import { codeOf, messageOf } from '../../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../../base/identity.ts'
 import type { Membership } from '../../../base/member.ts'
 import type { Random } from '../../../base/random.ts'
-import type { Clock } from '../../../base/time.ts'
+import { type Clock, delay } from '../../../base/time.ts'
 import type { Caller } from '../../../service/index.ts'
 import { type BackupSettings, destinationOf } from '../../contract/service-backups.ts'
 import { contextOfNode } from '../../node-call.ts'
 import {
   type BackupTask,
+  isConnectionFailure,
   type RepositoryAccess,
+  RESUME_MS_MAX,
   type StoreAccess,
   TASK_EVENT,
   TASK_IDLE_MS_MAX,
@@ -17,6 +20,8 @@ import {
 } from '../backup-task.ts'
 import type { Operation } from './backup-operations.ts'
 
+const RESUME_PAUSE_MS = 1_000
+const TASK_ID_BYTES = 16
 const GRANT = z.object({ path: z.string().max(4_096) })
 /** The variables with which restic's backends sign in. Others, such as RESTIC_PASSWORD_COMMAND, would run programs on the node. */
 const CREDENTIAL = /^(?:(?:AWS|B2|AZURE|GOOGLE|OS|ST)_\w+|RESTIC_REST_(?:USERNAME|PASSWORD))$/
@@ -29,6 +34,8 @@ export interface BackupTasksNeeds {
   identity: NodeIdentity
   secretValue(name: string): string | undefined
 }
+
+type AgentCall = [method: string, params: object]
 
 /** Sends backup tasks to nodes, each with the least access to the repository that it needs. */
 export class BackupTasks {
@@ -68,7 +75,13 @@ export class BackupTasks {
     const ended = new AbortController()
     const signal = AbortSignal.any([operation.signal, ended.signal])
     const grant = { name: task.repository.name, node: nodeId, access: accessFor(task) }
-    const heartbeats = this.#stream(destination.nodeId, 'grant_repository', grant, signal)
+    const call: AgentCall = ['grant_repository', grant]
+    const heartbeats = this.#stream(
+      destination.nodeId,
+      call,
+      this.#isResumable(nodeId, task) ? call : undefined,
+      signal,
+    )
     try {
       const { path } = GRANT.parse((await heartbeats.next()).value)
       const hold = async (): Promise<void> => {
@@ -88,7 +101,9 @@ export class BackupTasks {
     const isRestore = task.action === 'restore'
     // The node may replace the data although its response never arrives.
     if (isRestore) status.data = 'unknown'
-    for await (const item of this.#stream(nodeId, 'run_backup_task', { task }, signal)) {
+    const id = this.#isResumable(nodeId, task) ? toHex(this.#needs.random.bytes(TASK_ID_BYTES)) : undefined
+    const resume: AgentCall | undefined = id === undefined ? undefined : ['resume_backup_task', { id }]
+    for await (const item of this.#stream(nodeId, ['run_backup_task', { task, id }], resume, signal)) {
       const event = TASK_EVENT.parse(item)
       if ('failure' in event) {
         if (isRestore) status.data = event.data ?? before
@@ -109,20 +124,42 @@ export class BackupTasks {
       throw new Error(`Node ${nodeId} is ${status ? 'offline' : 'unknown'}. Check it with: p2p nodes`)
   }
 
-  async *#stream(nodeId: NodeId, method: string, params: object, signal: AbortSignal): AsyncGenerator {
-    const { calls, identity } = this.#needs
-    const context = contextOfNode(this.#needs, identity, 'orchestrator', TASK_IDLE_MS_MAX, signal)
-    try {
-      yield* (await calls.call(`deploy_agent/${method}`, params, context, nodeId)) as AsyncIterable<unknown>
-    } catch (error) {
-      signal.throwIfAborted()
-      if (codeOf(error) === 'P2P_RPC_METHOD_NOT_FOUND')
-        throw new Error(`Node ${nodeId} runs an earlier release, which has no service backups. Run p2p upgrade first`, {
-          cause: error,
-        })
-      throw new Error(`The call to ${nodeId} failed: ${messageOf(error)}`, { cause: error })
+  /** A restore is not, because it must not replace data while the leader is unaware of it. The other tasks are short. */
+  #isResumable(nodeId: NodeId, { action }: BackupTask): boolean {
+    if (action !== 'backup' && action !== 'verify') return false
+    return this.#needs.membership.get(nodeId)?.record.features?.includes('backupResume') === true
+  }
+
+  /** @param resume continues the stream if its connection is lost */
+  async *#stream(nodeId: NodeId, first: AgentCall, resume: AgentCall | undefined, signal: AbortSignal): AsyncGenerator {
+    const { clock, calls, identity, membership } = this.#needs
+    let heardMs: number | undefined
+    for (let [method, params] = first; ; [method, params] = resume) {
+      try {
+        const context = contextOfNode(this.#needs, identity, 'orchestrator', TASK_IDLE_MS_MAX, signal)
+        const items = (await calls.call(`deploy_agent/${method}`, params, context, nodeId)) as AsyncIterable<unknown>
+        for await (const item of items) {
+          heardMs = clock.nowMs()
+          yield item
+        }
+        return
+      } catch (error) {
+        signal.throwIfAborted()
+        const mayReturn =
+          heardMs !== undefined && clock.nowMs() - heardMs < RESUME_MS_MAX && membership.get(nodeId)?.status !== 'left'
+        if (!resume || !mayReturn || !isConnectionFailure(error)) throw callError(nodeId, error)
+      }
+      await delay(clock, RESUME_PAUSE_MS, signal)
     }
   }
+}
+
+function callError(nodeId: NodeId, cause: unknown): Error {
+  return codeOf(cause) === 'P2P_RPC_METHOD_NOT_FOUND'
+    ? new Error(`Node ${nodeId} runs an earlier release, which has no service backups. Run p2p upgrade first`, {
+        cause,
+      })
+    : new Error(`The call to ${nodeId} failed: ${messageOf(cause)}`, { cause })
 }
 
 function accessFor(task: BackupTask): StoreAccess {

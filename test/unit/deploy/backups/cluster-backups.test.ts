@@ -62,7 +62,9 @@ function leader({ project = undefined as string | undefined, hasData = true } = 
     store: new MemoryStore(),
     identity: { cluster: 'test', role: 'coordinator', nodeId: 'c1' },
     recovery: {},
-    membership: { get: (nodeId: string) => ({ status: nodeId !== 'w1' || node.isOnline ? 'alive' : 'dead' }) },
+    membership: {
+      get: (nodeId: string) => ({ status: nodeId !== 'w1' || node.isOnline ? 'alive' : 'dead', record: {} }),
+    },
     orchestrator: { get: () => ({ instances: [], ...node.status }) },
     state: { plans: () => [plan] },
     artifacts: { get: () => undefined },

@@ -203,7 +203,12 @@ class SwimGossip implements Gossip, Acquaintable, Component {
     const signed = this.#own.start(this.#cluster)
     this.#swim = new Swim(
       clock.nowMs(),
-      { random, open: (envelope) => this.#open(envelope), silentMs: (nodeId) => peers.get(nodeId)?.silentMs },
+      {
+        random,
+        open: (envelope) => this.#open(envelope),
+        silentMs: (nodeId) => peers.get(nodeId)?.silentMs,
+        isRevoked: (record) => this.#isRevoked({ record }),
+      },
       {
         signed,
         // Using wall time makes the incarnation higher than any that this node used before it restarted. If the clock was set back, other
@@ -487,21 +492,20 @@ class SwimGossip implements Gossip, Acquaintable, Component {
     this.#notify({ member, previous: member.status, isRemoved: true })
   }
 
-  #isRevoked({ record: { nodeId, certificateSerial } }: Member): boolean {
+  #isRevoked({ record: { nodeId, certificateSerial } }: Pick<Member, 'record'>): boolean {
     return nodeId !== this.#options.nodeId && this.#needs.revocations?.isRevoked(certificateSerial) === true
   }
 
   #logChange({ record, status, incarnation }: Member, previous: MemberEvent['previous']): void {
     if (status === previous) return
     const fields = { node: record.nodeId, role: record.role, status, previous, incarnation }
+    // If every worker logged every other worker, a cluster of n nodes would send n * n lines as it starts, and again when it is overloaded.
+    const routine = record.role === 'worker' && this.#own.current.role === 'worker' ? 'debug' : 'info'
     if (status === 'dead') this.#log.warning('Member is dead', fields)
-    else if (status === 'suspect') this.#log.info('Member is suspect', fields)
+    else if (status === 'suspect') this.#log[routine]('Member is suspect', fields)
     else if (status === 'left') this.#log.info('Member left', fields)
-    else if (previous !== undefined) this.#log.info('Member is alive again', fields)
-    // If every worker logged every other worker, a cluster of n nodes would start with n * n lines.
-    else if (record.role === 'worker' && this.#own.current.role === 'worker')
-      this.#log.debug('Member discovered', fields)
-    else this.#log.info('Member discovered', fields)
+    else if (previous === undefined) this.#log[routine]('Member discovered', fields)
+    else this.#log[previous === 'suspect' ? routine : 'info']('Member is alive again', fields)
   }
 
   #isOneOfSeveralCoordinators(nodeId: NodeId): boolean {

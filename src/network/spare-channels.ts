@@ -5,7 +5,7 @@ import { type Random, shuffle } from '../base/random.ts'
  * Number of open channels that membership needs. With this many random neighbours, a rumour reaches thousands of nodes in a few hops. Each
  * channel costs about 50 kB at each end, plus a PING every 30 s.
  */
-export const CHANNELS_RETAINED = 64
+export const CHANNELS_RETAINED = 32
 
 /**
  * Closes surplus channels, so that a node in a large cluster does not end up connected to every other node. Channels to coordinators are kept,

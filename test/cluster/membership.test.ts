@@ -242,10 +242,10 @@ test('a node in a large cluster keeps a bounded number of channels and rarely di
   await cluster.run(MINUTE_MS)
   const workers = cluster.nodeIds.slice(1)
   const counts = workers.map((nodeId) => cluster.network.nodeOf(nodeId).peers.list().length)
-  assert.ok(Math.max(...counts) <= 100, `${Math.max(...counts)} channels on one node`)
-  assert.ok(counts.reduce((sum, count) => sum + count, 0) / counts.length < 70)
+  assert.ok(Math.max(...counts) <= 50, `${Math.max(...counts)} channels on one node`)
+  assert.ok(counts.reduce((sum, count) => sum + count, 0) / counts.length < 35)
   const dialsPerNodeAndSecond = (cluster.network.connections.made - made) / 150 / 60
-  assert.ok(dialsPerNodeAndSecond < 0.15, `${dialsPerNodeAndSecond} dials per node per second`)
+  assert.ok(dialsPerNodeAndSecond < 0.01, `${dialsPerNodeAndSecond} dials per node per second`)
 })
 
 test('a long series of routine changes costs each node few frames, and delays no other change', async () => {

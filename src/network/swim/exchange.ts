@@ -1,9 +1,10 @@
 import type { NodeId } from '../../base/identity.ts'
+import type { NodeRecord } from '../../base/member.ts'
 import { type Random, shuffle } from '../../base/random.ts'
 import type { Claims } from './claims.ts'
 import { coveringDigests, missingFrom, replyDigests } from './digest.ts'
 import { LIMITS } from './limits.ts'
-import { type Members, outranks } from './members.ts'
+import { type MemberState, type Members, outranks } from './members.ts'
 import type {
   Alive,
   Digest,
@@ -27,6 +28,7 @@ export interface ExchangeNeeds {
   claims: Claims
   /** Verifies the structure, signature and signer. @returns undefined unless the record was signed by the node that it describes */
   open: (envelope: RecordEnvelope) => SignedRecord | undefined
+  isRevoked?: (record: NodeRecord) => boolean
   emit: (output: ExchangeOutput) => void
 }
 
@@ -68,6 +70,7 @@ export class Exchange {
   readonly #members: Members
   readonly #claims: Claims
   readonly #open: ExchangeNeeds['open']
+  readonly #isRevoked: ExchangeNeeds['isRevoked']
   readonly #emit: (output: ExchangeOutput) => void
   readonly #selfId: NodeId
   readonly #pulls = new Pulls()
@@ -78,6 +81,7 @@ export class Exchange {
     this.#members = needs.members
     this.#claims = needs.claims
     this.#open = needs.open
+    this.#isRevoked = needs.isRevoked
     this.#emit = needs.emit
     this.#selfId = selfId
   }
@@ -147,7 +151,7 @@ export class Exchange {
     const member = this.#members.get(nodeId)
     if (!member) {
       if (!this.#claims.addMember(signed, message)) this.#recordsRefused++
-    } else if (recordVersion > member.record.recordVersion) {
+    } else if (this.#isOutdated(member, recordVersion)) {
       // This node published the record before it restarted, at a time when its clock was ahead.
       if (nodeId === this.#selfId) this.#emit({ type: 'outranked', recordVersion })
       else this.#claims.setRecord(nodeId, signed)
@@ -159,8 +163,17 @@ export class Exchange {
     // If a peer reports a higher version of this node's own record, pull it like any other record, because only the signature proves that the
     // version exists.
     const member = this.#members.get(nodeId)
-    const isUpdate = !member || recordVersion > member.record.recordVersion
+    const isUpdate = !member || this.#isOutdated(member, recordVersion)
     return isUpdate && this.#pulls.begin(nowMs, nodeId, recordVersion)
+  }
+
+  /**
+   * A record with a revoked certificate gives way even to a lower version. It may be that of a clone, which this node accepted before it knew of
+   * the revocation. The real member rejects that record, and would therefore never publish a higher version.
+   */
+  #isOutdated({ nodeId, record }: MemberState, recordVersion: number): boolean {
+    if (recordVersion >= record.recordVersion) return recordVersion > record.recordVersion
+    return nodeId !== this.#selfId && this.#isRevoked?.(record) === true
   }
 
   #pull(from: NodeId, nodeIds: readonly NodeId[]): void {

@@ -9,9 +9,9 @@ const CONNECTED_ENOUGH = 8
  * With at least this many open channels, most probes target members that are already connected. Otherwise handshakes would dominate the
  * traffic of a large cluster.
  */
-const CONNECTED_FOR_PROBES = 32
-/** Once in this many protocol periods, a probe targets the next member in the full list, whether or not a channel to that member is open. */
-const FAR_PROBE_PERIODS = 8
+const CONNECTED_FOR_PROBES = 16
+/** Share of a suspicion's confirming probes that come from members without a channel to the suspect, which may have few channels. */
+const FAR_CONFIRMATIONS = 0.25
 
 /** Selects the members that a node probes, gossips to, and uses for indirect probes. */
 export class PeerChoice {
@@ -23,7 +23,7 @@ export class PeerChoice {
   readonly #order: ProbeOrder
   /** Probe order of the members with an open channel. */
   readonly #nearOrder: ProbeOrder
-  #probePeriods = 0
+  #nearPeriods = 0
 
   constructor(random: Random, members: Members, selfId: NodeId) {
     this.#random = random
@@ -51,18 +51,31 @@ export class PeerChoice {
   }
 
   /**
-   * Returns the next member to probe, round-robin. A node with many channels mostly probes connected members, and cycles through all members
-   * eight times more slowly. Most probes then need no dial, yet every member still probes every other in bounded time.
+   * Returns the next member to probe, round-robin. A node with many channels probes connected members. Only one probe in `n` targets the next
+   * of all `n` members, so the whole cluster dials at most once per period, yet every member still probes every other in bounded time.
    */
   nextToProbe(isProbing: (nodeId: NodeId) => boolean): NodeId | undefined {
     const isIdle = (nodeId: NodeId): boolean => this.#isPeer(nodeId) && !isProbing(nodeId)
-    const isFar = this.#probePeriods++ % FAR_PROBE_PERIODS === 0
+    const isFar = ++this.#nearPeriods >= this.#members.living
+    if (isFar) this.#nearPeriods = 0
     const near = (): NodeId[] => [...this.#connected].filter((nodeId) => this.#isPeer(nodeId))
     const nearTarget =
       isFar || this.#connected.size < CONNECTED_FOR_PROBES
         ? undefined
         : this.#nearOrder.next(near, (nodeId) => this.#connected.has(nodeId) && isIdle(nodeId))
     return nearTarget ?? this.#order.next(() => this.#peerIds(), isIdle)
+  }
+
+  /**
+   * Decides at random whether this node probes a suspect, so that about `wanted` members do. Members with a channel to the suspect are preferred,
+   * because a burst of handshakes would slow down a suspect that is merely overloaded.
+   */
+  shouldConfirm(suspect: NodeId, wanted: number): boolean {
+    const share = wanted / this.#members.living
+    if (this.#connected.size < CONNECTED_FOR_PROBES) return this.#random.float() < share
+    return (
+      this.#random.float() < (this.isConnected(suspect) ? wanted / this.#connected.size : share * FAR_CONFIRMATIONS)
+    )
   }
 
   /** Picks random members, preferring those with an open channel. */
@@ -89,11 +102,14 @@ export class PeerChoice {
 
   /**
    * Picks random members to perform an indirect probe, including one coordinator. Some nodes cannot accept connections and have no channel to
-   * this node. The coordinator can still reach them, because nearly every node has a channel to a coordinator.
+   * this node. The coordinator can still reach them, because nearly every node has a channel to a coordinator. A node with many
+   * channels asks connected members, which needs no handshake.
    */
   helpers(target: NodeId, count: number): NodeId[] {
     const canHelp = ({ nodeId, status }: MemberState): boolean => status === 'alive' && nodeId !== target
-    const helpers = this.#pick(count, canHelp)
+    const isEnough = this.#connected.size >= CONNECTED_FOR_PROBES
+    const near = isEnough ? this.#pick(count, (member) => canHelp(member) && this.isConnected(member.nodeId)) : []
+    const helpers = near.length === count ? near : this.#pick(count, canHelp)
     const [coordinator] = this.#pick(
       1,
       (member) => member.record.role === 'coordinator' && canHelp(member) && !helpers.includes(member.nodeId),

@@ -1,5 +1,6 @@
 import type { NodeId } from '../../base/identity.ts'
 import type { Awareness } from './awareness.ts'
+import type { FalseAlarms } from './false-alarms.ts'
 import { LIMITS } from './limits.ts'
 import type { Message } from './message.ts'
 import type { SwimProfile } from './profile.ts'
@@ -50,12 +51,19 @@ interface Relay {
 export class Probe {
   readonly #profile: SwimProfile
   readonly #awareness: Awareness
+  readonly #falseAlarms: FalseAlarms
   readonly #chooseHelpers: (target: NodeId, count: number) => NodeId[]
   readonly #pending = new Map<number, Pending>()
   readonly #relays = new Map<number, Relay>()
   #nextSeq = 1
 
-  constructor(profile: SwimProfile, awareness: Awareness, chooseHelpers: (target: NodeId, count: number) => NodeId[]) {
+  constructor(
+    profile: SwimProfile,
+    awareness: Awareness,
+    falseAlarms: FalseAlarms,
+    chooseHelpers: (target: NodeId, count: number) => NodeId[],
+  ) {
+    this.#falseAlarms = falseAlarms
     this.#profile = profile
     this.#awareness = awareness
     this.#chooseHelpers = chooseHelpers
@@ -83,14 +91,15 @@ export class Probe {
     const seq = this.#nextSeq++
     const periodMs = this.#profile.protocolPeriodMs
     const dialMs = isConnected ? 0 : periodMs
+    const factor = this.#falseAlarms.timeoutFactor(nowMs)
     const responseTimeoutMs = kind === 'periodic' ? this.#awareness.scaleTimeout(periodMs) + dialMs : periodMs
     this.#pending.set(seq, {
       target,
       kind,
       startedMs: nowMs,
-      indirectMs: nowMs + this.#profile.probeTimeoutMs,
+      indirectMs: nowMs + this.#profile.probeTimeoutMs * factor,
       redialMs: Number.POSITIVE_INFINITY,
-      deadlineMs: nowMs + responseTimeoutMs,
+      deadlineMs: nowMs + responseTimeoutMs + periodMs * (factor - 1),
       refusedMs: undefined,
       isRefusedAgain: false,
       helpers: new Set(),
@@ -115,7 +124,7 @@ export class Probe {
       requesterSeq,
       // The nack must arrive before the requester's period ends, so it is sent slightly before this node's own timeout.
       nackMs: nowMs + this.#profile.probeTimeoutMs * 0.8,
-      expiresMs: nowMs + this.#profile.protocolPeriodMs * 2,
+      expiresMs: nowMs + this.#profile.protocolPeriodMs * (1 + this.#falseAlarms.timeoutFactor(nowMs)),
     })
     return [{ type: 'send', to: target, message: { type: 'ping', seq } }]
   }

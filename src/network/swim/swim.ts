@@ -1,4 +1,5 @@
 import type { NodeId } from '../../base/identity.ts'
+import type { NodeRecord } from '../../base/member.ts'
 import type { Random } from '../../base/random.ts'
 import { ActiveTime } from './active-time.ts'
 import { AdaptiveInterval } from './adaptive-interval.ts'
@@ -6,6 +7,7 @@ import { Awareness } from './awareness.ts'
 import { BroadcastQueue, retransmitLimit } from './broadcast-queue.ts'
 import { type ClaimOutput, Claims } from './claims.ts'
 import { Exchange, type ExchangeOutput } from './exchange.ts'
+import { FalseAlarms } from './false-alarms.ts'
 import { LIMITS } from './limits.ts'
 import { type Claim, isGone, type MemberState, Members } from './members.ts'
 import type { Message, RecordEnvelope, Rumour, SignedRecord } from './message.ts'
@@ -61,6 +63,8 @@ export interface SwimNeeds {
    * ack can wait behind other data.
    */
   silentMs?: (nodeId: NodeId) => number | undefined
+  /** Whether a record that was once verified has a revoked certificate by now. */
+  isRevoked?: (record: NodeRecord) => boolean
 }
 
 export interface SwimOptions {
@@ -94,6 +98,7 @@ export class Swim {
   readonly #members: Members
   readonly #choice: PeerChoice
   readonly #awareness: Awareness
+  readonly #falseAlarms = new FalseAlarms()
   readonly #queue = new BroadcastQueue(LIMITS.rumoursMax)
   readonly #claims: Claims
   readonly #exchange: Exchange
@@ -136,7 +141,9 @@ export class Swim {
       { ...shared, claims: this.#claims, emit: (output) => this.#onExchange(output) },
       this.#selfId,
     )
-    this.#probe = new Probe(profile, this.#awareness, (target, count) => this.#choice.helpers(target, count))
+    this.#probe = new Probe(profile, this.#awareness, this.#falseAlarms, (target, count) =>
+      this.#choice.helpers(target, count),
+    )
     this.#interval = new AdaptiveInterval(options.intervalMsMin, options.intervalMsMax)
     this.#time = new ActiveTime(nowMs)
     this.#nowMs = nowMs
@@ -463,7 +470,7 @@ export class Swim {
         this.#onChanged(output)
         return
       case 'second-look':
-        if (this.#random.float() < output.wanted / this.#members.living) this.#probeAgain(output.nodeId)
+        if (this.#choice.shouldConfirm(output.nodeId, output.wanted)) this.#probeAgain(output.nodeId)
         return
       case 'last-probe':
         if (output.isPathSilent) this.#outputs.push({ type: 'disconnect', nodeId: output.nodeId })
@@ -482,6 +489,8 @@ export class Swim {
 
   #onChanged(output: Extract<ClaimOutput, { type: 'changed' }>): void {
     if (output.previous === undefined) this.#choice.added(output.nodeId)
+    if (output.previous === 'suspect' && this.#members.get(output.nodeId)?.status === 'alive')
+      this.#falseAlarms.add(this.#nowMs, output.nodeId)
     if (this.#interval.onChange()) {
       this.#exchangeMs = Math.min(this.#exchangeMs, this.#nowMs + this.#jittered(this.#interval.intervalMs))
     }

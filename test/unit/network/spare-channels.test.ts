@@ -52,7 +52,7 @@ test('releases surplus channels at random, never the one just opened', () => {
     assert.ok(!released.includes(last as string))
     first.add(released[0] as string)
   }
-  assert.ok(first.size > 20)
+  assert.ok(first.size > CHANNELS_RETAINED / 2)
 })
 
 test('keeps channels that carry calls, go to coordinators or were opened by the peer', () => {

@@ -57,6 +57,7 @@ export class SwimHarness {
   outputs: SwimOutput[] = []
   /** Members from which data is arriving continuously. */
   readonly sending = new Set<string>()
+  readonly revokedSerials = new Set<string>()
 
   constructor(members: readonly string[] = [], seed = 1, nodeId = 'self') {
     this.swim = new Swim(
@@ -64,6 +65,7 @@ export class SwimHarness {
       {
         random: new SimulatedRandom(seed),
         silentMs: (member) => (this.sending.has(member) ? 0 : undefined),
+        isRevoked: ({ certificateSerial }) => this.revokedSerials.has(certificateSerial),
         open: (sealed) =>
           Buffer.from(sealed.signature).toString() === 'ok'
             ? { record: JSON.parse(Buffer.from(sealed.bytes).toString()), envelope: sealed }

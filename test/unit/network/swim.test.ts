@@ -203,19 +203,41 @@ test('does not count a second-hand suspicion as a confirmation', () => {
 })
 
 test('mostly probes connected members when it has many channels, and the rest occasionally', () => {
-  const names = Array.from({ length: 400 }, (_, i) => `n${i}`)
-  const near = names.slice(0, 40)
+  const names = Array.from({ length: 99 }, (_, i) => `n${i}`)
+  const near = names.slice(0, 16)
   const node = new SwimHarness(names)
   for (const nodeId of near) node.step({ type: 'channel-open', nodeId, isDialled: false })
   node.outputs = []
-  node.pass(320_000, () => true)
+  node.pass(1_600_000, () => true)
   const targets = node.sent('ping').map(({ to }) => to)
   const far = targets.filter((target) => !near.includes(target))
-  assert.ok(targets.length > 310)
-  assert.ok(far.length > 25 && far.length <= 41, `${far.length} of ${targets.length}`)
+  assert.ok(targets.length > 1_590)
+  assert.ok(far.length >= 10 && far.length <= 16, `${far.length} of ${targets.length}`)
   assert.equal(new Set(far).size, far.length, 'round-robin: no member is probed twice before all have been probed')
   const counts = near.map((nodeId) => targets.filter((target) => target === nodeId).length)
-  assert.ok(Math.min(...counts) >= 5 && Math.max(...counts) <= 10, counts.join())
+  assert.ok(Math.min(...counts) >= 97 && Math.max(...counts) <= 102, counts.join())
+})
+
+test('confirms suspicions mostly over open channels, and asks connected members for indirect probes', () => {
+  const names = Array.from({ length: 99 }, (_, i) => `n${i}`)
+  const near = names.slice(0, 16)
+  const node = new SwimHarness(names)
+  for (const nodeId of near) node.step({ type: 'channel-open', nodeId, isDialled: false })
+  const confirmed = names.filter((nodeId) => {
+    node.outputs = []
+    node.receive('b', suspect(nodeId))
+    const pings = node.sent('ping').filter(({ to }) => to === nodeId)
+    node.receive('b', alive(nodeId, 2))
+    node.pass(600, (target) => target !== nodeId)
+    assert.deepEqual(
+      node.sent('ping-req').filter(({ to }) => !near.includes(to)),
+      [],
+    )
+    node.pass(600, () => true)
+    return pings.length > 0
+  })
+  const far = confirmed.filter((nodeId) => !near.includes(nodeId))
+  assert.ok(confirmed.length - far.length >= 4 && far.length <= 5, confirmed.join())
 })
 
 test('includes a coordinator in indirect probes, to reach nodes that can only dial out', () => {
@@ -337,6 +359,40 @@ test('ignores forged, older and replayed records', () => {
   assert.equal(node.swim.get('a')?.record, record)
   assert.equal(node.status('x'), undefined)
   assert.equal(node.swim.stats.recordsRefused, 2)
+})
+
+test("replaces a clone's record with an older one of the real member, once the clone's certificate is revoked", () => {
+  const node = new SwimHarness(['a', 'b'])
+  const ofClone = { ...nodeRecord('a', 9), addresses: ['clone:8002'], certificateSerial: '0c' }
+  node.receive('b', recordMessage('a', { envelope: envelope(ofClone) }))
+  const offer = (): string | undefined => {
+    node.receive('b', alive('a', 1, 5))
+    if (node.sent('pull').length > 0) node.receive('b', recordMessage('a', { recordVersion: 5 }))
+    return node.swim.get('a')?.record.addresses[0]
+  }
+  assert.equal(offer(), 'clone:8002')
+  node.revokedSerials.add('0c')
+  assert.equal(offer(), 'a:8002')
+})
+
+test('waits longer for acks while many members refute suspicions, but not for one that keeps refuting', () => {
+  const members = Array.from({ length: 24 }, (_, i) => `m${i}`)
+  /** Returns how long the member may stay silent after its channel closes. */
+  const patienceMs = (refuting: readonly string[], laterMs = 0): number => {
+    const node = new SwimHarness([...members, 'silent'])
+    for (const [index, nodeId] of refuting.entries())
+      node.answer(node.receive('m0', suspect(nodeId, index + 1), alive(nodeId, index + 2)), () => true)
+    node.pass(laterMs, () => true)
+    const beganMs = node.nowMs
+    node.step({ type: 'channel-closed', nodeId: 'silent', isExpected: false })
+    while (node.status('silent') === 'alive') node.pass(100, (target) => target !== 'silent')
+    return node.nowMs - beganMs
+  }
+  assert.equal(patienceMs([]), 1_000)
+  assert.equal(patienceMs(members.map(() => 'm1')), 1_000)
+  assert.equal(patienceMs(members.slice(0, 6)), 3_000)
+  assert.equal(patienceMs(members), 8_000)
+  assert.equal(patienceMs(members, 60_000), 1_000)
 })
 
 test('accepts a higher version of its own record only with a valid signature', () => {

@@ -18,8 +18,11 @@ export interface Clock {
   wallMs(): number
   /** Calls `fn` once, `delayMs` from now. The timer does not keep the process alive. */
   after(delayMs: number, fn: () => void): Timer
-  /** Calls `fn` every `periodMs`. The timer does not keep the process alive. */
-  every(periodMs: number, fn: () => void): Timer
+  /**
+   * Calls `fn` every `periodMs`. The timer does not keep the process alive.
+   * @param options with `coalesce`, the first call may be up to a second late, so that all such timers wake an idle process together
+   */
+  every(periodMs: number, fn: () => void, options?: { coalesce: boolean }): Timer
 }
 
 /** Unix milliseconds as ISO 8601 in UTC. */

@@ -17,7 +17,7 @@ export abstract class PeriodicDialler implements Component {
 
   async start(signal: AbortSignal): Promise<void> {
     signal.throwIfAborted()
-    this.#timer = this.#clock.every(this.#intervalMs, () => this.check())
+    this.#timer = this.#clock.every(this.#intervalMs, () => this.check(), { coalesce: true })
   }
 
   async stop(): Promise<void> {

@@ -19,7 +19,7 @@ export function boundLogFile(clock: Clock, file: string): Timer {
     }
   }
   check()
-  return clock.every(CHECK_INTERVAL_MS, check)
+  return clock.every(CHECK_INTERVAL_MS, check, { coalesce: true })
 }
 
 function isStandardOutput(file: string): boolean {

@@ -1,5 +1,5 @@
 import { readdirSync, readFileSync } from 'node:fs'
-import { readdir, readFile } from 'node:fs/promises'
+import { readdir } from 'node:fs/promises'
 import { platform } from 'node:process'
 
 /** Byte counts since an arbitrary point in time. Only differences are meaningful. */
@@ -62,7 +62,7 @@ function entriesOfInterface(name: string): readonly string[] {
 
 const linuxOthers: Omit<IoCounters, 'network'> = {
   async disk() {
-    return parseDiskStats(await readFile('/proc/diskstats', 'utf8'))
+    return parseDiskStats(readFileSync('/proc/diskstats', 'utf8'))
   },
   async processCount() {
     return (await readdir('/proc')).filter((name) => /^\d+$/.test(name)).length

@@ -199,7 +199,7 @@ class VaultDeployAgent implements DeployAgent {
       host.onChange(() => this.#hostChanged()),
       membership.onChange(() => this.#membersChanged()),
     )
-    this.#callerTimer = clock.every(CALLERS_MS, () => this.#checkCallers())
+    this.#callerTimer = clock.every(CALLERS_MS, () => this.#checkCallers(), { coalesce: true })
     this.#leases.start(this.#plan.value?.leases ?? [])
     this.#membersChanged()
     this.#applyPlan()

@@ -88,11 +88,12 @@ function addressPublisher({ gossip, credentials, addresses: local, port, log }: 
  */
 function watchAddresses(clock: Clock, addresses: () => string[], onChange: (now: string[]) => void): () => void {
   let known = addresses().join()
-  const timer = clock.every(ADDRESS_POLL_MS, () => {
+  const poll = (): void => {
     const now = addresses()
     if (now.join() === known) return
     known = now.join()
     onChange(now)
-  })
+  }
+  const timer = clock.every(ADDRESS_POLL_MS, poll, { coalesce: true })
   return () => timer.cancel()
 }

@@ -73,7 +73,7 @@ export function createCertificatePublisher({ gossip, peers, clock, log, trust }:
     async start() {
       unsubscribe.push(credentials.onChange(publish), credentials.onChange(renew), revocations.onChange(renew))
       unsubscribe.push(gossip.onChange(onMember))
-      const watch = clock.every(EXPIRY_CHECK_MS, renewExpired)
+      const watch = clock.every(EXPIRY_CHECK_MS, renewExpired, { coalesce: true })
       unsubscribe.push(() => watch.cancel())
       publish()
     },

@@ -432,7 +432,7 @@ export class InstanceSupervisor {
       return { event: 'service-ended', outcome, cause, instance: this.id, reason }
     }
     if (state === 'running') {
-      this.#sampling = clock.every(SAMPLE_MS, () => void this.#sample())
+      this.#sampling = clock.every(SAMPLE_MS, () => void this.#sample(), { coalesce: true })
       void this.#sample()
       return
     }

@@ -178,9 +178,10 @@ class ChannelRegistry implements MovablePeers, Component {
     transport.protocol(CHANNEL_PROTOCOL, (connection) => void this.#onConnection(connection))
     transport.stream('POST', CHANNEL_PATH, (request) => this.#onRequest(incomingOverHttp2(request)))
     this.#unsubscribe = this.#needs.revocations.onChange(() => this.#cutRevoked())
-    this.#timer = this.#clock.every(this.#limits.checkMs, () => {
+    const check = (): void => {
       for (const channel of this.#unfinished) channel.checkAlive()
-    })
+    }
+    this.#timer = this.#clock.every(this.#limits.checkMs, check, { coalesce: true })
   }
 
   async stop(): Promise<void> {

@@ -50,3 +50,26 @@ test('returns the requested number of random bytes, and floats from 0 to 1', () 
     assert.ok(number >= 0 && number < 1)
   }
 })
+
+test('coalesced timers fire together, never early, until each is cancelled', (t) => {
+  t.mock.timers.enable({ apis: ['setInterval', 'setTimeout'] })
+  let nowMs = 0
+  const calls: string[] = []
+  const every = (name: string, periodMs: number) =>
+    systemClock.every(periodMs, () => calls.push(`${name} ${nowMs}`), { coalesce: true })
+  const passUntil = (endMs: number): void => {
+    while (nowMs < endMs) {
+      nowMs += 100
+      t.mock.timers.tick(100)
+    }
+  }
+  const first = every('first', 1_000)
+  passUntil(300)
+  const second = every('second', 2_000)
+  passUntil(3_000)
+  first.cancel()
+  passUntil(5_000)
+  second.cancel()
+  passUntil(9_000)
+  assert.deepEqual(calls, ['first 1000', 'first 2000', 'first 3000', 'second 3000', 'second 5000'])
+})

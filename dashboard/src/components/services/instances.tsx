@@ -37,7 +37,7 @@ export function Instances({ service, status }: { service: string; status: Deploy
     <Section title="Instances" note={`${running.length} of ${desired} running`}>
       <DataTable
         label="Instances"
-        rows={rows}
+        rows={rows.toSorted((a, b) => a.node_id.localeCompare(b.node_id, 'en', { numeric: true }))}
         keyOf={({ node_id, id }) => `${node_id} ${id}`}
         empty={
           <Empty title="No running instances">

@@ -99,7 +99,7 @@ class TickingSampler implements MachineSampler, Component {
     this.#lag = this.#needs.openLoopLag()
     await this.#readCounters(true)
     this.#sample()
-    this.#timer = this.#needs.clock.every(SAMPLE_EVERY_MS, () => this.#tick())
+    this.#timer = this.#needs.clock.every(SAMPLE_EVERY_MS, () => this.#tick(), { coalesce: true })
   }
 
   async stop(): Promise<void> {

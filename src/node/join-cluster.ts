@@ -98,6 +98,7 @@ export async function joinCluster(
     control.followRole().catch((error: unknown) => log.error('Failed to take on the new role', { error }))
   })
   let termOf = (_nodeId: string): number | undefined => undefined
+  let timeoutFactor = (_nodeId: string): number => 1
   const verifier = createRecordVerifier({ credentials, revocations, clock })
   const peers = await stack.start(
     createPeers(
@@ -105,6 +106,7 @@ export async function joinCluster(
         ...channelNeeds,
         transport,
         certifiedUntil: (peerId) => verifier.certifiedUntil(peerId),
+        timeoutFactor: (peerId) => timeoutFactor(peerId),
         onNotAccepted(peer, refusal) {
           // A standby may refuse a valid certificate, for example if its clock is wrong.
           if (control.authority || peer.role !== 'coordinator' || termOf(peer.nodeId) === 0) return
@@ -157,6 +159,7 @@ export async function joinCluster(
     },
   )
   termOf = (peerId) => gossip.get(peerId)?.record.term
+  timeoutFactor = (peerId) => gossip.timeoutFactor(peerId)
   return {
     ...storage,
     identity,

@@ -37,7 +37,7 @@ export class StatusReporter {
 
   /** Call this after a membership change. @returns whether the leadership has changed */
   updateLeadership(): boolean {
-    const leadership = this.#aliveLeadership()
+    const leadership = this.#liveLeadership()
     if (leadership === this.#leadership) return false
     this.#leadership = leadership
     this.#reported = undefined
@@ -46,7 +46,7 @@ export class StatusReporter {
 
   async #send(signal: AbortSignal): Promise<void> {
     // When a leader is available again, the membership event triggers a new report.
-    const leadership = this.#aliveLeadership()
+    const leadership = this.#liveLeadership()
     if (leadership === undefined) return
     const { startedAtMs } = this.#needs.membership.self().record
     const report = this.#needs.report()
@@ -58,8 +58,9 @@ export class StatusReporter {
     this.#reported = text
   }
 
-  #aliveLeadership(): string | undefined {
+  /** A suspect leader counts. If it is merely overloaded, a new report from every node would make that worse. */
+  #liveLeadership(): string | undefined {
     const leader = leaderOf(this.#needs.membership)
-    return leader?.status === 'alive' ? leadershipOf(leader.record) : undefined
+    return leader && leadershipOf(leader.record)
   }
 }

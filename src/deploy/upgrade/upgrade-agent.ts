@@ -236,10 +236,10 @@ export class UpgradeAgent implements Component {
     if (leader) await calls.call(`${UPGRADES_SERVICE}/report`, params, context, leader.nodeId)
   }
 
-  /** Returns the leader's record if the leader is alive and supports upgrades. An older release may lack this support. */
+  /** Returns the leader's record if the leader supports upgrades. An older release may lack this support. */
   #leader(): NodeRecord | undefined {
-    const { record, status } = leaderOf(this.#needs.membership) ?? {}
-    return status === 'alive' && record?.services.some(({ name }) => name === UPGRADES_SERVICE) ? record : undefined
+    const record = leaderOf(this.#needs.membership)?.record
+    return record?.services.some(({ name }) => name === UPGRADES_SERVICE) ? record : undefined
   }
 
   #membersChanged(): void {

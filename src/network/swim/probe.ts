@@ -91,7 +91,7 @@ export class Probe {
     const seq = this.#nextSeq++
     const periodMs = this.#profile.protocolPeriodMs
     const dialMs = isConnected ? 0 : periodMs
-    const factor = this.#falseAlarms.timeoutFactor(nowMs)
+    const factor = this.#falseAlarms.timeoutFactor(nowMs, target)
     const responseTimeoutMs = kind === 'periodic' ? this.#awareness.scaleTimeout(periodMs) + dialMs : periodMs
     this.#pending.set(seq, {
       target,
@@ -124,7 +124,7 @@ export class Probe {
       requesterSeq,
       // The nack must arrive before the requester's period ends, so it is sent slightly before this node's own timeout.
       nackMs: nowMs + this.#profile.probeTimeoutMs * 0.8,
-      expiresMs: nowMs + this.#profile.protocolPeriodMs * (1 + this.#falseAlarms.timeoutFactor(nowMs)),
+      expiresMs: nowMs + this.#profile.protocolPeriodMs * (1 + this.#falseAlarms.timeoutFactor(nowMs, target)),
     })
     return [{ type: 'send', to: target, message: { type: 'ping', seq } }]
   }

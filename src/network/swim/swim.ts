@@ -177,6 +177,11 @@ export class Swim {
     return this.#members.living
   }
 
+  /** {@link FalseAlarms.timeoutFactor} */
+  timeoutFactor(nodeId: NodeId): number {
+    return this.#falseAlarms.timeoutFactor(this.#nowMs, nodeId)
+  }
+
   /** Notes when a member's status began. */
   noteSince(nodeId: NodeId, wallMs: number): void {
     this.#members.noteSince(nodeId, wallMs)

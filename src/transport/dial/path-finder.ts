@@ -20,6 +20,7 @@ export interface PathFinderNeeds {
   credentials: Credentials
   revocations: RevocationList
   relay: Pick<Relay, 'channelsTo' | 'open'>
+  timeoutFactor?: (nodeId: NodeId) => number
 }
 
 export interface PathFinderOptions {
@@ -78,7 +79,7 @@ export class PathFinder {
       const connection = await raceAddresses<PeerConnection, (typeof attempts)[number]>(
         this.#needs.clock,
         attempts,
-        headStartMs,
+        headStartMs * this.#timeoutFactor(nodeId),
         (attempt, ended) => attempt(ended),
         (late) => late.socket.destroy(),
         signal,
@@ -104,6 +105,7 @@ export class PathFinder {
         this.#options.limits.dialHeadStartMs,
         (address, ended) =>
           this.#inTime(
+            target.nodeId,
             ended,
             () => unreachable(address, 'the connection timed out'),
             (inTime) => this.#handshake(address, target.nodeId, protocols, inTime),
@@ -141,6 +143,7 @@ export class PathFinder {
     const channels = relay.channelsTo(nodeId).filter(isUsable)
     const attempt = (via: PeerChannel, ended: AbortSignal): Promise<T> =>
       this.#inTime(
+        nodeId,
         ended,
         () => new Error('timed out'),
         async (inTime) => {
@@ -152,7 +155,8 @@ export class PathFinder {
         },
       )
     try {
-      return await raceAddresses(clock, channels, this.#options.limits.relayDelayMs, attempt, discard, signal)
+      const headStartMs = this.#options.limits.relayDelayMs * this.#timeoutFactor(nodeId)
+      return await raceAddresses(clock, channels, headStartMs, attempt, discard, signal)
     } catch (error) {
       if (!(error instanceof AggregateError)) throw error
       const relays = channels.map(({ peer }, index) => `${peer.nodeId}: ${messageOf(error.errors[index])}`)
@@ -172,8 +176,18 @@ export class PathFinder {
     return connectToPeer(address, expected, this.#needs, signal, protocols, stream)
   }
 
-  #inTime<T>(signal: AbortSignal, late: () => Error, task: (signal: AbortSignal) => Promise<T>): Promise<T> {
-    return abortAfter(this.#needs.clock, this.#options.limits.dialTimeoutMs, { signal, late }, task)
+  #inTime<T>(
+    nodeId: NodeId | undefined,
+    signal: AbortSignal,
+    late: () => Error,
+    task: (signal: AbortSignal) => Promise<T>,
+  ): Promise<T> {
+    const limitMs = this.#options.limits.dialTimeoutMs * this.#timeoutFactor(nodeId)
+    return abortAfter(this.#needs.clock, limitMs, { signal, late }, task)
+  }
+
+  #timeoutFactor(nodeId: NodeId | undefined): number {
+    return nodeId === undefined ? 1 : (this.#needs.timeoutFactor?.(nodeId) ?? 1)
   }
 
   #remember(nodeId: NodeId, result: 'carried' | 'unreachable'): void {

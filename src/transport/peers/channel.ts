@@ -186,7 +186,7 @@ export class Channel implements PeerChannel {
   }
 
   /** Call once per check period. Closes the channel if the peer is unresponsive, and its streams if that lasts. */
-  checkAlive(): void {
+  checkAlive(timeoutFactor = 1): void {
     if (this.disconnected.aborted) return
     const isReceiving = this.#bytesSinceCheck >= BUSY_BYTES
     const isSending = this.lanes?.isEmpty() === false
@@ -194,7 +194,8 @@ export class Channel implements PeerChannel {
     if (isReceiving) this.#pings.ping()
     if (isReceiving || isSending) this.#busyMs = this.#clock.nowMs()
     const isAwaiting = this.#isAwaitingResponse || isSending
-    const extraChecks = Math.floor(this.#pings.graceMs / this.#limits.checkMs)
+    const { checkMs, probeThresholds } = this.#limits
+    const extraChecks = Math.floor(this.#pings.graceMs / checkMs) + probeThresholds.responseChecks * (timeoutFactor - 1)
     const isResponding = this.#probe.check(isAwaiting, extraChecks)
     if (this.#probe.isLost && !isResponding) this.cut('the peer stopped responding')
     else if (!isResponding) this.abandon('the peer stopped responding')

@@ -46,6 +46,8 @@ export interface PeersNeeds {
    * certificate since the channel was opened.
    */
   certifiedUntil?: (nodeId: NodeId) => number
+  /** Returns how many times as long as usual a node may take to respond (default 1). Redialling an overloaded node would only add to its load. */
+  timeoutFactor?: (nodeId: NodeId) => number
   /** Called when a peer rejects this node. */
   onNotAccepted?: (peer: NodeIdentity, refusal: NotAccepted) => void
 }
@@ -179,7 +181,7 @@ class ChannelRegistry implements MovablePeers, Component {
     transport.stream('POST', CHANNEL_PATH, (request) => this.#onRequest(incomingOverHttp2(request)))
     this.#unsubscribe = this.#needs.revocations.onChange(() => this.#cutRevoked())
     const check = (): void => {
-      for (const channel of this.#unfinished) channel.checkAlive()
+      for (const channel of this.#unfinished) channel.checkAlive(this.#needs.timeoutFactor?.(channel.peer.nodeId))
     }
     this.#timer = this.#clock.every(this.#limits.checkMs, check, { coalesce: true })
   }
@@ -303,7 +305,8 @@ class ChannelRegistry implements MovablePeers, Component {
     const dial = { instance: this.#instance, count: ++this.#dialCount }
     const late = (): Error => unreachable(address, 'the channel request timed out')
     const request = connection.socket.alpnProtocol === CHANNEL_PROTOCOL ? requestOverTls : requestOverHttp2
-    const response = await abortAfter(this.#clock, this.#limits.dialTimeoutMs, { signal, late }, (inTime) =>
+    const limitMs = this.#limits.dialTimeoutMs * (this.#needs.timeoutFactor?.(peer.nodeId) ?? 1)
+    const response = await abortAfter(this.#clock, limitMs, { signal, late }, (inTime) =>
       request(connection, { dial, isMove }, inTime),
     )
     if (!response.isOpen) return this.#onRefusal(peer, address, response)

@@ -375,7 +375,7 @@ test("replaces a clone's record with an older one of the real member, once the c
   assert.equal(offer(), 'a:8002')
 })
 
-test('waits longer for acks while many members refute suspicions, but not for one that keeps refuting', () => {
+test('waits longer for acks from a member that keeps refuting suspicions, and from all while many do', () => {
   const members = Array.from({ length: 24 }, (_, i) => `m${i}`)
   /** Returns how long the member may stay silent after its channel closes. */
   const patienceMs = (refuting: readonly string[], laterMs = 0): number => {
@@ -390,6 +390,8 @@ test('waits longer for acks while many members refute suspicions, but not for on
   }
   assert.equal(patienceMs([]), 1_000)
   assert.equal(patienceMs(members.map(() => 'm1')), 1_000)
+  assert.equal(patienceMs(['silent']), 1_000)
+  assert.equal(patienceMs(['silent', 'silent', 'silent']), 4_000)
   assert.equal(patienceMs(members.slice(0, 6)), 3_000)
   assert.equal(patienceMs(members), 8_000)
   assert.equal(patienceMs(members, 60_000), 1_000)

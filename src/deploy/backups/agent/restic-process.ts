@@ -42,7 +42,8 @@ export function startRestic(clock: Clock, args: readonly string[], options: Rest
   const { signal, retriesMax } = options
   signal.throwIfAborted()
   const inherited = Object.entries(process.env).filter(([name]) => INHERITED.test(name))
-  const env = { ...Object.fromEntries(inherited), ...options.env, TZ: 'UTC' }
+  // Go then reuses the memory that it has freed, unless the system needs it, which saves a page fault for every few kilobytes of data.
+  const env = { ...Object.fromEntries(inherited), ...options.env, TZ: 'UTC', GODEBUG: 'madvdontneed=0' }
   const child = spawn('restic', ['--no-cache', ...args], { env, windowsHide: true })
   child.stdin.on('error', () => {})
   guard(child)

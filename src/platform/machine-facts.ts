@@ -1,8 +1,13 @@
+import { existsSync, readFileSync } from 'node:fs'
 import { statfs } from 'node:fs/promises'
-import { availableParallelism, cpus, hostname, loadavg, totalmem, uptime } from 'node:os'
+import { availableParallelism, type CpuInfo, cpus, freemem, hostname, loadavg, totalmem, uptime } from 'node:os'
 import { arch, availableMemory, constrainedMemory, memoryUsage, platform } from 'node:process'
 import { interfaceFacts } from './interface-facts.ts'
 import { lastKnown } from './last-known.ts'
+
+/** Finding the memory limit takes several files, and it rarely changes. */
+const READINGS_PER_LIMIT = 30
+const TICK_MS = 10
 
 /**
  * Returns functions that read information about this machine. They all use Node.js APIs and take less than a millisecond. Each call to
@@ -15,7 +20,7 @@ export function createMachineFacts() {
     platform,
     arch,
     cpuCount: availableParallelism(),
-    memory: lastKnown(memoryFacts),
+    memory: lastKnown(createMemoryMeter()),
     cpuPercent,
     loadAverage: () => loadavg() as [number, number, number],
     disk: diskFacts,
@@ -25,12 +30,21 @@ export function createMachineFacts() {
   }
 }
 
-/** Returns the machine's total and available memory. In a container with a memory limit, returns the container's figures instead. */
-function memoryFacts(): { totalBytes: number; availableBytes: number } {
-  // If there is no limit, the kernel returns 0 or a number that exceeds any real memory size.
-  const limitBytes = constrainedMemory()
-  const totalBytes = limitBytes > 0 ? Math.min(limitBytes, totalmem()) : totalmem()
-  return { totalBytes, availableBytes: Math.min(availableMemory(), totalBytes) }
+/** Returns a function that reads the machine's total and available memory, or the container's if that has a memory limit. */
+function createMemoryMeter(): () => { totalBytes: number; availableBytes: number } {
+  let readings = 0
+  let totalBytes = 0
+  let isLimited = false
+  return () => {
+    if (readings % READINGS_PER_LIMIT === 0) {
+      // If there is no limit, the kernel returns 0 or a number that exceeds any real memory size.
+      const [limitBytes, machineBytes] = [constrainedMemory(), totalmem()]
+      isLimited = limitBytes > 0 && limitBytes < machineBytes
+      totalBytes = isLimited ? limitBytes : machineBytes
+    }
+    readings++
+    return { totalBytes, availableBytes: Math.min(isLimited ? availableMemory() : freemem(), totalBytes) }
+  }
 }
 
 /** Returns the size and free space of the file system that holds a path. */
@@ -64,7 +78,15 @@ export function createCpuMeter(read: () => CpuTimes = lastKnown(readCpuTimes)): 
 }
 
 function readCpuTimes(): CpuTimes {
-  const times = cpus().map((cpu) => cpu.times)
+  const times = linuxCpuTimes() ?? cpus().map((cpu) => cpu.times)
   const totalMs = times.reduce((sum, { user, nice, sys, idle, irq }) => sum + user + nice + sys + idle + irq, 0)
   return { busyMs: totalMs - times.reduce((sum, { idle }) => sum + idle, 0), totalMs }
+}
+
+/** Reads the sum over all CPUs (proc_stat(5)). `cpus()` also reads the model and the frequency of each. */
+function linuxCpuTimes(): CpuInfo['times'][] | undefined {
+  if (platform !== 'linux' || !existsSync('/proc/stat')) return undefined
+  const [, ...ticks] = readFileSync('/proc/stat', 'utf8').split(/\s+/, 7)
+  const [user = 0, nice = 0, sys = 0, idle = 0, , irq = 0] = ticks.map((count) => Number(count) * TICK_MS)
+  return [{ user, nice, sys, idle, irq }]
 }

@@ -38,7 +38,8 @@ function everyTicks(count: number, fn: () => void): Timer {
 function timer(handle: NodeJS.Timeout): Timer {
   handle.unref()
   // clearTimeout also cancels intervals, because both share one list of IDs (HTML Standard, "Timers").
-  return { cancel: () => clearTimeout(handle) }
+  // Node.js still wakes up at the time of a cancelled timer, unless that timer was referenced.
+  return { cancel: () => clearTimeout(handle.ref()) }
 }
 
 function clampDelay(delayMs: number): number {

@@ -5,6 +5,7 @@ import { encodeMessage } from './codec.ts'
 import { type Claim, isGone, type MemberState, type Members, outranks } from './members.ts'
 import type { Alive, DeadMessage, DigestEntry, Rumour, SignedRecord, Suspect } from './message.ts'
 import type { SwimOutput } from './output.ts'
+import type { Patience } from './patience.ts'
 import type { SwimProfile } from './profile.ts'
 import { isRoutine } from './routine-change.ts'
 import { Suspicion, suspicionTimes } from './suspicion.ts'
@@ -23,6 +24,7 @@ export interface ClaimsNeeds {
   members: Members
   queue: BroadcastQueue
   awareness: Awareness
+  patience: Patience
   profile: SwimProfile
   isConnected: (nodeId: NodeId) => boolean
   /** Returns when anything last arrived from the member. */
@@ -50,6 +52,7 @@ export class Claims {
   readonly #members: Members
   readonly #queue: BroadcastQueue
   readonly #awareness: Awareness
+  readonly #patience: Patience
   readonly #profile: SwimProfile
   readonly #isConnected: (nodeId: NodeId) => boolean
   readonly #lastHeardMs: (member: MemberState) => number
@@ -63,6 +66,7 @@ export class Claims {
     this.#members = needs.members
     this.#queue = needs.queue
     this.#awareness = needs.awareness
+    this.#patience = needs.patience
     this.#profile = needs.profile
     this.#isConnected = needs.isConnected
     this.#lastHeardMs = needs.heardMs
@@ -206,7 +210,8 @@ export class Claims {
   }
 
   #beginSuspicion(nowMs: number, { nodeId, status }: MemberState, claim: Suspect): void {
-    const times = suspicionTimes(this.#profile, this.#unwitnessed.has(nodeId) ? 2 : this.#members.living)
+    const protocolPeriodMs = this.#profile.protocolPeriodMs * this.#patience.lagFactor(nowMs)
+    const times = suspicionTimes({ ...this.#profile, protocolPeriodMs }, this.#unwitnessed.has(nodeId) ? 2 : this.#members.living)
     this.#suspicions.set(nodeId, new Suspicion(nowMs, claim.incarnation, claim.from, times))
     this.#members.change(nodeId, { status: 'suspect', incarnation: claim.incarnation })
     this.#emit({ type: 'changed', nodeId, previous: status })

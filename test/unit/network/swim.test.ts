@@ -397,6 +397,20 @@ test('waits longer for acks from a member that keeps refuting suspicions, and fr
   assert.equal(patienceMs(members, 60_000), 1_000)
 })
 
+test('waits longer for acks after its own timers were late, but only in a large cluster', () => {
+  const factor = (count: number, laterMs: number): number => {
+    const node = new SwimHarness(Array.from({ length: count }, (_, i) => `m${i}`))
+    node.nowMs = node.swim.nextDueMs + 45
+    node.answer(node.step({ type: 'tick' }), () => true)
+    node.pass(laterMs, () => true)
+    return node.swim.timeoutFactor('m0')
+  }
+  assert.equal(factor(40, 0), 5)
+  assert.equal(factor(40, 10_000), 3)
+  assert.equal(factor(40, 30_000), 1)
+  assert.equal(factor(10, 0), 1)
+})
+
 test('accepts a higher version of its own record only with a valid signature', () => {
   const node = new SwimHarness(['b'])
   node.receive('b', alive('self', 1, 50))

@@ -155,4 +155,6 @@ export interface Membership {
   get(nodeId: NodeId): Member | undefined
   /** Subscribes to status and record changes, including this node's own. @returns a function that removes the listener */
   onChange(listener: (event: MemberEvent) => void): () => void
+  /** Returns how many times as long as usual a member may take to respond. It exceeds 1 only under overload. */
+  timeoutFactor?(nodeId: NodeId): number
 }

@@ -122,7 +122,6 @@ export interface Gossip extends Membership {
    * afterwards.
    */
   leave(): Promise<void>
-  /** Returns how many times as long as usual a member may take to respond. It exceeds 1 while suspicions keep being refuted. */
   timeoutFactor(nodeId: NodeId): number
   stats(): GossipStats
   /** Returns 16 hex digits that are identical on nodes with equal views. Suspicions are transient and are excluded. */

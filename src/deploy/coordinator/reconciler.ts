@@ -354,6 +354,7 @@ export class Reconciler {
     const input = {
       elapsedMs: this.#lastPassMs === undefined ? 0 : nowMs - this.#lastPassMs,
       wallMs: clock.wallMs(),
+      slowdown: this.#needs.membership.timeoutFactor?.(this.#identity.nodeId),
       plans: state.plans(),
       nodes: this.planNodes(),
       reports: this.reports(),

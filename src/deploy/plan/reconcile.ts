@@ -32,6 +32,8 @@ export interface ReconcileInput {
   elapsedMs: number
   /** Wall time in Unix ms, for schedules and the history. */
   wallMs: number
+  /** Lengthens the time that instances have to become healthy. An overloaded coordinator gets their reports late. @default 1 */
+  slowdown?: number | undefined
   plans: readonly ServicePlan[]
   nodes: readonly PlanNode[]
   /** Latest report from each node. Reports from offline nodes are ignored. */
@@ -151,6 +153,7 @@ function rolloutPass(before: ServicePlan, at: Place, facts: NodeFacts, elapsedMs
   const step = stepRollout(before.rollout, {
     elapsedMs,
     wallMs: facts.input.wallMs,
+    slowdown: facts.input.slowdown ?? 1,
     target: at.nodes,
     wanted: at.wanted,
     problems: at.problems,

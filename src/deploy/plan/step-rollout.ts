@@ -18,6 +18,8 @@ export interface RolloutInput extends ReleaseInput {
   /** Time since the previous step. */
   elapsedMs: number
   wallMs: number
+  /** The deadline passes this many times more slowly. */
+  slowdown: number
   /** Number of instances that each node should have. */
   target: ReadonlyMap<NodeId, number>
   wanted: number
@@ -231,7 +233,7 @@ class Step {
     const isWatched = node.state === 'watching' || node.state === 'done'
     node.healthyForMs = health.kind === 'good' && isWatched ? node.healthyForMs + elapsedMs : 0
     if (health.kind === 'fetching' || node.state === 'fetching' || node.isStopping) node.fetchingMs += elapsedMs
-    else if (health.kind !== 'good' && !isWatched) node.pendingMs += elapsedMs
+    else if (health.kind !== 'good' && !isWatched) node.pendingMs += elapsedMs / this.#input.slowdown
     const { fetchedBytes = 0 } = this.#input.report(node.nodeId) ?? {}
     if (fetchedBytes > (node.fetchedBytes ?? 0)) {
       node.fetchedBytes = fetchedBytes
@@ -373,7 +375,7 @@ class Step {
    */
   #isUnknown(node: RolloutNode): boolean {
     if (node.generation === undefined || this.#input.report(node.nodeId)) return false
-    node.pendingMs += this.#input.elapsedMs
+    node.pendingMs += this.#input.elapsedMs / this.#input.slowdown
     return node.pendingMs < this.#rollout.deadlineMs
   }
 
@@ -404,7 +406,8 @@ class Step {
       if (node.isAway || (!node.isTouched && node.pendingMs === 0)) continue
       if (node.state === 'watching') dueMs.push(this.#healthyMs() - node.healthyForMs)
       else if (node.state === 'fetching' || node.isStopping) dueMs.push(FETCH_MS_MAX - node.fetchingMs)
-      else if (node.state !== 'done' && node.state !== 'returned') dueMs.push(deadlineMs - node.pendingMs)
+      else if (node.state !== 'done' && node.state !== 'returned')
+        dueMs.push((deadlineMs - node.pendingMs) * this.#input.slowdown)
     }
     return dueMs.length > 0 ? Math.max(0, Math.min(...dueMs)) : undefined
   }

@@ -211,7 +211,10 @@ export class Claims {
 
   #beginSuspicion(nowMs: number, { nodeId, status }: MemberState, claim: Suspect): void {
     const protocolPeriodMs = this.#profile.protocolPeriodMs * this.#patience.lagFactor(nowMs)
-    const times = suspicionTimes({ ...this.#profile, protocolPeriodMs }, this.#unwitnessed.has(nodeId) ? 2 : this.#members.living)
+    const times = suspicionTimes(
+      { ...this.#profile, protocolPeriodMs },
+      this.#unwitnessed.has(nodeId) ? 2 : this.#members.living,
+    )
     this.#suspicions.set(nodeId, new Suspicion(nowMs, claim.incarnation, claim.from, times))
     this.#members.change(nodeId, { status: 'suspect', incarnation: claim.incarnation })
     this.#emit({ type: 'changed', nodeId, previous: status })

@@ -15,6 +15,8 @@ export interface FollowOptions {
    * simply resume.
    */
   onLost: (why: string) => void
+  /** Set if the node has just responded to another request. A first connection that fails is then retried too. */
+  wasReached?: boolean
 }
 
 /**
@@ -34,7 +36,7 @@ export async function* followEvents(
     path: typeof path === 'string' ? path : path(url),
     lastEventId: url === last?.url ? last.id : undefined,
   })
-  let wasOpen = false
+  let wasOpen = options.wasReached === true
   let lastReason: string | undefined
   for (;;) {
     try {

@@ -30,7 +30,7 @@ export async function followRollout(cli: CliContext, session: Session, started: 
       params: { service: started.service },
     })
     const { signal } = interruption
-    const events = followEvents(session, path, { signal, pause: cli.pause, onLost: view.lost })
+    const events = followEvents(session, path, { signal, pause: cli.pause, onLost: view.lost, wasReached: true })
     if (rollout.state === 'running') {
       for await (const { event, data } of events) {
         if (event !== 'rollout') continue

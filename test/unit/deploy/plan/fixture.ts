@@ -63,6 +63,7 @@ export class Cluster {
   instance: Partial<PlanReport['assignments'][number]['instances'][number]> = {}
   plan: ServicePlan
   wallMs = 1_700_000_000_000
+  slowdown = 1
   changed = 0
   problems: string[] = []
   nextMs: number | undefined
@@ -92,6 +93,7 @@ export class Cluster {
     const { plans, changed, placements, nextMs } = reconcile({
       elapsedMs,
       wallMs: this.wallMs,
+      slowdown: this.slowdown,
       plans: [this.plan],
       nodes: [...this.nodes.values()],
       reports: this.reports(),

@@ -261,6 +261,16 @@ test('resumes on a node that returns, without counting its downtime against the 
   assert.equal(cluster.plan.rollout.state, 'succeeded')
 })
 
+test('extends the deadline while the coordinator is overloaded', () => {
+  const cluster = running(1)
+  cluster.behaviour.set('*/2', 'slow')
+  cluster.slowdown = 4
+  cluster.change(second(1))
+  cluster.run(100)
+  assert.deepEqual([cluster.generations, cluster.nextMs], ['n1:2', 20_000])
+  assert.equal(cluster.run(20).generations, 'n1:1')
+})
+
 test('counts an offline node against the batch size', () => {
   const cluster = running(3)
   cluster.set('n3', { status: 'dead', awayForMs: 0 })

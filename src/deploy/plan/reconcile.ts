@@ -32,7 +32,7 @@ export interface ReconcileInput {
   elapsedMs: number
   /** Wall time in Unix ms, for schedules and the history. */
   wallMs: number
-  /** Lengthens the time that instances have to become healthy. An overloaded coordinator gets their reports late. @default 1 */
+  /** How many times as slowly as usual rollouts proceed. An overloaded coordinator gets reports late, and needs fewer of them. @default 1 */
   slowdown?: number | undefined
   plans: readonly ServicePlan[]
   nodes: readonly PlanNode[]

@@ -18,7 +18,7 @@ export interface RolloutInput extends ReleaseInput {
   /** Time since the previous step. */
   elapsedMs: number
   wallMs: number
-  /** The deadline passes this many times more slowly. */
+  /** The deadline passes this many times more slowly, and a first deployment starts on fewer nodes at a time. */
   slowdown: number
   /** Number of instances that each node should have. */
   target: ReadonlyMap<NodeId, number>
@@ -249,7 +249,7 @@ class Step {
   /** A first deployment waits for no instance, but limits the downloads. Later nodes then get the bundle from earlier ones. */
   #assignFirst(): void {
     const { nodes, to } = this.#rollout
-    let slots = FIRST_FETCHES_MAX - nodes.filter(holdsFetchSlot).length
+    let slots = Math.floor(FIRST_FETCHES_MAX / this.#input.slowdown) - nodes.filter(holdsFetchSlot).length
     for (const node of nodes) {
       if (!this.#isNew(node) && (!this.#input.isUp(node.nodeId) || slots-- > 0)) this.#assign(node, to)
     }

@@ -261,6 +261,13 @@ test('resumes on a node that returns, without counting its downtime against the 
   assert.equal(cluster.plan.rollout.state, 'succeeded')
 })
 
+test('starts a first deployment on fewer nodes at a time while the coordinator is overloaded', () => {
+  const cluster = new Cluster(nodes(40), deployment({ count: 'every' }))
+  assert.equal(cluster.plan.nodes.length, 12)
+  cluster.slowdown = 4
+  assert.equal(cluster.run(1).plan.nodes.length, 15)
+})
+
 test('extends the deadline while the coordinator is overloaded', () => {
   const cluster = running(1)
   cluster.behaviour.set('*/2', 'slow')

@@ -235,6 +235,8 @@ await withCleanup(async (t) => {
     third.setLink('eth0', 'down')
     const survivors = (): number => [...running.values()].filter((engine) => engine !== engines[2]).length
     await measure(orchestrator.name, { "A lost machine's containers run elsewhere": until(() => survivors() === 6) })
+    // Otherwise the slower one would notice the loss only in the next measurement, and place nothing on that machine.
+    for (const each of [ours, swarm]) await eventually(each.isComplete, (isComplete) => !isComplete)
     third.setLink('eth0', 'up')
     for (const each of [ours, swarm]) await eventually(each.isComplete, Boolean)
   }

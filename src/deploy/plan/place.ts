@@ -157,7 +157,9 @@ class Draft {
     for (const { nodeId, instances, temporary = 0, data } of before) {
       const capacity = this.#capacities.get(nodeId)
       if (!capacity) continue
-      for (let i = 0; i < temporary && isPresent(capacity.node); i++) this.#temporary.push(capacity)
+      const { node } = capacity
+      if (isPresent(node) || (node.isUnseen && !isGone(node)))
+        for (let i = 0; i < temporary; i++) this.#temporary.push(capacity)
       if (data && isPinnedToData(this.deployment)) this.#dataNodes.set(capacity, data)
       else if (!this.#isHome(capacity)) continue
       else if (this.home?.hasData) this.#dataNodes.set(capacity, 'there')
@@ -201,7 +203,8 @@ class Draft {
   #keepTemporary(count: number): void {
     this.#temporary = this.#temporary.filter((capacity) => {
       if (this.#total >= count) return true
-      if (this.#isHome(capacity) && this.#hasPlace(capacity) && this.#canKeepInstances(capacity)) this.#put(capacity)
+      const isAllowed = this.#isHome(capacity) && this.#countOn(capacity) < this.#perNodeMax
+      if (isAllowed && this.#canKeepInstances(capacity)) this.#put(capacity)
       return false
     })
   }

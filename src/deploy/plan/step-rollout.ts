@@ -120,6 +120,9 @@ class Step {
     } else {
       this.#assignNextBatch()
       this.#coverLost()
+      const silent = nodes.find(({ nodeId }) => !this.#input.isUp(nodeId))
+      const isBusy = nodes.some((node) => this.#isNew(node) && node.state !== 'done' && this.#input.isUp(node.nodeId))
+      if (silent && !isBusy) rollout.reason = `waiting for ${silent.nodeId}, which is not responding`
     }
   }
 

@@ -19,6 +19,8 @@ export interface Operation {
   status: BackupOperation
   /** Aborted when this node stops leading. */
   signal: AbortSignal
+  /** Whether a restore is waiting for this operation, which then no longer waits for a lost node. */
+  delaysRestore(): boolean
   /** Set by work that had nothing to do. The state changes only together with the message. */
   isSkipped?: true
 }
@@ -72,7 +74,9 @@ export class BackupOperations {
       const fields = { service: name, operation: kind, by }
       try {
         signal.throwIfAborted()
-        const operation: Operation = { status, signal }
+        const delaysRestore = (): boolean =>
+          this.of(name).some((other) => other !== status && other.kind === 'restore' && other.state === 'running')
+        const operation: Operation = { status, signal, delaysRestore }
         status.message = await work(operation)
         status.state = operation.isSkipped ? 'skipped' : 'succeeded'
         log.info('Service backup operation finished', { ...fields, result: status.message })

@@ -76,11 +76,12 @@ export class BackupTasks {
     const signal = AbortSignal.any([operation.signal, ended.signal])
     const grant = { name: task.repository.name, node: nodeId, access: accessFor(task) }
     const call: AgentCall = ['grant_repository', grant]
+    const granted = { ...operation, signal }
     const heartbeats = this.#stream(
       destination.nodeId,
       call,
       this.#isResumable(nodeId, task) ? call : undefined,
-      signal,
+      granted,
     )
     try {
       const { path } = GRANT.parse((await heartbeats.next()).value)
@@ -88,13 +89,14 @@ export class BackupTasks {
         for await (const _ of heartbeats) signal.throwIfAborted()
       }
       hold().catch((error: unknown) => ended.abort(error))
-      return { ...(await this.#follow(nodeId, task, { ...operation, signal })), path }
+      return { ...(await this.#follow(nodeId, task, granted)), path }
     } finally {
       ended.abort()
     }
   }
 
-  async #follow(nodeId: NodeId, task: BackupTask, { status, signal }: Operation): Promise<TaskResult> {
+  async #follow(nodeId: NodeId, task: BackupTask, operation: Operation): Promise<TaskResult> {
+    const { status } = operation
     const isUpkeep = status.phase === 'pruning'
     this.#requireOnline(nodeId)
     const before = status.data
@@ -103,7 +105,7 @@ export class BackupTasks {
     if (isRestore) status.data = 'unknown'
     const id = this.#isResumable(nodeId, task) ? toHex(this.#needs.random.bytes(TASK_ID_BYTES)) : undefined
     const resume: AgentCall | undefined = id === undefined ? undefined : ['resume_backup_task', { id }]
-    for await (const item of this.#stream(nodeId, ['run_backup_task', { task, id }], resume, signal)) {
+    for await (const item of this.#stream(nodeId, ['run_backup_task', { task, id }], resume, operation)) {
       const event = TASK_EVENT.parse(item)
       if ('failure' in event) {
         if (isRestore) status.data = event.data ?? before
@@ -131,7 +133,13 @@ export class BackupTasks {
   }
 
   /** @param resume continues the stream if its connection is lost */
-  async *#stream(nodeId: NodeId, first: AgentCall, resume: AgentCall | undefined, signal: AbortSignal): AsyncGenerator {
+  async *#stream(
+    nodeId: NodeId,
+    first: AgentCall,
+    resume: AgentCall | undefined,
+    operation: Operation,
+  ): AsyncGenerator {
+    const { signal } = operation
     const { clock, calls, identity, membership } = this.#needs
     let heardMs: number | undefined
     for (let [method, params] = first; ; [method, params] = resume) {
@@ -147,7 +155,10 @@ export class BackupTasks {
         signal.throwIfAborted()
         const mayReturn =
           heardMs !== undefined && clock.nowMs() - heardMs < RESUME_MS_MAX && membership.get(nodeId)?.status !== 'left'
-        if (!resume || !mayReturn || !isConnectionFailure(error)) throw callError(nodeId, error)
+        if (!resume || !mayReturn || !isConnectionFailure(error) || operation.delaysRestore()) {
+          this.#requireOnline(nodeId)
+          throw callError(nodeId, error)
+        }
       }
       await delay(clock, RESUME_PAUSE_MS, signal)
     }

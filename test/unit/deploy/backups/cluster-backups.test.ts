@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { TransportError } from '../../../../src/base/errors.ts'
 import { silentLogger } from '../../../../src/base/log.ts'
 import { isoTime } from '../../../../src/base/time.ts'
 import type { BackupTask, TaskEvent, TaskResult } from '../../../../src/deploy/backups/backup-task.ts'
@@ -32,6 +33,8 @@ function leader({ project = undefined as string | undefined, hasData = true } = 
     /** What the orchestrator says about the service. */
     status: {},
     made: 0,
+    /** Makes the node go offline in the next backup. */
+    isFailing: false,
   }
   const perform = (task: BackupTask): TaskEvent => {
     if (!node.hasRestic) return { failure: 'restic is not installed' }
@@ -55,15 +58,24 @@ function leader({ project = undefined as string | undefined, hasData = true } = 
     else if (task.action === 'list') result.expired = backups.slice(Number(task.keep)).map(({ id }) => id)
     return { result }
   }
+  async function* breakOff(): AsyncGenerator<TaskEvent> {
+    if (node.isOnline) yield { phase: 'storing', bytes: 1 }
+    node.isOnline = false
+    throw new TransportError('P2P_TRANSPORT_CHANNEL_CLOSED', 'the peer stopped responding')
+  }
+  const clock = new ManualClock()
   const backups = new ClusterBackups({
-    clock: new ManualClock(),
+    clock,
     random: systemRandom,
     log: silentLogger,
     store: new MemoryStore(),
     identity: { cluster: 'test', role: 'coordinator', nodeId: 'c1' },
     recovery: {},
     membership: {
-      get: (nodeId: string) => ({ status: nodeId !== 'w1' || node.isOnline ? 'alive' : 'dead', record: {} }),
+      get: (nodeId: string) => ({
+        status: nodeId !== 'w1' || node.isOnline ? 'alive' : 'dead',
+        record: { features: ['backupResume'] },
+      }),
     },
     orchestrator: { get: () => ({ instances: [], ...node.status }) },
     state: { plans: () => [plan] },
@@ -71,13 +83,17 @@ function leader({ project = undefined as string | undefined, hasData = true } = 
     reconciler: { lend: () => () => {}, inTurn: async () => {}, isCurrent: () => true },
     mover: { useDataOn: (_name: string, _place: object, prepare: () => Promise<void>) => prepare() },
     secretValue: () => 'old key',
-    calls: { call: async (_method: string, { task }: { task: BackupTask }) => [perform(task)] },
+    calls: {
+      call: async (_method: string, { task }: { task?: BackupTask }) =>
+        !task || (node.isFailing && task.action === 'backup') ? breakOff() : [perform(task)],
+    },
   } as unknown as ClusterBackupsNeeds)
   const ended = async (operation: BackupOperation): Promise<string> => {
     await until(() => operation.state !== 'running')
     return [`${operation.state}: ${operation.message}`, ...operation.notes].join('\n')
   }
   return {
+    clock,
     node,
     deployment,
     backups,
@@ -209,4 +225,24 @@ test("a restore does not wait for a singleton's lost node, and says how to give 
     await ended(backups.restore('db', { id: '11111111', node: 'w2' }, 'ada')),
     /^failed: The data was restored.*confirm_node_lost/,
   )
+})
+
+test('a backup waits for a lost node, but only until a restore is requested', async () => {
+  const { clock, node, backups, ended, set, run } = leader()
+  await set()
+  await run()
+  node.isFailing = true
+  const backup = backups.run('db', 'ada')
+  await until(() => !node.isOnline)
+  const passSeconds = async (seconds: number): Promise<void> => {
+    for (let i = 0; i < seconds; i++) {
+      await new Promise(setImmediate)
+      clock.advance(1_000)
+    }
+  }
+  await passSeconds(30)
+  assert.equal(backup.state, 'running')
+  backups.restore('db', { node: 'w2' }, 'ada')
+  await passSeconds(2)
+  assert.match(await ended(backup), /^failed: Node w1 is offline/)
 })

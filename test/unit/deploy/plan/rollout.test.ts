@@ -283,8 +283,10 @@ test('counts an offline node against the batch size', () => {
   cluster.set('n3', { status: 'dead', awayForMs: 0 })
   cluster.change(second(3))
   assert.equal(cluster.generations, 'n1:1 n2:1 n3:1')
+  assert.equal(cluster.plan.rollout.reason, 'waiting for n3, which is not responding')
   cluster.set('n3', { status: 'alive', awayForMs: 0 })
   cluster.run(1)
+  assert.equal(cluster.plan.rollout.reason, undefined)
   assert.equal(most(cluster, 2), 1)
 })
 

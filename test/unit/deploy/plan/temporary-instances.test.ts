@@ -37,6 +37,17 @@ test('removes the replacements only once the instances of the returned node are 
   assert.equal(cluster.run(1).counts, 'n1:2 n2:2 n3:2')
 })
 
+test('keeps the replacements while a restarted coordinator has not seen any node', () => {
+  const cluster = running(3, { count: 6 })
+  cluster.set('n3', DEAD)
+  cluster.run(5)
+  for (const nodeId of ['n1', 'n2', 'n3'])
+    cluster.set(nodeId, { ...DEAD, isUnseen: true, capacity: { cpus: 0, memoryBytes: 0 } })
+  assert.equal(cluster.run(3).counts, 'n1:3 n2:3 n3:2')
+  for (const nodeId of ['n1', 'n2']) cluster.nodes.set(nodeId, node(nodeId))
+  assert.equal(cluster.run(3).counts, 'n1:3 n2:3 n3:2')
+})
+
 test('starts none for a single instance, a service with data, a node that has left, or one that has not been seen yet', () => {
   const away = { status: 'dead', awayForMs: 10_000 } as const
   const placed = { service: 'shop', nodeId: 'n1', instances: 1 }

@@ -116,3 +116,32 @@ test('lists the leases of the stored plan in the first report after a restart', 
   await node.start()
   assert.deepEqual(node.reports[0]?.leases, [{ ...lease, state: 'listed' }])
 })
+
+test('p2p why blames a stopped node rather than an older failure, and does not advise a singleton for replicas', () => {
+  const deployment = { version: '1', isStopped: false, by: 'person:ada', problems: [], change: undefined }
+  const { summary, cause } = whyService({
+    nowMs: 40_000,
+    events: [
+      { id: 2, timeMs: 39_000, type: 'node-left', kind: 'member', severity: 'info', nodeId: 'w2', title: 'w2 left' },
+      {
+        id: 1,
+        timeMs: 1_000,
+        type: 'service-ended',
+        kind: 'service',
+        severity: 'error',
+        service: 'web',
+        title: 'web exited',
+      },
+    ],
+    lines: [],
+    problems: [],
+    nodes: [{ nodeId: 'w2', status: 'left' }],
+    name: 'web',
+    wanted: 6,
+    running: 4,
+    healthy: 4,
+    deployment: { ...deployment, strays: [{ nodeId: 'w1', sinceMs: 0 }] },
+  })
+  assert.deepEqual([cause?.code, cause?.text], ['node-down', 'w2 left'])
+  assert.doesNotMatch(summary, /singleton/)
+})

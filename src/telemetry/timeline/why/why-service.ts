@@ -42,7 +42,9 @@ export function whyService(facts: ServiceWhyFacts): WhyAnswer {
   // A job has no instances between its runs.
   const wanted = job === undefined ? facts.wanted : 0
   const problems = facts.problems.filter(({ service }) => service === name)
-  const copies = (deployment?.strays ?? []).map((stray) => strayCopyText(name, stray))
+  // One more instance is no news for a service that runs several.
+  const strays = (deployment?.strays ?? []).filter(({ hasData }) => wanted <= 1 || hasData)
+  const copies = strays.map((stray) => strayCopyText(name, stray))
   if (deployment?.isStopped) {
     const stop = events.find(({ type, service }) => type === 'service-stopped' && service === name)
     const text = stop?.title ?? `${displayName(deployment.by)} stopped ${name}`
@@ -131,7 +133,10 @@ function explain(problem: Problem, facts: ServiceWhyFacts): Cause {
 /** Looks for a cause in the timeline, and then in the logs. */
 function causeFromHistory({ events, name, nodes, lines }: ServiceWhyFacts): Cause | undefined {
   const failure = latestFailure(events, name)
-  const death = nodes.some(({ status }) => status === 'dead') && events.find(({ type }) => type === 'node-dead')
+  const hasLeft = ({ type, nodeId }: TimelineEvent): boolean =>
+    type === 'node-left' && nodes.some((node) => node.nodeId === nodeId && node.status === 'left')
+  const isAnyDead = nodes.some(({ status }) => status === 'dead')
+  const death = events.find((one) => (isAnyDead && one.type === 'node-dead') || hasLeft(one))
   const event = death && death.timeMs >= (failure?.timeMs ?? 0) ? death : failure
   // A deployment that failed because its instance exited has the cause of that exit.
   const exit = events.find(
@@ -232,7 +237,7 @@ function isFailure({ kind, service, severity }: TimelineEvent, name: string): bo
 
 function causeOfEvent({ kind, type, title, detail, timeMs, cause, nodeId }: TimelineEvent): Cause {
   const about = { text: detail === undefined ? title : `${title}: ${detail}`, sinceMs: timeMs }
-  if (type === 'node-dead') return { ...about, code: 'node-down' }
+  if (type === 'node-dead' || type === 'node-left') return { ...about, code: 'node-down' }
   if (type === 'lease-lost') return { ...about, code: 'lease' }
   if (kind === 'deploy') return { ...about, code: 'deploy' }
   const instance = nodeId !== undefined && detail ? { node_id: nodeId, reason: detail } : undefined

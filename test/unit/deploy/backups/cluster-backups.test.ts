@@ -242,7 +242,7 @@ test('a backup waits for a lost node, but only until a restore is requested', as
   }
   await passSeconds(30)
   assert.equal(backup.state, 'running')
-  backups.restore('db', { node: 'w2' }, 'ada')
+  backups.restore('db', { id: '11111111', node: 'w2' }, 'ada')
   await passSeconds(2)
   assert.match(await ended(backup), /^failed: Node w1 is offline/)
 })

@@ -127,7 +127,7 @@ test('p2p why blames a stopped node rather than an older failure, and does not a
         id: 1,
         timeMs: 1_000,
         type: 'service-ended',
-        kind: 'service',
+        kind: 'health',
         severity: 'error',
         service: 'web',
         title: 'web exited',
@@ -142,6 +142,6 @@ test('p2p why blames a stopped node rather than an older failure, and does not a
     healthy: 4,
     deployment: { ...deployment, strays: [{ nodeId: 'w1', sinceMs: 0 }] },
   })
-  assert.deepEqual([cause?.code, cause?.text], ['node-down', 'w2 left'])
+  assert.deepEqual([cause?.code, cause?.text], ['node-down', 'w2 left.'])
   assert.doesNotMatch(summary, /singleton/)
 })

@@ -21,7 +21,7 @@ const onTick = new Set<() => void>()
 let ticker: Timer | undefined
 
 function everyTicks(count: number, fn: () => void): Timer {
-  // A tick that is already under way does not count, so that no call is early.
+  // If the shared timer is running, its next tick is less than a second away. Skip it, so that the first call is not early.
   let ticks = ticker ? -1 : 0
   const tick = (): void => {
     if (++ticks < count) return

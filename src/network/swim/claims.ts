@@ -5,7 +5,7 @@ import { encodeMessage } from './codec.ts'
 import { type Claim, isGone, type MemberState, type Members, outranks } from './members.ts'
 import type { Alive, DeadMessage, DigestEntry, Rumour, SignedRecord, Suspect } from './message.ts'
 import type { SwimOutput } from './output.ts'
-import type { Patience } from './patience.ts'
+import type { TimeoutBackoff } from './timeout-backoff.ts'
 import type { SwimProfile } from './profile.ts'
 import { isRoutine } from './routine-change.ts'
 import { Suspicion, suspicionTimes } from './suspicion.ts'
@@ -24,7 +24,7 @@ export interface ClaimsNeeds {
   members: Members
   queue: BroadcastQueue
   awareness: Awareness
-  patience: Patience
+  backoff: TimeoutBackoff
   profile: SwimProfile
   isConnected: (nodeId: NodeId) => boolean
   /** Returns when anything last arrived from the member. */
@@ -52,7 +52,7 @@ export class Claims {
   readonly #members: Members
   readonly #queue: BroadcastQueue
   readonly #awareness: Awareness
-  readonly #patience: Patience
+  readonly #backoff: TimeoutBackoff
   readonly #profile: SwimProfile
   readonly #isConnected: (nodeId: NodeId) => boolean
   readonly #lastHeardMs: (member: MemberState) => number
@@ -66,7 +66,7 @@ export class Claims {
     this.#members = needs.members
     this.#queue = needs.queue
     this.#awareness = needs.awareness
-    this.#patience = needs.patience
+    this.#backoff = needs.backoff
     this.#profile = needs.profile
     this.#isConnected = needs.isConnected
     this.#lastHeardMs = needs.heardMs
@@ -210,7 +210,7 @@ export class Claims {
   }
 
   #beginSuspicion(nowMs: number, { nodeId, status }: MemberState, claim: Suspect): void {
-    const protocolPeriodMs = this.#profile.protocolPeriodMs * this.#patience.lagFactor(nowMs)
+    const protocolPeriodMs = this.#profile.protocolPeriodMs * this.#backoff.lagFactor(nowMs)
     const times = suspicionTimes(
       { ...this.#profile, protocolPeriodMs },
       this.#unwitnessed.has(nodeId) ? 2 : this.#members.living,

@@ -1,6 +1,6 @@
 import type { NodeId } from '../../base/identity.ts'
 import type { Awareness } from './awareness.ts'
-import type { Patience } from './patience.ts'
+import type { TimeoutBackoff } from './timeout-backoff.ts'
 import { LIMITS } from './limits.ts'
 import type { Message } from './message.ts'
 import type { SwimProfile } from './profile.ts'
@@ -51,7 +51,7 @@ interface Relay {
 export class Probe {
   readonly #profile: SwimProfile
   readonly #awareness: Awareness
-  readonly #patience: Patience
+  readonly #backoff: TimeoutBackoff
   readonly #chooseHelpers: (target: NodeId, count: number) => NodeId[]
   readonly #pending = new Map<number, Pending>()
   readonly #relays = new Map<number, Relay>()
@@ -60,10 +60,10 @@ export class Probe {
   constructor(
     profile: SwimProfile,
     awareness: Awareness,
-    patience: Patience,
+    backoff: TimeoutBackoff,
     chooseHelpers: (target: NodeId, count: number) => NodeId[],
   ) {
-    this.#patience = patience
+    this.#backoff = backoff
     this.#profile = profile
     this.#awareness = awareness
     this.#chooseHelpers = chooseHelpers
@@ -91,7 +91,7 @@ export class Probe {
     const seq = this.#nextSeq++
     const periodMs = this.#profile.protocolPeriodMs
     const dialMs = isConnected ? 0 : periodMs
-    const factor = this.#patience.timeoutFactor(nowMs, target)
+    const factor = this.#backoff.timeoutFactor(nowMs, target)
     const responseTimeoutMs = kind === 'periodic' ? this.#awareness.scaleTimeout(periodMs) + dialMs : periodMs
     this.#pending.set(seq, {
       target,
@@ -124,7 +124,7 @@ export class Probe {
       requesterSeq,
       // The nack must arrive before the requester's period ends, so it is sent slightly before this node's own timeout.
       nackMs: nowMs + this.#profile.probeTimeoutMs * 0.8,
-      expiresMs: nowMs + this.#profile.protocolPeriodMs * (1 + this.#patience.timeoutFactor(nowMs, target)),
+      expiresMs: nowMs + this.#profile.protocolPeriodMs * (1 + this.#backoff.timeoutFactor(nowMs, target)),
     })
     return [{ type: 'send', to: target, message: { type: 'ping', seq } }]
   }

@@ -7,7 +7,7 @@ import { Awareness } from './awareness.ts'
 import { BroadcastQueue, retransmitLimit } from './broadcast-queue.ts'
 import { type ClaimOutput, Claims } from './claims.ts'
 import { Exchange, type ExchangeOutput } from './exchange.ts'
-import { Patience } from './patience.ts'
+import { TimeoutBackoff } from './timeout-backoff.ts'
 import { LIMITS } from './limits.ts'
 import { type Claim, isGone, type MemberState, Members } from './members.ts'
 import type { Message, RecordEnvelope, Rumour, SignedRecord } from './message.ts'
@@ -98,7 +98,7 @@ export class Swim {
   readonly #members: Members
   readonly #choice: PeerChoice
   readonly #awareness: Awareness
-  readonly #patience = new Patience()
+  readonly #backoff = new TimeoutBackoff()
   readonly #queue = new BroadcastQueue(LIMITS.rumoursMax)
   readonly #claims: Claims
   readonly #exchange: Exchange
@@ -134,14 +134,14 @@ export class Swim {
     const shared = { ...needs, members: this.#members, queue: this.#queue, awareness: this.#awareness, profile }
     const heardMs = (member: MemberState): number => this.#lastHeardMs(member)
     this.#claims = new Claims(
-      { ...shared, patience: this.#patience, isConnected, heardMs, emit: (output) => this.#onClaim(output) },
+      { ...shared, backoff: this.#backoff, isConnected, heardMs, emit: (output) => this.#onClaim(output) },
       this.#selfId,
     )
     this.#exchange = new Exchange(
       { ...shared, claims: this.#claims, emit: (output) => this.#onExchange(output) },
       this.#selfId,
     )
-    this.#probe = new Probe(profile, this.#awareness, this.#patience, (target, count) =>
+    this.#probe = new Probe(profile, this.#awareness, this.#backoff, (target, count) =>
       this.#choice.helpers(target, count),
     )
     this.#interval = new AdaptiveInterval(options.intervalMsMin, options.intervalMsMax)
@@ -177,9 +177,9 @@ export class Swim {
     return this.#members.living
   }
 
-  /** {@link Patience.timeoutFactor} */
+  /** {@link TimeoutBackoff.timeoutFactor} */
   timeoutFactor(nodeId: NodeId): number {
-    return this.#patience.timeoutFactor(this.#nowMs, nodeId)
+    return this.#backoff.timeoutFactor(this.#nowMs, nodeId)
   }
 
   /** Notes when a member's status began. */
@@ -233,7 +233,7 @@ export class Swim {
     const { activeMs, lateMs } = this.#time.advance(nowMs, this.#dueMs)
     this.#nowMs = activeMs
     if (lateMs > this.#profile.probeTimeoutMs) this.#awareness.applyDelta(1)
-    if (this.#isLarge) this.#patience.noteLag(activeMs, lateMs)
+    if (this.#isLarge) this.#backoff.noteLag(activeMs, lateMs)
     this.#handle(input)
     this.#runDue()
     this.#dueMs = this.#computeDue()
@@ -501,7 +501,7 @@ export class Swim {
   #onChanged(output: Extract<ClaimOutput, { type: 'changed' }>): void {
     if (output.previous === undefined) this.#choice.added(output.nodeId)
     if (output.previous === 'suspect' && this.#members.get(output.nodeId)?.status === 'alive')
-      this.#patience.noteRefutation(this.#nowMs, output.nodeId)
+      this.#backoff.noteRefutation(this.#nowMs, output.nodeId)
     if (this.#interval.onChange()) {
       this.#exchangeMs = Math.min(this.#exchangeMs, this.#nowMs + this.#jittered(this.#interval.intervalMs))
     }

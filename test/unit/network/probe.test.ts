@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Awareness } from '../../../src/network/swim/awareness.ts'
-import { Patience } from '../../../src/network/swim/patience.ts'
+import { TimeoutBackoff } from '../../../src/network/swim/timeout-backoff.ts'
 import { Probe, type ProbeOutput } from '../../../src/network/swim/probe.ts'
 import { LAN_PROFILE } from '../../../src/network/swim/profile.ts'
 
 function setUp(helpers: string[] = ['h1', 'h2', 'h3']) {
   const awareness = new Awareness(8)
-  const probe = new Probe(LAN_PROFILE, awareness, new Patience(), () => helpers)
+  const probe = new Probe(LAN_PROFILE, awareness, new TimeoutBackoff(), () => helpers)
   return { awareness, probe }
 }
 

@@ -378,7 +378,7 @@ test("replaces a clone's record with an older one of the real member, once the c
 test('waits longer for acks from a member that keeps refuting suspicions, and from all while many do', () => {
   const members = Array.from({ length: 24 }, (_, i) => `m${i}`)
   /** Returns how long the member may stay silent after its channel closes. */
-  const patienceMs = (refuting: readonly string[], laterMs = 0): number => {
+  const timeoutMs = (refuting: readonly string[], laterMs = 0): number => {
     const node = new SwimHarness([...members, 'silent'])
     for (const [index, nodeId] of refuting.entries())
       node.answer(node.receive('m0', suspect(nodeId, index + 1), alive(nodeId, index + 2)), () => true)
@@ -388,13 +388,13 @@ test('waits longer for acks from a member that keeps refuting suspicions, and fr
     while (node.status('silent') === 'alive') node.pass(100, (target) => target !== 'silent')
     return node.nowMs - beganMs
   }
-  assert.equal(patienceMs([]), 1_000)
-  assert.equal(patienceMs(members.map(() => 'm1')), 1_000)
-  assert.equal(patienceMs(['silent']), 1_000)
-  assert.equal(patienceMs(['silent', 'silent', 'silent']), 4_000)
-  assert.equal(patienceMs(members.slice(0, 6)), 3_000)
-  assert.equal(patienceMs(members), 8_000)
-  assert.equal(patienceMs(members, 60_000), 1_000)
+  assert.equal(timeoutMs([]), 1_000)
+  assert.equal(timeoutMs(members.map(() => 'm1')), 1_000)
+  assert.equal(timeoutMs(['silent']), 1_000)
+  assert.equal(timeoutMs(['silent', 'silent', 'silent']), 4_000)
+  assert.equal(timeoutMs(members.slice(0, 6)), 3_000)
+  assert.equal(timeoutMs(members), 8_000)
+  assert.equal(timeoutMs(members, 60_000), 1_000)
 })
 
 test('waits longer for acks after its own timers were late, but only in a large cluster', () => {

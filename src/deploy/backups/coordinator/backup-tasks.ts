@@ -126,7 +126,7 @@ export class BackupTasks {
       throw new Error(`Node ${nodeId} is ${status ? 'offline' : 'unknown'}. Check it with: p2p nodes`)
   }
 
-  /** A restore is not, because it must not replace data while the leader is unaware of it. The other tasks are short. */
+  /** A restore cannot be resumed, because it must not replace data while the leader is unaware of it. The other tasks are short. */
   #isResumable(nodeId: NodeId, { action }: BackupTask): boolean {
     if (action !== 'backup' && action !== 'verify') return false
     return this.#needs.membership.get(nodeId)?.record.features?.includes('backupResume') === true

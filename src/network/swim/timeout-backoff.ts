@@ -13,7 +13,7 @@ const FACTOR_MAX = 8
  * Lengthens timeouts under overload. If a member, a shared host or the network is overloaded, each false suspicion causes more probes, rumours
  * and dials, and thereby the next one. Lifeguard's local health does not end that, because every successful probe restores it.
  */
-export class Patience {
+export class TimeoutBackoff {
   /** In the order of their last refutations. */
   readonly #refuting = new Map<NodeId, { count: number; lastMs: number }>()
   #lag = { ms: 0, atMs: 0 }

@@ -14,7 +14,8 @@ const QUICK = ['test/e2e/main-job.test.ts', 'test/cluster/**/*.test.ts', 'test/*
 const ONLY_IN_FULL = [
   // Each of these takes more than 5 s of CPU time.
   'test/cluster/{membership,membership-bench,two-years}.test.ts',
-  'test/unit/deploy/{artifacts/patches,bundle/{redeploy,spare-folders},coordinator/{data-copies,moves},data/{archive,read-archive}}.test.ts',
+  'test/unit/bundles/{store/patches,archive/{redeploy,spare-folders}}.test.ts',
+  'test/unit/{deploy/coordinator/{data-copies,moves},data/directories/{archive,read-archive}}.test.ts',
   'test/unit/telemetry/{logs/log-store,metrics/metric-store}.test.ts',
   'test/unit/{api/users/sign-ins,transport/streams/relay}.test.ts',
   // These need programs that `npm test` does not install.

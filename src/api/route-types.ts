@@ -11,8 +11,8 @@ import type {
   ROLLOUT,
 } from '../deploy/contract/deployment-schemas.ts'
 import type { ROLLBACK_PREVIEW } from '../deploy/contract/rollback.ts'
-import type { DATA_COPIES } from '../deploy/contract/data-copies.ts'
-import type * as backups from '../deploy/contract/service-backups.ts'
+import type { DATA_COPIES } from '../data/contract/data-copies.ts'
+import type * as backups from '../data/contract/service-backups.ts'
 import type { COMMAND_INPUT_ACK } from '../deploy/contract/service-command.ts'
 import type { ALERT_TEST, ALERTS, SILENCE, SILENCE_REQUEST } from '../telemetry/contract/alert-schemas.ts'
 import type { DASHBOARD_METRICS } from '../telemetry/contract/dashboard-schemas.ts'
@@ -28,6 +28,7 @@ import type * as coordinators from './coordinators/schemas.ts'
 import type { GRAPH } from './dashboard/requests.ts'
 import type * as dashboard from './dashboard/schemas.ts'
 import type * as deployIn from './deployments/requests.ts'
+import type * as artifacts from '../bundles/contract/artifact-schemas.ts'
 import type * as deploy from '../deploy/contract/api-schemas.ts'
 import type * as projects from '../deploy/contract/project-schemas.ts'
 import type * as hostsIn from './hosts/requests.ts'
@@ -191,12 +192,12 @@ export interface RouteSchemas {
   'DELETE /api/projects/{project}': object
   'GET /api/recovery': { response: typeof deploy.RECOVERY }
   'POST /api/recovery/confirm': { body: typeof deployIn.CONFIRM_RECOVERY_BODY; response: typeof timeline.DONE }
-  'GET /api/artifacts': { response: typeof deploy.ARTIFACTS }
-  'GET /api/artifacts/{digest}': { response: typeof deploy.UPLOAD }
-  'GET /api/layers': { query: typeof deployIn.LAYERS_QUERY; response: typeof deploy.LAYERS }
-  'GET /api/segments': { query: typeof deployIn.SEGMENTS_QUERY; response: typeof deploy.SEGMENTS }
-  'POST /api/artifacts': { body: typeof deployIn.BEGIN_UPLOAD_BODY; response: typeof deploy.UPLOAD }
-  'PUT /api/artifacts/{digest}': { query: typeof deployIn.UPLOAD_PART_QUERY; response: typeof deploy.UPLOAD }
+  'GET /api/artifacts': { response: typeof artifacts.ARTIFACTS }
+  'GET /api/artifacts/{digest}': { response: typeof artifacts.UPLOAD }
+  'GET /api/layers': { query: typeof deployIn.LAYERS_QUERY; response: typeof artifacts.LAYERS }
+  'GET /api/segments': { query: typeof deployIn.SEGMENTS_QUERY; response: typeof artifacts.SEGMENTS }
+  'POST /api/artifacts': { body: typeof deployIn.BEGIN_UPLOAD_BODY; response: typeof artifacts.UPLOAD }
+  'PUT /api/artifacts/{digest}': { query: typeof deployIn.UPLOAD_PART_QUERY; response: typeof artifacts.UPLOAD }
   'GET /api/secrets': { response: typeof deploy.SECRETS }
   'PUT /api/secrets/{name}': { body: typeof deployIn.SET_SECRET_BODY; response: typeof deploy.SECRET }
   'DELETE /api/secrets/{name}': object

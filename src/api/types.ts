@@ -27,6 +27,7 @@ import type * as cluster from './cluster/schemas.ts'
 import type * as coordinators from './coordinators/schemas.ts'
 import type * as dashboard from './dashboard/schemas.ts'
 import type * as projects from '../deploy/contract/project-schemas.ts'
+import type * as artifacts from '../bundles/contract/artifact-schemas.ts'
 import type * as deployments from '../deploy/contract/api-schemas.ts'
 import type * as hosts from './hosts/schemas.ts'
 import type * as logs from './logs/schemas.ts'
@@ -86,8 +87,8 @@ export type ProjectRequest = z.input<typeof projects.PROJECT_REQUEST>
 export type InstanceCount = z.infer<typeof COUNT>
 export type Rollout = z.infer<typeof ROLLOUT>
 export type LatestRollout = z.infer<typeof deployments.LATEST_ROLLOUT>
-export type Artifacts = z.infer<typeof deployments.ARTIFACTS>
-export type Upload = z.infer<typeof deployments.UPLOAD>
+export type Artifacts = z.infer<typeof artifacts.ARTIFACTS>
+export type Upload = z.infer<typeof artifacts.UPLOAD>
 export type Gateway = z.infer<typeof hosts.GATEWAY>
 export type Gateways = z.infer<typeof hosts.GATEWAYS>
 export type Host = z.infer<typeof hosts.HOST>

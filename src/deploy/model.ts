@@ -1,4 +1,5 @@
-import type { ArtifactDigest, DataMove, Deployment } from './contract/deployment.ts'
+import type { ArtifactDigest } from '../bundles/contract/artifact.ts'
+import type { DataMove, Deployment } from './contract/deployment.ts'
 import type { LeaseReport } from './contract/node-report.ts'
 import type { NodeId } from '../base/identity.ts'
 import type { UsePermit } from '../base/uses.ts'

@@ -3,7 +3,14 @@ import type { Component } from '../base/component.ts'
 import { type ControlStore, getJson, jsonValue, put } from '../base/control-store.ts'
 import { VERSION } from '../base/version.ts'
 import { nodePaths } from '../config/index.ts'
-import { requireService } from '../deploy/index.ts'
+import {
+  requireService,
+  createServiceManager,
+  method,
+  type ServiceDefinition,
+  type ServiceManager,
+  type UseListeners,
+} from '../service/index.ts'
 import {
   createMachineFacts,
   systemClock as clock,
@@ -11,13 +18,6 @@ import {
   systemRandom as random,
 } from '../platform/index.ts'
 import { createUseTunnels, OpenTunnels, type PortConnector } from '../gateway/index.ts'
-import {
-  createServiceManager,
-  method,
-  type ServiceDefinition,
-  type ServiceManager,
-  type UseListeners,
-} from '../service/index.ts'
 import { createLogCollectorService } from '../telemetry/index.ts'
 import type { LazyCoordination } from './control/lazy-coordination.ts'
 import { createDeployments, type Deployments } from './services/deployments.ts'

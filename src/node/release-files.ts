@@ -72,7 +72,7 @@ export function logStoreThreadUrl(): URL {
 
 /** Returns the entry point of the threads that unpack large bundles. */
 export function folderThreadUrl(): URL {
-  return isSource ? new URL('../deploy/bundle/thread/main.ts', here) : new URL('folder-thread.js', dist)
+  return isSource ? new URL('../bundles/archive/thread/main.ts', here) : new URL('folder-thread.js', dist)
 }
 
 /** Returns the directory of the API pages' scripts and styles. */

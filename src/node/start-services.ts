@@ -1,4 +1,4 @@
-import { contextOfNode } from '../deploy/index.ts'
+import { contextOfNode } from '../service/index.ts'
 import { createPathMonitor, createPathOptimiser } from '../network/index.ts'
 import { systemClock as clock, systemRandom as random } from '../platform/index.ts'
 import { createLogShipper } from '../telemetry/index.ts'

@@ -16,7 +16,7 @@ import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { after, before, describe, type TestContext, test } from 'node:test'
 import { DeployError } from '../../src/base/errors.ts'
-import { createServiceData } from '../../src/deploy/index.ts'
+import { createServiceData } from '../../src/data/index.ts'
 import type { DataMove } from '../../src/deploy/contract/deployment.ts'
 import { systemFiles as files } from '../../src/platform/index.ts'
 import {

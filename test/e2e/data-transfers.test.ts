@@ -11,7 +11,7 @@ import { DataTransfers, transferCommand } from '../../src/deploy/agent/data-tran
 import { DataUsers } from '../../src/deploy/agent/data-users.ts'
 import { RunningCommands } from '../../src/deploy/agent/running-command.ts'
 import type { CommandInput, DataDirection } from '../../src/deploy/contract/service-command.ts'
-import { createServiceData } from '../../src/deploy/index.ts'
+import { createServiceData } from '../../src/data/index.ts'
 import { systemFiles, systemRandom } from '../../src/platform/index.ts'
 import { dataDirectoryOf, type HostCommand } from '../../src/service/index.ts'
 import { ManualClock } from '../support/manual-clock.ts'

@@ -6,10 +6,10 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
-import { packBundle } from '../../src/deploy/bundle/pack-bundle.ts'
+import { packBundle } from '../../src/bundles/archive/pack-bundle.ts'
 import { findCommand } from '../../src/service/processes/system-tools.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
-import { writeFolder } from '../unit/deploy/bundle/support.ts'
+import { writeFolder } from '../unit/bundles/archive/support.ts'
 
 const PRIVATE = {
   '.htpasswd': 'SECRET',

@@ -1,12 +1,12 @@
 import { nearServiceName } from '../../../src/base/service-name.ts'
-import { UNVERSIONED } from '../../../src/deploy/contract/deployment.ts'
+import { UNVERSIONED } from '../../../src/bundles/contract/artifact.ts'
 import { credentialIn } from '../../../src/service/definition/credential-content.ts'
 import { isPlainSite, SITE_PAGE, sourceOfPage } from '../../../src/service/definition/plain-site.ts'
 import { findServerCode, serverCodeText } from '../../../src/service/definition/server-code.ts'
 import { isWebAppManifest } from '../../../src/service/definition/web-app-manifest.ts'
-import { BUNDLE_MANIFEST_NAME, exclusionOf } from '../../../src/deploy/bundle/exclusions.ts'
-import { versionInSource } from '../../../src/deploy/bundle/version-in-source.ts'
-import { TAR_BLOCK_BYTES, tarHeader } from '../../../src/deploy/bundle/tar-header.ts'
+import { BUNDLE_MANIFEST_NAME, exclusionOf } from '../../../src/bundles/archive/exclusions.ts'
+import { versionInSource } from '../../../src/bundles/archive/version-in-source.ts'
+import { TAR_BLOCK_BYTES, tarHeader } from '../../../src/bundles/archive/tar-header.ts'
 
 /** A file in a folder that the user dropped or selected. */
 export interface FolderFile {

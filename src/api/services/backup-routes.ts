@@ -10,7 +10,7 @@ import {
   SERVICE_BACKUP_DETAILS,
   SERVICE_BACKUP_LIST,
   SET_BACKUPS,
-} from '../../deploy/contract/service-backups.ts'
+} from '../../data/contract/service-backups.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'

@@ -3,7 +3,7 @@ import { z } from 'zod'
 import { codeOf, DeployError, messageOf, RpcError } from '../../base/errors.ts'
 import { type NodeId, principalLabel } from '../../base/identity.ts'
 import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
-import { COPY_ID, DATA_COPIES } from '../../deploy/contract/data-copies.ts'
+import { COPY_ID, DATA_COPIES } from '../../data/contract/data-copies.ts'
 import { SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import {
   COMMAND_EVENT,

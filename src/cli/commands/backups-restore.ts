@@ -1,6 +1,6 @@
 import type { Command } from '@commander-js/extra-typings'
 import { CliError, DeployError } from '../../base/errors.ts'
-import type { ServiceBackupStatus } from '../../deploy/contract/service-backups.ts'
+import type { ServiceBackupStatus } from '../../data/contract/service-backups.ts'
 import { confirm } from '../confirm.ts'
 import type { CliContext } from '../context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection } from '../options.ts'

@@ -1,7 +1,7 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import { formatBytes } from '../../base/bytes.ts'
 import { CliError, DeployError } from '../../base/errors.ts'
-import type { BackupOperation, BackupSettings, ServiceBackupStatus } from '../../deploy/contract/service-backups.ts'
+import type { BackupOperation, BackupSettings, ServiceBackupStatus } from '../../data/contract/service-backups.ts'
 import type { CliContext } from '../context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { relativeTime } from '../output/relative-time.ts'

@@ -1,7 +1,7 @@
 import type { Command } from '@commander-js/extra-typings'
 import { formatBytes } from '../../base/bytes.ts'
 import { DeployError } from '../../base/errors.ts'
-import { COPY_CHANGE_MS_MAX, COPY_LIST_MS_MAX, type DataCopy } from '../../deploy/contract/data-copies.ts'
+import { COPY_CHANGE_MS_MAX, COPY_LIST_MS_MAX, type DataCopy } from '../../data/contract/data-copies.ts'
 import { confirm } from '../confirm.ts'
 import type { CliContext } from '../context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'

@@ -1,6 +1,6 @@
 import { CliError } from '../../base/errors.ts'
 import { ENGINE_LABEL } from '../../base/member.ts'
-import type { PackedBundle } from '../../deploy/index.ts'
+import type { PackedBundle } from '../../bundles/index.ts'
 import { plain } from '../output/style.ts'
 import { findDeployment } from '../session/all-services.ts'
 import type { Session } from '../session/connect.ts'

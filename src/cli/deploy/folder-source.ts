@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import type { DeployRequest } from '../../api/types.ts'
 import { decodeText } from '../../base/text-encoding.ts'
 import { SOURCE_CHARACTERS_MAX } from '../../deploy/contract/source.ts'
-import { git, isInCheckout } from '../../deploy/index.ts'
+import { git, isInCheckout } from '../../bundles/index.ts'
 
 export type Source = NonNullable<DeployRequest['source']>
 

@@ -4,7 +4,7 @@ import { sep } from 'node:path'
 import { promisify } from 'node:util'
 import { messageOf } from '../../base/errors.ts'
 import type { NodeConfig } from '../../config/index.ts'
-import { resticProblem } from '../../deploy/contract/service-backups.ts'
+import { resticProblem } from '../../data/contract/service-backups.ts'
 import { type Finding, ok, problem, skippedFinding, warning } from './finding.ts'
 
 /** Checks the folders and the credentials file that scheduled backups need. Buckets are not contacted. */

@@ -1,4 +1,5 @@
-import { UNVERSIONED, versionText, withVersion } from '../../deploy/contract/deployment.ts'
+import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
+import { versionText, withVersion } from '../../deploy/contract/deployment.ts'
 import type { DeployPlan } from '../../api/types.ts'
 import type { RollbackPreview } from '../../deploy/contract/rollback.ts'
 import { actorName } from './actor-name.ts'

@@ -1,4 +1,5 @@
-import { UNVERSIONED, withVersion, type RolloutNodeState, type RolloutState } from '../../deploy/contract/deployment.ts'
+import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
+import { withVersion, type RolloutNodeState, type RolloutState } from '../../deploy/contract/deployment.ts'
 import type { Rollout } from '../../api/types.ts'
 import { progressBar } from './progress-bar.ts'
 import { spanText } from './relative-time.ts'

@@ -1,5 +1,5 @@
 import { CliError, codeOf, DeployError } from '../../base/errors.ts'
-import type { ServiceBackupStatus } from '../../deploy/contract/service-backups.ts'
+import type { ServiceBackupStatus } from '../../data/contract/service-backups.ts'
 import type { CliContext } from '../context.ts'
 import { plain } from '../output/style.ts'
 import type { Session } from './connect.ts'

@@ -5,10 +5,9 @@ import type { Logger } from '../../base/log.ts'
 import type { Membership } from '../../base/member.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
-import type { Caller } from '../../service/index.ts'
-import type { DataPosition } from '../data/data-stream.ts'
+import { type Caller, contextOfNode } from '../../service/index.ts'
+import type { DataPosition } from '../../data/index.ts'
 import type { Lease } from '../model.ts'
-import { contextOfNode } from '../node-call.ts'
 
 const AGENT_SERVICE = 'deploy_agent'
 

@@ -3,11 +3,16 @@ import { RpcError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { Membership } from '../../base/member.ts'
 import { isServiceName } from '../../base/service-name.ts'
-import { defineService, method, type ServiceDefinition } from '../../service/index.ts'
-import { requireLeader, requireService, requireUser } from '../internal-caller.ts'
-import { COPY_CHANGE_MS_MAX, COPY_ID, COPY_LIST_MS_MAX, DATA_COPY } from '../contract/data-copies.ts'
-import type { DataItem } from '../data/data-stream.ts'
-import type { DataSize } from '../data/service-data.ts'
+import {
+  defineService,
+  method,
+  type ServiceDefinition,
+  requireLeader,
+  requireService,
+  requireUser,
+} from '../../service/index.ts'
+import { COPY_CHANGE_MS_MAX, COPY_ID, COPY_LIST_MS_MAX, DATA_COPY } from '../../data/contract/data-copies.ts'
+import type { DataItem, DataSize } from '../../data/index.ts'
 import type { PlanReport } from '../model.ts'
 import type { SignedPlan } from '../signed-plan.ts'
 import {

@@ -1,5 +1,6 @@
 import { type ControlStore, getJson, jsonValue, type Operation, parseJsonValue } from '../../base/control-store.ts'
-import type { ArtifactDigest, JobExit } from '../contract/deployment.ts'
+import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
+import type { JobExit } from '../contract/deployment.ts'
 import { transactSteps } from '../../base/transact-steps.ts'
 import type { SignedPlan } from '../signed-plan.ts'
 

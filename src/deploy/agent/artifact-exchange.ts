@@ -4,15 +4,23 @@ import type { NodeId, NodeIdentity } from '../../base/identity.ts'
 import type { Member, Membership } from '../../base/member.ts'
 import { type Random, shuffle } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
-import { type Caller, defineService, method, type ServiceDefinition } from '../../service/index.ts'
-import type { ArtifactSource } from '../artifacts/artifact-source.ts'
-import type { ArtifactStore } from '../artifacts/artifact-store.ts'
-import { inPieces } from '../artifacts/in-pieces.ts'
-import { firstBytes, storedSegments } from '../artifacts/stored-segments.ts'
-import type { SignedBundle } from '../bundle/signed-bundle.ts'
-import { requireService } from '../internal-caller.ts'
-import type { ArtifactDigest } from '../contract/deployment.ts'
-import { contextOfNode } from '../node-call.ts'
+import {
+  type Caller,
+  defineService,
+  method,
+  type ServiceDefinition,
+  requireService,
+  contextOfNode,
+} from '../../service/index.ts'
+import {
+  type ArtifactSource,
+  type ArtifactStore,
+  inPieces,
+  firstBytes,
+  storedSegments,
+  type SignedBundle,
+} from '../../bundles/index.ts'
+import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 
 /** Name of the built-in service that other nodes read artifacts from. */
 const SERVICE = 'artifacts'

@@ -7,8 +7,8 @@ import type { Logger } from '../../base/log.ts'
 import type { Clock } from '../../base/time.ts'
 import type { HostCommand, ServiceHost } from '../../service/index.ts'
 import { type DataDirection, type ServiceCommand, TRANSFER_EXIT } from '../contract/service-command.ts'
-import type { ServiceData } from '../data/service-data.ts'
-import { joinChunks } from '../join-chunks.ts'
+import type { ServiceData } from '../../data/index.ts'
+import { joinChunks } from '../../bundles/index.ts'
 import type { DataUsers } from './data-users.ts'
 
 /** A transfer is cancelled if the client neither sends nor reads anything for this long. */

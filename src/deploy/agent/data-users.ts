@@ -2,7 +2,7 @@ import { DeployError } from '../../base/errors.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import type { ServiceHost } from '../../service/index.ts'
 import { directoriesOf } from '../contract/volumes.ts'
-import type { ServiceData } from '../data/service-data.ts'
+import type { ServiceData } from '../../data/index.ts'
 import { type Assignment, deploymentsIn } from '../model.ts'
 
 export interface DataUsersNeeds {

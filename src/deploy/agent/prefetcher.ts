@@ -1,7 +1,7 @@
 import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/log.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
-import type { ArtifactDigest } from '../contract/deployment.ts'
+import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { AgentArtifacts } from './deployment-spec.ts'
 
 /** Fetches bundles and loads images ahead of their rollouts, one at a time. Each is tried once: the rollout retries, and reports a failure. */

@@ -9,7 +9,7 @@ import { SecretMask } from '../../base/secret-mask.ts'
 import { shellCommand } from '../../platform/os/index.ts'
 import type { HostCommand, ServiceHost, ServiceSpec } from '../../service/index.ts'
 import { type Deployment, RELEASE_TIMEOUT_MS, type ReleaseProgress } from '../contract/deployment.ts'
-import { isImageFailure } from '../image/image-failure.ts'
+import { isImageFailure } from '../../bundles/index.ts'
 import type { Assignment, AssignmentReport } from '../model.ts'
 import type { JobRun } from './agent-state.ts'
 

@@ -3,15 +3,10 @@ import type { Internal } from '../../base/field-names.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { NodeFeature } from '../../base/member.ts'
 import type { Uses } from '../../base/uses.ts'
+import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
 import type * as schemas from './deployment-schemas.ts'
 
 /* The types are inferred from the schemas, which document their fields. This file does not load zod, so that commands start quickly. */
-
-/** SHA-256 of a bundle's bytes, lower-case hex. It identifies the artifact everywhere. */
-export type ArtifactDigest = string
-
-/** Placeholder version for unversioned content, such as a static site. Each deployment may have different contents under this version. */
-export const UNVERSIONED = '0.0.0'
 
 /** Formats a version for display. */
 export function versionText(version: string): string {

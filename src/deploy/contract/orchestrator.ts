@@ -1,5 +1,5 @@
 import type { NodeId } from '../../base/identity.ts'
-import type { DataCopies } from './data-copies.ts'
+import type { DataCopies } from '../../data/contract/data-copies.ts'
 import type {
   DeployPlan,
   DeployRequest,

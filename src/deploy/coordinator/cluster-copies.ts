@@ -7,8 +7,8 @@ import {
   DATA_COPY,
   type DataCopies,
   type DataCopy,
-} from '../contract/data-copies.ts'
-import { contextOfNode } from '../node-call.ts'
+} from '../../data/contract/data-copies.ts'
+import { contextOfNode } from '../../service/index.ts'
 import { directoriesIn } from '../plan/move-group.ts'
 import { usesDataOn } from '../plan/move.ts'
 import type { ServiceMover, ServiceMoverNeeds } from './service-mover.ts'

@@ -1,7 +1,7 @@
 import type { NodeId } from '../../base/identity.ts'
 import { ENGINE_LABEL } from '../../base/member.ts'
 import { hostnameOf } from '../../service/index.ts'
-import type { ArtifactFacts } from '../artifacts/artifact-facts.ts'
+import type { ArtifactFacts } from '../../bundles/index.ts'
 import type { PlacementRule } from '../contract/deployment.ts'
 import { DEPLOYMENT_DEFAULTS } from '../deployment-defaults.ts'
 import { isKeptStopped, type ServicePlan } from '../plan/index.ts'

@@ -1,8 +1,7 @@
 import type { NodeId, NodeIdentity } from '../../base/identity.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
-import type { Caller } from '../../service/index.ts'
-import { contextOfNode } from '../node-call.ts'
+import { type Caller, contextOfNode } from '../../service/index.ts'
 
 /** Longer than the time that a node waits for its engine. */
 const CHECK_MS_MAX = 15_000

@@ -3,9 +3,8 @@ import { DeployError } from '../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../base/identity.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
-import type { Caller } from '../../service/index.ts'
+import { type Caller, contextOfNode } from '../../service/index.ts'
 import type { NodePlan } from '../model.ts'
-import { contextOfNode } from '../node-call.ts'
 import { type SignedPlan, verifiedPlan } from '../signed-plan.ts'
 
 const CALL_TIMEOUT_MS = 10_000

@@ -1,9 +1,10 @@
 import { isDeepStrictEqual } from 'node:util'
 import { codeOf, messageOf } from '../../base/errors.ts'
 import { runsProgram } from '../../base/service-name.ts'
-import type { ArtifactDigest, Deployment } from '../contract/deployment.ts'
+import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
+import type { Deployment } from '../contract/deployment.ts'
 import type { MethodDescriptor, ServiceContract } from '../../service/index.ts'
-import type { ArtifactFacts } from '../artifacts/artifact-facts.ts'
+import type { ArtifactFacts } from '../../bundles/index.ts'
 import type { OrchestratorArtifacts } from './orchestrator-artifacts.ts'
 
 /** Maximum number of cached contracts. Loading a contract takes about a third of a second. */

@@ -3,7 +3,7 @@ import { ownValue } from '../../base/own-value.ts'
 import { parseUse } from '../../base/uses.ts'
 import type { ContainerProgram, Manifest, NetworkSegment } from '../../service/index.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployment.ts'
-import { missingGrants, missingPrivileges, NO_PERMISSIONS } from '../permissions.ts'
+import { missingGrants, missingPrivileges, NO_PERMISSIONS } from '../../bundles/index.ts'
 import { deploymentOf, lastGood, type ServicePlan } from '../plan/index.ts'
 
 export interface LimitContext {

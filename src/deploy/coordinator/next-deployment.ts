@@ -2,7 +2,8 @@ import { isDeepStrictEqual } from 'node:util'
 import { cutText } from '../../base/cut-text.ts'
 import type { Uses } from '../../base/uses.ts'
 import { DEPLOYMENT_DEFAULTS } from '../deployment-defaults.ts'
-import type { ArtifactDigest, Deployment, DeployRequest } from '../contract/deployment.ts'
+import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
+import type { Deployment, DeployRequest } from '../contract/deployment.ts'
 
 export interface NextDeployment {
   request: DeployRequest

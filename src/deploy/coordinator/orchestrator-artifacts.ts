@@ -1,6 +1,7 @@
 import type { ServiceContract } from '../../service/index.ts'
-import type { ArtifactFacts } from '../artifacts/artifact-facts.ts'
-import type { ArtifactDigest, Deployment } from '../contract/deployment.ts'
+import type { ArtifactFacts } from '../../bundles/index.ts'
+import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
+import type { Deployment } from '../contract/deployment.ts'
 
 /** The orchestrator's view of the coordinator's bundles. */
 export interface OrchestratorArtifacts {

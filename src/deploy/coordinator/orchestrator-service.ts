@@ -2,8 +2,14 @@ import { z } from 'zod'
 import { RpcError } from '../../base/errors.ts'
 import { type NodeId, type UserRole, principalLabel } from '../../base/identity.ts'
 import { toSnakeCase } from '../../base/field-names.ts'
-import { defineService, method, type MethodCall, type ServiceDefinition } from '../../service/index.ts'
-import { requireUser, requireService } from '../internal-caller.ts'
+import {
+  defineService,
+  method,
+  type MethodCall,
+  type ServiceDefinition,
+  requireUser,
+  requireService,
+} from '../../service/index.ts'
 import type { PlanReport } from '../model.ts'
 import type { Orchestrator } from '../contract/orchestrator.ts'
 import { NODE_REPORT } from '../contract/node-report.ts'

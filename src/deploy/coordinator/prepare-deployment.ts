@@ -1,10 +1,16 @@
 import { isServiceName } from '../../base/service-name.ts'
 import type { ErrorCode } from '../../base/errors.ts'
 import { undescribedValues } from '../../service/index.ts'
-import { type ArtifactFacts, fixedPorts } from '../artifacts/artifact-facts.ts'
+import {
+  type ArtifactFacts,
+  fixedPorts,
+  missingGrants,
+  missingPrivileges,
+  NO_PERMISSIONS,
+  withoutUnusedPrivileges,
+} from '../../bundles/index.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployment.ts'
 import type { ContractOfBundle } from './known-contracts.ts'
-import { missingGrants, missingPrivileges, NO_PERMISSIONS, withoutUnusedPrivileges } from '../permissions.ts'
 import { deploymentOf, planDeployment, type PlanNode, type ServicePlan } from '../plan/index.ts'
 import {
   changesWithManifest,

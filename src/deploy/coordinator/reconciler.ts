@@ -10,10 +10,10 @@ import { type Recovery, requireConfirmed } from '../../base/recovery.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import type { UsePermit } from '../../base/uses.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
-import type { Caller } from '../../service/index.ts'
+import { type Caller, contextOfNode } from '../../service/index.ts'
 import type { Assignment, AssignmentReport, PlanReport } from '../model.ts'
-import type { ArtifactDigest, DataProblem } from '../contract/deployment.ts'
-import { contextOfNode } from '../node-call.ts'
+import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
+import type { DataProblem } from '../contract/deployment.ts'
 import {
   AWAY_GRACE_MS,
   deploymentOf,

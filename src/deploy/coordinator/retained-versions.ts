@@ -1,4 +1,5 @@
-import type { ArtifactDigest, Deployment, HistoryEntry } from '../contract/deployment.ts'
+import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
+import type { Deployment, HistoryEntry } from '../contract/deployment.ts'
 import { deploymentOf, type ServicePlan } from '../plan/index.ts'
 import type { DesiredState } from './desired-state.ts'
 import { isSameApartFromSecretValues, isSameProcess } from './next-deployment.ts'

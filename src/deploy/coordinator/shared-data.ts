@@ -1,7 +1,7 @@
 import { isWithin } from '../../base/is-within.ts'
 import { stopFirstReason } from '../../service/index.ts'
 import type { DeployPlan } from '../contract/deployment.ts'
-import { effectivePermissions, NO_PERMISSIONS } from '../permissions.ts'
+import { effectivePermissions, NO_PERMISSIONS } from '../../bundles/index.ts'
 import { deploymentOf, outdatedText, type PlanNode, type ServicePlan } from '../plan/index.ts'
 import type { DescribedDeployment } from './check-variables.ts'
 import type { UseContext } from './use-checks.ts'

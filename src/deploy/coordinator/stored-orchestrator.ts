@@ -2,7 +2,7 @@ import { assert } from '../../base/assert.ts'
 import { DeployError, messageOf, NetworkError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
-import type { DataCopies } from '../contract/data-copies.ts'
+import type { DataCopies } from '../../data/contract/data-copies.ts'
 import type {
   Deployment,
   DeploymentStatus,

@@ -1,6 +1,6 @@
 import { isWholeSite, type Manifest, programOf } from '../../service/index.ts'
 import type { Deployment, DeployRequest } from '../contract/deployment.ts'
-import { missingGrants, NO_PERMISSIONS } from '../permissions.ts'
+import { missingGrants, NO_PERMISSIONS } from '../../bundles/index.ts'
 import { applyChanges } from './next-deployment.ts'
 
 /** Whether a manifest contains the placeholder for a secret or configuration value. */

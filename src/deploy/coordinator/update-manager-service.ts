@@ -1,7 +1,6 @@
 import { z } from 'zod'
 import { toSnakeCase } from '../../base/field-names.ts'
-import { defineService, method, type MethodCall, type ServiceDefinition } from '../../service/index.ts'
-import { requireUser } from '../internal-caller.ts'
+import { defineService, method, type MethodCall, type ServiceDefinition, requireUser } from '../../service/index.ts'
 import { type DeployRequest, visibleDeployment } from '../contract/deployment.ts'
 import type { Orchestrator } from '../contract/orchestrator.ts'
 

@@ -1,11 +1,6 @@
 import type { MethodDescriptor } from '../../service/index.ts'
-import {
-  type Deployment,
-  type DeployPlan,
-  isForceable,
-  UNVERSIONED,
-  type UpdateStrategy,
-} from '../contract/deployment.ts'
+import { type Deployment, type DeployPlan, isForceable, type UpdateStrategy } from '../contract/deployment.ts'
+import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
 import { type Incompatibilities, incompatibilities } from './compatibility/incompatibilities.ts'
 import { scheduleProblem } from '../../base/cron.ts'
 import { startOrder } from './dependencies.ts'

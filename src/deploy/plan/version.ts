@@ -1,5 +1,5 @@
 import semver from 'semver'
-import { UNVERSIONED } from '../contract/deployment.ts'
+import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
 
 /** Whether `to` is older than `from` according to Semantic Versioning 2.0.0. False if either is not a valid version. */
 export function versionGoesBackwards(from: string, to: string): boolean {

@@ -4,11 +4,15 @@ import { pipeline } from 'node:stream/promises'
 import { createGunzip } from 'node:zlib'
 import { valid } from 'semver'
 import { DeployError, messageOf } from '../../base/errors.ts'
-import { bundleError } from '../bundle/bundle-error.ts'
-import { BUNDLE_LIMITS } from '../bundle/bundle-limits.ts'
-import { checkNames } from '../bundle/entry-name.ts'
-import { type PackedBundle, packFiles } from '../bundle/write-bundle.ts'
-import { generatedFile, type PackedFile } from '../bundle/packed-file.ts'
+import {
+  bundleError,
+  BUNDLE_LIMITS,
+  checkNames,
+  type PackedBundle,
+  packFiles,
+  generatedFile,
+  type PackedFile,
+} from '../../bundles/index.ts'
 import { PACKAGE_NAME } from './upgrade.ts'
 
 /** Maximum total size of a release's files, which are held in memory. A typical release is about a tenth of this size. */

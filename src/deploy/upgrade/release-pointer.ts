@@ -1,7 +1,7 @@
 import { valid } from 'semver'
 import { z } from 'zod'
 import { tryParseJson } from '../../base/parse-json.ts'
-import type { ArtifactDigest } from '../contract/deployment.ts'
+import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 
 /** A release delivered by an upgrade, as an unpacked bundle. */
 export type ReleaseVersion = z.infer<typeof RELEASE>

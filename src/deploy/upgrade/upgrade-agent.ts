@@ -7,12 +7,17 @@ import type { Logger } from '../../base/log.ts'
 import type { Membership, NodeRecord } from '../../base/member.ts'
 import type { Random } from '../../base/random.ts'
 import { abortAfter, type Clock, type Timer } from '../../base/time.ts'
-import { type Caller, defineService, method, type ServiceDefinition } from '../../service/index.ts'
-import type { UnpackedBundle } from '../bundle/bundle-folders.ts'
+import {
+  type Caller,
+  defineService,
+  method,
+  type ServiceDefinition,
+  requireLeader,
+  contextOfNode,
+} from '../../service/index.ts'
+import type { UnpackedBundle } from '../../bundles/index.ts'
 import { Delivery } from '../delivery.ts'
-import { requireLeader } from '../internal-caller.ts'
-import type { ArtifactDigest } from '../contract/deployment.ts'
-import { contextOfNode } from '../node-call.ts'
+import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import { UPGRADE_AGENT_SERVICE } from './prepare-upgrade.ts'
 import type { ReleaseControl } from './release-control.ts'
 import { confirmPointer, type ReleaseVersion, switchedTo } from './release-pointer.ts'

@@ -1,5 +1,6 @@
 import type { NodeId } from '../../base/identity.ts'
-import type { ArtifactDigest, UpgradeStatus, RolloutNodeState, RolloutStatus } from '../contract/deployment.ts'
+import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
+import type { UpgradeStatus, RolloutNodeState, RolloutStatus } from '../contract/deployment.ts'
 
 /** The name of the npm package. Upgrades appear under this name in the list of rollouts. */
 export const PACKAGE_NAME = 'p2p-core'

@@ -7,8 +7,8 @@ import type { Random } from '../../base/random.ts'
 import type { Recovery } from '../../base/recovery.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import type { Clock } from '../../base/time.ts'
-import { contextOfNode, Delivery } from '../../deploy/index.ts'
-import type { Caller } from '../../service/index.ts'
+import { contextOfNode, type Caller } from '../../service/index.ts'
+import { Delivery } from '../../deploy/index.ts'
 import {
   type FormerGateway,
   type Gateway,

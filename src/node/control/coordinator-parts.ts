@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { VERSION } from '../../base/version.ts'
-import { ArtifactRepository } from '../../deploy/index.ts'
+import { ArtifactRepository } from '../../bundles/index.ts'
 import { systemClock as clock, systemFiles as files } from '../../platform/index.ts'
 import {
   createClusterMetrics,

@@ -1,7 +1,7 @@
 import type { ControlStore } from '../../base/control-store.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { NodeId, NodeRole } from '../../base/identity.ts'
-import type { ArtifactDigest } from '../../deploy/contract/deployment.ts'
+import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { Finding } from '../../telemetry/contract/problem.ts'
 
 /** What the control plane needs to know about the other coordinators. */

@@ -1,5 +1,5 @@
 import type { NodeId } from '../../base/identity.ts'
-import type { ArtifactDigest } from '../../deploy/contract/deployment.ts'
+import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { AcmeCall, AcmeResult } from '../../pki/contract/acme.ts'
 import type { MemberOptions, SeenChanges } from '../../storage/etcd/index.ts'
 import type { OperatorFile } from '../trust/state-files.ts'

@@ -1,5 +1,5 @@
 import { codeOf, DeployError, messageOf } from '../../base/errors.ts'
-import type { ArtifactDigest } from '../../deploy/contract/deployment.ts'
+import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import { type Group, isPresent } from './group.ts'
 
 const FETCH_MS = 10 * 60_000

@@ -9,7 +9,7 @@ import type { NodeId, Principal } from '../../base/identity.ts'
 import { leaderOf, mayLead } from '../../base/leader.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { delay } from '../../base/time.ts'
-import { contextOfNode } from '../../deploy/index.ts'
+import { contextOfNode } from '../../service/index.ts'
 import type { AcmeCall, AcmeResult } from '../../pki/contract/acme.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
 import {

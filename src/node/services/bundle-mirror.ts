@@ -2,8 +2,8 @@ import type { Component } from '../../base/component.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Clock, Timer } from '../../base/time.ts'
-import type { ArtifactDigest } from '../../deploy/contract/deployment.ts'
-import type { ArtifactStore } from '../../deploy/index.ts'
+import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
+import type { ArtifactStore } from '../../bundles/index.ts'
 
 /** A bundle that no node has stays missing until it is deployed again, so it is not requested on every pass. */
 const RETRY_MS = 30_000

@@ -13,18 +13,19 @@ import {
   type ArtifactInstaller,
   ArtifactStore,
   BundleFolders,
-  createArtifactExchange,
   createArtifactInstaller,
+  imageFailure,
+} from '../../bundles/index.ts'
+import {
+  createArtifactExchange,
   createDeployAgent,
-  createServiceData,
   createUpgradeAgent,
   deploymentsIn,
-  imageFailure,
-  installationId,
   type NodeVerifier,
   type ReleaseControl,
 } from '../../deploy/index.ts'
-import type { ArtifactDigest } from '../../deploy/contract/deployment.ts'
+import { createServiceData, installationId } from '../../data/index.ts'
+import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import { diskFacts, systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
 import type { OrchestratorArtifacts } from '../../deploy/coordinator/index.ts'
 import {

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { ENGINE_LABEL } from '../../base/member.ts'
 import type { NodeConfig } from '../../config/index.ts'
-import { installationId } from '../../deploy/index.ts'
+import { installationId } from '../../data/index.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
 import { ContainerEngine, EngineClient, installationFileOf } from '../../service/index.ts'
 import type { ComponentStack } from '../lifecycle.ts'

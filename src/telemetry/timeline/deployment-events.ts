@@ -1,4 +1,5 @@
-import { type DeploymentStatus, UNVERSIONED, versionText, withVersion } from '../../deploy/contract/deployment.ts'
+import { type DeploymentStatus, versionText, withVersion } from '../../deploy/contract/deployment.ts'
+import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
 import type { FailureCause } from '../../base/failure-cause.ts'
 import type { NewTimelineEvent } from '../contract/timeline.ts'
 import type { EventRecorder } from './event-store.ts'

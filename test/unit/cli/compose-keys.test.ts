@@ -7,8 +7,8 @@ import { COMPOSE_KEYS } from '../../../src/cli/deploy/compose/compose-keys.ts'
 import { PROJECT } from '../../../src/cli/deploy/compose/compose-schema.ts'
 import { projectServices } from '../../../src/cli/deploy/compose/compose-services.ts'
 import { buildArguments } from '../../../src/cli/deploy/image/build-arguments.ts'
-import { withImageDefaults } from '../../../src/deploy/image/image-defaults.ts'
-import { parseImageConfig } from '../../../src/deploy/image/bundle-image.ts'
+import { withImageDefaults } from '../../../src/bundles/image/image-defaults.ts'
+import { parseImageConfig } from '../../../src/bundles/image/bundle-image.ts'
 
 /** The keys of a service in the Compose specification. */
 const SPECIFIED =

@@ -6,8 +6,8 @@ import type { CliContext } from '../../../src/cli/context.ts'
 import { parseComposeProject, readComposeFile } from '../../../src/cli/deploy/compose/compose-file.ts'
 import { projectServices } from '../../../src/cli/deploy/compose/compose-services.ts'
 import { asMountError, CREDENTIAL_FIX } from '../../../src/cli/deploy/compose/mount-advice.ts'
-import { packContainer } from '../../../src/deploy/index.ts'
-import { folderWith, imageWith } from '../deploy/image/support.ts'
+import { packContainer } from '../../../src/bundles/index.ts'
+import { folderWith, imageWith } from '../bundles/image/support.ts'
 
 /** Translates the output of `docker compose config --format json`. */
 function translated(folder: string, services: Record<string, object>, rest = {}) {

@@ -3,7 +3,7 @@ import { delimiter } from 'node:path'
 import { test } from 'node:test'
 import type { CliContext } from '../../../src/cli/context.ts'
 import { findComposeFiles } from '../../../src/cli/deploy/compose/find-compose-files.ts'
-import { folderWith } from '../deploy/image/support.ts'
+import { folderWith } from '../bundles/image/support.ts'
 
 const BOTH = { 'compose.yaml': '', 'compose.override.yaml': '' }
 

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { readSource } from '../../../src/cli/deploy/folder-source.ts'
 import { commitFolder, runGit } from '../../support/git-repository.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
-import { writeFolder } from '../deploy/bundle/support.ts'
+import { writeFolder } from '../bundles/archive/support.ts'
 
 test('reads the package name of each language, and nothing from a broken file', async (t) => {
   const cases: [file: string, text: string, name: string | undefined][] = [

@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { parseProjectFile } from '../../../src/cli/deploy/project/project-file.ts'
-import { writeFolder } from '../deploy/bundle/support.ts'
+import { writeFolder } from '../bundles/archive/support.ts'
 import { fakeUser } from './fake-context.ts'
 
 const APP = { path: '.', grant: ['net'] }

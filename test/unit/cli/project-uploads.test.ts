@@ -11,9 +11,9 @@ import { prepareMembers } from '../../../src/cli/deploy/project/prepare-members.
 import type { Member, WantedService } from '../../../src/cli/deploy/project/project.ts'
 import { withSharedLists } from '../../../src/cli/deploy/project/uploads.ts'
 import type { Session } from '../../../src/cli/session/connect.ts'
-import { packImage } from '../../../src/deploy/index.ts'
+import { packImage } from '../../../src/bundles/index.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
-import { imageWith } from '../deploy/image/support.ts'
+import { imageWith } from '../bundles/image/support.ts'
 
 const LAYER = { diffId: 'a'.repeat(64), digest: 'b'.repeat(64), sizeBytes: 1 }
 const DOCKER = `#!/bin/sh

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { checkSandboxes } from '../../../src/cli/doctor/sandbox-check.ts'
 import { loadConfig } from '../../../src/config/index.ts'
-import { BUNDLE_MANIFEST_NAME } from '../../../src/deploy/bundle/exclusions.ts'
+import { BUNDLE_MANIFEST_NAME } from '../../../src/bundles/archive/exclusions.ts'
 import { systemTools } from '../../../src/service/index.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 

@@ -7,11 +7,11 @@ import { gzipSync } from 'node:zlib'
 import { silentLogger as log } from '../../../src/base/log.ts'
 import type { Session } from '../../../src/cli/session/connect.ts'
 import { uploadBundle } from '../../../src/cli/session/upload-bundle.ts'
-import { ArtifactRepository } from '../../../src/deploy/index.ts'
+import { ArtifactRepository } from '../../../src/bundles/index.ts'
 import { SimulatedRandom, simulatedSigner } from '../../../src/testing/index.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
-import { never, world } from '../deploy/artifacts/support.ts'
-import { CLUSTER as cluster, COORDINATOR, chunksOf, sha256 } from '../deploy/bundle/support.ts'
+import { never, world } from '../bundles/store/support.ts'
+import { CLUSTER as cluster, COORDINATOR, chunksOf, sha256 } from '../bundles/archive/support.ts'
 
 test('several deploys can upload the same layer at once', async (t) => {
   const here = world(1)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { silentLogger } from '../../../src/base/log.ts'
 import { BundleMirror } from '../../../src/node/services/bundle-mirror.ts'
-import { bundleWith, store as write, world } from '../deploy/artifacts/support.ts'
+import { bundleWith, store as write, world } from '../bundles/store/support.ts'
 
 test('a leader fetches the bundles that its state names, and retries until a node has them', async () => {
   const w = world(1)

@@ -1,4 +1,4 @@
-import { UNVERSIONED } from '../../../../src/deploy/contract/deployment.ts'
+import { UNVERSIONED } from '../../../../src/bundles/contract/artifact.ts'
 import { Link } from '@tanstack/react-router'
 import type { ReactNode } from 'react'
 import type { DeploymentStatus } from '../../../../src/api/types.ts'

@@ -1,6 +1,6 @@
 import { useQueryClient } from '@tanstack/react-query'
 import type { ReactNode } from 'react'
-import type { ServiceBackup, ServiceBackupStatus } from '../../../../src/deploy/contract/service-backups.ts'
+import type { ServiceBackup, ServiceBackupStatus } from '../../../../src/data/contract/service-backups.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { hasRole } from '../../api/session.ts'
 import { isBusy, useBackupDetails, useBackups } from '../../live/use-backups.ts'

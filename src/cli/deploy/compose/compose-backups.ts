@@ -1,6 +1,6 @@
 import { parse } from 'yaml'
 import { z } from 'zod'
-import type { BackupSettings } from '../../../deploy/contract/service-backups.ts'
+import type { BackupSettings } from '../../../data/contract/service-backups.ts'
 import { PROJECT_BACKUP, resolveBackup, SERVICE_BACKUP_KEYS } from '../project/project-backups.ts'
 
 const KEY = 'x-p2p-backup'

@@ -9,7 +9,7 @@ import { promisify } from 'node:util'
 import { createZstdDecompress, gzip } from 'node:zlib'
 import { extract } from 'tar-stream'
 import { z } from 'zod'
-import { type ImageConfig, parseImageConfig } from '../../../deploy/index.ts'
+import { type ImageConfig, parseImageConfig } from '../../../bundles/index.ts'
 
 /** `manifest.json`, which Docker also writes next to the OCI layout that it has used since version 25. */
 const MANIFEST = z.array(z.object({ Config: z.string(), Layers: z.array(z.string()).nullish() }))

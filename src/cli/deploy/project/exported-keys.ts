@@ -1,7 +1,8 @@
 import type { Deployment, Host } from '../../../api/types.ts'
 import { toCamelCase } from '../../../base/field-names.ts'
 import { ENGINE_LABEL } from '../../../base/member.ts'
-import { DEPLOYMENT_DEFAULTS, missingGrants, NO_PERMISSIONS } from '../../../deploy/index.ts'
+import { DEPLOYMENT_DEFAULTS } from '../../../deploy/index.ts'
+import { missingGrants, NO_PERMISSIONS } from '../../../bundles/index.ts'
 
 export interface ExportedService {
   project: string

@@ -6,7 +6,7 @@ import {
   type BackupSettings,
   backupSettingsProblem,
   type ServiceBackupStatus,
-} from '../../../deploy/contract/service-backups.ts'
+} from '../../../data/contract/service-backups.ts'
 import type { CliContext } from '../../context.ts'
 import { plain } from '../../output/style.ts'
 import { backupDirectories } from '../../session/backup-directories.ts'

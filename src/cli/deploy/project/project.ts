@@ -1,6 +1,6 @@
 import type { ProjectRequest } from '../../../api/types.ts'
-import type { BackupSettings } from '../../../deploy/contract/service-backups.ts'
-import type { ContainerOptions, PackedBundle, PackOptions } from '../../../deploy/index.ts'
+import type { BackupSettings } from '../../../data/contract/service-backups.ts'
+import type { ContainerOptions, PackedBundle, PackOptions } from '../../../bundles/index.ts'
 import type { Session } from '../../session/connect.ts'
 import type { PackFlags } from '../check-options.ts'
 import type { UploadedBundle } from '../pack-and-upload.ts'

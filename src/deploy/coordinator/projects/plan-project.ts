@@ -1,5 +1,5 @@
 import { parseUse } from '../../../base/uses.ts'
-import { fixedPorts } from '../../artifacts/artifact-facts.ts'
+import { fixedPorts } from '../../../bundles/index.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../../contract/deployment.ts'
 import type { ProjectPlan, ProjectRequest } from '../../contract/project.ts'
 import {

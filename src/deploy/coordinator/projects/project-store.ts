@@ -1,6 +1,7 @@
 import { type ControlStore, jsonValue, parseJsonValue } from '../../../base/control-store.ts'
 import type { NodeId } from '../../../base/identity.ts'
-import type { ArtifactDigest, DeployRequest } from '../../contract/deployment.ts'
+import type { ArtifactDigest } from '../../../bundles/contract/artifact.ts'
+import type { DeployRequest } from '../../contract/deployment.ts'
 import type { HostRoute, ProjectDeploy, ProjectStatus, ServiceDefinitions } from '../../contract/project.ts'
 
 const PREFIX = 'deploy/project/'

@@ -2,7 +2,11 @@ import { createHash } from 'node:crypto'
 import { DeployError } from '../../../../src/base/errors.ts'
 import { SecretMask } from '../../../../src/base/secret-mask.ts'
 import type { RollbackPreview } from '../../../../src/deploy/contract/rollback.ts'
-import type { ArtifactUploads, StoredArtifact, UploadStatus } from '../../../../src/deploy/contract/artifact-uploads.ts'
+import type {
+  ArtifactUploads,
+  StoredArtifact,
+  UploadStatus,
+} from '../../../../src/bundles/contract/artifact-uploads.ts'
 import type {
   Deployment,
   DeployPlan,

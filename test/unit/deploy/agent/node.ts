@@ -1,12 +1,7 @@
 import { type Logger, silentLogger } from '../../../../src/base/log.ts'
 import type { NodeIdentity, Principal } from '../../../../src/base/identity.ts'
-import {
-  createDeployAgent,
-  createServiceData,
-  type DeployAgent,
-  type NodePlan,
-  type PlanReport,
-} from '../../../../src/deploy/index.ts'
+import { createDeployAgent, type DeployAgent, type NodePlan, type PlanReport } from '../../../../src/deploy/index.ts'
+import { createServiceData } from '../../../../src/data/index.ts'
 import type { Deployment } from '../../../../src/deploy/contract/deployment.ts'
 import { type SignedPlan, signPlan } from '../../../../src/deploy/signed-plan.ts'
 import { systemFiles } from '../../../../src/platform/index.ts'

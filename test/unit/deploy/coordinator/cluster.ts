@@ -9,7 +9,8 @@ import {
   type DeployCoordinator,
   type OrchestratorArtifacts,
 } from '../../../../src/deploy/coordinator/index.ts'
-import { createDeployAgent, createServiceData, type DeployAgent } from '../../../../src/deploy/index.ts'
+import { createDeployAgent, type DeployAgent } from '../../../../src/deploy/index.ts'
+import { createServiceData } from '../../../../src/data/index.ts'
 import type { Orchestrator } from '../../../../src/deploy/contract/orchestrator.ts'
 import { systemFiles } from '../../../../src/platform/index.ts'
 import type { Caller, Manifest, ServiceContract } from '../../../../src/service/index.ts'

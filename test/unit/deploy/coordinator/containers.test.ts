@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import type { DeployRequest } from '../../../../src/deploy/contract/deployment.ts'
-import { imageFailure } from '../../../../src/deploy/index.ts'
+import { imageFailure } from '../../../../src/bundles/index.ts'
 import { hostnameOf, parseManifest } from '../../../../src/service/index.ts'
 import { Cluster } from './cluster.ts'
 

@@ -8,7 +8,7 @@ import fc from 'fast-check'
 import { RpcError } from '../../../../src/base/errors.ts'
 import type { DeploymentStatus } from '../../../../src/deploy/contract/deployment.ts'
 import { callMethod, PERSON } from '../agent/node.ts'
-import { buildTree, snapshot, type TreeSteps, treeSteps } from '../data/trees.ts'
+import { buildTree, snapshot, type TreeSteps, treeSteps } from '../../data/directories/trees.ts'
 import { Cluster } from './cluster.ts'
 
 const ADA = 'person:ada'

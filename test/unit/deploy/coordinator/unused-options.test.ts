@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Deployment, DeployRequest } from '../../../../src/deploy/contract/deployment.ts'
 import { unusedOptions } from '../../../../src/deploy/coordinator/unused-options.ts'
-import { NO_PERMISSIONS } from '../../../../src/deploy/permissions.ts'
+import { NO_PERMISSIONS } from '../../../../src/bundles/permissions.ts'
 import { parseManifest } from '../../../../src/service/definition/manifest.ts'
 
 function unused(manifest: object, request: Partial<DeployRequest>, deployment: Partial<Deployment> = {}): string[] {

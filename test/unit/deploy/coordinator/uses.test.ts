@@ -3,7 +3,7 @@ import { type TestContext, test } from 'node:test'
 import type { DeployRequest } from '../../../../src/deploy/contract/deployment.ts'
 import { parseManifest } from '../../../../src/service/definition/manifest.ts'
 import { callMethod, PERSON } from '../agent/node.ts'
-import { buildTree } from '../data/trees.ts'
+import { buildTree } from '../../data/directories/trees.ts'
 import { Cluster } from './cluster.ts'
 
 const ADA = 'person:ada'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import type { DeployRequest } from '../../../../src/deploy/contract/deployment.ts'
-import { NO_PERMISSIONS } from '../../../../src/deploy/permissions.ts'
+import { NO_PERMISSIONS } from '../../../../src/bundles/permissions.ts'
 import { type Manifest, parseManifest, parseStoredManifest } from '../../../../src/service/index.ts'
 import { Cluster } from './cluster.ts'
 

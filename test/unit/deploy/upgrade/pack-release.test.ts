@@ -4,7 +4,8 @@ import { join } from 'node:path'
 import { suite, test, type TestContext } from 'node:test'
 import { gunzipSync, gzipSync } from 'node:zlib'
 import { pack } from 'tar-stream'
-import { packRelease, readBundleManifest } from '../../../../src/deploy/index.ts'
+import { packRelease } from '../../../../src/deploy/index.ts'
+import { readBundleManifest } from '../../../../src/bundles/index.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 
 const never = new AbortController().signal

@@ -1,6 +1,6 @@
 import type { NodeIdentity, Principal } from '../../../../src/base/identity.ts'
 import { silentLogger } from '../../../../src/base/log.ts'
-import type { BundleManifest } from '../../../../src/deploy/bundle/bundle-manifest.ts'
+import type { BundleManifest } from '../../../../src/bundles/archive/bundle-manifest.ts'
 import {
   createUpgradeAgent,
   type UpgradeAgent,

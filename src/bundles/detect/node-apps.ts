@@ -1,0 +1,133 @@
+import { sep } from 'node:path'
+import { commandsOf, dependenciesOf, findPackage, readPackageJson } from '../archive/installed-packages.ts'
+import { type LookupResult, has, type KnownProgram, names, parseCommand, text, type UnreadyProgram } from './project.ts'
+
+export const NODE_ENV = { NODE_ENV: 'production' }
+const BUILD = 'Build it (npm run build) and deploy again'
+const NODE_PROGRAM = 'a Node.js program'
+
+/** Detects a server produced by a framework's build. */
+export function builtApp(folder: string): LookupResult {
+  const node = (...args: string[]): KnownProgram['exec'] => ({ command: 'node', args, env: { ...NODE_ENV } })
+  const nitro = '.output/server/index.mjs'
+  if (has(folder, nitro)) return { name: 'a Nuxt app', why: `it has ${nitro}`, exec: node(nitro), files: ['.output'] }
+  if (has(folder, 'build/handler.js')) {
+    const env = {
+      ...NODE_ENV,
+      PROTOCOL_HEADER: 'x-forwarded-proto',
+      HOST_HEADER: 'x-forwarded-host',
+      ADDRESS_HEADER: 'x-forwarded-for',
+    }
+    return { name: 'a SvelteKit app', why: 'it has build/handler.js', exec: { ...node('build'), env } }
+  }
+  const astro = 'dist/server/entry.mjs'
+  if (!has(folder, astro)) return undefined
+  const hint =
+    'Astro rejects form submissions unless security.allowedDomains in its configuration includes the hostname'
+  return { name: 'an Astro app', why: `it has ${astro}`, exec: node(astro), hint }
+}
+
+export function nextApp(folder: string): LookupResult {
+  const name = 'a Next.js app'
+  const config = ['js', 'mjs', 'ts'].map((end) => `next.config.${end}`).find((path) => has(folder, path))
+  const settings = config === undefined ? '' : text(folder, config).replaceAll(/^\s*\/\/.*/gm, '')
+  if (/\boutput['"]?:\s*['"]export['"]/.test(settings)) {
+    return (
+      builtSite(folder) ?? {
+        name: `${name} with static export`,
+        first: 'Build it (npm run build) and deploy the "out" folder',
+      }
+    )
+  }
+  if (!has(folder, '.next/standalone')) {
+    return config !== undefined && !has(folder, '.next/BUILD_ID') ? { name, first: BUILD } : undefined
+  }
+  // In a monorepo, Next.js puts server.js in a subfolder that mirrors the app's path within the repository.
+  const parts = folder.split(sep)
+  const places = parts.map((_, index) => ['.next/standalone', ...parts.slice(parts.length - index)].join('/'))
+  const place = places.find((path) => has(folder, `${path}/server.js`))
+  if (place === undefined) return undefined
+  return {
+    name,
+    why: 'it has .next/standalone',
+    exec: { command: 'node', args: [`${place}/server.js`], env: { ...NODE_ENV, HOSTNAME: '127.0.0.1' } },
+    files: ['.next/standalone'],
+    copies: { [`${place}/.next/static`]: '.next/static', [`${place}/public`]: 'public' },
+  }
+}
+
+/** Common output folders of site generators. `public` is omitted because it often holds source files rather than output. */
+const SITES = ['dist', 'out', 'build', '_site', '.output/public', 'build/client']
+
+/** Detects a static site project whose build output is in a subfolder. */
+export function builtSite(folder: string): UnreadyProgram | undefined {
+  const angular = names(folder, 'dist').map((project) => `dist/${project}/browser`)
+  const site = [...SITES, ...angular].find((path) => has(folder, `${path}/index.html`))
+  return site === undefined
+    ? undefined
+    : { name: 'a static site project', first: `Its built pages are in ${site}. Deploy that folder` }
+}
+
+/** Development servers, which some projects use as their start script. */
+const DEVELOPMENT = /^(dev|develop|serve|react-scripts|vite|nodemon)$/
+/** Matches npm package commands that run the project's own server code. Other commands, such as http-server, only serve static files. */
+const APP_SERVER = /^(next|tsx|ts-node|fastify|nest|remix-serve|react-router-serve)$/
+
+/**
+ * Detects an app whose start script runs either `node` or an application server from an npm package. Examples are Express, Fastify and NestJS
+ * apps.
+ */
+export function nodeApp(folder: string): LookupResult {
+  const { why, exec } = startScript(folder)
+  if (APP_SERVER.test(exec.command)) return packagedApp(folder)
+  if (exec.command !== 'node') return undefined
+  const name = NODE_PROGRAM
+  return exec.args.every((word) => isResolvable(folder, word)) ? { name, why, exec } : { name, first: BUILD }
+}
+
+/** Detects an app whose start script runs a command provided by one of the app's dependencies. */
+export function packagedApp(folder: string): LookupResult {
+  const { why, exec } = startScript(folder)
+  const { command, args } = exec
+  if (!isPackageCommand(folder, command)) {
+    const first = `Its start script needs ${command}: add it to "dependencies" in package.json, and run npm install`
+    return APP_SERVER.test(command) ? { name: NODE_PROGRAM, first } : undefined
+  }
+  const name = command === 'next' ? 'a Next.js app' : NODE_PROGRAM
+  const isBuilt = args.every((word) => isResolvable(folder, word))
+  if (!isBuilt || [command, ...args].some((word) => DEVELOPMENT.test(word))) return { name, first: BUILD }
+  return { name, why, exec: { ...exec, command: `./node_modules/.bin/${command}` } }
+}
+
+/** Whether one of the app's installed dependencies provides a command. */
+export function isPackageCommand(folder: string, command: string): boolean {
+  return dependenciesOf(readPackageJson(folder)).some((dependency) => {
+    const found = findPackage(folder, dependency)
+    return found !== undefined && commandsOf(readPackageJson(found)).some(([each]) => each === command)
+  })
+}
+
+/** nodemon only restarts node when a file changes, and deployed files never change. */
+export function withoutNodemon(line: string): string {
+  return line.replace(/^nodemon(?= [\w./-]+\.[cm]?js$)/, 'node')
+}
+
+/** Returns the command that `npm start` runs. It is empty if there is no start script or the script needs a shell. */
+function startScript(folder: string): Pick<KnownProgram, 'why' | 'exec'> {
+  const { scripts = {} } = readPackageJson(folder)
+  const key = ['start:prod', 'start'].find((name) => typeof scripts[name] === 'string')
+  if (key === undefined && has(folder, 'package.json') && has(folder, 'server.js')) {
+    const exec = { command: 'node', args: ['server.js'], env: { ...NODE_ENV } }
+    return { why: 'it has package.json and server.js', exec }
+  }
+  const script = (name = ''): string => (typeof scripts[name] === 'string' ? scripts[name] : '')
+  const [, other = key] = /^(?:npm run|yarn(?: run)?|pnpm(?: run)?) (\S+)$/.exec(script(key)) ?? []
+  const { command, args, env } = parseCommand(withoutNodemon(script(other)))
+  return { why: `package.json has the script "${key}"`, exec: { command, args, env: { ...NODE_ENV, ...env } } }
+}
+
+/** Whether a command-line argument is usable: either it is not a file name, or it names a file that Node.js can find. */
+function isResolvable(folder: string, word: string): boolean {
+  if (word.startsWith('-') || !/\/|\.[cm]?[jt]s$/.test(word)) return true
+  return ['', '.js', '/index.js'].some((end) => has(folder, word + end))
+}

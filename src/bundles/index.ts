@@ -1,0 +1,36 @@
+export { bundleError } from './archive/bundle-error.ts'
+export { BundleFolders, type UnpackedBundle } from './archive/bundle-folders.ts'
+export { BUNDLE_LIMITS } from './archive/bundle-limits.ts'
+export { ByteReader } from './archive/byte-reader.ts'
+export { checkNames } from './archive/entry-name.ts'
+export { DEVELOPMENT_CONFIG, exclusionOf } from './archive/exclusions.ts'
+export { git, isInCheckout } from './archive/git.ts'
+export { joinChunks } from './archive/join-chunks.ts'
+export { type PackOptions, packBundle, packImage } from './archive/pack-bundle.ts'
+export { type PackedFile, generatedFile } from './archive/packed-file.ts'
+export type { ProjectSettings } from './archive/project-settings.ts'
+export { readBundleManifest } from './archive/read-bundle.ts'
+export type { SignedBundle } from './archive/signed-bundle.ts'
+export { TAR_BLOCK_BYTES, tarChecksum } from './archive/tar-header.ts'
+export { type PackedBundle, packFiles } from './archive/write-bundle.ts'
+export { DOCKERFILES, detectService } from './detect/detect-service.ts'
+export { folderProcesses } from './detect/folder-processes.ts'
+export { type ImageConfig, parseImageConfig } from './image/bundle-image.ts'
+export { healthFields, volumeName } from './image/image-defaults.ts'
+export { imageFailure, isImageFailure } from './image/image-failure.ts'
+export { type ContainerOptions, type LocalImage, packContainer } from './image/pack-container.ts'
+export {
+  NO_PERMISSIONS,
+  effectivePermissions,
+  missingGrants,
+  missingPrivileges,
+  withoutUnusedPrivileges,
+} from './permissions.ts'
+export { type ArtifactFacts, fixedPorts } from './store/artifact-facts.ts'
+export { ArtifactFetcher } from './store/artifact-fetcher.ts'
+export { type ArtifactInstaller, createArtifactInstaller } from './store/artifact-installer.ts'
+export { ArtifactRepository } from './store/artifact-repository.ts'
+export { type ArtifactSource, CHUNK_BYTES_MAX } from './store/artifact-source.ts'
+export { ArtifactStore } from './store/artifact-store.ts'
+export { inPieces } from './store/in-pieces.ts'
+export { firstBytes, storedSegments } from './store/stored-segments.ts'

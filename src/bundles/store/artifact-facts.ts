@@ -1,0 +1,53 @@
+import type { Manifest } from '../../service/index.ts'
+import type { BundleKind, BundleManifest, BundleMethod } from '../archive/bundle-manifest.ts'
+import type { SignedBundle } from '../archive/signed-bundle.ts'
+import type { StoredLayer } from '../contract/artifact-uploads.ts'
+import type { ArtifactDigest } from '../contract/artifact.ts'
+import { parseImageConfig } from '../image/bundle-image.ts'
+
+/** Bundle metadata, stored next to the bundle so that the bundle need not be opened. */
+export interface ArtifactFacts {
+  digest: ArtifactDigest
+  sizeBytes: number
+  service: string
+  version: string
+  kind: BundleKind
+  /** The service's manifest, including the permissions, secrets and services it requires. */
+  manifest: Manifest
+  /** The service's methods; undefined if they can only be discovered at run time. */
+  methods?: readonly BundleMethod[]
+  /** Set for kind `container`. */
+  image?: { platform: string; layers: readonly StoredLayer[]; port?: number | undefined }
+  fileCount: number
+  /** Total unpacked size of all files. */
+  unpackedBytes: number
+  /** When the artifact was fully stored on this node, in Unix milliseconds. */
+  storedAtMs: number
+  /** A coordinator's signed statement that binds this bundle to a service and version. */
+  signed: SignedBundle
+}
+
+export function factsOf(
+  bundle: BundleManifest,
+  stored: Pick<ArtifactFacts, 'digest' | 'sizeBytes' | 'storedAtMs' | 'signed'>,
+): ArtifactFacts {
+  const { service, version, kind, manifest, methods, image, files } = bundle
+  return {
+    ...stored,
+    service,
+    version,
+    kind,
+    manifest,
+    ...(methods && { methods }),
+    ...(image && {
+      image: { platform: parseImageConfig(image.config).platform, layers: image.layers, port: image.port },
+    }),
+    fileCount: files.length,
+    unpackedBytes: files.reduce((sum, file) => sum + file.sizeBytes, 0),
+  }
+}
+
+/** Returns the fixed ports that every instance listens on. Port 0 in the manifest means any free port and is excluded. */
+export function fixedPorts(facts: Pick<ArtifactFacts, 'manifest'> | undefined): number[] {
+  return Object.values(facts?.manifest.ports ?? {}).filter((port) => port !== 0)
+}

@@ -1,0 +1,239 @@
+import { hash } from 'node:crypto'
+import { mkdir, rm, writeFile } from 'node:fs/promises'
+import { dirname } from 'node:path'
+import { messageOf } from '../../base/errors.ts'
+import { runsProgram } from '../../base/service-name.ts'
+import { dataDirectoryOf, type ServiceSpec, systemTools, volumesFileOf } from '../../service/index.ts'
+import type { RestoreEffect } from '../contract/service-backups.ts'
+import type { ServiceData } from '../directories/service-data.ts'
+import type { TaskOf } from './backup-task.ts'
+import { databaseOf, toolsOf } from './databases.ts'
+import { isolated, isolationGap, NO_PRIVATE_NETWORK } from './isolation.ts'
+import { openPrivateNetwork } from './private-network.ts'
+import { TemporaryCopy, type TemporaryCopyNeeds } from './temporary-copy.ts'
+
+const COPY_PREFIX = 'p2p-restore-'
+const WITHOUT_ISOLATION = 'restore with --without-isolation'
+const COPY_NAME = /^p2p-restore-[\da-f]{12}(?:-data|-rest)?$/
+
+export interface BackupRestorerNeeds extends TemporaryCopyNeeds {
+  data: ServiceData
+  stateDirectory: string
+  /** Stops every service that uses a data directory meanwhile. See `ServiceHost.whileStopped`. */
+  whileStopped(directory: string, work: () => Promise<void>, undo?: () => Promise<void>): Promise<string | undefined>
+}
+
+/** A backup, and the service that it is restored for. */
+export interface Restore {
+  task: TaskOf<'restore' | 'verify'>
+  spec: ServiceSpec
+  /** Whether the service can run without other services. */
+  isSelfContained: boolean
+  /** Rejects if the backup is unavailable. */
+  requireBackup(): Promise<void>
+  read(): AsyncIterable<Uint8Array>
+  signal: AbortSignal
+}
+
+/** A temporary copy, and its counterpart of the data directory that is being restored. */
+interface Workspace {
+  copy: TemporaryCopy
+  directory: string
+  hasOwnNetwork: boolean
+  /** Why the copy is not isolated, although it should be. */
+  gap: string | undefined
+}
+
+/**
+ * Restores backups. The new data directory is always built beside the one in use, and replaces it only when it is complete. A dump is therefore
+ * loaded into a temporary copy of the service, and a test restore is the same without the last step.
+ */
+export class BackupRestorer {
+  readonly #needs: BackupRestorerNeeds
+
+  constructor(needs: BackupRestorerNeeds) {
+    this.#needs = needs
+  }
+
+  /** Deletes the data of temporary copies that a crash left behind. */
+  async discardLeftovers(): Promise<void> {
+    for (const name of await this.#needs.data.services()) if (COPY_NAME.test(name)) await this.#discard(name)
+  }
+
+  /**
+   * @param onEffect reports whether the live data has been replaced, for the message of a later failure
+   * @returns notes for the user
+   */
+  async restore(restore: Restore, onEffect: (effect: RestoreEffect | undefined) => void): Promise<string[]> {
+    const { clock, data } = this.#needs
+    const { task, spec, signal } = restore
+    const { directory, format } = task
+    await this.#declareVolumes(spec, directory, directory)
+    const incoming = await data.beginImport(directory)
+    let previous: string | undefined
+    /** @param prepare runs while the service is stopped */
+    const replace = async (prepare?: () => Promise<void>): Promise<void> => {
+      if (prepare) await restore.requireBackup()
+      const commit = async (): Promise<void> => {
+        await prepare?.()
+        signal.throwIfAborted()
+        onEffect('unknown')
+        previous = await incoming.commit()
+        onEffect('restored')
+      }
+      const undo = async (): Promise<void> => {
+        onEffect('unknown')
+        await incoming.undo()
+        onEffect(undefined)
+      }
+      const failure = await this.#needs.whileStopped(directory, commit, undo)
+      if (failure !== undefined) throw new Error(`The service is not running. ${failure}`)
+    }
+    const unpack = (archive = restore.read()): Promise<void> => incoming.unpack(archive, clock.wallMs())
+    const load = async (workspace: Workspace): Promise<void> => {
+      // The user's dump may cover only a part of the directory, such as a database file next to uploads.
+      if (format === 'dump' && (await data.has(directory)))
+        await this.#fill(
+          workspace.directory,
+          data.archive(directory, () => {}),
+        )
+      // A copy that loads a dump may need the service's ports and sockets.
+      await this.#load(restore, workspace).finally(() => workspace.copy.stop())
+      await unpack(data.archive(workspace.directory, () => {}))
+    }
+    try {
+      if (format === 'files') await (incoming.needsStop ? replace(unpack) : unpack().then(() => replace()))
+      else
+        await this.#withWorkspace(restore, (workspace) => {
+          if (workspace.gap === undefined) return replace(() => load(workspace))
+          throw new Error(
+            `The dump must be loaded into a temporary copy of the service, which cannot be isolated: ${workspace.gap}. Fix that, or ${WITHOUT_ISOLATION}`,
+          )
+        })
+      return previous === undefined
+        ? []
+        : [`The previous data is kept. To restore or delete it, see: p2p data ${directory}`]
+    } finally {
+      await incoming.discard()
+    }
+  }
+
+  /** @returns what was tested */
+  verify(restore: Restore, mayStart: boolean): Promise<string> {
+    return this.#withWorkspace(restore, async (workspace) => {
+      const { task, spec, signal } = restore
+      const obstacle = mayStart ? await whyNotTested(restore, workspace) : 'verify is set to read'
+      if (task.format === 'files') await this.#fill(workspace.directory, restore.read())
+      else if (obstacle === undefined) await this.#load(restore, workspace)
+      else for await (const _ of restore.read()) signal.throwIfAborted()
+      if (obstacle !== undefined) {
+        const untested = `completely. No copy was started, because ${obstacle}`
+        if (task.format === 'files') return `Unpacked ${untested}`
+        return `Read ${untested}${workspace.gap === undefined ? '' : `. On this node, you can only ${WITHOUT_ISOLATION}`}`
+      }
+      await workspace.copy.stop()
+      await workspace.copy.start(databaseOf(spec.manifest) !== undefined, signal)
+      return 'Restored into a temporary copy, which became healthy'
+    })
+  }
+
+  async #load(restore: Restore, { copy, directory, hasOwnNetwork }: Workspace): Promise<void> {
+    const { task, spec, signal, isSelfContained } = restore
+    const tools = task.format === 'files' || task.format === 'dump' ? undefined : toolsOf(task.format)
+    const isDatabase = databaseOf(spec.manifest) !== undefined
+    const hasPorts = Object.keys(spec.manifest.ports ?? {}).length > 0
+    // The user's command may talk to the service's own server.
+    const needsServer = tools ? !tools.loadsOffline : isDatabase || (hasPorts && hasOwnNetwork && isSelfContained)
+    try {
+      if (needsServer && runsProgram(spec.kind)) await copy.start(isDatabase, signal)
+      const line = tools?.load ?? task.load ?? ''
+      await copy.run({ title: 'The load command', line, input: restore.read(), signal })
+    } catch (error) {
+      const { write, privileges = [] } = spec.permissions
+      if (!isIsolated(task) || (write.length === 0 && privileges.length === 0 && !spec.uses)) throw error
+      throw new Error(
+        `${messageOf(error)}. The temporary copy has no write grants, privileges or uses. If it needs them, ${WITHOUT_ISOLATION}`,
+        { cause: error },
+      )
+    }
+    if (!(await this.#needs.data.has(directory)))
+      throw new Error('The load command wrote nothing to the data directory')
+  }
+
+  async #fill(directory: string, archive: AsyncIterable<Uint8Array>): Promise<void> {
+    const incoming = await this.#needs.data.beginImport(directory)
+    await incoming.unpack(archive, this.#needs.clock.wallMs())
+    await incoming.commit()
+  }
+
+  async #withWorkspace<T>({ task, spec }: Restore, work: (workspace: Workspace) => Promise<T>): Promise<T> {
+    const name = COPY_PREFIX + hash('sha256', task.directory).slice(0, 12)
+    const directory = task.directory === spec.name ? name : `${name}-data`
+    const directoryFor = (real: string): string =>
+      real === task.directory ? directory : real === spec.name ? name : `${name}-rest`
+    const volumes = Object.entries(spec.volumes ?? {}).map(
+      ([local, volume]) => [local, { ...volume, directory: directoryFor(volume.directory) }] as const,
+    )
+    const discard = async (): Promise<void> => {
+      for (const each of [name, `${name}-data`, `${name}-rest`]) await this.#discard(each)
+    }
+    await discard()
+    const isContainer = spec.kind === 'container'
+    const changesUser = spec.manifest.user !== undefined && process.getuid?.() === 0
+    const hasSandbox = (await systemTools()).bwrap !== undefined
+    const network = isContainer ? undefined : await openPrivateNetwork(changesUser)
+    const moved = { ...spec, volumes: Object.fromEntries(volumes) }
+    const copy = new TemporaryCopy(this.#needs, name, isIsolated(task) ? isolated(moved) : moved, network)
+    const gap = isIsolated(task)
+      ? isolationGap(spec, { hasPrivateNetwork: network !== undefined, hasSandbox })
+      : undefined
+    try {
+      await this.#declareVolumes(spec, task.directory, directory)
+      return await work({ copy, directory, hasOwnNetwork: isContainer || network !== undefined, gap })
+    } finally {
+      await copy.stop().finally(() => network?.close())
+      await discard()
+    }
+  }
+
+  /** Marks a directory as holding container volumes, as the container's first start would, so that an import keeps the owners of the files. */
+  async #declareVolumes({ name, manifest, volumes = {} }: ServiceSpec, real: string, directory: string): Promise<void> {
+    const folders = Object.values(manifest.container?.volumes ?? {})
+      .map((local) => volumes[local] ?? { directory: name, folder: local })
+      .flatMap((volume) => (volume.directory === real ? volume.folder : []))
+    if (folders.length === 0) return
+    const path = dataDirectoryOf(this.#needs.stateDirectory, directory)
+    await mkdir(path, { recursive: true, mode: 0o700 })
+    await writeFile(volumesFileOf(path), `${folders.join('\n')}\n`, { flag: 'wx', flush: true }).catch(
+      (error: NodeJS.ErrnoException) => {
+        if (error.code !== 'EEXIST') throw error
+      },
+    )
+  }
+
+  async #discard(name: string): Promise<void> {
+    const { data, stateDirectory } = this.#needs
+    await data.recoverImport(name)
+    for (const copy of await data.copies(name)) await data.deleteCopy(copy)
+    await rm(dirname(dataDirectoryOf(stateDirectory, name)), { recursive: true, force: true })
+  }
+}
+
+function isIsolated(task: Restore['task']): boolean {
+  return task.action !== 'restore' || !task.without_isolation
+}
+
+/** A test restore runs unattended beside the real service, so nothing is started that could reach that service's data or the outside world. */
+async function whyNotTested(
+  { task, spec, isSelfContained }: Restore,
+  { hasOwnNetwork }: Workspace,
+): Promise<string | undefined> {
+  const { write, privileges = [] } = spec.permissions
+  if (!runsProgram(spec.kind)) return 'a TypeScript service cannot be cut off from the cluster'
+  if (!isSelfContained) return 'the service is a job or needs other services'
+  if (write.length > 0 || privileges.length > 0) return 'the service has access to its node outside its data directory'
+  if (!hasOwnNetwork) return NO_PRIVATE_NETWORK
+  if (task.format === 'dump' && spec.kind === 'exec' && (await systemTools()).bwrap === undefined)
+    return 'without bubblewrap, the load command could reach the data in use'
+  return undefined
+}

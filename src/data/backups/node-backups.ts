@@ -1,0 +1,358 @@
+import { access, constants, realpath, stat } from 'node:fs/promises'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { cutReason } from '../../base/cut-text.ts'
+import { messageOf } from '../../base/errors.ts'
+import { isWithin } from '../../base/is-within.ts'
+import type { Logger } from '../../base/log.ts'
+import { HOUR_MS, idleTimer } from '../../base/time.ts'
+import {
+  dataDirectoryOf,
+  type HostCommand,
+  type ServiceHost,
+  type ServiceSpec,
+  servicesStateOf,
+} from '../../service/index.ts'
+import type { Deployment } from '../../deploy/contract/deployment.ts'
+import {
+  type BackupPhase,
+  destinationOf,
+  type RestoreEffect,
+  resticProblem,
+  type ServiceBackup,
+} from '../contract/service-backups.ts'
+import {
+  type BackupTask,
+  isConnectionFailure,
+  type RepositoryAccess,
+  type TaskEvent,
+  type TaskOf,
+  type TaskProgress,
+  type TaskResult,
+} from './backup-task.ts'
+import { toolsOf, toolVariables } from './databases.ts'
+import { BackupRestorer, type BackupRestorerNeeds } from './backup-restorer.ts'
+import type { Destinations, OpenRepository } from './destinations.ts'
+import type { WriteChunk } from './repository.ts'
+import { startRestic } from './restic-process.ts'
+import { RunningTask } from './running-task.ts'
+import { runScript } from './service-script.ts'
+import { Spool } from './spool.ts'
+
+const OPENING: TaskProgress = { phase: 'opening', bytes: 0 }
+const NOTES_MAX = 10
+const BLOCK_BYTES = 1_024 * 1_024
+/** A dump that hangs would hold up every later operation, including a restore. Some dumps write a file first, and print nothing meanwhile. */
+const DUMP_SILENCE_MS_MAX = HOUR_MS
+
+export interface NodeBackupsNeeds extends BackupRestorerNeeds {
+  log: Logger
+  destinations: Destinations
+  /** Returns a service as this node's plan has it. @throws {DeployError} if the plan lacks it */
+  planned(service: string, signal: AbortSignal): Promise<{ deployment: Deployment; spec: ServiceSpec }>
+  runCommand(service: string, command: HostCommand): ReturnType<ServiceHost['runCommand']>
+  /**
+   * Runs work that reads or replaces the files of a data directory. Moves wait for it.
+   * @throws {DeployError} P2P_DEPLOY_BUSY if a move, a job or a command is using the directory
+   */
+  exclusively<T>(subject: { service: string; directory: string }, work: () => Promise<T>): Promise<T>
+}
+
+interface Run {
+  signal: AbortSignal
+  progress: TaskProgress
+  data?: RestoreEffect | undefined
+}
+
+/** Performs the leader's backup tasks on this node. It stores nothing, and a task ends when the leader stops listening. */
+export class NodeBackups {
+  readonly #needs: NodeBackupsNeeds
+  readonly #restorer: BackupRestorer
+  readonly #stopping = new AbortController()
+  /** The last task of each directory. A new leader's task waits until the previous leader's has been undone. */
+  readonly #running = new Map<string | symbol, RunningTask>()
+  readonly #resumable = new Map<string, RunningTask>()
+
+  constructor(needs: NodeBackupsNeeds) {
+    this.#needs = needs
+    this.#restorer = new BackupRestorer(needs)
+  }
+
+  async load(): Promise<void> {
+    await this.#restorer.discardLeftovers().catch((error: unknown) => {
+      this.#needs.log.warning('Failed to delete the data of an interrupted restore', { reason: messageOf(error) })
+    })
+  }
+
+  async stop(): Promise<void> {
+    this.#stopping.abort(new Error('The node is stopping'))
+    await Promise.all(this.#running.values().map(({ outcome }) => outcome))
+  }
+
+  /** @param id lets the leader resume the task */
+  async *run(task: BackupTask, id: string | undefined, gone: AbortSignal): AsyncGenerator<TaskEvent> {
+    const key = 'directory' in task ? task.directory : Symbol()
+    const previous = this.#running.get(key)
+    previous?.forbidResume()
+    let run: Run | undefined
+    const perform = async (cancelled: AbortSignal): Promise<TaskEvent> => {
+      const signal = AbortSignal.any([cancelled, this.#stopping.signal])
+      await previous?.outcome
+      run = { signal, progress: OPENING }
+      try {
+        return { result: await this.#perform(task, run) }
+      } catch (error) {
+        const failure = cutReason(messageOf(signal.aborted ? signal.reason : error))
+        return { failure, ...(run.data && { data: run.data }) }
+      } finally {
+        if (this.#running.get(key) === running) this.#running.delete(key)
+      }
+    }
+    const running: RunningTask = new RunningTask(this.#needs.clock, () => run?.progress ?? OPENING, perform)
+    this.#running.set(key, running)
+    if (id !== undefined) {
+      this.#resumable.set(id, running)
+      running.allowResume(() => this.#resumable.delete(id))
+    }
+    yield* running.follow(gone)
+  }
+
+  async *resume(id: string, gone: AbortSignal): AsyncGenerator<TaskEvent> {
+    const running = this.#resumable.get(id)
+    if (running) yield* running.follow(gone)
+    else yield { failure: 'The task was interrupted, because the node restarted or was cut off for too long' }
+  }
+
+  async #perform(task: BackupTask, run: Run): Promise<TaskResult> {
+    if (task.action === 'probe') return this.#probe(run.signal)
+    return this.#needs.destinations.use(task.repository, run.signal, async (open): Promise<TaskResult> => {
+      const { repository } = open
+      switch (task.action) {
+        case 'open': {
+          const notes = await this.#checkDirectory(task.repository)
+          return { backups: await repository.list(task.if_missing), notes }
+        }
+        case 'list':
+          return task.keep === undefined ? { backups: await repository.list() } : repository.listExpired(task.keep)
+        case 'forget':
+          return repository.forget(task.id).then(() => ({}))
+        case 'prune':
+          return repository.prune(task.ids).then(() => ({}))
+        case 'backup':
+          return this.#backUp(task, open, run)
+        case 'restore':
+        case 'verify':
+          return { notes: await this.#restore(task, open, run) }
+      }
+    })
+  }
+
+  async #probe(signal: AbortSignal): Promise<TaskResult> {
+    const restic = startRestic(this.#needs.clock, ['version'], { env: {}, retriesMax: 0, signal })
+    const [version] = await Promise.all([text(restic.stdout), restic.done])
+    const problem = resticProblem(version)
+    if (problem !== undefined) throw new Error(problem)
+    return {}
+  }
+
+  /** @returns a warning if the destination is on the disk that holds the data */
+  async #checkDirectory({ to, name }: RepositoryAccess): Promise<string[]> {
+    if (destinationOf(to).kind !== 'directory') return []
+    const stateDirectory = await realpath(this.#needs.stateDirectory)
+    if (isWithin(await realpath(to), servicesStateOf(stateDirectory)))
+      throw new Error(`${to} is among the data directories of services. Choose another directory`)
+    // An existing repository may be on a read-only disk, for a restore.
+    await access(join(to, name))
+      .catch(() => access(to, constants.W_OK))
+      .catch((error: unknown) => {
+        throw new Error(`${messageOf(error)}. Make the destination writable by the node's user`)
+      })
+    const data = await stat(dataDirectoryOf(stateDirectory, name)).catch(() => stat(stateDirectory))
+    if ((await stat(to)).dev !== data.dev) return []
+    return [
+      `Warning: ${to} is on the same disk as the data, so losing that disk or its node loses the backups too. If another disk belongs there, mount it`,
+    ]
+  }
+
+  async #backUp(task: TaskOf<'backup'>, open: OpenRepository, run: Run): Promise<TaskResult> {
+    const { directory, format, time } = task
+    if (format !== 'dump' && !(await this.#needs.data.has(directory))) return {}
+    // This fails before the service is stopped if the destination is unavailable.
+    await open.repository.unlock()
+    const notes: string[] = []
+    const progress = enter(run, 'storing')
+    const backup = await open.repository.store({ name: directory, time, format }, async (store, gone) => {
+      const write: WriteChunk = (chunk) => {
+        progress.bytes += chunk.length
+        return store(chunk)
+      }
+      if (format === 'files') await this.#copyFiles(task, write, notes)
+      else await this.#dump(task, format, write, gone)
+      if (progress.bytes === 0)
+        throw new Error('The dump command printed nothing. It must write the data to standard output')
+    })
+    try {
+      const beganMs = this.#needs.clock.nowMs()
+      const warning = await this.#readBack(open, backup, progress.bytes, run)
+      return {
+        backup,
+        notes,
+        check_ms: Math.round(this.#needs.clock.nowMs() - beganMs),
+        ...(warning !== undefined && { warning }),
+      }
+    } catch (error) {
+      run.signal.throwIfAborted()
+      return { backup, unreadable: cutReason(messageOf(error)) }
+    }
+  }
+
+  async #copyFiles(task: TaskOf<'backup'>, write: WriteChunk, notes: string[]): Promise<void> {
+    const { directory, is_live: isLive } = task
+    const onNote = (note: string): void => {
+      if (notes.length < NOTES_MAX) notes.push(cutReason(note.replace(/^Not exported/, 'Not backed up')))
+    }
+    const copy = (to: WriteChunk): Promise<void> => {
+      const buffer = Buffer.allocUnsafe(BLOCK_BYTES)
+      return writeInBlocks(this.#needs.data.archive(directory, onNote, { isInUse: isLive, buffer }), to)
+    }
+    const copyStopped = async (to: WriteChunk): Promise<void> => {
+      const failure = await this.#needs.whileStopped(directory, () => copy(to))
+      if (failure !== undefined) notes.push(cutReason(`The service has not started again. ${failure}`))
+    }
+    await this.#needs.exclusively(task, async () => {
+      if (isLive) return copy(write)
+      // A disk that is full or read-only is when a backup matters most.
+      const spool = await Spool.open(dataDirectoryOf(this.#needs.stateDirectory, directory)).catch(() => undefined)
+      await (spool ? spool.pass(copyStopped, write) : copyStopped(write))
+      if (!spool || spool.wasFull)
+        notes.push(
+          'The service had to wait for the destination, because its disk has no room for a temporary copy of the data',
+        )
+    })
+  }
+
+  async #dump(
+    { service, dump = '' }: TaskOf<'backup'>,
+    format: Exclude<ServiceBackup['format'], 'files'>,
+    output: WriteChunk,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { spec } = await this.#needs.planned(service, signal)
+    const instances = this.#needs.host.states().find(({ name }) => name === service)?.instances ?? []
+    const running = instances.find(({ state }) => state === 'running')
+    const env = toolVariables(spec.manifest, running?.ports ?? spec.manifest.ports ?? {})
+    const line = format === 'dump' ? dump : toolsOf(format).dump
+    const silent = new AbortController()
+    const timer = idleTimer(this.#needs.clock, DUMP_SILENCE_MS_MAX, () =>
+      silent.abort(new Error('The dump command was stopped, because it printed nothing for an hour')),
+    )
+    const watched: WriteChunk = (chunk) => {
+      timer.restart()
+      return output(chunk)
+    }
+    const script = {
+      title: 'The dump command',
+      line,
+      env,
+      output: watched,
+      signal: AbortSignal.any([signal, silent.signal]),
+    }
+    const dumped = runScript((command) => this.#needs.runCommand(service, command), spec, script)
+    await dumped
+      .finally(() => timer.cancel())
+      .catch((error: unknown) => {
+        silent.signal.throwIfAborted()
+        if (format === 'dump' || signal.aborted) throw error
+        const fix = running
+          ? 'To use other commands, run p2p backups set with --dump and --load, or with --files'
+          : `The service is not running: p2p why ${service}`
+        throw new Error(`${messageOf(error)}. ${fix}`)
+      })
+  }
+
+  /**
+   * Reads a new backup back. If a node has the repository on a disk, it checks the files there, so that no data crosses the network again.
+   * @returns a warning if the backup is readable although the repository is damaged
+   */
+  async #readBack(
+    open: OpenRepository,
+    backup: ServiceBackup,
+    sentBytes: number,
+    run: Run,
+  ): Promise<string | undefined> {
+    const { repository, checkFiles } = open
+    const progress = enter(run, 'checking')
+    const check = async (items: NonNullable<typeof checkFiles>): Promise<void> => {
+      for await (const item of await items()) {
+        if (item instanceof Uint8Array) continue
+        run.signal.throwIfAborted()
+        progress.bytes += item.size ?? 0
+        if (item.damaged !== undefined) throw new Error(`the file ${item.damaged} is damaged`)
+      }
+    }
+    const checks = checkFiles ? await Promise.allSettled([repository.checkStructure(), check(checkFiles)]) : []
+    const failures = checks.flatMap((result): unknown[] => (result.status === 'rejected' ? [result.reason] : []))
+    const damage = failures.filter((error) => !isConnectionFailure(error)).map(messageOf)[0]
+    let readBytes = backup.size_bytes
+    if (!checkFiles || failures.length > 0) {
+      const reading = enter(run, 'checking')
+      for await (const chunk of repository.read(backup)) reading.bytes += chunk.length
+      readBytes = reading.bytes
+    }
+    if (readBytes !== sentBytes) throw new Error(`it has ${readBytes} bytes instead of ${sentBytes}`)
+    return damage && cutReason(`Older backups may be unreadable: ${damage}`)
+  }
+
+  async #restore(task: TaskOf<'restore' | 'verify'>, { repository }: OpenRepository, run: Run): Promise<string[]> {
+    const { signal } = run
+    const { deployment, spec } = await this.#needs.planned(task.service, signal)
+    const requireBackup = async (): Promise<void> => {
+      if ((await repository.list()).some(({ id }) => id === task.id)) return
+      throw new Error(`The repository at ${task.repository.to} no longer has backup ${task.id}`)
+    }
+    let failure: unknown
+    async function* read(): AsyncGenerator<Uint8Array> {
+      const progress = enter(run, 'restoring')
+      try {
+        for await (const chunk of repository.read(task)) {
+          progress.bytes += chunk.length
+          yield chunk
+        }
+      } catch (error) {
+        failure = error
+        throw error
+      }
+      enter(run, 'starting')
+    }
+    const isSelfContained = !deployment.job && !deployment.uses && deployment.dependsOn.length === 0
+    const restore = { task, spec, isSelfContained, requireBackup, read, signal }
+    try {
+      if (task.action === 'verify') return [await this.#restorer.verify(restore, task.may_start)]
+      return await this.#needs.exclusively(task, () => this.#restorer.restore(restore, (data) => (run.data = data)))
+    } catch (error) {
+      // Whatever reads the backup reports only that it ended early.
+      throw failure ?? error
+    }
+  }
+}
+
+/** Copies chunks into one buffer, and writes it whenever it is full. Unlike `joinChunks`, it keeps no chunk and allocates nothing more. */
+async function writeInBlocks(chunks: AsyncIterable<Uint8Array>, write: WriteChunk): Promise<void> {
+  const block = Buffer.allocUnsafe(BLOCK_BYTES)
+  let filled = 0
+  for await (const chunk of chunks) {
+    for (let done = 0; done < chunk.length; ) {
+      const part = chunk.subarray(done, done + block.length - filled)
+      block.set(part, filled)
+      done += part.length
+      filled = (filled + part.length) % block.length
+      if (filled === 0) await write(block)
+    }
+  }
+  await write(block.subarray(0, filled))
+}
+
+function enter(run: Run, phase: BackupPhase): TaskProgress {
+  run.progress = { phase, bytes: 0 }
+  return run.progress
+}

@@ -1,0 +1,40 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { dirname, join } from 'node:path'
+import { systemTools } from '../../service/index.ts'
+
+/** The namespace lasts until this script's input closes, so it also ends with the node. */
+const HOLD = 'PATH=$PATH:/usr/sbin:/sbin; ip link set lo up && echo ready && read -r _'
+
+/** A network namespace that has only a loopback interface. */
+export interface PrivateNetwork {
+  /** A process in the namespace. */
+  pid: number
+  /** Command prefix that enters the namespace. */
+  entry: readonly string[]
+  close(): void
+}
+
+/**
+ * @param changesUser whether a program has to switch to another user, which a user namespace does not allow
+ * @returns undefined if this machine cannot create one
+ */
+export async function openPrivateNetwork(changesUser: boolean): Promise<PrivateNetwork | undefined> {
+  const [unshare, ...options] = (await systemTools()).unshareNet ?? []
+  const isUnprivileged = options.includes('--map-current-user')
+  if (unshare === undefined || (isUnprivileged && changesUser)) return undefined
+  const holder = spawn(unshare, [...(isUnprivileged ? ['--keep-caps'] : []), ...options, '/bin/sh', '-c', HOLD], {
+    stdio: ['pipe', 'pipe', 'ignore'],
+  })
+  const isReady = await Promise.race([
+    once(holder.stdout, 'data').then(() => true),
+    once(holder, 'exit').then(() => false),
+  ])
+  if (!isReady || holder.pid === undefined) return undefined
+  const asUser = isUnprivileged ? ['--user', '--preserve-credentials'] : []
+  return {
+    pid: holder.pid,
+    entry: [join(dirname(unshare), 'nsenter'), '--target', String(holder.pid), ...asUser, '--net', '--'],
+    close: () => holder.stdin.destroy(),
+  }
+}

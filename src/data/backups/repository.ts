@@ -1,0 +1,265 @@
+import { posix } from 'node:path'
+import { Readable } from 'node:stream'
+import { z } from 'zod'
+import { cutText } from '../../base/cut-text.ts'
+import { abortAfter, type Clock, HOUR_MS, isoTime, MINUTE_MS, untilAborted } from '../../base/time.ts'
+import type { BackupFormat, BackupSettings, ServiceBackup } from '../contract/service-backups.ts'
+import { BACKUPS_MAX, MISSING_REMEDY } from './backup-task.ts'
+import { ResticError, type ResticProcess, startRestic } from './restic-process.ts'
+
+/** The name of the one file in each snapshot. It tells a later restore, or a user with plain restic, what the file holds. */
+const FILE_NAMES: Readonly<Record<BackupFormat, string>> = {
+  files: 'data.tar',
+  dump: 'dump',
+  postgres: 'postgres.sql',
+  mysql: 'mysql.sql',
+  mongodb: 'mongodb.archive',
+  redis: 'dump.rdb',
+}
+
+/** Snapshots without this tag belong to other programs, and are neither listed nor removed. */
+const TAG = '--tag=p2p'
+
+const KEEP_FLAGS: Readonly<Record<string, string>> = { h: 'hourly', d: 'daily', w: 'weekly', m: 'monthly', y: 'yearly' }
+const OPEN_MS_MAX = 2 * MINUTE_MS
+/** A transfer fails if restic neither reads nor writes for this long, so that a hung destination cannot keep a service stopped. */
+const STALL_MS_MAX = 5 * MINUTE_MS
+const RETRIES_MAX = { opening: 2, transfer: 20 }
+/** A pipe holds so little that restic would otherwise wait whenever its reader does. A chunk has about 64 KiB. */
+const READ_AHEAD_CHUNKS = 48
+/** Checking and pruning are silent until they finish, and take hours in a large repository on a slow line. */
+const MAINTENANCE_MS_MAX = 12 * HOUR_MS
+const OUTPUT_CHARACTERS_MAX = 16 * 1_024 * 1_024
+
+const SNAPSHOTS = z.array(z.object({ id: z.string(), time: z.string(), paths: z.array(z.string()) })).nullable()
+const POLICY_RESULT = z.array(z.object({ keep: SNAPSHOTS, remove: SNAPSHOTS })).nullable()
+const SUMMARY = z.object({ snapshot_id: z.string(), total_bytes_processed: z.number(), data_added: z.number() })
+
+/** restic has no exit codes for these before 0.17. The first match counts. */
+const CAUSES = [
+  [
+    'key',
+    /wrong password|no key found/i,
+    'The repository has a different key. Choose another destination, or put that key in a secret and pass it to p2p backups set with --key-secret',
+  ],
+  [
+    'full',
+    /no space left|quota exceeded|not enough space/i,
+    'Free up space at the destination and in the temporary directory of the node',
+  ],
+  [
+    'ssh',
+    /permission denied \(|host key verification/i,
+    "Let the node's user sign in there with ssh, without a prompt",
+  ],
+  [
+    'credentials',
+    /access ?denied|signature|access key|forbidden|unauthorized|no credentials/i,
+    "Check the destination's credentials, which p2p backups set takes with --credentials",
+  ],
+  ['permissions', /permission denied|read-only file system/i, "Make the destination writable by the node's user"],
+  [
+    'locked',
+    /already locked/i,
+    'Wait for the other restic process. A lock that a lost machine left expires after 30 minutes',
+  ],
+  [
+    'unreachable',
+    // Go names the request if it got no response. restic then asks whether there is a repository, as it does for a missing one.
+    /connection re(?:fused|set)|no such host|timeout|unreachable|x509|\b(?:Head|Get|Post|Put) \\?"https?:/i,
+    'Check that this node can reach the destination',
+  ],
+  [
+    'missing',
+    /Is there a repository|repository does not exist|bucket does not exist/i,
+    `The repository is missing. ${MISSING_REMEDY}`,
+  ],
+  [
+    'forgotten',
+    /no matching ID/i,
+    'The repository no longer has this backup. List the others with p2p backups and --scan',
+  ],
+  [
+    'damaged',
+    /ciphertext|decrypting|invalid data|hash|not found in|does not exist|no such file|EOF|too short|contains errors/i,
+    'The repository may be damaged. Examine it with "restic check --read-data", or choose a new destination with p2p backups set',
+  ],
+] as const
+
+class RepositoryError extends Error {
+  readonly kind: (typeof CAUSES)[number][0] | undefined
+
+  constructor(place: string, output: string) {
+    // The name of a service may contain any of the words.
+    const words = output.replaceAll(place, '').replaceAll(`/${posix.basename(place)}/`, '/')
+    const [kind, , remedy] = CAUSES.find(([, pattern]) => pattern.test(words)) ?? []
+    const lines = output.split('\n').map((line) => /"message":"(.*)"/.exec(line)?.[1]?.split('\\n')[0] ?? line)
+    const line = lines.findLast((each) => /Fatal:|error|locked/i.test(each)) ?? lines.at(-1) ?? ''
+    const cause = cutText(line.replace(/Fatal: |returned error, retrying after \S+ /g, '').replace(/\.$/, ''), 500)
+    super(`${place}: ${cause}${remedy ? `. ${remedy}` : ''}`)
+    this.kind = kind
+  }
+}
+
+/** Takes one chunk of a backup, and resolves when it no longer needs the chunk's memory. */
+export type WriteChunk = (chunk: Uint8Array) => Promise<void>
+
+/** One restic repository, for the duration of one task. */
+export class Repository {
+  readonly #clock: Clock
+  readonly #place: string
+  readonly #env: Readonly<Record<string, string>>
+  readonly #signal: AbortSignal
+
+  /** @param place names the repository in errors */
+  constructor(clock: Clock, place: string, env: Readonly<Record<string, string>>, signal: AbortSignal) {
+    this.#clock = clock
+    this.#place = place
+    this.#env = env
+    this.#signal = signal
+  }
+
+  /** Lists the backups, newest first. */
+  async list(ifMissing: 'fail' | 'create' | 'ignore' = 'fail'): Promise<ServiceBackup[]> {
+    const text = await this.#run(['snapshots', '--no-lock', '--json', TAG]).catch(async (error: unknown) => {
+      if (ifMissing === 'fail' || !(error instanceof RepositoryError) || error.kind !== 'missing') throw error
+      if (ifMissing === 'create') await this.#run(['init'])
+      return '[]'
+    })
+    return backupsOf(SNAPSHOTS.parse(JSON.parse(text)))
+  }
+
+  /**
+   * Lists the backups, and those of them that a retention policy does not keep. Periods also keep everything from the last day, so that a
+   * backup made before a risky change survives the next one.
+   */
+  async listExpired(
+    keep: NonNullable<BackupSettings['keep']>,
+  ): Promise<{ backups: ServiceBackup[]; expired: string[] }> {
+    const periods = (text: string): string[] =>
+      text.split(',').map((part) => `--keep-${KEEP_FLAGS[part.slice(-1)]}=${part.slice(0, -1)}`)
+    const policy = typeof keep === 'number' ? [`--keep-last=${keep}`] : ['--keep-within=1d', ...periods(keep)]
+    const args = ['forget', '--dry-run', '--no-lock', '--json', '--quiet', '--group-by=', TAG, ...policy]
+    const [group] = POLICY_RESULT.parse(JSON.parse((await this.#run(args)).trim() || '[]')) ?? []
+    const removed = group?.remove ?? []
+    return { backups: backupsOf([...(group?.keep ?? []), ...removed]), expired: backupsOf(removed).map(({ id }) => id) }
+  }
+
+  /** Removes the locks of processes that are gone, which also proves that the repository can be opened. */
+  async unlock(): Promise<void> {
+    await this.#run(['unlock'])
+  }
+
+  /** Stores a stream. If `produce` fails, no snapshot is made. */
+  async store(
+    { name, time, format }: { name: string; time: string; format: BackupFormat },
+    produce: (write: WriteChunk, signal: AbortSignal) => Promise<void>,
+  ): Promise<ServiceBackup> {
+    const second = time.slice(0, 19)
+    const args = ['--stdin', '--stdin-filename', FILE_NAMES[format], '--host', name, '--time', second.replace('T', ' ')]
+    const restic = this.#start(['backup', '--json', '--quiet', TAG, ...args], RETRIES_MAX.transfer)
+    const output = textOf(restic)
+    const gone = new AbortController()
+    output.then(
+      () => gone.abort(new Error('restic exited before the end of the data')),
+      (error: unknown) => gone.abort(error),
+    )
+    const write: WriteChunk = async (chunk) => {
+      gone.signal.throwIfAborted()
+      // After an error, restic's exit gives the cause.
+      const written = new Promise<void>((resolve) => restic.stdin.write(chunk, (error) => error ?? resolve()))
+      await this.#unlessStalled(written, gone.signal)
+    }
+    try {
+      await produce(write, gone.signal)
+      restic.stdin.end()
+      const last = (await this.#unlessStalled(output, this.#signal)).trim().split('\n').at(-1) ?? ''
+      const summary = SUMMARY.parse(JSON.parse(last))
+      const sizes = { size_bytes: summary.total_bytes_processed, added_bytes: summary.data_added }
+      return { id: summary.snapshot_id.slice(0, 8), time: isoTime(Date.parse(`${second}Z`)), format, ...sizes }
+    } finally {
+      await restic.stop()
+    }
+  }
+
+  /** Streams a backup. restic authenticates every part. It takes no lock, so a full or read-only destination can be restored from. */
+  async *read({ id, format }: Pick<ServiceBackup, 'id' | 'format'>): AsyncGenerator<Uint8Array> {
+    const restic = this.#start(['dump', '--no-lock', id, `/${FILE_NAMES[format]}`], RETRIES_MAX.transfer)
+    const ahead = Readable.from(restic.stdout, { highWaterMark: READ_AHEAD_CHUNKS })
+    const chunks = ahead[Symbol.asyncIterator]()
+    try {
+      for (;;) {
+        const next = await (ahead.readableLength > 0 ? chunks.next() : this.#unlessStalled(chunks.next(), this.#signal))
+        if (next.done) break
+        yield next.value as Buffer
+      }
+      await restic.done
+    } finally {
+      ahead.destroy()
+      await restic.stop()
+    }
+  }
+
+  /** Checks that every part of every snapshot is in a file of the repository, without reading those files. */
+  async checkStructure(): Promise<void> {
+    await this.#run(['check', '--no-lock', '--quiet'], MAINTENANCE_MS_MAX)
+  }
+
+  async forget(id: string): Promise<void> {
+    await this.#run(['forget', id])
+  }
+
+  /** Removes backups, and the data that only they need. */
+  async prune(ids: readonly string[]): Promise<void> {
+    const prune = (): Promise<string> =>
+      this.#run(['forget', '--quiet', '--prune', ...ids], MAINTENANCE_MS_MAX, RETRIES_MAX.transfer)
+    await prune().catch(async (error: unknown) => {
+      if (!(error instanceof RepositoryError) || error.kind !== 'locked') throw error
+      await this.unlock()
+      await prune()
+    })
+  }
+
+  #run(args: readonly string[], limitMs = OPEN_MS_MAX, retriesMax = RETRIES_MAX.opening): Promise<string> {
+    const late = (): Error => new Error(`${this.#place} did not respond for ${limitMs / MINUTE_MS} minutes`)
+    return abortAfter(this.#clock, limitMs, { signal: this.#signal, late }, (signal) =>
+      textOf(this.#start(args, retriesMax, signal)),
+    )
+  }
+
+  #unlessStalled<T>(step: Promise<T>, signal: AbortSignal): Promise<T> {
+    const { promise, resolve, reject } = Promise.withResolvers<T>()
+    const timer = this.#clock.after(STALL_MS_MAX, () =>
+      reject(new Error(`${this.#place} transferred no data for ${STALL_MS_MAX / MINUTE_MS} minutes`)),
+    )
+    step.then(resolve, reject)
+    return untilAborted(promise, signal).finally(() => timer.cancel())
+  }
+
+  #start(args: readonly string[], retriesMax: number, signal = this.#signal): ResticProcess {
+    const restic = startRestic(this.#clock, args, { env: this.#env, retriesMax, signal })
+    const done = restic.done.catch((error: unknown) => {
+      throw error instanceof ResticError ? new RepositoryError(this.#place, error.message) : error
+    })
+    done.catch(() => {})
+    return { ...restic, done }
+  }
+}
+
+function backupsOf(snapshots: z.infer<typeof SNAPSHOTS>): ServiceBackup[] {
+  const backups = (snapshots ?? []).map(({ id, time, paths }) => {
+    const name = posix.basename((paths[0] ?? '').replaceAll('\\', '/'))
+    // A snapshot with another name is listed too, because the retention policy counts it.
+    const format = (Object.keys(FILE_NAMES) as BackupFormat[]).find((each) => FILE_NAMES[each] === name) ?? 'dump'
+    return { id: id.slice(0, 8), time: isoTime(Date.parse(time)), format }
+  })
+  return backups.sort((a, b) => b.time.localeCompare(a.time)).slice(0, BACKUPS_MAX)
+}
+
+async function textOf({ stdout, done }: ResticProcess): Promise<string> {
+  let text = ''
+  // The fields that are parsed are ASCII, so a character that is split between chunks does no harm.
+  for await (const chunk of stdout) if (text.length < OUTPUT_CHARACTERS_MAX) text += chunk.toString()
+  await done
+  return text
+}

@@ -1,0 +1,69 @@
+import { Readable, type Writable } from 'node:stream'
+import { pipeline } from 'node:stream/promises'
+import { cutText } from '../../base/cut-text.ts'
+import { SecretMask } from '../../base/secret-mask.ts'
+import { shellCommand } from '../../platform/os/index.ts'
+import type { HostCommand, ServiceHost, ServiceSpec } from '../../service/index.ts'
+import type { WriteChunk } from './repository.ts'
+
+const ERROR_CHARACTERS_MAX = 64 * 1_024
+const SHOWN = { linesMax: 3, charactersMax: 1_000 }
+
+export interface ServiceScript {
+  /** Begins the error message, as in `The dump command`. */
+  title: string
+  line: string
+  env: Readonly<Record<string, string>>
+  input?: AsyncIterable<Uint8Array>
+  output?: WriteChunk
+  signal: AbortSignal
+}
+
+/** Runs a dump or load command. Resolves only if the command succeeded, and all of its input and output was passed on. */
+export async function runScript(
+  run: (command: HostCommand) => ReturnType<ServiceHost['runCommand']>,
+  { secrets }: Pick<ServiceSpec, 'secrets'>,
+  { title, line, env, input, output, signal }: ServiceScript,
+): Promise<void> {
+  const failed = new AbortController()
+  const streams: Promise<void>[] = []
+  const follow = (step: Promise<void>): void => void streams.push(step.catch((error: unknown) => failed.abort(error)))
+  let errors = ''
+  let isInputUnread = false
+  const copyOutput = async (stdout: Readable): Promise<void> => {
+    for await (const chunk of stdout) await output?.(chunk as Buffer)
+  }
+  // The command is killed before its input closes, so that it cannot take part of a backup for all of it.
+  async function* checkedInput(): AsyncGenerator<Uint8Array> {
+    try {
+      yield* input ?? []
+    } catch (error) {
+      if (!isInputUnread) failed.abort(error)
+    }
+    failed.signal.throwIfAborted()
+  }
+  const copyInput = (stdin: Writable): Promise<void> => {
+    const onClosed = (): void => void (isInputUnread ||= !stdin.writableEnded)
+    stdin.on('error', onClosed).once('close', onClosed)
+    return pipeline(Readable.from(checkedInput(), { objectMode: false }), stdin).catch(onClosed)
+  }
+  const { code, signal: killedBy } = await run({
+    ...shellCommand(line),
+    env,
+    signal: AbortSignal.any([signal, failed.signal]),
+    takeOutput(stdout, stderr) {
+      follow(copyOutput(stdout))
+      stderr.on('data', (chunk: Buffer) => (errors = (errors + chunk.toString()).slice(-ERROR_CHARACTERS_MAX)))
+    },
+    takeInput: input && ((stdin) => follow(copyInput(stdin))),
+  })
+  if (code === 0) await Promise.all(streams)
+  failed.signal.throwIfAborted()
+  if (code === 0 && !isInputUnread) return
+  if (code === 0) throw new Error(`${title} exited before it had read the whole backup`)
+  const lines = new SecretMask(Object.values(secrets)).text(errors).trim().split('\n').slice(-SHOWN.linesMax)
+  const said = cutText(lines.join(' ').replace(/\.$/, ''), SHOWN.charactersMax)
+  throw new Error(
+    `${title} ${code === null ? `was killed by ${killedBy}` : `exited with code ${code}`}${said && `: ${said}`}`,
+  )
+}

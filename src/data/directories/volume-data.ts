@@ -1,0 +1,192 @@
+import { lstat, mkdir, unlink } from 'node:fs/promises'
+import { basename, dirname, posix } from 'node:path'
+import { codeOf, DeployError, messageOf } from '../../base/errors.ts'
+import { systemCode } from '../../base/system-errors.ts'
+import type { EngineFiles } from '../../service/index.ts'
+import { ByteReader, TAR_BLOCK_BYTES } from '../../bundles/index.ts'
+import { disksOf, removeData } from './data-disks.ts'
+import { type BytePath, bytePathOf, namesIn, pathIn, quote } from './data-entries.ts'
+import { archiveError, decompress, headers, innerPath } from './read-archive.ts'
+import { syncFileSystem } from './receive-data.ts'
+import { encodeHeaders, invalidArchive, paddingOf, TAR_TYPES, type TarEntry } from './tar-format.ts'
+
+/** Measuring reads all the data, so it stops early and returns a lower bound. */
+const MEASURE_MS_MAX = 20_000
+const SUPPORTED_TYPES: readonly string[] = [TAR_TYPES.file, TAR_TYPES.directory, TAR_TYPES.link, TAR_TYPES.hardlink]
+const END = Buffer.alloc(2 * TAR_BLOCK_BYTES)
+
+type Owner = Pick<TarEntry, 'uid' | 'gid'>
+
+/**
+ * Handles data directories with container volumes, whose files the node has no permission to read or chown. Every operation throws
+ * {@link DeployError} P2P_DEPLOY_INVALID, so that a move is rolled back.
+ */
+export class VolumeData {
+  readonly #files: EngineFiles | undefined
+
+  constructor(files: EngineFiles | undefined) {
+    this.#files = files
+  }
+
+  get #engine(): EngineFiles {
+    if (this.#files) return this.#files
+    throw new DeployError(
+      'P2P_DEPLOY_INVALID',
+      "The data includes container volumes, which need an engine. Set container_engine in the node's configuration",
+    )
+  }
+
+  async measure(directory: string): Promise<number> {
+    let sizeBytes = 0
+    try {
+      for await (const chunk of this.#engine.read(directory, AbortSignal.timeout(MEASURE_MS_MAX)))
+        sizeBytes += chunk.length
+    } catch (error) {
+      // Files may also change or disappear while the service runs.
+      if (sizeBytes === 0 && !(error instanceof DOMException)) throw failure(error)
+    }
+    // Zero would mean that there is no data.
+    return Math.max(1, sizeBytes)
+  }
+
+  /** Streams a directory as a tar archive with owners. */
+  async *archive(directory: string, onNote: (note: string) => void): AsyncGenerator<Uint8Array> {
+    let root: BytePath | undefined
+    const inner = (path: BytePath): BytePath => {
+      root ??= posix.resolve('/', path)
+      return innerPath(posix.relative(root, posix.resolve('/', path)))
+    }
+    const reader = new ByteReader(this.#engine.read(directory))
+    try {
+      const ownerOf = (await this.#engine.keepsOwners()) ? undefined : visibleOwners(directory)
+      const missing = new Set(await namesIn(directory))
+      for await (const entry of headers(reader)) {
+        const path = inner(entry.path)
+        missing.delete(path)
+        const target = entry.type === TAR_TYPES.hardlink ? inner(entry.target) : entry.target
+        if (!SUPPORTED_TYPES.includes(entry.type)) onNote(`Not copied: special file ${quote(path)}`)
+        else yield* copyEntryContent(reader, { ...entry, ...(await ownerOf?.(path)), path, target })
+      }
+      for (const name of missing) {
+        if ((await lstat(pathIn(directory, name))).isDirectory())
+          throw new Error(`the container engine left out ${quote(name)}. Check that it runs on this machine`)
+      }
+      yield END
+    } catch (error) {
+      throw codeOf(error) === 'P2P_BUNDLE_DAMAGED'
+        ? failure(new Error('the container engine stopped sending the data. Check its log'))
+        : failure(error)
+    } finally {
+      await reader.close()
+    }
+  }
+
+  /**
+   * Unpacks a tar archive, which may be gzipped, into a new directory. The engine gets only entries that stay inside that directory.
+   * @param onFile called with each file's size before the file is written
+   */
+  async unpack(
+    source: AsyncIterable<Uint8Array>,
+    directory: string,
+    onFile: (sizeBytes: number) => void,
+  ): Promise<void> {
+    async function* verifiedChunks(): AsyncGenerator<Uint8Array> {
+      const reader = new ByteReader(decompress(source))
+      const links = new Set<BytePath>()
+      const safe = (written: BytePath): BytePath => {
+        const path = innerPath(written)
+        for (let parent = path; parent !== '.'; parent = posix.dirname(parent)) {
+          if (links.has(parent))
+            throw invalidArchive(`${quote(path)} passes through the symbolic link ${quote(parent)}`)
+        }
+        return path
+      }
+      for await (const entry of headers(reader)) {
+        const path = safe(entry.path)
+        if (!SUPPORTED_TYPES.includes(entry.type))
+          throw invalidArchive(
+            `${quote(path)} is a special or sparse file. Create the archive without it, and without --sparse`,
+          )
+        // The data directory itself belongs to the node.
+        if (path === '') continue
+        if (entry.type === TAR_TYPES.link) links.add(path)
+        onFile(entry.sizeBytes)
+        yield* copyEntryContent(reader, {
+          ...entry,
+          path,
+          target: entry.type === TAR_TYPES.hardlink ? safe(entry.target) : entry.target,
+        })
+      }
+      yield END
+    }
+    try {
+      await this.remove(directory)
+      await mkdir(directory, { mode: 0o700 })
+      await this.#engine.write(directory, verifiedChunks())
+      await syncFileSystem(directory)
+    } catch (error) {
+      throw failure(archiveError(error))
+    }
+  }
+
+  /** Deletes a file or directory tree, through the engine if it belongs to another user. */
+  async remove(path: string): Promise<void> {
+    try {
+      await removeData(path)
+    } catch (error) {
+      const isDenied = systemCode(error) === 'EACCES' || systemCode(error) === 'EPERM'
+      // The engine would also empty the disks that are mounted inside.
+      if (
+        !isDenied ||
+        !this.#files ||
+        (await disksOf(path).then(({ isAttached, mounts }) => isAttached || mounts.length > 0))
+      )
+        throw error
+      // The API has no request to delete a directory, but a file can replace it.
+      async function* emptyFile(): AsyncGenerator<Uint8Array> {
+        yield encodeHeaders({
+          type: TAR_TYPES.file,
+          path: bytePathOf(basename(path)),
+          target: '',
+          mode: 0o600,
+          sizeBytes: 0,
+          modifiedMs: 0,
+        })
+        yield END
+      }
+      await this.#files.write(dirname(path), emptyFile())
+      await unlink(path)
+    }
+  }
+}
+
+async function* copyEntryContent(reader: ByteReader, entry: TarEntry): AsyncGenerator<Uint8Array> {
+  const sizeBytes = entry.type === TAR_TYPES.file ? entry.sizeBytes : 0
+  yield encodeHeaders({
+    ...entry,
+    sizeBytes,
+    path: entry.type === TAR_TYPES.directory ? `${entry.path || '.'}/` : entry.path,
+  })
+  yield* reader.stream(sizeBytes, undefined)
+  if (paddingOf(sizeBytes) > 0) yield await reader.take(paddingOf(sizeBytes), undefined)
+}
+
+/** Looks up owners on disk. An entry in a directory that the node cannot enter gets that directory's owner. */
+function visibleOwners(root: string): (path: BytePath) => Promise<Owner> {
+  const ownerOf = async (path: BytePath): Promise<Owner> => {
+    try {
+      const { uid, gid } = await lstat(pathIn(root, path))
+      return { uid, gid }
+    } catch (error) {
+      if (path === '.') throw error
+      return ownerOf(posix.dirname(path))
+    }
+  }
+  return ownerOf
+}
+
+function failure(error: unknown): unknown {
+  return error instanceof DeployError
+    ? error
+    : new DeployError('P2P_DEPLOY_INVALID', `Cannot copy the volumes: ${messageOf(error)}`)
+}

@@ -1,0 +1,20 @@
+export { type BackupAgent, createBackupAgent } from './backups/backup-agent.ts'
+export {
+  BACKUPS_MAX,
+  type BackupTask,
+  MISSING_REMEDY,
+  PRUNED_MAX,
+  RESUME_MS_MAX,
+  type RepositoryAccess,
+  type StoreAccess,
+  TASK_EVENT,
+  TASK_IDLE_MS_MAX,
+  type TaskOf,
+  type TaskResult,
+  isConnectionFailure,
+} from './backups/backup-task.ts'
+export { databaseOf, toolsOf } from './backups/databases.ts'
+export type { DataItem, DataPosition } from './directories/data-stream.ts'
+export { installationId } from './directories/installation.ts'
+export { type DataSize, type ServiceData, createServiceData, notEnoughSpace } from './directories/service-data.ts'
+export type { StoredCopy } from './directories/stored-copies.ts'

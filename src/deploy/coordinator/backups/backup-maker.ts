@@ -1,0 +1,335 @@
+import { formatBytes, toHex } from '../../../base/bytes.ts'
+import { cutReason } from '../../../base/cut-text.ts'
+import { messageOf } from '../../../base/errors.ts'
+import type { NodeId } from '../../../base/identity.ts'
+import type { Random } from '../../../base/random.ts'
+import { type Clock, isoTime } from '../../../base/time.ts'
+import {
+  BACKUP_DEFAULTS,
+  type BackupFormat,
+  type BackupSettings,
+  destinationOf,
+  type ServiceBackup,
+  type ServiceBackups,
+} from '../../../data/contract/service-backups.ts'
+import type { OrchestratorArtifacts } from '../orchestrator-artifacts.ts'
+import {
+  BACKUPS_MAX,
+  MISSING_REMEDY,
+  PRUNED_MAX,
+  type RepositoryAccess,
+  type TaskOf,
+  toolsOf,
+} from '../../../data/index.ts'
+import type { Operation } from './backup-operations.ts'
+import { type BackupRecord, type BackupRecords, withFailedAttempt } from './backup-records.ts'
+import type { BackupTasks } from './backup-tasks.ts'
+import { type DataDirectory, databaseIn, formatOf } from './data-directories.ts'
+
+const KEY_BYTES = 32
+
+export interface BackupMakerNeeds {
+  clock: Clock
+  random: Random
+  records: BackupRecords
+  tasks: BackupTasks
+  artifacts: Pick<OrchestratorArtifacts, 'get'>
+  leader: NodeId
+  /** Returns an online node that can open the directory's repository, even if the directory's own node is lost. */
+  reachableNode(directory: DataDirectory): NodeId
+  /** Makes sure that a node's plan has a service meanwhile, even if the service is stopped or runs elsewhere. */
+  withService<T>(nodeId: NodeId, service: string, signal: AbortSignal, work: () => Promise<T>): Promise<T>
+}
+
+export type ConfiguredRecord = BackupRecord & { settings: BackupSettings }
+
+/** The leader's steps in creating repositories, making backups and pruning them. */
+export class BackupMaker {
+  readonly #needs: BackupMakerNeeds
+
+  constructor(needs: BackupMakerNeeds) {
+    this.#needs = needs
+  }
+
+  /**
+   * Changes the settings only once the repository has been opened with them.
+   * @param deployed throws if the directory's services have been removed
+   */
+  async configure(
+    deployed: () => DataDirectory,
+    request: Parameters<ServiceBackups['set']>[1],
+    operation: Operation,
+  ): Promise<string> {
+    const { clock, random, records, tasks, artifacts } = this.#needs
+    const { settings, key_secret: keySecret, is_from_file: isFromFile = false } = request
+    const { new_repository: mayStartAgain = false, dry_run: isDryRun = false } = request
+    const directory = deployed()
+    const { name, hasData, deployment } = directory
+    const { notes } = operation.status
+    const before = records.all.get(name) ?? {
+      password: toHex(random.bytes(KEY_BYTES)),
+      backups: [],
+      sinceMs: clock.wallMs(),
+    }
+    // The key is stored first, so that no repository can exist without it.
+    if (!records.all.has(name) && !isDryRun) await records.update(name, before)
+    const password = keySecret === undefined ? before.password : tasks.secret(keySecret).trim()
+    const access = tasks.access(name, settings, password)
+    const nodeId = this.#needs.reachableNode(directory)
+    // Most services of a project never have data, so they get a repository at their first backup.
+    const isDeferred = deployment.project !== undefined && !hasData && !before.location && keySecret === undefined
+    // An empty mount point looks like a new destination, so only the record can tell them apart.
+    const isKnown = [before.location ?? [], before.earlierKeys ?? []].flat().some((place) => isAt(place, access))
+    const mustExist = (isKnown || keySecret !== undefined) && !mayStartAgain
+    const ifMissing = mustExist ? 'fail' : isDryRun ? 'ignore' : 'create'
+    const opened = isDeferred ? undefined : await this.#open(nodeId, access, ifMissing, before, operation)
+    if (isDryRun) return `${name} can be backed up to ${settings.to}`
+    if (isDeferred)
+      await tasks.run(nodeId, { action: 'probe' }, operation).catch((error: unknown) => {
+        notes.push(`Warning: its backups would fail. ${messageOf(error)}`)
+      })
+    deployed()
+    const { location: old, earlierKeys = [] } = before
+    const hasMoved = old !== undefined && (!isAt(old, access) || password !== before.password)
+    const isSameSchedule =
+      before.isScheduled && (['cron', 'time-zone'] as const).every((key) => before.settings?.[key] === settings[key])
+    await records.update(name, {
+      ...opened,
+      password,
+      settings,
+      isScheduled: true,
+      isFromFile,
+      load: settings.load ?? before.load,
+      warning: undefined,
+      ...(!isSameSchedule && { sinceMs: clock.wallMs(), attemptedMs: undefined, failure: undefined }),
+      ...(hasMoved && { sinceMs: clock.wallMs(), failure: undefined, verification: undefined }),
+      ...(hasMoved &&
+        before.backups.length > 0 && { earlierKeys: [{ ...old, password: before.password }, ...earlierKeys] }),
+    })
+    if (hasMoved && before.backups.length > 0)
+      notes.push(`The backups at ${before.settings?.to} stay there, but are no longer listed or pruned`)
+    if (opened?.inherited?.length)
+      notes.push(
+        `The repository has backups of an earlier ${name}. They are not pruned until you restore one: p2p backups restore ${name}`,
+      )
+    notes.push(...sameNodeNotes(directory, settings))
+    if (settings.live && databaseIn(directory, artifacts))
+      notes.push('Warning: a live copy of the files of a database may not be usable. Omit --live to dump it')
+    if (opened && !old && keySecret === undefined)
+      notes.push(`Without its key, no backup can be restored. Save it outside the cluster: p2p backups key ${name}`)
+    if (isDeferred) return `${name} will be backed up to ${settings.to} once it has data`
+    return `${name} is backed up to ${settings.to} ${methodText(formatOf(directory, settings, artifacts), settings)}`
+  }
+
+  /** Reads the list of backups from the repository. */
+  async scan(name: string, record: ConfiguredRecord, nodeId: NodeId, operation: Operation): Promise<string> {
+    const { records, tasks } = this.#needs
+    const repository = tasks.access(name, record.settings, record.password)
+    const { backups = [] } = await tasks.run(nodeId, { action: 'list', repository }, operation)
+    requireBackups(backups, record, repository)
+    operation.status.notes.push(...lossNotes(backups, record))
+    await records.update(name, { backups: withSizes(backups, record.backups) })
+    return `The repository has ${backups.length} ${backups.length === 1 ? 'backup' : 'backups'}`
+  }
+
+  /** Records the outcome, unless this node stops leading. */
+  async backUp(directory: DataDirectory, isScheduled: boolean, operation: Operation): Promise<string> {
+    const { clock, records } = this.#needs
+    const { name } = directory
+    const attempt = (failedAttempts: number) => (isScheduled ? { attemptedMs: clock.wallMs(), failedAttempts } : {})
+    try {
+      const message = await this.#backUp(directory, operation)
+      await records.update(name, attempt(0))
+      return message
+    } catch (error) {
+      operation.signal.throwIfAborted()
+      const failure = { time: isoTime(clock.wallMs()), reason: cutReason(messageOf(error)) }
+      await records.update(name, { failure, ...attempt(withFailedAttempt(records.all.get(name) as BackupRecord)) })
+      throw error
+    }
+  }
+
+  async #backUp(directory: DataDirectory, operation: Operation): Promise<string> {
+    const { clock, records, tasks, artifacts } = this.#needs
+    const { name, nodes, deployment } = directory
+    const { status, signal } = operation
+    const current = (): ConfiguredRecord => records.all.get(name) as ConfiguredRecord
+    const { settings, password } = current()
+    const [nodeId, other] = nodes
+    const skip = async (): Promise<string> => {
+      if (current().backups.length > 0)
+        throw new Error(`The data directory is empty. To bring the data back, run: p2p backups restore ${name}`)
+      await records.update(name, { isEmpty: true, failure: undefined, unfinished: 0 })
+      operation.isSkipped = true
+      return `${name} has no data to back up`
+    }
+    if (nodeId === undefined || (other !== undefined && !directory.plan.data)) return skip()
+    if (other !== undefined) throw new Error(separateDataText(directory))
+    const repository = tasks.access(name, settings, password)
+    const format = formatOf(directory, settings, artifacts)
+    if (!current().location) {
+      if (format !== 'dump' && !directory.plan.data) return skip()
+      await records.update(name, await this.#open(nodeId, repository, 'create', current(), operation))
+    }
+    const { unfinished = 0, backups: known, inherited } = current()
+    await records.update(name, { unfinished: unfinished + 1 })
+    status.total_bytes = known[0]?.size_bytes
+    const { service } = deployment
+    const what = { directory: name, service, format, dump: settings.dump, is_live: settings.live === true }
+    const {
+      backup,
+      unreadable,
+      warning,
+      check_ms: checkMs,
+      notes = [],
+    } = await this.#needs.withService(nodeId, service, signal, () =>
+      tasks.run(nodeId, { action: 'backup', repository, time: isoTime(clock.wallMs()), ...what }, operation),
+    )
+    if (!backup) return skip()
+    status.notes.push(...notes, ...sameNodeNotes(directory, settings))
+    status.check_ms = checkMs
+    status.phase = 'pruning'
+    // Only the leader may delete from a repository on a node.
+    const pruner = destinationOf(settings.to).kind === 'node' ? this.#needs.leader : nodeId
+    if (unreadable !== undefined) {
+      if (known.every(({ id }) => id !== backup.id))
+        await tasks.run(pruner, { action: 'forget', repository, id: backup.id }, operation).catch(() => {})
+      throw new Error(`The backup could not be read back: ${unreadable}`)
+    }
+    const backups = [backup, ...known].slice(0, BACKUPS_MAX)
+    // The service may have been removed meanwhile, which makes this its last backup.
+    const left = current().inherited !== inherited && { inherited: backups.map(({ id }) => id) }
+    await records.update(name, { backups, ...left, failure: undefined, warning, isEmpty: false })
+    const problem =
+      warning ??
+      (await this.#prune(pruner, repository, current(), operation).catch((error: unknown) =>
+        cutReason(`Old backups were not removed. ${messageOf(error)}`),
+      ))
+    if (problem !== undefined) {
+      status.notes.push(`Warning: ${problem}`)
+      await records.update(name, { warning: problem, unfinished })
+    }
+    const sizes = `${formatBytes(backup.size_bytes ?? 0)}; ${formatBytes(backup.added_bytes ?? 0)} added to the repository`
+    return `Backup ${backup.id} of ${name} was stored and read back (${sizes})`
+  }
+
+  /** restic's policy counts every snapshot, so a node that may only add could otherwise push the good ones out with made-up ones. */
+  async #prune(
+    nodeId: NodeId,
+    repository: RepositoryAccess,
+    {
+      backups: known,
+      inherited = [],
+      unlisted = [],
+      unfinished = 1,
+      settings: { keep = BACKUP_DEFAULTS.keep },
+    }: ConfiguredRecord,
+    operation: Operation,
+  ): Promise<undefined> {
+    const { records, tasks } = this.#needs
+    const { name } = repository
+    let backups = known
+    if (known.length + unfinished - 1 > (typeof keep === 'number' ? keep : 1)) {
+      const { backups: found = [], expired = [] } = await tasks.run(
+        nodeId,
+        { action: 'list', repository, keep },
+        operation,
+      )
+      const ids = new Set(found.map(({ id }) => id))
+      const accept = `with restic, then accept that with: p2p backups ${name} --scan`
+      const recorded = new Set([...known.map(({ id }) => id), ...unlisted])
+      if (found.length - ids.intersection(recorded).size >= unfinished || found[0]?.id !== known[0]?.id)
+        throw new Error(
+          `The repository has snapshots that this cluster has no record of, or that are dated in the future. Check them ${accept}`,
+        )
+      // No policy can have removed the backup that was the newest until now.
+      if (known[1] && !ids.has(known[1].id))
+        throw new Error(`Backup ${known[1].id} has disappeared. Check the destination ${accept}`)
+      const removed = expired.filter((id) => !inherited.includes(id)).slice(-PRUNED_MAX)
+      backups = withSizes(found, known).filter(({ id }) => !removed.includes(id))
+      if (removed.length > 0) {
+        await records.update(name, { backups, unlisted: removed })
+        await tasks.run(nodeId, { action: 'prune', repository, ids: removed }, operation)
+      }
+    }
+    await records.update(name, { backups, unfinished: backups === known ? unfinished - 1 : 0 })
+    return undefined
+  }
+
+  /** Opens or creates a repository. */
+  async #open(
+    nodeId: NodeId,
+    repository: RepositoryAccess,
+    ifMissing: TaskOf<'open'>['if_missing'],
+    record: BackupRecord,
+    operation: Operation,
+  ): Promise<Pick<BackupRecord, 'location' | 'backups' | 'inherited'>> {
+    const { tasks, leader } = this.#needs
+    const destination = destinationOf(repository.to)
+    for (const each of new Set([nodeId, ...(destination.kind === 'node' ? [leader] : [])]))
+      await tasks.run(each, { action: 'probe' }, operation)
+    const {
+      backups = [],
+      notes = [],
+      path,
+    } = await tasks.run(nodeId, { action: 'open', repository, if_missing: ifMissing }, operation)
+    const isSame = record.location !== undefined && isAt(record.location, repository)
+    if (isSame && ifMissing === 'fail') requireBackups(backups, record, repository)
+    operation.status.notes.push(...notes, ...(isSame ? lossNotes(backups, record) : []))
+    const location = {
+      repository: path ?? pathOf(repository),
+      ...(destination.kind === 'node' && { node: destination.nodeId }),
+    }
+    const inherited = backups.map(({ id }) => id).filter((id) => !isSame || record.inherited?.includes(id))
+    return { location, backups: withSizes(backups, record.backups), inherited }
+  }
+}
+
+export function separateDataText({ name, nodes }: DataDirectory): string {
+  return `${name} has a separate data directory on each of ${nodes.join(', ')}, but backups need one. Run it on one node`
+}
+
+function pathOf({ to, name }: RepositoryAccess): string {
+  return `${to.replace(/[/\\]+$/, '')}/${name}`
+}
+
+function isAt({ node, repository }: NonNullable<BackupRecord['location']>, access: RepositoryAccess): boolean {
+  return node === undefined ? repository === pathOf(access) : access.to === `node:${node}`
+}
+
+/** Pruning never removes the last backup, so an empty repository is not the one that had them. */
+function requireBackups(
+  found: readonly ServiceBackup[],
+  { backups }: BackupRecord,
+  { to, name }: RepositoryAccess,
+): void {
+  if (found.length > 0 || backups.length === 0) return
+  throw new Error(`The repository at ${to} is empty, although ${name} had backups there. ${MISSING_REMEDY}`)
+}
+
+function lossNotes([newest]: readonly ServiceBackup[], { backups }: BackupRecord): string[] {
+  const lost = backups.filter(({ time }) => time > (newest?.time ?? '')).map(({ id }) => id)
+  return lost.length === 0
+    ? []
+    : [cutReason(`Warning: the newest backups are no longer in the repository: ${lost.join(', ')}`)]
+}
+
+function sameNodeNotes({ name, nodes }: DataDirectory, { to }: BackupSettings): string[] {
+  return nodes
+    .filter((nodeId) => to === `node:${nodeId}`)
+    .map((nodeId) => `Warning: the data of ${name} is on ${nodeId} too, so losing that node loses the backups too`)
+}
+
+/** restic 0.14 does not store sizes. */
+function withSizes(found: readonly ServiceBackup[], known: readonly ServiceBackup[]): ServiceBackup[] {
+  const byId = new Map(known.map((backup) => [backup.id, backup]))
+  return found.map((backup) => byId.get(backup.id) ?? backup)
+}
+
+function methodText(format: BackupFormat, { live }: BackupSettings): string {
+  if (format === 'dump') return 'with your dump command'
+  if (format !== 'files') return `as a dump of ${toolsOf(format).title}, without downtime`
+  return live
+    ? 'as files, while it runs'
+    : 'as files. It is stopped while they are read; to avoid that, use --dump or --live'
+}

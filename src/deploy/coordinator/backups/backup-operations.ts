@@ -1,0 +1,97 @@
+import { toHex } from '../../../base/bytes.ts'
+import { DeployError, messageOf } from '../../../base/errors.ts'
+import type { Logger } from '../../../base/log.ts'
+import type { Random } from '../../../base/random.ts'
+import { SerialQueue } from '../../../base/serial-queue.ts'
+import type { BackupOperation, RestoreEffect } from '../../../data/contract/service-backups.ts'
+
+const RUNNING_MAX = 4
+const REMEMBERED_MAX = 8
+/** How the message of a failed restore begins if the data may no longer be what it was. */
+const EFFECTS: Readonly<Record<RestoreEffect, string>> = {
+  restored: 'The data was restored, but a later step failed',
+  unknown:
+    'The outcome of the restore is unknown: each data directory has either all of its previous data or all of the restored data. Run the command again',
+}
+
+/** An operation in progress. Its work updates `status`. */
+export interface Operation {
+  status: BackupOperation
+  /** Aborted when this node stops leading. */
+  signal: AbortSignal
+  /** Whether a restore is waiting for this operation, which then no longer waits for a lost node. */
+  delaysRestore(): boolean
+  /** Set by work that had nothing to do. The state changes only together with the message. */
+  isSkipped?: true
+}
+
+/** Runs the operations on each data directory one after another, and remembers their results. */
+export class BackupOperations {
+  readonly #needs: { random: Random; log: Logger }
+  readonly #byName = new Map<string, { queue: SerialQueue; recent: BackupOperation[] }>()
+  readonly #stopping = new AbortController()
+
+  constructor(needs: { random: Random; log: Logger }) {
+    this.#needs = needs
+  }
+
+  /** Newest first. */
+  of(name: string): BackupOperation[] {
+    return this.#byName.get(name)?.recent ?? []
+  }
+
+  running(name: string): number {
+    return this.of(name).filter(({ state }) => state === 'running').length
+  }
+
+  /** @param work resolves to the result's message */
+  start(
+    name: string,
+    kind: BackupOperation['kind'],
+    by: string,
+    work: (operation: Operation) => Promise<string>,
+  ): BackupOperation {
+    const { random, log } = this.#needs
+    if (this.running(name) >= RUNNING_MAX) {
+      const message = `${RUNNING_MAX} backup operations of ${name} are in progress or waiting. Try again when they have finished`
+      throw new DeployError('P2P_DEPLOY_BUSY', message, { service: name })
+    }
+    const status: BackupOperation = {
+      id: toHex(random.bytes(8)),
+      kind,
+      state: 'running',
+      phase: 'waiting',
+      bytes: 0,
+      notes: [],
+    }
+    const { queue = new SerialQueue(), recent = [] } = this.#byName.get(name) ?? {}
+    this.#byName.set(name, {
+      queue,
+      recent: [status, ...recent].filter(({ state }, i) => state === 'running' || i < REMEMBERED_MAX),
+    })
+    const { signal } = this.#stopping
+    void queue.run(async () => {
+      const fields = { service: name, operation: kind, by }
+      try {
+        signal.throwIfAborted()
+        const delaysRestore = (): boolean =>
+          this.of(name).some((other) => other !== status && other.kind === 'restore' && other.state === 'running')
+        const operation: Operation = { status, signal, delaysRestore }
+        status.message = await work(operation)
+        status.state = operation.isSkipped ? 'skipped' : 'succeeded'
+        log.info('Service backup operation finished', { ...fields, result: status.message })
+      } catch (error) {
+        status.state = 'failed'
+        const reason = messageOf(signal.aborted ? signal.reason : error)
+        status.message = status.data ? `${EFFECTS[status.data]}. ${reason}` : reason
+        log.warning('Service backup operation failed', { ...fields, reason: status.message })
+      }
+    })
+    return status
+  }
+
+  async stop(): Promise<void> {
+    this.#stopping.abort(new Error('The coordinator stopped leading'))
+    await Promise.all([...this.#byName.values()].map(({ queue }) => queue.settled))
+  }
+}

@@ -1,0 +1,122 @@
+import { type ControlStore, jsonValue, parseJsonValue, put } from '../../../base/control-store.ts'
+import { nextRunMs } from '../../../base/cron.ts'
+import { SerialQueue } from '../../../base/serial-queue.ts'
+import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../../base/time.ts'
+import {
+  BACKUP_DEFAULTS,
+  type BackupKey,
+  type BackupSettings,
+  type ServiceBackup,
+  type ServiceBackupStatus,
+} from '../../../data/contract/service-backups.ts'
+
+const PREFIX = 'deploy/service-backups/'
+const RETRY = { afterMs: 10 * MINUTE_MS, countMax: 2 }
+const VERIFY_EVERY_MS = 7 * DAY_MS
+/** How long after its scheduled time a backup is overdue. One that is in progress gets longer. */
+const LATE_MS = { idle: HOUR_MS, running: 12 * HOUR_MS }
+
+/** What the cluster knows about the backups of one data directory. It outlives the service, because it holds the key. */
+export interface BackupRecord extends Pick<ServiceBackupStatus, 'failure' | 'warning' | 'verification'> {
+  password: string
+  /** The last settings, also after the schedule has ended. */
+  settings?: BackupSettings
+  isScheduled?: boolean
+  isFromFile?: boolean
+  /** Absent until the repository has been created. */
+  location?: Omit<BackupKey, 'password'> | undefined
+  earlierKeys?: BackupKey[]
+  /** The last load command, which older dumps still need after the settings have changed. */
+  load?: string | undefined
+  /** Newest first. */
+  backups: ServiceBackup[]
+  /**
+   * The backups that a removed service or another cluster made. They may be the last copy of other data than the directory has now, so they are
+   * not pruned until one of them has been restored into it.
+   */
+  inherited?: string[] | undefined
+  /** The backups of the last pruning. They leave the list first, so the repository still has them if it was interrupted. */
+  unlisted?: string[]
+  /** When the schedule began. */
+  sinceMs: number
+  /** When the last scheduled attempt ended. One that a change of leader interrupts is therefore still due. */
+  attemptedMs?: number | undefined
+  /** Failed attempts at the last scheduled backup. */
+  failedAttempts?: number
+  /** Attempts since the last success, each of which may have left one snapshot that is not in `backups`. */
+  unfinished?: number
+  /** Set while the directory has always been empty. */
+  isEmpty?: boolean
+}
+
+/** Holds the records in memory and in the cluster's store. A record is never changed in place. */
+export class BackupRecords {
+  readonly #store: ControlStore
+  readonly #records = new Map<string, BackupRecord>()
+  readonly #changes = new SerialQueue()
+
+  constructor(store: ControlStore) {
+    this.#store = store
+  }
+
+  async load(): Promise<void> {
+    for (const { key, value } of await this.#store.range(PREFIX))
+      this.#records.set(key.slice(PREFIX.length), parseJsonValue(value) as BackupRecord)
+  }
+
+  get all(): ReadonlyMap<string, BackupRecord> {
+    return this.#records
+  }
+
+  /** @param change must be a complete record if there is none yet */
+  update(name: string, change: Partial<BackupRecord>): Promise<void> {
+    return this.#changes.run(async () => {
+      const record = { ...this.#records.get(name), ...change } as BackupRecord
+      await put(this.#store, PREFIX + name, jsonValue(record))
+      this.#records.set(name, record)
+    })
+  }
+}
+
+/** Counts a failed scheduled attempt. The count starts again with the next scheduled backup after the last retry. */
+export function withFailedAttempt({ failedAttempts = 0 }: BackupRecord): number {
+  return failedAttempts > RETRY.countMax ? 1 : failedAttempts + 1
+}
+
+interface Schedule {
+  /** When the next backup or retry is due. */
+  backupMs: number
+  /** When the first backup after the last good one was due. */
+  expectedMs: number
+  verifyMs: number
+}
+
+/** Evaluating a cron expression is slow, and the list of problems asks often. */
+const schedules = new WeakMap<BackupRecord, Schedule>()
+
+export function scheduleOf(record: BackupRecord): Schedule {
+  const known = schedules.get(record)
+  if (known) return known
+  const { settings, sinceMs, attemptedMs = sinceMs, failedAttempts = 0, failure, verification, backups } = record
+  const { cron = BACKUP_DEFAULTS.cron, 'time-zone': zone = BACKUP_DEFAULTS['time-zone'] } = settings ?? {}
+  const after = (ms: number): number => nextRunMs(cron, zone, ms) ?? Infinity
+  const goodMs = backups[0] ? Date.parse(backups[0].time) : 0
+  const retryMs =
+    failure && failedAttempts > 0 && failedAttempts <= RETRY.countMax ? attemptedMs + RETRY.afterMs : Infinity
+  const verifiedMs = verification ? Date.parse(verification.time) : sinceMs
+  // The first backup is tested as soon as the schedule has made one, and so is the next one after a failed test.
+  const isTestPending = !verification?.is_good && attemptedMs > verifiedMs && goodMs > verifiedMs
+  const schedule = {
+    backupMs: Math.min(after(attemptedMs), retryMs),
+    expectedMs: after(Math.max(sinceMs, goodMs)),
+    verifyMs: backups.length === 0 ? Infinity : verifiedMs + (isTestPending ? 0 : VERIFY_EVERY_MS),
+  }
+  schedules.set(record, schedule)
+  return schedule
+}
+
+/** Returns when the overdue backup should have begun, if there is one. */
+export function lateSinceMs(record: BackupRecord, nowMs: number, isRunning: boolean): number | undefined {
+  const { expectedMs } = scheduleOf(record)
+  return nowMs > expectedMs + (isRunning ? LATE_MS.running : LATE_MS.idle) ? expectedMs : undefined
+}

@@ -1,0 +1,178 @@
+import { z } from 'zod'
+import { toHex } from '../../../base/bytes.ts'
+import { codeOf, messageOf } from '../../../base/errors.ts'
+import type { NodeId, NodeIdentity } from '../../../base/identity.ts'
+import type { Membership } from '../../../base/member.ts'
+import type { Random } from '../../../base/random.ts'
+import { type Clock, delay } from '../../../base/time.ts'
+import { type Caller, contextOfNode } from '../../../service/index.ts'
+import { type BackupSettings, destinationOf } from '../../../data/contract/service-backups.ts'
+import {
+  type BackupTask,
+  isConnectionFailure,
+  type RepositoryAccess,
+  RESUME_MS_MAX,
+  type StoreAccess,
+  TASK_EVENT,
+  TASK_IDLE_MS_MAX,
+  type TaskResult,
+} from '../../../data/index.ts'
+import type { Operation } from './backup-operations.ts'
+
+const RESUME_PAUSE_MS = 1_000
+const TASK_ID_BYTES = 16
+const GRANT = z.object({ path: z.string().max(4_096) })
+/** The variables with which restic's backends sign in. Others, such as RESTIC_PASSWORD_COMMAND, would run programs on the node. */
+const CREDENTIAL = /^(?:(?:AWS|B2|AZURE|GOOGLE|OS|ST)_\w+|RESTIC_REST_(?:USERNAME|PASSWORD))$/
+
+export interface BackupTasksNeeds {
+  clock: Clock
+  random: Random
+  membership: Pick<Membership, 'get'>
+  calls: Caller
+  identity: NodeIdentity
+  secretValue(name: string): string | undefined
+}
+
+type AgentCall = [method: string, params: object]
+
+/** Sends backup tasks to nodes, each with the least access to the repository that it needs. */
+export class BackupTasks {
+  readonly #needs: BackupTasksNeeds
+
+  constructor(needs: BackupTasksNeeds) {
+    this.#needs = needs
+  }
+
+  secret(name: string): string {
+    const value = this.#needs.secretValue(name)
+    if (value === undefined) throw new Error(`Secret ${name} does not exist. Set it with: p2p secrets set ${name}`)
+    return value
+  }
+
+  /** The credentials are read for each task, so a changed secret applies immediately. Of an AWS file, the section `default` counts. */
+  access(name: string, { to, credentials: secret }: BackupSettings, password: string): RepositoryAccess {
+    const credentials: Record<string, string> = {}
+    if (secret === undefined) return { name, to, password, credentials }
+    let section = 'default'
+    for (const line of this.secret(secret).split('\n')) {
+      section = /^\s*\[(.+)\]\s*$/.exec(line)?.[1] ?? section
+      const [, key = '', , value = ''] = /^\s*(?:export )?(\w+)\s*=\s*(["']?)(.*?)\2\s*$/.exec(line) ?? []
+      if (section === 'default' && CREDENTIAL.test(key.toUpperCase())) credentials[key.toUpperCase()] = value
+    }
+    if (Object.keys(credentials).length > 0) return { name, to, password, credentials }
+    throw new Error(
+      `Secret ${secret} has no credentials. Write lines such as AWS_ACCESS_KEY_ID=… and AWS_SECRET_ACCESS_KEY=…`,
+    )
+  }
+
+  /** @returns the node's result, with the repository's path if it is on a node */
+  async run(nodeId: NodeId, task: BackupTask, operation: Operation): Promise<TaskResult & { path?: string }> {
+    const destination = task.action === 'probe' ? undefined : destinationOf(task.repository.to)
+    if (task.action === 'probe' || destination?.kind !== 'node') return this.#follow(nodeId, task, operation)
+    this.#requireOnline(destination.nodeId)
+    const ended = new AbortController()
+    const signal = AbortSignal.any([operation.signal, ended.signal])
+    const grant = { name: task.repository.name, node: nodeId, access: accessFor(task) }
+    const call: AgentCall = ['grant_repository', grant]
+    const granted = { ...operation, signal }
+    const heartbeats = this.#stream(
+      destination.nodeId,
+      call,
+      this.#isResumable(nodeId, task) ? call : undefined,
+      granted,
+    )
+    try {
+      const { path } = GRANT.parse((await heartbeats.next()).value)
+      const hold = async (): Promise<void> => {
+        for await (const _ of heartbeats) signal.throwIfAborted()
+      }
+      hold().catch((error: unknown) => ended.abort(error))
+      return { ...(await this.#follow(nodeId, task, granted)), path }
+    } finally {
+      ended.abort()
+    }
+  }
+
+  async #follow(nodeId: NodeId, task: BackupTask, operation: Operation): Promise<TaskResult> {
+    const { status } = operation
+    const isUpkeep = status.phase === 'pruning'
+    this.#requireOnline(nodeId)
+    const before = status.data
+    const isRestore = task.action === 'restore'
+    // The node may replace the data although its response never arrives.
+    if (isRestore) status.data = 'unknown'
+    const id = this.#isResumable(nodeId, task) ? toHex(this.#needs.random.bytes(TASK_ID_BYTES)) : undefined
+    const resume: AgentCall | undefined = id === undefined ? undefined : ['resume_backup_task', { id }]
+    for await (const item of this.#stream(nodeId, ['run_backup_task', { task, id }], resume, operation)) {
+      const event = TASK_EVENT.parse(item)
+      if ('failure' in event) {
+        if (isRestore) status.data = event.data ?? before
+        throw new Error(`On ${nodeId}: ${event.failure}`)
+      }
+      if ('result' in event) {
+        if (isRestore) status.data = 'restored'
+        return event.result
+      }
+      if (!isUpkeep) Object.assign(status, event)
+    }
+    throw new Error(`Node ${nodeId} ended the task without a result`)
+  }
+
+  #requireOnline(nodeId: NodeId): void {
+    const status = this.#needs.membership.get(nodeId)?.status
+    if (status !== 'alive' && status !== 'suspect')
+      throw new Error(`Node ${nodeId} is ${status ? 'offline' : 'unknown'}. Check it with: p2p nodes`)
+  }
+
+  /** A restore cannot be resumed, because it must not replace data while the leader is unaware of it. The other tasks are short. */
+  #isResumable(nodeId: NodeId, { action }: BackupTask): boolean {
+    if (action !== 'backup' && action !== 'verify') return false
+    return this.#needs.membership.get(nodeId)?.record.features?.includes('backupResume') === true
+  }
+
+  /** @param resume continues the stream if its connection is lost */
+  async *#stream(
+    nodeId: NodeId,
+    first: AgentCall,
+    resume: AgentCall | undefined,
+    operation: Operation,
+  ): AsyncGenerator {
+    const { signal } = operation
+    const { clock, calls, identity, membership } = this.#needs
+    let heardMs: number | undefined
+    for (let [method, params] = first; ; [method, params] = resume) {
+      try {
+        const context = contextOfNode(this.#needs, identity, 'orchestrator', TASK_IDLE_MS_MAX, signal)
+        const items = (await calls.call(`deploy_agent/${method}`, params, context, nodeId)) as AsyncIterable<unknown>
+        for await (const item of items) {
+          heardMs = clock.nowMs()
+          yield item
+        }
+        return
+      } catch (error) {
+        signal.throwIfAborted()
+        const mayReturn =
+          heardMs !== undefined && clock.nowMs() - heardMs < RESUME_MS_MAX && membership.get(nodeId)?.status !== 'left'
+        if (!resume || !mayReturn || !isConnectionFailure(error) || operation.delaysRestore()) {
+          this.#requireOnline(nodeId)
+          throw callError(nodeId, error)
+        }
+      }
+      await delay(clock, RESUME_PAUSE_MS, signal)
+    }
+  }
+}
+
+function callError(nodeId: NodeId, cause: unknown): Error {
+  return codeOf(cause) === 'P2P_RPC_METHOD_NOT_FOUND'
+    ? new Error(`Node ${nodeId} runs an earlier release, which has no service backups. Run p2p upgrade first`, {
+        cause,
+      })
+    : new Error(`The call to ${nodeId} failed: ${messageOf(cause)}`, { cause })
+}
+
+function accessFor(task: BackupTask): StoreAccess {
+  if (task.action === 'prune' || task.action === 'forget') return 'full'
+  return task.action === 'backup' || (task.action === 'open' && task.if_missing === 'create') ? 'append' : 'read'
+}

@@ -1,0 +1,370 @@
+import type { ControlStore } from '../../../base/control-store.ts'
+import { scheduleProblem } from '../../../base/cron.ts'
+import { DeployError } from '../../../base/errors.ts'
+import type { NodeId } from '../../../base/identity.ts'
+import type { Logger } from '../../../base/log.ts'
+import { type Recovery, requireConfirmed } from '../../../base/recovery.ts'
+import { delay, isoTime, type Timer } from '../../../base/time.ts'
+import {
+  BACKUP_DEFAULTS,
+  type BackupOperation,
+  backupSettingsProblem,
+  type ServiceBackups,
+  type ServiceBackupStatus,
+} from '../../../data/contract/service-backups.ts'
+import { directoriesOf } from '../../contract/volumes.ts'
+import type { DesiredState } from '../desired-state.ts'
+import type { Reconciler } from '../reconciler.ts'
+import { deploymentOf } from '../../plan/index.ts'
+import { beginGroupMove, groupPlans } from '../../plan/move-group.ts'
+import { BackupMaker, type ConfiguredRecord, separateDataText } from './backup-maker.ts'
+import { BackupOperations } from './backup-operations.ts'
+import { BackupRecords, lateSinceMs, scheduleOf } from './backup-records.ts'
+import { BackupRestores, type BackupRestoresNeeds, type RestorePart } from './backup-restores.ts'
+import { BackupTasks, type BackupTasksNeeds } from './backup-tasks.ts'
+import { type DataDirectory, dataDirectories, formatOf } from './data-directories.ts'
+
+/** The first check also leaves a new leader time to hear from the nodes. */
+const CHECK_MS = 10_000
+/** The schedule starts no operation while this many directories are busy, because most backups are due at the same time. */
+const BUSY_MAX = 2
+const PLAN_WAIT = { pollMs: 50, msMax: 15_000 }
+const SCHEDULE = 'schedule'
+
+export interface ClusterBackupsNeeds
+  extends BackupTasksNeeds,
+    Pick<BackupRestoresNeeds, 'artifacts' | 'mover' | 'orchestrator'> {
+  log: Logger
+  store: ControlStore
+  recovery: Recovery
+  state: DesiredState
+  reconciler: Reconciler
+}
+
+type Request<Method extends 'set' | 'scan' | 'restore'> = Parameters<ServiceBackups[Method]>[1]
+
+/** Checks the users' requests, follows the schedules, and reports the state of every directory's backups. */
+export class ClusterBackups implements ServiceBackups {
+  readonly #needs: ClusterBackupsNeeds
+  readonly #records: BackupRecords
+  readonly #operations: BackupOperations
+  readonly #maker: BackupMaker
+  readonly #restores: BackupRestores
+  #timer: Timer | undefined
+
+  constructor(needs: ClusterBackupsNeeds) {
+    this.#needs = needs
+    this.#records = new BackupRecords(needs.store)
+    this.#operations = new BackupOperations(needs)
+    const shared = {
+      ...needs,
+      records: this.#records,
+      tasks: new BackupTasks(needs),
+      leader: needs.identity.nodeId,
+      isOnline: this.#isOnline.bind(this),
+      reachableNode: this.#reachableNode.bind(this),
+      withService: this.#withService.bind(this),
+    }
+    this.#maker = new BackupMaker(shared)
+    this.#restores = new BackupRestores(shared)
+  }
+
+  load(): Promise<void> {
+    return this.#records.load()
+  }
+
+  /** Whether a secret holds the credentials of a destination. */
+  usesSecret(name: string): boolean {
+    return [...this.#records.all.values()].some(({ settings }) => settings?.credentials === name)
+  }
+
+  /** Says how to restore each directory of a service whose data is unavailable. */
+  restoreAdvice(service: string): string[] {
+    return [...this.#directories().values()]
+      .filter((each) => each.services.includes(service) && each.hasData && this.#isUnavailable(each))
+      .filter(({ name }) => this.#records.all.get(name)?.location)
+      .map(
+        (each) =>
+          `${service} cannot start without its data on ${each.nodes[0]}. If that is lost, restore a backup: p2p backups restore ${each.name} --node ${this.#nodeFor(each)}`,
+      )
+  }
+
+  start(): void {
+    this.#timer = this.#needs.clock.every(CHECK_MS, () => this.#startDue())
+  }
+
+  stop(): Promise<void> {
+    this.#timer?.cancel()
+    return this.#operations.stop()
+  }
+
+  list(): ServiceBackupStatus[] {
+    const directories = this.#directories()
+    const removed = [...this.#records.all].flatMap(([name, { backups }]) => (backups.length > 0 ? name : []))
+    return [...new Set([...directories.keys(), ...removed])]
+      .sort()
+      .map((name) => this.#status(name, directories.get(name)))
+  }
+
+  get(name: string): ReturnType<ServiceBackups['get']> {
+    const record = this.#records.all.get(name)
+    const directory = record ? this.#directories().get(name) : this.#directory(name)
+    const group = directory ? this.#groupOf(directory).map((other) => other.name) : []
+    return { ...this.#status(name, directory), backups: record?.backups ?? [], group }
+  }
+
+  set(name: string, request: Request<'set'>, by: string): BackupOperation {
+    const { settings } = request
+    const { cron = BACKUP_DEFAULTS.cron, 'time-zone': zone = BACKUP_DEFAULTS['time-zone'] } = settings
+    const problem = backupSettingsProblem(settings) ?? scheduleProblem(cron, zone)
+    if (problem !== undefined) throw new DeployError('P2P_DEPLOY_INVALID', `Invalid backup settings: ${problem}`)
+    const directory = this.#directory(name)
+    if (directory.hasData && directory.nodes.length > 1) throw refusal(name, separateDataText(directory))
+    return this.#start(name, 'set', by, (operation) =>
+      this.#maker.configure(() => this.#directory(name), request, operation),
+    )
+  }
+
+  async unset(name: string, by: string): Promise<void> {
+    this.#configured(name)
+    requireConfirmed(this.#needs.recovery, 'Backups cannot be changed')
+    await this.#records.update(name, { isScheduled: false, isFromFile: false })
+    this.#needs.log.info('Service backups are no longer scheduled', { service: name, by })
+  }
+
+  /** Ends the schedules of the directories that only this service uses. Call it before the service is removed, so that none can outlive it. */
+  async release(service: string): Promise<void> {
+    for (const { name, services } of this.#directories().values()) {
+      const record = this.#records.all.get(name)
+      if (!record || services.some((user) => user !== service)) continue
+      const inherited = record.backups.map(({ id }) => id)
+      await this.#records.update(name, { isScheduled: false, isFromFile: false, inherited })
+    }
+  }
+
+  run(name: string, by: string): BackupOperation {
+    this.#directory(name)
+    this.#configured(name)
+    return this.#start(name, 'backup', by, (operation) =>
+      this.#maker.backUp(this.#directory(name), by === SCHEDULE, operation),
+    )
+  }
+
+  verify(name: string, by: string): BackupOperation {
+    const prepare = () => {
+      const target = this.#directory(name)
+      return { part: this.#part(name, undefined, target), nodeId: this.#onlineNode(target) }
+    }
+    prepare()
+    return this.#start(name, 'verify', by, (operation) => {
+      const { part, nodeId } = prepare()
+      return this.#restores.verify(part, nodeId, operation)
+    })
+  }
+
+  scan(name: string, { node }: Request<'scan'>, by: string): BackupOperation {
+    const { location } = this.#configured(name)
+    if (!location) throw noBackups(name)
+    const nodeId = node ?? this.#reachableNode(this.#directories().get(name))
+    return this.#start(name, 'scan', by, (operation) =>
+      this.#maker.scan(name, this.#configured(name), nodeId, operation),
+    )
+  }
+
+  restore(name: string, request: Request<'restore'>, by: string): BackupOperation {
+    const { id, node, into = name, without_isolation: withoutIsolation } = request
+    const prepare = () => {
+      const target = this.#directory(into)
+      if (target.nodes.length > 1) throw refusal(into, separateDataText(target))
+      const nodeId = node ?? this.#onlineNode(target)
+      const isAvailable = !this.#isUnavailable(target)
+      const group = isAvailable && target.nodes.includes(nodeId) ? [] : this.#groupOf(target)
+      if (isAvailable && target.nodes.length > 0 && group.length > 0) {
+        const move = `p2p move ${target.deployment.service} ${nodeId}`
+        throw refusal(
+          into,
+          `${into} shares its node with ${group.map((other) => other.name).join(', ')}. Move them first: ${move}`,
+        )
+      }
+      const others = group.filter((other) => this.#records.all.get(other.name)?.backups.length)
+      return {
+        main: { ...this.#part(name, id, target), withoutIsolation },
+        others: others.map((other) => this.#part(other.name, undefined, other)),
+        nodeId,
+      }
+    }
+    prepare()
+    return this.#start(name, 'restore', by, (operation) => {
+      const { main, others, nodeId } = prepare()
+      return this.#restores.restore(main, others, nodeId, operation)
+    })
+  }
+
+  key(name: string): ReturnType<ServiceBackups['key']> {
+    const { location, password, earlierKeys: earlier } = this.#configured(name)
+    if (!location) throw noBackups(name)
+    return { ...location, password, ...(earlier && { earlier }) }
+  }
+
+  #start(...request: Parameters<BackupOperations['start']>): BackupOperation {
+    // A restored state may be wrong about where the data is.
+    requireConfirmed(this.#needs.recovery, 'Service backups are paused')
+    return this.#operations.start(...request)
+  }
+
+  #startDue(): void {
+    const { clock, recovery } = this.#needs
+    const { all } = this.#records
+    const nowMs = clock.wallMs()
+    const due = [...all]
+      .filter(([, record]) => record.isScheduled)
+      .map(([name, record]) => ({ name, ...scheduleOf(record) }))
+      .filter(
+        ({ name, backupMs, verifyMs }) => Math.min(backupMs, verifyMs) <= nowMs && !this.#operations.running(name),
+      )
+      .sort((a, b) => a.backupMs - b.backupMs)
+    if (due.length === 0 || recovery.pendingSinceMs !== undefined) return
+    const directories = this.#directories()
+    for (const { name, backupMs, verifyMs } of due) {
+      const directory = directories.get(name)
+      if ([...all.keys()].filter((each) => this.#operations.running(each) > 0).length >= BUSY_MAX) return
+      if (!directory) continue
+      const mayVerify = verifyMs <= nowMs && directory.nodes.length === 1 && !this.#isUnavailable(directory)
+      if (mayVerify) this.verify(name, SCHEDULE)
+      if (backupMs <= nowMs) this.run(name, SCHEDULE)
+    }
+  }
+
+  #status(name: string, directory: DataDirectory | undefined): ServiceBackupStatus {
+    const { clock, artifacts } = this.#needs
+    const record = this.#records.all.get(name)
+    const lastGood = record?.backups[0]
+    const hasData = lastGood !== undefined || (directory?.hasData === true && !record?.isEmpty)
+    const status: ServiceBackupStatus = {
+      name,
+      services: directory?.services ?? [],
+      project: directory?.deployment.project,
+      node_id: directory?.nodes[0],
+      has_data: hasData,
+      format: formatOf(directory, record?.settings, artifacts),
+      last_good: lastGood,
+      verification: record?.verification,
+      restore_node: directory && lastGood && this.#isUnavailable(directory) ? this.#nodeFor(directory) : undefined,
+      operations: this.#operations.of(name),
+    }
+    if (!record?.isScheduled || !directory) return status
+    const { backupMs } = scheduleOf(record)
+    const lateMs = hasData ? lateSinceMs(record, clock.wallMs(), this.#operations.running(name) > 0) : undefined
+    return {
+      ...status,
+      settings: record.settings,
+      ...(record.isFromFile && { is_from_file: true }),
+      ...(Number.isFinite(backupMs) && { next_run: isoTime(backupMs) }),
+      ...(lateMs !== undefined && { late_since: isoTime(lateMs) }),
+      failure: record.failure,
+      warning: record.warning,
+    }
+  }
+
+  /** Returns the node that opens a directory's repository: its own, or else the one that it would be restored on, or else the leader. */
+  #reachableNode(directory: DataDirectory | undefined): NodeId {
+    const nodeId = directory?.nodes[0] === undefined ? '' : this.#nodeFor(directory)
+    return this.#isOnline(nodeId) ? nodeId : this.#needs.identity.nodeId
+  }
+
+  /** Suggests a node to restore on. The node that stores the backups comes last, because they would then be beside the data. */
+  #nodeFor({ name, nodes: [from = ''], deployment: { service } }: DataDirectory): string {
+    if (this.#isOnline(from)) return from
+    const [plans, nodes] = [this.#needs.state.plans(), this.#needs.reconciler.planNodes()]
+    const store = this.#records.all.get(name)?.location?.node
+    const rank = ({ nodeId, role }: (typeof nodes)[number]): number =>
+      nodeId === store ? 2 : Number(role !== 'worker')
+    const fitting = nodes
+      .toSorted((a, b) => rank(a) - rank(b))
+      .find(({ nodeId: to }) => !('refusal' in beginGroupMove({ service, from, to, plans, nodes, data: undefined })))
+    return fitting?.nodeId ?? 'NODE'
+  }
+
+  /** Lists the other directories with data that have to be on the same node. */
+  #groupOf({ name, deployment }: DataDirectory): DataDirectory[] {
+    const plans = groupPlans(deployment.service, this.#needs.state.plans()) ?? []
+    const names = new Set([...directoriesOf(deployment), ...plans.flatMap((plan) => directoriesOf(deploymentOf(plan)))])
+    return [...this.#directories().values()].filter(
+      (other) => other.name !== name && names.has(other.name) && this.#status(other.name, other).has_data,
+    )
+  }
+
+  #part(name: string, id: string | undefined, target: DataDirectory): RestorePart {
+    const record = this.#configured(name)
+    const backup = record.backups.find((each) => id === undefined || each.id === id)
+    if (backup) return { name, record, backup, target }
+    throw id === undefined
+      ? noBackups(name)
+      : refusal(name, `${name} has no backup ${id}. List them with: p2p backups ${name}`)
+  }
+
+  #onlineNode(directory: DataDirectory): NodeId {
+    const {
+      name,
+      nodes: [nodeId],
+    } = directory
+    if (nodeId !== undefined && this.#isOnline(nodeId)) return nodeId
+    const problem =
+      nodeId === undefined ? `${name} is on no node` : `${nodeId}, which has the data of ${name}, is offline`
+    const other = nodeId === undefined ? 'NODE' : this.#nodeFor(directory)
+    throw refusal(name, `${problem}. To restore it on another node: p2p backups restore ${name} --node ${other}`)
+  }
+
+  #isOnline(nodeId: NodeId): boolean {
+    const status = this.#needs.membership.get(nodeId)?.status
+    return status === 'alive' || status === 'suspect'
+  }
+
+  #isUnavailable({ nodes, isLost }: DataDirectory): boolean {
+    return isLost || nodes.some((nodeId) => !this.#isOnline(nodeId))
+  }
+
+  #directories(): Map<string, DataDirectory> {
+    return dataDirectories(this.#needs.state.plans())
+  }
+
+  #directory(name: string): DataDirectory {
+    const directory = this.#directories().get(name)
+    if (directory) return directory
+    const fix = this.#records.all.has(name)
+      ? 'Deploy it first, or restore it into another service with --into'
+      : 'List the names with: p2p backups'
+    throw new DeployError('P2P_DEPLOY_UNKNOWN_SERVICE', `Service ${name} is not deployed. ${fix}`, { service: name })
+  }
+
+  #configured(name: string): ConfiguredRecord {
+    const record = this.#records.all.get(name)
+    if (record?.settings) return record as ConfiguredRecord
+    throw refusal(name, `${name} has no backups. Set them up with: p2p backups set ${name} --to DESTINATION`)
+  }
+
+  async #withService<T>(nodeId: NodeId, service: string, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+    const { clock, reconciler } = this.#needs
+    const takeBack = reconciler.lend(nodeId, service)
+    try {
+      await reconciler.inTurn(() => reconciler.passOrRetry())
+      const untilMs = clock.nowMs() + PLAN_WAIT.msMax
+      while (this.#isOnline(nodeId) && !reconciler.isCurrent(nodeId)) {
+        if (clock.nowMs() > untilMs)
+          throw new Error(`${nodeId} has not accepted its plan. Check it with: p2p why ${nodeId}`)
+        await delay(clock, PLAN_WAIT.pollMs, signal)
+      }
+      return await work()
+    } finally {
+      takeBack()
+    }
+  }
+}
+
+function refusal(service: string, message: string): DeployError {
+  return new DeployError('P2P_DEPLOY_REFUSED', message, { service })
+}
+
+function noBackups(name: string): DeployError {
+  return refusal(name, `${name} has no backup yet. Make one with: p2p backups run ${name}`)
+}

@@ -1,0 +1,67 @@
+import type { NodeId } from '../../../base/identity.ts'
+import type { Deployment } from '../../contract/deployment.ts'
+import type { BackupFormat, BackupSettings, Database } from '../../../data/contract/service-backups.ts'
+import { directoriesOf } from '../../contract/volumes.ts'
+import type { OrchestratorArtifacts } from '../orchestrator-artifacts.ts'
+import { deploymentOf, type ServicePlan } from '../../plan/index.ts'
+import { databaseOf } from '../../../data/index.ts'
+
+/** A data directory that deployed services use. */
+export interface DataDirectory {
+  name: string
+  services: string[]
+  /** The service in whose environment dumps, loads and test restores run: the directory's owner, or else its first user. */
+  plan: ServicePlan
+  deployment: Deployment
+  /** The nodes that have the data, or else those that run the services. */
+  nodes: NodeId[]
+  hasData: boolean
+  /** Set if its node was reinstalled. */
+  isLost: boolean
+}
+
+export function dataDirectories(plans: readonly ServicePlan[]): Map<string, DataDirectory> {
+  const uses = plans.flatMap((plan) => directoriesOf(deploymentOf(plan)).map((name) => ({ name, plan })))
+  const directories = [...Map.groupBy(uses, ({ name }) => name)].map(([name, group]): DataDirectory => {
+    const users = group.map(({ plan }) => plan)
+    const plan =
+      users.find(({ service }) => service === name) ?? users.find(({ job }) => !job) ?? (users[0] as ServicePlan)
+    const deployment = deploymentOf(plan)
+    const data = users.flatMap((user) => user.data ?? [])
+    const places = data.length > 0 ? data : users.flatMap((user) => user.nodes)
+    const volumes = Object.values(deployment.volumes ?? {})
+    // A service is pinned by its volumes, so that says nothing about its own directory, which is then usually empty.
+    const isBesideVolumes = volumes.length > 0 && volumes.every(({ directory }) => directory !== name)
+    return {
+      name,
+      services: users.map(({ service }) => service),
+      plan,
+      deployment,
+      nodes: [...new Set(places.map(({ nodeId }) => nodeId))],
+      hasData: data.length > 0 && !isBesideVolumes,
+      isLost: data.some(({ isLost }) => isLost),
+    }
+  })
+  return new Map(directories.map((directory) => [directory.name, directory]))
+}
+
+/** A dump would leave out what other services keep in a shared directory. */
+export function databaseIn(
+  directory: DataDirectory,
+  artifacts: Pick<OrchestratorArtifacts, 'get'>,
+): Database | undefined {
+  const { manifest } = artifacts.get(directory.deployment.artifact) ?? {}
+  return manifest && directory.services.length === 1 && !directory.deployment.job ? databaseOf(manifest) : undefined
+}
+
+/** A stopped database cannot be dumped, but its files are consistent. */
+export function formatOf(
+  directory: DataDirectory | undefined,
+  settings: BackupSettings | undefined,
+  artifacts: Pick<OrchestratorArtifacts, 'get'>,
+): BackupFormat {
+  if (settings?.dump !== undefined) return 'dump'
+  if (!directory || settings?.files || settings?.live) return 'files'
+  const { isStopped, count } = directory.deployment
+  return isStopped || count === 0 ? 'files' : (databaseIn(directory, artifacts) ?? 'files')
+}

@@ -1,0 +1,62 @@
+import assert from 'node:assert/strict'
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { Readable } from 'node:stream'
+import { type TestContext, test } from 'node:test'
+import { BackupRestorer, type BackupRestorerNeeds, type Restore } from '../../../../src/data/backups/backup-restorer.ts'
+import { createServiceData } from '../../../../src/data/directories/service-data.ts'
+import { systemFiles } from '../../../../src/platform/index.ts'
+import { dataDirectoryOf, type HostCommand, parseManifest, type ServiceSpec } from '../../../../src/service/index.ts'
+import { ManualClock } from '../../../support/manual-clock.ts'
+import { temporaryDirectory } from '../../../support/temporary-directory.ts'
+
+/** A container with a write grant, whose load command needs that grant. */
+function service(t: TestContext, afterSwap: (undo: () => Promise<void>) => Promise<string | undefined>) {
+  const stateDirectory = temporaryDirectory(t)
+  const directoryOf = (name: string): string => dataDirectoryOf(stateDirectory, name)
+  const note = join(directoryOf('db'), 'note')
+  mkdirSync(dirname(note), { recursive: true })
+  writeFileSync(note, 'live')
+  const runCommand = async (name: string, _command: HostCommand, { permissions }: ServiceSpec) => {
+    writeFileSync(join(directoryOf(name), 'note'), 'loaded')
+    return { code: permissions.write.length > 0 ? 0 : 1 }
+  }
+  const restorer = new BackupRestorer({
+    clock: new ManualClock(),
+    stateDirectory,
+    data: createServiceData({ files: systemFiles }, { directoryOf }),
+    host: { states: () => [], remove: async () => {}, runCommand },
+    whileStopped: (_name: string, work: () => Promise<void>, undo: () => Promise<void>) =>
+      work().then(() => afterSwap(undo)),
+  } as unknown as BackupRestorerNeeds)
+  const manifest = parseManifest({ container: { image: 'app' }, permissions: { write: ['/srv'] } })
+  return async (withoutIsolation: boolean) => {
+    const restore = {
+      task: { action: 'restore', directory: 'db', format: 'dump', load: 'cat', without_isolation: withoutIsolation },
+      spec: { name: 'db', kind: 'container', manifest, permissions: manifest.permissions, secrets: {} },
+      requireBackup: async () => {},
+      read: () => Readable.from([]),
+      signal: new AbortController().signal,
+    } as unknown as Restore
+    let effect: string | undefined
+    const said = await restorer.restore(restore, (each) => (effect = each)).then(String, String)
+    assert.deepEqual(readdirSync(dirname(dirname(directoryOf('db')))), ['db'])
+    return { said, state: [readFileSync(note, 'utf8'), effect] }
+  }
+}
+
+test('loads a dump without write grants, unless the user allows them', async (t) => {
+  const restore = service(t, async () => undefined)
+  const refused = await restore(false)
+  assert.match(refused.said, /exited with code 1.*--without-isolation/)
+  assert.deepEqual(refused.state, ['live', undefined])
+  assert.deepEqual((await restore(true)).state, ['loaded', 'restored'])
+})
+
+test('reports what has become of the data if the service does not start', async (t) => {
+  const kept = await service(t, async () => 'It crashed')(true)
+  assert.match(kept.said, /not running\. It crashed/)
+  assert.deepEqual(kept.state, ['loaded', 'restored'])
+  const undone = await service(t, (undo) => undo().then(() => Promise.reject(new Error('It crashed'))))(true)
+  assert.deepEqual(undone.state, ['live', undefined])
+})

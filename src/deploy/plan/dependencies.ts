@@ -1,3 +1,7 @@
+import { stopOrder } from '../../base/stop-order.ts'
+import type { Deployment } from '../contract/deployment.ts'
+import { usedServices } from './uses.ts'
+
 /** A deployment with its dependencies. */
 export interface Dependent {
   service: string
@@ -14,6 +18,18 @@ export interface Presence {
 
 /** `due` means that the job has not run yet. */
 export type JobProgress = 'due' | 'running' | 'succeeded' | 'failed'
+
+/** Returns the services that a deployment starts after and stops before. */
+export function neededBy(deployment: Pick<Deployment, 'dependsOn' | 'uses'>): string[] {
+  return [...deployment.dependsOn.map(({ service }) => service), ...usedServices(deployment)]
+}
+
+/** Returns the {@link stopOrder} of deployments: each service, clients first, with the clients that must have exited before it stops. */
+export function stopOrderOf(
+  deployments: readonly Pick<Deployment, 'service' | 'dependsOn' | 'uses'>[],
+): Map<string, string[]> {
+  return stopOrder(new Map(deployments.map((deployment) => [deployment.service, neededBy(deployment)])))
+}
 
 /**
  * Sorts services so that each comes after its dependencies, breaking ties by name. Dependencies that are not in the list are ignored.

@@ -24,7 +24,7 @@ export { type KnownPlan, recoveredPlan } from './recovered-plan.ts'
 export { dueNow, isJobRunning, jobProgress } from './job.ts'
 export type { JobAttempt, JobPlan, JobRun, JobSlot } from './job.ts'
 export { nextRunMs, scheduleProblem } from '../../base/cron.ts'
-export { type Presence, startOrder, unmetDependency } from './dependencies.ts'
+export { neededBy, type Presence, startOrder, stopOrderOf, unmetDependency } from './dependencies.ts'
 export {
   incompatibilities,
   type Incompatibilities,

@@ -6,7 +6,7 @@ import type { Deployment } from '../../contract/deployment.ts'
 import type { Orchestrator } from '../../contract/orchestrator.ts'
 import type { ServiceBackup } from '../../../data/contract/service-backups.ts'
 import type { ServiceMover } from '../service-mover.ts'
-import { usedServices } from '../../plan/uses.ts'
+import { neededBy } from '../../plan/dependencies.ts'
 import type { BackupMakerNeeds, ConfiguredRecord } from './backup-maker.ts'
 import type { Operation } from './backup-operations.ts'
 import { type DataDirectory, databaseIn } from './data-directories.ts'
@@ -145,8 +145,4 @@ export class BackupRestores {
     }
     return undefined
   }
-}
-
-function neededBy(deployment: Pick<Deployment, 'dependsOn' | 'uses'>): string[] {
-  return [...deployment.dependsOn.map(({ service }) => service), ...usedServices(deployment)]
 }

@@ -8,8 +8,8 @@ import {
   isKeptStopped,
   jobProgress,
   type ServicePlan,
+  neededBy,
   startOrder,
-  usedServices,
 } from '../../plan/index.ts'
 import { secretProblem } from '../../secrets/secret-store.ts'
 import type { DeploymentPreviewNeeds } from '../deployment-preview.ts'
@@ -29,10 +29,6 @@ type WantedService = ProjectRequest['services'][number]
 export function servicesOf(project: string, plans: readonly ServicePlan[]): string[] {
   const own = plans.map((plan) => deploymentOf(plan)).filter((deployment) => deployment.project === project)
   return inOrder(own, neededBy).map(({ service }) => service)
-}
-
-function neededBy(deployment: Deployment): string[] {
-  return [...deployment.dependsOn.map(({ service }) => service), ...usedServices(deployment)]
 }
 
 /** Plans a project. @returns the plan, and the steps that carry it out unless it has refusals */

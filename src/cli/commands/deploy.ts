@@ -5,8 +5,8 @@ import { isForceable } from '../../deploy/contract/deployment.ts'
 import { applyDeploy, checkHosts, setHosts } from '../deploy/apply-deploy.ts'
 import { askGrants } from '../deploy/ask-grants.ts'
 import { checkSource } from '../deploy/check-source.ts'
+import { confirmPlans, wantsEmptyVolumes } from '../deploy/confirm-plan.ts'
 import { confirmReplacement } from '../deploy/confirm-replacement.ts'
-import { confirmScaling } from '../deploy/confirm-scaling.ts'
 import { deployBody, grantedOf, OMITTED_OPTIONS_HELP, withDeployment, withLocations } from '../deploy/deploy-flags.ts'
 import { readSource } from '../deploy/folder-source.ts'
 import { loginOption } from '../deploy/host-login.ts'
@@ -29,6 +29,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
 
 const deployCommand = (command: Command) =>
   withDeployment(withChange(command.argument('[folder]')))
+    .option('-y, --yes', 'skip the confirmation prompt for changing the count of a service with data')
     .optionsGroup('Routing:')
     .option('--host <name>', 'route this hostname, with an optional path, to the service (repeatable)', collect)
     .addOption(loginOption())
@@ -83,6 +84,10 @@ async function deploy(cli: CliContext, target: string | undefined, flags: Flags)
     body.granted = grantedOf(grant)
     found = await requestPlan(session, service, body)
   }
+  if (await wantsEmptyVolumes(cli, [found], flags, true)) {
+    body.empty_volumes = true
+    found = await requestPlan(session, service, body)
+  }
   const plan = withLocations(cli, flags, found)
   cli.stderr.write(planText(plan, styler(cli.stderr, cli.environment)))
   // A deploy can be refused even when the plan changes nothing.
@@ -93,8 +98,6 @@ async function deploy(cli: CliContext, target: string | undefined, flags: Flags)
     return 1
   }
   await confirmReplacement(cli, session, { service, secrets: body.secrets }, flags)
-  if (body.count !== undefined && !flags.force) {
-    await confirmScaling(cli, session, { service, count: body.count, flag: '--force' })
-  }
+  await confirmPlans(cli, session, [plan], flags)
   return applyDeploy(cli, session, service, body, hosts)
 }

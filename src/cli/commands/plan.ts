@@ -3,6 +3,7 @@ import type { Command } from '@commander-js/extra-typings'
 import { CliError } from '../../base/errors.ts'
 import { refuseContainerFlags } from '../deploy/check-options.ts'
 import { checkSource } from '../deploy/check-source.ts'
+import { wantsEmptyVolumes } from '../deploy/confirm-plan.ts'
 import { deployBody, OMITTED_OPTIONS_HELP, withDeployment, withLocations } from '../deploy/deploy-flags.ts'
 import { readSource } from '../deploy/folder-source.ts'
 import { packAndUpload, withBundle } from '../deploy/pack-and-upload.ts'
@@ -66,11 +67,11 @@ async function plan(
     // A plan changes nothing, so it warns where a deploy asks.
     await checkSource(cli, session, { service: bundle.service, source }, { ...flags, force: true })
   }
-  const response = await requestPlan(
-    session,
-    bundle?.service ?? target,
-    bundle ? withBundle(cli, body, bundle, flags) : body,
-  )
+  const service = bundle?.service ?? target
+  const request = bundle ? withBundle(cli, body, bundle, flags) : body
+  let response = await requestPlan(session, service, request)
+  if (await wantsEmptyVolumes(cli, [response], flags, false))
+    response = await requestPlan(session, service, { ...request, empty_volumes: true })
   const found = withLocations(cli, flags, response)
   await show(cli, flags.output, found, () => planText(found, styler(cli.output, cli.environment)))
   return exitCodeOf({ isRefused: found.refusals.length > 0, hasChanges: changesAnything(found) })

@@ -1,6 +1,7 @@
 import { Argument, type Command } from '@commander-js/extra-typings'
 import { startChange } from '../deploy/change-service.ts'
-import { confirmScaling } from '../deploy/confirm-scaling.ts'
+import { confirmPlans } from '../deploy/confirm-plan.ts'
+import { requestPlan } from '../deploy/request-plan.ts'
 import type { CliContext } from '../context.ts'
 import { type ActionWrapper, type FlagsOf, instanceCount, withChange } from '../options.ts'
 import type { Session } from '../session/connect.ts'
@@ -26,7 +27,7 @@ async function scale(
   flags: FlagsOf<typeof scaleCommand>,
 ): Promise<number> {
   const send = async (session: Session) => {
-    if (!flags.yes) await confirmScaling(cli, session, { service, count, flag: '--yes' })
+    if (!flags.yes) await confirmPlans(cli, session, [await requestPlan(session, service, { count })], flags)
     return session.call('POST /api/deployments/{service}/scale', { params: { service }, body: { count } })
   }
   return startChange(cli, service, { send }, flags)

@@ -85,7 +85,14 @@ export const withDeployment = optionSet((command) =>
     )
     .option('--no-job', 'turn a job back into a long-running service')
     .optionsGroup('Options:')
-    .option('--force', 'deploy despite breaking changes, a downgrade, no eligible node or a rollout in progress')
+    .option(
+      '--force',
+      'deploy despite breaking changes, a downgrade, no eligible node or a rollout in progress; implies --empty-volumes',
+    )
+    .option(
+      '--empty-volumes',
+      'start with empty volumes if a removed project left their data on a node that is offline',
+    )
     .option('--reason <text>', 'reason to record in the history'),
 )
 

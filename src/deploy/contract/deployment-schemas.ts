@@ -193,6 +193,10 @@ export const DEPLOY_REQUEST = z.strictObject({
   ),
   job: describe(JOB.nullable().optional(), 'Set to null to turn a job back into a long-running service'),
   force: describe(z.boolean().optional(), 'Deploy even if the version is older or the change would break a caller'),
+  empty_volumes: describe(
+    z.boolean().optional(),
+    'Start with empty volumes if a removed service left their data on a node that is offline. `force` implies it',
+  ),
   reason: REASON.optional(),
   source: describe(SOURCE.optional(), 'Where the bundle came from, for the history'),
 })
@@ -460,6 +464,10 @@ export const DEPLOY_PLAN = z
         }),
       ),
       'Reasons why the deployment would be rejected; empty if it would be accepted',
+    ),
+    confirmations: describe(
+      z.array(z.object({ code: z.enum(['SPLITS_DATA', 'EMPTY_VOLUMES']), message: z.string() })).optional(),
+      'What a user should agree to first. `SPLITS_DATA` is also a warning; `EMPTY_VOLUMES` is also a refusal, until `empty_volumes` is set. Absent before 3.5',
     ),
     warnings: z.array(z.string()),
     notes: describe(

@@ -15,7 +15,7 @@ const WANTED_HOST = z.strictObject({
 
 const WANTED_SERVICE = z.strictObject({
   service: SERVICE_NAME,
-  request: DEPLOY_REQUEST.omit({ project: true, force: true, reason: true, source: true }),
+  request: DEPLOY_REQUEST.omit({ project: true, force: true, empty_volumes: true, reason: true, source: true }),
   secret_values: describe(
     z
       .array(z.strictObject({ name: z.string().min(1).max(128), value: z.string().min(1) }))
@@ -42,6 +42,7 @@ export const PROJECT_REQUEST = z.strictObject({
   file: describe(z.string().max(255).optional(), 'Name of the file that describes the project'),
   source: SOURCE.optional(),
   force: DEPLOY_REQUEST.shape.force,
+  empty_volumes: DEPLOY_REQUEST.shape.empty_volumes,
   reason: DEPLOY_REQUEST.shape.reason,
 })
 

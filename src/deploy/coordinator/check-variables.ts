@@ -1,6 +1,7 @@
 import { looksLikeSecret } from '../../base/variables.ts'
 import { isWholeSite, type Manifest, programOf } from '../../service/index.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployment.ts'
+import { diffManifests } from '../plan/diff-manifests.ts'
 import { diffDeployments } from '../plan/index.ts'
 import { hasPlaceholder } from './unused-options.ts'
 
@@ -122,7 +123,7 @@ export function retainedVariableNotes(
   ]
 }
 
-/** Lists the changes between two deployments, including changes to the variables in their manifests. */
+/** Lists the changes between two deployments, including changes to their manifests. */
 export function changesWithManifest(
   before: DescribedDeployment | undefined,
   after: DescribedDeployment,
@@ -133,5 +134,8 @@ export function changesWithManifest(
     )
     return { ...deployment, env: { ...Object.fromEntries(marked), ...deployment.env } }
   }
-  return diffDeployments(before && merged(before), merged(after))
+  return [
+    ...diffDeployments(before && merged(before), merged(after)),
+    ...(before ? diffManifests(before.manifest, after.manifest) : []),
+  ]
 }

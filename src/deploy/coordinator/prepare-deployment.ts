@@ -98,7 +98,7 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
   const next = { deployment, manifest: input.artifact?.manifest ?? {} }
   const before = base && { deployment: base, manifest: input.artifactBefore?.manifest ?? {} }
   const force = request.force ?? false
-  const group = checkGroup(deployment, input, force)
+  const group = checkGroup(deployment, input, request)
   const preview = planDeployment({
     next: deployment,
     dataPlace: group.place,
@@ -172,7 +172,11 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
   ]
   const changes = changesWithManifest(before, next)
   const notes = [...retainedVariableNotes(request, base, next), ...release.notes, ...shared.notes]
-  return { deployment, preview: { ...preview, changes, refusals, warnings, ...(notes.length > 0 && { notes }) } }
+  const confirmations = [...(group.confirmations ?? []), ...shared.confirmations]
+  return {
+    deployment,
+    preview: { ...preview, changes, refusals, confirmations, warnings, ...(notes.length > 0 && { notes }) },
+  }
 }
 
 function deploymentFor(input: PreparationInput, base: Deployment | undefined): Deployment {

@@ -5,6 +5,7 @@ import { fixedPorts, missingGrants } from '../../bundles/index.ts'
 import type { Deployment, HistoryEntry } from '../contract/deployment.ts'
 import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
 import type { RollbackPreview, RollbackRequest } from '../contract/rollback.ts'
+import { diffManifests } from '../plan/diff-manifests.ts'
 import { cancelChange, deploymentOf, diffDeployments, type ServicePlan } from '../plan/index.ts'
 import type { SecretStore } from '../secrets/secret-store.ts'
 import { withEngineLabel } from './container-checks.ts'
@@ -123,7 +124,8 @@ function previewOf(
     code,
     message,
   }))
-  const changes = diffDeployments(current, result)
+  const [from, to] = [current, result].map(manifestOf)
+  const changes = [...diffDeployments(current, result), ...(from && to ? diffManifests(from, to) : [])]
   return {
     service: plan.service,
     current: { generation: current.generation, version: current.version },

@@ -3,6 +3,7 @@ import { stopFirstReason } from '../../service/index.ts'
 import type { DeployPlan } from '../contract/deployment.ts'
 import { effectivePermissions, NO_PERMISSIONS } from '../../bundles/index.ts'
 import { deploymentOf, outdatedText, type PlanNode, type ServicePlan } from '../plan/index.ts'
+import { groupPlans } from '../plan/move-group.ts'
 import type { DescribedDeployment } from './check-variables.ts'
 import type { UseContext } from './use-checks.ts'
 
@@ -17,11 +18,33 @@ interface Change {
 }
 
 /** Describes the update order, and warns wherever two processes would write the same files. */
-export function sharedDataRemarks(change: Change): { notes: string[]; warnings: string[] } {
+export function sharedDataRemarks(change: Change): Required<Pick<DeployPlan, 'notes' | 'warnings' | 'confirmations'>> {
+  const split = splitData(change)
   return {
     notes: orderNotes(change),
-    warnings: [...crowdedNodes(change), ...splitUploads(change), ...otherWriters(change), ...outdatedNodes(change)],
+    warnings: [
+      ...split,
+      ...crowdedNodes(change),
+      ...separateData(change, split.length > 0),
+      ...otherWriters(change),
+      ...outdatedNodes(change),
+    ],
+    confirmations: split.map((message) => ({ code: 'SPLITS_DATA', message })),
   }
+}
+
+/** Describes what another number of instances does to the data that a service already has. */
+function splitData({ before, next, plans }: Change): string[] {
+  const { service, count } = next.deployment
+  const places = plans.find((plan) => plan.service === service)?.data ?? []
+  const from = before?.deployment.count
+  if (places.length === 0 || count === 0 || count === from || (count === 1 && places.length === 1)) return []
+  const text = `${service} has data on ${places.map(({ nodeId }) => nodeId).join(', ')}`
+  if (!groupPlans(service, plans))
+    return [`${text}. Instances on other nodes start without that data, and removed instances leave their data behind`]
+  // All instances of a group run on the node that has its data.
+  const beginsToShare = (from === 0 || from === 1) && usesDataDirectory(next)
+  return beginsToShare ? [`${text}. All its instances would write to the same files`] : []
 }
 
 function orderNotes({ before, next, placed, plans }: Change): string[] {
@@ -54,10 +77,18 @@ function crowdedNodes({ before, next, placed }: Change): string[] {
   ]
 }
 
-/** Warns when a web service that stores files runs on several nodes, because a request may then reach a node that lacks the file. */
-function splitUploads({ next, placed }: Change): string[] {
+/** Warns when a service that stores files runs on several nodes. A request to a web service may then reach a node that lacks the file. */
+function separateData({ before, next, placed }: Change, hasWarned: boolean): string[] {
   const nodeIds = placed.filter(({ to }) => to > 0).map(({ nodeId }) => nodeId)
-  if (!next.manifest.web || nodeIds.length < 2 || !usesDataDirectory(next)) return []
+  if (nodeIds.length < 2 || !usesDataDirectory(next)) return []
+  if (!next.manifest.web) {
+    const { service, count } = next.deployment
+    // An agent on every node is meant to have data of its own.
+    if (hasWarned || count === 'every' || count === before?.deployment.count) return []
+    return [
+      `${service} has a separate data directory on each of ${nodeIds.join(', ')}, and nothing copies data between them. For one set of data, use a count of 1`,
+    ]
+  }
   return [
     `${next.deployment.service} has a separate data directory on each of ${nodeIds.join(', ')}, so a file that one instance stores, such as an upload, is missing for the others. Keep such files in a volume of a p2p.yaml, or use --label node=${nodeIds[0]}. If they are only a cache, set "data": "ephemeral"`,
   ]

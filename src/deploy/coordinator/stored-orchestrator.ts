@@ -60,7 +60,7 @@ interface ChangeOptions {
   /** See `changeTo`. */
   release?: 'run' | 'skip' | undefined
   /** Set if the change may give the service other volumes. See `checkGroup`. */
-  regroup?: { force: boolean }
+  regroup?: Pick<DeployRequest, 'force' | 'emptyVolumes'>
 }
 
 const ROLLBACK: ChangeOptions = { release: 'skip', regroup: { force: false } }
@@ -160,7 +160,7 @@ export class StoredOrchestrator implements Orchestrator {
       const isNew = startsRelease(this.#needs.state.plan(request.service), deployment)
       const status = await this.#change(deployment, {
         release: isNew ? 'run' : undefined,
-        regroup: { force: request.force ?? false },
+        regroup: request,
       })
       await this.#collect()
       return status
@@ -424,7 +424,7 @@ export class StoredOrchestrator implements Orchestrator {
     const refusal = singletonRefusal(deployment)
     if (refusal !== undefined) throw new DeployError('P2P_DEPLOY_INVALID', `Service ${refusal}`, { service })
     const cluster = () => ({ plans: state.plans(), nodes: reconciler.planNodes(), directories: state.directories() })
-    const { place, refusals = [] } = regroup ? checkGroup(deployment, cluster(), regroup.force) : {}
+    const { place, refusals = [] } = regroup ? checkGroup(deployment, cluster(), regroup) : {}
     refuse({ service, refusals }, 'changed')
     const changed = {
       ...changeTo(state.plan(service), deployment, clock.wallMs(), release),

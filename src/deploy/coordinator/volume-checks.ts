@@ -181,13 +181,14 @@ export interface GroupCheck {
   place: DataPlace | undefined
   refusals: DeployPlan['refusals']
   warnings: string[]
+  confirmations?: DeployPlan['confirmations']
 }
 
-/** @param force starts with empty volumes if only removed services had them, and their node is gone */
+/** @param consent either option starts with empty volumes if only removed services had them, and their node is gone */
 export function checkGroup(
   next: Deployment,
   { plans, nodes, directories: records }: Omit<VolumeContext, 'manifestOf'>,
-  force = false,
+  consent: Pick<DeployRequest, 'force' | 'emptyVolumes'> = {},
 ): GroupCheck {
   const { members, directories, place } = groupDataOf(next, plans, records)
   const refuse = (code: string, message: string): GroupCheck => ({ place, refusals: [{ code, message }], warnings: [] })
@@ -198,7 +199,8 @@ export function checkGroup(
   if (directories.size > 1) {
     const others = records.filter((each) => each.directory !== next.service || Object.keys(each.volumes).length > 0)
     // What a removed service left in its own data directory stays there, as a copy.
-    if (force && others.length < records.length) return checkGroup(next, { plans, nodes, directories: others }, force)
+    if (consent.force && others.length < records.length)
+      return checkGroup(next, { plans, nodes, directories: others }, consent)
     const where = [...directories].map(([nodeId, names]) => `${names.join(', ')} on ${nodeId}`).join(', and of ')
     return refuse(
       'P2P_DEPLOY_REFUSED',
@@ -209,6 +211,17 @@ export function checkGroup(
   if (!place || (node && !isGone(node)) || members.some(({ data }) => data))
     return { place, refusals: [], warnings: [] }
   const text = `its data is on ${place.nodeId}, which is offline`
-  if (!force) return refuse('NO_PLACE', `${text}: start that node, or use --force to start with empty volumes`)
-  return { place: undefined, refusals: [], warnings: [`${next.service} starts with empty volumes, because ${text}`] }
+  if (consent.emptyVolumes || consent.force) {
+    const start = consent.emptyVolumes ? `${next.service} starts` : `--force starts ${next.service}`
+    return { place: undefined, refusals: [], warnings: [`${start} with empty volumes, because ${text}`] }
+  }
+  return {
+    ...refuse(
+      'NO_PLACE',
+      `${text}: start that node, or use --empty-volumes. --force would also start with empty volumes`,
+    ),
+    confirmations: [
+      { code: 'EMPTY_VOLUMES', message: `The data of ${next.service} is on ${place.nodeId}, which is offline` },
+    ],
+  }
 }

@@ -113,6 +113,6 @@ function sorted<Value>(values: Readonly<Record<string, Value>> | object): [name:
   return Object.entries(values).sort(([a], [b]) => (a < b ? -1 : 1))
 }
 
-function shorten(value: string | undefined): string | undefined {
+export function shorten(value: string | undefined): string | undefined {
   return value !== undefined && value.length > TEXT_MAX ? `${value.slice(0, TEXT_MAX - 1)}…` : value
 }

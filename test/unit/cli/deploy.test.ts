@@ -742,13 +742,22 @@ suite('service changes', () => {
     const deployed = status('shop', { data: { node_ids: ['w1'] } }, { count: 1 })
     node.answers['GET /api/deployments/shop'] = { body: deployed }
     node.answers['POST /api/deployments/shop/scale'] = { status: 202, body: ROLLOUT }
+    const plan = { service: 'shop', changes: [{ path: 'count', from: '1', to: '2' }] }
+    // A coordinator before 3.5 lists no confirmations.
+    node.answers['POST /api/deployments/shop/plan'] = { body: plan }
     user.typed = ['n\n']
     const { code, stderr } = await user.run('scale', 'shop', '2')
     assert.equal(code, 2)
     assert.match(stderr, /^shop has data on w1\. Instances on other nodes start without that data/)
     assert.equal(asked(node, 'POST /api/deployments/shop/scale').length, 0)
     user.typed = []
-    for (const argv of [['2', '--yes'], ['1'], ['0']]) assert.equal((await user.run('scale', 'shop', ...argv)).code, 0)
+    assert.equal((await user.run('scale', 'shop', '2', '--yes')).code, 0)
+    const confirmations = [{ code: 'SPLITS_DATA', message: 'It splits' }]
+    node.answers['POST /api/deployments/shop/plan'] = { body: { ...plan, confirmations } }
+    user.typed = ['n\n']
+    assert.match((await user.run('scale', 'shop', '2')).stderr, /^It splits\. Continue\?/)
+    node.answers['POST /api/deployments/shop/plan'] = { body: { ...plan, confirmations: [] } }
+    assert.equal((await user.run('scale', 'shop', '2')).code, 0)
   })
 
   test('stop waits for all instances to exit, and --node affects only that node', async (t) => {
@@ -780,7 +789,7 @@ suite('service changes', () => {
   test("prints the coordinator's error for an unknown service", async (t) => {
     const { user, node } = await shop(t)
     const detail = 'No service shpo was deployed; did you mean shop?'
-    node.answers['POST /api/deployments/shpo/scale'] = problem('P2P_DEPLOY_UNKNOWN_SERVICE', 404, { detail })
+    node.answers['POST /api/deployments/shpo/plan'] = problem('P2P_DEPLOY_UNKNOWN_SERVICE', 404, { detail })
     const { code, stderr } = await user.run('scale', 'shpo', '2')
     assert.equal(code, 1)
     assert.match(stderr, /did you mean shop\?\n\(P2P_DEPLOY_UNKNOWN_SERVICE\)/)

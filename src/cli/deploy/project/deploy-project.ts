@@ -16,6 +16,7 @@ import { hostAdvice } from '../../session/host-advice.ts'
 import { askGrants } from '../ask-grants.ts'
 import { checkProjectSource } from '../check-source.ts'
 import { deployOneByOne, planOneByOne } from '../compose/outdated-coordinator.ts'
+import { confirmPlans, wantsEmptyVolumes } from '../confirm-plan.ts'
 import { grantedOf } from '../deploy-flags.ts'
 import { readSource } from '../folder-source.ts'
 import { withKeys } from './flag-keys.ts'
@@ -37,7 +38,11 @@ export async function planProject(
   const session = await connect(cli, flags)
   const prepared = await prepare(cli, session, project, flags)
   if (!prepared) return undefined
-  const plan = await requestPlan(session, project, prepared)
+  let plan = await requestPlan(session, project, prepared)
+  if (await wantsEmptyVolumes(cli, plan.services, flags, false)) {
+    prepared.body.empty_volumes = true
+    plan = await requestPlan(session, project, prepared)
+  }
   const changes = prepared.hasOldCoordinator ? [] : await backupChanges(session, prepared.members)
   const backups = changes.map(backupChangeText).join('')
   await show(cli, flags.output, plan.services, () => projectText(cli, cli.output, plan, prepared, flags) + backups)
@@ -62,12 +67,17 @@ export async function deployProject(
   const { body } = prepared
   let plan = await requestPlan(session, project, prepared)
   if (!project.isComplete && (await addGrants(cli, body, plan))) plan = await requestPlan(session, project, prepared)
+  if (await wantsEmptyVolumes(cli, plan.services, flags, true)) {
+    body.empty_volumes = true
+    plan = await requestPlan(session, project, prepared)
+  }
   cli.stderr.write(projectText(cli, cli.stderr, plan, prepared, flags))
   const refusals = refusalsOf(plan)
   if (refusals.length > 0) {
     cli.stderr.write(`Nothing was changed${refusals.every(isForceable) ? '. Use --force to deploy anyway' : ''}\n`)
     return 1
   }
+  await confirmPlans(cli, session, plan.services, flags)
   if (prepared.hasOldCoordinator) return deployOneByOne(cli, session, body, plan, flags)
   const params = { project: project.name }
   const isPruned = flags.prune === true && plan.unlisted.length > 0

@@ -2,10 +2,11 @@ import { CliError } from '../../../base/errors.ts'
 import type { UserRole } from '../../../base/identity.ts'
 import type { PackFlags } from '../check-options.ts'
 
-export type ProjectFlags = PackFlags & { merge?: string[]; login?: UserRole | 'none' }
+export type ProjectFlags = PackFlags & { yes?: boolean; merge?: string[]; login?: UserRole | 'none' }
 
 /** The flags that mean something for every kind of project. The others describe a single service. */
-const COMMON_FLAGS = 'name label grant pull platform force reason deadline healthyFor prune detach output url profile'
+const COMMON_FLAGS =
+  'name label grant pull platform force yes emptyVolumes reason deadline healthyFor prune detach output url profile'
 
 /** @throws {CliError} P2P_CLI_USAGE if a flag describes a single service */
 export function refuseServiceFlags(flags: ProjectFlags, allowed: readonly string[], kind: string): void {

@@ -123,6 +123,7 @@ function requestOf(request: ProjectRequest, wanted: WantedService): DeployReques
     ...(isComplete && { isComplete }),
     ...(isAdmin && { isAdmin }),
     ...(force && { force }),
+    ...(request.emptyVolumes && { emptyVolumes: true }),
     ...(reason !== undefined && { reason }),
     ...(source && { source }),
     ...limitsFor(request, wanted),

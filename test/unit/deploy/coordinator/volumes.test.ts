@@ -209,6 +209,14 @@ test('never starts with an empty volume because its node is offline or was reins
   await cluster.killWorker(home)
   await cluster.pass(60_000)
   await assert.rejects(world.begin('db', { volumes: ['data'] }), /its data is on w\d, which is offline/)
+  const request = { service: 'db', project: 'shop', volumes: { data: 'data' } }
+  const artifact = cluster.upload('db', '9.0.0', {
+    manifest: { kind: 'container', container: { volumes: { '/d': 'data' } } } as never,
+  })
+  const plan = (consent: object) => cluster.orchestrator.plan({ ...request, artifact, ...consent })
+  assert.equal((await plan({})).confirmations?.[0]?.code, 'EMPTY_VOLUMES')
+  assert.deepEqual((await plan({ emptyVolumes: true })).refusals, [])
+  assert.match((await plan({ force: true })).warnings[0] ?? '', /^--force starts db with empty volumes/)
   await cluster.startWorker(home)
   await cluster.reinstall(home)
   assert.notEqual(await world.deploy('redis', { volumes: ['data'] }), 'succeeded')

@@ -43,7 +43,7 @@ export async function runJobs(jobs: readonly Job[]): Promise<JobResult[]> {
   return results
 }
 
-async function runJob({ label, args, env, node = process.execPath }: Job): Promise<JobResult> {
+export async function runJob({ label, args, env, node = process.execPath }: Job): Promise<JobResult> {
   const startedMs = performance.now()
   const directory = mkdtempSync(join(tmpdir(), 'p2p-test-output-'))
   // A pipe would stay open as long as any process that the test has left behind.

@@ -91,6 +91,6 @@ export function scenarioJobs(scenarios: readonly Scenario[], env: NodeJS.Process
     .map(({ name, file }) => ({ ...fileJob(file, env, `--test-name-pattern=^${name}:`), label: `${file}: ${name}` }))
 }
 
-function fileJob(file: string, env: NodeJS.ProcessEnv, ...flags: string[]): Job {
+export function fileJob(file: string, env: NodeJS.ProcessEnv, ...flags: string[]): Job {
   return { label: file, args: [...TEST_FLAGS, '--test-reporter=spec', ...flags, file], env }
 }

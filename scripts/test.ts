@@ -5,15 +5,17 @@
  *   npm run test:full         everything else, including the platform tests and this commit's sample of the fault scenarios
  *   npm run test:platforms    repeats some tests in a sandbox, on other container engines and on other Node.js versions, and runs workers under Wine and QEMU
  *   npm run test:faults [-- all | NAME… | --commit HASH]    only fault scenarios; by default, this commit's sample
+ *   npm run test:explore [-- --minutes N] [PATH…]           the generated tests with fresh seeds; by default, all of them for 10 minutes
  */
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { delimiter, resolve } from 'node:path'
+import { delimiter, resolve, sep } from 'node:path'
 import { parseArgs } from 'node:util'
 import { chooseScenarios, type Scenario, SCENARIOS } from './fault-scenarios.ts'
 import { installedProgram, PROGRAM_VARIABLE } from './install-program.ts'
 import { installNewestNodes } from './newest-nodes.ts'
 import { ENGINES, installMissing, LINKED_NODE, MONGODB, OLDEST_NODE, type Part, PARTS, SANDBOX } from './parts.ts'
+import { explore, generatedFiles } from './test-explore.ts'
 import { CONCURRENCY, type Job, type JobResult, neverRun, printSummary, runJobs } from './test-jobs.ts'
 import { fileJobs, filesOf, fullFiles, quickFiles, quickJobs, scenarioJobs, TEST_FLAGS } from './test-tiers.ts'
 
@@ -79,6 +81,18 @@ function selectScenarios(names: string[], commit: string | undefined): readonly 
   return chosen
 }
 
+/** Returns the generated tests among these files and directories, or all of them. */
+function selectGenerated(paths: readonly string[]): string[] {
+  const all = generatedFiles()
+  const isIn = (file: string, path: string): boolean =>
+    (resolve(root, file) + sep).startsWith(resolve(root, path) + sep)
+  for (const path of paths) {
+    if (!all.some((file) => isIn(file, path)))
+      fail(`No generated test in ${path}. A generated test imports test/support/seed.ts or fast-check.ts.`, 2)
+  }
+  return all.filter((file) => paths.length === 0 || paths.some((path) => isIn(file, path)))
+}
+
 /** Returns one list of jobs for each environment. The lists run in turn, because they repeat the same files. */
 function platformJobs(env: NodeJS.ProcessEnv): Job[][] {
   const newestNodes = installNewestNodes()
@@ -108,21 +122,28 @@ function platformJobs(env: NodeJS.ProcessEnv): Job[][] {
 }
 
 const { values, positionals } = parseArgs({
-  options: { tier: { type: 'string', default: 'quick' }, commit: { type: 'string' } },
+  options: { tier: { type: 'string', default: 'quick' }, commit: { type: 'string' }, minutes: { type: 'string' } },
   allowPositionals: true,
 })
 const { tier, commit } = values
-if (!['quick', 'full', 'platforms', 'faults'].includes(tier)) fail(`Unknown tier "${tier}".`, 2)
+if (!['quick', 'full', 'platforms', 'faults', 'explore'].includes(tier)) fail(`Unknown tier "${tier}".`, 2)
 if (positionals.length > 0 && (tier === 'full' || tier === 'platforms'))
   fail(`npm run test:${tier} takes no files. To run selected files, use npm test -- FILE.`, 2)
 const hasScenarios = tier === 'full' || tier === 'faults'
 if (commit !== undefined && (!hasScenarios || positionals.length > 0))
   fail('--commit chooses fault scenarios. Use it with npm run test:full or test:faults, and without names.', 2)
+if (values.minutes !== undefined && tier !== 'explore') fail('--minutes applies only to npm run test:explore.', 2)
+const minutes = Number(values.minutes ?? 10)
+if (!Number.isFinite(minutes) || minutes <= 0)
+  fail(`Invalid --minutes "${values.minutes}": expected a positive number.`, 2)
+if (tier === 'explore' && process.env['P2P_TEST_SEED'] !== undefined)
+  fail('npm run test:explore chooses its own seeds. Unset P2P_TEST_SEED, or use npm test -- FILE.', 2)
 
+const files = tier === 'explore' ? selectGenerated(positionals) : positionals
 const scenarios = hasScenarios ? selectScenarios(positionals, commit) : []
 const hasPlatforms = tier === 'full' || tier === 'platforms'
 const quick = quickFiles()
-const isQuick = tier === 'quick' && positionals.every((file) => quick.includes(file))
+const isQuick = (tier === 'quick' || tier === 'explore') && files.every((file) => quick.includes(file))
 const leftOut = install(
   PARTS.filter((part) => (isQuick ? part.tier === 'quick' : hasPlatforms || part.tier !== 'platforms')),
 )
@@ -142,6 +163,12 @@ const env = {
   FORCE_COLOR: undefined,
   P2P_TEST_LEFT_OUT: leftOut.map((part) => part.name).join(','),
   [PROGRAM_VARIABLE]: installedProgram(),
+}
+
+if (tier === 'explore') {
+  const hasPassed = await explore(files, { minutes, env })
+  reportLeftOut()
+  process.exit(hasPassed ? 0 : 1)
 }
 
 if (tier === 'quick' && positionals.length > 0) {

@@ -2,13 +2,14 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { leaderOf, mayLead } from '../../src/base/leader.ts'
 import { createSimulatedCluster, type SimulatedCluster } from '../../src/testing/index.ts'
+import { SEED } from '../support/seed.ts'
 
 function follows(cluster: SimulatedCluster, nodeId: string, leader: string): boolean {
   return leaderOf(cluster.gossip(nodeId))?.record.nodeId === leader
 }
 
 test('no node obeys a frozen leader that resumes after another was elected', async () => {
-  const cluster = createSimulatedCluster({ nodes: 6, coordinators: 3, seed: 5 })
+  const cluster = createSimulatedCluster({ nodes: 6, coordinators: 3, seed: SEED + 4 })
   await cluster.start()
   cluster.gossip('n0').update({ term: 1 })
   await cluster.runUntil('n0 leads', () => cluster.nodeIds.every((id) => follows(cluster, id, 'n0')), 10_000)
@@ -29,7 +30,7 @@ test('no node obeys a frozen leader that resumes after another was elected', asy
 })
 
 test('a node that can only dial out keeps a channel to every coordinator of a large cluster', async () => {
-  const cluster = createSimulatedCluster({ nodes: 80, coordinators: 3, seed: 6, isEstablished: true })
+  const cluster = createSimulatedCluster({ nodes: 80, coordinators: 3, seed: SEED + 5, isEstablished: true })
   cluster.hide('n79')
   await cluster.start()
   const hasChannel = (id: string): boolean => cluster.network.nodeOf('n79').peers.get(id) !== undefined

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createSimulatedCluster, type SimulatedCluster, type SimulatedClusterOptions } from '../../src/testing/index.ts'
+import { SEED, seeds } from '../support/seed.ts'
 
 const MINUTE_MS = 60_000
 
@@ -31,7 +32,7 @@ async function running(options: SimulatedClusterOptions): Promise<SimulatedClust
 
 for (const nodes of [3, 20, 100]) {
   test(`${nodes} nodes started within 1 s converge within another 2 s`, async () => {
-    const cluster = createSimulatedCluster({ nodes, seed: 11, exampleServices: 2 })
+    const cluster = createSimulatedCluster({ nodes, seed: SEED + 10, exampleServices: 2 })
     await cluster.start()
     await converged(cluster, 2_000)
     assert.equal(cluster.gossip('n1').members().length, nodes)
@@ -39,7 +40,7 @@ for (const nodes of [3, 20, 100]) {
 }
 
 test('a join and a record change reach all nodes within 1 s', async () => {
-  const cluster = createSimulatedCluster({ nodes: 30, seed: 12 })
+  const cluster = createSimulatedCluster({ nodes: 30, seed: SEED + 11 })
   for (const nodeId of cluster.nodeIds.slice(0, -1)) cluster.boot(nodeId)
   await converged(cluster, 10_000)
   cluster.boot('n29')
@@ -55,7 +56,7 @@ test('a join and a record change reach all nodes within 1 s', async () => {
 
 for (const nodes of [2, 3, 5, 30]) {
   test(`all ${nodes} nodes detect a killed process within 2 s`, async () => {
-    const cluster = await running({ nodes, seed: 21 })
+    const cluster = await running({ nodes, seed: SEED + 20 })
     await cluster.run(60_000)
     cluster.kill('n1')
     await cluster.runUntil('n1 dead everywhere', () => cluster.allSee('n1', 'dead'), 2_000)
@@ -64,7 +65,7 @@ for (const nodes of [2, 3, 5, 30]) {
 
 for (const lossRatio of [0, 0.1]) {
   test(`100 nodes at ${lossRatio * 100} % loss detect vanished machines within 15 s`, async () => {
-    const cluster = await running({ nodes: 100, seed: 31, conditions: { lossRatio } })
+    const cluster = await running({ nodes: 100, seed: SEED + 30, conditions: { lossRatio } })
     for (const nodeId of ['n42', 'n43', 'n0']) {
       cluster.crash(nodeId)
       await cluster.runUntil(
@@ -78,7 +79,7 @@ for (const lossRatio of [0, 0.1]) {
 
 for (const lossRatio of [0, 0.05, 0.1, 0.25]) {
   test(`no node is falsely declared dead in 10 minutes at ${lossRatio * 100} % loss`, async () => {
-    const cluster = await running({ nodes: 20, seed: 41, conditions: { lossRatio } })
+    const cluster = await running({ nodes: 20, seed: SEED + 40, conditions: { lossRatio } })
     await cluster.run(10 * MINUTE_MS)
     assert.deepEqual(
       cluster.changes.filter(({ status }) => status === 'dead'),
@@ -89,7 +90,7 @@ for (const lossRatio of [0, 0.05, 0.1, 0.25]) {
 }
 
 test('all nodes detect a real failure within 22 s at 25 % loss', async () => {
-  for (const seed of [51, 52, 53]) {
+  for (const seed of seeds(3).map((each) => each + 50)) {
     const cluster = await running({ nodes: 30, seed, conditions: { lossRatio: 0.25 } })
     cluster.crash('n9')
     await cluster.runUntil(
@@ -101,7 +102,7 @@ test('all nodes detect a real failure within 22 s at 25 % loss', async () => {
 })
 
 test('a worker is marked as left immediately when it stops, and as alive when it restarts', async () => {
-  const cluster = await running({ nodes: 5, seed: 61 })
+  const cluster = await running({ nodes: 5, seed: SEED + 60 })
   await cluster.leave('n3')
   assert.ok(cluster.allSee('n3', 'left'))
   await cluster.run(MINUTE_MS)
@@ -111,7 +112,7 @@ test('a worker is marked as left immediately when it stops, and as alive when it
 })
 
 test('a killed worker that restarts before detection rejoins as a new incarnation', async () => {
-  const cluster = await running({ nodes: 5, seed: 62 })
+  const cluster = await running({ nodes: 5, seed: SEED + 61 })
   const { incarnation } = cluster.gossip('n0').get('n3') ?? assert.fail()
   cluster.kill('n3')
   await cluster.run(300)
@@ -123,7 +124,7 @@ test('a killed worker that restarts before detection rejoins as a new incarnatio
 })
 
 test('workers stay connected while the coordinator is down, and it rejoins them', async () => {
-  const cluster = await running({ nodes: 6, seed: 63 })
+  const cluster = await running({ nodes: 6, seed: SEED + 62 })
   cluster.kill('n0')
   await converged(cluster, 3_000)
   await cluster.run(5 * MINUTE_MS)
@@ -163,7 +164,7 @@ test('both sides of a partition declare each other dead within 90 s, and merge w
 })
 
 test('two nodes that declared each other dead reconnect without a third node', async () => {
-  const cluster = createSimulatedCluster({ nodes: 2, seed: 81 })
+  const cluster = createSimulatedCluster({ nodes: 2, seed: SEED + 80 })
   await cluster.start()
   await converged(cluster, 10_000)
   cluster.partition([['n0'], ['n1']])
@@ -174,7 +175,7 @@ test('two nodes that declared each other dead reconnect without a third node', a
 })
 
 test('two nodes with a one-way or two-way link failure stay alive through indirect probes', async () => {
-  const cluster = await running({ nodes: 6, seed: 82 })
+  const cluster = await running({ nodes: 6, seed: SEED + 81 })
   cluster.block('n1', 'n2')
   cluster.block('n3', 'n4')
   cluster.block('n4', 'n3')
@@ -187,7 +188,7 @@ test('two nodes with a one-way or two-way link failure stay alive through indire
 })
 
 test('a process paused for 20 s declares no node dead and rejoins within 10 s', async () => {
-  for (const seed of [91, 92, 93]) {
+  for (const seed of seeds(3).map((each) => each + 90)) {
     const cluster = await running({ nodes: 10, seed })
     cluster.stop('n4')
     await cluster.run(20_000)
@@ -203,7 +204,7 @@ test('a process paused for 20 s declares no node dead and rejoins within 10 s', 
 })
 
 test('CPU-starved processes cause no false deaths and recover immediately', async () => {
-  const cluster = await running({ nodes: 10, seed: 96 })
+  const cluster = await running({ nodes: 10, seed: SEED + 95 })
   const starved = ['n4', 'n7']
   for (const nodeId of starved) cluster.starve(nodeId, { runMs: 30, hangMs: 900 })
   await cluster.run(5 * MINUTE_MS)
@@ -216,7 +217,7 @@ test('CPU-starved processes cause no false deaths and recover immediately', asyn
 })
 
 test('outbound-only nodes stay members of a cluster that is too large for a full mesh', async () => {
-  const cluster = createSimulatedCluster({ nodes: 90, seed: 97 })
+  const cluster = createSimulatedCluster({ nodes: 90, seed: SEED + 96 })
   const hidden = ['n20', 'n40', 'n60', 'n80']
   for (const nodeId of hidden) cluster.hide(nodeId)
   await cluster.start()
@@ -235,7 +236,7 @@ test('outbound-only nodes stay members of a cluster that is too large for a full
 })
 
 test('a node in a large cluster keeps a bounded number of channels and rarely dials', async () => {
-  const cluster = createSimulatedCluster({ nodes: 150, seed: 98 })
+  const cluster = createSimulatedCluster({ nodes: 150, seed: SEED + 97 })
   await cluster.start()
   await cluster.run(3 * MINUTE_MS)
   const { made } = cluster.network.connections
@@ -249,7 +250,7 @@ test('a node in a large cluster keeps a bounded number of channels and rarely di
 })
 
 test('a long series of routine changes costs each node few frames, and delays no other change', async () => {
-  const cluster = await running({ nodes: 40, seed: 99 })
+  const cluster = await running({ nodes: 40, seed: SEED + 98 })
   const service = { description: '', health: 'healthy' as const, methods: [] }
   const framesSent = () => cluster.nodeIds.reduce((sum, nodeId) => sum + cluster.gossip(nodeId).stats().framesSent, 0)
   const rollOut = async (version: string): Promise<void> => {
@@ -271,7 +272,7 @@ test('a long series of routine changes costs each node few frames, and delays no
 })
 
 test('pausing all nodes but one causes no false accusations', async () => {
-  const cluster = await running({ nodes: 5, seed: 94 })
+  const cluster = await running({ nodes: 5, seed: SEED + 93 })
   const stopped = ['n1', 'n2', 'n3', 'n4']
   for (const nodeId of stopped) cluster.stop(nodeId)
   await cluster.run(3_000)
@@ -281,7 +282,7 @@ test('pausing all nodes but one causes no false accusations', async () => {
 })
 
 test('frequent connection resets cause no false deaths', async () => {
-  const cluster = await running({ nodes: 10, seed: 95 })
+  const cluster = await running({ nodes: 10, seed: SEED + 94 })
   for (let i = 0; i < 60; i++) {
     cluster.network.resetSome(0.5)
     await cluster.run(2_000)

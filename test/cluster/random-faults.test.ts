@@ -1,14 +1,13 @@
 import { test } from 'node:test'
 import { env } from 'node:process'
 import { createSimulatedCluster, injectRandomFaults } from '../../src/testing/index.ts'
+import { seeds } from '../support/seed.ts'
 
-/** Run more seeds with P2P_SIMULATION_SEEDS=1000. Reproduce a failure with P2P_SIMULATION_SEED=<the seed it printed>. */
-const only = env.P2P_SIMULATION_SEED
+/** Run more seeds with P2P_SIMULATION_SEEDS=1000. */
 const count = Number(env.P2P_SIMULATION_SEEDS ?? 20)
 const nodes = Number(env.P2P_SIMULATION_NODES ?? 10)
-const seeds = only === undefined ? Array.from({ length: count }, (_, i) => i + 1) : [Number(only)]
 
-for (const seed of seeds) {
+for (const seed of seeds(count)) {
   test(`views converge within 30 s after 10 minutes of random faults, seed ${seed}`, async () => {
     const cluster = createSimulatedCluster({ nodes, seed, exampleServices: 1 })
     await cluster.start()
@@ -16,7 +15,9 @@ for (const seed of seeds) {
     try {
       await cluster.runUntil('equal views', () => cluster.isConverged(), 30_000)
     } catch (error) {
-      throw new Error(`Reproduce with P2P_SIMULATION_SEED=${seed}:\n${history.join('\n')}`, { cause: error })
+      throw new Error(`Reproduce with P2P_TEST_SEED=${seed} P2P_SIMULATION_SEEDS=1:\n${history.join('\n')}`, {
+        cause: error,
+      })
     }
   })
 }

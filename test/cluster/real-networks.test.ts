@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { defineService, method, z } from '../../src/service/sdk/index.ts'
 import { createSimulatedCluster, type SimulatedCluster } from '../../src/testing/index.ts'
+import { SEED } from '../support/seed.ts'
 
 const files = () => [
   defineService({
@@ -21,7 +22,7 @@ const files = () => [
 ]
 
 async function started(nodes: number, hidden: string[] = []): Promise<SimulatedCluster> {
-  const cluster = createSimulatedCluster({ nodes, seed: 1, services: files })
+  const cluster = createSimulatedCluster({ nodes, seed: SEED, services: files })
   for (const nodeId of hidden) cluster.hide(nodeId)
   await cluster.start()
   await cluster.runUntil('all nodes have joined', () => cluster.isConverged(), 20_000)

@@ -5,13 +5,12 @@ import { P2PError } from '../../src/base/errors.ts'
 import { randomInt, shuffle } from '../../src/base/random.ts'
 import { callMethod, PERSON } from '../unit/deploy/agent/node.ts'
 import { SERVICE, SingletonCluster } from './support/singletons.ts'
+import { SEED, seeds } from '../support/seed.ts'
 
 const BY = 'person:ada'
 const ONCE = { job: { kind: 'once', retries: 20 } } as const
-/** Run more seeds with P2P_SIMULATION_SEEDS=1000. Reproduce a failure with P2P_SIMULATION_SEED=<its seed>. */
-const SEEDS = env.P2P_SIMULATION_SEED
-  ? [Number(env.P2P_SIMULATION_SEED)]
-  : Array.from({ length: Number(env.P2P_SIMULATION_SEEDS ?? 10) }, (_, i) => i + 1)
+/** Run more seeds with P2P_SIMULATION_SEEDS=1000. */
+const SEEDS = seeds(Number(env.P2P_SIMULATION_SEEDS ?? 10))
 
 function isolate({ sim }: SingletonCluster, ...nodeIds: string[]): void {
   sim.partition([nodeIds, sim.nodeIds.filter((nodeId) => !nodeIds.includes(nodeId))])
@@ -104,14 +103,14 @@ for (const seed of SEEDS) {
 }
 
 test('the same faults do run an ordinary service twice', async () => {
-  const cluster = await new SingletonCluster({ seed: 1, nodes: 3, manifest: {} }).start()
+  const cluster = await new SingletonCluster({ seed: SEED, nodes: 3, manifest: {} }).start()
   await torment(cluster)
   assert.ok(cluster.overlap)
 })
 
 test('a frozen node relies on the watchdog', async () => {
   for (const hasWatchdog of [true, false]) {
-    const { cluster, sim, holder, other } = await started({ seed: 1, nodes: 3 })
+    const { cluster, sim, holder, other } = await started({ seed: SEED, nodes: 3 })
     cluster.hasWatchdog = hasWatchdog
     sim.stop(holder)
     await sim.runUntil('the service has moved', () => cluster.copies().includes(other), 60_000)
@@ -121,7 +120,7 @@ test('a frozen node relies on the watchdog', async () => {
 })
 
 test('keeps running while the coordinator is down, even across a reboot', async () => {
-  const { cluster, sim, holder } = await started({ seed: 1, nodes: 3 })
+  const { cluster, sim, holder } = await started({ seed: SEED, nodes: 3 })
   cluster.crash('n0')
   await sim.run(600_000)
   assert.deepEqual(cluster.runner(holder).calls, [`deploy ${SERVICE} 1.0.0`])
@@ -131,7 +130,7 @@ test('keeps running while the coordinator is down, even across a reboot', async 
 })
 
 test('is not interrupted by a coordinator restart or a confirmed restore', async () => {
-  const { cluster, sim, holder } = await started({ seed: 1, nodes: 3 })
+  const { cluster, sim, holder } = await started({ seed: SEED, nodes: 3 })
   await cluster.backUp()()
   await sim.run(60_000)
   await sim.settled(Promise.resolve(cluster.coordinator?.recovery.confirm('nodes', BY)))
@@ -144,7 +143,7 @@ test('is not interrupted by a coordinator restart or a confirmed restore', async
 })
 
 test('stops when cut off, stays stopped after a reboot, and starts elsewhere', async () => {
-  const { cluster, sim, holder, other } = await started({ seed: 1, nodes: 3 })
+  const { cluster, sim, holder, other } = await started({ seed: SEED, nodes: 3 })
   isolate(cluster, holder)
   assert.ok((await sim.runUntil('it has stopped', () => cluster.copies().length === 0, 25_000)) > 15_000)
   cluster.crash(holder)
@@ -155,14 +154,14 @@ test('stops when cut off, stays stopped after a reboot, and starts elsewhere', a
 })
 
 test('hands over within seconds on a drain', async () => {
-  const { cluster, sim, holder, other } = await started({ seed: 1, nodes: 3 })
+  const { cluster, sim, holder, other } = await started({ seed: SEED, nodes: 3 })
   await cluster.coordinator?.orchestrator.drain(holder, BY)
   await sim.runUntil('it has moved', () => cluster.copies().includes(other), 12_000)
   assert.equal(cluster.overlap, undefined)
 })
 
 test('keeps running alone if its data pins it to its node', async () => {
-  const { cluster, sim, holder } = await started({ seed: 1, nodes: 3 })
+  const { cluster, sim, holder } = await started({ seed: SEED, nodes: 3 })
   cluster.runner(holder).data.add(SERVICE)
   cluster.runner(holder).happens(SERVICE, 'running')
   await sim.run(20_000)
@@ -173,7 +172,7 @@ test('keeps running alone if its data pins it to its node', async () => {
 
 test('waits for a user if a majority is lost, even if the service is removed and deployed again', async () => {
   const { cluster, sim, holder, other } = await started(
-    { seed: 1, nodes: 3 },
+    { seed: SEED, nodes: 3 },
     { placement: { labels: { role: 'worker' } } },
   )
   const confirmLost = (nodeId: string) =>
@@ -195,7 +194,7 @@ test('waits for a user if a majority is lost, even if the service is removed and
 })
 
 test('after a restore, waits for a holder that the backup does not know', async () => {
-  const { cluster, sim, holder } = await started({ seed: 2, nodes: 5 })
+  const { cluster, sim, holder } = await started({ seed: SEED + 1, nodes: 5 })
   const restore = cluster.backUp()
   await cluster.coordinator?.orchestrator.drain(holder, BY)
   await sim.run(60_000)
@@ -210,7 +209,7 @@ test('after a restore, waits for a holder that the backup does not know', async 
 })
 
 test('refuses a count above 1 and every node', async () => {
-  const { cluster } = await started({ seed: 1, nodes: 3 })
+  const { cluster } = await started({ seed: SEED, nodes: 3 })
   await assert.rejects(cluster.deploy(1, { count: 2 }), /"singleton": true .* a count of 2/)
   await assert.rejects(async () => cluster.coordinator?.orchestrator.scale(SERVICE, 'every', BY), /on every node/)
 })
@@ -220,7 +219,7 @@ for (const [kind, request] of [
   ['job', ONCE],
 ] as const) {
   test(`reports that a second copy of an ordinary ${kind} may be running, and later that it was`, async () => {
-    const { cluster, sim, holder } = await started({ seed: 1, nodes: 3, manifest: {} }, request)
+    const { cluster, sim, holder } = await started({ seed: SEED, nodes: 3, manifest: {} }, request)
     isolate(cluster, holder)
     await sim.run(90_000)
     cluster.runner(holder).data.add(SERVICE)
@@ -236,7 +235,7 @@ for (const [kind, request] of [
 }
 
 test('adds a witness at once after a coordinator has taken over, so that the singleton can fail over', async () => {
-  const cluster = new SingletonCluster({ seed: 1, nodes: 3 })
+  const cluster = new SingletonCluster({ seed: SEED, nodes: 3 })
   const { sim } = cluster
   for (const nodeId of ['n0', 'n1']) await cluster.boot(nodeId)
   await sim.run(5_000)

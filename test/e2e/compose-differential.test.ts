@@ -1,6 +1,6 @@
 /*
  * Runs generated projects with `docker compose up` and with `p2p deploy`, and compares what a probe sees in each container.
- * P2P_TEST_SEED selects another project: for seed in $(seq 2 20); do P2P_TEST_SEED=$seed npm test -- THIS_FILE || break; done
+ * P2P_TEST_SEED selects another project.
  */
 import { busyboxImage, NO_ENGINE, startEngine, type TestEngine } from './support/engine.ts'
 import assert from 'node:assert/strict'
@@ -25,8 +25,8 @@ import {
   writeProject,
 } from './support/compose-projects.ts'
 import { type Cleanup, eventually, makeHome, p2p, p2pRunner } from './support/node-process.ts'
+import { SEED } from '../support/seed.ts'
 
-const SEED = Number(process.env['P2P_TEST_SEED'] ?? 1)
 const SIDES = ['compose', 'p2p'] as const
 /** A difference counts once the probes have reported it this often in a row, because a container may still be starting. */
 const CONFIRMATIONS = 5

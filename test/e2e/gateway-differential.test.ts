@@ -15,13 +15,13 @@ import { findCommand } from '../../src/service/processes/system-tools.ts'
 import { type TestGateway, startTestGateway } from './support/gateway.ts'
 import { type Exchange, generateExchange, type Header, responseBytes } from './support/http-exchanges.ts'
 import { eventually, freePort } from './support/node-process.ts'
+import { seeds } from '../support/seed.ts'
 
 /*
  * Sends generated exchanges to a backend directly, through the gateway and through nginx, over HTTP/1.1 and HTTP/2. The differences that are
  * ignored are listed in docs/guides/gateways.md under "What a gateway changes".
- * Set P2P_GATEWAY_SEEDS=2000 to run more seeds, or P2P_GATEWAY_SEED=17 to start at that seed.
+ * Set P2P_GATEWAY_SEEDS=2000 to run more seeds, or P2P_TEST_SEED=17 to start at that seed.
  */
-const FIRST_SEED = Number(process.env['P2P_GATEWAY_SEED'] ?? 1)
 const SEEDS = Number(process.env['P2P_GATEWAY_SEEDS'] ?? 100)
 const HOST = 'shop.example'
 const HEADER_BYTES_MAX = 64 * 1024
@@ -211,12 +211,12 @@ test('a backend and its clients see the same messages directly, through the gate
     const response = await send(backend.exchange.request)
     return { request: backend.received as Message | undefined, response }
   }
-  for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
+  for (const seed of seeds(SEEDS)) {
     backend.exchange = generateExchange(seed)
     const { response: planned } = backend.exchange
     const direct = await observe(overHttp1(backend.port))
     for (const [protocol, gateway, peer] of routes) {
-      const about = `P2P_GATEWAY_SEED=${seed}, ${protocol}`
+      const about = `P2P_TEST_SEED=${seed}, ${protocol}`
       const proxied = await observe(gateway)
       assert.deepEqual({ about, ...proxied }, { about, ...direct })
       // nginx 1.22 treats 102 and 103 as the final response, sends a length with 204, and forwards connection headers over HTTP/2.

@@ -8,8 +8,7 @@ import { setTimeout } from 'node:timers/promises'
 import { SimulatedRandom } from '../../src/testing/index.ts'
 import { FAR_NODES, type LineState, startFarCluster } from './support/far-cluster.ts'
 import { isLeftOut } from './support/left-out.ts'
-
-const SEED = Number(process.env['P2P_TEST_SEED'] ?? 1)
+import { SEED } from '../support/seed.ts'
 
 /** The short pause is noticed by failure detection. During the long one, the far nodes are declared dead. */
 function scheduleOf(seed: number): (LineState & { seconds: number })[] {

@@ -5,10 +5,11 @@ import { get, type IncomingMessage } from 'node:http'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { parse, stringify } from 'yaml'
 import { commitFolder } from '../support/git-repository.ts'
 import { eventually, freePort, makeHome, p2p, p2pRunner, startNode } from './support/node-process.ts'
+import { fc } from '../support/fast-check.ts'
+import { SEED } from '../support/seed.ts'
 
 const FILES = {
   'package.json': '{"name":"shop","version":"1.0.0"}',
@@ -154,7 +155,7 @@ test('a project of a web process, a worker, a job and a database', async (t) => 
       count: fc.integer({ min: 1, max: 2 }),
       hasJob: fc.boolean(),
     })
-    const edits = fc.sample(edit, { numRuns: 3, seed: 38 })
+    const edits = fc.sample(edit, { numRuns: 3, seed: SEED + 37 })
     const stored = ['from-worker']
     let web = 'shop-site'
     for (const [index, [name, disturb]] of Object.entries(disturbances).entries()) {

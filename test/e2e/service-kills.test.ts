@@ -7,10 +7,10 @@ import { processesWith } from '../../src/service/processes/linux-processes.ts'
 import { SimulatedRandom } from '../../src/testing/simulated-random.ts'
 import { eventually } from './support/node-process.ts'
 import { service, type ServiceNode, startServices } from './support/service-node.ts'
+import { SEED } from '../support/seed.ts'
 
 /** Set P2P_TEST_KILLS=500 for a longer run. */
 const KILLS = Number(process.env['P2P_TEST_KILLS'] ?? 30)
-const SEED = Number(process.env['P2P_TEST_SEED'] ?? 1)
 const PUBLIC = `description: 'x', public: true`
 const WHO = `who: method({ ${PUBLIC}, handler: () => (globalThis.me ??= crypto.randomUUID()) })`
 const DESIRED = { shop: 3, desk: 2, clock: 2 } as const

@@ -4,6 +4,7 @@ import { FAULTS, faultsFrom, run } from './support/linearizability.ts'
 import { prepareCoordinators } from './support/linearizability/coordinators.ts'
 import { findViolation, type Recorded } from './support/linearizability/history.ts'
 import { Scope, skip } from '../etcd/support/etcd.ts'
+import { SEED } from '../support/seed.ts'
 
 const read = (value: string, startMs: number, endMs: number): Recorded => ({ type: 'read', value, startMs, endMs })
 const write = (from: string, value: string, startMs: number, endMs = Infinity): Recorded => ({
@@ -34,7 +35,7 @@ test('three coordinators are linearizable across faults, but only with fencing',
   skip: skip || process.platform !== 'linux',
 }, async () => {
   await using scope = new Scope()
-  const seed = 7
+  const seed = SEED + 6
   const coordinators = await prepareCoordinators(scope)
   const fenced = await run(coordinators, { seed, faults: faultsFrom(seed, FAULTS.length), isFenced: true })
   assert.equal(fenced.violation, undefined, `seed ${seed}`)

@@ -9,8 +9,8 @@ import { SimulatedRandom } from '../../src/testing/simulated-random.ts'
 import { eventually } from '../e2e/support/node-process.ts'
 import { type DatabaseCluster, startWithDatabase, WORKERS } from './support/database-cluster.ts'
 import { scenario } from './support/scenario.ts'
+import { SEED } from '../support/seed.ts'
 
-const SEED = Number(process.env['P2P_TEST_SEED'] ?? 1)
 const ROUNDS = Number(process.env['P2P_TEST_ROUNDS'] ?? 5)
 const WRITE_PAUSE_MS = 150
 const FAULT_MS_MAX = 12_000

@@ -1,7 +1,7 @@
-import fc from 'fast-check'
+import { fc } from './fast-check.ts'
 
-/** Parameters for property tests of input validation: a fixed seed, and few runs because some messages are large. */
-export const SEEDED: fc.Parameters<[unknown]> = { seed: 26_041, numRuns: 80 }
+/** Parameters for property tests of input validation: few runs, because some messages are large. */
+export const FEW_RUNS: fc.Parameters<[unknown]> = { numRuns: 80 }
 
 const LONG_TEXT = 'ä'.repeat(10_000_000)
 const LONG_LIST = Array.from({ length: 10_000 }, (_, index) => index)

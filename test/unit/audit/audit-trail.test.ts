@@ -9,6 +9,7 @@ import { SimulatedDisk, SimulatedRandom } from '../../../src/testing/index.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
 import { MemoryStore } from '../../support/memory-store.ts'
 import { RecordingLogger } from '../../support/recording-logger.ts'
+import { seeds } from '../../support/seed.ts'
 
 const DIRECTORY = '/state/audit'
 const ACT: AuditAction = { act: 'POST /api/tokens', who: 'person:ada', role: 'admin', from: '10.0.0.9' }
@@ -159,7 +160,7 @@ test('preserves a line modified while the node was down, and continues in a new 
 })
 
 test('keeps acknowledged records and continues after a power failure at any point', async () => {
-  for (let seed = 1; seed <= 60; seed++) {
+  for (const seed of seeds(60)) {
     const here = world(seed)
     let trail = await open(here)
     const promised: string[] = []

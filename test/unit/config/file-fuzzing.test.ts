@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { codeOf } from '../../../src/base/errors.ts'
 import { loadConfig } from '../../../src/config/index.ts'
 import { parseManifest } from '../../../src/service/definition/manifest.ts'
-import { SEEDED, withBadPart } from '../../support/bad-parts.ts'
+import { FEW_RUNS, withBadPart } from '../../support/bad-parts.ts'
+import { fc } from '../../support/fast-check.ts'
 
 test('any config file is either accepted or rejected with a position', () => {
   const config = {
@@ -22,7 +22,7 @@ test('any config file is either accepted or rejected with a position', () => {
         assert.match(codeOf(error) ?? String(error), /^P2P_CONFIG_/)
       }
     }),
-    SEEDED,
+    FEW_RUNS,
   )
 })
 
@@ -45,6 +45,6 @@ test('any manifest is either accepted or rejected without affecting other servic
         assert.equal(codeOf(error), 'P2P_SERVICE_LOAD_FAILED', String(error))
       }
     }),
-    SEEDED,
+    FEW_RUNS,
   )
 })

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { Buffer } from 'node:buffer'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import type { NodeVerifier } from '../../../src/base/credentials.ts'
 import type { NodeIdentity } from '../../../src/base/identity.ts'
 import { canonicalJson } from '../../../src/base/canonical-json.ts'
 import { encodeRecord, openRecord, sealRecord } from '../../../src/network/record.ts'
 import { simulatedSigner, simulatedVerifier } from '../../../src/testing/index.ts'
-import { SEEDED, withBadPart } from '../../support/bad-parts.ts'
+import { FEW_RUNS, withBadPart } from '../../support/bad-parts.ts'
 import { nodeRecord } from './swim-fixture.ts'
+import { fc } from '../../support/fast-check.ts'
 
 const identity: NodeIdentity = { cluster: 'test', role: 'worker', nodeId: 'a' }
 const seal = (record: unknown, signer = identity) =>
@@ -96,6 +96,6 @@ test('returns a valid record or undefined for arbitrary input and never throws',
       const opened = openRecord(sealRecord(bytes, simulatedSigner(identity)), simulatedVerifier, 'test')
       assert.ok(opened === undefined || opened.record.nodeId === 'a')
     }),
-    SEEDED,
+    FEW_RUNS,
   )
 })

@@ -4,6 +4,7 @@ import type { NodeRole } from '../../../src/base/identity.ts'
 import type { PeerChannel, ReleasablePeers } from '../../../src/base/peer.ts'
 import { CHANNELS_RETAINED, releaseSpareChannels } from '../../../src/network/spare-channels.ts'
 import { SimulatedRandom } from '../../../src/testing/index.ts'
+import { seeds } from '../../support/seed.ts'
 
 interface Options {
   role?: NodeRole
@@ -45,7 +46,7 @@ test('releases nothing at the channel limit', () => {
 
 test('releases surplus channels at random, never the one just opened', () => {
   const first = new Set<string>()
-  for (let seed = 1; seed <= 50; seed++) {
+  for (const seed of seeds(50)) {
     const { open, last } = setUp([{ count: 10, dialled: false }, { count: CHANNELS_RETAINED - 8 }])
     const released = open(seed)
     assert.equal(released.length, 2)

@@ -1,5 +1,5 @@
-import fc from 'fast-check'
 import type { Principal } from '../../../src/base/identity.ts'
+import { fc } from '../../support/fast-check.ts'
 
 const hex = (length: number) => fc.stringMatching(new RegExp(`^[0-9a-f]{${length}}$`))
 export const name = fc.stringMatching(/^[A-Za-z][A-Za-z0-9_-]{0,20}$/)

@@ -18,6 +18,7 @@ import { checkPlot, findPattern, PLOT_ALPHABET, PLOT_CHARACTERS } from '../../..
 import { plotKeyMaterial, plotLayers } from '../../../src/storage/vault/plot-layers.ts'
 import { SimulatedRandom } from '../../../src/testing/simulated-random.ts'
 import { bytesOf, refusal, world } from './support.ts'
+import { seeds } from '../../support/seed.ts'
 
 const PATH = '/node/dist/services/plot'
 
@@ -76,7 +77,7 @@ test('the layers, password, join key and fingerprint match the published test ve
 })
 
 test('a new key file has the size and alphabet of version 2, and an 85-character pattern from every start position', () => {
-  for (let seed = 1; seed <= 20; seed++) {
+  for (const seed of seeds(20)) {
     const text = generatePlot(new SimulatedRandom(seed))
     checkPlot(text, 'plot')
     assert.equal(text.length, PLOT_CHARACTERS)
@@ -88,7 +89,7 @@ test('a new key file has the size and alphabet of version 2, and an 85-character
 
 test('the characters of new key files are equally likely', () => {
   const counts = new Map<string, number>()
-  for (let seed = 1; seed <= 30; seed++) {
+  for (const seed of seeds(30)) {
     for (const character of generatePlot(new SimulatedRandom(seed)).slice(85))
       counts.set(character, (counts.get(character) ?? 0) + 1)
   }

@@ -4,6 +4,7 @@ import { put } from '../../../src/base/control-store.ts'
 import type { Files, OpenFile } from '../../../src/base/files.ts'
 import { backupVault, listVault, verifyVault } from '../../../src/storage/index.ts'
 import { bytesOf, openVault, PLOT_KEY, refusal, VAULT_PATH, type World, world } from './support.ts'
+import { seeds } from '../../support/seed.ts'
 
 const BACKUP = '/backups/monday'
 
@@ -149,7 +150,7 @@ test('explains why a backup location is not writable', async () => {
 test('a crash at any point leaves either a complete backup or none', async () => {
   let wholes = 0
   let nones = 0
-  for (let seed = 1; seed <= 5; seed++) {
+  for (const seed of seeds(5)) {
     for (let operations = 1; ; operations++) {
       const w = world(seed)
       const vault = await openVault(w)

@@ -5,6 +5,7 @@ import { codeOf } from '../../../src/base/errors.ts'
 import type { Vault } from '../../../src/storage/index.ts'
 import { fc } from '../../support/fast-check.ts'
 import { bytesOf, openVault, textOf, VAULT_PATH, type World, world } from './support.ts'
+import { seeds } from '../../support/seed.ts'
 
 type Step =
   | { type: 'write'; transactions: Operation[][] }
@@ -83,7 +84,7 @@ test('loses nothing acknowledged, whichever disk operation the power fails in', 
     { type: 'stop' },
   ]
   let cutCount = 0
-  for (let seed = 1; seed <= 4; seed++) {
+  for (const seed of seeds(4)) {
     for (let cutAfter = 1; ; cutAfter++) {
       const w = world(seed)
       const model: Model = { content: new Map(), unanswered: [] }
@@ -98,7 +99,7 @@ test('loses nothing acknowledged, whichever disk operation the power fails in', 
 })
 
 test('syncs the data found after a kill before serving it', async () => {
-  for (let seed = 1; seed <= 20; seed++) {
+  for (const seed of seeds(20)) {
     const w = world(seed)
     const killed = await openVault(w)
     // The append is written, and the process dies during the sync.
@@ -113,7 +114,7 @@ test('syncs the data found after a kill before serving it', async () => {
 })
 
 test('a power failure after a full disk leaves no trace of the rejected write', async () => {
-  for (let seed = 1; seed <= 200; seed++) {
+  for (const seed of seeds(200)) {
     const w = world(seed)
     const vault = await openVault(w)
     const put = (key: string, bytes: number): Promise<unknown> =>

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
-import { SEEDED, withBadPart } from '../../../support/bad-parts.ts'
+import { FEW_RUNS, withBadPart } from '../../../support/bad-parts.ts'
 import { jsonBody, startStubNode } from '../support/stub-node.ts'
 import { stubTrustAdmin } from '../support/stub-trust.ts'
+import { fc } from '../../../support/fast-check.ts'
 
 test('accepts or rejects any request body, and still serves the next request', async () => {
   const trustAdmin = stubTrustAdmin()
@@ -27,7 +27,7 @@ test('accepts or rejects any request body, and still serves the next request', a
       assert.ok(status < 500, `${path}: ${status}`)
       assert.equal((await node.ask('/health')).status, 200)
     }),
-    SEEDED,
+    FEW_RUNS,
   )
   assert.deepEqual(node.logged, [])
 })

@@ -7,6 +7,7 @@ import { type Random, randomInt } from '../../../../src/base/random.ts'
 import { readBundle, readBundleManifest } from '../../../../src/bundles/archive/read-bundle.ts'
 import { SimulatedDisk, SimulatedRandom } from '../../../../src/testing/index.ts'
 import { chunksOf, foldersIn, honest, sha256, signed, tarOf } from './support.ts'
+import { seeds } from '../../../support/seed.ts'
 
 type Mutation = (bytes: Buffer, random: Random) => Buffer
 
@@ -54,7 +55,7 @@ test('either rejects a mutated bundle cleanly or unpacks identical files', async
   const bundle = gzipSync(TAR)
   const mutations = { flip, cut, repeat, drop, scribble, swapBlocks }
   let refused = 0
-  for (let seed = 1; seed <= 60; seed++) {
+  for (const seed of seeds(60)) {
     for (const [name, mutate] of Object.entries(mutations)) {
       const random = new SimulatedRandom(seed)
       // Mutate both the tar data, so that gzip's checksum cannot mask problems, and the compressed bytes.

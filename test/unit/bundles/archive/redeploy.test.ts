@@ -15,8 +15,8 @@ import { SimulatedRandom, simulatedSigner, simulatedVerifier } from '../../../..
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 import { never, readAll, world } from '../store/support.ts'
 import { chunksOf, CLUSTER, COORDINATOR, sha256 } from './support.ts'
+import { SEED } from '../../../support/seed.ts'
 
-const SEED = Number(process.env['P2P_TEST_SEED'] ?? 1)
 const VERSIONS = 4
 /** Sizes at which a file is padded, read or decompressed in another way. */
 const EDGE_SIZES = [0, 511, 512, 513, 65_535, 65_536, 600_000, 1_100_000]

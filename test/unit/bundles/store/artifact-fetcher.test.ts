@@ -11,6 +11,7 @@ import type { ArtifactStore } from '../../../../src/bundles/store/artifact-store
 import { SimulatedRandom, simulatedVerifier } from '../../../../src/testing/index.ts'
 import { bundleOf, chunksOf, CLUSTER, honest, sha256, signed } from '../archive/support.ts'
 import { bundleWith, DIRECTORY, never, readAll, type TestBundle, type World, world } from './support.ts'
+import { seeds } from '../../../support/seed.ts'
 
 const KIB = 1_024
 const BUNDLE = bundleWith(400 * KIB)
@@ -72,7 +73,7 @@ const hangs: Giver = async function* () {
 
 test('tries neighbours in random order before coordinators', async () => {
   const first = new Set<string>()
-  for (let seed = 1; seed <= 30; seed++) {
+  for (const seed of seeds(30)) {
     const { fetcher, store } = await stage(seed)
     const sources = ['coordinator-1', 'worker-1', 'worker-2', 'worker-3'].map((id) => source(id, good))
     await fetcher.fetch(BUNDLE.signed, sources, { signal: never })
@@ -179,7 +180,7 @@ test('keeps a slow source that is making progress', async () => {
 })
 
 test('identifies and drops a source that sends bad data, even when mixed with good data', async () => {
-  for (let seed = 1; seed <= 20; seed++) {
+  for (const seed of seeds(20)) {
     const { fetcher, store } = await stage(seed)
     const sources = [
       source('worker-1', liar),
@@ -238,7 +239,7 @@ test('returns the correct bytes or a clear error when sources misbehave at rando
         chunksOf(bytes.subarray(Math.max(0, offset - 1)), 9 * KIB),
     () => () => chunksOf(new Uint8Array(0)),
   ]
-  for (let seed = 1; seed <= 150; seed++) {
+  for (const seed of seeds(150)) {
     const random = new SimulatedRandom(seed)
     const { w, fetcher, store } = await stage(seed)
     const sources = Array.from({ length: 1 + randomInt(random, 6) }, (_, index) => {

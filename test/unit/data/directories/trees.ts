@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import * as fs from 'node:fs'
-import fc from 'fast-check'
+import { fc } from '../../../support/fast-check.ts'
 
 /** File names known to break copy tools, one character per byte. */
 const ODD_NAMES = [

@@ -4,12 +4,12 @@ import { existsSync, mkdirSync, readdirSync, renameSync, symlinkSync, writeFileS
 import { dirname, join } from 'node:path'
 import { Readable } from 'node:stream'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { RpcError } from '../../../../src/base/errors.ts'
 import type { DeploymentStatus } from '../../../../src/deploy/contract/deployment.ts'
 import { callMethod, PERSON } from '../agent/node.ts'
 import { buildTree, snapshot, type TreeSteps, treeSteps } from '../../data/directories/trees.ts'
 import { Cluster } from './cluster.ts'
+import { fc } from '../../../support/fast-check.ts'
 
 const ADA = 'person:ada'
 
@@ -132,7 +132,6 @@ test('leaves the service running on identical data for any tree and any fault at
     },
   )
   await fc.assert(property, {
-    seed: Number(process.env['P2P_TEST_SEED'] ?? 1),
     numRuns: Number(process.env['P2P_TEST_RUNS'] ?? 25),
     endOnFailure: true,
   })

@@ -1,12 +1,12 @@
-import fc from 'fast-check'
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, test } from 'node:test'
 import type { Principal } from '../../../../src/base/identity.ts'
-import { SEEDED, withBadPart } from '../../../support/bad-parts.ts'
+import { FEW_RUNS, withBadPart } from '../../../support/bad-parts.ts'
 import { NODE_REPORT } from '../../../../src/deploy/contract/node-report.ts'
 import type { PlanReport } from '../../../../src/deploy/index.ts'
 import { callMethod, PERSON } from '../agent/node.ts'
 import { Cluster } from './cluster.ts'
+import { fc } from '../../../support/fast-check.ts'
 
 const AGENT: Principal = { kind: 'node', nodeId: 'w1', role: 'worker', service: 'deploy_agent' }
 let cluster: Cluster
@@ -131,7 +131,7 @@ describe('a report', () => {
       const { instances, ...shop } = assignments.at(-1) ?? assert.fail('nothing was read')
       assert.deepEqual([shop.service, instances[0]?.id], ['shop', 'web#1'])
     })
-    fc.assert(property, SEEDED)
+    fc.assert(property, FEW_RUNS)
   })
 
   test('is accepted even if a reason or caller name is too long', async () => {

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { DeployError, RpcError } from '../../../../src/base/errors.ts'
 import type { DeployRequest } from '../../../../src/deploy/contract/deployment.ts'
 import { parseManifest } from '../../../../src/service/index.ts'
 import { Cluster } from './cluster.ts'
+import { fc } from '../../../support/fast-check.ts'
 
 const ADA = 'person:ada'
 const NODES = ['w1', 'w2', 'w3']

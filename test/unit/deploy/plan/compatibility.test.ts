@@ -1,13 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { z } from 'zod'
 import { schemaFindings } from '../../../../src/deploy/plan/compatibility/schema-comparison.ts'
 import { incompatibilities } from '../../../../src/deploy/plan/index.ts'
 import type { JsonSchema, MethodDescriptor } from '../../../../src/service/index.ts'
-
-// A fixed seed makes failures reproducible.
-fc.configureGlobal({ seed: 20_260_801 })
+import { fc } from '../../../support/fast-check.ts'
 
 const TARGET = { target: 'draft-2020-12' } as const
 

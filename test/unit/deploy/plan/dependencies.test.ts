@@ -1,10 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { startOrder, unmetDependency } from '../../../../src/deploy/plan/index.ts'
-
-// A fixed seed makes failures reproducible.
-fc.configureGlobal({ seed: 20_260_801 })
+import { fc } from '../../../support/fast-check.ts'
 
 function on(
   service: string,

@@ -1,13 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { benchPlanner, formatRow } from '../../../../bench/planner.ts'
 import type { Deployment } from '../../../../src/deploy/contract/deployment.ts'
 import { AWAY_GRACE_MS, place, type Placement, type PlanNode } from '../../../../src/deploy/plan/index.ts'
 import { deployment, GIB, node, nodes } from './fixture.ts'
-
-// A fixed seed makes failures reproducible.
-fc.configureGlobal({ seed: 20_260_801 })
+import { fc } from '../../../support/fast-check.ts'
 
 type Placed = { service: string; nodeId: string; instances: number }[]
 

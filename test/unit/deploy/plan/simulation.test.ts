@@ -4,6 +4,7 @@ import type { Deployment, UpdateStrategy } from '../../../../src/deploy/contract
 import { deploymentOf } from '../../../../src/deploy/plan/index.ts'
 import { deployment } from './fixture.ts'
 import { type Nature, Simulation } from './simulation.ts'
+import { seeds } from '../../../support/seed.ts'
 
 const TICK_MS = 1_000
 const CHAOS_TICKS = 120
@@ -119,7 +120,7 @@ const SEEDS = Number(process.env['P2P_SIMULATION_SEEDS'] ?? 1_000)
 
 test(`converges to the desired state in ${SEEDS} clusters with failing nodes, versions and coordinators`, () => {
   const ends = new Map<string, number>()
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (const seed of seeds(SEEDS)) {
     const sim = new Simulation(seed, 5)
     try {
       chaos(sim)
@@ -144,7 +145,7 @@ function settled(seed: number, count: number): Simulation {
 }
 
 test('never takes more than a batch out of service, even if the coordinator is killed during the update', () => {
-  for (let seed = 1; seed <= 100; seed++) {
+  for (const seed of seeds(100)) {
     const sim = new Simulation(seed, 0)
     const count = 2 + Math.floor(sim.chance() * 5)
     const batch = 1 + Math.floor(sim.chance() * 3)
@@ -207,7 +208,7 @@ test('removes a failing version from every node within ten seconds', () => {
 })
 
 test('gives the same result when the rollout is stored and resumed after every step', () => {
-  for (let seed = 1; seed <= 36; seed++) {
+  for (const seed of seeds(36)) {
     const ends = [false, true].map((isRestored) => {
       const cluster = settled(seed, 4)
       const nature = NATURES[seed % NATURES.length] as Nature

@@ -4,6 +4,7 @@ import type { Deployment } from '../../../../src/deploy/contract/deployment.ts'
 import { place } from '../../../../src/deploy/plan/index.ts'
 import { Cluster, deployment, GIB, node, nodes } from './fixture.ts'
 import { Simulation } from './simulation.ts'
+import { seeds } from '../../../support/seed.ts'
 
 const DEAD = { status: 'dead', awayForMs: 0 } as const
 const ALIVE = { status: 'alive', awayForMs: 0 } as const
@@ -98,7 +99,7 @@ test('runs the last good version on a node that a rollout does not watch', () =>
 })
 
 test('restores the capacity within the grace period after any crash, and leaves the other instances running', () => {
-  for (let seed = 1; seed <= 100; seed++) {
+  for (const seed of seeds(100)) {
     const sim = new Simulation(seed, 2 + (seed % 4))
     const run = (seconds: number, check = () => {}): void => {
       for (let i = 0; i < seconds; i++) {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { RpcError } from '../../../../src/base/errors.ts'
 import { errorText, toJsonValue } from '../../../../src/rpc/jsonrpc/index.ts'
-import { badValue, SEEDED, withBadPart } from '../../../support/bad-parts.ts'
+import { badValue, FEW_RUNS, withBadPart } from '../../../support/bad-parts.ts'
+import { fc } from '../../../support/fast-check.ts'
 
 test('omits cycles, functions and unreadable values, and converts a bigint to a string', () => {
   const response: Record<string, unknown> = { status: 502, id: 5n, retry: () => 1, list: [1n, Symbol('x'), 'y'] }
@@ -33,6 +33,6 @@ test('an error response fits the size limit and keeps the other details, whateve
       if (path[0] !== 'order') assert.deepEqual(told.order, details.order)
       else if (path[1] === 'lines') assert.equal(told.order.id, 7)
     }),
-    SEEDED,
+    FEW_RUNS,
   )
 })

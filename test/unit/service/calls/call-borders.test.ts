@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { codeOf } from '../../../../src/base/errors.ts'
 import { defineService, method } from '../../../../src/service/index.ts'
 import { ServiceError } from '../../../../src/service/sdk/index.ts'
 import { parseClientMessage } from '../../../../src/api/dashboard/client-message.ts'
-import { badPart, badValue, SEEDED, withBadPart } from '../../../support/bad-parts.ts'
+import { badPart, badValue, FEW_RUNS, withBadPart } from '../../../support/bad-parts.ts'
 import { MemoryNetwork } from '../support/memory-peers.ts'
 import { ADMIN, call, introduce, startNode, TRACE } from '../support/node.ts'
+import { fc } from '../../../support/fast-check.ts'
 
 /** Starts two nodes. The service on the second throws, returns or yields `given`. */
 async function startPair() {
@@ -61,7 +61,7 @@ test('responds to a call and the next one, whatever the method throws, returns o
       await readAll(await call(near, 'odd/stream')).catch((error: unknown) => assert.ok(codeOf(error)))
       assert.equal(await call(near, 'odd/fine'), 'fine')
     }),
-    SEEDED,
+    FEW_RUNS,
   )
 })
 
@@ -83,7 +83,7 @@ test('responds with valid JSON-RPC to any request body, and keeps serving other 
       if (text !== '') assert.equal(JSON.parse(text).jsonrpc ?? '2.0', '2.0')
       assert.equal(JSON.parse(await send(body)).result, 'fine')
     }),
-    SEEDED,
+    FEW_RUNS,
   )
 })
 
@@ -96,6 +96,6 @@ test('parses any WebSocket input as a message or rejects it', () => {
       const read = parseClientMessage(JSON.stringify(sent))
       assert.ok(read === undefined || read.type === 'subscribe')
     }),
-    SEEDED,
+    FEW_RUNS,
   )
 })

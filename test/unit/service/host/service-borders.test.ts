@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { PassThrough } from 'node:stream'
 import { describe, test } from 'node:test'
-import fc from 'fast-check'
 import { type OutputLine, readLines } from '../../../../src/service/processes/output/output-lines.ts'
 import { parseReport } from '../../../../src/service/drivers/parse-report.ts'
-import { badPart, SEEDED, withBadPart } from '../../../support/bad-parts.ts'
+import { badPart, FEW_RUNS, withBadPart } from '../../../support/bad-parts.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
+import { fc } from '../../../support/fast-check.ts'
 
 /** Round-trips a message through JSON, as the pipe does. */
 const sent = (message: object): unknown => JSON.parse(JSON.stringify(message))
@@ -23,7 +23,7 @@ test('delivers the surrounding lines whatever a program writes in a JSON line', 
       assert.ok((lines[1] as OutputLine).message.length <= 16_384)
       if (message.level === 50) assert.equal(lines[1]?.level, 'ERROR')
     }),
-    SEEDED,
+    FEW_RUNS,
   )
 })
 
@@ -47,7 +47,7 @@ describe('arbitrary metric values', () => {
           }
         }
       }),
-      SEEDED,
+      FEW_RUNS,
     )
   })
 })
@@ -60,6 +60,6 @@ test('delivers a report whatever its health reason and fields contain', () => {
       const log = parseReport(sent({ type: 'log', level: 'ERROR', message: 'x', fields: bad(), traceId: bad() }))
       assert.ok(log?.type === 'log' && log.message === 'x')
     }),
-    SEEDED,
+    FEW_RUNS,
   )
 })

@@ -6,6 +6,7 @@ import {
   InstanceMachine,
 } from '../../../../src/service/supervision/instance-machine.ts'
 import { SimulatedRandom } from '../../../../src/testing/simulated-random.ts'
+import { seeds } from '../../../support/seed.ts'
 
 const RULE = {
   policy: 'always',
@@ -163,7 +164,7 @@ describe('an instance', () => {
 })
 
 test('has at most one run, which can always finish, for any sequence of events', () => {
-  for (let seed = 1; seed <= 300; seed++) {
+  for (const seed of seeds(300)) {
     const random = new SimulatedRandom(seed)
     const instance = machine()
     let nowMs = 0

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { lineOf, textOfEntry } from '../../../../src/telemetry/logs/line-text.ts'
 import { FIELDS_CHARACTERS_MAX, MESSAGE_CHARACTERS_MAX } from '../../../../src/telemetry/logs/limits.ts'
-import { SEEDED, withBadPart } from '../../../support/bad-parts.ts'
+import { FEW_RUNS, withBadPart } from '../../../support/bad-parts.ts'
+import { fc } from '../../../support/fast-check.ts'
 
 test('preserves the rest of a line when another node sends an invalid value', () => {
   const fields = JSON.stringify({ instance: 'shop#1' })
@@ -19,7 +19,7 @@ test('preserves the rest of a line when another node sends an invalid value', ()
       assert.ok(read.message.length < MESSAGE_CHARACTERS_MAX * 6 + 100)
       assert.ok(typeof JSON.parse(read.fieldsJson) === 'object')
     }),
-    SEEDED,
+    FEW_RUNS,
   )
 })
 
@@ -36,6 +36,6 @@ test('ships the other fields when one field is invalid', () => {
       if (path[0] !== 'instance') assert.equal(told.instance, 'shop#1')
       if (path[0] !== 'reason') assert.equal(told.reason, 'it ended')
     }),
-    SEEDED,
+    FEW_RUNS,
   )
 })

@@ -10,6 +10,7 @@ import { SimulatedClock, SimulatedDisk, SimulatedRandom } from '../../../../src/
 import { member, membershipOf } from '../../api/support/stub-node.ts'
 import { entry, filesOfProcess, messagesOf } from './support.ts'
 import { RecordingLogger } from '../../../support/recording-logger.ts'
+import { seeds } from '../../../support/seed.ts'
 
 interface Batch {
   node_id: string
@@ -286,7 +287,7 @@ describe('the shipper', () => {
   })
 
   test('stores each line once and in order despite failed calls and a killed node', async () => {
-    for (let seed = 1; seed <= 40; seed++) {
+    for (const seed of seeds(40)) {
       const node = setUp({ seed })
       const stored: string[] = []
       const runs = new Map<string, number>()

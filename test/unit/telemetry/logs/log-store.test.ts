@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { readdirSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, test, type TestContext } from 'node:test'
-import fc from 'fast-check'
 import { codeOf, StorageError } from '../../../../src/base/errors.ts'
 import type { Clock } from '../../../../src/base/time.ts'
 import type { LogFilter, LogLine, LogReader } from '../../../../src/telemetry/contract/log-line.ts'
@@ -14,9 +13,10 @@ import {
   storeThreads,
 } from '../../../../src/telemetry/coordinator/index.ts'
 import { lineMatcher, type LogStore, type ReceivedBatch } from '../../../../src/telemetry/index.ts'
-import { SEEDED, withBadPart } from '../../../support/bad-parts.ts'
+import { withBadPart } from '../../../support/bad-parts.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 import { RecordingLogger } from '../../../support/recording-logger.ts'
+import { fc } from '../../../support/fast-check.ts'
 
 const EPOCH = '00000000000000aa'
 const DAY_MS = 86_400_000
@@ -249,7 +249,7 @@ describe('the log store', () => {
       '17',
     )
     const text = fc.array(word, { minLength: 1, maxLength: 5 }).map((words) => words.join(' '))
-    const texts = fc.sample(text, { numRuns: 6_000, seed: 3 })
+    const texts = fc.sample(text, 6_000)
     for (let first = 0; first < texts.length; first += 1_500) {
       await store.add('w1', batch(first + 1, texts.slice(first, first + 1_500)))
     }
@@ -583,7 +583,7 @@ test('stores and returns all lines of a batch, whatever one of them contains', a
       const { lines } = await store.query({}, { limit: 3 })
       assert.deepEqual([lines[0]?.message, lines[2]?.message], ['after', 'before'])
     }),
-    { ...SEEDED, numRuns: 40 },
+    { numRuns: 40 },
   )
   for (const timestamp of [-Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER, -1]) {
     await store.add('w2', batch(first++, [{ timestamp, message: 'far away' }], { sentAtMs: 1e300 }))

@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import type { NodeRole } from '../../../../src/base/identity.ts'
 import { silentLogger } from '../../../../src/base/log.ts'
-import { SEEDED, withBadPart } from '../../../support/bad-parts.ts'
+import { FEW_RUNS, withBadPart } from '../../../support/bad-parts.ts'
 import { type Caller } from '../../../../src/service/index.ts'
 import { NODE_REPORT, type MetricsReport } from '../../../../src/telemetry/contract/dashboard-schemas.ts'
 import { createClusterMetrics } from '../../../../src/telemetry/metrics/cluster-metrics.ts'
@@ -13,6 +12,7 @@ import { createMetricsReporter } from '../../../../src/telemetry/metrics/measuri
 import { machineMetrics } from '../../api/support/stub-dashboard.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 import { ADMIN, countingRandom, StubMembership, TRACE } from '../../service/support/node.ts'
+import { fc } from '../../../support/fast-check.ts'
 
 const identity = (nodeId: string, role: NodeRole) => ({ cluster: 'blue', role, nodeId })
 
@@ -267,7 +267,7 @@ test('accepts the rest of a report when one service entry is invalid', () => {
       }
       assert.ok((read.services.shop?.reason ?? '').length <= 500)
     }),
-    SEEDED,
+    FEW_RUNS,
   )
 })
 

@@ -1,0 +1,73 @@
+/* Runs the generated tests again and again with fresh seeds, to find what the fixed seed of the other tiers misses. */
+import { randomInt } from 'node:crypto'
+import { existsSync, readFileSync } from 'node:fs'
+import { dirname, join, resolve } from 'node:path'
+import { plural } from '../src/base/plural.ts'
+import { CONCURRENCY, runJob } from './test-jobs.ts'
+import { fileJob, filesOf } from './test-tiers.ts'
+
+const root = resolve(import.meta.dirname, '..')
+const SEED_FILE = join(root, 'test/support/seed.ts')
+const SEED_MAX = 999_999_999
+
+/** Returns the test files that depend on the shared seed, starting with those that run in one process. */
+export function generatedFiles(): string[] {
+  const files = new Set(filesOf(['test/unit/**/*.test.ts', 'test/cluster/**/*.test.ts', 'test/**/*.test.ts']))
+  return [...files].filter((file) => importsSeed(join(root, file)))
+}
+
+function importsSeed(file: string): boolean {
+  const reached = new Set([file])
+  for (const each of reached) {
+    for (const [, path = ''] of readFileSync(each, 'utf8').matchAll(
+      /^(?:import (?!type )|}).*from '(\.[^']+\.ts)'$/gm,
+    )) {
+      const imported = resolve(dirname(each), path)
+      if (imported.startsWith(join(root, 'test')) && existsSync(imported)) reached.add(imported)
+    }
+  }
+  return reached.has(SEED_FILE)
+}
+
+/**
+ * Always starts the file that has had the least time so far, so cheap files run often. Runs that have started are allowed to finish.
+ * @returns whether every run passed
+ */
+export async function explore(
+  files: readonly string[],
+  { minutes, env }: { minutes: number; env: NodeJS.ProcessEnv },
+): Promise<boolean> {
+  const endMs = performance.now() + minutes * 60_000
+  const all = files.map((file) => ({ file, seconds: 0, runs: 0, replays: [] as string[] }))
+  const idle = [...all]
+  // These variables change what a seed generates, so a replay needs them too.
+  const settings = Object.entries(process.env)
+    .filter(([name]) => /^P2P_(TEST_(RUNS|ROUNDS|ENGINE)|SIMULATION_\w+|GATEWAY_SEEDS)$/.test(name))
+    .map(([name, value]) => `${name}=${value} `)
+  const work = async (): Promise<void> => {
+    while (performance.now() < endMs) {
+      const next = idle.sort((a, b) => a.seconds - b.seconds).shift()
+      if (!next) return
+      const seed = randomInt(2, SEED_MAX)
+      const { hasPassed, seconds, output } = await runJob(fileJob(next.file, { ...env, P2P_TEST_SEED: `${seed}` }))
+      next.seconds += seconds
+      next.runs++
+      idle.push(next)
+      if (hasPassed) continue
+      const replay = `${settings.join('')}P2P_TEST_SEED=${seed} npm test -- ${next.file}`
+      if (next.replays.push(replay) === 1) console.log(output)
+      console.log(`FAIL ${replay}`)
+    }
+  }
+  console.log(`Running ${plural(files.length, 'test file')} with fresh seeds for ${plural(minutes, 'minute')}`)
+  await Promise.all(Array.from({ length: CONCURRENCY }, work))
+
+  console.log('\n  Runs  Failed  Seconds')
+  for (const { file, runs, replays, seconds } of all)
+    console.log(`${`${runs}`.padStart(6)}${`${replays.length}`.padStart(8)}${seconds.toFixed(0).padStart(9)}  ${file}`)
+  const missed = all.filter(({ runs }) => runs === 0).length
+  if (missed > 0) console.log(`\nThe time ran out before ${plural(missed, 'file')} had run. Raise --minutes.`)
+  const replays = all.flatMap((each) => each.replays)
+  console.log(replays.length === 0 ? '\nNo run failed.' : `\nTo replay the failures:\n${replays.join('\n')}`)
+  return replays.length === 0
+}

@@ -148,6 +148,9 @@ async function walk(ask: Ask, caller: Caller, client: () => Promise<Client>): Pr
         ? await ask(credentials, 'POST', '/rpc', call)
         : await ask(credentials, verb, pattern.replaceAll(/\{\w+\}/g, 'x'), verb === 'GET' ? undefined : [])
     if (key === 'DELETE /auth/session') credentials = await client()
+    // A method reports its own crash in the body of a 200 response.
+    if (status === 500 || (!pattern && body.includes('P2P_RPC_INTERNAL')))
+      wrong.push(`${key} crashed: ${status} ${body.slice(0, 200)}`)
     // Without HTTP/2, nobody gets a channel. An open route may still reject the credential in its request.
     if (status === 505 || (status === 401 && allowed === CALLERS)) continue
     const isDenied = status === 401 || status === 403 || (!pattern && body.includes('P2P_RPC_ACCESS_DENIED'))

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { startOrder, unmetDependency } from '../../../../src/deploy/plan/index.ts'
+import { startOrder, stopOrderOf, unmetDependency } from '../../../../src/deploy/plan/index.ts'
 import { fc } from '../../../support/fast-check.ts'
 
 function on(
@@ -64,4 +64,9 @@ test('reports the dependency that a service is waiting for', () => {
   )
   assert.equal(unmetDependency(service, present), 'waiting for log, which is not running')
   assert.equal(unmetDependency(service, new Map([...present, ['log', { running: 1, healthy: 0 }]])), undefined)
+})
+
+test('a deployment stops before the services that it uses or depends on', () => {
+  const order = stopOrderOf([on('db'), { ...on('api'), uses: { sql: 'db:sql' } }, on('web', 'api')])
+  assert.deepEqual([...order.keys()], ['web', 'api', 'db'])
 })

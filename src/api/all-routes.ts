@@ -12,6 +12,7 @@ import { registerControlRoutes } from './services/control-routes.ts'
 import { registerCoordinatorRoutes } from './coordinators/coordinator-routes.ts'
 import { registerDashboardPageRoutes } from './dashboard/dashboard-page-routes.ts'
 import { registerDashboardRoutes } from './dashboard/dashboard-routes.ts'
+import { registerOperationRoutes } from './deployments/operation-routes.ts'
 import { registerProjectRoutes } from './deployments/project-routes.ts'
 import { registerDeploymentRoutes } from './deployments/deployment-routes.ts'
 import { type OpenApiSource, registerDocsRoutes } from './docs/docs-routes.ts'
@@ -59,6 +60,7 @@ export function registerRoutes(app: App, needs: RouteNeeds, openApi: OpenApiSour
   registerDashboardRoutes(app, needs)
   registerDeploymentRoutes(app, needs)
   registerProjectRoutes(app, needs)
+  registerOperationRoutes(app, needs)
   registerControlRoutes(app, needs)
   registerBackupRoutes(app, needs)
   registerArtifactRoutes(app, needs)

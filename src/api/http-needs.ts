@@ -26,6 +26,7 @@ import type { ArtifactUploads } from '../bundles/contract/artifact-uploads.ts'
 import type { ChangeFeed } from './server/change-feed.ts'
 import type { DashboardSource, MachineReading } from '../telemetry/contract/dashboard-source.ts'
 import type { PortConnector } from '../gateway/index.ts'
+import type { Drains, Operations, ServiceRoutes } from '../deploy/contract/operation.ts'
 import type { Projects } from '../deploy/contract/project.ts'
 import type { Orchestrator } from '../deploy/contract/orchestrator.ts'
 import type { ClusterRecovery } from '../deploy/contract/recovery.ts'
@@ -134,6 +135,7 @@ export interface HttpApiNeeds {
   auditReader?: AuditReader
   deployments?: Orchestrator
   projects?: Projects
+  operations?: Operations & Drains & ServiceRoutes
   artifacts?: ArtifactUploads
   secrets?: Secrets
   serviceBackups?: ServiceBackups

@@ -10,6 +10,7 @@ import type {
   MOVE_REQUEST,
   ROLLOUT,
 } from '../deploy/contract/deployment-schemas.ts'
+import type { OPERATION, OPERATIONS } from '../deploy/contract/operation-schemas.ts'
 import type { ROLLBACK_PREVIEW } from '../deploy/contract/rollback.ts'
 import type { DATA_COPIES } from '../data/contract/data-copies.ts'
 import type * as backups from '../data/contract/service-backups.ts'
@@ -75,7 +76,7 @@ export interface RouteSchemas {
     body: typeof servicesIn.CONTROL_SERVICE_BODY
     response: typeof services.CONTROLLED_SERVICE
   }
-  'POST /api/nodes/{id}/drain': { response: typeof services.DRAINED_NODE }
+  'POST /api/nodes/{id}/drain': { query: typeof deployIn.DRAIN_QUERY; response: typeof services.DRAINED_NODE }
   'POST /api/nodes/{id}/undrain': { response: typeof services.DRAINED_NODE }
 
   'POST /auth/token': { body: typeof usersIn.CREATE_ACCESS_TOKEN_BODY; response: typeof users.ACCESS_TOKEN }
@@ -156,6 +157,7 @@ export interface RouteSchemas {
   'GET /api/deployments/{service}/rollout/events': object
   'POST /api/deployments/{service}/plan': { body: typeof DEPLOY_REQUEST; response: typeof DEPLOY_PLAN }
   'PUT /api/deployments/{service}': { body: typeof DEPLOY_REQUEST; response: typeof ROLLOUT }
+  'POST /api/deployments/{service}/hosts': { body: typeof deployIn.ROUTE_SERVICE_BODY; response: typeof OPERATION }
   'POST /api/deployments/{service}/scale': { body: typeof deployIn.SCALE_DEPLOYMENT_BODY; response: typeof ROLLOUT }
   'POST /api/deployments/{service}/move': { body: typeof MOVE_REQUEST; response: typeof DEPLOYMENT_STATUS }
   'GET /api/backups': { response: typeof backups.SERVICE_BACKUP_LIST }
@@ -190,6 +192,21 @@ export interface RouteSchemas {
   'POST /api/projects/{project}/plan': { body: typeof projects.PROJECT_REQUEST; response: typeof projects.PROJECT_PLAN }
   'PUT /api/projects/{project}': { body: typeof projects.PROJECT_REQUEST; response: typeof projects.PROJECT }
   'DELETE /api/projects/{project}': object
+  'GET /api/projects/{project}/revisions': { response: typeof projects.REVISIONS }
+  'GET /api/projects/{project}/rollback': {
+    query: typeof deployIn.ROLLBACK_PROJECT_QUERY
+    response: typeof projects.PROJECT_ROLLBACK
+  }
+  'POST /api/projects/{project}/rollback': {
+    body: typeof deployIn.ROLLBACK_PROJECT_BODY
+    response: typeof projects.PROJECT
+  }
+  'POST /api/projects/{project}/stop': { response: typeof OPERATION }
+  'POST /api/projects/{project}/start': { response: typeof OPERATION }
+  'POST /api/projects/{project}/restart': { response: typeof OPERATION }
+  'POST /api/projects/{project}/move': { body: typeof MOVE_REQUEST; response: typeof OPERATION }
+  'GET /api/operations': { query: typeof deployIn.OPERATIONS_QUERY; response: typeof OPERATIONS }
+  'GET /api/operations/{id}': { query: typeof WATCH_QUERY; response: typeof OPERATION }
   'GET /api/recovery': { response: typeof deploy.RECOVERY }
   'POST /api/recovery/confirm': { body: typeof deployIn.CONFIRM_RECOVERY_BODY; response: typeof timeline.DONE }
   'GET /api/artifacts': { response: typeof artifacts.ARTIFACTS }

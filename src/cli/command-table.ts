@@ -254,8 +254,14 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
     {
       name: 'history',
       usage: '[options] <service>',
-      summary: 'Show the deployment history of a service',
+      summary: 'Show the history of a service, or the revisions of a project',
       load: () => import('./commands/history.ts'),
+    },
+    {
+      name: 'operations',
+      usage: '[options] [id]',
+      summary: 'List or follow operations, such as project deploys and drains',
+      load: () => import('./commands/operations.ts'),
     },
     {
       name: 'jobs',

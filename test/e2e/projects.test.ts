@@ -86,7 +86,8 @@ test('a project of a web process, a worker, a job and a database', async (t) => 
     await shows('one|rows of secret|from-worker')
     await assert.rejects(ci('deploy', '--name', 'blog'), /limited to the project shop/)
     await assert.rejects(ci('remove', 'shop', '--yes'), /P2P_RPC_ACCESS_DENIED/)
-    assert.match(await run('history', 'shop'), /shop-web .* [0-9a-f]{7} /)
+    assert.match(await run('history', 'shop'), /1 +succeeded, current +[0-9a-f]{7} /)
+    assert.match(await run('history', 'shop', '--by', 'generation'), /shop-web .* [0-9a-f]{7} /)
     await eventually(
       () => run('logs', 'shop'),
       (lines) => lines.includes('the worker is up'),
@@ -110,7 +111,7 @@ test('a project of a web process, a worker, a job and a database', async (t) => 
     write({ ...SERVICES, web: webWith('two') })
     await run('deploy', 'shop')
     await shows('two|')
-    await run('rollback', 'shop')
+    assert.match(await run('rollback', 'shop'), /Done: shop runs revision \d+, a rollback to \d+/)
     await shows('one|')
   })
 

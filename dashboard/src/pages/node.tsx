@@ -134,8 +134,8 @@ function DrainButton({ node: { node_id: nodeId, drain } }: { node: LiveNode }) {
         title={`Drain ${nodeId}`}
         perform={() => call('POST /api/nodes/{id}/drain', { params: { id: nodeId } })}
       >
-        All deployed services move to other nodes, and nothing is placed here until you undrain the node. Tasks do not
-        move, so keep the node running until it shows as drained.
+        Deployed services move to other nodes, and those with data are stopped while it is copied. Nothing is placed
+        here until you undrain the node. Tasks do not move, so keep the node running until it shows as drained.
       </ConfirmButton>
     )
   }

@@ -10,6 +10,9 @@ import { z } from 'zod'
 import { RpcError } from '../../base/errors.ts'
 import { type Principal, principalLabel } from '../../base/identity.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
+import { planServiceHosts } from './project-hosts.ts'
+import { OPERATION } from '../../deploy/contract/operation-schemas.ts'
+import { targetOf } from '../../deploy/contract/operation.ts'
 import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import { type DeployRequest, visibleDeployment } from '../../deploy/contract/deployment.ts'
 import {
@@ -30,7 +33,13 @@ import { rolloutEvents } from './rollout-stream.ts'
 import { watchDeployments, WATCHED } from './watch-deployments.ts'
 import { WATCH_QUERY } from '../server/watch-query.ts'
 import { responses, bodyOf } from '../server/response-schemas.ts'
-import { ROLLBACK_DEPLOYMENT_BODY, ROLLBACK_PREVIEW_QUERY, SCALE_DEPLOYMENT_BODY, START_QUERY } from './requests.ts'
+import {
+  ROLLBACK_DEPLOYMENT_BODY,
+  ROLLBACK_PREVIEW_QUERY,
+  ROUTE_SERVICE_BODY,
+  SCALE_DEPLOYMENT_BODY,
+  START_QUERY,
+} from './requests.ts'
 
 const SERVICE = z.object({ service: SERVICE_NAME })
 const tags = ['deployments']
@@ -186,23 +195,26 @@ function registerReadRoutes(app: App, needs: RouteNeeds, { api, apiFor }: Access
   })
 }
 
-function adminMark(caller: Principal): { isAdmin?: true } {
-  return caller.kind === 'person' && caller.role === 'admin' ? { isAdmin: true } : {}
+/** @throws {RpcError} P2P_RPC_ACCESS_DENIED if the caller is limited to other services */
+function rightsOver(
+  service: string,
+  caller: Principal,
+  needs: RouteNeeds,
+): Pick<DeployRequest, 'limitedTo' | 'projectLimit' | 'isAdmin'> {
+  const account = limitsOf(caller, needs)
+  requireOwnService(account, service)
+  const project = account?.projects.find((name) => needs.projects?.get(name)?.services.includes(service))
+  return {
+    ...(account && { limitedTo: account.services }),
+    ...(project !== undefined && { projectLimit: { project, secrets: [] } }),
+    ...(caller.kind === 'person' && caller.role === 'admin' && { isAdmin: true }),
+  }
 }
 
 function registerDeployRoutes(app: App, needs: RouteNeeds, api: () => Orchestrator): void {
   const requestOf = (service: string, body: z.output<typeof DEPLOY_REQUEST>, caller: Principal): DeployRequest => {
     requireArtifactOrDeployed(api(), service, body)
-    const account = limitsOf(caller, needs)
-    requireOwnService(account, service)
-    const project = account?.projects.find((name) => needs.projects?.get(name)?.services.includes(service))
-    const projectLimit = project === undefined ? {} : { projectLimit: { project, secrets: [] } }
-    return {
-      ...toCamelCase(body),
-      service,
-      ...(account && { limitedTo: account.services, ...projectLimit }),
-      ...adminMark(caller),
-    }
+    return { ...toCamelCase(body), service, ...rightsOver(service, caller, needs) }
   }
 
   app.route({
@@ -293,12 +305,6 @@ function registerChangeRoutes(app: App, needs: RouteNeeds, apiFor: (service: str
       reply.code(202).send(toSnakeCase(await apiFor(service).scale(service, count, principalLabel(caller)))),
   })
 
-  const limitsFor = (service: string, caller: Principal): readonly string[] | undefined => {
-    const account = limitsOf(caller, needs)
-    requireOwnService(account, service)
-    return account?.services
-  }
-
   app.route({
     method: 'GET',
     url: '/api/deployments/:service/rollback',
@@ -314,8 +320,7 @@ function registerChangeRoutes(app: App, needs: RouteNeeds, apiFor: (service: str
       apiFor(service).previewRollback(service, {
         generation,
         force: force === 'true',
-        limitedTo: limitsFor(service, caller),
-        ...adminMark(caller),
+        ...rightsOver(service, caller, needs),
       }),
   })
 
@@ -332,13 +337,41 @@ function registerChangeRoutes(app: App, needs: RouteNeeds, apiFor: (service: str
     },
     handler: async ({ params: { service }, body, caller }, reply) => {
       const deployments = apiFor(service)
-      const limitedTo = limitsFor(service, caller)
       const rollout = await deployments.rollback(service, principalLabel(caller), {
         ...body,
-        limitedTo,
-        ...adminMark(caller),
+        ...rightsOver(service, caller, needs),
       })
       return reply.code(202).send(toSnakeCase(rollout))
+    },
+  })
+
+  app.route({
+    method: 'POST',
+    url: '/api/deployments/:service/hosts',
+    schema: {
+      operationId: 'routeDeployment',
+      summary: 'Route hosts to a service once its rollout has succeeded',
+      tags,
+      params: SERVICE,
+      body: ROUTE_SERVICE_BODY,
+      response: responses({ 202: OPERATION }),
+    },
+    handler: async (request, reply) => {
+      const {
+        params: { service },
+        body: { hosts, generation },
+        caller,
+      } = request
+      const { rollout } = apiFor(service).get(service)
+      const admin = coordinatorPart(needs.gatewayAdmin, needs.membership, 'manage gateways and hosts')()
+      const operations = coordinatorPart(needs.operations, needs.membership, 'manage deployments')()
+      const context = { needs, admin, caller, account: limitsOf(caller, needs) }
+      const routes = hosts.map((each) => ({ ...each, service }))
+      const steps = await planServiceHosts(context, routes, rollout?.fromVersion === undefined)
+      request.actNote = hosts.map(({ host }) => host).join(', ')
+      return reply
+        .code(202)
+        .send(toSnakeCase(await operations.routeAfter({ service, generation }, steps, principalLabel(caller))))
     },
   })
 
@@ -356,6 +389,9 @@ function registerChangeRoutes(app: App, needs: RouteNeeds, apiFor: (service: str
       response: responses({ 202: DEPLOYMENT_STATUS }),
     },
     handler: async ({ params: { service }, body, caller }, reply) => {
+      const { deployment, move } = apiFor(service).get(service)
+      // Moving back cancels a move, which must always be possible.
+      if (move?.state !== 'copying') needs.operations?.requireIdle(targetOf(deployment))
       const status = await apiFor(service).move(service, toCamelCase(body), principalLabel(caller))
       return reply.code(202).send(toSnakeCase(status))
     },

@@ -1,6 +1,7 @@
 import { P2PError } from '../../base/errors.ts'
 import type { DeployPlan } from '../../deploy/contract/deployment.ts'
-import type { HostRoute, HostSteps, ProjectPlan, ProjectRequest } from '../../deploy/contract/project.ts'
+import type { HostRoute, HostSteps } from '../../deploy/contract/host-steps.ts'
+import type { ProjectPlan, ProjectRequest } from '../../deploy/contract/project.ts'
 import type { Host } from '../../gateway/contract/gateway-admin.ts'
 import { formatHost, HostTable, isDashboard, parseHost } from '../../gateway/index.ts'
 import { accessRoleOf, isAllowed } from '../auth/access.ts'
@@ -16,16 +17,16 @@ export async function planHosts(
   const table = new HostTable(existing)
   const own = [...request.services.map(({ service }) => service), ...found.unlisted]
   const remarks: ({ service: string } & Partial<Pick<DeployPlan, 'changes' | 'refusals' | 'warnings'>>)[] = []
-  const [first, last, listed] = [[] as HostRoute[], [] as HostRoute[], [] as string[]]
+  const [first, last, listed] = [[] as HostRoute[], [] as HostRoute[], [] as HostRoute[]]
   for (const { service, hosts = [] } of request.services) {
     for (const { host: written, login } of hosts) {
       try {
         const place = parseHost(written)
         const host = formatHost(place)
         const current = existing.find((each) => formatHost(each) === host)
-        if (listed.includes(host))
+        if (listed.some((route) => route.host === host))
           throw new P2PError('P2P_GATEWAY_HOST_TAKEN', `${host} is listed twice: keep one entry`)
-        listed.push(host)
+        listed.push({ host, service, login })
         const changes = changesOf(current, { host, service, login })
         if (changes.length === 0) continue
         const change = await permittedChange(context, { host, service, ...(login !== undefined && { login }) })
@@ -40,19 +41,21 @@ export async function planHosts(
     }
   }
   const recorded = context.needs.projects?.get(request.project)?.hosts ?? []
-  const [removed, kept, warnings] = [[] as string[], [] as string[], [...found.warnings]]
+  const [removed, kept, warnings] = [[] as string[], [] as HostRoute[], [...found.warnings]]
   for (const { service = '', ...place } of existing) {
     const host = formatHost(place)
-    if (!own.includes(service) || listed.includes(host)) continue
+    if (!own.includes(service) || listed.some((route) => route.host === host)) continue
     const isOfUnlisted = found.unlisted.includes(service)
-    const isUnwanted = isOfUnlisted ? request.prune : request.isComplete && (request.prune || recorded.includes(host))
+    // A rollback leaves the hosts that were added by hand.
+    const isFormer = recorded.includes(host) || (request.prune && !request.rollback)
+    const isUnwanted = isOfUnlisted ? request.prune : request.isComplete && isFormer
     const obstacle = isUnwanted ? removalObstacle(context, table, existing, place.name) : undefined
     const isRemoved = isUnwanted && obstacle === undefined
     if (obstacle !== undefined) warnings.push(`${host} is not removed, because ${obstacle}: p2p hosts remove ${host}`)
     if (isRemoved) removed.push(host)
-    else if (recorded.includes(host)) kept.push(host)
+    else if (recorded.includes(host)) kept.push({ host, service })
     if (isRemoved) remarks.push({ service, changes: [{ path: 'host', from: host }] })
-    else if (request.isComplete && !isOfUnlisted && !isUnwanted)
+    else if (request.isComplete && !request.rollback && !isOfUnlisted && !isUnwanted)
       remarks.push({ service, warnings: [`${host} also routes to it. Add it to "hosts", or use --prune to remove it`] })
   }
   const services = found.services.map((plan) => {
@@ -65,6 +68,29 @@ export async function planHosts(
     }
   })
   return { plan: { ...found, services, warnings }, steps: { first, last, removed, owned: [...listed, ...kept] } }
+}
+
+/**
+ * Plans the hosts of a single service. They wait for its rollout, except that a first deploy gets those that nothing else serves, because it
+ * also keeps its other settings for the next attempt.
+ * @throws {P2PError} if the caller may not route one of them
+ */
+export async function planServiceHosts(
+  context: HostContext,
+  routes: readonly HostRoute[],
+  isFirstDeploy: boolean,
+): Promise<Pick<HostSteps, 'first' | 'last'>> {
+  const table = new HostTable(context.admin.hosts())
+  const [first, last] = [[] as HostRoute[], [] as HostRoute[]]
+  for (const { login, ...route } of routes) {
+    const change = await permittedChange(context, { ...route, ...(login !== undefined && { login }) })
+    await context.admin.setHost(change, { dryRun: true })
+    const served = table.find(change.name, change.path)
+    const isUnchanged =
+      served?.service === route.service && formatHost(served) === formatHost(change) && login === undefined
+    ;(isUnchanged || (isFirstDeploy && !served) ? first : last).push({ ...route, login, host: formatHost(change) })
+  }
+  return { first, last }
 }
 
 /** A token that could remove a protected host could add it again without its rules. */

@@ -1,18 +1,27 @@
 import { z } from 'zod'
+import { assert } from '../../base/assert.ts'
 import { didYouMean } from '../../base/did-you-mean.ts'
-import { RpcError } from '../../base/errors.ts'
+import { DeployError, RpcError } from '../../base/errors.ts'
 import { toCamelCase, toSnakeCase } from '../../base/field-names.ts'
 import { type Principal, principalLabel } from '../../base/identity.ts'
 import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
-import { PROJECT_NAME } from '../../deploy/contract/deployment-schemas.ts'
+import { OPERATION } from '../../deploy/contract/operation-schemas.ts'
+import { MOVE_REQUEST, PROJECT_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import {
   PROJECT,
   PROJECT_DEFINITIONS,
   PROJECT_PLAN,
   PROJECT_REQUEST,
+  PROJECT_ROLLBACK,
   PROJECTS,
+  REVISIONS,
 } from '../../deploy/contract/project-schemas.ts'
-import { type ProjectRequest, type ProjectStatus, requireAccepted } from '../../deploy/contract/project.ts'
+import {
+  type ProjectRequest,
+  type ProjectStatus,
+  requireAccepted,
+  type RollbackChoice,
+} from '../../deploy/contract/project.ts'
 import { accessRoleOf } from '../auth/access.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
@@ -21,14 +30,22 @@ import { responses } from '../server/response-schemas.ts'
 import { WATCH_QUERY } from '../server/watch-query.ts'
 import { limitsOf, requireOwnProject } from '../users/service-limits.ts'
 import { planHosts } from './project-hosts.ts'
+import { ROLLBACK_PROJECT_BODY, ROLLBACK_PROJECT_QUERY } from './requests.ts'
 import { watchDeployments, WATCHED } from './watch-deployments.ts'
 
 const PARAMS = z.object({ project: PROJECT_NAME })
 const tags = ['deployments']
+const STARTS = { tags, params: PARAMS, response: responses({ 202: OPERATION }) }
+const CONTROLS = [
+  ['stop', 'Stop the services of a project, clients first'],
+  ['start', 'Start the stopped services of a project, clients last. No job runs because of it'],
+  ['restart', 'Restart the services of a project, clients last. No job runs because of it'],
+] as const
 
 /** Routes for projects. Coordinator only. */
 export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
   const projects = coordinatorPart(needs.projects, needs.membership, 'manage projects')
+  const operations = coordinatorPart(needs.operations, needs.membership, 'manage projects')
   const gatewayAdmin = coordinatorPart(needs.gatewayAdmin, needs.membership, 'manage gateways and hosts')
 
   /** @throws {RpcError} P2P_DEPLOY_UNKNOWN_SERVICE */
@@ -43,22 +60,25 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
     throw new RpcError('P2P_DEPLOY_UNKNOWN_SERVICE', `Project ${project} is not deployed. ${hint}`, { project })
   }
 
-  async function planned(project: string, body: z.output<typeof PROJECT_REQUEST>, caller: Principal) {
+  /** @throws {RpcError} P2P_RPC_ACCESS_DENIED if the caller is limited to other projects */
+  function rightsOf(project: string, caller: Principal): Omit<RollbackChoice, 'revision' | 'force'> {
     const limits = limitsOf(caller, needs)
-    const names = body.services.map(({ service }) => service)
     requireOwnProject(limits, project, projects().servicesOf(project))
     const expectedProjects = (limits && needs.people?.admin?.list().flatMap((user) => user.projects ?? [])) ?? []
-    const request: ProjectRequest = {
-      ...toCamelCase(body),
-      project,
-      limits,
-      expectedProjects,
-      isAdmin: accessRoleOf(caller) === 'admin',
-    }
+    return { project, limits, expectedProjects, isAdmin: accessRoleOf(caller) === 'admin' }
+  }
+
+  async function planned(request: ProjectRequest, caller: Principal) {
+    const limits = limitsOf(caller, needs)
     // The project's plan refuses the services that the caller may not add.
+    const names = request.services.map(({ service }) => service)
     const account = limits && { ...limits, services: [...limits.services, ...names] }
     const context = { needs, admin: gatewayAdmin(), caller, account }
-    return { request, ...(await planHosts(context, request, await projects().plan(request))) }
+    return planHosts(context, request, await projects().plan(request))
+  }
+
+  function rollbackOf(project: string, choice: Pick<RollbackChoice, 'revision' | 'force'>, caller: Principal) {
+    return projects().rollbackRequest({ ...choice, ...rightsOf(known(project).name, caller) })
   }
 
   app.route({
@@ -113,7 +133,8 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
       body: PROJECT_REQUEST,
       response: responses({ 200: PROJECT_PLAN }),
     },
-    handler: async ({ params: { project }, body, caller }) => toSnakeCase((await planned(project, body, caller)).plan),
+    handler: async ({ params: { project }, body, caller }) =>
+      toSnakeCase((await planned({ ...toCamelCase(body), ...rightsOf(project, caller) }, caller)).plan),
   })
 
   app.route({
@@ -131,11 +152,93 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
     },
     handler: async (incoming, reply) => {
       const { params, body, caller } = incoming
-      const { request, plan, steps } = await planned(params.project, body, caller)
+      const request = { ...toCamelCase(body), ...rightsOf(params.project, caller) }
+      const { plan, steps } = await planned(request, caller)
       requireAccepted(plan)
       const status = await projects().deploy(request, steps, principalLabel(caller))
       if (body.prune && plan.unlisted.length > 0) incoming.actNote = `prunes ${plan.unlisted.join(', ')}`
       return reply.code(202).send(toSnakeCase(status))
+    },
+  })
+
+  app.route({
+    method: 'GET',
+    url: '/api/projects/:project/revisions',
+    schema: {
+      operationId: 'listRevisions',
+      summary: "List a project's revisions",
+      tags,
+      params: PARAMS,
+      response: responses({ 200: REVISIONS }),
+    },
+    handler: async ({ params: { project } }) => ({ revisions: toSnakeCase(projects().revisions(known(project).name)) }),
+  })
+
+  app.route({
+    method: 'GET',
+    url: '/api/projects/:project/rollback',
+    schema: {
+      operationId: 'previewProjectRollback',
+      summary: 'Preview what returning to an earlier revision would change and why it might be rejected',
+      tags,
+      params: PARAMS,
+      querystring: ROLLBACK_PROJECT_QUERY,
+      response: responses({ 200: PROJECT_ROLLBACK }),
+    },
+    handler: async ({ params: { project }, query, caller }) => {
+      const request = rollbackOf(project, { revision: query.revision, force: query.force === 'true' }, caller)
+      const revision = projects()
+        .revisions(project)
+        .find(({ number }) => number === request.rollback?.to)
+      assert(revision, 'a rollback names a revision')
+      return toSnakeCase({ revision, plan: (await planned(request, caller)).plan, prunes: request.prune === true })
+    },
+  })
+
+  app.route({
+    method: 'POST',
+    url: '/api/projects/:project/rollback',
+    schema: {
+      operationId: 'rollbackProject',
+      summary: 'Deploy an earlier revision of a project again, with its services and hosts',
+      tags,
+      params: PARAMS,
+      body: ROLLBACK_PROJECT_BODY,
+      response: responses({ 202: PROJECT }),
+    },
+    handler: async (incoming, reply) => {
+      const { params, body, caller } = incoming
+      const request = rollbackOf(params.project, body ?? {}, caller)
+      incoming.actNote = `to revision ${request.rollback?.to}`
+      const { plan, steps } = await planned(request, caller)
+      requireAccepted(plan, 'rolled back')
+      return reply.code(202).send(toSnakeCase(await projects().deploy(request, steps, principalLabel(caller))))
+    },
+  })
+
+  for (const [kind, summary] of CONTROLS) {
+    app.route({
+      method: 'POST',
+      url: `/api/projects/:project/${kind}`,
+      schema: { ...STARTS, operationId: `${kind}Project`, summary },
+      handler: async ({ params: { project }, caller }, reply) =>
+        reply.code(202).send(toSnakeCase(await projects().control(known(project).name, kind, principalLabel(caller)))),
+    })
+  }
+
+  app.route({
+    method: 'POST',
+    url: '/api/projects/:project/move',
+    schema: {
+      ...STARTS,
+      operationId: 'moveProject',
+      summary: 'Move the services of a project and their data to another node',
+      description: 'The groups move one after another. If one fails, those before it move back.',
+      body: MOVE_REQUEST,
+    },
+    handler: async ({ params: { project }, body, caller }, reply) => {
+      const operation = await projects().move(known(project).name, toCamelCase(body), principalLabel(caller))
+      return reply.code(202).send(toSnakeCase(operation))
     },
   })
 
@@ -150,7 +253,9 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 204: z.undefined().register(SCHEMA_DOCS, { description: 'Removed' }) }),
     },
     handler: async ({ params: { project }, caller }, reply) => {
-      await projects().remove(known(project).name, principalLabel(caller))
+      const { id } = await projects().remove(known(project).name, principalLabel(caller))
+      const { state, message = '' } = await operations().ended(id)
+      if (state === 'failed') throw new DeployError('P2P_DEPLOY_REFUSED', message, { project })
       return reply.code(204).send(undefined)
     },
   })

@@ -1,6 +1,8 @@
 import { z } from 'zod'
-import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import { COUNT, DIGEST, SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
+import { WANTED_HOST } from '../../deploy/contract/project-schemas.ts'
+import { WATCH_QUERY } from '../server/watch-query.ts'
 import { SECRET_MODES } from '../../deploy/contract/secrets.ts'
 import { RECOVERY_CHOICES } from '../../deploy/contract/recovery-choice.ts'
 
@@ -34,13 +36,38 @@ export const START_QUERY = z.object({
   }),
 })
 
-export const ROLLBACK_PREVIEW_QUERY = z.strictObject({
-  generation: z
-    .string()
-    .regex(/^[1-9]\d{0,15}$/, 'must be a whole number, 1 or more')
-    .transform(Number)
-    .optional(),
-  force: z.enum(['true', 'false']).optional(),
+export const NUMBER_TEXT = z
+  .string()
+  .regex(/^[1-9]\d{0,15}$/, 'must be a whole number, 1 or more')
+  .transform(Number)
+
+const FLAG_TEXT = z.enum(['true', 'false']).optional()
+
+export const ROLLBACK_PREVIEW_QUERY = z.strictObject({ generation: NUMBER_TEXT.optional(), force: FLAG_TEXT })
+
+export const ROLLBACK_PROJECT_QUERY = z.strictObject({ revision: NUMBER_TEXT.optional(), force: FLAG_TEXT })
+
+export const ROLLBACK_PROJECT_BODY = z
+  .strictObject({
+    revision: describe(z.int().min(1).optional(), 'Defaults to the last successful revision before what is running'),
+    force: describe(
+      z.boolean().optional(),
+      'Replace a deploy in progress, and roll back even if a volume would be left unused',
+    ),
+  })
+  .nullish()
+
+export const OPERATIONS_QUERY = WATCH_QUERY.extend({
+  subject: describe(z.string().max(128).optional(), 'Only the operations on this project, service or node'),
+})
+
+export const DRAIN_QUERY = z.object({
+  keep_data: describe(FLAG_TEXT, 'With `true`, the services that have data on the node stay there'),
+})
+
+export const ROUTE_SERVICE_BODY = z.strictObject({
+  hosts: z.array(WANTED_HOST).min(1).max(64),
+  generation: describe(z.int().min(1).optional(), 'The rollout that must succeed first'),
 })
 
 export const ROLLBACK_DEPLOYMENT_BODY = z

@@ -3,6 +3,8 @@ import type { ControlRequest } from '../../deploy/index.ts'
 import { CONTROLLED_SERVICE, DRAINED_NODE } from './schemas.ts'
 import type { FastifyRequest } from 'fastify'
 import { z } from 'zod'
+import { toSnakeCase } from '../../base/field-names.ts'
+import { DRAIN_QUERY } from '../deployments/requests.ts'
 import { NetworkError } from '../../base/errors.ts'
 import { principalLabel } from '../../base/identity.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
@@ -72,40 +74,39 @@ function registerServiceControl(app: App, { clock, membership, nodeControl }: Ro
 
 function registerDraining(app: App, needs: RouteNeeds): void {
   const { membership } = needs
-  const api = coordinatorPart(needs.deployments, membership, 'manage deployments')
-  const routes = [
-    {
-      verb: 'drain',
-      isDraining: true,
-      operationId: 'drainNode',
-      summary: 'Move all deployed services off a node, and place nothing on it until it is undrained',
-    },
-    {
-      verb: 'undrain',
-      isDraining: false,
-      operationId: 'undrainNode',
-      summary: 'Allow services to be placed on a node again',
-    },
-  ] as const
-  for (const { verb, isDraining, operationId, summary } of routes) {
-    app.route({
-      method: 'POST',
-      url: `/api/nodes/:id/${verb}`,
-      schema: {
-        operationId,
-        summary,
-        tags: ['deployments'],
-        params: z.object({ id: z.string().min(1).max(128) }),
-        response: responses({ 200: DRAINED_NODE }),
-      },
-      handler: async ({ params: { id }, caller }) => {
-        const deployments = api()
-        requireMember(membership, id)
-        await deployments[verb](id, principalLabel(caller))
-        return { node_id: id, is_draining: isDraining }
-      },
-    })
+  const operations = coordinatorPart(needs.operations, membership, 'manage deployments')
+  const common = {
+    tags: ['deployments'],
+    params: z.object({ id: z.string().min(1).max(128) }),
+    response: responses({ 200: DRAINED_NODE }),
   }
+  app.route({
+    method: 'POST',
+    url: '/api/nodes/:id/drain',
+    schema: {
+      ...common,
+      operationId: 'drainNode',
+      summary: 'Move all deployed services and their data off a node, and place nothing on it until it is undrained',
+      querystring: DRAIN_QUERY,
+    },
+    handler: async ({ params: { id }, query, caller }) => {
+      const drains = operations()
+      requireMember(membership, id)
+      const operation = await drains.drain(id, principalLabel(caller), query.keep_data === 'true')
+      return { node_id: id, is_draining: true, operation: toSnakeCase(operation) }
+    },
+  })
+  app.route({
+    method: 'POST',
+    url: '/api/nodes/:id/undrain',
+    schema: { ...common, operationId: 'undrainNode', summary: 'Allow services to be placed on a node again' },
+    handler: async ({ params: { id }, caller }) => {
+      const drains = operations()
+      requireMember(membership, id)
+      await drains.undrain(id, principalLabel(caller))
+      return { node_id: id, is_draining: false }
+    },
+  })
 }
 
 /** @throws {NetworkError} P2P_NETWORK_NODE_UNKNOWN, with a suggestion if a similar ID exists */

@@ -1,4 +1,5 @@
 import { z } from 'zod'
+import { OPERATION } from '../../deploy/contract/operation-schemas.ts'
 import { SERVICE_KINDS } from '../../base/service-name.ts'
 import { USER_ROLES } from '../../base/identity.ts'
 import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
@@ -101,4 +102,4 @@ export const CONTROLLED_SERVICE = z.object({
   action: z.enum(CONTROL_ACTIONS),
 })
 
-export const DRAINED_NODE = z.object({ node_id: z.string(), is_draining: z.boolean() })
+export const DRAINED_NODE = z.object({ node_id: z.string(), is_draining: z.boolean(), operation: OPERATION.optional() })

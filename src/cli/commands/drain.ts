@@ -1,13 +1,11 @@
 import type { Command } from '@commander-js/extra-typings'
-import type { DeploymentStatus } from '../../api/types.ts'
-import { messageOf } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
-import { moveService } from '../deploy/move-service.ts'
+import { drainByHand } from '../older-coordinators/project-commands.ts'
 import { type ActionWrapper, type FlagsOf, withConnection } from '../options.ts'
 import { plain } from '../output/style.ts'
 import { connect, type Session } from '../session/connect.ts'
 import { INTERRUPTED } from '../session/follow/follow-rollout.ts'
-import { watchUntil } from '../session/follow/watch-until.ts'
+import { followOperation } from '../session/follow/follow-operation.ts'
 import { heldTasksText, type NodeTasks, readTasks } from '../session/node-tasks.ts'
 
 const TASK_POLL_MS = 1_000
@@ -20,10 +18,11 @@ export function register(command: Command, wrap: ActionWrapper): void {
 
 const drainCommand = (command: Command) =>
   withConnection(command.argument('<node>'))
-    .option('--detach', 'do not wait for the drain to finish, or move services with volumes')
+    .option('--detach', 'do not wait for the drain to finish')
+    .option('--keep-data', 'leave the services that have data on the node, as for a reboot')
     .addHelpText(
       'after',
-      '\nServices that share a volume or a container network are moved together, with their data.\n\nExamples:\n  p2p drain worker-2\n  p2p undrain worker-2\n',
+      '\nServices with data are stopped while it is copied. Those that share a volume or a\ncontainer network move together. The drain continues if you interrupt the command.\n\nExamples:\n  p2p drain worker-2\n  p2p undrain worker-2\n',
     )
 
 /**
@@ -33,7 +32,8 @@ const drainCommand = (command: Command) =>
  */
 async function drain(cli: CliContext, node: string, flags: FlagsOf<typeof drainCommand>): Promise<number> {
   const session = await connect(cli, flags)
-  await session.call('POST /api/nodes/{id}/drain', { params: { id: node } })
+  const query = flags.keepData ? { keep_data: 'true' as const } : {}
+  const { operation } = await session.call('POST /api/nodes/{id}/drain', { params: { id: node }, query })
   const undo = `To undo: p2p undrain ${plain(node)}`
   // Failing to list gateways must not abort the drain.
   cli.stderr.write(await gatewayText(session, node).catch(() => ''))
@@ -41,62 +41,26 @@ async function drain(cli: CliContext, node: string, flags: FlagsOf<typeof drainC
     cli.stderr.write(`Draining: ${plain(node)}. ${undo}\n`)
     return 0
   }
+  const result = await (operation
+    ? followOperation(cli, session, operation)
+    : drainByHand(cli, session, node, flags.keepData))
+  if (!result) return INTERRUPTED
   const interruption = cli.interruption()
-  let left: DeploymentStatus[]
   let tasks: NodeTasks
   try {
-    left = await untilDone(cli, session, { node, signal: interruption.signal, movesGroups: true })
-    if (left.some((status) => targetOf(status, node) !== undefined)) {
-      if (!(await moveGroups(cli, session, node))) return INTERRUPTED
-      left = await untilDone(cli, session, { node, signal: interruption.signal })
-    }
     // Count the tasks last, because a service can keep queueing tasks until it has stopped.
     tasks = await waitForTasks(cli, session, { node, signal: interruption.signal })
   } catch (error) {
     if (!interruption.signal.aborted) throw error
-    cli.stderr.write(`The drain continues in the background (${messageOf(error)}). Check progress: p2p services\n`)
     return INTERRUPTED
   } finally {
     interruption.dispose()
   }
   const held = heldTasksText(tasks)
   if (held !== undefined) cli.stderr.write(`Not drained. ${held}. ${taskAdvice(tasks)}\n`)
-  if (left.length === 0) {
-    if (held !== undefined) return 1
-    cli.stderr.write(`Drained: ${plain(node)} can be shut down. ${undo}\n`)
-    return 0
-  }
-  const names = left.map(({ deployment }) => plain(deployment.service)).join(', ')
-  cli.stderr.write(`Not empty: ${names} ${left.length === 1 ? 'remains' : 'remain'} on ${plain(node)}. ${undo}\n`)
-  return 1
-}
-
-/**
- * Moves the groups that their data ties to the node. A group that cannot be moved stays, and the drain then reports it.
- * @returns false if interrupted
- */
-async function moveGroups(cli: CliContext, session: Session, node: string): Promise<boolean> {
-  const tried = new Set<string>()
-  for (;;) {
-    // Each move changes which node is the best for the next.
-    const { deployments } = await session.call('GET /api/deployments')
-    const next = deployments.find((status) => targetOf(status, node) && !tried.has(status.deployment.service))
-    const to = next && targetOf(next, node)
-    if (!next || to === undefined) return true
-    const { deployment, group = [deployment.service] } = next
-    for (const service of group) tried.add(service)
-    cli.stderr.write(`Moving ${plain(group.join(', '))} to ${plain(to)}, with the data\n`)
-    try {
-      if (!(await moveService(cli, session, { service: deployment.service, node: to }, {}))) return false
-    } catch (error) {
-      cli.stderr.write(`${plain(messageOf(error))}\n`)
-    }
-  }
-}
-
-/** Returns the node to which the coordinator suggests moving a group that has its data on the drained node. */
-function targetOf({ data }: DeploymentStatus, node: string): string | undefined {
-  return data?.problem?.node_id === node ? data.problem.move_to : undefined
+  if (result.state === 'failed') cli.stderr.write(`${plain(result.message ?? '')}. ${undo}\n`)
+  else if (held === undefined) cli.stderr.write(`Drained: ${plain(node)} can be shut down. ${undo}\n`)
+  return result.state === 'failed' || held !== undefined ? 1 : 0
 }
 
 /** Waits while the node processes its task queue. @returns the remaining tasks */
@@ -140,34 +104,4 @@ async function gatewayText(session: Session, node: string): Promise<string> {
   const end = `${plain(node)} stops accepting external requests and finishes those in flight`
   if (others.length > 0) return `${end}; remaining gateways: ${others.map(({ node_id: id }) => plain(id)).join(', ')}\n`
   return `${end}. No other gateway is running, so all sites are unreachable until you run "p2p undrain ${plain(node)}"\n`
-}
-
-/** Waits for services to leave the node, and prints the remaining services after each change. @returns the services that cannot be moved */
-async function untilDone(
-  cli: CliContext,
-  session: Session,
-  { node, signal, movesGroups = false }: { node: string; signal: AbortSignal; movesGroups?: boolean },
-): Promise<DeploymentStatus[]> {
-  let lastPrinted = ''
-  const leftOf = ({ deployments }: { deployments: DeploymentStatus[] }): DeploymentStatus[] =>
-    deployments.filter(({ instances }) => instances.some((instance) => instance.node_id === node))
-  const response = await watchUntil(cli, session, 'GET /api/deployments', {
-    signal,
-    isEnough(now) {
-      const left = leftOf(now)
-      const text = left
-        .map((status) => {
-          const { deployment, problems } = status
-          // The problems of such a service advise the move that is about to follow.
-          const willMove = movesGroups && targetOf(status, node) !== undefined
-          const why = problems.length === 0 || willMove ? '' : ` (${problems.map(plain).join(' ')})`
-          return `${plain(deployment.service)}${why}`
-        })
-        .join(', ')
-      if (text !== lastPrinted && left.length > 0) cli.stderr.write(`Still running: ${text}\n`)
-      lastPrinted = text
-      return left.every(({ stays }) => stays?.includes(node))
-    },
-  })
-  return leftOf(response)
 }

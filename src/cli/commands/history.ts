@@ -1,8 +1,11 @@
-import type { Command } from '@commander-js/extra-typings'
-import type { DeploymentHistoryEntry } from '../../api/types.ts'
+import { type Command, Option } from '@commander-js/extra-typings'
+import type { DeploymentHistoryEntry, Project } from '../../api/types.ts'
 import { versionText } from '../../deploy/contract/deployment.ts'
 import { commitText } from '../../deploy/contract/source.ts'
 import type { CliContext } from '../context.ts'
+import { followDeploy } from '../older-coordinators/project-commands.ts'
+import { unlessMissing } from '../older-coordinators/unless-missing.ts'
+import { CliError } from '../../base/errors.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { actorName } from '../output/actor-name.ts'
 import { relativeTime } from '../output/relative-time.ts'
@@ -12,7 +15,7 @@ import { plain } from '../output/style.ts'
 import { TEXT_WIDTH_MIN } from '../output/table.ts'
 import { connect, type Session } from '../session/connect.ts'
 import { forServiceOrProject } from '../session/find-project.ts'
-import { followProject } from '../session/follow/follow-project.ts'
+import { reportOperation } from '../session/follow/follow-operation.ts'
 import { reportRollout } from '../session/follow/report-rollout.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
@@ -21,7 +24,13 @@ export function register(command: Command, wrap: ActionWrapper): void {
 
 const historyCommand = (command: Command) =>
   withOutput(withConnection(command.argument('<service>')))
-    .option('-f, --follow', 'follow the latest rollout until it finishes')
+    .option('-f, --follow', "follow the latest rollout, or a project's latest operation, until it finishes")
+    .addOption(
+      new Option(
+        '--by <unit>',
+        "list a project's revisions or its services' generations (default: revision in a table, otherwise generation)",
+      ).choices(['revision', 'generation'] as const),
+    )
     .addHelpText('after', '\nExamples:\n  p2p history shop\n  p2p history shop --follow\n')
 
 const COMMIT_COLUMN = {
@@ -33,12 +42,59 @@ const COMMIT_COLUMN = {
 async function history(cli: CliContext, service: string, flags: FlagsOf<typeof historyCommand>): Promise<number> {
   const session = await connect(cli, flags)
   return forServiceOrProject(session, service, {
-    service: () => showHistory(cli, session, service, [service], flags),
-    project: (project) =>
-      flags.follow
-        ? followProject(cli, session, project, flags)
-        : showHistory(cli, session, service, project.services, flags),
+    async service() {
+      if (flags.by !== 'revision') return showHistory(cli, session, service, [service], flags)
+      await session.call('GET /api/deployments/{service}', { params: { service } })
+      throw new CliError('P2P_CLI_USAGE', `${service} is a service, and only projects have revisions. Omit --by`)
+    },
+    project: (project) => (flags.follow ? followLatest : showRevisions)(cli, session, project, flags),
   })
+}
+
+async function followLatest(
+  cli: CliContext,
+  session: Session,
+  project: Project,
+  flags: FlagsOf<typeof historyCommand>,
+): Promise<number> {
+  const listed = await session.call('GET /api/operations', { query: { subject: project.name } }).catch(unlessMissing)
+  const latest = listed?.operations.find(({ scope }) => scope === 'project')
+  return latest ? reportOperation(cli, session, latest, flags) : followDeploy(cli, session, project, flags)
+}
+
+async function showRevisions(
+  cli: CliContext,
+  session: Session,
+  { name, services }: Project,
+  flags: FlagsOf<typeof historyCommand>,
+): Promise<number> {
+  // Scripts rely on the generations in JSON and YAML.
+  const { by = flags.output === 'table' ? 'revision' : 'generation' } = flags
+  const request = () => session.call('GET /api/projects/{project}/revisions', { params: { project: name } })
+  const listed = by === 'revision' ? await (flags.by ? request() : request().catch(unlessMissing)) : undefined
+  if (!listed) return showHistory(cli, session, name, services, flags)
+  await showRows(
+    cli,
+    flags.output,
+    listed.revisions,
+    [
+      { title: 'REVISION', value: ({ number }) => number, align: 'right' },
+      {
+        title: 'STATE',
+        value: ({ state, is_running: isCurrent }) =>
+          (state === 'running' ? 'deploying' : state) + (isCurrent ? ', current' : ''),
+        style: ({ state }) => ROLLOUT_STYLES[state],
+      },
+      { title: 'COMMIT', value: ({ source }) => commitText(source) },
+      { title: 'SUBJECT', value: ({ source }) => source?.subject, widthMin: TEXT_WIDTH_MIN },
+      { title: 'CHANGED', value: (row) => row.changed_services.join(', ') || undefined, isOptional: true },
+      { title: 'WHEN', value: (row) => relativeTime(row.at_ms, cli.wallMs()) },
+      { title: 'BY', value: (row) => actorName(row.by), widthMin: TEXT_WIDTH_MIN },
+      { title: 'REASON', value: ({ reason }) => reason, widthMin: TEXT_WIDTH_MIN },
+    ],
+    `${name} has no revisions`,
+  )
+  return 0
 }
 
 async function showHistory(

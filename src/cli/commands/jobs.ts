@@ -2,12 +2,12 @@ import type { Command } from '@commander-js/extra-typings'
 import type { DeploymentStatus } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
 import { strayCopyText } from '../../base/stray-copy.ts'
-import { startChange } from '../deploy/change-service.ts'
+import { reportStart } from '../deploy/change-service.ts'
 import type { CliContext } from '../context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { relativeTime } from '../output/relative-time.ts'
 import { showRows } from '../output/show.ts'
-import { connect, type Session } from '../session/connect.ts'
+import { connect } from '../session/connect.ts'
 
 const RUN_STYLES = { running: 'cyan', succeeded: 'green', failed: 'red' } as const
 
@@ -92,7 +92,11 @@ async function runJob(cli: CliContext, service: string, flags: FlagsOf<typeof ru
       `${service} is a long-running service, not a job. Start it with: p2p start ${service}`,
     )
   }
-  const send = (coordinator: Session) =>
-    coordinator.call('POST /api/deployments/{service}/start', { params: { service } })
-  return startChange(cli, service, { send, runsJob: true }, flags)
+  return reportStart(
+    cli,
+    session,
+    service,
+    await session.call('POST /api/deployments/{service}/start', { params: { service } }),
+    flags,
+  )
 }

@@ -1,13 +1,19 @@
 import type { Command } from '@commander-js/extra-typings'
-import type { DeploymentStatus } from '../../api/types.ts'
-import { codeOf } from '../../base/errors.ts'
+import type { Project } from '../../api/types.ts'
+import { toCamelCase } from '../../base/field-names.ts'
+import { moveProgress } from '../../deploy/contract/move-progress.ts'
 import { confirm } from '../confirm.ts'
 import type { CliContext } from '../context.ts'
-import { hasFailed, moveService } from '../deploy/move-service.ts'
+import { moveService, requestMove } from '../deploy/move-service.ts'
+import { moveEach } from '../older-coordinators/project-commands.ts'
+import { unlessMissing } from '../older-coordinators/unless-missing.ts'
 import { type ActionWrapper, type FlagsOf, withChange } from '../options.ts'
 import { show } from '../output/show.ts'
 import { plain } from '../output/style.ts'
 import { connect, type Session } from '../session/connect.ts'
+import { PREPARATION_MS_MAX } from '../session/deployment-path.ts'
+import { forServiceOrProject } from '../session/find-project.ts'
+import { reportOperation } from '../session/follow/follow-operation.ts'
 import { INTERRUPTED } from '../session/follow/follow-rollout.ts'
 
 type Flags = FlagsOf<typeof moveCommand>
@@ -28,7 +34,7 @@ Stops the service, copies its data and starts it on the new node. The old copy i
 until the service is running there. A failed move is rolled back automatically.
 To cancel a move, move the service back. Data that the new node already holds is set
 aside; see p2p data. Services that share a volume or a container network move together.
-A project's name moves all of its services.
+A project's name moves all of its services, or none.
 Exit codes: 0 moved, 1 refused or rolled back, 130 interrupted.
 
 Examples:
@@ -49,54 +55,34 @@ async function move(cli: CliContext, name: string, node: string, flags: Flags): 
     await confirm(cli, question, '--yes')
   }
   const session = await connect(cli, flags)
-  let status: DeploymentStatus | undefined
-  try {
-    status = await moveService(cli, session, { service: name, node }, flags)
-  } catch (error) {
-    if (codeOf(error) !== 'P2P_DEPLOY_UNKNOWN_SERVICE') throw error
-    const members = await servicesOf(session, name)
-    if (members.length === 0) throw error
-    return moveProject(cli, session, { project: name, members, node }, flags)
-  }
-  if (!status) return INTERRUPTED
-  await show(cli, flags.output, status, () => '')
-  return !flags.detach && hasFailed(status, node) ? 1 : 0
+  return forServiceOrProject(session, name, {
+    async service() {
+      const status = await moveService(cli, session, { service: name, node }, flags)
+      if (!status) return INTERRUPTED
+      await show(cli, flags.output, status, () => '')
+      return !flags.detach && moveProgress(toCamelCase(status), node).state === 'failed' ? 1 : 0
+    },
+    project: (project) => moveProject(cli, session, project, node, flags),
+  })
 }
 
-async function servicesOf(session: Session, project: string): Promise<DeploymentStatus[]> {
-  const { deployments } = await session.call('GET /api/deployments')
-  return deployments.filter(({ deployment }) => deployment.project === project)
-}
-
-/** Moves one group after another, and stops at the first that fails. */
 async function moveProject(
   cli: CliContext,
   session: Session,
-  { project, members, node }: { project: string; members: DeploymentStatus[]; node: string },
+  project: Project,
+  node: string,
   flags: Flags,
 ): Promise<number> {
-  const print = (text: string): void => void cli.stderr.write(`${plain(text)}\n`)
-  const done = new Set<string>()
-  let exitCode = 0
-  for (const { deployment, group, data, instances } of members) {
-    const { service } = deployment
-    const places = new Set(data?.node_ids ?? instances.map(({ node_id: id }) => id))
-    const isAway = [...places].some((id) => id !== node) || (flags.withoutData && data?.lost_on?.includes(node))
-    if (done.has(service) || !isAway || (flags.from !== undefined && !places.has(flags.from))) continue
-    if (!group && (deployment.job || deployment.count === 'every' || (!data && places.size > 1))) {
-      print(`${service} stays where it is, because it is not tied to one node`)
-      continue
-    }
-    const status = await moveService(cli, session, { service, node }, flags)
-    if (!status) return INTERRUPTED
-    if (!flags.detach && hasFailed(status, node)) {
-      if (done.size > 0) print(`Already moved: ${[...done].join(', ')}. To move the rest, run the command again`)
-      exitCode = 1
-      break
-    }
-    for (const moved of group ?? [service]) done.add(moved)
-  }
-  if (exitCode === 0 && done.size === 0) print(`No service of ${project} has to move to ${node}`)
-  await show(cli, flags.output, { deployments: await servicesOf(session, project) }, () => '')
+  const request = { params: { project: project.name }, timeoutMs: PREPARATION_MS_MAX }
+  const started = await requestMove(cli, node, flags, (body) =>
+    session.call('POST /api/projects/{project}/move', { ...request, body }),
+  ).catch(unlessMissing)
+  const exitCode = await (started
+    ? reportOperation(cli, session, started, flags)
+    : moveEach(cli, session, project, node, flags))
+  if (flags.output === 'table' || exitCode === INTERRUPTED) return exitCode
+  const { deployments } = await session.call('GET /api/deployments')
+  const own = deployments.filter(({ deployment }) => deployment.project === project.name)
+  await show(cli, flags.output, { deployments: own }, () => '')
   return exitCode
 }

@@ -1,6 +1,6 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { Project } from '../../api/types.ts'
-import { commitText } from '../../deploy/contract/source.ts'
+import { commitText, revisionText } from '../../deploy/contract/source.ts'
 import type { CliContext } from '../context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { relativeTime } from '../output/relative-time.ts'
@@ -44,6 +44,10 @@ async function projects(cli: CliContext, flags: FlagsOf<typeof projectsCommand>)
       { title: 'SERVICES', value: (project) => project.services.join(', '), widthMin: TEXT_WIDTH_MIN },
       { title: 'VOLUMES', value: ({ volumes }) => volumes.join(', ') || undefined, isOptional: true },
       { title: 'HOSTS', value: ({ hosts }) => hosts.join(', ') || undefined, isOptional: true },
+      {
+        title: 'REVISION',
+        value: ({ revision }) => revision && revisionText({ ...revision, source: undefined }).replace('revision ', ''),
+      },
       { title: 'COMMIT', value: ({ source }) => commitText(source) },
       {
         title: 'LAST DEPLOY',

@@ -1,10 +1,10 @@
 import { Argument, type Command } from '@commander-js/extra-typings'
-import { startChange } from '../deploy/change-service.ts'
 import { confirmPlans } from '../deploy/confirm-plan.ts'
 import { requestPlan } from '../deploy/request-plan.ts'
 import type { CliContext } from '../context.ts'
 import { type ActionWrapper, type FlagsOf, instanceCount, withChange } from '../options.ts'
-import type { Session } from '../session/connect.ts'
+import { connect } from '../session/connect.ts'
+import { reportRollout } from '../session/follow/report-rollout.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   scaleCommand(command).action(wrap(scale))
@@ -26,9 +26,8 @@ async function scale(
   count: number | 'every',
   flags: FlagsOf<typeof scaleCommand>,
 ): Promise<number> {
-  const send = async (session: Session) => {
-    if (!flags.yes) await confirmPlans(cli, session, [await requestPlan(session, service, { count })], flags)
-    return session.call('POST /api/deployments/{service}/scale', { params: { service }, body: { count } })
-  }
-  return startChange(cli, service, { send }, flags)
+  const session = await connect(cli, flags)
+  if (!flags.yes) await confirmPlans(cli, session, [await requestPlan(session, service, { count })], flags)
+  const rollout = await session.call('POST /api/deployments/{service}/scale', { params: { service }, body: { count } })
+  return reportRollout(cli, session, rollout, flags)
 }

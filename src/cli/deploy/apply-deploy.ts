@@ -1,11 +1,15 @@
-import type { DeployRequest, Host, Rollout } from '../../api/types.ts'
-import { codeOf } from '../../base/errors.ts'
+import type { DeployRequest, Operation, Rollout } from '../../api/types.ts'
+import { CliError } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
 import type { FlagsOf, withChange } from '../options.ts'
+import { routeEach } from '../older-coordinators/service-hosts.ts'
+import { unlessMissing } from '../older-coordinators/unless-missing.ts'
 import { plain } from '../output/style.ts'
 import { mentionMissingBackups } from '../session/backup-directories.ts'
 import type { Session } from '../session/connect.ts'
 import { PREPARATION_MS_MAX } from '../session/deployment-path.ts'
+import { followOperation } from '../session/follow/follow-operation.ts'
+import { INTERRUPTED } from '../session/follow/follow-rollout.ts'
 import { followJobRun } from '../session/follow/report-job-run.ts'
 import { reportRollout } from '../session/follow/report-rollout.ts'
 import { hostAdvice } from '../session/host-advice.ts'
@@ -15,7 +19,7 @@ import { loginBody } from './host-login.ts'
 type Login = Parameters<typeof loginBody>[0]
 export type ApplyFlags = FlagsOf<typeof withChange> & { host?: string[]; login?: Login; manifestLogin?: Login }
 
-/** Sends a deploy request, follows its rollout, and then routes the hosts. @returns the exit code */
+/** Sends a deploy request, has its hosts routed, and follows its rollout. @returns the exit code */
 export async function applyDeploy(
   cli: CliContext,
   session: Session,
@@ -26,40 +30,16 @@ export async function applyDeploy(
   const rollout = await sendWithSource(body, (sent) =>
     session.call('PUT /api/deployments/{service}', { params: { service }, timeoutMs: PREPARATION_MS_MAX, body: sent }),
   )
-  const exitCode = await reportRollout(cli, session, rollout, flags)
-  if (exitCode !== 0) {
-    await keepHosts(cli, session, rollout, flags)
-    return exitCode
-  }
   // A job has no instances to wait for, so its rollout succeeds as soon as it is created.
-  if (rollout.state === 'succeeded') return reportOnce(cli, session, service, flags)
-  if (rollout.from_version === undefined && !flags.detach) await mentionMissingBackups(cli, session, service)
-  return setHosts(cli, session, service, flags)
-}
-
-/**
- * Handles the hosts of a deploy that failed or was interrupted. A first deploy keeps its other flags for the next attempt, so its hosts are
- * routed too, unless that would take requests away from another service. Hosts that are not routed are named.
- */
-async function keepHosts(cli: CliContext, session: Session, rollout: Rollout, flags: ApplyFlags): Promise<void> {
-  if (!flags.host?.length) return
-  const { service } = rollout
-  const { hosts } = await session.call('GET /api/hosts')
-  const hostname = (name: string): string => name.toLowerCase().replace(/\/.*/, '')
-  const isServed = (name: string): boolean =>
-    hosts.some(({ host }) => [hostname(name), hostname(name).replace(/^[^.]+/, '*')].includes(hostname(host)))
-  const missing = flags.host.filter(
-    (name) => !hosts.some((one) => one.host === name.toLowerCase() && one.service === service),
-  )
-  const kept = rollout.from_version === undefined ? missing.filter((name) => !isServed(name)) : []
-  for (const body of await hostRequests(session, service, { ...flags, host: kept }))
-    await session.call('PUT /api/hosts', { body })
-  for (const name of missing) {
-    const text = kept.includes(name)
-      ? `${name} is routed to ${service}, and will respond once the service is healthy`
-      : `${name} was not routed to ${service}. Include the host again in the next deploy`
-    cli.stderr.write(`${plain(text)}\n`)
-  }
+  const isJob = rollout.state === 'succeeded'
+  const routing = isJob ? undefined : await routeHosts(session, service, flags, flags.detach ? undefined : rollout)
+  const exitCode = await reportRollout(cli, session, rollout, flags)
+  if (isJob) return exitCode || reportOnce(cli, session, service, flags)
+  if (exitCode === 0 && rollout.from_version === undefined && !flags.detach)
+    await mentionMissingBackups(cli, session, service)
+  if (exitCode === INTERRUPTED && routing?.operation) return exitCode
+  const hostsCode = await reportHosts(cli, session, service, routing, exitCode === 0 ? undefined : rollout)
+  return exitCode || hostsCode
 }
 
 /** Waits for a one-off job to finish, so that build scripts can depend on the result. @returns the exit code */
@@ -71,12 +51,68 @@ async function reportOnce(cli: CliContext, session: Session, service: string, fl
   return 0
 }
 
-/** Routes the `--host` names to the service. @returns the exit code */
+/** Routes the `--host` names to a service that does not change. @returns the exit code */
 export async function setHosts(cli: CliContext, session: Session, service: string, flags: ApplyFlags): Promise<number> {
-  const set: Host[] = []
-  for (const body of await hostRequests(session, service, flags))
-    set.push(await session.call('PUT /api/hosts', { body }))
-  if (set.length > 0) cli.stderr.write(await hostAdvice(cli, session, set))
+  return reportHosts(cli, session, service, await routeHosts(session, service, flags))
+}
+
+interface Routing {
+  requests: Awaited<ReturnType<typeof hostRequests>>
+  /** Absent if the coordinator runs an earlier release. */
+  operation: Operation | undefined
+}
+
+/** @param rollout the rollout that must succeed first */
+async function routeHosts(
+  session: Session,
+  service: string,
+  flags: ApplyFlags,
+  rollout?: Rollout,
+): Promise<Routing | undefined> {
+  const requests = await hostRequests(session, service, flags)
+  if (requests.length === 0) return undefined
+  const body = { hosts: requests.map(({ service: _service, ...host }) => host), generation: rollout?.generation }
+  const operation = await session
+    .call('POST /api/deployments/{service}/hosts', { params: { service }, body })
+    .catch(unlessMissing)
+  return { requests, operation }
+}
+
+/** Waits for the hosts, and says which ones are routed. @returns the exit code */
+async function reportHosts(
+  cli: CliContext,
+  session: Session,
+  service: string,
+  routing: Routing | undefined,
+  failed?: Rollout,
+): Promise<number> {
+  if (!routing) return 0
+  const { requests, operation } = routing
+  const ended = operation
+    ? await followOperation(cli, session, operation, { isQuiet: true })
+    : await routeEach(session, requests, failed)
+  if (!ended) return INTERRUPTED
+  const results = new Map(
+    ended.steps.flatMap(({ host, state }) => (host === undefined ? [] : [[host, state === 'succeeded']])),
+  )
+  if (!failed) {
+    if (ended.state === 'failed') throw new CliError('P2P_DEPLOY_REFUSED', ended.message ?? '')
+    const { hosts } = await session.call('GET /api/hosts')
+    cli.stderr.write(
+      await hostAdvice(
+        cli,
+        session,
+        hosts.filter(({ host }) => results.has(host)),
+      ),
+    )
+    return 0
+  }
+  for (const [host, isRouted] of results) {
+    if (!isRouted)
+      cli.stderr.write(`${plain(`${host} was not routed to ${service}`)}. Include the host again in the next deploy\n`)
+    else if (failed.from_version === undefined)
+      cli.stderr.write(`${plain(`${host} is routed to ${service}`)}, and will respond once the service is healthy\n`)
+  }
   return 0
 }
 
@@ -86,9 +122,7 @@ export async function setHosts(cli: CliContext, session: Session, service: strin
  */
 export async function checkHosts(session: Session, service: string, flags: ApplyFlags): Promise<void> {
   for (const { host, ...body } of await hostRequests(session, service, flags)) {
-    await session.call('POST /api/hosts/{host}/plan', { params: { host }, body }).catch((error: unknown) => {
-      if (codeOf(error) !== 'P2P_HTTP_NOT_FOUND') throw error
-    })
+    await session.call('POST /api/hosts/{host}/plan', { params: { host }, body }).catch(unlessMissing)
   }
 }
 

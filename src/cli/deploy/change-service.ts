@@ -1,52 +1,26 @@
-import type { DeploymentStatus, Project, Rollout } from '../../api/types.ts'
+import type { DeploymentStatus, Rollout } from '../../api/types.ts'
 import type { CliContext } from '../context.ts'
 import type { FlagsOf, withChange } from '../options.ts'
-import { show } from '../output/show.ts'
+import { type OutputFormat, show } from '../output/show.ts'
 import { plain } from '../output/style.ts'
 import { connect, type Session } from '../session/connect.ts'
-import { forServiceOrProject } from '../session/find-project.ts'
+import { INTERRUPTED } from '../session/follow/follow-rollout.ts'
 import { reportJobRun } from '../session/follow/report-job-run.ts'
 import { reportRollout } from '../session/follow/report-rollout.ts'
-import { eachService, statusesOf } from './project/each-service.ts'
+import { watchUntil } from '../session/follow/watch-until.ts'
 
 type ChangeFlags = FlagsOf<typeof withChange>
 
-interface Change {
-  /** @param isOfProject whether the user named the service's project */
-  send: (session: Session, service: string, isOfProject: boolean) => Promise<Rollout>
-  runsJob?: boolean
-  /** Chooses the services to change if the name is that of a project. Without it, only a service is accepted. */
-  select?: (statuses: DeploymentStatus[], project: Project, session: Session) => Promise<string[]> | string[]
-}
-
-/** Changes a service, or the services of a project in turn, and follows each rollout. @returns the exit code */
-export async function startChange(cli: CliContext, name: string, change: Change, flags: ChangeFlags): Promise<number> {
-  const session = await connect(cli, flags)
-  const { select } = change
-  const service = (): Promise<number> => changeOne(cli, session, name, change, flags)
-  if (!select) return service()
-  return forServiceOrProject(session, name, {
-    service,
-    async project(project) {
-      const services = await select(await statusesOf(session, project), project, session)
-      if (services.length === 0) cli.stderr.write(`Nothing to change in ${plain(name)}\n`)
-      return eachService(cli, services, (each) =>
-        changeOne(cli, session, each, { ...change, isOfProject: true }, flags),
-      )
-    },
-  })
-}
-
-async function changeOne(
+/** Follows the rollout of a start or restart, or the run if the service is a job. @returns the exit code */
+export async function reportStart(
   cli: CliContext,
   session: Session,
   service: string,
-  { send, runsJob = false, isOfProject = false }: Change & { isOfProject?: boolean },
+  rollout: Rollout,
   flags: ChangeFlags,
 ): Promise<number> {
-  const rollout = await send(session, service, isOfProject)
   // Jobs have no rollout to follow.
-  if (runsJob && !isOfProject && rollout.state === 'succeeded') {
+  if (rollout.state === 'succeeded') {
     const status = await session.call('GET /api/deployments/{service}', { params: { service } })
     if (status.deployment.job) return reportJobRun(cli, session, status, flags)
   }
@@ -71,4 +45,42 @@ export async function control(
   cli.stderr.write(`${DONE[action]}: ${plain(service)} on ${plain(node)}\n`)
   await show(cli, flags.output, response, () => '')
   return 0
+}
+
+/** Stops a service, and waits until all instances have exited. @returns 130 if interrupted */
+export async function stopService(
+  cli: CliContext,
+  session: Session,
+  service: string,
+  flags: { detach?: boolean; output: OutputFormat },
+): Promise<number> {
+  const undo = `To start it again: p2p start ${service}`
+  let status = await session.call('POST /api/deployments/{service}/stop', { params: { service } })
+  if (flags.detach) cli.stderr.write(`Stopping: ${service} on all nodes. ${undo}\n`)
+  else {
+    const interruption = cli.interruption()
+    const { signal } = interruption
+    try {
+      // Also wait for instances that are still shutting down, because they may be writing files.
+      const isEnough = ({ instances }: DeploymentStatus): boolean => !instances.some(({ state }) => isActive(state))
+      status = await watchUntil(cli, session, 'GET /api/deployments/{service}', {
+        params: { service },
+        signal,
+        isEnough,
+      })
+    } catch (error) {
+      if (!signal.aborted) throw error
+      cli.stderr.write(`The operation continues in the background. Check progress: p2p services ${service}\n`)
+      return INTERRUPTED
+    } finally {
+      interruption.dispose()
+    }
+    cli.stderr.write(`Stopped: ${service} on all nodes. ${undo}\n`)
+  }
+  await show(cli, flags.output, status, () => '')
+  return 0
+}
+
+function isActive(state: string): boolean {
+  return state === 'starting' || state === 'running' || state === 'stopping'
 }

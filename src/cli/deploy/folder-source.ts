@@ -1,11 +1,14 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { DeployRequest } from '../../api/types.ts'
+import { cutText } from '../../base/cut-text.ts'
 import { decodeText } from '../../base/text-encoding.ts'
 import { SOURCE_CHARACTERS_MAX } from '../../deploy/contract/source.ts'
 import { git, isInCheckout } from '../../bundles/index.ts'
 
 export type Source = NonNullable<DeployRequest['source']>
+
+const SUBJECT_CHARACTERS_MAX = 100
 
 const nameInJson = (text: string): unknown => (JSON.parse(text) as { name?: unknown }).name
 const nameInToml = (text: string): unknown =>
@@ -46,8 +49,9 @@ async function packageName(folder: string): Promise<string | undefined> {
 async function readCheckout(folder: string): Promise<Source> {
   if (!isInCheckout(folder)) return {}
   const read = (...args: string[]): Promise<string | undefined> => git(folder, ...args).catch(() => undefined)
-  const [commit, prefix, changes, remotes] = await Promise.all([
+  const [commit, subject, prefix, changes, remotes] = await Promise.all([
     read('rev-parse', '--verify', 'HEAD'),
+    read('log', '--max-count=1', '--no-show-signature', '--format=%s'),
     read('rev-parse', '--show-prefix'),
     read('status', '--porcelain', '--untracked-files=normal', '--', '.'),
     read('remote'),
@@ -56,7 +60,15 @@ async function readCheckout(folder: string): Promise<Source> {
   const name = names.includes('origin') ? 'origin' : names[0]
   const remote = name ? remoteName((await read('remote', 'get-url', '--', name)) ?? '') : undefined
   const path = prefix?.replace(/\/$/, '')
-  return { remote, ...(remote && { path }), ...(commit && { commit, is_modified: changes !== '' }) }
+  return {
+    remote,
+    ...(remote && { path }),
+    ...(commit && {
+      commit,
+      subject: subject && cutText(subject, SUBJECT_CHARACTERS_MAX),
+      is_modified: changes !== '',
+    }),
+  }
 }
 
 /**

@@ -90,8 +90,8 @@ function summary(
   }
 }
 
-function statusOf({ deployment, rollout, healthy, running, wanted, job }: DeploymentStatus): string {
-  if (deployment.is_stopped) return 'stopped'
+function statusOf({ deployment, rollout, healthy, running, wanted, job, hold }: DeploymentStatus): string {
+  if (deployment.is_stopped || hold) return 'stopped'
   if (rollout?.state === 'running') return 'updating'
   if (job) return 'job'
   if (rollout?.state === 'failed' && running === 0) return 'failed'

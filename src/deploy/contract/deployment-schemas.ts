@@ -142,6 +142,7 @@ export const SOURCE = z.object({
       .optional(),
     'Git commit',
   ),
+  subject: describe(SOURCE_TEXT, "First line of the commit's message"),
   is_modified: describe(z.boolean().optional(), 'Whether the folder had changes that were not committed'),
 })
 
@@ -344,7 +345,7 @@ export const DEPLOYMENT_STATUS = z
               node_id: z.string(),
               text: z.string(),
               remedy: z.string(),
-              move_to: describe(z.string().optional(), 'A node to which the group of the service can be moved'),
+              move_to: describe(z.string().optional(), 'A node to which the service and its group can be moved'),
             })
             .optional(),
         })
@@ -388,6 +389,10 @@ export const DEPLOYMENT_STATUS = z
         })
         .optional(),
       'Result of the last move. `failure` explains why it was rolled back, and `notes` lists what was not copied',
+    ),
+    hold: describe(
+      z.object({ operation: z.int(), by: z.string(), reason: z.string() }).optional(),
+      'Set while an operation keeps the service stopped. The hold ends with that operation',
     ),
     lease_problem: describe(z.string().optional(), 'Why a singleton cannot start yet. Also listed in `problems`'),
     strays: describe(

@@ -67,7 +67,11 @@ export interface DeployRequest extends Internal<typeof schemas.DEPLOY_REQUEST> {
   isComplete?: boolean
   /** Whether the caller may grant privileges. */
   isAdmin?: boolean
+  /** Set if the request returns to an earlier revision of a project. Its version may then be older, and its release command does not run. */
+  rollback?: { secretVersions: Readonly<Record<string, number>>; isStopped: boolean }
 }
+
+export type Hold = NonNullable<DeploymentStatus['hold']>
 
 export type DeployPlan = Internal<typeof schemas.DEPLOY_PLAN>
 

@@ -1,11 +1,13 @@
 import { z } from 'zod'
 import { USER_ROLES } from '../../base/identity.ts'
 import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { BACKUP_SETTINGS } from '../../data/contract/service-backups.ts'
+import { OPERATION, OPERATION_STATE, STEP_STATE } from './operation-schemas.ts'
 import { DEPLOY_PLAN, DEPLOY_REQUEST, ROLLOUT, SERVICE_NAME, SOURCE } from './deployment-schemas.ts'
 
 export const PROJECT_SERVICES_MAX = 128
 
-const WANTED_HOST = z.strictObject({
+export const WANTED_HOST = z.strictObject({
   host: z.string().min(1).max(1_024),
   login: describe(
     z.enum(USER_ROLES).nullable().optional(),
@@ -24,6 +26,10 @@ const WANTED_SERVICE = z.strictObject({
     'Secrets to store with the deploy. Each name starts with the name of the service and "/"',
   ),
   hosts: z.array(WANTED_HOST).max(64).optional(),
+  backup: describe(
+    BACKUP_SETTINGS.nullable().optional(),
+    'The backups of its data. Null ends a schedule that an earlier request set. Ignored with a warning unless the caller is an admin',
+  ),
   definition: describe(
     z.string().max(65_536).optional(),
     'How the bundle was made. It is only recorded, for `p2p export`',
@@ -53,12 +59,20 @@ export const PROJECT_PLAN = z
     unlisted: describe(z.array(z.string()), 'Services of the project that the request does not list'),
     warnings: z.array(z.string()),
     refusals: describe(DEPLOY_PLAN.shape.refusals, 'Reasons that concern the project as a whole'),
+    backups: describe(
+      z.array(z.object({ name: z.string(), settings: BACKUP_SETTINGS.optional() })).optional(),
+      'The backup schedules that change, by data directory. Without `settings`, the schedule ends',
+    ),
+    restored: describe(
+      z.array(z.string()).optional(),
+      'Only for a rollback: a sentence for each replaced secret value, withdrawn secret and withdrawn access that would come back',
+    ),
   })
   .register(SCHEMA_DOCS, { id: 'ProjectPlan' })
 
 const PROJECT_DEPLOY = z.object({
-  number: describe(z.int(), 'Sequence number, starting at 1 for each project'),
-  state: z.enum(['running', 'succeeded', 'failed']),
+  number: describe(z.int(), 'The number of its revision'),
+  state: OPERATION_STATE,
   reason: describe(z.string().optional(), 'Why the hosts could not be updated, or a service could not be removed'),
   by: z.string(),
   at_ms: z.number(),
@@ -66,10 +80,7 @@ const PROJECT_DEPLOY = z.object({
     z.array(
       z.object({
         service: z.string(),
-        state: describe(
-          z.enum(['waiting', 'running', 'succeeded', 'failed', 'skipped']),
-          'A step waits for its dependencies, and is skipped if one of them fails',
-        ),
+        state: STEP_STATE,
         from: describe(z.int().optional(), 'The generation that ran before'),
         generation: z.int().optional(),
         reason: z.string().optional(),
@@ -81,6 +92,33 @@ const PROJECT_DEPLOY = z.object({
   pruned: describe(z.array(z.string()).optional(), 'The services that it removes once every step has succeeded'),
 })
 
+export const REVISION = z
+  .object({
+    number: describe(z.int(), 'Starts at 1 for each project'),
+    state: describe(OPERATION_STATE, 'The result of its deploy'),
+    is_running: describe(z.boolean(), 'Whether this is the revision that the project runs'),
+    rollback_to: describe(z.int().optional(), 'The earlier revision that it repeats'),
+    services: z.array(z.string()),
+    changed_services: describe(z.array(z.string()), 'The services that its deploy changed or removed'),
+    file: z.string().optional(),
+    source: SOURCE.optional(),
+    reason: z.string().optional(),
+    by: z.string(),
+    at_ms: z.number(),
+  })
+  .register(SCHEMA_DOCS, { id: 'Revision' })
+
+export const REVISIONS = z.object({ revisions: describe(z.array(REVISION), 'Newest first') })
+
+export const PROJECT_ROLLBACK = z.object({
+  revision: describe(REVISION, 'The revision to return to'),
+  plan: PROJECT_PLAN,
+  prunes: describe(
+    z.boolean(),
+    "Whether the plan's unlisted services are removed, which depends on the caller's rights",
+  ),
+})
+
 export const PROJECT = z
   .object({
     name: z.string(),
@@ -88,7 +126,14 @@ export const PROJECT = z
     volumes: z.array(z.string()),
     hosts: describe(z.array(z.string()), 'Hosts that its deploys have routed'),
     file: z.string().optional(),
-    source: SOURCE.optional(),
+    source: describe(SOURCE.optional(), 'Where the running revision came from'),
+    revision: describe(
+      REVISION.pick({ number: true, rollback_to: true, source: true })
+        .extend({ differing_services: describe(z.array(z.string()), 'Services that run something else') })
+        .optional(),
+      'The revision that runs',
+    ),
+    operation: describe(OPERATION.optional(), 'The operation in progress, or the one that this request has started'),
     deploy: describe(PROJECT_DEPLOY.optional(), 'The latest deploy that changed something'),
   })
   .register(SCHEMA_DOCS, { id: 'Project' })

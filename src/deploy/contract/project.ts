@@ -1,12 +1,15 @@
 import { DeployError } from '../../base/errors.ts'
 import type { Internal } from '../../base/field-names.ts'
-import type { UserRole } from '../../base/identity.ts'
+import type { DeployRequest, MoveRequest } from './deployment.ts'
+import type { HostSteps } from './host-steps.ts'
+import type { OperationStatus } from './operation.ts'
 import type * as schemas from './project-schemas.ts'
 
 export type ProjectPlan = Internal<typeof schemas.PROJECT_PLAN>
 export type ProjectStatus = Internal<typeof schemas.PROJECT>
 export type ProjectDeploy = NonNullable<ProjectStatus['deploy']>
 
+export type RevisionStatus = Internal<typeof schemas.REVISION>
 export type ServiceDefinitions = Internal<typeof schemas.PROJECT_DEFINITIONS>['definitions']
 
 export interface ProjectRequest extends Internal<typeof schemas.PROJECT_REQUEST> {
@@ -16,29 +19,19 @@ export interface ProjectRequest extends Internal<typeof schemas.PROJECT_REQUEST>
   /** The projects for which tokens exist. They may not have been deployed yet. */
   expectedProjects?: readonly string[]
   isAdmin: boolean
+  /** Set if the request was made from an earlier revision. */
+  rollback?: {
+    to: number
+    /** The secrets whose values that revision's request contained. */
+    ownSecrets: readonly string[]
+    services: Readonly<Record<string, NonNullable<DeployRequest['rollback']>>>
+  }
 }
 
-export interface HostRoute {
-  host: string
-  service: string
-  login?: UserRole | null | undefined
-}
-
-/** What a deploy does with hosts. The caller has been authorised for all of it. */
-export interface HostSteps {
-  /** Hosts that take no requests from another service, so they need not wait for the rollouts. */
-  first: readonly HostRoute[]
-  /** Like `removed`, these wait until every rollout has succeeded. */
-  last: readonly HostRoute[]
-  removed: readonly string[]
-  /** All the project's hosts after the deploy. */
-  owned: readonly string[]
-}
-
-/** Changes hosts for a project. A host that has meanwhile passed to a service other than `owners` is not changed. */
-export interface HostRouter {
-  route(route: HostRoute, owners: readonly string[], by: string): Promise<void>
-  remove(host: string, owners: readonly string[]): Promise<void>
+export interface RollbackChoice
+  extends Pick<ProjectRequest, 'project' | 'limits' | 'expectedProjects' | 'isAdmin' | 'force'> {
+  /** By default, the last successful revision before what is running. */
+  revision?: number | undefined
 }
 
 /** Deploys applications that consist of several services; coordinators only. */
@@ -50,21 +43,27 @@ export interface Projects {
   servicesOf(project: string): string[]
   /** Returns how the bundles of its latest deploy were made. They may contain variables. */
   definitions(project: string): ServiceDefinitions
+  /** Newest first. */
+  revisions(project: string): RevisionStatus[]
+  /** Returns the request that deploys an earlier revision. @throws {DeployError} P2P_DEPLOY_NO_EARLIER, P2P_DEPLOY_BUSY */
+  rollbackRequest(choice: RollbackChoice): ProjectRequest
   /** Plans each service as if the secrets were set and the services before it were deployed. Changes nothing. */
   plan(request: ProjectRequest): Promise<ProjectPlan>
   /**
-   * Stores the deploy and starts it. It continues after a restart of the coordinator.
+   * Starts the deploy. The status has its operation, unless nothing has to change.
    * @throws {DeployError} P2P_DEPLOY_REFUSED with the plan's refusals; P2P_DEPLOY_BUSY
    */
   deploy(request: ProjectRequest, hosts: HostSteps, by: string): Promise<ProjectStatus>
+  /** This method and those below throw P2P_DEPLOY_BUSY while another operation works on the project. */
+  control(project: string, kind: 'stop' | 'start' | 'restart', by: string): Promise<OperationStatus>
+  /** Checks the moves of all groups before the first begins. If one then fails, the earlier ones move back. */
+  move(project: string, request: MoveRequest, by: string): Promise<OperationStatus>
   /** Removes the services and hosts. Volumes and secrets are kept. @throws {DeployError} P2P_DEPLOY_REFUSED if another service needs one */
-  remove(project: string, by: string): Promise<void>
-  /** Provides the hosts, which are created after the projects. */
-  routeWith(router: HostRouter): void
+  remove(project: string, by: string): Promise<OperationStatus>
 }
 
 /** @throws {DeployError} if the plan has refusals */
-export function requireAccepted({ project, services, refusals: own }: ProjectPlan): void {
+export function requireAccepted({ project, services, refusals: own }: ProjectPlan, action = 'deployed'): void {
   const refusals = [
     ...own,
     ...services.flatMap(({ service, refusals: found }) =>
@@ -77,7 +76,7 @@ export function requireAccepted({ project, services, refusals: own }: ProjectPla
     : 'P2P_DEPLOY_REFUSED'
   throw new DeployError(
     code,
-    `Project ${project} was not deployed: ${refusals.map(({ message }) => message).join('; ')}`,
+    `Project ${project} was not ${action}: ${refusals.map(({ message }) => message).join('; ')}`,
     { project, refusals },
   )
 }

@@ -1,5 +1,6 @@
 import { z } from 'zod'
 import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import type { DeployRequest } from './deployment.ts'
 import { DEPLOY_PLAN } from './deployment-schemas.ts'
 
 export interface RollbackRequest {
@@ -11,6 +12,7 @@ export interface RollbackRequest {
   fingerprint?: string | undefined
   /** Set if the caller may deploy only these services. */
   limitedTo?: readonly string[] | undefined
+  projectLimit?: DeployRequest['projectLimit']
   /** Whether the caller may restore privileges. */
   isAdmin?: boolean
 }

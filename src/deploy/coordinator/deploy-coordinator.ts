@@ -1,3 +1,4 @@
+import { assert } from '../../base/assert.ts'
 import type { Component } from '../../base/component.ts'
 import type { ControlStore } from '../../base/control-store.ts'
 import type { NodeSigner, NodeVerifier } from '../../base/credentials.ts'
@@ -12,6 +13,8 @@ import { fixedPorts } from '../../bundles/index.ts'
 import { ClusterBackups } from './backups/cluster-backups.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { Orchestrator } from '../contract/orchestrator.ts'
+import type { Drains, Operations, ServiceRoutes } from '../contract/operation.ts'
+import type { HostRouter } from '../contract/host-steps.ts'
 import type { Projects } from '../contract/project.ts'
 import type { ServiceBackups } from '../../data/contract/service-backups.ts'
 import { SecretStore } from '../secrets/secret-store.ts'
@@ -25,6 +28,9 @@ import { engineCheck } from './engine-check.ts'
 import { ManagedSecrets } from './managed-secrets.ts'
 import type { OrchestratorArtifacts } from './orchestrator-artifacts.ts'
 import { createOrchestratorService } from './orchestrator-service.ts'
+import { createOperations } from './operations/create-operations.ts'
+import { OperationStore } from './operations/operation-store.ts'
+import { bundlesOf } from './projects/revisions.ts'
 import { ProjectStore } from './projects/project-store.ts'
 import { StoredProjects } from './projects/stored-projects.ts'
 import { Reconciler } from './reconciler.ts'
@@ -63,6 +69,9 @@ export interface DeployCoordinatorOptions {
 export interface DeployCoordinator extends Component {
   readonly orchestrator: Orchestrator
   readonly projects: Projects
+  readonly operations: Operations & Drains & ServiceRoutes
+  /** Resumes the stored operations and accepts new ones. They need the hosts, which are loaded after this component has started. */
+  startOperations(router: HostRouter): void
   readonly secrets: Secrets
   readonly serviceBackups: ServiceBackups
   readonly recovery: ClusterRecovery
@@ -86,6 +95,8 @@ export interface DeployCoordinator extends Component {
  * changed.
  */
 const OLD_VERSIONS_AFTER_MS = 10 * 60_000
+/** The revision that runs, and the one before it. */
+const REVISIONS_NEEDED = 2
 
 /** Creates the component that stores the desired state and sends each node its signed plan. */
 export function createDeployCoordinator(
@@ -98,6 +109,7 @@ export function createDeployCoordinator(
   const callers = new CallerLedger(store, clock)
   const secretStore = new SecretStore({ store, clock, log })
   const records = new ProjectStore(store)
+  const operationStore = new OperationStore(store)
   const reconciler = new Reconciler(
     {
       clock,
@@ -109,11 +121,16 @@ export function createDeployCoordinator(
       verifier,
       state,
       recovery,
-      upcomingBundles: () => records.upcomingBundles(),
+      upcomingBundles: () => operationStore.upcomingBundles(),
     },
     identity,
   )
-  const retained = new RetainedBundles(state, versionsKept, () => records.waitingBundles())
+  const retained = new RetainedBundles(state, versionsKept, () => {
+    const ofRevisions = (count: number): ArtifactDigest[] =>
+      records.all().flatMap(({ name }) => bundlesOf(records.revisions(name), count))
+    const needed = [...operationStore.waitingBundles(), ...ofRevisions(REVISIONS_NEEDED)]
+    return { needed, kept: [...needed, ...ofRevisions(versionsKept)] }
+  })
   const moverNeeds = { clock, random, log, calls, state, reconciler }
   const mover = new ServiceMover(moverNeeds, identity)
   const orchestrator = new StoredOrchestrator({
@@ -132,23 +149,39 @@ export function createDeployCoordinator(
     isReserved,
     isBackupSecret: (name): boolean => serviceBackups.usesSecret(name),
     restoreAdvice: (service): string[] => serviceBackups.restoreAdvice(service),
-    releaseBackups: (service): Promise<void> => serviceBackups.release(service),
+    releaseBackups: (service, isPruned): Promise<void> => serviceBackups.release(service, isPruned),
     versionsKept,
   })
-  const projects = new StoredProjects(
-    { clock, log, state, secrets: secretStore, artifacts, orchestrator, records, recovery },
-    reconciler,
-  )
   const secretValue = (name: string): string | undefined => {
     const version = secretStore.version(name)
     return version === undefined ? undefined : secretStore.value(name, version)
   }
   const serviceBackups = new ClusterBackups({ ...needs, ...moverNeeds, identity, mover, orchestrator, secretValue })
+  let hosts: HostRouter | undefined
+  const router = (): HostRouter => {
+    assert(hosts, 'the hosts must be provided before an operation changes them')
+    return hosts
+  }
+  const shared = { clock, log, state, reconciler, recovery, orchestrator, records, router }
+  const { runner, operations } = createOperations({ ...shared, store: operationStore, backups: serviceBackups })
+  const projects = new StoredProjects({
+    ...shared,
+    secrets: secretStore,
+    artifacts,
+    operations: runner,
+    backupRecord: (directory) => serviceBackups.record(directory),
+  })
   let removal: Timer | undefined
   return {
     name: 'orchestrator',
     orchestrator,
     projects,
+    operations,
+    startOperations(provided) {
+      hosts = provided
+      runner.start()
+      void projects.start()
+    },
     recovery: new PlanRecovery(
       { clock, random, log, calls, verifier, recovery, state, reconciler, artifacts, secrets: secretStore },
       identity,
@@ -168,6 +201,7 @@ export function createDeployCoordinator(
             })
             await secretStore.load()
             await records.load()
+            await operationStore.load()
             await callers.load()
             await serviceBackups.load()
           },
@@ -187,15 +221,13 @@ export function createDeployCoordinator(
     async start() {
       reconciler.start()
       serviceBackups.start()
-      projects.start()
       // Wait for the nodes' reports, which reveal whether this coordinator's state is stale. With stale state, the coordinator might remove
       // bundles that the nodes are still running.
       removal = clock.after(OLD_VERSIONS_AFTER_MS, () => void orchestrator.removeOldVersions())
     },
     async stop() {
       removal?.cancel()
-      projects.stop()
-      await serviceBackups.stop()
+      await Promise.all([runner.stop(), serviceBackups.stop()])
       await reconciler.stop()
     },
   }

@@ -1,6 +1,7 @@
 import { codeOf, messageOf } from '../../base/errors.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { Membership } from '../../base/member.ts'
+import { ownValue } from '../../base/own-value.ts'
 import type { Clock } from '../../base/time.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { DeployPlan, DeployRequest } from '../contract/deployment.ts'
@@ -83,7 +84,9 @@ export class DeploymentPreview {
         after: contracts.get(requested ?? ''),
       },
       callersOf: (method) => callers.callersOf(request.service, method).map((caller) => this.#namedByKind(caller)),
-      secretVersion: assumed?.secretVersion ?? ((name) => secrets.version(name)),
+      secretVersion:
+        assumed?.secretVersion ??
+        ((name) => secrets.version(name, ownValue(request.rollback?.secretVersions ?? {}, name))),
       isReserved,
       isBackupSecret: this.#needs.isBackupSecret,
       by,

@@ -55,7 +55,8 @@ function gainedAccess(
   const held = Object.values(current?.secrets ?? {})
   const credentials = Object.values(result.secrets).filter((name) => !held.includes(name) && isBackupSecret(name))
   const replaced = Object.entries(result.secretVersions ?? {}).filter(
-    ([name, version]) => version < (ownValue(current?.secretVersions ?? {}, name) ?? 0),
+    ([name, version]) =>
+      version < (ownValue(current?.secretVersions ?? {}, name) ?? 0) && !projectLimit?.secrets.includes(name),
   )
   const knownUses = Object.values(current?.uses ?? {})
   const uses = Object.values(result.uses ?? {}).filter(

@@ -77,7 +77,7 @@ export function keptFrom({ isComplete }: DeployRequest, base: Deployment | undef
 /** A new bundle of unknown origin is taken for the same application, but not for the same commit. */
 function retainedSource(base: Deployment | undefined, artifact: ArtifactDigest): Deployment['source'] {
   if (!base?.source || base.artifact === artifact) return base?.source
-  const { commit: _commit, isModified: _isModified, ...application } = base.source
+  const { commit: _commit, subject: _subject, isModified: _isModified, ...application } = base.source
   return application
 }
 

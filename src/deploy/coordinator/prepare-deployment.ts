@@ -86,6 +86,8 @@ type Refusal = DeployPlan['refusals'][number]
 const CONFIG_BYTES_MAX = 64 * 1_024
 /** Maximum number of deployed services in one cluster. */
 const DEPLOYMENTS_MAX = 256
+/** The callers of a method go back with the service that loses it. */
+const EXPECTED_IN_ROLLBACK = ['VERSION_BACKWARDS', 'INCOMPATIBLE']
 const UNMOUNTED_VOLUME_NOTE =
   'A volume that is no longer mounted stays in the data directory, where "p2p data" does not list it. To use it again, mount it under its old name'
 
@@ -144,7 +146,7 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
     ...outdatedRefusals(deployment, group.place ? { data: [group.place] } : plan, nodes),
     ...(force ? [] : broken.map((message) => ({ code: 'INCOMPATIBLE', message: `${message}, or use --force` }))),
     ...(force ? [] : busyRefusal(plan)),
-    ...preview.refusals,
+    ...preview.refusals.filter(({ code }) => !request.rollback || !EXPECTED_IN_ROLLBACK.includes(code)),
   ]
   const release = releaseRemarks(request, plan, next)
   const shared = sharedDataRemarks({ ...input, before, next, placed: preview.nodes })
@@ -187,7 +189,10 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
   // made with `--name` gets a prefix, so that a staging copy never receives the secrets of production by accident.
   const prefix = requested?.renamedFrom === undefined ? '' : `${request.service}/`
   const sameNames = Object.fromEntries((requested?.secrets ?? []).map((name) => [name, prefix + name]))
-  const secrets = applyChanges({ ...sameNames, ...retainedSecrets(input, kept) }, request.secrets)
+  const secrets = applyChanges(
+    request.rollback ? {} : { ...sameNames, ...retainedSecrets(input, kept) },
+    request.secrets,
+  )
   // A secret that is given for a variable replaces the variable's plain value.
   const replaced = Object.keys(applyChanges({}, request.secrets)).filter(
     (name) => requested && isFromSecret(requested, name),
@@ -214,7 +219,7 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
     isSingleton: requested?.singleton ?? false,
     manifestUses: requested?.uses,
     volumes: volumesFor(request, base, requested, input),
-    isStopped: base?.isStopped === true && changesOnlyVariables(request),
+    isStopped: request.rollback?.isStopped ?? (base?.isStopped === true && changesOnlyVariables(request)),
     secretVersions: Object.fromEntries(names.map((name) => [name, secretVersion(name) ?? 0])),
     by,
     atMs,

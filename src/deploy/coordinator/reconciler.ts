@@ -38,6 +38,8 @@ import { PlanSender } from './plan-sender.ts'
 const CALL_TIMEOUT_MS = 10_000
 /** Delay before a reconciliation pass is retried if its result could not be stored, for example because the disk was full. */
 const PASS_RETRY_MS = 1_000
+/** Time for a new leader to learn of the nodes that run nothing. Some may have been removed long ago. */
+const FIRST_GOSSIP_MS = 10_000
 const LEASE_ID_BYTES = 12
 
 export interface ReconcilerNeeds {
@@ -198,6 +200,20 @@ export class Reconciler {
         .filter(({ service }) => lent.has(service))
         .map(idleAssignment),
     ]
+  }
+
+  /** Whether this coordinator knows the state of every node, or has waited long enough for it. */
+  hasHeardFromNodes(): boolean {
+    const { clock, membership, state } = this.#needs
+    const uptimeMs = clock.nowMs() - this.#startedMs
+    const { holders } = state.index()
+    const isKnown = (nodeId: NodeId): boolean =>
+      this.#reports.has(nodeId) || (membership.get(nodeId) !== undefined && !isPresent(membership.get(nodeId)))
+    if (uptimeMs >= AWAY_GRACE_MS) return true
+    return (
+      [...holders].every(isKnown) &&
+      (uptimeMs >= FIRST_GOSSIP_MS || state.sentNodes().every((nodeId) => membership.get(nodeId)))
+    )
   }
 
   /** Whether a node has accepted its latest plan. */

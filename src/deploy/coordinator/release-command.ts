@@ -44,6 +44,13 @@ export function releaseRemarks(
   { deployment, manifest }: DescribedDeployment,
 ): Required<Pick<DeployPlan, 'notes' | 'warnings'>> {
   const { release, isStopped } = deployment
+  if (request.rollback) {
+    const isSkipped = release !== undefined && startsRelease(plan, deployment)
+    return {
+      notes: isSkipped ? ['The release command does not run, and what it has changed is not undone'] : [],
+      warnings: [],
+    }
+  }
   if (!release) {
     const isSkipped = request.release === null && manifest.release !== undefined
     return {

@@ -16,25 +16,25 @@ interface RetainedVersions {
 export class RetainedBundles {
   readonly #state: Pick<DesiredState, 'plans' | 'history'>
   readonly #versionsMax: number
-  readonly #waiting: () => ArtifactDigest[]
+  readonly #ofProjects: () => RetainedVersions
   /** A history changes only together with the plan's rollout. */
   readonly #known = new WeakMap<ServicePlan['rollout'], RetainedVersions & Pick<ServicePlan, 'deployments'>>()
 
   /**
    * @param versionsMax number of versions of each service to retain, including the current version
-   * @param waiting returns the bundles whose deploy has been accepted but has not started
+   * @param ofProjects returns the bundles of revisions, and those whose deploy has been accepted but has not started
    */
-  constructor(state: Pick<DesiredState, 'plans' | 'history'>, versionsMax: number, waiting: () => ArtifactDigest[]) {
-    this.#waiting = waiting
+  constructor(state: Pick<DesiredState, 'plans' | 'history'>, versionsMax: number, ofProjects: () => RetainedVersions) {
+    this.#ofProjects = ofProjects
     this.#state = state
     this.#versionsMax = versionsMax
   }
 
   /** Returns the bundles of all services. */
   async all(): Promise<Record<keyof RetainedVersions, ReadonlySet<ArtifactDigest>>> {
-    const waiting = this.#waiting()
+    const ofProjects = this.#ofProjects()
     const deployed = await Promise.all(this.#state.plans().map((plan) => this.#of(plan)))
-    const services = [...deployed, { needed: waiting, kept: waiting }]
+    const services = [...deployed, ofProjects]
     return {
       needed: new Set(services.flatMap(({ needed }) => needed)),
       kept: new Set(services.flatMap(({ kept }) => kept)),

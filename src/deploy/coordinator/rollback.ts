@@ -102,7 +102,7 @@ interface Decision extends Pick<RollbackPreview, 'summary'>, Partial<Pick<Rollba
 function previewOf(
   needs: RollbackNeeds,
   plan: ServicePlan,
-  { limitedTo, isAdmin }: RollbackRequest,
+  { limitedTo, projectLimit, isAdmin }: RollbackRequest,
   { summary, target, result, refusals = [], notes = [] }: Decision,
 ): RollbackPreview {
   const current = deploymentOf(plan)
@@ -116,6 +116,7 @@ function previewOf(
   // A limited token is not told which secrets of other services exist.
   const denied = limitRefusals(result, {
     limitedTo,
+    projectLimit,
     isAdmin,
     plan,
     manifestOf,
@@ -165,7 +166,11 @@ function targetRefusals(
 }
 
 /** Describes the secrets and access that the service gets back. Someone may have taken them away on purpose. */
-function restoredAccess({ state, secrets }: RollbackNeeds, current: Deployment, result: Deployment): string[] {
+export function restoredAccess(
+  { state, secrets }: Pick<RollbackNeeds, 'state' | 'secrets'>,
+  current: Deployment,
+  result: Deployment,
+): string[] {
   const { service } = result
   const ofSecrets = secretsOf(result).flatMap((name) => {
     const [version, latest] = [versionIn(result, name), secrets.version(name)]

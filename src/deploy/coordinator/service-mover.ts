@@ -59,7 +59,7 @@ export class ServiceMover {
     const from = requested ?? (isLostOnTarget ? to : onlyPlace(plan, group))
     if (from === to && !isLostOnTarget && usesDataOn(plan, to)) throw refusalError(service, `it already runs on ${to}`)
     const route = { service, from, to }
-    const members = this.#begun(route, withoutData ? undefined : { id: '', sizeOf: () => 0 })
+    const members = this.#plansAfterMove(route, withoutData ? undefined : { id: '', sizeOf: () => 0 })
     const directories = [...new Set(members.flatMap(directoriesIn))]
     const { sizes, warnings } = withoutData
       ? { sizes: undefined, warnings: directories.flatMap((directory) => this.#startsWithData(directory, to)) }
@@ -69,7 +69,7 @@ export class ServiceMover {
       const lastIds = (groupPlans(service, state.plans()) ?? [current]).map(({ lastMove }) => Number(lastMove?.id ?? 0))
       const id = String(Math.max(wallMs, ...lastIds.map((last) => last + 1)))
       // Another command may have run while the data was being measured.
-      return this.#begun(route, sizes && { id, sizeOf: (directory) => sizes.get(directory) ?? 0 })
+      return this.#plansAfterMove(route, sizes && { id, sizeOf: (directory) => sizes.get(directory) ?? 0 })
     })
     const sizeBytes = sizes?.values().reduce((sum, size) => sum + size, 0)
     log.info('Move started', { service, from, to, by, ...(sizeBytes !== undefined && { sizeBytes }) })
@@ -78,10 +78,25 @@ export class ServiceMover {
     return others.length > 0 ? [together, ...warnings] : warnings
   }
 
+  /** Checks the moves of several groups, each as if those before it had begun. Changes nothing. */
+  async check(leaders: readonly ServicePlan[], request: MoveRequest): Promise<void> {
+    let plans = this.#needs.state.plans()
+    for (const plan of leaders) {
+      const from = request.from ?? onlyPlace(plan, groupPlans(plan.service, plans) ?? [plan])
+      const data = request.withoutData ? undefined : { id: '', sizeOf: () => 0 }
+      const members = this.#plansAfterMove({ service: plan.service, from, to: request.to }, data, plans)
+      if (data) await this.#compare(plan, [...new Set(members.flatMap(directoriesIn))], from, request)
+      plans = plans.map((each) => members.find(({ service }) => service === each.service) ?? each)
+    }
+  }
+
   /** @throws {DeployError} P2P_DEPLOY_REFUSED */
-  #begun(route: Pick<GroupMove, 'service' | 'from' | 'to'>, data?: GroupMove['data']): ServicePlan[] {
-    const { state, reconciler } = this.#needs
-    const begun = beginGroupMove({ ...route, plans: state.plans(), nodes: reconciler.planNodes(), data })
+  #plansAfterMove(
+    route: Pick<GroupMove, 'service' | 'from' | 'to'>,
+    data?: GroupMove['data'],
+    plans = this.#needs.state.plans(),
+  ): ServicePlan[] {
+    const begun = beginGroupMove({ ...route, plans, nodes: this.#needs.reconciler.planNodes(), data })
     if ('refusal' in begun) throw refusalError(route.service, begun.refusal)
     return begun
   }
@@ -122,7 +137,7 @@ export class ServiceMover {
       if (places.length === 0 && !plan.job) return [{ ...plan, data: [{ nodeId: to, instances: 1 }] }]
       const from = requested ?? onlyPlace(plan, group)
       const instances = [...(plan.data ?? []), ...plan.nodes].find(({ nodeId }) => nodeId === from)?.instances ?? 1
-      return this.#begun({ service, from, to }).map((begun) => {
+      return this.#plansAfterMove({ service, from, to }).map((begun) => {
         const moved = leaving(begun, from)
         const elsewhere = moved.data?.filter(({ nodeId }) => nodeId !== to) ?? []
         return moved.service === service ? { ...moved, data: [...elsewhere, { nodeId: to, instances }] } : moved

@@ -92,6 +92,7 @@ export function serviceStatus({
     ...(stays.length > 0 && { stays }),
     ...(group && { group }),
     ...(move && { move }),
+    ...(plan.hold && { hold: plan.hold }),
     ...(plan.lastMove && { lastMove: plan.lastMove }),
     ...(plan.strays && { strays: [...plan.strays] }),
     ...(unusedDataOn.length > 0 && { unusedDataOn }),

@@ -49,7 +49,7 @@ export interface StoredOrchestratorNeeds extends DeploymentPreviewNeeds {
   retained: RetainedBundles
   checkEngines: EngineCheck
   /** Ends the backup schedules of a service that is about to be removed. */
-  releaseBackups(service: string): Promise<void>
+  releaseBackups(service: string, isPruned: boolean): Promise<void>
   /** Number of versions of each service for which the bundle is retained. */
   versionsKept: number
 }
@@ -155,11 +155,12 @@ export class StoredOrchestrator implements Orchestrator {
       refuse((await this.#checked(request, contracts)).preview)
     if (request.artifact !== undefined && artifacts.get(request.artifact)) await artifacts.replicate?.(request.artifact)
     return this.#serialise(async () => {
+      this.#refuseHeld(request.service)
       const { preview, deployment } = this.#preview.prepare(request, by, contracts)
       refuse(preview)
       const isNew = startsRelease(this.#needs.state.plan(request.service), deployment)
       const status = await this.#change(deployment, {
-        release: isNew ? 'run' : undefined,
+        release: request.rollback ? 'skip' : isNew ? 'run' : undefined,
         regroup: request,
       })
       await this.#collect()
@@ -201,6 +202,7 @@ export class StoredOrchestrator implements Orchestrator {
 
   rollback(service: string, by: string, request: RollbackRequest = {}): Promise<RolloutStatus> {
     return this.#serialise(async () => {
+      this.#refuseHeld(service)
       const { preview, outcome } = await this.#prepareRollback(service, by, request)
       if (request.fingerprint !== undefined && request.fingerprint !== preview.fingerprint) {
         const message = `Service ${service} was not rolled back, because it has changed since the preview. Review the rollback again`
@@ -226,10 +228,12 @@ export class StoredOrchestrator implements Orchestrator {
     }
   }
 
-  async remove(service: string, by: string): Promise<void> {
+  /** @param isPruned whether a deploy of its project removes it, which may be a mistake that the next one corrects */
+  async remove(service: string, by: string, isPruned = false): Promise<void> {
     const holders = await this.#serialise(async () => {
       const { state, callers, log } = this.#needs
       const { nodes, move } = this.#known(service)
+      if (!isPruned) this.#refuseHeld(service)
       // The others of a group would start before this service's data directory is back in place.
       if (move?.state === 'copying' || (move?.state === 'cancelled' && (move.group ?? move.carries))) {
         const message = `Service ${service} is being moved to ${move.to} and has data on both nodes. Wait for the move to finish`
@@ -250,7 +254,7 @@ export class StoredOrchestrator implements Orchestrator {
       const manifestOf = ({ artifact }: Deployment) => this.#needs.artifacts.get(artifact)?.manifest
       const earlier = earlierRecord(this.#known(service), { directories: state.directories(), manifestOf })
       if (earlier) await state.setDirectory(earlier)
-      await this.#needs.releaseBackups(service)
+      await this.#needs.releaseBackups(service, isPruned)
       await state.removePlan(service)
       await callers.forget(service)
       log.info('Deployment removed', { service, by })
@@ -263,18 +267,33 @@ export class StoredOrchestrator implements Orchestrator {
 
   async move(service: string, request: MoveRequest, by: string): Promise<DeploymentStatus> {
     const plan = this.#known(service)
-    // Moving back to the source cancels a move, which must always be possible.
-    const group = groupPlans(service, this.#needs.state.plans()) ?? [plan]
-    const needsEngine = group.some((member) => isContainer(deploymentOf(member))) && plan.move?.state !== 'copying'
-    const [problem] = needsEngine ? await this.#needs.checkEngines([request.to]) : []
-    if (problem !== undefined)
-      throw new DeployError('P2P_DEPLOY_REFUSED', `Cannot move service ${service} to ${problem}`, { service })
+    await this.#checkMovable(plan, request.to)
     const { mover, state, artifacts } = this.#needs
     const warnings = [
       ...(await mover.move(this.#known(service), request, by)),
       ...splitNetworkWarnings(plan, request.to, state.plans(), (one) => artifacts.get(deploymentOf(one).artifact)),
     ]
     return { ...this.get(service), ...(warnings.length > 0 && { warnings }) }
+  }
+
+  /** Checks the moves of several groups to one node before the first begins. @throws the same errors as {@link move} */
+  async checkMoves(services: readonly string[], request: MoveRequest): Promise<void> {
+    for (const service of services) await this.#checkMovable(this.#known(service), request.to)
+    await this.#needs.mover.check(
+      services.map((service) => this.#known(service)),
+      request,
+    )
+  }
+
+  async #checkMovable(plan: ServicePlan, to: NodeId): Promise<void> {
+    const { service } = plan
+    const group = groupPlans(service, this.#needs.state.plans()) ?? [plan]
+    for (const member of group) this.#refuseHeld(member.service)
+    // Moving back to the source cancels a move, which must always be possible.
+    const needsEngine = group.some((member) => isContainer(deploymentOf(member))) && plan.move?.state !== 'copying'
+    const [problem] = needsEngine ? await this.#needs.checkEngines([to]) : []
+    if (problem !== undefined)
+      throw new DeployError('P2P_DEPLOY_REFUSED', `Cannot move service ${service} to ${problem}`, { service })
   }
 
   async prepareCommand(service: string, node?: NodeId): ReturnType<Orchestrator['prepareCommand']> {
@@ -398,8 +417,18 @@ export class StoredOrchestrator implements Orchestrator {
       const plan = this.#known(service)
       const generation = this.#nextGeneration(service)
       const atMs = this.#needs.clock.wallMs()
-      return this.#change({ ...deploymentOf(plan), generation, by, atMs, ...vary(generation) }, options)
+      const changes = vary(generation)
+      if (!changes.isStopped) this.#refuseHeld(service)
+      return this.#change({ ...deploymentOf(plan), generation, by, atMs, ...changes }, options)
     })
+  }
+
+  /** @throws {DeployError} P2P_DEPLOY_BUSY */
+  #refuseHeld(service: string): void {
+    const { hold } = this.#needs.state.plan(service) ?? {}
+    if (!hold) return
+    const message = `Service ${service} cannot be changed while ${hold.reason}. Wait for that to finish: p2p operations ${hold.operation} --follow`
+    throw new DeployError('P2P_DEPLOY_BUSY', message, { service, operation: hold.operation })
   }
 
   /** @throws {DeployError} P2P_DEPLOY_BUSY if the job is running, because starting a run stops the current one */

@@ -66,13 +66,14 @@ export function dataProblemOf(
   }
   const why = isDraining ? 'is being drained' : `has no label ${missingLabels(wrong)}`
   const text = `${service} stays on ${nodeId}, which ${why}, because its data is there`
+  const hasNodeFolders = members ? members.some(usesNodeFolders) : deployment.granted.write.length > 0
   const companions = members?.map((member) => member.service).filter((name) => name !== service) ?? []
   const remedy = `run ${move} to move it with its data${companions.length > 0 ? `, together with ${companions.join(', ')}` : ''}`
   return {
     nodeId,
     text,
     remedy,
-    ...(members && other && !members.some(usesNodeFolders) && { moveTo: other.node.nodeId }),
+    ...(other && !hasNodeFolders && { moveTo: other.node.nodeId }),
   }
 }
 

@@ -95,7 +95,8 @@ function pass(plans: readonly ServicePlan[], facts: NodeFacts, cache: PlacementC
     const deployment = deploymentOf(plan)
     if (deployment.dependsOn.length > 0) services ??= withJobs(facts.input.services, plans)
     const isJobMoving = plan.job !== undefined && plan.move !== undefined && plan.move.state !== 'over'
-    const heldBy = isJobMoving ? 'it is being moved' : services && unmetDependency(deployment, services)
+    const heldBy =
+      plan.hold?.reason ?? (isJobMoving ? 'it is being moved' : services && unmetDependency(deployment, services))
     const at = { ...(placement.services[i] as ServicePlacement), heldBy }
     const step = plan.job ? jobPass(plan, at, facts, elapsedMs) : rolloutPass(plan, at, facts, elapsedMs)
     dueMs.push(...[step.nextMs, moveDueMs(plan)].filter((ms) => ms !== undefined))

@@ -2,7 +2,7 @@ import { assert } from '../../base/assert.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { StrayCopy } from '../../base/stray-copy.ts'
 import type { Assignment } from '../model.ts'
-import type { DataMove, Deployment, MoveResult } from '../contract/deployment.ts'
+import type { DataMove, Deployment, Hold, MoveResult } from '../contract/deployment.ts'
 import { isPinnedToData } from './data-problem.ts'
 import { beginJob, isJobFinished, type JobPlan } from './job.ts'
 import type { PlacementInput } from './place.ts'
@@ -45,6 +45,7 @@ export interface ServicePlan {
   lastMove?: MoveResult
   /** Set while the service changes to restored data on another node. It starts there only once it has stopped on the node that it leaves. */
   switchover?: Pick<DataMove, 'from' | 'to'>
+  hold?: Hold
   strays?: readonly StrayCopy[]
   /** Progress of the job, if the deployment is a job. */
   job?: JobPlan
@@ -87,7 +88,7 @@ export function changeTo(
   const run = releaseFor(plan, deployment, wallMs, release)
   const from = plan && lastGood(plan)
   const beginning = { to: deployment, from, nodes: plan?.nodes ?? [], wallMs }
-  const isImmediate = deployment.isStopped || deployment.job !== undefined
+  const isImmediate = deployment.isStopped || deployment.job !== undefined || plan?.hold !== undefined
   // A change by a user clears the records of stray copies that have stopped.
   const strays = plan?.strays?.filter(({ untilMs }) => untilMs === undefined) ?? []
   const changed: ServicePlan = {
@@ -101,6 +102,7 @@ export function changeTo(
     ...(plan?.hasRunAfterMove && { hasRunAfterMove: true }),
     ...(plan?.hasMovedLabel && { hasMovedLabel: true }),
     ...(plan?.lastMove && { lastMove: plan.lastMove }),
+    ...(plan?.hold && { hold: plan.hold }),
     ...(plan?.switchover && { switchover: plan.switchover }),
     ...(strays.length > 0 && { strays }),
     ...(deployment.job && !deployment.isStopped && { job: beginJob(deployment, wallMs, plan?.job) }),
@@ -143,11 +145,11 @@ export function withRollout(plan: ServicePlan, rollout: Rollout): ServicePlan {
   return { ...plan, rollout, generation }
 }
 
-/** Returns the deployment to place. It has no instances if the service is kept stopped or its job has finished. */
+/** Returns the deployment to place. It has no instances if the service is held or kept stopped, or its job has finished. */
 export function placeableDeployment(plan: ServicePlan): Deployment {
   const deployment = deploymentOf(plan)
   const isOver = plan.job ? isJobFinished(plan.job, deployment) : isKeptStopped(plan.rollout)
-  return isOver ? { ...deployment, isStopped: true } : deployment
+  return isOver || plan.hold ? { ...deployment, isStopped: true } : deployment
 }
 
 /**

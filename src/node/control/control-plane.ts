@@ -56,7 +56,6 @@ export async function buildControlPlane(
   await stack.start(machineInstaller)
   const deployments = createOrchestration(needs, options)
   const gateways = await createGatewayControl(needs, deployments.admin.deployments, options)
-  deployments.admin.projects.routeWith(projectRouter(gateways.admin, clock))
   const backups = await createBackups(needs, options, deployments.secretValue)
   const oidc = config.oidc && (await createOidcLogin(config.oidc, log, deployments.secretValue))
   const timeline = createTimeline(
@@ -129,6 +128,7 @@ export async function buildControlPlane(
       ]) {
         await stack.start(component)
       }
+      deployments.startOperations(projectRouter(gateways.admin, clock))
     },
   }
 }

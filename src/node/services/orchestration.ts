@@ -9,7 +9,11 @@ import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import type { ClusterRecovery } from '../../deploy/contract/recovery.ts'
 import type { Secrets } from '../../deploy/contract/secrets.ts'
 import type { ServiceBackups } from '../../data/contract/service-backups.ts'
-import { createDeployCoordinator, createUpgradeCoordinator } from '../../deploy/coordinator/index.ts'
+import {
+  createDeployCoordinator,
+  type DeployCoordinator,
+  createUpgradeCoordinator,
+} from '../../deploy/coordinator/index.ts'
 import type { ArtifactRepository } from '../../bundles/index.ts'
 import { systemClock as clock, systemRandom as random } from '../../platform/index.ts'
 import type { ServiceDefinition } from '../../service/index.ts'
@@ -28,10 +32,12 @@ export interface Orchestration {
   /** Returns the bundles that the cluster's state names. */
   bundles: () => Promise<ArtifactDigest[]>
   holdersOf: (digest: ArtifactDigest) => NodeId[]
+  startOperations: DeployCoordinator['startOperations']
   /** Components used by the HTTP API. */
   admin: {
     deployments: Orchestrator
     projects: Projects
+    operations: DeployCoordinator['operations']
     secrets: Secrets
     serviceBackups: ServiceBackups
     artifacts: ArtifactRepository
@@ -91,9 +97,11 @@ export function createOrchestration(
     servicesOnlyHere: () => coordinator.servicesOnlyHere(),
     bundles: async () => [...withRelease(await coordinator.retainedBundles())],
     holdersOf: (digest) => coordinator.holdersOf(digest),
+    startOperations: (router) => coordinator.startOperations(router),
     admin: {
       deployments: coordinator.orchestrator,
       projects: coordinator.projects,
+      operations: coordinator.operations,
       secrets: coordinator.secrets,
       serviceBackups: coordinator.serviceBackups,
       artifacts: repository,

@@ -132,6 +132,9 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
         'deployments',
         'projects',
         'projects/{project}',
+        'projects/{project}/revisions',
+        'operations',
+        'operations/{id}',
       ].map((path) => `GET /api/${path}`),
       ...['', '/history', '/rollout', '/rollout/events'].map((path) => `GET /api/deployments/{service}${path}`),
       ...['metrics', 'full-data', 'history/{node}', 'services/{service}/history', 'hosts/{host}/history', 'stats'].map(
@@ -210,6 +213,9 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       'POST /api/deployments/{service}/rollback',
       'POST /api/projects/{project}/plan',
       'PUT /api/projects/{project}',
+      'GET /api/projects/{project}/rollback',
+      'POST /api/projects/{project}/rollback',
+      'POST /api/deployments/{service}/hosts',
       'PUT /api/hosts',
       'POST /api/hosts/{host}/plan',
     ],
@@ -226,6 +232,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
     [
       ...['start', 'stop', 'restart'].flatMap((verb) => [
         `POST /api/deployments/{service}/${verb}`,
+        `POST /api/projects/{project}/${verb}`,
         `orchestrator/${verb}_service`,
       ]),
       'POST /services/{name}/restart',
@@ -250,6 +257,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
     OPERATORS,
     [
       'POST /api/deployments/{service}/move',
+      'POST /api/projects/{project}/move',
       'POST /api/nodes/{id}/drain',
       'POST /api/nodes/{id}/undrain',
       'orchestrator/confirm_node_lost',

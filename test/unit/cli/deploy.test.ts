@@ -958,6 +958,8 @@ suite('p2p move', () => {
     ]
     node.answers['POST /api/deployments/blog/move'] = problem('P2P_DEPLOY_UNKNOWN_SERVICE', 404)
     node.answers['GET /api/deployments'] = { body: { deployments } }
+    node.answers['GET /api/deployments/blog'] = problem('P2P_DEPLOY_UNKNOWN_SERVICE', 404)
+    node.answers['GET /api/projects/blog'] = { body: { name: 'blog', services: [...together.group, 'blog-api'] } }
     node.answers['POST /api/deployments/blog-db/move'] = { status: 202, body: status('blog-db', together) }
     const { code, stderr } = await user.run('move', 'blog', 'w2')
     assert.equal(code, 0, stderr)

@@ -5,7 +5,7 @@ import { ENGINE_LABEL } from '../../../src/base/member.ts'
 import type { CliContext } from '../../../src/cli/context.ts'
 import { parseComposeProject } from '../../../src/cli/deploy/compose/compose-file.ts'
 import { projectServices } from '../../../src/cli/deploy/compose/compose-services.ts'
-import { deployOneByOne, planOneByOne } from '../../../src/cli/deploy/compose/outdated-coordinator.ts'
+import { deployOneByOne, planOneByOne } from '../../../src/cli/older-coordinators/compose-deploy.ts'
 import { forOutdatedNodes, keysOfLaterReleases } from '../../../src/cli/deploy/compose/outdated-nodes.ts'
 import type { Session } from '../../../src/cli/session/connect.ts'
 

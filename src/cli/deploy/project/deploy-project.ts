@@ -10,19 +10,21 @@ import { plain, styler } from '../../output/style.ts'
 import { mentionMissingBackups } from '../../session/backup-directories.ts'
 import { connect, type Session } from '../../session/connect.ts'
 import { PREPARATION_MS_MAX } from '../../session/deployment-path.ts'
-import { followProject } from '../../session/follow/follow-project.ts'
+import { reportOperation } from '../../session/follow/follow-operation.ts'
 import { INTERRUPTED } from '../../session/follow/follow-rollout.ts'
 import { hostAdvice } from '../../session/host-advice.ts'
 import { askGrants } from '../ask-grants.ts'
 import { checkProjectSource } from '../check-source.ts'
-import { deployOneByOne, planOneByOne } from '../compose/outdated-coordinator.ts'
+import { deployOneByOne, planOneByOne } from '../../older-coordinators/compose-deploy.ts'
 import { confirmPlans, wantsEmptyVolumes } from '../confirm-plan.ts'
 import { grantedOf } from '../deploy-flags.ts'
 import { readSource } from '../folder-source.ts'
 import { withKeys } from './flag-keys.ts'
 import { withGrantCommand } from './grant-command.ts'
 import { prepareMembers } from './prepare-members.ts'
-import { applyBackups, backupChanges, backupChangeText } from './project-backups.ts'
+import { applyBackups, backupChanges } from '../../older-coordinators/project-backups.ts'
+import { followDeploy } from '../../older-coordinators/project-commands.ts'
+import { unlessMissing } from '../../older-coordinators/unless-missing.ts'
 import type { ProjectFlags } from './project-flags.ts'
 import type { Member, Project } from './project.ts'
 import { withSharedLists } from './uploads.ts'
@@ -43,15 +45,14 @@ export async function planProject(
     prepared.body.empty_volumes = true
     plan = await requestPlan(session, project, prepared)
   }
-  const changes = prepared.hasOldCoordinator ? [] : await backupChanges(session, prepared.members)
-  const backups = changes.map(backupChangeText).join('')
-  await show(cli, flags.output, plan.services, () => projectText(cli, cli.output, plan, prepared, flags) + backups)
+  if (!prepared.hasOldCoordinator) plan.backups ??= await backupChanges(session, prepared.members)
+  await show(cli, flags.output, plan.services, () => projectText(cli, cli.output, plan, prepared, flags))
   if (flags.output !== 'table')
-    cli.stderr.write(projectText(cli, cli.stderr, { ...plan, services: [] }, prepared, flags) + backups)
+    cli.stderr.write(projectText(cli, cli.stderr, { ...plan, services: [] }, prepared, flags))
   const isPruned = flags.prune === true && plan.unlisted.length > 0
   return {
     isRefused: refusalsOf(plan).length > 0,
-    hasChanges: isPruned || backups !== '' || plan.services.some(changesAnything),
+    hasChanges: isPruned || Boolean(plan.backups?.length) || plan.services.some(changesAnything),
   }
 }
 
@@ -80,24 +81,23 @@ export async function deployProject(
   await confirmPlans(cli, session, plan.services, flags)
   if (prepared.hasOldCoordinator) return deployOneByOne(cli, session, body, plan, flags)
   const params = { project: project.name }
-  const isPruned = flags.prune === true && plan.unlisted.length > 0
   const started = await session.call('PUT /api/projects/{project}', { params, body, timeoutMs: PREPARATION_MS_MAX })
-  if (!isPruned && !plan.services.some(changesAnything) && started.deploy?.state !== 'running')
-    return applyBackups(cli, session, prepared.members)
-  const exitCode = await followProject(cli, session, started, flags)
-  if (exitCode !== 0) return exitCode
-  const backupExitCode = await applyBackups(cli, session, prepared.members)
-  if (flags.detach) return backupExitCode
+  let exitCode = 0
+  if (started.operation) exitCode = await reportOperation(cli, session, started.operation, flags)
+  else if (!prepared.hasOperations) {
+    if (started.deploy?.state === 'running') exitCode = await followDeploy(cli, session, started, flags)
+    if (exitCode !== INTERRUPTED) exitCode = (await applyBackups(cli, session, prepared.members)) || exitCode
+  }
+  if (exitCode !== 0 || flags.detach) return exitCode
   const withVolumes = body.services.flatMap(({ service, request: { volumes = {} } }) =>
     Object.keys(volumes).length > 0 ? service : [],
   )
   if (plan.services.some((each) => each.from_version === undefined))
     await mentionMissingBackups(cli, session, project.name, withVolumes)
-  if (isPruned) cli.stderr.write(`Removed: ${plain(plan.unlisted.join(', '))}. The data stays on the nodes\n`)
   const routed = plan.services.flatMap(({ service, changes }) =>
     changes.some(({ path, to }) => path === 'host' && to) ? service : [],
   )
-  if (routed.length === 0) return backupExitCode
+  if (routed.length === 0) return 0
   const { hosts } = await session.call('GET /api/hosts')
   cli.stderr.write(
     await hostAdvice(
@@ -106,13 +106,14 @@ export async function deployProject(
       hosts.filter(({ service = '' }) => routed.includes(service)),
     ),
   )
-  return backupExitCode
+  return 0
 }
 
 interface Prepared {
   body: ProjectRequest
   members: readonly Member[]
   hasOldCoordinator: boolean
+  hasOperations: boolean
 }
 
 /** Uploads every service. Nothing that runs is changed. @returns undefined if the user interrupted it */
@@ -125,9 +126,10 @@ async function prepare(
 ): Promise<Prepared | undefined> {
   // A Compose file always needs all the lists.
   const shared = withSharedLists(session, !project.isComplete)
-  const [known, source] = await Promise.all([
+  const [known, source, operations] = await Promise.all([
     session.call('GET /api/projects').catch((error: unknown) => unlessOldRelease(error, project)),
     readSource(project.folder),
+    session.call('GET /api/operations', { query: { subject: project.name } }).catch(unlessMissing),
   ])
   const hasOldCoordinator = known === undefined
   const file = basename(project.file)
@@ -150,9 +152,12 @@ async function prepare(
     throw new CliError(first.error.code, lines.join('\n'), {}, { cause: first.error })
   }
   const { prune, force, reason } = flags
+  if (operations)
+    for (const each of services) each.backup = members.find(({ name }) => name === each.service)?.backup ?? null
   return {
     members,
     hasOldCoordinator,
+    hasOperations: operations !== undefined,
     body: { services, is_complete: project.isComplete, prune, force, reason, file, source },
   }
 }
@@ -232,12 +237,18 @@ function projectText(
   const style = styler(stream, cli.environment)
   const unlisted = plain(plan.unlisted.join(', '))
   const pruned = prune
-    ? plan.unlisted.map((service) =>
-        style('red', `${plain(service)}: will be removed, which p2p rollback cannot undo; its data stays`),
-      )
+    ? plan.unlisted.map((service) => style('red', `${plain(service)}: will be removed; its data stays`))
     : unlisted === ''
       ? []
       : [`No longer in the file, but still deployed: ${unlisted}. To remove them, deploy with --prune`]
-  const lines = [...pruned, ...remarkLines({ ...plan, incompatible: [] }, style), ...(advice ? [plain(advice)] : [])]
+  const backups = (plan.backups ?? []).map(({ name, settings }) =>
+    plain(`${name}: backup ${settings ? JSON.stringify(settings) : 'is no longer scheduled'}`),
+  )
+  const lines = [
+    ...pruned,
+    ...backups,
+    ...remarkLines({ ...plan, incompatible: [] }, style),
+    ...(advice ? [plain(advice)] : []),
+  ]
   return [...plan.services.map((each) => planText(each, style)), ...lines.map((line) => `${line}\n`)].join('')
 }

@@ -9,13 +9,14 @@ const WAIT_S = 25
 /** Average interval between polls, which batches rapid changes and stays under the node's rate limit. */
 const PAUSE_MS = 500
 /** The default rate limit allows one request in this time. */
-const PROJECT_PAUSE_MS = 300
+const OPERATION_PAUSE_MS = 300
 /** The time that long polls have waited pays for this many without a delay, so the quick last changes of a rollout show immediately. */
 const SAVED_POLLS_MAX = 6
 /** Delay before retrying an unreachable node. */
 const RETRY_MS = 2_000
 
-type WatchedRoute = 'GET /api/deployments' | 'GET /api/deployments/{service}' | 'GET /api/projects/{project}'
+type WatchedRoute =
+  'GET /api/deployments' | 'GET /api/deployments/{service}' | 'GET /api/projects/{project}' | 'GET /api/operations/{id}'
 
 /**
  * Polls `route`, as a long poll if it has `X-P2P-Index`, until `isEnough` returns true. Retries if the coordinator is unreachable or restarts, since the
@@ -33,7 +34,7 @@ export async function watchUntil<Route extends WatchedRoute>(
   }: CallOptions<Route> & { signal: AbortSignal; isEnough: (response: ApiResult<Route>) => boolean },
 ): Promise<ApiResult<Route>> {
   let index: string | undefined
-  const intervalMs = route === 'GET /api/projects/{project}' ? PROJECT_PAUSE_MS : PAUSE_MS
+  const intervalMs = route.startsWith('GET /api/deployments') ? PAUSE_MS : OPERATION_PAUSE_MS
   let creditMs = 0
   let lastReason: string | undefined
   const ask = (): Promise<ApiResult<Route>> =>

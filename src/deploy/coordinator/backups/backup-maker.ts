@@ -98,6 +98,7 @@ export class BackupMaker {
       password,
       settings,
       isScheduled: true,
+      pausedFor: undefined,
       isFromFile,
       load: settings.load ?? before.load,
       warning: undefined,

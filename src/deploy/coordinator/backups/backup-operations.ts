@@ -44,6 +44,11 @@ export class BackupOperations {
     return this.of(name).filter(({ state }) => state === 'running').length
   }
 
+  /** Resolves once the operations that have been started so far have ended. */
+  async settled(name: string): Promise<void> {
+    await this.#byName.get(name)?.queue.settled
+  }
+
   /** @param work resolves to the result's message */
   start(
     name: string,

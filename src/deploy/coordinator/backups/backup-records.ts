@@ -23,6 +23,8 @@ export interface BackupRecord extends Pick<ServiceBackupStatus, 'failure' | 'war
   settings?: BackupSettings
   isScheduled?: boolean
   isFromFile?: boolean
+  /** The project that has pruned the directory's last user. The schedule resumes if that project uses the directory again. */
+  pausedFor?: string | undefined
   /** Absent until the repository has been created. */
   location?: Omit<BackupKey, 'password'> | undefined
   earlierKeys?: BackupKey[]

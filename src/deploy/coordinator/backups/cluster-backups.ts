@@ -19,7 +19,8 @@ import { deploymentOf } from '../../plan/index.ts'
 import { beginGroupMove, groupPlans } from '../../plan/move-group.ts'
 import { BackupMaker, type ConfiguredRecord, separateDataText } from './backup-maker.ts'
 import { BackupOperations } from './backup-operations.ts'
-import { BackupRecords, lateSinceMs, scheduleOf } from './backup-records.ts'
+import type { Step, StepContext, StepResult } from '../operations/operation.ts'
+import { type BackupRecord, BackupRecords, lateSinceMs, scheduleOf } from './backup-records.ts'
 import { BackupRestores, type BackupRestoresNeeds, type RestorePart } from './backup-restores.ts'
 import { BackupTasks, type BackupTasksNeeds } from './backup-tasks.ts'
 import { type DataDirectory, dataDirectories, formatOf } from './data-directories.ts'
@@ -128,18 +129,45 @@ export class ClusterBackups implements ServiceBackups {
   async unset(name: string, by: string): Promise<void> {
     this.#configured(name)
     requireConfirmed(this.#needs.recovery, 'Backups cannot be changed')
-    await this.#records.update(name, { isScheduled: false, isFromFile: false })
+    await this.#records.update(name, { isScheduled: false, isFromFile: false, pausedFor: undefined })
     this.#needs.log.info('Service backups are no longer scheduled', { service: name, by })
   }
 
   /** Ends the schedules of the directories that only this service uses. Call it before the service is removed, so that none can outlive it. */
-  async release(service: string): Promise<void> {
-    for (const { name, services } of this.#directories().values()) {
+  async release(service: string, isPruned: boolean): Promise<void> {
+    for (const { name, services, deployment } of this.#directories().values()) {
       const record = this.#records.all.get(name)
       if (!record || services.some((user) => user !== service)) continue
       const inherited = record.backups.map(({ id }) => id)
-      await this.#records.update(name, { isScheduled: false, isFromFile: false, inherited })
+      const isPaused = isPruned && (record.isScheduled || record.pausedFor === deployment.project)
+      const rest = isPaused ? { pausedFor: deployment.project } : { pausedFor: undefined, isFromFile: false }
+      await this.#records.update(name, { isScheduled: false, inherited, ...rest })
     }
+  }
+
+  record(name: string): BackupRecord | undefined {
+    return this.#records.all.get(name)
+  }
+
+  /** Applies the settings of a project's file. */
+  async schedule(
+    { directory: name, settings }: Step<'schedule'>,
+    context: StepContext<'schedule'>,
+  ): Promise<StepResult> {
+    const { by, subject: project } = context.operation()
+    if (this.#directories().get(name)?.deployment.project !== project)
+      return { state: 'skipped', message: `Warning: ${name} has no backups yet, because it is not deployed` }
+    if (settings === 'none') {
+      await this.unset(name, by)
+      return { state: 'succeeded', message: `${name} is no longer backed up` }
+    }
+    if (settings === 'resumed') {
+      await this.#records.update(name, { isScheduled: true, pausedFor: undefined })
+      return { state: 'succeeded', message: `${name} is backed up to ${this.record(name)?.settings?.to} again` }
+    }
+    const status = this.set(name, { settings, is_from_file: true }, by)
+    await context.waitFor(this.#operations.settled(name))
+    return { state: status.state === 'failed' ? 'failed' : 'succeeded', message: status.message, notes: status.notes }
   }
 
   run(name: string, by: string): BackupOperation {

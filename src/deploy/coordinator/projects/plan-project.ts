@@ -1,6 +1,8 @@
+import { ownValue } from '../../../base/own-value.ts'
 import { parseUse } from '../../../base/uses.ts'
 import { fixedPorts } from '../../../bundles/index.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../../contract/deployment.ts'
+import type { OperationKind } from '../../contract/operation.ts'
 import type { ProjectPlan, ProjectRequest } from '../../contract/project.ts'
 import {
   changeTo,
@@ -15,39 +17,63 @@ import { secretProblem } from '../../secrets/secret-store.ts'
 import type { DeploymentPreviewNeeds } from '../deployment-preview.ts'
 import type { PreparedDeployment } from '../prepare-deployment.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
+import type { BackupRecord } from '../backups/backup-records.ts'
+import { busyText, type OperationRunner } from '../operations/operation-runner.ts'
+import { type PlannedStep, stepsOf } from '../operations/operation.ts'
+import { restoredAccess } from '../rollback.ts'
+import { planSchedules, type ScheduleChange } from './plan-schedules.ts'
 import { limitsFor, pruneDenials, serviceDenials } from './project-rights.ts'
-import type { ProjectRecord, ProjectStore, Step } from './project-store.ts'
+import { indexesOf } from './project-steps.ts'
+import type { ProjectStore } from './project-store.ts'
 
 export interface ProjectNeeds extends Pick<DeploymentPreviewNeeds, 'clock' | 'state' | 'secrets' | 'artifacts'> {
   orchestrator: StoredOrchestrator
   records: ProjectStore
+  operations: OperationRunner
+  backupRecord: (directory: string) => BackupRecord | undefined
+}
+
+export interface PlannedProject {
+  plan: ProjectPlan
+  /** These and the schedules carry out the plan, unless it has refusals. */
+  rollouts: PlannedStep[]
+  schedules: ScheduleChange[]
+  /** What the project's services would be afterwards, including the unlisted ones. */
+  deployments: Deployment[]
 }
 
 type WantedService = ProjectRequest['services'][number]
 
-/** Returns the project's services, each after those that it depends on. */
-export function servicesOf(project: string, plans: readonly ServicePlan[]): string[] {
-  const own = plans.map((plan) => deploymentOf(plan)).filter((deployment) => deployment.project === project)
-  return inOrder(own, neededBy).map(({ service }) => service)
+/** Returns the plans of a project's services, each after those that it depends on. */
+export function plansOf(project: string, plans: readonly ServicePlan[]): ServicePlan[] {
+  const own = plans.filter((plan) => deploymentOf(plan).project === project)
+  return inOrder(own, (plan) => neededBy(deploymentOf(plan)))
 }
 
-/** Plans a project. @returns the plan, and the steps that carry it out unless it has refusals */
-export async function planProject(
-  needs: ProjectNeeds,
-  request: ProjectRequest,
-): Promise<{ plan: ProjectPlan; steps: Step[] }> {
+export function servicesOf(project: string, plans: readonly ServicePlan[]): string[] {
+  return plansOf(project, plans).map(({ service }) => service)
+}
+
+/** Plans the deploy or the rollback of a project. Has no side effects. */
+export async function planProject(needs: ProjectNeeds, request: ProjectRequest): Promise<PlannedProject> {
   const { state, secrets, records, orchestrator, clock } = needs
-  const { project, services: wanted } = request
+  const { project, services: wanted, rollback } = request
   const record = records.get(project)
   const unlisted = ownedServices(needs, project).filter((name) => !wanted.some(({ service }) => service === name))
   const previews: DeployPlan[] = []
-  const steps: Step[] = []
+  const rollouts: PlannedStep[] = []
+  const restored: string[] = []
   let plans = state.plans()
   const projects = [
     ...records.all().map(({ name }) => name),
     ...plans.map((plan) => deploymentOf(plan)).flatMap((each) => each.project ?? each.network ?? []),
   ]
-  for (const each of inOrder(wanted, (service) => requestedNeeds(needs, service))) {
+  const ordered = inOrder(wanted, (service) => requestedNeeds(needs, service))
+  // Clients go back before what they use, unless they would wait for a service that is not there.
+  const isReversed =
+    rollback &&
+    wanted.every(({ service }) => state.plan(service) && !isKeptStopped((state.plan(service) as ServicePlan).rollout))
+  for (const each of isReversed ? ordered.toReversed() : ordered) {
     const { service, secretValues = [] } = each
     const denials = serviceDenials(each, { request, record, projects, state, secrets })
     if (denials.length > 0) {
@@ -56,35 +82,46 @@ export async function planProject(
     }
     const own = requestOf(request, each)
     const current = state.plan(service)
-    const replaces =
-      current && !isKeptStopped(current.rollout) ? [] : predecessors(needs, each, unlisted, pausedServices(record))
+    const replaces = current && !isKeptStopped(current.rollout) ? [] : predecessors(needs, each, unlisted)
     if (request.prune) plans = plans.filter((plan) => !replaces.includes(plan.service))
     const changed = secretValues.filter(({ name, value }) => !secrets.isLatest(name, value)).map(({ name }) => name)
+    const pinned = ownValue(rollback?.services ?? {}, service)?.secretVersions ?? {}
     const prepared = await orchestrator.prepare(own, {
       plans,
-      secretVersion: (name) => (changed.includes(name) ? secrets.nextVersion(name) : secrets.version(name)),
+      secretVersion: (name) =>
+        changed.includes(name) ? secrets.nextVersion(name) : secrets.version(name, ownValue(pinned, name)),
     })
     const preview = withoutIdleRuns(prepared.preview, current)
     const refusals = [...preview.refusals, ...ownRefusals(needs, request, each, replaces)]
     previews.push({ ...preview, refusals })
+    const step = {
+      action: 'deploy',
+      title: `${rollback ? 'Roll back' : 'Deploy'} ${service}`,
+      service,
+      replaces,
+    } as const
     if (!needsRollout(preview)) {
       // With `force`, the same version may still be rolling out.
-      if (current?.rollout.state === 'running')
-        steps.push({ service, state: 'running', generation: current.rollout.to, after: [], replaces: [] })
+      if (current?.rollout.state === 'running') rollouts.push({ ...step, generation: current.rollout.to })
       continue
     }
+    const { deployment } = prepared
+    if (rollback && current) restored.push(...restoredAccess(needs, deploymentOf(current), deployment))
     plans = [...plans.filter((plan) => plan !== current), assumedPlan(current, prepared, clock.wallMs())]
-    const after = neededBy(prepared.deployment).filter((name) => steps.some((step) => step.service === name))
-    steps.push({
-      service,
-      state: 'waiting',
+    const clients = state.plans().filter((plan) => neededBy(deploymentOf(plan)).includes(service))
+    const direct = indexesOf(rollouts, isReversed ? clients.map((plan) => plan.service) : neededBy(deployment))
+    const isWatched = (name: string): boolean =>
+      plans.some((plan) => plan.service === name && isWatchedWith(deploymentOf(plan), deployment))
+    rollouts.push({
+      ...step,
       ...(current && { from: current.generation }),
-      after,
-      watchedWith: after.filter((name) =>
-        plans.some((plan) => plan.service === name && isWatchedWith(deploymentOf(plan), prepared.deployment)),
-      ),
-      replaces,
-      ...(after.length > 0 &&
+      ...(isReversed
+        ? { after: direct }
+        : {
+            needs: [...new Set(direct.flatMap((index) => [index, ...(rollouts[index]?.needs ?? [])]))],
+            watchedWith: neededBy(deployment).filter(isWatched),
+          }),
+      ...(direct.length > 0 &&
         preview.changes.some(({ path }) => path === 'artifact') && {
           prefetchOn: preview.nodes.flatMap(({ nodeId, to }) => (to > 0 ? nodeId : [])),
         }),
@@ -92,7 +129,20 @@ export async function planProject(
     })
   }
   const refusals = [...projectRefusals(needs, request), ...pruneRefusals(request, unlisted, plans)]
-  return { plan: { project, services: previews, unlisted, warnings: [], refusals }, steps }
+  const names = [...wanted.map(({ service }) => service), ...unlisted]
+  const result = plans.filter(({ service }) => names.includes(service))
+  const remaining = result.filter(({ service }) => !request.prune || !unlisted.includes(service))
+  const { changes: schedules, warnings } = planSchedules(request, remaining, needs.backupRecord)
+  const backups = schedules.map(({ directory: name, settings }) => ({
+    name,
+    settings: settings === 'none' ? undefined : settings === 'resumed' ? needs.backupRecord(name)?.settings : settings,
+  }))
+  return {
+    plan: { project, services: previews, unlisted, warnings, refusals, backups, ...(rollback && { restored }) },
+    rollouts,
+    schedules,
+    deployments: result.map((plan) => deploymentOf(plan)),
+  }
 }
 
 /** Whether a dependant's rollout could still be cancelled if its dependency fails while it is watched. A one-off job need not wait long either. */
@@ -115,7 +165,8 @@ export function ownedServices({ state, artifacts }: ProjectNeeds, project: strin
 }
 
 function requestOf(request: ProjectRequest, wanted: WantedService): DeployRequest {
-  const { project, isComplete, isAdmin, force, reason, source } = request
+  const { project, isComplete, isAdmin, force, reason, source, rollback } = request
+  const restored = ownValue(rollback?.services ?? {}, wanted.service)
   return {
     ...wanted.request,
     service: wanted.service,
@@ -126,6 +177,7 @@ function requestOf(request: ProjectRequest, wanted: WantedService): DeployReques
     ...(request.emptyVolumes && { emptyVolumes: true }),
     ...(reason !== undefined && { reason }),
     ...(source && { source }),
+    ...(restored && { rollback: restored }),
     ...limitsFor(request, wanted),
   }
 }
@@ -153,12 +205,7 @@ function requestedNeeds({ artifacts }: ProjectNeeds, { request }: WantedService)
 }
 
 /** Returns the running services that are no longer listed and hold a volume or a fixed port of a new one, as after a rename. */
-function predecessors(
-  { state, artifacts }: ProjectNeeds,
-  { request }: WantedService,
-  unlisted: string[],
-  paused: string[],
-): string[] {
+function predecessors({ state, artifacts }: ProjectNeeds, { request }: WantedService, unlisted: string[]): string[] {
   const volumes = Object.values(request.volumes ?? {})
   const ports = fixedPorts(artifacts.get(request.artifact ?? ''))
   return unlisted.filter((service) => {
@@ -166,16 +213,9 @@ function predecessors(
     const folders = Object.values(artifacts.get(old.artifact)?.manifest.container?.volumes ?? {})
     const held = old.volumes ? Object.values(old.volumes).map(({ name }) => name) : folders
     return (
-      (!old.isStopped || paused.includes(service)) &&
-      (held.some((name) => volumes.includes(name)) || old.ports?.some((port) => ports.includes(port)))
+      !old.isStopped && (held.some((name) => volumes.includes(name)) || old.ports?.some((port) => ports.includes(port)))
     )
   })
-}
-
-/** Returns the services that the running deploy may have stopped for a successor that has not started yet. */
-export function pausedServices({ deploy }: ProjectRecord): string[] {
-  const steps = deploy?.state === 'running' ? deploy.steps : []
-  return steps.flatMap(({ state, replaces }) => (state === 'waiting' ? replaces : []))
 }
 
 /** A job between its runs has no instances, which is no reason to deploy it. A one-off job runs again only if it has failed. */
@@ -209,7 +249,7 @@ function assumedPlan(
 
 function ownRefusals(
   needs: ProjectNeeds,
-  { project, prune, force }: ProjectRequest,
+  { project, prune, force, rollback }: ProjectRequest,
   { service, adopts, secretValues = [] }: WantedService,
   replaces: readonly string[],
 ): DeployPlan['refusals'] {
@@ -227,39 +267,39 @@ function ownRefusals(
       `${service} is the name of another project: choose another name`,
     replaces.length > 0 &&
       !prune &&
-      `it would use a volume or port of ${replaces.join(', ')}, which is no longer in the file but still runs: use --prune to replace it, or stop it first`,
+      `it would use a volume or port of ${replaces.join(', ')}, which ${rollback ? 'only an admin or a token of the project may remove: ask one of them' : 'is no longer in the file but still runs: use --prune to replace it'}, or stop it first`,
     ...secretValues.map(({ name, value }) => secretProblem(name, value)),
   ]
   return messages.flatMap((message) => (message ? { code: 'P2P_DEPLOY_REFUSED', message } : []))
 }
 
 function projectRefusals(
-  { records }: ProjectNeeds,
+  { operations }: ProjectNeeds,
   { project, services, force }: ProjectRequest,
 ): DeployPlan['refusals'] {
-  const { deploy } = records.get(project)
   const twice = services.find(({ service }, index) => services.findIndex((other) => other.service === service) < index)
+  const refusals = twice
+    ? [{ code: 'P2P_DEPLOY_INVALID', message: `the service ${twice.service} is listed twice` }]
+    : []
+  const running = operations.workingOn({ scope: 'project', subject: project })
+  if (!running) return refusals
   // Only the running deploy knows which service to start again if the successor fails.
-  const renames =
-    deploy?.state === 'running'
-      ? deploy.steps.filter(({ state, replaces }) => state === 'running' && replaces.length > 0)
-      : []
-  return [
-    ...renames.map(({ service, replaces }) => ({
-      code: 'P2P_DEPLOY_REFUSED',
-      message: `${service} is still replacing ${replaces.join(', ')}: wait for that to finish, or cancel it with p2p rollback ${service}`,
-    })),
-    ...(twice ? [{ code: 'P2P_DEPLOY_INVALID', message: `the service ${twice.service} is listed twice` }] : []),
-    ...(deploy?.state === 'running' && !force && renames.length === 0
-      ? [
-          {
-            code: 'P2P_DEPLOY_BUSY',
-            message: `${deploy.by.replace(/^person:/, '')} is still deploying ${project}: wait for that to finish, or use --force to replace it`,
-          },
-        ]
-      : []),
-  ]
+  const renames = stepsOf(running, 'deploy').filter(
+    ({ state, replaces, generation }) => state === 'running' && generation !== undefined && replaces.length > 0,
+  )
+  const messages = renames.map(
+    ({ service, replaces }) =>
+      `${service} is still replacing ${replaces.join(', ')}: wait for that to finish, or cancel it with p2p rollback ${service}`,
+  )
+  if (!REPLACEABLE.includes(running.kind)) messages.push(busyText(running))
+  if (messages.length > 0) return [...refusals, ...messages.map((message) => ({ code: 'P2P_DEPLOY_REFUSED', message }))]
+  return force
+    ? refusals
+    : [...refusals, { code: 'P2P_DEPLOY_BUSY', message: `${busyText(running)}, or use --force to replace it` }]
 }
+
+/** A deploy sets everything that these operations change, so it may take over from one at any point. */
+const REPLACEABLE: readonly OperationKind[] = ['deploy', 'rollback', 'stop', 'start', 'restart']
 
 /** @param plans all services, as they would be after the deploy */
 function pruneRefusals(

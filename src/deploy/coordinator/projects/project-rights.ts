@@ -22,14 +22,14 @@ interface RightsContext {
 
 /** Returns the limits under which a service of the project is deployed; see `limitRefusals`. */
 export function limitsFor(
-  { project, limits, services }: ProjectRequest,
+  { project, limits, services, rollback }: ProjectRequest,
   { secretValues = [] }: WantedService,
 ): Pick<DeployRequest, 'limitedTo' | 'projectLimit'> {
   if (!limits) return {}
   if (!limits.projects.includes(project)) return { limitedTo: limits.services }
   return {
     limitedTo: [...new Set([...limits.services, ...services.map(({ service }) => service)])],
-    projectLimit: { project, secrets: secretValues.map(({ name }) => name) },
+    projectLimit: { project, secrets: rollback?.ownSecrets ?? secretValues.map(({ name }) => name) },
   }
 }
 

@@ -1,30 +1,24 @@
-import { type ControlStore, jsonValue, parseJsonValue } from '../../../base/control-store.ts'
-import type { NodeId } from '../../../base/identity.ts'
-import type { ArtifactDigest } from '../../../bundles/contract/artifact.ts'
-import type { DeployRequest } from '../../contract/deployment.ts'
-import type { HostRoute, ProjectDeploy, ProjectStatus, ServiceDefinitions } from '../../contract/project.ts'
+import { type ControlStore, jsonValue, type Operation as Write, parseJsonValue } from '../../../base/control-store.ts'
+import { SerialQueue } from '../../../base/serial-queue.ts'
+import type { Deployment, DeployRequest } from '../../contract/deployment.ts'
+import type { HostRoute, RoutedHost } from '../../contract/host-steps.ts'
+import type { ProjectDeploy, ProjectStatus, RevisionStatus, ServiceDefinitions } from '../../contract/project.ts'
 
-const PREFIX = 'deploy/project/'
+const PROJECTS = 'deploy/project/'
+const REVISIONS = 'deploy/revision/'
+/** Maximum number of revisions in the history of one project, apart from the newest successful ones. */
+const REVISIONS_MAX = 20
+/** A series of failed deploys must not push out the revision that runs, nor the one before it. */
+const SUCCESSFUL_MIN = 2
 
-/** The change of one service in a project's deploy. */
-export interface Step extends Omit<ProjectDeploy['steps'][number], 'rollout'> {
-  /** Services of this deploy that it depends on. */
-  after: readonly string[]
-  /** Those of `after` that only have to be healthy, because they are watched no longer than this one. The others must succeed first. */
-  watchedWith?: readonly string[]
-  /** Services that are being pruned and must stop first, because they hold one of this service's volumes or ports. */
-  replaces: readonly string[]
-  /** The nodes that will probably run it. Set if it waits for other steps and has a new bundle. */
-  prefetchOn?: readonly NodeId[]
-  /** Dropped once the step has started. */
-  request?: DeployRequest | undefined
-}
-
-export interface StoredDeploy extends Omit<ProjectDeploy, 'steps'> {
-  steps: readonly Step[]
-  /** The number of recoveries when it began. */
+/** A deploy that has ended, in the form that releases before 3.5 read. They also stored a running deploy here. */
+export interface StoredDeploy extends Omit<ProjectDeploy, 'steps' | 'pruned'> {
+  steps: readonly (Omit<ProjectDeploy['steps'][number], 'rollout'> & {
+    after?: readonly string[]
+    replaces?: readonly string[]
+    request?: DeployRequest
+  })[]
   recovery: number
-  /** What is left to do when every step has succeeded. */
   last: { routes: readonly HostRoute[]; removedHosts: readonly string[]; pruned: readonly string[] }
 }
 
@@ -34,23 +28,43 @@ export interface ProjectRecord extends Pick<ProjectStatus, 'name' | 'hosts' | 'f
   knownServices: readonly string[]
   /** The secrets that its deploys have stored. */
   secrets: readonly string[]
+  /** The hosts that its deploys have removed, newest first. */
+  removedHosts?: readonly RoutedHost[]
   definitions?: ServiceDefinitions
   deploy?: StoredDeploy | undefined
 }
 
-/** The records of all projects, held in the control store and in memory. */
+/** The whole project as one deploy specified it. */
+export interface Revision extends Omit<RevisionStatus, 'services' | 'isRunning'> {
+  /** Includes the services in `unlisted`. */
+  deployments: readonly Deployment[]
+  /** Services that the file no longer listed, and that stayed or were about to be pruned. */
+  unlisted: readonly string[]
+  hosts: readonly HostRoute[]
+  /** The secrets whose values the request contained, each with its new version if that value was new. */
+  secrets: Readonly<Record<string, number | null>>
+  definitions: ServiceDefinitions
+}
+
+/** The records and revisions of all projects, held in the control store and in memory. */
 export class ProjectStore {
   readonly #store: ControlStore
   readonly #records = new Map<string, ProjectRecord>()
+  readonly #revisions = new Map<string, readonly Revision[]>()
+  readonly #changes = new SerialQueue()
 
   constructor(store: ControlStore) {
     this.#store = store
   }
 
   async load(): Promise<void> {
-    for (const { value } of await this.#store.range(PREFIX)) {
+    for (const { value } of await this.#store.range(PROJECTS)) {
       const record = parseJsonValue(value) as ProjectRecord
       this.#records.set(record.name, record)
+    }
+    for (const { key, value } of await this.#store.range(REVISIONS)) {
+      const name = key.slice(REVISIONS.length, key.lastIndexOf('/'))
+      this.#revisions.set(name, [parseJsonValue(value) as Revision, ...this.revisions(name)])
     }
   }
 
@@ -63,27 +77,46 @@ export class ProjectStore {
     return this.#records.get(name) ?? { name, hosts: [], knownServices: [], secrets: [] }
   }
 
-  /** Returns the bundles of the steps that have yet to start. */
-  waitingBundles(): ArtifactDigest[] {
-    return this.#currentSteps().flatMap(({ request }) => request?.artifact ?? [])
+  update(name: string, change: (record: ProjectRecord) => Partial<ProjectRecord>): Promise<void> {
+    return this.#changes.run(async () => {
+      const record = { ...this.get(name), ...change(this.get(name)) }
+      await this.#store.transact({ operations: [{ type: 'put', key: PROJECTS + name, value: jsonValue(record) }] })
+      this.#records.set(name, record)
+    })
   }
 
-  /** Returns the bundles that each node should fetch while their steps wait. */
-  upcomingBundles(): Map<NodeId, ArtifactDigest[]> {
-    const bundles = new Map<NodeId, ArtifactDigest[]>()
-    for (const { request, prefetchOn = [] } of this.#currentSteps()) {
-      if (request?.artifact === undefined) continue
-      for (const nodeId of prefetchOn) bundles.set(nodeId, [...(bundles.get(nodeId) ?? []), request.artifact])
-    }
-    return bundles
+  /** Newest first. */
+  revisions(name: string): readonly Revision[] {
+    return this.#revisions.get(name) ?? []
   }
 
-  #currentSteps(): Step[] {
-    return this.all().flatMap(({ deploy }) => (deploy?.state === 'running' ? deploy.steps : []))
+  /** Returns the writes that add or replace a revision, and a function to call once they are durable. */
+  prepareRevision(name: string, revision: Revision): [writes: Write[], onStored: () => void] {
+    const all = [revision, ...this.revisions(name).filter(({ number }) => number !== revision.number)]
+    const successful = all.filter(({ state }) => state === 'succeeded').slice(0, SUCCESSFUL_MIN)
+    const expired = all.slice(REVISIONS_MAX).filter((each) => !successful.includes(each))
+    const kept = all.filter((each) => !expired.includes(each)).sort((a, b) => b.number - a.number)
+    const put: Write = { type: 'put', key: keyOf(name, revision), value: jsonValue(revision) }
+    return [[put, ...deletesOf(name, expired)], () => void this.#revisions.set(name, kept)]
   }
 
-  async save(record: ProjectRecord): Promise<void> {
-    await this.#store.transact({ operations: [{ type: 'put', key: PREFIX + record.name, value: jsonValue(record) }] })
-    this.#records.set(record.name, record)
+  async saveRevision(name: string, revision: Revision): Promise<void> {
+    const [operations, onStored] = this.prepareRevision(name, revision)
+    await this.#store.transact({ operations })
+    onStored()
   }
+
+  async forgetRevisions(name: string): Promise<void> {
+    if (!this.#revisions.has(name)) return
+    await this.#store.transact({ operations: deletesOf(name, this.revisions(name)) })
+    this.#revisions.delete(name)
+  }
+}
+
+function keyOf(name: string, { number }: Revision): string {
+  return `${REVISIONS}${name}/${String(number).padStart(10, '0')}`
+}
+
+function deletesOf(name: string, revisions: readonly Revision[]): Write[] {
+  return revisions.map((revision) => ({ type: 'delete', key: keyOf(name, revision) }))
 }

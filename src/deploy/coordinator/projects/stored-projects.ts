@@ -1,58 +1,56 @@
-import { assert } from '../../../base/assert.ts'
 import { DeployError, messageOf } from '../../../base/errors.ts'
-import { SerialQueue } from '../../../base/serial-queue.ts'
-import type { Timer } from '../../../base/time.ts'
+import type { Logger } from '../../../base/log.ts'
+import type { Recovery } from '../../../base/recovery.ts'
+import type { MoveRequest } from '../../contract/deployment.ts'
+import { servicesToMove } from '../../contract/move-progress.ts'
+import type { OperationKind, OperationStatus, OperationTarget } from '../../contract/operation.ts'
+import type { HostRouter, HostSteps } from '../../contract/host-steps.ts'
 import {
-  type HostRouter,
-  type HostSteps,
   type ProjectPlan,
   type ProjectRequest,
   type Projects,
   type ProjectStatus,
   requireAccepted,
+  type RevisionStatus,
+  type RollbackChoice,
   type ServiceDefinitions,
 } from '../../contract/project.ts'
 import { deploymentOf } from '../../plan/index.ts'
+import type { PlannedStep } from '../operations/operation.ts'
 import type { Reconciler } from '../reconciler.ts'
 import { rolloutStatus } from '../service-status.ts'
-import { ownedServices, pausedServices, planProject, servicesOf, stillNeeded } from './plan-project.ts'
-import { advanceDeploy, type RunnerNeeds } from './project-runner.ts'
-import type { Step, StoredDeploy } from './project-store.ts'
+import { convertEarlierDeploy } from './earlier-deploys.ts'
+import { ownedServices, planProject, plansOf, type ProjectNeeds, servicesOf, stillNeeded } from './plan-project.ts'
+import { revisionOf, storedDeployOf } from './project-results.ts'
+import { controlSteps, deploySteps, moveStepsFor, removalSteps } from './project-steps.ts'
+import type { Revision } from './project-store.ts'
+import { changesSecrets, isSameRevision } from './revisions.ts'
+import { rollbackRequest } from './rollback-request.ts'
 
-const RETRY_MS = 2_000
+export interface StoredProjectsNeeds extends ProjectNeeds {
+  log: Logger
+  reconciler: Reconciler
+  recovery: Pick<Recovery, 'number'>
+  router: () => HostRouter
+}
 
+/** Checks the requests for projects, and turns each into an operation. */
 export class StoredProjects implements Projects {
-  readonly #needs: RunnerNeeds
-  readonly #reconciler: Reconciler
-  /** Orders all changes of projects, so that two deploys cannot both claim a service. */
-  readonly #queue = new SerialQueue()
-  #router: HostRouter | undefined
-  #unsubscribe: (() => void) | undefined
-  #retry: Timer | undefined
-  #isAdvanceDue = false
+  readonly #needs: StoredProjectsNeeds
 
-  constructor(needs: Omit<RunnerNeeds, 'router'>, reconciler: Reconciler) {
-    const router = (): HostRouter => {
-      assert(this.#router, 'the hosts must be provided before a project is deployed')
-      return this.#router
-    }
-    this.#needs = { ...needs, router }
-    this.#reconciler = reconciler
+  constructor(needs: StoredProjectsNeeds) {
+    this.#needs = needs
   }
 
-  routeWith(router: HostRouter): void {
-    this.#router = router
-  }
-
-  start(): void {
-    this.#unsubscribe = this.#reconciler.onChange(() => this.#requestAdvance())
-    this.#retry = this.#needs.clock.after(RETRY_MS, () => this.#requestAdvance())
-  }
-
-  stop(): void {
-    this.#unsubscribe?.()
-    this.#unsubscribe = undefined
-    this.#retry?.cancel()
+  /** Takes over the deploys of earlier releases. A failure is retried by the project's next deploy. */
+  async start(): Promise<void> {
+    const { records, operations, log } = this.#needs
+    for (const { name } of records.all())
+      await operations
+        .exclusively(() => this.#convert(name))
+        .catch((error: unknown) =>
+          log.warning("Failed to convert a project's last deploy", { project: name, reason: messageOf(error) }),
+        )
   }
 
   list(): ProjectStatus[] {
@@ -77,68 +75,170 @@ export class StoredProjects implements Projects {
     return this.#needs.records.get(project).definitions ?? []
   }
 
+  revisions(project: string): RevisionStatus[] {
+    const running = revisionOf(this.#needs, project)?.number
+    return this.#needs.records.revisions(project).map((revision) => {
+      const { number, state, by, atMs, file, source, reason, rollbackTo, changedServices, deployments } = revision
+      return {
+        ...{ number, state, by, atMs, file, source, reason, rollbackTo, changedServices },
+        services: deployments.map(({ service }) => service),
+        isRunning: number === running,
+      }
+    })
+  }
+
+  rollbackRequest(choice: RollbackChoice): ProjectRequest {
+    if (!choice.force) this.#needs.operations.requireIdle(targetOf(choice.project))
+    return rollbackRequest(this.#needs, choice)
+  }
+
   async plan(request: ProjectRequest): Promise<ProjectPlan> {
     return (await planProject(this.#needs, request)).plan
   }
 
   deploy(request: ProjectRequest, hosts: HostSteps, by: string): Promise<ProjectStatus> {
-    const { records, clock, router, recovery, orchestrator } = this.#needs
-    const { project, services, prune, file, source } = request
-    return this.#queue.run(async () => {
-      const { plan, steps } = await planProject(this.#needs, request)
-      requireAccepted(plan)
-      const record = records.get(project)
-      const names = [...services.map(({ service }) => service), ...ownedServices(this.#needs, project)]
-      const secrets = services.flatMap(({ secretValues = [] }) => secretValues)
-      const knownServices = [...new Set([...record.knownServices, ...names])]
-      const claimed = {
-        ...record,
-        knownServices,
-        definitions: services.flatMap(({ service, definition, request: { artifact } }) =>
-          definition ? { service, artifact, definition } : [],
-        ),
-        secrets: [...new Set([...record.secrets, ...secrets.map(({ name }) => name)])],
-        // A host stays the project's until it has been removed, which a failed deploy does not do.
-        hosts: [...new Set([...hosts.owned, ...hosts.removed])].sort(),
+    const { records, clock, operations, secrets } = this.#needs
+    const { project, services, prune, file, source, reason, rollback } = request
+    const target = targetOf(project)
+    return operations.exclusively(async () => {
+      await this.#convert(project)
+      const replaced = operations.workingOn(target)
+      if (replaced) {
+        requireAccepted(await this.plan(request))
+        await operations.cancel(
+          replaced.id,
+          `Superseded: ${by.replace(/^person:/, '')} has changed ${project} in the meantime`,
+        )
       }
-      await records.save(claimed)
-      await this.#adopt(project, names, secrets, by)
-      for (const route of hosts.first) await router().route(route, knownServices, by)
-      const last = { routes: hosts.last, removedHosts: hosts.removed, pruned: prune ? plan.unlisted : [] }
-      const isIdle = steps.length === 0 && Object.values(last).every(({ length }) => length === 0)
-      if (isIdle && record.deploy?.state === 'succeeded') return this.#statusOf(project)
-      const handled = steps.flatMap(({ service, replaces }) => [service, ...replaces])
-      for (const { deployment } of orchestrator.list(pausedServices(record)))
-        if (deployment.isStopped && !handled.includes(deployment.service))
-          await orchestrator.start(deployment.service, by)
-      const number = (record.deploy?.number ?? 0) + 1
-      await records.save({
-        ...claimed,
-        file,
-        source,
-        deploy: { number, state: 'running', by, atMs: clock.wallMs(), steps, last, recovery: recovery.number },
-      })
-      await this.#advance(project)
-      return this.#statusOf(project)
+      const { plan, rollouts, schedules, deployments } = await planProject(this.#needs, request)
+      requireAccepted(plan)
+      const names = [...services.map(({ service }) => service), ...ownedServices(this.#needs, project)]
+      const values = services.flatMap(({ secretValues = [] }) => secretValues)
+      const definitions = services.flatMap(({ service, definition, request: { artifact } }) =>
+        definition ? { service, artifact, definition } : [],
+      )
+      const owners = [...new Set([...records.get(project).knownServices, ...names])]
+      const pruned = prune ? plan.unlisted : []
+      const steps = deploySteps({ rollouts, schedules, hosts, owners, pruned })
+      const [latest] = records.revisions(project)
+      const revision: Revision = {
+        ...{ by, file, source, reason, definitions, hosts: hosts.owned, unlisted: plan.unlisted },
+        number: (latest?.number ?? 0) + 1,
+        state: 'running',
+        atMs: clock.wallMs(),
+        rollbackTo: rollback?.to,
+        changedServices: steps.flatMap((step) => ('service' in step ? step.service : [])),
+        deployments: deployments.filter(({ service }) => !pruned.includes(service)),
+        secrets: Object.fromEntries([
+          ...(rollback?.ownSecrets ?? []).map((name) => [name, null] as const),
+          ...values.map(
+            ({ name, value }) => [name, secrets.isLatest(name, value) ? null : secrets.nextVersion(name)] as const,
+          ),
+        ]),
+      }
+      const isIdle =
+        latest?.state === 'succeeded' &&
+        steps.length === schedules.length &&
+        !changesSecrets(revision) &&
+        isSameRevision(latest, revision)
+      await records.update(project, (record) => ({
+        definitions,
+        knownServices: owners,
+        secrets: [...new Set([...record.secrets, ...values.map(({ name }) => name)])],
+        // A host stays the project's until it has been removed, which a failed deploy does not do.
+        hosts: [...new Set([...hosts.owned.map(({ host }) => host), ...hosts.removed])].sort(),
+        ...(!isIdle && { file, source }),
+      }))
+      await this.#adopt(project, names, values, by)
+      const planned = { ...target, kind: rollback ? 'rollback' : 'deploy', by, steps } as const
+      const operation = !isIdle
+        ? await operations.begin(
+            { ...planned, revision: revision.number },
+            ...records.prepareRevision(project, revision),
+          )
+        : steps.length > 0
+          ? await operations.begin(planned)
+          : undefined
+      return { ...this.#statusOf(project), operation }
     })
   }
 
-  remove(project: string, by: string): Promise<void> {
-    const { records, state, orchestrator, router } = this.#needs
-    return this.#queue.run(async () => {
+  control(project: string, kind: 'stop' | 'start' | 'restart', by: string): Promise<OperationStatus> {
+    return this.#begin(project, kind, by, () => controlSteps(kind, plansOf(project, this.#needs.state.plans())))
+  }
+
+  move(project: string, request: MoveRequest, by: string): Promise<OperationStatus> {
+    const { orchestrator, state } = this.#needs
+    return this.#begin(project, 'move', by, async () => {
+      const moved = servicesToMove(orchestrator.list(servicesOf(project, state.plans())), request)
+      const services = moved.map(({ deployment }) => deployment.service)
+      await orchestrator.checkMoves(services, request)
+      return moveStepsFor(moved, request)
+    })
+  }
+
+  remove(project: string, by: string): Promise<OperationStatus> {
+    const { records, state } = this.#needs
+    const check = (): string[] => {
       const services = servicesOf(project, state.plans())
       const needed = stillNeeded(services, state.plans())
-      if (needed.length > 0)
-        throw new DeployError('P2P_DEPLOY_REFUSED', `Project ${project} was not removed: ${needed.join('; ')}`, {
-          project,
-        })
-      const record = { ...records.get(project), deploy: undefined }
-      await records.save(record)
-      for (const service of services.toReversed()) await orchestrator.remove(service, by)
-      const owners = record.knownServices.filter((service) => !state.plan(service))
-      for (const host of record.hosts) await router().remove(host, owners)
-      await records.save({ ...record, hosts: [] })
+      if (needed.length === 0) return services
+      throw new DeployError('P2P_DEPLOY_REFUSED', `Project ${project} was not removed: ${needed.join('; ')}`, {
+        project,
+      })
+    }
+    const plan = (): PlannedStep[] => {
+      const [services, { hosts, knownServices }] = [check(), records.get(project)]
+      return removalSteps(
+        services,
+        hosts,
+        knownServices.filter((name) => services.includes(name) || !state.plan(name)),
+      )
+    }
+    return this.#begin(project, 'remove', by, plan, check)
+  }
+
+  /** @param replaces if given, the operation replaces a deploy that is in progress, unless this function throws */
+  #begin(
+    project: string,
+    kind: OperationKind,
+    by: string,
+    plan: () => PlannedStep[] | Promise<PlannedStep[]>,
+    replaces?: () => unknown,
+  ): Promise<OperationStatus> {
+    const { operations } = this.#needs
+    const target = targetOf(project)
+    return operations.exclusively(async () => {
+      const running = operations.workingOn(target)
+      if (replaces && running?.kind === 'deploy') {
+        replaces()
+        await operations.cancel(running.id, `Superseded: ${project} is being removed`)
+      }
+      operations.requireIdle(target)
+      return operations.begin({ ...target, kind, by, steps: await plan() })
     })
+  }
+
+  async #convert(project: string): Promise<void> {
+    const { records, operations, recovery, router } = this.#needs
+    const record = records.get(project)
+    const { deploy } = record
+    if (!deploy || deploy.number <= (records.revisions(project)[0]?.number ?? 0)) return
+    const hosts = record.hosts
+      .flatMap((host) => router().find(host) ?? [])
+      .map(({ host, service }) => ({ host, service }))
+    const { revisions, operation } = await convertEarlierDeploy(this.#needs, { ...record, deploy }, hosts)
+    const last = revisions.pop() as Revision
+    for (const revision of revisions) await records.saveRevision(project, revision)
+    if (operation && deploy.recovery === recovery.number)
+      return void (await operations.begin(operation, ...records.prepareRevision(project, last)))
+    const state = operation ? 'failed' : deploy.state
+    const removed = state === 'succeeded' ? deploy.last.removedHosts : []
+    await records.update(project, () => ({
+      hosts: record.hosts.filter((host) => !removed.includes(host)),
+      deploy: { ...deploy, state },
+    }))
+    await records.saveRevision(project, { ...last, state })
   }
 
   /** Makes the services that exist the project's, and stores the secrets. Neither restarts anything: a deployment pins the versions of its secrets. */
@@ -148,8 +248,8 @@ export class StoredProjects implements Projects {
     values: readonly { name: string; value: string }[],
     by: string,
   ): Promise<void> {
-    const { state, secrets } = this.#needs
-    return this.#reconciler.inTurn(async () => {
+    const { state, secrets, reconciler } = this.#needs
+    return reconciler.inTurn(async () => {
       for (const service of services) {
         const plan = state.plan(service)
         if (!plan || deploymentOf(plan).project !== undefined) continue
@@ -157,69 +257,46 @@ export class StoredProjects implements Projects {
           ...plan,
           deployments: plan.deployments.map((deployment) => ({ ...deployment, project })),
         })
-        this.#reconciler.requestPass()
+        reconciler.requestPass()
       }
       for (const { name, value } of values) await secrets.set(name, value, by)
     })
   }
 
-  #requestAdvance(): void {
-    const running = this.#needs.records.all().filter(({ deploy }) => deploy?.state === 'running')
-    if (this.#isAdvanceDue || running.length === 0) return
-    this.#isAdvanceDue = true
-    void this.#queue.run(async () => {
-      this.#isAdvanceDue = false
-      for (const { name } of this.#needs.records.all()) if (this.#unsubscribe) await this.#advance(name)
-    })
-  }
-
-  /** Never rejects. */
-  async #advance(project: string): Promise<void> {
-    const { log, clock, records } = this.#needs
-    const before = records.get(project).deploy
-    try {
-      await advanceDeploy(this.#needs, project)
-      // A pass wakes the clients that wait for a change.
-      if (records.get(project).deploy !== before) this.#reconciler.requestPass()
-    } catch (error) {
-      if (!this.#unsubscribe) return
-      log.warning('Failed to continue the deploy of a project; will retry', { project, reason: messageOf(error) })
-      this.#retry?.cancel()
-      this.#retry = clock.after(RETRY_MS, () => this.#requestAdvance())
-    }
-  }
-
   #statusOf(project: string): ProjectStatus {
-    const { records, state } = this.#needs
-    const { hosts, file, source, deploy } = records.get(project)
-    const services = servicesOf(project, state.plans())
-    const mounted = services
-      .flatMap((service) => state.plan(service) ?? [])
-      .flatMap((plan) => Object.values(deploymentOf(plan).volumes ?? {}))
-    const removed = deploy?.state === 'succeeded' ? deploy.last.removedHosts : []
+    const { records, state, operations } = this.#needs
+    const { hosts, file, source } = records.get(project)
+    const plans = plansOf(project, state.plans())
+    const mounted = plans.flatMap((plan) => Object.values(deploymentOf(plan).volumes ?? {}))
+    const revision = revisionOf(this.#needs, project)
+    const running = operations.workingOn(targetOf(project))
+    const deploy = running?.revision === undefined ? records.get(project).deploy : storedDeployOf(running)
+    const stepOf = ({
+      service,
+      state: result,
+      from,
+      generation,
+      reason,
+    }: NonNullable<typeof deploy>['steps'][number]) => {
+      const plan = state.plan(service)
+      const rollout = plan && plan.rollout.to === generation ? rolloutStatus(plan) : undefined
+      return { service, state: result, from, generation, reason, rollout }
+    }
     return {
-      name: project,
-      services,
+      ...{ name: project, hosts, file, revision },
+      services: plans.map(({ service }) => service),
       volumes: [...new Set(mounted.map(({ name }) => name))].sort(),
-      hosts: hosts.filter((host) => !removed.includes(host)),
-      file,
-      source,
-      deploy: deploy && this.#deployStatus(deploy),
+      source: revision ? revision.source : source,
+      operation: running && operations.get(running.id),
+      deploy: deploy && {
+        ...{ number: deploy.number, state: deploy.state, reason: deploy.reason, by: deploy.by, atMs: deploy.atMs },
+        steps: deploy.steps.map(stepOf),
+        pruned: deploy.last.pruned,
+      },
     }
   }
+}
 
-  #deployStatus({ last, recovery: _recovery, steps, ...deploy }: StoredDeploy): ProjectStatus['deploy'] {
-    const shown = ({ service, state, from, generation, reason }: Step) => {
-      const plan = this.#needs.state.plan(service)
-      return {
-        service,
-        state,
-        from,
-        generation,
-        reason,
-        rollout: plan && plan.rollout.to === generation ? rolloutStatus(plan) : undefined,
-      }
-    }
-    return { ...deploy, steps: steps.map(shown), pruned: last.pruned }
-  }
+function targetOf(project: string): OperationTarget {
+  return { scope: 'project', subject: project }
 }

@@ -24,6 +24,7 @@ export interface WhyDeployments {
     problems: readonly string[]
     strays?: NonNullable<DeployedService['strays']>
     job?: DeployedService['job']
+    hold?: NonNullable<ServiceWhyFacts['deployment']>['hold']
     instances: readonly { nodeId: string }[]
   }[]
 }
@@ -99,6 +100,7 @@ async function serviceAnswer(needs: ClusterWhyNeeds, name: string): Promise<WhyA
         problems: deployed.problems,
         strays: deployed.strays,
         job: deployed.job,
+        hold: deployed.hold,
         change: deployed.rollout?.state === 'running' ? { waitsBecause: waitReason(deployed.rollout) } : undefined,
       },
     }),

@@ -36,6 +36,8 @@ export interface ServiceWhyFacts extends WhyContext {
     problems: readonly string[]
     strays?: readonly StrayCopy[] | undefined
     job?: DeployedService['job']
+    /** Set while an operation keeps the service stopped. */
+    hold?: { by: string; reason: string } | undefined
     /** The rollout in progress. `waitsBecause` is the reason why the rollout is waiting, if that is known. */
     change: { waitsBecause: string | undefined } | undefined
   }

@@ -45,6 +45,11 @@ export function whyService(facts: ServiceWhyFacts): WhyAnswer {
   // One more instance is no news for a service that runs several.
   const strays = (deployment?.strays ?? []).filter(({ hasData }) => wanted <= 1 || hasData)
   const copies = strays.map((stray) => strayCopyText(name, stray))
+  if (deployment?.hold) {
+    const text = `${name} is held by an operation of ${displayName(deployment.hold.by)}, because ${deployment.hold.reason}`
+    const sentences = [text, 'The hold ends with that operation. To follow it: p2p operations', ...copies]
+    return answerOf('service', facts, { state: 'stopped', sentences, cause: { code: 'stopped', text }, problems })
+  }
   if (deployment?.isStopped) {
     const stop = events.find(({ type, service }) => type === 'service-stopped' && service === name)
     const text = stop?.title ?? `${displayName(deployment.by)} stopped ${name}`

@@ -4,12 +4,19 @@ import { setImmediate } from 'node:timers/promises'
 import { test } from 'node:test'
 import type { NodeControl } from '../../../../src/deploy/index.ts'
 import { DeployError } from '../../../../src/base/errors.ts'
-import { DEPLOYMENT, DIGEST, ROLLOUT, StubDeployments, StubSecrets } from '../support/stub-deployments.ts'
+import {
+  DEPLOYMENT,
+  DIGEST,
+  ROLLOUT,
+  StubDeployments,
+  stubOperations,
+  StubSecrets,
+} from '../support/stub-deployments.ts'
 import { jsonBody, member, membershipOf, type StubNode, startStubNode } from '../support/stub-node.ts'
 
 async function coordinator(): Promise<{ node: StubNode; deployments: StubDeployments; token: string }> {
   const deployments = new StubDeployments()
-  const node = await startStubNode({ deployments })
+  const node = await startStubNode({ deployments, operations: stubOperations(deployments) })
   return { node, deployments, token: await node.tokenFor('operator') }
 }
 
@@ -174,8 +181,8 @@ test('scale, rollback, start, stop, restart, remove, drain and undrain pass on t
   const by = 'person:operator'
   assert.deepEqual(deployments.done, [
     ['scale', 'shop', 5, by],
-    ['rollback', 'shop', by, { limitedTo: undefined }],
-    ['rollback', 'shop', by, { generation: 2, force: true, limitedTo: undefined }],
+    ['rollback', 'shop', by, {}],
+    ['rollback', 'shop', by, { generation: 2, force: true }],
     ['start', 'shop', by, true],
     ['stop', 'shop', by],
     ['restart', 'shop', by],

@@ -1,3 +1,4 @@
+import type { RouteNeeds } from '../../../../src/api/http-needs.ts'
 import { createHash } from 'node:crypto'
 import { DeployError } from '../../../../src/base/errors.ts'
 import { SecretMask } from '../../../../src/base/secret-mask.ts'
@@ -335,6 +336,26 @@ export class StubRecovery implements ClusterRecovery {
 
 const PROJECT = { name: 'shop', services: ['shop-web'], volumes: [], hosts: [] }
 
+const REVISION = {
+  number: 1,
+  state: 'succeeded',
+  isRunning: true,
+  services: [],
+  changedServices: [],
+  by: 'ada',
+  atMs: 0,
+} as const
+const OPERATION = {
+  id: 1,
+  kind: 'stop',
+  scope: 'project',
+  subject: 'shop',
+  state: 'succeeded',
+  by: 'ada',
+  atMs: 0,
+  steps: [],
+} as const
+
 export const stubProjects: Projects = {
   list: () => [PROJECT],
   get: () => PROJECT,
@@ -342,6 +363,23 @@ export const stubProjects: Projects = {
   definitions: () => [],
   plan: async ({ project }) => ({ project, services: [], unlisted: [], warnings: [], refusals: [] }),
   deploy: async () => PROJECT,
-  remove: async () => {},
-  routeWith: () => {},
+  revisions: () => [REVISION],
+  rollbackRequest: (choice) => ({ ...choice, services: [], rollback: { to: 1, ownSecrets: [], services: {} } }),
+  control: async () => OPERATION,
+  move: async () => OPERATION,
+  remove: async () => OPERATION,
+}
+
+export function stubOperations(
+  deployments: Pick<Orchestrator, 'drain' | 'undrain'>,
+): NonNullable<RouteNeeds['operations']> {
+  return {
+    list: () => [OPERATION],
+    get: () => OPERATION,
+    ended: async () => OPERATION,
+    requireIdle: () => {},
+    routeAfter: async () => OPERATION,
+    drain: (nodeId, by) => deployments.drain(nodeId, by).then(() => OPERATION),
+    undrain: (nodeId, by) => deployments.undrain(nodeId, by),
+  }
 }

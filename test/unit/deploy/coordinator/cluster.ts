@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import type { NodeId, NodeIdentity, Principal } from '../../../../src/base/identity.ts'
 import { RpcError } from '../../../../src/base/errors.ts'
 import { silentLogger } from '../../../../src/base/log.ts'
+import type { HostRouter, RoutedHost } from '../../../../src/deploy/contract/host-steps.ts'
 import {
   createDeployCoordinator,
   type DeployCoordinator,
@@ -67,6 +68,8 @@ export class Cluster {
   readonly #setUps = new Map<NodeId, number>()
   /** Why each node's container engine does not respond. */
   readonly engineProblems = new Map<NodeId, string>()
+  /** The routed hosts, which outlive the coordinator. */
+  readonly hosts = new Map<string, RoutedHost>()
   /** Unreachable nodes. */
   readonly cut = new Set<NodeId>()
   /** Awaited before each call between nodes. */
@@ -116,6 +119,7 @@ export class Cluster {
     )
     for (const service of this.coordinator.services) await service.initialize?.({} as never)
     await this.coordinator.start(new AbortController().signal)
+    this.coordinator.startOperations(this.#router())
     this.members.set('c1', 'coordinator', { startedAtMs: ++this.#coordinatorStarts })
     await this.settled()
   }
@@ -312,6 +316,23 @@ export class Cluster {
     const checked = await found.methods[method]?.params?.['~standard'].validate(params)
     if (!checked || checked.issues) throw new RpcError('P2P_RPC_INVALID_PARAMS', JSON.stringify(checked?.issues))
     return callMethod(found, method, checked.value as object, caller)
+  }
+
+  #router(): HostRouter {
+    return {
+      find: (host) => this.hosts.get(host),
+      route: async ({ host, service, login }, owners, _by, earlier) => {
+        const current = this.hosts.get(host)
+        if (current && !owners.includes(current.service))
+          throw new RpcError('P2P_GATEWAY_HOST_TAKEN', `${host} already routes to ${current.service}`)
+        this.hosts.set(host, {
+          host,
+          service,
+          settings: { ...(current?.settings ?? earlier), ...(login && { login }) },
+        })
+      },
+      remove: async (host) => void this.hosts.delete(host),
+    }
   }
 
   #artifacts(): OrchestratorArtifacts {

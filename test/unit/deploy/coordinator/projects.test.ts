@@ -33,7 +33,6 @@ async function started(t?: TestContext): Promise<Cluster> {
 
 function projectsOf({ coordinator }: Cluster): Projects {
   assert.ok(coordinator)
-  coordinator.projects.routeWith({ route: async () => {}, remove: async () => {} })
   return coordinator.projects
 }
 
@@ -182,7 +181,6 @@ test('after any edits, manual changes and interrupted deploys, one deploy gives 
         )
         await used.pass(event.afterMs)
         if (event.kind === 'crash') await used.loseCoordinatorsPower()
-        projectsOf(used)
         for (const host of workers) host.failures.clear()
       }
       assert.equal(
@@ -342,7 +340,10 @@ test('a forced deploy never leaves the predecessor of a renamed service stopped'
   }
   await projectsOf(cluster).deploy(rename, NO_HOSTS, 'ada')
   await cluster.pass(1_000)
-  assert.deepEqual([stateOfStep(), cluster.orchestrator.get('shop-db').deployment.isStopped], ['waiting', true])
+  assert.deepEqual(
+    [stateOfStep(), cluster.orchestrator.get('shop-db').hold?.reason],
+    ['waiting', 'it is being replaced by shop-worker'],
+  )
   await projectsOf(cluster).deploy(requestOf(cluster, { web: { version: 1 } }, { force: true }), NO_HOSTS, 'ada')
   exit.resolve()
   await ended(cluster)

@@ -167,7 +167,7 @@ test('the schedule ends with its service, whose backups a successor prunes only 
   await set()
   await run()
   await run()
-  await backups.release('db')
+  await backups.release('db', false)
   assert.equal(backups.get('db').next_run, undefined)
   assert.match(await set(), /not pruned until you restore one/)
   await run()

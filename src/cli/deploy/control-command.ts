@@ -1,0 +1,64 @@
+import type { Command } from '@commander-js/extra-typings'
+import type { Project } from '../../api/types.ts'
+import type { CliContext } from '../context.ts'
+import { controlEach } from '../older-coordinators/project-commands.ts'
+import { unlessMissing } from '../older-coordinators/unless-missing.ts'
+import { type ActionWrapper, type FlagsOf, withChange } from '../options.ts'
+import { show } from '../output/show.ts'
+import { connect, type Session } from '../session/connect.ts'
+import { forServiceOrProject } from '../session/find-project.ts'
+import { reportOperation } from '../session/follow/follow-operation.ts'
+import { control, reportStart, stopService } from './change-service.ts'
+
+type Action = 'stop' | 'start' | 'restart'
+type Flags = FlagsOf<typeof controlCommand>
+
+const controlCommand = (command: Command) =>
+  withChange(command.argument('<service>')).option(
+    '--node <id>',
+    'only on this node (also works for services not installed with p2p deploy)',
+  )
+
+/** Defines `p2p stop`, `p2p start` or `p2p restart`, for a service or a project. */
+export function registerControl(action: Action): (command: Command, wrap: ActionWrapper) => void {
+  const run = async (cli: CliContext, name: string, flags: Flags): Promise<number> => {
+    if (flags.node !== undefined) return control(cli, { service: name, node: flags.node, action }, flags)
+    const session = await connect(cli, flags)
+    const params = { service: name }
+    return forServiceOrProject(session, name, {
+      service: async () =>
+        action === 'stop'
+          ? stopService(cli, session, name, flags)
+          : reportStart(
+              cli,
+              session,
+              name,
+              await session.call(`POST /api/deployments/{service}/${action}`, { params }),
+              flags,
+            ),
+      project: (project) => controlProject(cli, session, project, action, flags),
+    })
+  }
+  return (command, wrap) =>
+    void controlCommand(command)
+      .addHelpText('after', `\nExamples:\n  p2p ${action} shop\n  p2p ${action} inventory --node worker-1\n`)
+      .action(wrap(run))
+}
+
+async function controlProject(
+  cli: CliContext,
+  session: Session,
+  project: Project,
+  action: Action,
+  flags: Flags,
+): Promise<number> {
+  const params = { project: project.name }
+  const started = await session.call(`POST /api/projects/{project}/${action}`, { params }).catch(unlessMissing)
+  if (!started) return controlEach(cli, session, project, action, flags)
+  const exitCode = await reportOperation(cli, session, started, flags)
+  if (action !== 'stop' || flags.output === 'table') return exitCode
+  const { deployments } = await session.call('GET /api/deployments')
+  for (const status of deployments)
+    if (project.services.includes(status.deployment.service)) await show(cli, flags.output, status, () => '')
+  return exitCode
+}

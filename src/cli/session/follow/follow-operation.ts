@@ -1,0 +1,126 @@
+import type { Operation } from '../../../api/types.ts'
+import type { CliContext } from '../../context.ts'
+import { outcomeText } from '../../output/rollout-text.ts'
+import { type OutputFormat, show } from '../../output/show.ts'
+import { plain, styler } from '../../output/style.ts'
+import type { Session } from '../connect.ts'
+import { INTERRUPTED, labelledView, type RolloutProgress } from './follow-rollout.ts'
+import { followJobRun } from './report-job-run.ts'
+import { watchUntil } from './watch-until.ts'
+
+type Step = Operation['steps'][number]
+
+/** Polls an operation until `isEnough` returns true. */
+export type OperationWatch = (signal: AbortSignal, isEnough: (operation: Operation) => boolean) => Promise<Operation>
+
+export interface FollowOptions {
+  /** Replaces the usual route, and the command that the user is told to continue with. */
+  watch?: { poll: OperationWatch; command: string }
+  /** Set if the caller words the result itself. */
+  isQuiet?: boolean
+}
+
+/** Shows the steps of an operation until it ends. Interrupting does not cancel it. @returns undefined if the user interrupted */
+export async function followOperation(
+  cli: CliContext,
+  session: Session,
+  started: Operation,
+  { watch, isQuiet = false }: FollowOptions = {},
+): Promise<Operation | undefined> {
+  const showSteps = stepsView(cli)
+  const isEnough = ({ steps, state }: Operation): boolean => {
+    if (!isQuiet) showSteps(steps)
+    return state !== 'running'
+  }
+  if (isEnough(started)) return started
+  const interruption = cli.interruption()
+  const { signal } = interruption
+  try {
+    const params = { id: String(started.id) }
+    return await (watch?.poll(signal, isEnough) ??
+      watchUntil(cli, session, 'GET /api/operations/{id}', { params, signal, isEnough }))
+  } catch (error) {
+    if (!signal.aborted) throw error
+    cli.stderr.write(`The operation continues in the background. ${progressHint(started, watch)}\n`)
+    return undefined
+  } finally {
+    interruption.dispose()
+  }
+}
+
+/**
+ * Follows an operation and prints its result. With `--detach`, prints the command for following it instead. JSON and YAML output contain the
+ * last known state of its rollouts.
+ * @returns the exit code
+ */
+export async function reportOperation(
+  cli: CliContext,
+  session: Session,
+  started: Operation,
+  flags: { detach?: boolean; output: OutputFormat },
+  options: FollowOptions = {},
+): Promise<number> {
+  const ended = flags.detach ? started : await followOperation(cli, session, started, options)
+  if (!ended) return INTERRUPTED
+  for (const { rollout } of ended.steps) if (rollout) await show(cli, flags.output, rollout, () => '')
+  const { state, message, kind, subject, steps } = ended
+  if (flags.detach) {
+    cli.stderr.write(`The ${kind} of ${plain(subject)} has begun. ${progressHint(started, options.watch)}\n`)
+    return 0
+  }
+  const jobCode = kind === 'deploy' ? await reportFailedJobs(cli, session, steps, flags) : 0
+  const title = state === 'succeeded' ? `${styler(cli.stderr, cli.environment)('green', 'Done:')} ` : ''
+  if (message !== undefined) cli.stderr.write(`${title}${plain(message)}\n`)
+  return state === 'succeeded' ? 0 : jobCode || 1
+}
+
+function progressHint({ id }: Operation, watch: FollowOptions['watch']): string {
+  return `Check progress: ${watch?.command ?? `p2p operations ${id} --follow`}`
+}
+
+/** Prints one line per change of any step, since several run at once. */
+function stepsView(cli: CliContext): (steps: readonly Step[]) => void {
+  const style = styler(cli.stderr, cli.environment)
+  const write = (line: string): void => void cli.stderr.write(`${line}\n`)
+  const shown: { view?: RolloutProgress; lines: Set<string>; last?: string | undefined; hasEnded?: boolean }[] = []
+  return (steps) => {
+    for (const [index, { title, service = '', state, message, notes = [], rollout }] of steps.entries()) {
+      const own = (shown[index] ??= { lines: new Set() })
+      if (own.hasEnded) continue
+      for (const note of notes) if (!own.lines.has(note) && note !== own.last) write(plain(note))
+      own.lines = new Set(notes)
+      if (rollout) (own.view ??= labelledView(cli, service)).show(rollout)
+      if (state === 'waiting' || state === 'running') {
+        if (message !== undefined && message !== own.last && !own.lines.has(message)) write(plain(message))
+        own.last = message
+        continue
+      }
+      own.hasEnded = true
+      if (rollout && state !== 'skipped' && (state === 'succeeded' || rollout.state !== 'succeeded'))
+        write(outcomeText(rollout, style))
+      else if (message !== undefined && state === 'succeeded') write(plain(message))
+      else if (message !== undefined)
+        write(
+          `${state === 'skipped' ? style('yellow', 'Skipped:') : style('red', 'Failed:')} ${plain(`${service || title}: ${message}`)}`,
+        )
+      if (state === 'failed' && service !== '') write(`For the cause, run: p2p why ${plain(service)}`)
+    }
+  }
+}
+
+/** Prints the last lines of each one-off job that has failed. @returns the exit code of the first, or 0 */
+async function reportFailedJobs(
+  cli: CliContext,
+  session: Session,
+  steps: readonly Step[],
+  flags: { output: OutputFormat },
+): Promise<number> {
+  let exitCode = 0
+  for (const { service, state, rollout } of steps) {
+    if (state !== 'failed' || rollout?.state !== 'succeeded' || service === undefined) continue
+    const status = await session.call('GET /api/deployments/{service}', { params: { service } })
+    const result = await followJobRun(cli, session, status, flags)
+    exitCode ||= result.exitCode
+  }
+  return exitCode
+}

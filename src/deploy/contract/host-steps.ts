@@ -1,0 +1,35 @@
+import type { UserRole } from '../../base/identity.ts'
+
+export interface HostRoute {
+  host: string
+  service: string
+  login?: UserRole | null | undefined
+}
+
+/** What a deploy does with hosts. The caller has been authorised for all of it. */
+export interface HostSteps {
+  /** Hosts that take no requests from another service, so they need not wait for the rollouts. */
+  first: readonly HostRoute[]
+  /** Like `removed`, these wait until every rollout has succeeded. */
+  last: readonly HostRoute[]
+  removed: readonly string[]
+  /** All the project's hosts after the deploy. */
+  owned: readonly HostRoute[]
+}
+
+export interface RoutedHost extends Pick<HostRoute, 'host' | 'service'> {
+  /** Its access rules and options, which only the gateways understand. */
+  settings: object
+}
+
+/** Changes hosts for an operation. */
+export interface HostRouter {
+  /** Returns undefined unless the host routes to a service. */
+  find(host: string): RoutedHost | undefined
+  /**
+   * Refuses to take a host from a service other than `owners`.
+   * @param settings what the host had before it was removed; ignored if it exists
+   */
+  route(route: HostRoute, owners: readonly string[], by: string, settings?: object): Promise<void>
+  remove(host: string): Promise<void>
+}

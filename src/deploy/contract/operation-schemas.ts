@@ -1,0 +1,39 @@
+import { z } from 'zod'
+import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { ROLLOUT } from './deployment-schemas.ts'
+
+export const OPERATION_STATE = z.enum(['running', 'succeeded', 'failed'])
+
+export const STEP_STATE = describe(
+  z.enum(['waiting', 'running', 'succeeded', 'failed', 'skipped']),
+  'A step waits for its dependencies, and is skipped if one of them fails',
+)
+
+export const OPERATION = z
+  .object({
+    id: z.int(),
+    kind: z.enum(['deploy', 'rollback', 'stop', 'start', 'restart', 'move', 'remove', 'drain']),
+    scope: describe(z.enum(['project', 'service', 'node']), 'What `subject` names'),
+    subject: z.string(),
+    revision: describe(z.int().optional(), 'The revision of the project that it deploys'),
+    state: OPERATION_STATE,
+    is_undoing: describe(z.literal(true).optional(), 'Set once a step has failed and the later steps undo the changes'),
+    message: describe(z.string().optional(), 'Once it has ended: the result, or what is left to do'),
+    by: z.string(),
+    at_ms: z.number(),
+    ended_at_ms: z.number().optional(),
+    steps: z.array(
+      z.object({
+        title: z.string(),
+        state: STEP_STATE,
+        service: describe(z.string().optional(), 'The service that it changes'),
+        host: describe(z.string().optional(), 'The host that it routes'),
+        message: describe(z.string().optional(), 'The progress, the result, or why it failed or was skipped'),
+        notes: z.array(z.string()).optional(),
+        rollout: ROLLOUT.optional(),
+      }),
+    ),
+  })
+  .register(SCHEMA_DOCS, { id: 'Operation' })
+
+export const OPERATIONS = z.object({ operations: describe(z.array(OPERATION), 'Newest first') })

@@ -1,0 +1,64 @@
+import type { NodeId } from '../../../base/identity.ts'
+import type { DeploymentStatus } from '../../contract/deployment.ts'
+import type { Drains, OperationStatus } from '../../contract/operation.ts'
+import type { Orchestrator } from '../../contract/orchestrator.ts'
+import type { OperationRunner } from './operation-runner.ts'
+import type { OperationRules, PlannedStep } from './operation.ts'
+
+export function createDrains(orchestrator: Orchestrator, operations: OperationRunner): Drains {
+  return {
+    drain: (nodeId, by, keepsData = false) =>
+      operations.exclusively(async () => {
+        const target = { scope: 'node', subject: nodeId } as const
+        const running = operations.workingOn(target)
+        if (running && running.steps.some(({ action }) => action === 'move') !== keepsData)
+          return operations.get(running.id) as OperationStatus
+        if (running) await operations.cancel(running.id, 'Another drain of the node replaced this one')
+        await orchestrator.drain(nodeId, by)
+        const steps = planDrain(nodeId, keepsData ? [] : orchestrator.list())
+        return operations.begin({ ...target, kind: 'drain', by, steps })
+      }),
+    undrain: (nodeId, by) =>
+      operations.exclusively(async () => {
+        const running = operations.workingOn({ scope: 'node', subject: nodeId })
+        if (running) await operations.cancel(running.id, `The drain was cancelled: ${nodeId} is no longer drained`)
+        await orchestrator.undrain(nodeId, by)
+      }),
+  }
+}
+
+/** Services without data leave by themselves. Those with data move one group at a time, so that they do not compete for the disk and the link. */
+function planDrain(nodeId: NodeId, statuses: readonly DeploymentStatus[]): PlannedStep[] {
+  const tied = statuses.filter(({ data }) => data?.nodeIds.includes(nodeId))
+  const groups = Map.groupBy(tied, ({ deployment, group }) => group?.join(', ') ?? deployment.service)
+  const moves = [...groups].map(
+    ([names, [first]], index): PlannedStep => ({
+      action: 'move',
+      title: `Move ${names}`,
+      service: (first as DeploymentStatus).deployment.service,
+      request: { from: nodeId },
+      after: [index],
+    }),
+  )
+  const last = { action: 'evacuate', title: `Empty ${nodeId}`, nodeId, isLast: true } as const
+  if (moves.length === 0) return [last]
+  return [
+    { ...last, title: 'Move the services without data', isLast: false },
+    ...moves,
+    { ...last, after: [moves.length] },
+  ]
+}
+
+export function drainRules(orchestrator: Orchestrator): OperationRules {
+  return {
+    finish({ subject: nodeId, state }) {
+      const left = orchestrator
+        .list()
+        .filter(({ instances }) => instances.some((each) => each.nodeId === nodeId))
+        .map(({ deployment }) => deployment.service)
+      if (left.length > 0)
+        return `Not empty: ${left.join(', ')} ${left.length === 1 ? 'remains' : 'remain'} on ${nodeId}`
+      return state === 'succeeded' ? `${nodeId} runs no deployed service` : `Not empty: some data remains on ${nodeId}`
+    },
+  }
+}

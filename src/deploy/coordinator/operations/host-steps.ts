@@ -1,0 +1,35 @@
+import type { HostRouter } from '../../contract/host-steps.ts'
+import type { ProjectStore } from '../projects/project-store.ts'
+import type { StepRunners } from './operation.ts'
+
+/** Bounds the record of a project that keeps changing its hosts. */
+const REMOVED_HOSTS_MAX = 64
+
+/** The steps that add and remove hosts. A project remembers the settings of a removed host, so that a rollback does not publish it without them. */
+export function hostSteps(router: () => HostRouter, records: ProjectStore): Pick<StepRunners, 'route' | 'unroute'> {
+  return {
+    route: {
+      async run({ route, owners }, context) {
+        const { kind, subject, by } = context.operation()
+        const removed = kind === 'rollback' ? records.get(subject).removedHosts : undefined
+        await router().route(route, owners, by, removed?.find(({ host }) => host === route.host)?.settings)
+        return { state: 'succeeded' }
+      },
+    },
+    unroute: {
+      async run({ host, owners }, context) {
+        const { subject } = context.operation()
+        // The host may have passed to another service in the meantime.
+        const found = [router().find(host)].find((each) => each && owners.includes(each.service))
+        await records.update(subject, ({ hosts, removedHosts = [] }) => ({
+          hosts: hosts.filter((other) => other !== host),
+          removedHosts: found
+            ? [found, ...removedHosts.filter((other) => other.host !== host)].slice(0, REMOVED_HOSTS_MAX)
+            : removedHosts,
+        }))
+        if (found) await router().remove(host)
+        return { state: 'succeeded' }
+      },
+    },
+  }
+}

@@ -1,0 +1,107 @@
+import type { NodeId } from '../../../base/identity.ts'
+import type { Clock } from '../../../base/time.ts'
+import type { DeploymentStatus } from '../../contract/deployment.ts'
+import { moveProgress, placesOf } from '../../contract/move-progress.ts'
+import { targetOf } from '../../contract/operation.ts'
+import { isJobRunning, type ServicePlan } from '../../plan/index.ts'
+import { groupPlans } from '../../plan/move-group.ts'
+import type { DesiredState } from '../desired-state.ts'
+import type { StoredOrchestrator } from '../stored-orchestrator.ts'
+import type { Step, StepContext, StepResult, StepRunners } from './operation.ts'
+
+/** Added to a service's own deadline, because its new node may have to load an image first. */
+const START_MARGIN_MS = 60_000
+
+export interface MoveStepNeeds {
+  clock: Clock
+  state: DesiredState
+  orchestrator: StoredOrchestrator
+}
+
+/** The steps that take services off a node. */
+export function moveSteps(needs: MoveStepNeeds): Pick<StepRunners, 'move' | 'evacuate'> {
+  return {
+    move: { run: (step, context) => move(needs, step, context) },
+    evacuate: { run: (step, context) => evacuate(needs, step, context) },
+  }
+}
+
+async function move(needs: MoveStepNeeds, step: Step<'move'>, context: StepContext<'move'>): Promise<StepResult> {
+  const { clock, state, orchestrator } = needs
+  const { service, previousMove } = step
+  let { request, notes = [] } = step
+  const lastMoveOf = ({ move, lastMove }: ServicePlan): string => move?.id ?? lastMove?.id ?? ''
+  const plan = state.plan(service)
+  if (!plan) return { state: 'skipped', message: `${service} was removed` }
+  const hasLeft = (): boolean => !placesOf(orchestrator.get(service)).includes(request.from ?? '')
+  const hasBegun = previousMove !== undefined && (lastMoveOf(plan) !== previousMove || hasLeft())
+  if (!hasBegun) {
+    if (context.operation().kind === 'drain') await context.claim(targetOf(orchestrator.get(service).deployment))
+    await context.until(() => {
+      const obstacle = obstacleTo(needs, service, request.withoutData)
+      if (obstacle !== undefined) context.report(`Waiting: ${obstacle}`)
+      return obstacle === undefined
+    })
+    const { data, group = [service] } = orchestrator.get(service)
+    const to = request.to ?? (data?.problem?.nodeId === request.from ? data?.problem?.moveTo : undefined)
+    // The drain's last step reports what is left on the node.
+    if (to === undefined || (hasLeft() && !request.withoutData)) return { state: 'skipped' }
+    request = { ...request, to }
+    const announcement = `Moving ${group.join(', ')} to ${to}${data && !request.withoutData ? ', with the data' : ''}`
+    await context.save({ request, previousMove: lastMoveOf(state.plan(service) ?? plan), message: announcement })
+    const { warnings = [] } = await context.waitFor(
+      orchestrator.move(service, { ...request, to }, context.operation().by),
+    )
+    notes = [announcement, ...warnings]
+    await context.save({ notes })
+  }
+  const { to = '' } = request
+  let movingMs = clock.nowMs()
+  return context.until((): StepResult | undefined => {
+    const status = orchestrator.get(service)
+    const { deployment, lastMove } = status
+    const { state: outcome, text } = moveProgress(status, to)
+    if (outcome !== 'running') return { state: outcome, message: text, notes: [...notes, ...(lastMove?.notes ?? [])] }
+    context.report(text)
+    // A move with data has its own time limits.
+    if (status.move && status.move.state !== 'over') movingMs = clock.nowMs()
+    if (clock.nowMs() - movingMs < deployment.deadlineMs + START_MARGIN_MS) return undefined
+    return { state: 'failed', message: `${service} is not healthy on ${to}. For the cause, run: p2p why ${service}` }
+  })
+}
+
+/** Returns what a move has to wait for. A rollout that waits for lost data would never finish. */
+function obstacleTo({ state }: MoveStepNeeds, service: string, withoutData = false): string | undefined {
+  const group = groupPlans(service, state.plans()) ?? [state.plan(service) ?? []].flat()
+  for (const { service: member, rollout, job, move } of withoutData ? [] : group) {
+    if (rollout.state === 'running') return `${member} is rolling out`
+    if (job && isJobRunning(job)) return `the job ${member} is running`
+    if (move?.state === 'copying') return `${member} is being moved`
+  }
+  return undefined
+}
+
+/** Waits until only the services that cannot simply start elsewhere are left on a drained node. */
+async function evacuate(
+  { orchestrator }: MoveStepNeeds,
+  { nodeId, isLast }: Step<'evacuate'>,
+  context: StepContext<'evacuate'>,
+): Promise<StepResult> {
+  const left = await context.until(() => {
+    const running = orchestrator.list().filter(({ instances }) => instances.some((each) => each.nodeId === nodeId))
+    const names = running.map((status) => withProblems(status, nodeId, isLast))
+    if (running.length > 0) context.report(`Still running: ${names.join(', ')}`)
+    return running.every(({ stays }) => stays?.includes(nodeId)) && running
+  })
+  if (!isLast || left.length === 0) return { state: 'succeeded' }
+  return {
+    state: 'failed',
+    message: `Still running: ${left.map((each) => withProblems(each, nodeId, true)).join(', ')}`,
+  }
+}
+
+function withProblems({ deployment, problems, data }: DeploymentStatus, nodeId: NodeId, isLast: boolean): string {
+  // The problems of such a service advise the move that is about to follow.
+  const willMove = !isLast && data?.problem?.nodeId === nodeId && data.problem.moveTo !== undefined
+  return `${deployment.service}${problems.length === 0 || willMove ? '' : ` (${problems.join(' ')})`}`
+}

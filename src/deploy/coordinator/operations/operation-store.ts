@@ -1,0 +1,92 @@
+import { type ControlStore, jsonValue, type Operation as Write, parseJsonValue } from '../../../base/control-store.ts'
+import type { NodeId } from '../../../base/identity.ts'
+import type { ArtifactDigest } from '../../../bundles/contract/artifact.ts'
+import { hasEnded, type Step, stepsOf, type StoredOperation } from './operation.ts'
+
+const PREFIX = 'deploy/operation/'
+/** Operations that are kept of each kind and target, so that a slow client still finds its result. */
+const KEPT_MAX = 3
+
+/** The operations, held in the control store and in memory. */
+export class OperationStore {
+  readonly #store: ControlStore
+  readonly #operations = new Map<number, StoredOperation>()
+
+  constructor(store: ControlStore) {
+    this.#store = store
+  }
+
+  async load(): Promise<void> {
+    for (const { value } of await this.#store.range(PREFIX)) this.remember(parseJsonValue(value) as StoredOperation)
+  }
+
+  /** Oldest first. */
+  all(): StoredOperation[] {
+    return [...this.#operations.values()]
+  }
+
+  running(): StoredOperation[] {
+    return this.all().filter(({ state }) => state === 'running')
+  }
+
+  get(id: number): StoredOperation | undefined {
+    return this.#operations.get(id)
+  }
+
+  /** Stores a new operation together with other writes, and drops the oldest of its kind. Calls must not overlap. */
+  async add(fields: Omit<StoredOperation, 'id'>, writes: readonly Write[]): Promise<StoredOperation> {
+    const all = this.all()
+    const operation = { ...fields, id: (all.at(-1)?.id ?? 0) + 1 }
+    const expired = all
+      .filter(
+        ({ kind, scope, subject }) => kind === fields.kind && scope === fields.scope && subject === fields.subject,
+      )
+      .slice(0, 1 - KEPT_MAX)
+    const deletes = expired.map(({ id }): Write => ({ type: 'delete', key: keyOf(id) }))
+    await this.#store.transact({ operations: [putOf(operation), ...deletes, ...writes] })
+    for (const { id } of expired) this.#operations.delete(id)
+    this.remember(operation)
+    return operation
+  }
+
+  /** Changes an operation in memory only. */
+  remember(operation: StoredOperation): void {
+    this.#operations.set(operation.id, operation)
+  }
+
+  /** Changes an operation in the store only. */
+  async write(operation: StoredOperation): Promise<void> {
+    await this.#store.transact({ operations: [putOf(operation)] })
+  }
+
+  /** Returns the bundles of the rollouts that have yet to start. */
+  waitingBundles(): ArtifactDigest[] {
+    return this.#pendingDeploys().flatMap(({ request }) => request?.artifact ?? [])
+  }
+
+  /** Returns the bundles that each node should fetch while their steps wait. */
+  upcomingBundles(): Map<NodeId, ArtifactDigest[]> {
+    const bundles = new Map<NodeId, ArtifactDigest[]>()
+    for (const { request, prefetchOn = [] } of this.#pendingDeploys()) {
+      if (request?.artifact === undefined) continue
+      for (const nodeId of prefetchOn) bundles.set(nodeId, [...(bundles.get(nodeId) ?? []), request.artifact])
+    }
+    return bundles
+  }
+
+  #pendingDeploys(): Step<'deploy'>[] {
+    return this.running().flatMap((operation) => stepsOf(operation, 'deploy').filter((step) => !hasEnded(step)))
+  }
+}
+
+function keyOf(id: number): string {
+  return PREFIX + String(id).padStart(10, '0')
+}
+
+function putOf(operation: StoredOperation): Write {
+  // A request may be large, and its step no longer needs it.
+  const steps = operation.steps.map((step) =>
+    step.action === 'deploy' && hasEnded(step) ? { ...step, request: undefined } : step,
+  )
+  return { type: 'put', key: keyOf(operation.id), value: jsonValue({ ...operation, steps }) }
+}

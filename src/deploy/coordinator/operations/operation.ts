@@ -1,0 +1,123 @@
+import type { NodeId } from '../../../base/identity.ts'
+import type { BackupSettings } from '../../../data/contract/service-backups.ts'
+import type { DeployRequest, MoveRequest } from '../../contract/deployment.ts'
+import type { OperationStatus, OperationTarget } from '../../contract/operation.ts'
+import type { HostRoute } from '../../contract/host-steps.ts'
+
+/* The stored form of operations. A step records whatever it needs to be repeated after a change of leader. */
+
+export type Action =
+  | {
+      action: 'deploy'
+      service: string
+      /** Dropped once the rollout has started. */
+      request?: DeployRequest | undefined
+      /** The generation that ran before. */
+      from?: number
+      generation?: number | undefined
+      /** Dependencies that only have to be healthy, because they are watched no longer than this service. The others must succeed first. */
+      watchedWith?: readonly string[]
+      /** Services that are being pruned and must stop first, because they hold one of this service's volumes or ports. */
+      replaces: readonly string[]
+      /** The nodes that will probably run it. Set if it waits for other steps and has a new bundle. */
+      prefetchOn?: readonly NodeId[]
+    }
+  | { action: 'start' | 'restart'; service: string; generation?: number }
+  | { action: 'stop'; service: string }
+  | { action: 'remove'; service: string; isPruned: boolean }
+  /** `owners` are the services from which the host may be taken. */
+  | { action: 'route'; route: HostRoute; owners: readonly string[] }
+  | { action: 'unroute'; host: string; owners: readonly string[] }
+  | { action: 'schedule'; directory: string; settings: BackupSettings | 'none' | 'resumed' }
+  | {
+      action: 'move'
+      service: string
+      /** A drain omits `to`, because each move changes which node is the best for the next. */
+      request: Partial<MoveRequest>
+      /** The ID of the service's previous move, or an empty string. Set just before this move begins. */
+      previousMove?: string
+    }
+  | { action: 'evacuate'; nodeId: NodeId; isLast: boolean }
+
+type StepStatus = Pick<OperationStatus['steps'][number], 'title' | 'state' | 'message' | 'notes'>
+
+/** Other steps are named by their index, which is always lower. */
+interface StepOrder {
+  /** Steps that must have ended first, with any result. */
+  after?: readonly number[]
+  /** Steps that must have succeeded first. If one does not, this step is skipped. */
+  needs?: readonly number[]
+}
+
+export type PlannedStep = Action & StepOrder & Pick<StepStatus, 'title'>
+
+export type Step<Name extends Action['action'] = Action['action']> = (Action & { action: Name }) &
+  StepOrder &
+  StepStatus & {
+    /** Another target that is busy while the step runs. */
+    claimed?: OperationTarget
+  }
+
+export interface StoredOperation extends Omit<OperationStatus, 'steps'> {
+  steps: readonly Step[]
+  /** The number of recoveries when it began. */
+  recovery: number
+}
+
+/** What the runner offers to a step. Everything that waits rejects once the operation is cancelled or this node stops leading. */
+export interface StepContext<Name extends Action['action'] = Action['action']> {
+  readonly signal: AbortSignal
+  /** Returns the operation as it is now. */
+  operation(): StoredOperation
+  /** Waits until `check` returns something. It is called after every change of a deployment or a step, and every few seconds. */
+  until<T>(check: () => T | undefined | false): Promise<T>
+  /** Waits for work that may take long, without delaying the response to the client. */
+  waitFor<T>(work: Promise<T>): Promise<T>
+  /** Changes the step, and resolves once that is durable. */
+  save(changes: Partial<Step<Name>>): Promise<void>
+  /** Shows progress, which is not stored. */
+  report(message: string): void
+  /** Waits until no other operation works on a target, and keeps it busy for the rest of the step. */
+  claim(target: OperationTarget): Promise<void>
+}
+
+export type StepResult = Pick<StepStatus, 'message' | 'notes'> & { state: 'succeeded' | 'failed' | 'skipped' }
+
+export interface StepRunner<Name extends Action['action']> {
+  /**
+   * Does the step. A new leader calls this again, so it must cope with any part being done already. A refusal that it throws fails the step;
+   * other errors are retried for a while.
+   */
+  run(step: Step<Name>, context: StepContext<Name>): Promise<StepResult>
+  /** Whether a step in `needs` has got far enough. By default it must have succeeded. */
+  isMet?(step: Step<Name>, needed: Step): boolean
+}
+
+export type StepRunners = { readonly [Name in Action['action']]: StepRunner<Name> }
+
+/** What distinguishes a kind of operation, apart from its steps. */
+export interface OperationRules {
+  /**
+   * Plans the steps that take back what a failed operation has changed. Their indexes continue those of the operation. With this method, the
+   * first failure also skips every step that is still waiting.
+   */
+  undo?(operation: StoredOperation): PlannedStep[]
+  /** Records the result while the operation's holds still apply. May be called again. @returns the operation's message */
+  finish(operation: StoredOperation): Promise<string | undefined> | string | undefined
+}
+
+export function hasEnded({ state }: Pick<Step, 'state'>): boolean {
+  return state !== 'waiting' && state !== 'running'
+}
+
+export function stepsOf<Name extends Action['action']>(
+  { steps }: Pick<StoredOperation, 'steps'>,
+  ...names: Name[]
+): Step<Name>[] {
+  return steps.filter((step): step is Step & Step<Name> => names.includes(step.action as Name))
+}
+
+/** Returns the indexes of all the steps so far, for the `after` or `needs` of the next one. */
+export function allOf(steps: readonly unknown[]): number[] {
+  return steps.map((_, index) => index)
+}

@@ -1,0 +1,185 @@
+import { DeployError } from '../../../base/errors.ts'
+import type { DeploymentStatus } from '../../contract/deployment.ts'
+import { deploymentOf, jobProgress, type ServicePlan } from '../../plan/index.ts'
+import type { DesiredState } from '../desired-state.ts'
+import type { StoredOrchestrator } from '../stored-orchestrator.ts'
+import type { Holds } from './holds.ts'
+import type { Step, StepContext, StepResult, StepRunner, StepRunners } from './operation.ts'
+
+export interface ServiceStepNeeds {
+  state: DesiredState
+  orchestrator: StoredOrchestrator
+  holds: Holds
+}
+
+/** The steps that change one service through the orchestrator, and wait for the result. */
+export function serviceSteps(
+  needs: ServiceStepNeeds,
+): Pick<StepRunners, 'deploy' | 'start' | 'restart' | 'stop' | 'remove'> {
+  const { state, orchestrator } = needs
+  const start: StepRunner<'start' | 'restart'> = {
+    async run({ action, service, generation }, context) {
+      const { by } = context.operation()
+      if (generation === undefined || state.lastGeneration(service) < generation) {
+        await context.save({ generation: state.lastGeneration(service) + 1 })
+        const rollout = await (action === 'start'
+          ? orchestrator.start(service, by, false)
+          : orchestrator.restart(service, by))
+        generation = rollout.generation
+        await context.save({ generation })
+      }
+      return outcomeOf(needs, service, generation, context)
+    },
+  }
+  return {
+    deploy: {
+      run: (step, context) => deploy(needs, step, context),
+      isMet: ({ watchedWith = [] }, needed) =>
+        needed.state === 'succeeded' ||
+        (needed.action === 'deploy' && watchedWith.includes(needed.service) && isHealthy(needs, needed)),
+    },
+    start,
+    restart: start,
+    stop: {
+      async run({ service }, context) {
+        const plan = state.plan(service)
+        if (plan && !deploymentOf(plan).isStopped) await orchestrator.stop(service, context.operation().by)
+        await context.until(() => !orchestrator.list([service]).some(isActive))
+        return { state: 'succeeded', message: `Stopped: ${service}` }
+      },
+    },
+    remove: {
+      async run({ service, isPruned }, context) {
+        if (state.plan(service)) await context.waitFor(orchestrator.remove(service, context.operation().by, isPruned))
+        return { state: 'succeeded', message: `Removed: ${service}. Its data stays on the nodes` }
+      },
+    },
+  }
+}
+
+async function deploy(
+  needs: ServiceStepNeeds,
+  step: Step<'deploy'>,
+  context: StepContext<'deploy'>,
+): Promise<StepResult> {
+  const { orchestrator, holds } = needs
+  const { service, replaces } = step
+  const generation = await startRollout(needs, step, context)
+  const result =
+    typeof generation === 'number' ? await watchRollout(needs, { ...step, generation }, context) : generation
+  if (result.state === 'failed' && replaces.length > 0 && !hasTakenOver(needs, service)) {
+    await context.until(() => !orchestrator.list([service]).some(isActive))
+    await holds.release((_, held) => replaces.includes(held))
+  }
+  return result
+}
+
+/** @returns the rollout's generation, or why it did not start */
+async function startRollout(
+  { state, orchestrator, holds }: ServiceStepNeeds,
+  { service, request, generation, replaces }: Step<'deploy'>,
+  context: StepContext<'deploy'>,
+): Promise<number | StepResult> {
+  const { id, by } = context.operation()
+  if (!request) return generation as number
+  // The previous leader may have started the rollout just before it stopped.
+  const started = state.plan(service)?.deployments.find((deployment) => deployment.generation === generation)
+  if (started && started.artifact === request.artifact && started.by === by) return started.generation
+  if (replaces.length > 0) {
+    await context.until(() => replaces.every((old) => state.plan(old)?.rollout.state !== 'running'))
+    await holds.place(replaces, { operation: id, by, reason: `it is being replaced by ${service}` })
+    await context.until(() => !orchestrator.list(replaces).some(isActive))
+  }
+  await context.save({ generation: state.lastGeneration(service) + 1 })
+  try {
+    const rollout = await orchestrator.deploy(request, by)
+    await context.save({ generation: rollout.generation, request: undefined })
+    return rollout.generation
+  } catch (error) {
+    if (!(error instanceof DeployError)) throw error
+    await context.save({ generation: undefined })
+    return { state: 'failed', message: error.message }
+  }
+}
+
+/** Waits for a rollout, and cancels it if a dependency that was still being watched fails. */
+async function watchRollout(
+  needs: ServiceStepNeeds,
+  step: Step<'deploy'> & { generation: number },
+  context: StepContext<'deploy'>,
+): Promise<StepResult> {
+  const { state, orchestrator } = needs
+  const { service, generation } = step
+  const failing = (): Step<'deploy'> | undefined =>
+    (step.needs ?? [])
+      .map((index) => context.operation().steps[index] as Step<'deploy'>)
+      .find((other) => other.state === 'failed' || other.state === 'skipped' || isFailing(needs, other))
+  const isRunning = (): boolean => rolloutOf(needs, step)?.state === 'running' && !isFailing(needs, step)
+  const cause = await context.until(() => (isRunning() ? failing() : 'ended'))
+  if (cause !== 'ended') {
+    // The rights to return to the previous version were checked with the deploy. The fingerprint makes sure that nothing else is undone.
+    const { fingerprint } = await orchestrator.previewRollback(service, { isAdmin: true })
+    if (isRunning())
+      await orchestrator
+        .rollback(service, `the failure of ${cause.service}`, { isAdmin: true, fingerprint })
+        .catch((error: unknown) => (error instanceof DeployError ? undefined : Promise.reject(error)))
+  }
+  const outcome = await outcomeOf(needs, service, generation, context)
+  const plan = state.plan(service)
+  if (outcome.state === 'failed' || !plan || deploymentOf(plan).job?.kind !== 'once' || deploymentOf(plan).count === 0)
+    return outcome
+  return context.until((): StepResult | undefined => {
+    const { job, rollout } = state.plan(service) ?? {}
+    if (!job || rollout?.to !== generation) return { state: 'failed', message: 'another change replaced its run' }
+    const [progress, unmet] = [jobProgress(job), failing()]
+    if (progress === 'due' && unmet && unmet.state !== 'running')
+      return { state: 'failed', message: `it needs ${unmet.service}, which was not deployed` }
+    if (progress === 'failed') return { state: 'failed', message: 'its run failed' }
+    return progress === 'succeeded' ? { state: 'succeeded' } : undefined
+  })
+}
+
+async function outcomeOf(
+  { state }: ServiceStepNeeds,
+  service: string,
+  generation: number,
+  { until }: Pick<StepContext, 'until'>,
+): Promise<StepResult> {
+  await until(() => state.plan(service)?.rollout.to !== generation || state.plan(service)?.rollout.state !== 'running')
+  const plan = state.plan(service)
+  if (!plan) return { state: 'failed', message: 'it was removed' }
+  const rollout =
+    plan.rollout.to === generation
+      ? plan.rollout
+      : (await state.history(service)).find(({ deployment }) => deployment.generation === generation)
+  if (rollout?.state === 'succeeded') return { state: 'succeeded' }
+  return { state: 'failed', message: rollout?.reason ?? 'another change replaced it' }
+}
+
+function rolloutOf({ state }: ServiceStepNeeds, step: Step<'deploy'>): ServicePlan['rollout'] | undefined {
+  const { rollout } = state.plan(step.service) ?? {}
+  return step.state === 'running' && rollout?.to === step.generation ? rollout : undefined
+}
+
+/** Whether a step's new version is healthy on all its nodes, although it may still be watched. */
+function isHealthy(needs: ServiceStepNeeds, step: Step<'deploy'>): boolean {
+  const { nodes = [] } = rolloutOf(needs, step) ?? {}
+  const isUp = nodes.every(({ state }) => state === 'watching' || state === 'done')
+  return nodes.length > 0 && isUp && !isFailing(needs, step)
+}
+
+function isFailing(needs: ServiceStepNeeds, step: Step<'deploy'>): boolean {
+  const rollout = rolloutOf(needs, step)
+  return rollout !== undefined && (rollout.isReturning || rollout.state === 'failed')
+}
+
+/** Whether the successor of a renamed service runs. Its step also fails if another change replaces its rollout, and then it may. */
+export function hasTakenOver({ state }: Pick<ServiceStepNeeds, 'state'>, successor: string): boolean {
+  const plan = state.plan(successor)
+  return plan !== undefined && plan.rollout.state !== 'failed' && !plan.job
+}
+
+/** Whether an instance may still be writing files. */
+function isActive({ instances }: DeploymentStatus): boolean {
+  return instances.some(({ state }) => state === 'starting' || state === 'running' || state === 'stopping')
+}

@@ -1,0 +1,123 @@
+import { toSnakeCase } from '../../../base/field-names.ts'
+import { placesOf } from '../../contract/move-progress.ts'
+import type { ProjectDeploy, ProjectStatus } from '../../contract/project.ts'
+import { revisionText } from '../../contract/source.ts'
+import { deploymentOf } from '../../plan/index.ts'
+import { type OperationRules, type Step, stepsOf, type StoredOperation } from '../operations/operation.ts'
+import { hasTakenOver } from '../operations/service-steps.ts'
+import { plansOf, type ProjectNeeds } from './plan-project.ts'
+import { returnSteps } from './project-steps.ts'
+import type { StoredDeploy } from './project-store.ts'
+import { runningRevision } from './revisions.ts'
+
+type ResultNeeds = Pick<ProjectNeeds, 'state' | 'records' | 'orchestrator'>
+type ProjectKind = 'deploy' | 'rollback' | 'stop' | 'start' | 'restart' | 'move' | 'remove'
+
+/** Records and words the results of a project's operations. */
+export function projectRules(needs: ResultNeeds): Record<ProjectKind, OperationRules> {
+  const { records, orchestrator } = needs
+  const deploy: OperationRules = { finish: (operation) => finishDeploy(needs, operation) }
+  const start: OperationRules = {
+    finish: (operation) =>
+      operation.state === 'succeeded'
+        ? runningText(needs, operation.subject)
+        : `Not ${operation.kind}ed: ${servicesLeft(operation.steps)}`,
+  }
+  return {
+    deploy,
+    rollback: deploy,
+    start,
+    restart: start,
+    stop: {
+      finish: ({ subject, state, steps }) =>
+        state === 'succeeded'
+          ? `${subject} is stopped on all nodes. To start it again: p2p start ${subject}`
+          : `Not stopped: ${servicesLeft(steps)}`,
+    },
+    move: {
+      undo: returnSteps,
+      finish({ subject, state }) {
+        const statuses = orchestrator.list(plansOf(subject, needs.state.plans()).map(({ service }) => service))
+        const byPlace = Map.groupBy(statuses, (status) => placesOf(status).join(', '))
+        const places = [...byPlace]
+          .filter(([nodes]) => nodes !== '')
+          .map(([nodes, some]) => `${some.map(({ deployment }) => deployment.service).join(', ')} on ${nodes}`)
+        return `${state === 'succeeded' ? '' : `Not moved: `}${subject} has ${places.join('; ') || 'no service on any node'}`
+      },
+    },
+    remove: {
+      async finish({ subject, state, steps }) {
+        if (state !== 'succeeded') return `Not removed: ${servicesLeft(steps)}. ${firstFailure(steps)}`
+        await records.update(subject, () => ({ deploy: undefined, removedHosts: [] }))
+        await records.forgetRevisions(subject)
+        return `${subject} is removed. Its volumes and secrets are kept for the next deploy`
+      },
+    },
+  }
+}
+
+async function finishDeploy(needs: ResultNeeds, operation: StoredOperation): Promise<string> {
+  const { state, records, orchestrator } = needs
+  const { kind, scope, subject, by, steps } = operation
+  const rollouts = stepsOf(operation, 'deploy')
+  // The hold ends with this operation, and a predecessor that could not be pruned must not run beside its successor.
+  for (const { service, replaces, generation } of rollouts) {
+    if (generation === undefined || !hasTakenOver(needs, service)) continue
+    for (const plan of replaces.flatMap((old) => state.plan(old) ?? []))
+      if (!deploymentOf(plan).isStopped) await orchestrator.stop(plan.service, by)
+  }
+  const revision = records.revisions(subject).find(({ number }) => number === operation.revision)
+  if (revision) {
+    const deploy = storedDeployOf(operation)
+    await records.saveRevision(subject, { ...revision, state: deploy.state })
+    await records.update(subject, () => ({ deploy }))
+  }
+  if (scope === 'service') return firstFailure(steps) ?? `${subject} is deployed`
+  if (operation.state === 'succeeded') return runningText(needs, subject)
+  const [left, again] = [servicesLeft(rollouts), kind === 'deploy' ? 'deploy' : 'roll back']
+  const problem = left === '' ? firstFailure(steps) : `Not ${kind === 'deploy' ? 'deployed' : 'rolled back'}: ${left}`
+  return `${problem}. Fix the cause and ${again} again to continue. ${runningText(needs, subject)}`
+}
+
+/** Returns the progress of a deploy in the form of the project's status. Its backups do not decide whether the revision succeeded. */
+export function storedDeployOf(operation: StoredOperation): StoredDeploy {
+  const { revision: number = 0, by, atMs, recovery } = operation
+  const steps = operation.steps.filter(({ action }) => action !== 'schedule')
+  const result = steps.every(({ state }) => state === 'succeeded') ? 'succeeded' : 'failed'
+  const reason = operation.message ?? firstFailure(steps.filter(({ action }) => action !== 'deploy'))
+  const stepOf = ({ service, state, from, generation, message }: Step<'deploy'>): ProjectDeploy['steps'][number] => {
+    const isWaiting = state === 'running' && generation === undefined
+    return { service, state: isWaiting ? 'waiting' : state, from, generation, reason: message }
+  }
+  return {
+    ...{ number, by, atMs, recovery, reason },
+    state: operation.state === 'running' ? 'running' : result,
+    steps: stepsOf(operation, 'deploy').map(stepOf),
+    last: { routes: [], removedHosts: [], pruned: stepsOf(operation, 'remove').map(({ service }) => service) },
+  }
+}
+
+/** Returns the revision that a project runs, as its status shows it. */
+export function revisionOf({ state, records }: ResultNeeds, project: string): ProjectStatus['revision'] {
+  const running = runningRevision(records.revisions(project), plansOf(project, state.plans()))
+  if (!running) return undefined
+  const { number, rollbackTo, source } = running.revision
+  return { number, rollbackTo, source, differingServices: running.differing }
+}
+
+function runningText(needs: ResultNeeds, project: string): string {
+  const revision = revisionOf(needs, project)
+  if (!revision) return `No revision of ${project} is running`
+  const stopped = plansOf(project, needs.state.plans()).filter((plan) => deploymentOf(plan).isStopped)
+  const rest = stopped.length > 0 ? `. Stopped: ${stopped.map(({ service }) => service).join(', ')}` : ''
+  return `${project} runs ${revisionText(toSnakeCase(revision))}${rest}`
+}
+
+function servicesLeft(steps: readonly Step[]): string {
+  return steps.flatMap((step) => (step.state !== 'succeeded' && 'service' in step ? step.service : [])).join(', ')
+}
+
+function firstFailure(steps: readonly Step[]): string | undefined {
+  const failed = steps.find(({ state }) => state === 'failed')
+  return failed && `The step "${failed.title}" failed: ${failed.message}`
+}

@@ -1,0 +1,107 @@
+import type { DeploymentStatus, MoveRequest } from '../../contract/deployment.ts'
+import { placesOf } from '../../contract/move-progress.ts'
+import type { HostSteps } from '../../contract/host-steps.ts'
+import { deploymentOf, type ServicePlan, stopOrderOf } from '../../plan/index.ts'
+import { allOf, type PlannedStep, stepsOf, type StoredOperation } from '../operations/operation.ts'
+import type { ScheduleChange } from './plan-schedules.ts'
+
+/* Pure planners of a project's operations. Services are always given after those that they depend on. */
+
+export interface DeployParts {
+  rollouts: readonly PlannedStep[]
+  schedules: readonly ScheduleChange[]
+  hosts: Pick<HostSteps, 'first' | 'last' | 'removed'>
+  /** The services from which hosts may be taken. */
+  owners: readonly string[]
+  pruned: readonly string[]
+}
+
+/** Hosts change hands, and services are pruned, only once every rollout has succeeded. Backups are scheduled whatever the result. */
+export function deploySteps({ rollouts, schedules, hosts, owners, pruned }: DeployParts): PlannedStep[] {
+  const steps = [...rollouts]
+  const routeOf = (route: HostSteps['first'][number]) =>
+    ({ action: 'route', title: `Route ${route.host} to ${route.service}`, route, owners }) as const
+  steps.push(...hosts.first.map(routeOf))
+  for (const route of hosts.last) steps.push({ ...routeOf(route), needs: allOf(rollouts) })
+  for (const host of hosts.removed)
+    steps.push({ action: 'unroute', title: `Remove ${host}`, host, owners, needs: allOf(steps) })
+  for (const service of pruned.toReversed())
+    steps.push({ action: 'remove', title: `Remove ${service}`, service, isPruned: true, needs: allOf(steps) })
+  for (const { directory, settings, users } of schedules)
+    steps.push({
+      action: 'schedule',
+      title: `Schedule the backups of ${directory}`,
+      directory,
+      settings,
+      after: indexesOf(rollouts, users),
+    })
+  return steps
+}
+
+/** Clients stop before what they use, and start after it. A failure does not hold up the rest, which would otherwise stay down. */
+export function controlSteps(action: 'stop' | 'start' | 'restart', plans: readonly ServicePlan[]): PlannedStep[] {
+  const clientsOf = stopOrderOf(plans.map((plan) => deploymentOf(plan)))
+  const applies = {
+    stop: () => true,
+    start: (plan: ServicePlan) => deploymentOf(plan).isStopped || plan.rollout.state === 'failed',
+    // Restarting a job would run it.
+    restart: (plan: ServicePlan) => !deploymentOf(plan).job,
+  }[action]
+  const steps: PlannedStep[] = []
+  for (const { service } of (action === 'stop' ? plans.toReversed() : plans).filter(applies)) {
+    const needed = [...clientsOf].flatMap(([other, clients]) => (clients.includes(service) ? other : []))
+    const after = indexesOf(steps, action === 'stop' ? (clientsOf.get(service) ?? []) : needed)
+    steps.push({
+      action,
+      title: `${action.replace(/^./, (letter) => letter.toUpperCase())} ${service}`,
+      service,
+      after,
+    })
+  }
+  return steps
+}
+
+export function removalSteps(
+  services: readonly string[],
+  hosts: readonly string[],
+  owners: readonly string[],
+): PlannedStep[] {
+  const steps: PlannedStep[] = []
+  for (const service of services.toReversed())
+    steps.push({ action: 'remove', title: `Remove ${service}`, service, isPruned: false, needs: allOf(steps) })
+  const needs = allOf(steps)
+  return [
+    ...steps,
+    ...hosts.map((host) => ({ action: 'unroute', title: `Remove ${host}`, host, owners, needs }) as const),
+  ]
+}
+
+/** @param moved one service of each group */
+export function moveStepsFor(moved: readonly DeploymentStatus[], request: MoveRequest): PlannedStep[] {
+  return moved.map((status, index) => {
+    const { deployment, group = [deployment.service] } = status
+    return {
+      action: 'move',
+      title: `Move ${group.join(', ')} to ${request.to}`,
+      service: deployment.service,
+      request: { ...request, from: request.from ?? placesOf(status)[0] },
+      needs: index > 0 ? [index - 1] : [],
+    }
+  })
+}
+
+/** Moves the groups back that a failed move has taken away. A group that started without its data has nothing to return to. */
+export function returnSteps(operation: StoredOperation): PlannedStep[] {
+  const moved = stepsOf(operation, 'move').filter(({ state, request }) => state === 'succeeded' && !request.withoutData)
+  return moved.toReversed().map(({ service, request: { from, to } }, index) => ({
+    action: 'move',
+    title: `Move ${service} back to ${from}`,
+    service,
+    request: { from: to, to: from },
+    after: [operation.steps.length + index - 1],
+  }))
+}
+
+export function indexesOf(steps: readonly PlannedStep[], services: readonly string[]): number[] {
+  return steps.flatMap((step, index) => ('service' in step && services.includes(step.service) ? index : []))
+}

@@ -1,0 +1,110 @@
+import { isDeepStrictEqual } from 'node:util'
+import type { ArtifactDigest } from '../../../bundles/contract/artifact.ts'
+import type { Deployment } from '../../contract/deployment.ts'
+import { deploymentOf, diffDeployments, isKeptStopped, type ServicePlan } from '../../plan/index.ts'
+import { isSameApartFromSecretValues } from '../next-deployment.ts'
+import type { Revision } from './project-store.ts'
+
+/* Pure questions about a project's revisions, which are always given newest first. */
+
+export interface RunningRevision {
+  revision: Revision
+  /** The services that run something else, after a deploy that failed halfway or a change of one service. */
+  differing: string[]
+}
+
+/**
+ * Finds the revision that is closest to what runs. It is derived, not recorded, so that no later change can leave it out of date. Scaling,
+ * stopping and rotating a secret do not count as differences.
+ * @param plans the project's services
+ */
+export function runningRevision(
+  revisions: readonly Revision[],
+  plans: readonly ServicePlan[],
+): RunningRevision | undefined {
+  const running = new Map(plans.map((plan) => [plan.service, settledDeployment(plan)]))
+  let best: RunningRevision | undefined
+  for (const revision of revisions.toSorted((a, b) => Number(isGood(b)) - Number(isGood(a)))) {
+    const wanted = new Map(revision.deployments.map((deployment) => [deployment.service, deployment]))
+    const differs = (service: string): boolean => {
+      const [actual, expected] = [running.get(service), wanted.get(service)]
+      if ((expected ?? actual)?.job?.kind === 'once' || (!actual && revision.unlisted.includes(service))) return false
+      return actual && expected ? !isSameApartFromSecretValues(actual, expected) : actual !== expected
+    }
+    const differing = [...new Set([...wanted.keys(), ...running.keys()])].filter(differs).sort()
+    const hasCommon = [...wanted.keys()].some((service) => running.get(service))
+    if (hasCommon && differing.length < (best?.differing.length ?? Infinity)) best = { revision, differing }
+    if (best?.differing.length === 0) break
+  }
+  return best
+}
+
+/** Returns what a service runs, not counting a rollout that may still fail. */
+function settledDeployment(plan: ServicePlan): Deployment | undefined {
+  const { rollout } = plan
+  if (rollout.state !== 'running') return isKeptStopped(rollout) ? undefined : deploymentOf(plan)
+  return rollout.from === undefined ? undefined : deploymentOf(plan, rollout.from)
+}
+
+function isGood({ state }: Revision): boolean {
+  return state === 'succeeded'
+}
+
+/** Chooses the revision for a rollback without a number: the last successful one before what is running. */
+export function rollbackTarget(revisions: readonly Revision[], plans: readonly ServicePlan[]): Revision | undefined {
+  const numbered = (number: number | undefined): Revision | undefined =>
+    revisions.find((each) => each.number === number)
+  const good = revisions.find(isGood)
+  if (!good) return undefined
+  const running = runningRevision(revisions, plans)
+  const failed = revisions.filter(({ number }) => number > good.number)
+  const [latest] = failed
+  if (latest?.rollbackTo !== undefined) return numbered(latest.rollbackTo)
+  const isHalfDeployed = runningRevision([good], plans)?.differing.some((service) =>
+    failed.some((revision) => leftBehindBy(revision, service, plans)),
+  )
+  if (failed.length > 0 && isHalfDeployed !== false) return good
+  const current = running?.differing.length === 0 && isGood(running.revision) ? running.revision : good
+  // A second rollback goes further back, instead of returning to the revision that the first one withdrew.
+  let origin = current.number
+  for (let each: Revision | undefined = current; each?.rollbackTo !== undefined; each = numbered(origin))
+    origin = each.rollbackTo
+  return revisions.find((each) => {
+    const later = revisions.filter(({ number }) => number > each.number && number <= origin)
+    return isGood(each) && each.number < origin && (!isSameRevision(each, current) || later.some(changesSecrets))
+  })
+}
+
+/** Whether a service is as a failed deploy has left it: changed, down, or pruned. */
+function leftBehindBy(revision: Revision, service: string, plans: readonly ServicePlan[]): boolean {
+  const plan = plans.find((each) => each.service === service)
+  if (!plan) return revision.unlisted.includes(service)
+  const actual = deploymentOf(plan)
+  return revision.deployments.some((each) => each.service === service && isSameApartFromSecretValues(each, actual))
+}
+
+export function changesSecrets({ secrets }: Revision): boolean {
+  return Object.values(secrets).some((version) => version !== null)
+}
+
+/** Whether two revisions specify the same, apart from the values of secrets. */
+export function isSameRevision(a: Revision, b: Revision): boolean {
+  const isSame = (one: Deployment): boolean => {
+    const other = b.deployments.find(({ service }) => service === one.service)
+    const { isStopped, secretVersions } = one
+    return other !== undefined && diffDeployments(one, { ...other, isStopped, secretVersions }).length === 0
+  }
+  const hostsOf = ({ hosts }: Revision): Set<string> =>
+    new Set(hosts.map(({ host, service, login }) => JSON.stringify([host, service, login ?? null])))
+  return (
+    a.deployments.length === b.deployments.length &&
+    a.deployments.every(isSame) &&
+    isDeepStrictEqual(hostsOf(a), hostsOf(b))
+  )
+}
+
+/** Returns the bundles of the newest successful revisions. A pruned service has no history of its own that would keep them. */
+export function bundlesOf(revisions: readonly Revision[], count: number): ArtifactDigest[] {
+  const kept = revisions.filter(isGood).slice(0, count)
+  return kept.flatMap(({ deployments }) => deployments.map(({ artifact }) => artifact))
+}

@@ -1,0 +1,134 @@
+import { isDeepStrictEqual } from 'node:util'
+import { DeployError } from '../../../base/errors.ts'
+import { ownValue } from '../../../base/own-value.ts'
+import type { Deployment } from '../../contract/deployment.ts'
+import type { ProjectRequest, RollbackChoice } from '../../contract/project.ts'
+import { deploymentOf } from '../../plan/index.ts'
+import { isSameApartFromSecretValues } from '../next-deployment.ts'
+import { plansOf, type ProjectNeeds } from './plan-project.ts'
+import type { Revision } from './project-store.ts'
+import { rollbackTarget } from './revisions.ts'
+
+type WantedService = ProjectRequest['services'][number]
+
+/**
+ * Turns an earlier revision into the request that deploys it, so that a rollback gets the checks, the rights and the steps of any deploy.
+ * @throws {DeployError} P2P_DEPLOY_NO_EARLIER
+ */
+export function rollbackRequest(needs: ProjectNeeds, choice: RollbackChoice): ProjectRequest {
+  const { state, records, secrets, artifacts } = needs
+  const { revision: _number, ...caller } = choice
+  const { project, isAdmin, limits } = caller
+  const revisions = records.revisions(project)
+  const target = chosenRevision(needs, choice)
+  const later = revisions.filter(({ number }) => number > target.number)
+  const currentOf = (service: string): Deployment | undefined => {
+    const plan = state.plan(service)
+    return plan && deploymentOf(plan)
+  }
+  // A one-off job would run again, and a service that had already left the file need not return.
+  const deployments = target.deployments.flatMap((deployment) => {
+    const current = currentOf(deployment.service)
+    if (target.unlisted.includes(deployment.service)) return current ?? []
+    return deployment.job?.kind === 'once' && current?.job?.kind === 'once' ? current : deployment
+  })
+  const lost = deployments.find(({ artifact }) => !artifacts.get(artifact))
+  if (lost)
+    throw noEarlier(
+      project,
+      `the bundle that ${lost.service} had in revision ${target.number} has been removed (see service_versions_kept). Deploy that commit again`,
+    )
+  const isUnchanged = (deployment: Deployment): boolean => {
+    const current = currentOf(deployment.service)
+    return current !== undefined && isSameApartFromSecretValues(current, deployment)
+  }
+  // Earlier code gets the current secrets, because an old password may no longer work. Values return only if nothing else does.
+  const isRestorable = (name: string): boolean =>
+    later.some((revision) => ownValue(revision.secrets, name) === secrets.version(name))
+  const restored = deployments.every(isUnchanged) ? Object.keys(target.secrets).filter(isRestorable) : []
+  const pinnedOf = (deployment: Deployment): Record<string, number> => {
+    const kept = isUnchanged(deployment) ? currentOf(deployment.service)?.secretVersions : undefined
+    const earlier = Object.entries(deployment.secretVersions ?? {}).filter(([name]) => restored.includes(name))
+    const pinned = Object.entries({ ...kept, ...Object.fromEntries(earlier) })
+    return Object.fromEntries(pinned.filter(([name, version]) => secrets.version(name, version) === version))
+  }
+  const wantedOf = (deployment: Deployment): WantedService => {
+    const { service } = deployment
+    const current = currentOf(service)
+    const versions = later.flatMap((revision) => revision.deployments.filter((each) => each.service === service))
+    // What p2p scale and p2p move have changed stays, unless a later deploy changed it too.
+    const settled = <Key extends 'count' | 'placement'>(key: Key): Deployment[Key] =>
+      current && versions.every((each) => isDeepStrictEqual(each[key], deployment[key]))
+        ? current[key]
+        : deployment[key]
+    const listed = target.hosts.filter((route) => route.service === service)
+    const returning = (current ? [] : (records.get(project).removedHosts ?? [])).filter(
+      (each) => each.service === service && !target.hosts.some(({ host }) => host === each.host),
+    )
+    return {
+      service,
+      request: requestFor({ ...deployment, count: settled('count'), placement: settled('placement') }),
+      hosts: [...listed.map(({ host, login }) => ({ host, login })), ...returning.map(({ host }) => ({ host }))],
+      definition: target.definitions.find((each) => each.service === service)?.definition,
+    }
+  }
+  // A deploy stops the predecessor of a renamed service, which is not the user's wish to keep it stopped.
+  const replaced = revisions[0]?.unlisted.filter((service) => !target.unlisted.includes(service)) ?? []
+  return {
+    ...caller,
+    services: deployments.map(wantedOf),
+    isComplete: true,
+    prune: isAdmin || limits?.projects.includes(project) === true,
+    file: target.file,
+    source: target.source,
+    reason: `rollback to revision ${target.number}`,
+    rollback: {
+      to: target.number,
+      ownSecrets: Object.keys(target.secrets),
+      services: Object.fromEntries(
+        deployments.map((each) => [
+          each.service,
+          {
+            secretVersions: pinnedOf(each),
+            isStopped: currentOf(each.service)?.isStopped === true && !replaced.includes(each.service),
+          },
+        ]),
+      ),
+    },
+  }
+}
+
+function chosenRevision({ state, records }: ProjectNeeds, { project, revision: number }: RollbackChoice): Revision {
+  const revisions = records.revisions(project)
+  const list = `p2p history ${project}`
+  if (number === undefined) {
+    const target = rollbackTarget(revisions, plansOf(project, state.plans()))
+    if (target) return target
+    const fix = `Deploy the version that you want, or choose a revision from ${list} and run: p2p rollback ${project} REVISION`
+    throw noEarlier(project, `it has no successful revision before the one that is running. ${fix}`)
+  }
+  const chosen = revisions.find((each) => each.number === number)
+  if (!chosen) throw noEarlier(project, `it has no revision ${number}. List the revisions with: ${list}`)
+  if (chosen.state === 'succeeded') return chosen
+  throw noEarlier(
+    project,
+    `revision ${number} did not succeed. Choose another from ${list}, or deploy that commit again`,
+  )
+}
+
+function noEarlier(project: string, reason: string): DeployError {
+  return new DeployError('P2P_DEPLOY_NO_EARLIER', `Cannot roll back ${project}: ${reason}`, { project })
+}
+
+/** Returns the complete request that results in a deployment. */
+function requestFor(deployment: Deployment): WantedService['request'] {
+  const { artifact, count, placement, update, growsBatches = false, healthyMs, deadlineMs, config, env } = deployment
+  const { secrets, usesOverrides: uses, granted, dependsOn, reserve, release, releaseTimeoutMs, job } = deployment
+  const volumes = Object.entries(deployment.volumes ?? {}).map(([local, { name }]) => [local, name] as const)
+  return {
+    ...{ artifact, count, placement, update, growsBatches, healthyMs, deadlineMs, config, env },
+    ...{ secrets, uses, granted, dependsOn, reserve, releaseTimeoutMs, job },
+    ...(!release?.isFromManifest && { release: release?.command ?? null }),
+    ...(!deployment.hasUnnamedVolumes && { volumes: Object.fromEntries(volumes) }),
+  }
+}

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import fc from 'fast-check'
+import { fc } from '../../../support/fast-check.ts'
+import { SEED } from '../../../support/seed.ts'
 import type { ProjectRequest, Projects } from '../../../../src/deploy/contract/project.ts'
 import { VAULT_PATH } from '../../storage/support.ts'
 import { Cluster } from './cluster.ts'
@@ -203,7 +204,7 @@ test('after any edits, manual changes and interrupted deploys, one deploy gives 
   })
   await fc.assert(property, {
     numRuns: Number(process.env['P2P_SIMULATION_SEEDS'] ?? 60),
-    seed: 38,
+    seed: SEED + 37,
     endOnFailure: true,
   })
 })

@@ -1,0 +1,193 @@
+import assert from 'node:assert/strict'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { test, type TestContext } from 'node:test'
+import type { ProjectRequest } from '../../../../src/deploy/contract/project.ts'
+import { fc } from '../../../support/fast-check.ts'
+import { Cluster } from './cluster.ts'
+
+/** The version of each service. `web` needs `db`, if the file has both. */
+type File = Partial<Record<'db' | 'web' | 'worker', number>>
+
+const WORKERS = ['w1', 'w2']
+
+async function started(t?: TestContext): Promise<Cluster> {
+  const cluster = new Cluster()
+  t?.after(() => cluster.stop())
+  await cluster.startCoordinator()
+  for (const nodeId of WORKERS) await cluster.startWorker(nodeId)
+  return cluster
+}
+
+function leaderOf({ coordinator }: Cluster) {
+  assert.ok(coordinator)
+  return coordinator
+}
+
+/** Gives every service the host KEY.example, as the API would plan it. */
+function send(cluster: Cluster, request: ProjectRequest) {
+  const owned = request.services.flatMap(({ service, hosts = [] }) => hosts.map(({ host }) => ({ host, service })))
+  const first = owned.filter(({ host }) => !cluster.hosts.has(host))
+  const removed = [...cluster.hosts.keys()].filter((host) => !owned.some((route) => route.host === host))
+  return leaderOf(cluster).projects.deploy(request, { first, last: [], removed, owned }, 'ada')
+}
+
+function deploy(cluster: Cluster, file: File) {
+  const services = Object.entries(file).map(([key, version]) => {
+    const service = `shop-${key}`
+    const dependsOn = key === 'web' && file.db ? [{ service: 'shop-db', healthy: true }] : []
+    const artifact = cluster.upload(service, `${version}.0.0`)
+    const request = { artifact, dependsOn, placement: { labels: { role: 'worker' } } }
+    return { service, request, hosts: [{ host: `${key}.example` }] }
+  })
+  return send(cluster, { project: 'shop', services, isComplete: true, isAdmin: true, prune: true, force: true })
+}
+
+function rollBack(cluster: Cluster, revision?: number) {
+  return send(cluster, leaderOf(cluster).projects.rollbackRequest({ project: 'shop', isAdmin: true, revision }))
+}
+
+/** Lets time pass until no operation is running. @returns the latest one */
+async function ended(cluster: Cluster, starting?: Promise<unknown>) {
+  await Promise.all([starting, cluster.pass(1_000)])
+  for (let seconds = 0; seconds < 600; seconds += 2) {
+    const all = leaderOf(cluster).operations.list()
+    if (all.every(({ state }) => state !== 'running')) return all[0]
+    await cluster.pass(2_000)
+  }
+  throw new Error(`An operation never ended: ${JSON.stringify(leaderOf(cluster).operations.list()[0])}`)
+}
+
+/** The versions that the workers really run. */
+function running(cluster: Cluster): File {
+  const found = ['db', 'web', 'worker'].flatMap((key) =>
+    Object.values(cluster.running(`shop-${key}`)).map((text) => [key, Number(/(\d+)\.0\.0/.exec(text)?.[1])]),
+  )
+  return Object.fromEntries(found)
+}
+
+function failOn(cluster: Cluster, service: string | undefined): void {
+  for (const { failures } of WORKERS.map((nodeId) => cluster.host(nodeId))) {
+    failures.clear()
+    if (service !== undefined) failures.set(service, new Error('it crashes'))
+  }
+}
+
+test('a rollback skips a failed deploy, and a second one goes further back', async (t) => {
+  const cluster = await started(t)
+  for (const web of [1, 2, 3]) await ended(cluster, deploy(cluster, { web }))
+  failOn(cluster, 'shop-web')
+  const failing = deploy(cluster, { web: 4 })
+  await Promise.all([failing, cluster.pass(1_000)])
+  assert.equal((await ended(cluster))?.state, 'failed')
+  failOn(cluster, undefined)
+  assert.equal((await ended(cluster, rollBack(cluster)))?.message, 'shop runs revision 5, a rollback to 2')
+  await ended(cluster, rollBack(cluster))
+  assert.deepEqual(running(cluster), { web: 1 })
+  assert.throws(() => rollBack(cluster), /no successful revision before/)
+  assert.throws(() => rollBack(cluster, 4), /revision 4 did not succeed/)
+  assert.throws(() => rollBack(cluster, 9), /no revision 9.*p2p history shop/)
+})
+
+test('a rollback brings back a pruned service with the rules of its host, and removes a later one', async (t) => {
+  const cluster = await started(t)
+  await ended(cluster, deploy(cluster, { db: 1, web: 1 }))
+  const guarded = { host: 'web.example', service: 'shop-web', settings: { passwordHash: 'hash' } }
+  cluster.hosts.set('web.example', guarded)
+  await ended(cluster, deploy(cluster, { db: 1, worker: 1 }))
+  assert.equal(cluster.hosts.has('web.example'), false)
+  assert.ok(cluster.kept?.has('shop-web-1.0.0'))
+  await ended(cluster, rollBack(cluster))
+  assert.deepEqual(running(cluster), { db: 1, web: 1 })
+  assert.deepEqual([...cluster.hosts.keys()].sort(), ['db.example', 'web.example'])
+  assert.deepEqual(cluster.hosts.get('web.example'), guarded)
+})
+
+test('the status names the services that differ from the running revision', async (t) => {
+  const cluster = await started(t)
+  for (const version of [1, 2]) await ended(cluster, deploy(cluster, { db: version, worker: version }))
+  const revisionAfter = async (service: string) => {
+    await cluster.orchestrator.rollback(service, 'bob')
+    await cluster.ended(service)
+    return leaderOf(cluster).projects.get('shop')?.revision
+  }
+  assert.partialDeepStrictEqual(await revisionAfter('shop-worker'), { number: 2, differingServices: ['shop-worker'] })
+  assert.partialDeepStrictEqual(await revisionAfter('shop-db'), { number: 1 })
+})
+
+test('a database stops only after its client has exited, and a second operation is refused meanwhile', async (t) => {
+  const cluster = await started(t)
+  await ended(cluster, deploy(cluster, { db: 1, web: 1 }))
+  const exit = Promise.withResolvers<void>()
+  for (const host of WORKERS.map((nodeId) => cluster.host(nodeId))) {
+    const remove = host.remove.bind(host)
+    host.remove = (name) => exit.promise.then(() => remove(name))
+  }
+  const { projects } = leaderOf(cluster)
+  await projects.control('shop', 'stop', 'ada')
+  await cluster.pass(5_000)
+  const isStopped = cluster.orchestrator.get('shop-db').deployment.isStopped
+  const second = await projects.control('shop', 'restart', 'bob').catch(String)
+  exit.resolve()
+  assert.equal(isStopped, false)
+  assert.match(second as string, /ada is still stopping shop/)
+  assert.equal((await ended(cluster))?.state, 'succeeded')
+  assert.deepEqual(running(cluster), {})
+})
+
+test('a drain moves a service with its data although the leader restarts', async (t) => {
+  const cluster = await started(t)
+  for (const nodeId of WORKERS) cluster.host(nodeId).data.add('shop-db')
+  await ended(cluster, deploy(cluster, { db: 1 }))
+  const [from = ''] = Object.keys(cluster.running('shop-db'))
+  const to = from === 'w1' ? 'w2' : 'w1'
+  mkdirSync(cluster.dataOf(from, 'shop-db'), { recursive: true })
+  writeFileSync(join(cluster.dataOf(from, 'shop-db'), 'rows'), 'order 41')
+  await leaderOf(cluster).operations.drain(from, 'ada')
+  await cluster.loseCoordinatorsPower()
+  assert.equal((await ended(cluster))?.message, `${from} runs no deployed service`)
+  assert.deepEqual(Object.keys(cluster.running('shop-db')), [to])
+  assert.equal(readFileSync(join(cluster.dataOf(to, 'shop-db'), 'rows'), 'utf8'), 'order 41')
+})
+
+const VERSION = fc.integer({ min: 1, max: 3 })
+const EVENT = fc.record({
+  kind: fc.constantFrom('deploy', 'deploy', 'rollback', 'stop', 'start', 'restart'),
+  file: fc.record({ db: VERSION, web: VERSION, worker: VERSION }, { requiredKeys: ['web'], noNullPrototype: true }),
+  failing: fc.constantFrom(undefined, undefined, 'shop-db', 'shop-web'),
+  crashAfterMs: fc.option(fc.nat(8_000), { nil: undefined }),
+})
+
+test('every operation ends despite failures and lost leaders, and the reported revision is the one that runs', async () => {
+  const property = fc.asyncProperty(fc.array(EVENT, { minLength: 2, maxLength: 5 }), async (events) => {
+    const cluster = await started()
+    try {
+      const files = new Map<number, File>([[1, { web: 1 }]])
+      await ended(cluster, deploy(cluster, { web: 1 }))
+      for (const { kind, file, failing, crashAfterMs } of events) {
+        failOn(cluster, failing)
+        const begin = async () => {
+          if (kind === 'deploy') return deploy(cluster, file)
+          return kind === 'rollback' ? rollBack(cluster) : leaderOf(cluster).projects.control('shop', kind, 'ada')
+        }
+        const refusal = begin().catch((error: { code?: string }) => assert.match(error.code ?? '', /^P2P_DEPLOY_/))
+        await Promise.all([refusal, cluster.pass(crashAfterMs ?? 0)])
+        if (crashAfterMs !== undefined) await cluster.loseCoordinatorsPower()
+        assert.ok((await ended(cluster))?.message)
+        failOn(cluster, undefined)
+        await cluster.pass(60_000)
+        const { projects } = leaderOf(cluster)
+        for (const { number, rollbackTo } of projects.revisions('shop'))
+          if (!files.has(number)) files.set(number, rollbackTo ? (files.get(rollbackTo) as File) : file)
+        const statuses = cluster.orchestrator.list()
+        assert.ok(statuses.every(({ hold }) => !hold))
+        const { number = 0, differingServices = [] } = projects.get('shop')?.revision ?? {}
+        for (const [key, version] of Object.entries(running(cluster)))
+          if (!differingServices.includes(`shop-${key}`)) assert.equal(version, files.get(number)?.[key as keyof File])
+      }
+    } finally {
+      await cluster.stop()
+    }
+  })
+  await fc.assert(property, { numRuns: 8, endOnFailure: true })
+})

@@ -362,10 +362,12 @@ function registerChangeRoutes(app: App, needs: RouteNeeds, apiFor: (service: str
         body: { hosts, generation },
         caller,
       } = request
+      const account = limitsOf(caller, needs)
+      requireOwnService(account, service)
       const { rollout } = apiFor(service).get(service)
       const admin = coordinatorPart(needs.gatewayAdmin, needs.membership, 'manage gateways and hosts')()
       const operations = coordinatorPart(needs.operations, needs.membership, 'manage deployments')()
-      const context = { needs, admin, caller, account: limitsOf(caller, needs) }
+      const context = { needs, admin, caller, account }
       const routes = hosts.map((each) => ({ ...each, service }))
       const steps = await planServiceHosts(context, routes, rollout?.fromVersion === undefined)
       request.actNote = hosts.map(({ host }) => host).join(', ')

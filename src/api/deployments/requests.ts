@@ -66,7 +66,7 @@ export const DRAIN_QUERY = z.object({
 })
 
 export const ROUTE_SERVICE_BODY = z.strictObject({
-  hosts: z.array(WANTED_HOST).min(1).max(64),
+  hosts: z.array(WANTED_HOST).max(64).default([]),
   generation: describe(z.int().min(1).optional(), 'The rollout that must succeed first'),
 })
 

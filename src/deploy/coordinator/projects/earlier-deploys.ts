@@ -35,6 +35,7 @@ export async function convertEarlierDeploy(
     {
       ...{ ...common, number, by, atMs, source, definitions, state: deploy.state },
       deployments: current,
+      isProvisional: deploy.state === 'running',
       changedServices: steps.map(({ service }) => service),
     },
   ]

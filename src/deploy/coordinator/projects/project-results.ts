@@ -69,7 +69,11 @@ async function finishDeploy(needs: ResultNeeds, operation: StoredOperation): Pro
   const revision = records.revisions(subject).find(({ number }) => number === operation.revision)
   if (revision) {
     const deploy = storedDeployOf(operation)
-    await records.saveRevision(subject, { ...revision, state: deploy.state })
+    // A revision that was converted from an earlier release did not know the results of its waiting steps.
+    const deployments = revision.isProvisional
+      ? plansOf(subject, state.plans()).map((plan) => deploymentOf(plan))
+      : revision.deployments
+    await records.saveRevision(subject, { ...revision, deployments, state: deploy.state })
     await records.update(subject, () => ({ deploy }))
   }
   if (scope === 'service') return firstFailure(steps) ?? `${subject} is deployed`

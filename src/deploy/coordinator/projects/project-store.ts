@@ -38,6 +38,8 @@ export interface ProjectRecord extends Pick<ProjectStatus, 'name' | 'hosts' | 'f
 export interface Revision extends Omit<RevisionStatus, 'services' | 'isRunning'> {
   /** Includes the services in `unlisted`. */
   deployments: readonly Deployment[]
+  /** Set if `deployments` is only known once the deploy has ended. */
+  isProvisional?: boolean
   /** Services that the file no longer listed, and that stayed or were about to be pruned. */
   unlisted: readonly string[]
   hosts: readonly HostRoute[]

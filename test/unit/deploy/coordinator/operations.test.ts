@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { jsonValue, parseJsonValue } from '../../../../src/base/control-store.ts'
 import type { ProjectRequest } from '../../../../src/deploy/contract/project.ts'
 import { fc } from '../../../support/fast-check.ts'
 import { Cluster } from './cluster.ts'
@@ -148,6 +149,65 @@ test('a drain moves a service with its data although the leader restarts', async
   assert.equal((await ended(cluster))?.message, `${from} runs no deployed service`)
   assert.deepEqual(Object.keys(cluster.running('shop-db')), [to])
   assert.equal(readFileSync(join(cluster.dataOf(to, 'shop-db'), 'rows'), 'utf8'), 'order 41')
+})
+
+test('a move of a project that fails halfway moves the other services back', async (t) => {
+  const cluster = await started(t)
+  await cluster.startWorker('w3')
+  await cluster.orchestrator.drain('w3', 'ada')
+  for (const nodeId of [...WORKERS, 'w3'])
+    for (const key of ['db', 'worker']) cluster.host(nodeId).data.add(`shop-${key}`)
+  await ended(cluster, deploy(cluster, { db: 1, worker: 1 }))
+  await cluster.orchestrator.undrain('w3', 'ada')
+  const places = () => ['shop-db', 'shop-worker'].map((service) => cluster.running(service))
+  const before = places()
+  cluster.host('w3').failures.set('shop-worker', new Error('it crashes'))
+  await leaderOf(cluster).projects.move('shop', { to: 'w3' }, 'ada')
+  const { steps = [], message = '' } = (await ended(cluster)) ?? {}
+  assert.deepEqual(
+    steps.map(({ state }) => state),
+    ['succeeded', 'failed', 'succeeded'],
+  )
+  assert.match(message, /^Not moved: shop has /)
+  await cluster.pass(10_000)
+  assert.deepEqual(places(), before)
+})
+
+/** Restarts the leader on a state without revisions and operations, as release 3.4 stored it. */
+async function restartFromEarlierRelease(cluster: Cluster, deploy: object = {}): Promise<void> {
+  const { store } = cluster.vault
+  const [record] = await store.range('deploy/project/shop')
+  assert.ok(record)
+  const value = parseJsonValue(record.value) as { deploy: object }
+  const later = [...(await store.range('deploy/revision/')), ...(await store.range('deploy/operation/'))]
+  const put = {
+    type: 'put',
+    key: record.key,
+    value: jsonValue({ ...value, deploy: { ...value.deploy, ...deploy } }),
+  } as const
+  await store.transact({ operations: [put, ...later.map(({ key }) => ({ type: 'delete', key }) as const)] })
+  await cluster.killCoordinator()
+  await cluster.startCoordinator()
+  await cluster.pass(30_000)
+}
+
+test('the last deploy of an earlier release can be rolled back', async (t) => {
+  const cluster = await started(t)
+  for (const web of [1, 2]) await ended(cluster, deploy(cluster, { db: 1, web }))
+  await restartFromEarlierRelease(cluster)
+  assert.equal((await ended(cluster, rollBack(cluster)))?.message, 'shop runs revision 3, a rollback to 1')
+  assert.deepEqual(running(cluster), { db: 1, web: 1 })
+})
+
+test('a deploy that an earlier release has begun is finished', async (t) => {
+  const cluster = await started(t)
+  await ended(cluster, deploy(cluster, { web: 1, worker: 1 }))
+  const request = { service: 'shop-web', project: 'shop', artifact: cluster.upload('shop-web', '2.0.0') }
+  const steps = [{ service: 'shop-web', state: 'waiting', from: 1, after: [], replaces: [], request }]
+  const last = { routes: [], removedHosts: [], pruned: ['shop-worker'] }
+  await restartFromEarlierRelease(cluster, { number: 2, state: 'running', steps, last })
+  assert.equal((await ended(cluster))?.message, 'shop runs revision 2')
+  assert.deepEqual(running(cluster), { web: 2 })
 })
 
 const VERSION = fc.integer({ min: 1, max: 3 })

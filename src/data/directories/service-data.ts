@@ -355,7 +355,7 @@ export function createServiceData(
       const directory = directoryOf(service)
       await files.makeDirectory(directory)
       const [sizeBytes, freeBytes] = await Promise.all([
-        (await hasVolumes(service)) ? volumes.measure(directory) : sizeOf(directory),
+        hasVolumes(service).then((has) => (has ? volumes.measure(directory) : sizeOf(directory))),
         freeBytesOf(directory),
       ])
       return { sizeBytes, freeBytes, hasData: await has(service) }

@@ -29,11 +29,11 @@ export interface OperationRunNeeds {
   runners: StepRunners
   rules: OperationRules
   /** Called whenever the operation has changed. */
-  onChange(): void
+  onChange: () => void
   /** Whether no other operation works on a target. */
-  isIdle(target: OperationTarget): boolean
+  isIdle: (target: OperationTarget) => boolean
   /** Runs work while no operation is being planned. */
-  exclusively<T>(work: () => Promise<T>): Promise<T>
+  exclusively: <T>(work: () => Promise<T>) => Promise<T>
 }
 
 /** Takes one stored operation to its end, for as long as this node leads. */

@@ -1,7 +1,6 @@
 import type { Deployment } from '../../contract/deployment.ts'
 import { deploymentOf } from '../../plan/index.ts'
 import type { NewOperation } from '../operations/operation-runner.ts'
-import type { PlannedStep } from '../operations/operation.ts'
 import { plansOf, type ProjectNeeds } from './plan-project.ts'
 import { deploySteps, indexesOf } from './project-steps.ts'
 import type { ProjectRecord, Revision, StoredDeploy } from './project-store.ts'
@@ -33,7 +32,13 @@ export async function convertEarlierDeploy(
   const [newest = before[0]] = changed.toSorted((a, b) => b.atMs - a.atMs)
   const revisions: Revision[] = [
     {
-      ...{ ...common, number, by, atMs, source, definitions, state: deploy.state },
+      ...common,
+      number,
+      by,
+      atMs,
+      source,
+      definitions,
+      state: deploy.state,
       deployments: current,
       isProvisional: deploy.state === 'running',
       changedServices: steps.map(({ service }) => service),
@@ -52,10 +57,10 @@ export async function convertEarlierDeploy(
     })
   }
   if (deploy.state !== 'running') return { revisions }
-  const rollouts: PlannedStep[] = []
+  const rollouts: NewOperation['steps'][number][] = []
   for (const { reason: message, after = [], replaces = [], ...step } of steps) {
     const title = `Deploy ${step.service}`
-    rollouts.push({ ...step, ...{ message }, action: 'deploy', title, replaces, needs: indexesOf(rollouts, after) })
+    rollouts.push({ ...step, message, action: 'deploy', title, replaces, needs: indexesOf(rollouts, after) })
   }
   const rest = { hosts: { first: [], last: last.routes, removed: last.removedHosts }, owners, pruned: last.pruned }
   const planned = deploySteps({ ...rest, rollouts, schedules: [] })

@@ -94,7 +94,11 @@ export function storedDeployOf(operation: StoredOperation): StoredDeploy {
     return { service, state: isWaiting ? 'waiting' : state, from, generation, reason: message }
   }
   return {
-    ...{ number, by, atMs, recovery, reason },
+    number,
+    by,
+    atMs,
+    recovery,
+    reason,
     state: operation.state === 'running' ? 'running' : result,
     steps: stepsOf(operation, 'deploy').map(stepOf),
     last: { routes: [], removedHosts: [], pruned: stepsOf(operation, 'remove').map(({ service }) => service) },

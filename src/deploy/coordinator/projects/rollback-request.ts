@@ -126,8 +126,22 @@ function requestFor(deployment: Deployment): WantedService['request'] {
   const { secrets, usesOverrides: uses, granted, dependsOn, reserve, release, releaseTimeoutMs, job } = deployment
   const volumes = Object.entries(deployment.volumes ?? {}).map(([local, { name }]) => [local, name] as const)
   return {
-    ...{ artifact, count, placement, update, growsBatches, healthyMs, deadlineMs, config, env },
-    ...{ secrets, uses, granted, dependsOn, reserve, releaseTimeoutMs, job },
+    artifact,
+    count,
+    placement,
+    update,
+    growsBatches,
+    healthyMs,
+    deadlineMs,
+    config,
+    env,
+    secrets,
+    uses,
+    granted,
+    dependsOn,
+    reserve,
+    releaseTimeoutMs,
+    job,
     ...(!release?.isFromManifest && { release: release?.command ?? null }),
     ...(!deployment.hasUnnamedVolumes && { volumes: Object.fromEntries(volumes) }),
   }

@@ -80,7 +80,15 @@ export class StoredProjects implements Projects {
     return this.#needs.records.revisions(project).map((revision) => {
       const { number, state, by, atMs, file, source, reason, rollbackTo, changedServices, deployments } = revision
       return {
-        ...{ number, state, by, atMs, file, source, reason, rollbackTo, changedServices },
+        number,
+        state,
+        by,
+        atMs,
+        file,
+        source,
+        reason,
+        rollbackTo,
+        changedServices,
         services: deployments.map(({ service }) => service),
         isRunning: number === running,
       }
@@ -122,7 +130,13 @@ export class StoredProjects implements Projects {
       const steps = deploySteps({ rollouts, schedules, hosts, owners, pruned })
       const [latest] = records.revisions(project)
       const revision: Revision = {
-        ...{ by, file, source, reason, definitions, hosts: hosts.owned, unlisted: plan.unlisted },
+        by,
+        file,
+        source,
+        reason,
+        definitions,
+        hosts: hosts.owned,
+        unlisted: plan.unlisted,
         number: (latest?.number ?? 0) + 1,
         state: 'running',
         atMs: clock.wallMs(),
@@ -283,13 +297,20 @@ export class StoredProjects implements Projects {
       return { service, state: result, from, generation, reason, rollout }
     }
     return {
-      ...{ name: project, hosts, file, revision },
+      name: project,
+      hosts,
+      file,
+      revision,
       services: plans.map(({ service }) => service),
       volumes: [...new Set(mounted.map(({ name }) => name))].sort(),
       source: revision ? revision.source : source,
       operation: running && operations.get(running.id),
       deploy: deploy && {
-        ...{ number: deploy.number, state: deploy.state, reason: deploy.reason, by: deploy.by, atMs: deploy.atMs },
+        number: deploy.number,
+        state: deploy.state,
+        reason: deploy.reason,
+        by: deploy.by,
+        atMs: deploy.atMs,
         steps: deploy.steps.map(stepOf),
         pruned: deploy.last.pruned,
       },

@@ -59,7 +59,7 @@ function tree(root: string): Record<string, string> {
 }
 
 /** Yields `count` items, then simulates a dropped connection. */
-async function* upTo(items: AsyncIterable<unknown>, count: number): AsyncGenerator<unknown> {
+async function* upTo(items: AsyncIterable<unknown>, count: number): AsyncGenerator {
   let left = count
   for await (const item of items) {
     if (left-- === 0) throw new Error('the connection broke')

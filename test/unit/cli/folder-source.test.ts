@@ -28,9 +28,9 @@ test("reads the commit, the folder's own changes, and the remote without credent
   await writeFolder(top, { 'apps/shop/a.js': '', '.gitignore': '*.log' })
   const commit = commitFolder(top)
   await writeFolder(top, { 'other.js': '', 'apps/shop/debug.log': '' })
-  assert.deepEqual(await readSource(folder), { commit })
+  assert.deepEqual(await readSource(folder), { commit, subject: 'first' })
   await writeFolder(folder, { 'b.js': '' })
-  assert.deepEqual(await readSource(folder), { commit, is_modified: true })
+  assert.deepEqual(await readSource(folder), { commit, subject: 'first', is_modified: true })
 
   const remotes = {
     'https://ada:secret@Git.example/acme/shop.git?token=secret': 'git.example/acme/shop',
@@ -41,7 +41,7 @@ test("reads the commit, the folder's own changes, and the remote without credent
   }
   for (const [url, remote] of Object.entries(remotes)) {
     runGit(top, 'config', 'remote.origin.url', url)
-    const expected = { commit, is_modified: true, ...(remote && { remote, path: 'apps/shop' }) }
+    const expected = { commit, subject: 'first', is_modified: true, ...(remote && { remote, path: 'apps/shop' }) }
     assert.deepEqual(await readSource(folder), expected, url)
   }
 })

@@ -43,7 +43,8 @@ test('warns when two instances of a stateful program would share a data director
   }
   const warnings = async (count: number): Promise<string> =>
     (await orchestrator.plan({ ...request, count })).warnings.join()
-  assert.doesNotMatch(await warnings(3), /data directory/)
+  assert.match(await warnings(3), /^redis has a separate data directory on each of w1, w2, w3/)
+  assert.doesNotMatch(await warnings(3), /would share/)
   assert.match(await warnings(4), /2 instances of redis on w\d would share one data directory.*--per-node 1/)
 })
 

@@ -50,7 +50,8 @@ export class OperationRunner implements Operations {
   start(): void {
     const { store, reconciler, holds } = this.#needs
     this.#unsubscribe = reconciler.onChange(() => this.#wake())
-    for (const { id } of store.running()) this.#run(id)
+    // Without the nodes' reports, a service would look stopped, and a node dead.
+    for (const { id } of store.running()) this.#run(id, () => reconciler.hasHeardFromNodes())
     // A release without holds may have led meanwhile. A state that is still unconfirmed refuses this, and has its operations cancelled.
     holds.release(({ operation }) => store.get(operation)?.state !== 'running').catch(() => {})
   }
@@ -121,7 +122,7 @@ export class OperationRunner implements Operations {
     if (other) throw new DeployError('P2P_DEPLOY_BUSY', busyText(other), { operation: other.id })
   }
 
-  #run(id: number): OperationRun {
+  #run(id: number, mayBegin = (): boolean => true): OperationRun {
     const { clock, store, rules, reconciler, recovery } = this.#needs
     const { kind, recovery: begunAfter } = store.get(id) as StoredOperation
     const run = new OperationRun(
@@ -137,8 +138,7 @@ export class OperationRunner implements Operations {
         exclusively: (work) => this.exclusively(work),
       },
       id,
-      // Without the nodes' reports, a service would look stopped, and a node dead.
-      () => begunAfter === recovery.number && reconciler.hasHeardFromNodes(),
+      () => begunAfter === recovery.number && mayBegin(),
     )
     this.#runs.set(id, run)
     this.#timer ??= clock.every(CHECK_MS, () => this.#wake())

@@ -132,7 +132,7 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
   const names = [...wanted.map(({ service }) => service), ...unlisted]
   const result = plans.filter(({ service }) => names.includes(service))
   const remaining = result.filter(({ service }) => !request.prune || !unlisted.includes(service))
-  const { changes: schedules, warnings } = planSchedules(request, remaining, needs.backupRecord)
+  const { changes: schedules, warnings } = planSchedules(request, remaining, state.plans(), needs.backupRecord)
   const backups = schedules.map(({ directory: name, settings }) => ({
     name,
     settings: settings === 'none' ? undefined : settings === 'resumed' ? needs.backupRecord(name)?.settings : settings,

@@ -7,21 +7,24 @@ import { dataDirectories } from '../backups/data-directories.ts'
 import type { Action } from '../operations/operation.ts'
 
 export interface ScheduleChange extends Omit<Extract<Action, { action: 'schedule' }>, 'action'> {
-  /** The services that use the directory. */
-  users: readonly string[]
+  /** The services whose rollouts must end first, because they create the directory. */
+  waitsFor: readonly string[]
 }
 
 /**
  * Compares a file's backup settings with the cluster's. A schedule that was set by hand stays unless the file replaces it. Only an admin may
  * change one, so for anyone else the schedule of a pruned service resumes as it was when the service returns.
  * @param plans the project's services, as they would be after the deploy
+ * @param before all services now
  */
 export function planSchedules(
   { project, services, isAdmin }: ProjectRequest,
   plans: readonly ServicePlan[],
+  before: readonly ServicePlan[],
   recordOf: (directory: string) => BackupRecord | undefined,
 ): { changes: ScheduleChange[]; warnings: string[] } {
   const [changes, denied] = [[] as ScheduleChange[], [] as string[]]
+  const existing = dataDirectories(before)
   for (const { name: directory, services: users } of dataDirectories(plans).values()) {
     const listed = services.filter(({ service }) => users.includes(service))
     const record = recordOf(directory)
@@ -30,8 +33,10 @@ export function planSchedules(
     const wanted = settingsOfDirectory(directory, listed)
     const isDescribed = listed.some(({ backup }) => backup !== undefined)
     const differs = wanted ? !isDeepStrictEqual(wanted, current?.settings) : isDescribed && current?.isFromFile
-    if (differs && isAdmin) changes.push({ directory, users, settings: wanted ?? 'none' })
-    else if (isPaused) changes.push({ directory, users, settings: 'resumed' })
+    // After a disaster, the rollouts wait for a restore, which needs the new destination.
+    const waitsFor = existing.has(directory) ? [] : users
+    if (differs && isAdmin) changes.push({ directory, waitsFor, settings: wanted ?? 'none' })
+    else if (isPaused) changes.push({ directory, waitsFor, settings: 'resumed' })
     if (differs && !isAdmin) denied.push(directory)
   }
   const warning = `the backup settings of ${denied.join(', ')} are NOT applied, because only an admin may change them. Deploy this file once as an admin`

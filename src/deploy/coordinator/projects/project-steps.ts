@@ -27,13 +27,13 @@ export function deploySteps({ rollouts, schedules, hosts, owners, pruned }: Depl
     steps.push({ action: 'unroute', title: `Remove ${host}`, host, owners, needs: allOf(steps) })
   for (const service of pruned.toReversed())
     steps.push({ action: 'remove', title: `Remove ${service}`, service, isPruned: true, needs: allOf(steps) })
-  for (const { directory, settings, users } of schedules)
+  for (const { directory, settings, waitsFor } of schedules)
     steps.push({
       action: 'schedule',
       title: `Schedule the backups of ${directory}`,
       directory,
       settings,
-      after: indexesOf(rollouts, users),
+      after: indexesOf(rollouts, waitsFor),
     })
   return steps
 }

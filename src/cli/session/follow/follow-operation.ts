@@ -14,7 +14,7 @@ type Step = Operation['steps'][number]
 export type OperationWatch = (signal: AbortSignal, isEnough: (operation: Operation) => boolean) => Promise<Operation>
 
 export interface FollowOptions {
-  /** Replaces the usual route, and the command that the user is told to continue with. */
+  /** Replaces the usual route, and the suggested command for checking progress. */
   watch?: { poll: OperationWatch; command: string }
   /** Set if the caller words the result itself. */
   isQuiet?: boolean

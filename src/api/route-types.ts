@@ -12,7 +12,7 @@ import type {
 } from '../deploy/contract/deployment-schemas.ts'
 import type { OPERATION, OPERATIONS } from '../deploy/contract/operation-schemas.ts'
 import type { ROLLBACK_PREVIEW } from '../deploy/contract/rollback.ts'
-import type { DATA_COPIES } from '../data/contract/data-copies.ts'
+import type { DATA_COPIES, VOLUMES } from '../data/contract/data-copies.ts'
 import type * as backups from '../data/contract/service-backups.ts'
 import type { COMMAND_INPUT_ACK } from '../deploy/contract/service-command.ts'
 import type { ALERT_TEST, ALERTS, SILENCE, SILENCE_REQUEST } from '../telemetry/contract/alert-schemas.ts'
@@ -169,6 +169,7 @@ export interface RouteSchemas {
   'POST /api/backups/{name}/scan': { body: typeof backups.SCAN_BACKUPS; response: typeof backups.BACKUP_OPERATION }
   'POST /api/backups/{name}/restore': { body: typeof backups.RESTORE_BACKUP; response: typeof backups.BACKUP_OPERATION }
   'POST /api/backups/{name}/key': { response: typeof backups.BACKUP_KEY }
+  'GET /api/volumes': { response: typeof VOLUMES }
   'GET /api/data': { query: typeof servicesIn.DATA_COPIES_QUERY; response: typeof DATA_COPIES }
   'POST /api/data/{service}/{id}/restore': { body: typeof servicesIn.RESTORE_COPY_BODY }
   'DELETE /api/data/{service}/{id}': object

@@ -282,6 +282,12 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
       load: () => import('./commands/backups.ts'),
     },
     {
+      name: 'volumes',
+      usage: '[options]',
+      summary: 'List all data with its node, size and last backup',
+      load: () => import('./commands/volumes.ts'),
+    },
+    {
       name: 'data',
       usage: '[options] [service]',
       summary: 'List, restore or delete unused data; export or import data',

@@ -139,6 +139,9 @@ test('starts the service again and leaves no file if an export is cut off or its
 test('lists unused copies, and restores or deletes one only after confirmation', async (t) => {
   const { user, audit, deployments } = await world(t)
   const id = 'worker-1-3fa9c2d1'
+  const all = await user.run('volumes')
+  assert.match(all.output, /shop .*shop +worker-2 +in-use +unknown +none/)
+  assert.match(all.stderr, /worker-2 may have more data/)
   const listed = await user.run('data')
   assert.match(listed.output, /shop +worker-1-3fa9c2d1 +worker-1 +2\.0 KiB +.* ago +replaced/)
   assert.match(listed.stderr, /copies on worker-2 are unknown/)

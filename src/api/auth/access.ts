@@ -162,6 +162,7 @@ export const ACCESS = {
   'POST /api/backups/{name}/scan': ADMINS, // sends the key to any node
   'POST /api/backups/{name}/restore': ADMINS,
   'POST /api/backups/{name}/key': ADMINS,
+  'GET /api/volumes': OPERATORS, // reads the disks of all nodes
   'GET /api/data': OPERATORS, // reads the disks of all nodes
   'POST /api/data/{service}/{id}/restore': ADMINS,
   'DELETE /api/data/{service}/{id}': ADMINS,
@@ -225,11 +226,12 @@ export const ACCESS = {
 
 /**
  * Routes that a service account with `deploy` rights may call in addition to the viewer routes. They cover everything that `p2p deploy` and a
- * rollback need.
+ * rollback need, and the list of the data that they affect.
  */
 const DEPLOY_ROUTES: ReadonlySet<RouteKey> = new Set<RouteKey>([
   'GET /api/layers',
   'GET /api/segments',
+  'GET /api/volumes',
   'POST /api/artifacts',
   'PUT /api/artifacts/{digest}',
   'POST /api/deployments/{service}/plan',

@@ -3,7 +3,7 @@ import { z } from 'zod'
 import { codeOf, DeployError, messageOf, RpcError } from '../../base/errors.ts'
 import { type NodeId, principalLabel } from '../../base/identity.ts'
 import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
-import { COPY_ID, DATA_COPIES } from '../../data/contract/data-copies.ts'
+import { COPY_ID, DATA_COPIES, VOLUMES } from '../../data/contract/data-copies.ts'
 import { SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import {
   COMMAND_EVENT,
@@ -16,6 +16,7 @@ import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
+import { limitsOf } from '../users/service-limits.ts'
 import { linesOf } from './exec-route.ts'
 import { DATA_COPIES_QUERY, RESTORE_COPY_BODY, TRANSFER_DATA_BODY } from './requests.ts'
 
@@ -81,6 +82,28 @@ function registerCopyRoutes(app: App, needs: RouteNeeds): void {
   const tags = ['deployments']
   const params = z.object({ service: SERVICE_NAME, id: COPY_ID })
   const done = (description: string) => responses({ 204: z.undefined().register(SCHEMA_DOCS, { description }) })
+  app.route({
+    method: 'GET',
+    url: '/api/volumes',
+    schema: {
+      operationId: 'listVolumes',
+      summary: 'List all data of services, whether it is in use or not',
+      description: 'A limited token sees only the data of its own projects and services.',
+      tags,
+      response: responses({ 200: VOLUMES }),
+    },
+    handler: async ({ caller }) => {
+      const listed = await api().copies.listAll()
+      const limits = limitsOf(caller, needs)
+      if (!limits) return listed
+      const directories = listed.directories.filter(
+        ({ project, directory, services }) =>
+          (project !== undefined && limits.projects.includes(project)) ||
+          [directory, ...services].some((name) => limits.services.includes(name)),
+      )
+      return { ...listed, directories }
+    },
+  })
   app.route({
     method: 'GET',
     url: '/api/data',

@@ -33,6 +33,24 @@ export const DATA_COPIES = z.object({
   ),
 })
 
+const STORED_DATA = z.object({
+  directory: describe(z.string(), "Name of the data directory: a service's own, or one with a project's volumes"),
+  project: z.string().optional(),
+  volumes: describe(z.array(z.string()), "The project's volumes that belong to the directory"),
+  services: describe(z.array(z.string()), 'The deployed services that use this data'),
+  node_id: z.string(),
+  state: describe(
+    z.enum(['in-use', 'lost', ...COPY_KINDS]),
+    '`lost`: its node was reinstalled. Data that is not in use has the `kind` of its copy',
+  ),
+  size_bytes: describe(z.number().nullable(), 'Null if unknown'),
+  last_backup: describe(z.iso.datetime().optional(), 'When the last good backup of the directory began'),
+  copy_id: COPY_ID.optional(),
+})
+export type StoredData = z.infer<typeof STORED_DATA>
+
+export const VOLUMES = z.object({ directories: z.array(STORED_DATA), silent_nodes: DATA_COPIES.shape.silent_nodes })
+
 /** Time limit for restoring or deleting a copy, which includes stopping and starting the service. */
 export const COPY_CHANGE_MS_MAX = 600_000
 /** Time limit for listing the copies on a node. */
@@ -42,6 +60,8 @@ export const COPY_LIST_MS_MAX = 60_000
 export interface DataCopies {
   /** Asks every node, so it includes the data of removed services. */
   list(service?: string): Promise<z.infer<typeof DATA_COPIES>>
+  /** Lists the data that is in use together with the copies. */
+  listAll(): Promise<z.infer<typeof VOLUMES>>
   /**
    * Makes the service use a copy, on the node that holds the copy. The data that was in use becomes a copy.
    * @param from the node to leave, if the service is on several nodes and the copy is on none of them

@@ -11,16 +11,22 @@ import {
 import { contextOfNode } from '../../service/index.ts'
 import { directoriesIn } from '../plan/move-group.ts'
 import { usesDataOn } from '../plan/move.ts'
+import { listVolumes, type VolumeListNeeds } from './list-volumes.ts'
 import type { ServiceMover, ServiceMoverNeeds } from './service-mover.ts'
 
 const LISTED = z.object({ copies: z.array(DATA_COPY) })
+const MEASURED = z.object({ size_bytes: z.number(), has_data: z.boolean().optional() })
+/** Data in use that is not measured within this time is listed without a size. */
+const MEASURE_MS_MAX = 20_000
+
+type ClusterCopiesNeeds = ServiceMoverNeeds & Pick<VolumeListNeeds, 'lastBackupOf'> & { mover: ServiceMover }
 
 /** Manages the unused copies of service data on all nodes. Only the coordinator knows where a stopped service has its data. */
 export class ClusterCopies implements DataCopies {
-  readonly #needs: ServiceMoverNeeds & { mover: ServiceMover }
+  readonly #needs: ClusterCopiesNeeds
   readonly #identity: NodeIdentity
 
-  constructor(needs: ServiceMoverNeeds & { mover: ServiceMover }, identity: NodeIdentity) {
+  constructor(needs: ClusterCopiesNeeds, identity: NodeIdentity) {
     this.#needs = needs
     this.#identity = identity
   }
@@ -47,6 +53,19 @@ export class ClusterCopies implements DataCopies {
       copies: copies.sort((a, b) => a.service.localeCompare(b.service) || b.modified_ms - a.modified_ms),
       silent_nodes: silent.sort((a, b) => a.node_id.localeCompare(b.node_id)),
     }
+  }
+
+  listAll(): ReturnType<DataCopies['listAll']> {
+    const { clock } = this.#needs
+    const untilMs = clock.nowMs() + MEASURE_MS_MAX
+    const measure: VolumeListNeeds['measure'] = async (directory, nodeId) => {
+      const leftMs = untilMs - clock.nowMs()
+      if (leftMs <= 0) return undefined
+      const response = await this.#call(nodeId, 'measure_data', { service_name: directory }, leftMs).catch(() => {})
+      const { data } = MEASURED.safeParse(response)
+      return data && { sizeBytes: data.size_bytes, hasData: data.has_data ?? data.size_bytes > 0 }
+    }
+    return listVolumes({ ...this.#needs, copies: this, measure })
   }
 
   async restore(service: string, id: string, by: string, from?: NodeId): Promise<void> {

@@ -133,6 +133,7 @@ export function createDeployCoordinator(
   })
   const moverNeeds = { clock, random, log, calls, state, reconciler }
   const mover = new ServiceMover(moverNeeds, identity)
+  const lastBackupOf = (directory: string): string | undefined => serviceBackups.record(directory)?.backups[0]?.time
   const orchestrator = new StoredOrchestrator({
     clock,
     log,
@@ -144,7 +145,7 @@ export function createDeployCoordinator(
     callers,
     retained,
     mover,
-    copies: new ClusterCopies({ ...moverNeeds, mover }, identity),
+    copies: new ClusterCopies({ ...moverNeeds, mover, lastBackupOf }, identity),
     checkEngines: engineCheck({ clock, random, calls }, identity),
     isReserved,
     isBackupSecret: (name): boolean => serviceBackups.usesSecret(name),

@@ -274,6 +274,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       ...['scan', 'restore', 'key'].map((verb) => `POST /api/backups/{name}/${verb}`),
     ],
   ],
+  ["list all data within the token's limits", DEPLOYERS, ['GET /api/volumes']],
   ['list unused data', OPERATORS, ['GET /api/data']],
   [
     'restore or delete unused data',

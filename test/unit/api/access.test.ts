@@ -251,6 +251,7 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
     status: 202,
   }),
   'POST /api/backups/{name}/key': () => ({ path: '/api/backups/shop/key', init: { method: 'POST' } }),
+  'GET /api/volumes': () => ({ path: '/api/volumes' }),
   'GET /api/data': () => ({ path: '/api/data?service=shop' }),
   'POST /api/data/{service}/{id}/restore': () => ({
     path: '/api/data/shop/worker-1-3fa9c2d1/restore',

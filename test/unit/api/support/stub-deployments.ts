@@ -111,6 +111,17 @@ export class StubDeployments implements Orchestrator {
   readonly done: unknown[] = []
   readonly copies: Orchestrator['copies'] = {
     list: async () => ({ copies: [COPY], silent_nodes: [{ node_id: 'worker-2', reason: 'Node worker-2 is offline' }] }),
+    listAll: async () => ({
+      directories: ['shop', 'wiki'].map((directory) => ({
+        directory,
+        volumes: [],
+        services: [directory],
+        node_id: 'worker-2',
+        state: 'in-use',
+        size_bytes: null,
+      })),
+      silent_nodes: [{ node_id: 'worker-2', reason: 'Node worker-2 is offline' }],
+    }),
     restore: async (...all) => void this.done.push(['restoreCopy', ...all]),
     delete: async (...all) => void this.done.push(['deleteCopy', ...all]),
   }

@@ -170,6 +170,33 @@ test('puts the whole group back if one member does not start on the target', asy
   assert.match(String(cluster.orchestrator.get('web').lastMove?.failure), /^worker: .*no such program/)
 })
 
+test('lists used, private and unused data, and has no size for an offline node', async () => {
+  await using world = await start()
+  const { cluster } = world
+  const on = (node: string) => ({ placement: { labels: { node } } })
+  for (const service of ['web', 'worker'])
+    await world.deploy(service, { volumes: ['uploads'], isProgram: true, ...on('w1') })
+  await world.deploy('db', { volumes: ['rows'], ...on('w2') })
+  await world.remove('db')
+  writeFileSync(join(cluster.dataOf('w1', 'shop_volumes'), 'uploads', 'logo'), 'logo')
+  cluster.host('w3').data.add('notes')
+  await world.deploy('notes', { isProgram: true, ...on('w3') })
+  mkdirSync(cluster.dataOf('w3', 'notes'), { recursive: true })
+  writeFileSync(join(cluster.dataOf('w3', 'notes'), 'note'), 'note')
+  const listed = async () =>
+    (await cluster.orchestrator.copies.listAll()).directories.map((row) =>
+      [row.project, row.directory, row.volumes, row.services, row.node_id, row.state, row.size_bytes].join('|'),
+    )
+  const rows = [
+    'shop|db|rows||w2|left-behind|',
+    'shop|notes||notes|w3|in-use|',
+    'shop|shop_volumes|uploads|web,worker|w1|in-use|',
+  ]
+  assert.deepEqual(await listed(), [`${rows[0]}0`, `${rows[1]}4`, `${rows[2]}4`])
+  for (const nodeId of NODES) await cluster.killWorker(nodeId)
+  assert.deepEqual(await listed(), rows)
+})
+
 test('finds a volume again after its services were removed, until it is deleted', async () => {
   await using world = await start()
   const { cluster } = world

@@ -79,12 +79,14 @@ export function prepareRollback(
     atMs: clock.wallMs(),
   })
   const runsAgain = deployment.job?.kind === 'once' && !deployment.isStopped && deployment.processGeneration === next
+  const unused = unusedVolumes(needs, current, target)
   const preview = previewOf(needs, plan, request, {
     summary: `Roll back ${service} to ${named(target)}`,
     target,
     result: deployment,
-    refusals: targetRefusals(needs, current, target, request),
+    refusals: targetRefusals(needs, target, request.force ? [] : unused),
     notes: [
+      ...(request.force ? unused : []).map((volume) => `--force starts ${service} without the data of ${volume}`),
       ...keptSecrets(deployment, target, current, history),
       ...(deployment.isStopped ? [`${service} stays stopped until you start it`] : []),
       ...(runsAgain ? ['The one-off job runs again'] : []),
@@ -140,12 +142,21 @@ function previewOf(
   }
 }
 
+/** Describes the volumes that an earlier generation would no longer mount. */
+function unusedVolumes({ state, artifacts }: RollbackNeeds, current: Deployment, target: Deployment): string[] {
+  if (!artifacts.get(target.artifact)) return []
+  const described = (deployment: Deployment) => ({
+    deployment,
+    manifest: artifacts.get(deployment.artifact)?.manifest ?? {},
+  })
+  return abandonedVolumes(described(current), described(target), state.plans())
+}
+
 /** Returns why an earlier generation cannot run any more. */
 function targetRefusals(
   { state, artifacts, reconciler, versionsKept }: RollbackNeeds,
-  current: Deployment,
   target: Deployment,
-  { force }: RollbackRequest,
+  unused: readonly string[],
 ): Refusals {
   const bundle = artifacts.get(target.artifact)
   if (!bundle && reconciler.holdersOf(target.artifact).length === 0) {
@@ -155,8 +166,6 @@ function targetRefusals(
   const manifestOf = ({ artifact }: Deployment) => artifacts.get(artifact)?.manifest
   const context = { plans: state.plans(), nodes: reconciler.planNodes(), manifestOf }
   const messages = [...(target.uses ? useRefusals(target, context) : []), ...brokenUses(target, context)]
-  const described = (deployment: Deployment) => ({ deployment, manifest: manifestOf(deployment) ?? {} })
-  const unused = force || !bundle ? [] : abandonedVolumes(described(current), described(target), context.plans)
   if (unused.length > 0) {
     messages.push(
       `${named(target)} would not use the data of ${unused.join(' or ')}. To roll back anyway, use p2p rollback --force; the data stays on the node`,

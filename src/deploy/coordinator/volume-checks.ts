@@ -199,8 +199,13 @@ export function checkGroup(
   if (directories.size > 1) {
     const others = records.filter((each) => each.directory !== next.service || Object.keys(each.volumes).length > 0)
     // What a removed service left in its own data directory stays there, as a copy.
-    if (consent.force && others.length < records.length)
-      return checkGroup(next, { plans, nodes, directories: others }, consent)
+    if (consent.force && others.length < records.length) {
+      const check = checkGroup(next, { plans, nodes, directories: others }, consent)
+      const left = records.find(({ directory }) => directory === next.service)?.place?.nodeId
+      if (left === undefined || left === check.place?.nodeId || check.refusals.length > 0) return check
+      const warning = `--force starts ${next.service} without the data that it left on ${left}. That data stays there: see p2p volumes`
+      return { ...check, warnings: [warning, ...check.warnings] }
+    }
     const where = [...directories].map(([nodeId, names]) => `${names.join(', ')} on ${nodeId}`).join(', and of ')
     return refuse(
       'P2P_DEPLOY_REFUSED',

@@ -48,6 +48,8 @@ test('refuses a rollback that would leave a volume unused, unless it is forced',
   assert.match((await orchestrator.plan({ ...next, force: true })).warnings.join('\n'), /stays in the data directory/)
   await deploy({ ...next, force: true })
   await assert.rejects(orchestrator.rollback('db', ADA), /would not use the data of volume new.*rollback --force/)
+  const { notes } = await orchestrator.previewRollback('db', { force: true })
+  assert.match(String(notes), /^--force starts db without the data of volume new/)
   await orchestrator.rollback('db', ADA, { force: true })
   assert.equal(await cluster.ended('db'), 'succeeded')
   assert.deepEqual(cluster.running('db'), { w1: '1 × 1.0.0' })

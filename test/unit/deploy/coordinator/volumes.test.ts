@@ -197,6 +197,18 @@ test('lists used, private and unused data, and has no size for an offline node',
   assert.deepEqual(await listed(), rows)
 })
 
+test('says so before --force starts a service without the data that it left on another node', async () => {
+  await using world = await start()
+  const on = (node: string) => ({ isProgram: true, placement: { labels: { node } } })
+  world.cluster.host('w1').data.add('web')
+  await world.deploy('web', on('w1'))
+  await world.remove('web')
+  await world.deploy('worker', { ...on('w2'), volumes: ['uploads'] })
+  const request = world.request('web', { isProgram: true, volumes: ['uploads'], force: true })
+  const { warnings } = await world.cluster.orchestrator.plan(request)
+  assert.match(String(warnings), /^--force starts web without the data that it left on w1/)
+})
+
 test('finds a volume again after its services were removed, until it is deleted', async () => {
   await using world = await start()
   const { cluster } = world

@@ -64,8 +64,7 @@ async function startSites(t: TestContext) {
         'manifest.json': {
           name,
           exec: { command: 'node', args: ['app.cjs'], env: { CONTROL: control, INSTANCE: '{instance}' } },
-          // The many connections of this test could take a port that the node has chosen, before the app listens on it.
-          ports: { http: await freePort() },
+          ports: { http: 0 },
           web: {},
           health: { kind: 'http', path: '/health', intervalMs: 1_000, timeoutMs: 20_000 },
           restart: { backoffMsMax: 3_000 },
@@ -138,7 +137,7 @@ const SITE_FAULTS: Record<string, Fault> = {
     manifest: { limits: { memoryMb: 100 }, restart: { policy: 'never' } },
     repair: restart,
   },
-  'one-of-two': { ...misbehaves('crash 2', 'at risk'), count: 2, manifest: { ports: { http: 0 } } },
+  'one-of-two': { ...misbehaves('crash 2', 'at risk'), count: 2 },
   removed: {
     verdict: 'down',
     inject: ({ name }, { call }) => call('DELETE', `deployments/${name}`),

@@ -15,7 +15,7 @@ import type { RunUsage } from '../processes/spawn-process.ts'
 import { Container, type ContainerFacts, innerPorts, NAME_LABEL } from './container.ts'
 import { runInContainer } from './container-command.ts'
 import { type DriverNeeds, serviceLogOf } from './driver-needs.ts'
-import { chosenPorts } from './exec-driver.ts'
+import { chosenPorts } from './chosen-ports.ts'
 import {
   type ExecResult,
   type ExecRequest,

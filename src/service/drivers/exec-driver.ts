@@ -1,6 +1,6 @@
-import { createServer } from 'node:net'
 import { messageOf, RpcError } from '../../base/errors.ts'
 import type { ServiceMetricsSnapshot } from '../definition/descriptor.ts'
+import { chosenPorts } from './chosen-ports.ts'
 import { type DriverNeeds, type DriverOptions, serviceLogOf } from './driver-needs.ts'
 import { causeOf, exitText, isOutOfMemory, READ_ONLY, withFolderHint } from '../processes/exit-text.ts'
 import type { Settings } from '../child/child-message.ts'
@@ -166,22 +166,3 @@ class ExecRun implements InstanceRun {
 /** Advice logged for a program that writes to its own directory. */
 const READ_ONLY_ADVICE =
   'Program stores files in its own directory, which is replaced on every deployment. Use {data} in the "exec" section of manifest.json to give the program a persistent directory'
-
-/** Replaces each 0 in a manifest's `ports` with a free port. */
-export async function chosenPorts(ports: Readonly<Record<string, number>> = {}): Promise<Record<string, number>> {
-  const chosen = Object.entries(ports).map(async ([name, port]) => [name, port || (await freePort())] as const)
-  return Object.fromEntries(await Promise.all(chosen))
-}
-
-/** Finds a free port. If another process binds the port before the service does, its supervisor starts it again with another. */
-function freePort(): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const server = createServer()
-    server.once('error', reject)
-    server.listen(0, () => {
-      const address = server.address()
-      const port = typeof address === 'object' && address ? address.port : 0
-      server.close(() => resolve(port))
-    })
-  })
-}

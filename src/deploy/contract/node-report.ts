@@ -162,7 +162,12 @@ function withoutUnreadable(report: unknown): unknown {
     const limits = { max: DEPLOYED_SERVICE.perNodeMax, unreadable }
     return {
       ...(assignment as object),
-      instances: readable(`instance of ${String(service)}`, INSTANCE, instances, limits),
+      instances: readable(
+        `instance of ${typeof service === 'string' ? service : 'an unnamed service'}`,
+        INSTANCE,
+        instances,
+        limits,
+      ),
     }
   })
   return {

@@ -5,6 +5,7 @@ import { SHOPS } from './gateway/shops.ts'
 import { openSites, type Service, SERVICES, siteOf } from './gateway/sites.ts'
 import { type RequestStats, LoadGenerator } from './gateway/load-generator.ts'
 import { withCleanup } from '../../support/cleanup.ts'
+import { SEED } from '../../support/seed.ts'
 import { COORDINATOR, LiveCluster } from './live-cluster.ts'
 
 /*
@@ -77,7 +78,7 @@ export function runGatewayFailures(options: GatewayFailuresOptions): Promise<Sta
         await waitUntilHealthy(cluster)
         const before = await restartsOf(cluster)
         const processes = await cluster.serviceProcesses()
-        killedMs.push(await killed(processes[Math.floor(Math.random() * processes.length)] as number))
+        killedMs.push(await killed(processes[(SEED + kill) % processes.length] as number))
         // Wait until the coordinator has noticed. Otherwise the next kill could hit the last running instance.
         await eventually(
           () => restartsOf(cluster),

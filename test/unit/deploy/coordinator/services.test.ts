@@ -126,6 +126,7 @@ describe('a report', () => {
     assert.equal(read(Array.from({ length: 10_000 }, () => assignment('web'))).assignments.length, 512)
 
     const good = assignment('shop')
+    assert.equal(read([{ ...good, service: { toString: 1 } }, good]).assignments.length, 1)
     const property = fc.property(withBadPart(assignment('web')), ({ message }) => {
       const { assignments } = read([message, good])
       const { instances, ...shop } = assignments.at(-1) ?? assert.fail('nothing was read')

@@ -98,7 +98,12 @@ function check(sim: Simulation): string {
   const wanted = isOff ? 0 : count === 'every' ? free.length : Math.min(count, most)
   const running = living.flatMap((each) => [...(each.running.get('shop') ?? [])])
   const drained = living.filter(({ isDraining }) => isDraining).flatMap((each) => [...(each.running.get('shop') ?? [])])
-  assert.equal(running.length - drained.length, wanted, 'exactly the desired number of instances')
+  // A temporary instance stays for as long as the regular one that it stands in for is unhealthy.
+  const temporary = plan.nodes
+    .filter(({ nodeId }) => free.some((each) => each.nodeId === nodeId))
+    .reduce((sum, node) => sum + (node.temporary ?? 0), 0)
+  if (temporary > 0) assert.ok(sim.healthy('shop') <= wanted, 'no temporary instance beside healthy regular ones')
+  assert.equal(running.length - drained.length - temporary, wanted, 'exactly the desired number of instances')
   // An instance stays on a drained node if it has no other node, or none where it is healthy.
   if (count !== 'every' && drained.length > 0)
     assert.ok(sim.healthy('shop') <= count && sim.healthy('shop') - drained.length < count)

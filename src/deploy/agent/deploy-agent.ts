@@ -336,6 +336,7 @@ class VaultDeployAgent implements DeployAgent {
       saveRun: (name, run) => this.#state.saveRun(name, run),
       callers: (name) => this.#callers.of(name),
       commands: (name) => this.#commands.count(name),
+      reconcilerOf: (name) => this.#reconcilers.get(name),
       onChange: () => this.#reconcilerChanged(reconciler),
     })
     this.#reconcilers.set(service, reconciler)

@@ -58,7 +58,7 @@ export async function specOf(
   const secrets = await needs.secretsOf(deployment, signal)
   const { folder, manifest, kind, image } = await needs.artifacts.ensure(deployment.artifact, signal, onProgress)
   signal.throwIfAborted()
-  const { env, uses, volumes } = deployment
+  const { env, uses, dependsOn, volumes } = deployment
   // A service can always read its own directory.
   const granted = { ...deployment.granted, read: [folder, ...deployment.granted.read] }
   return {
@@ -75,6 +75,7 @@ export async function specOf(
     secrets,
     ...(env && { env }),
     ...(uses && { uses }),
+    dependsOn,
     ...(volumes && { volumes }),
     generation: deployment.processGeneration,
   }

@@ -13,6 +13,7 @@ import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import { isImageFailure } from '../../bundles/index.ts'
 import { isRunning } from '../plan/instance-health.ts'
+import { usedServices } from '../plan/uses.ts'
 import type { JobRun } from './agent-state.ts'
 import type { DataMoves } from './data-moves.ts'
 import { specOf, type SpecNeeds } from './deployment-spec.ts'
@@ -23,6 +24,8 @@ const RUN_STOPPED = 'stopped before it finished'
 /** Maximum run time of a TypeScript job, unless its manifest sets `startTimeoutMs`. */
 const RUN_MS_MAX = 86_400_000
 const LEASE_LOST = 'stopped because the node lost its singleton lease'
+/** How long a first start waits for the services that it uses, if they are starting on the same node. */
+const USED_START_MS_MAX = 20_000
 const PROGRESS_INTERVAL_MS = 30_000
 const UNPACK_PROGRESS_INTERVAL_MS = 1_000
 
@@ -45,6 +48,8 @@ export interface ServiceReconcilerNeeds extends SpecNeeds {
   callers(service: string): MethodCallers | undefined
   /** Returns the number of running `p2p exec` commands for the service, if any. */
   commands(service: string): number | undefined
+  /** Returns the reconciler of another service on this node. */
+  reconcilerOf(service: string): ServiceReconciler | undefined
   /** Called when {@link ServiceReconciler.report} has changed. */
   onChange(): void
 }
@@ -329,10 +334,26 @@ export class ServiceReconciler {
     this.#lacksData = !this.#hostState() && (await this.#needs.lacksData(target))
     if (this.#lacksData) return
     const spec = await this.#specOf(target, signal)
+    if (!this.#hostState()) await this.#waitForUsed(deployment, signal)
     if (!this.#mayStart(spec)) return
     await host.deploy(spec, { signal, readyTimeoutMs: deployment.deadlineMs })
     this.#isLeased = spec.lease !== undefined
     await this.#needs.onInUse(this.service, deployment.artifact)
+  }
+
+  /** Waits for the used services that are just starting on this node, as after a reboot. A client would crash without them. */
+  async #waitForUsed(deployment: Deployment, signal: AbortSignal): Promise<void> {
+    const starting = usedServices(deployment)
+      .flatMap((service) => this.#needs.reconcilerOf(service) ?? [])
+      .filter((used) => used !== this && used.#running !== undefined && used.#isExpected)
+    if (starting.length === 0) return
+    signal.throwIfAborted()
+    const { promise: givenUp, resolve: giveUp } = Promise.withResolvers<void>()
+    const timer = this.#needs.clock.after(USED_START_MS_MAX, giveUp)
+    signal.addEventListener('abort', () => giveUp(), { once: true })
+    await Promise.race([givenUp, Promise.all(starting.map((used) => used.settled()))])
+    timer.cancel()
+    signal.throwIfAborted()
   }
 
   /**

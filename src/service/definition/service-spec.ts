@@ -33,6 +33,8 @@ export interface ServiceSpec {
   env?: Readonly<Record<string, string>>
   /** The ports of other services that this service may reach. Defaults to those in the manifest. */
   uses?: Uses
+  /** The services that this service stops before, in addition to those in `uses`. Defaults to those in the manifest. */
+  dependsOn?: readonly { service: string }[]
   /** The volumes of the service's project, by the names that the service uses. */
   volumes?: Readonly<Record<string, Volume>>
   /** Port on 127.0.0.1 where a debugger can attach to the process. */

@@ -27,6 +27,7 @@ import type { UseListeners } from '../drivers/use-addresses.ts'
 import { healthProbe } from './health-probe.ts'
 import { findServiceFolders, specOfFolder } from './service-folders.ts'
 import { InstancePool } from './instance-pool.ts'
+import { PoolOrder } from './pool-order.ts'
 import { type InstanceOwner, InstanceSupervisor } from './instance-supervisor.ts'
 
 /** Persists the names of services that a user stopped, so that they stay stopped when the node restarts. */
@@ -81,6 +82,7 @@ export class NodeServiceHost implements ServiceHost {
   readonly #options: NodeServiceHostOptions
   readonly #drivers: Drivers
   readonly #pools = new Map<string, InstancePool>()
+  readonly #order: PoolOrder
   /** Services that are being removed, by name. */
   readonly #leaving = new Map<string, Promise<void>>()
   /** Services that are stopped for {@link whileStopped}, by name. */
@@ -98,6 +100,7 @@ export class NodeServiceHost implements ServiceHost {
     this.#options = options
     const { callTimeoutMs, sdkUrl, outside } = options
     this.#drivers = new Drivers(needs, { callTimeoutMs, sdkUrl, outside })
+    this.#order = new PoolOrder(needs.clock, () => this.pools())
     needs.uses?.onChange(() => this.#changed())
   }
 
@@ -159,7 +162,7 @@ export class NodeServiceHost implements ServiceHost {
   }
 
   stopMsMax(): number {
-    return Math.max(2 * this.#options.stopTimeoutMs, ...this.pools().map((pool) => pool.stopMsMax))
+    return Math.max(2 * this.#options.stopTimeoutMs, this.#order.stopMsMax())
   }
 
   onChange(listener: () => void): () => void {
@@ -259,11 +262,11 @@ export class NodeServiceHost implements ServiceHost {
     return done
   }
 
-  /** Stops all services concurrently. */
+  /** Stops all services, clients first. */
   async end(): Promise<void> {
     this.#isStopping = true
     this.#needs.engine?.beginClosing()
-    await Promise.all([...this.#pools.values()].map((pool) => pool.end()))
+    await this.#order.end([...this.#pools.values()])
     await this.#drivers.stop()
   }
 
@@ -366,7 +369,7 @@ export class NodeServiceHost implements ServiceHost {
 
   #removePool(pool: InstancePool): Promise<void> {
     const { name } = pool
-    const left = pool.end().finally(() => {
+    const left = this.#order.end([pool]).finally(() => {
       if (this.#leaving.get(name) === left) this.#leaving.delete(name)
       if (this.#pools.get(pool.name) === pool) this.#pools.delete(pool.name)
       this.#changed()

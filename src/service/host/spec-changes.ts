@@ -17,5 +17,6 @@ export function takesSettings(next: ServiceSpec, now: ServiceSpec): boolean {
 function contentOf(spec: ServiceSpec): object {
   // The folder identifies the bundle, and thus the image.
   const { image: _image, instances: _instances, generation: _generation, earlierFolder: _earlier, ...content } = spec
-  return content
+  // Dependencies only order starts and stops, so changing them needs no restart.
+  return { ...content, dependsOn: undefined }
 }

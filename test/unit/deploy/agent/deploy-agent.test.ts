@@ -130,6 +130,23 @@ describe('a plan', () => {
   })
 })
 
+test('a client starts after a service that it uses on the same node, but does not wait for ever', async () => {
+  const [db, cache] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+  node.host.gates.set('db', db.promise).set('cache', cache.promise)
+  const clients = [deployment('api', { uses: { db: 'db:sql' } }), deployment('web', { uses: { cache: 'cache:tcp' } })]
+  const assignments = [...clients, deployment('db'), deployment('cache')].map((each) => assignment(each))
+  await node.take({ revision: 1, assignments })
+  const started = (): string[] => ['api', 'web'].filter((name) => node.host.specs.has(name))
+  await node.clock.run(1_000)
+  assert.deepEqual(started(), [])
+  db.resolve()
+  await node.clock.run(1_000)
+  assert.deepEqual(started(), ['api'])
+  await node.clock.run(20_000)
+  assert.deepEqual(started(), ['api', 'web'])
+  cache.resolve()
+})
+
 describe('a failure', () => {
   test('is reported with its reason and retried with backoff', async () => {
     node.artifacts.failure = new DeployError('P2P_DEPLOY_ARTIFACT_UNKNOWN', 'no node has it: deploy it again')

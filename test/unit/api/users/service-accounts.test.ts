@@ -72,6 +72,18 @@ test('a deploy service account can deploy and roll back, but has no other operat
   assert.equal(call?.request.caller.kind === 'person' && call.request.caller.role, 'viewer')
 })
 
+test('a limited deploy token lists only its own data', async () => {
+  await using node = await startStubNode({ deployments: new StubDeployments() })
+  const admin = await node.tokenFor('admin')
+  const account = jsonBody({ name: 'ci', program: 'deploy', services: ['shop'] })
+  const { token } = (await node.ask('/api/users', { ...account, token: admin })).json()
+  const listed = async (credential: string) =>
+    (await node.ask('/api/volumes', { token: credential }))
+      .json()
+      .directories.map((row: { directory: string }) => row.directory)
+  assert.deepEqual([await listed(token), await listed(admin)], [['shop'], ['shop', 'wiki']])
+})
+
 test('a limited deploy token changes only its own services, even after a reset', async () => {
   const deployments = new StubDeployments()
   await using node = await startStubNode({ deployments, artifacts: new StubUploads(), secrets: new StubSecrets() })

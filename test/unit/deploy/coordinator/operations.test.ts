@@ -104,6 +104,13 @@ test('a rollback brings back a pruned service with the rules of its host, and re
   assert.deepEqual(cluster.hosts.get('web.example'), guarded)
 })
 
+test('a rollback to an unknown revision is refused with its fix, and starts no operation', async (t) => {
+  const cluster = await started(t)
+  await ended(cluster, deploy(cluster, { db: 1 }))
+  assert.throws(() => rollBack(cluster, 7), { code: 'P2P_DEPLOY_NO_EARLIER', message: /no revision 7.*p2p history/ })
+  assert.deepEqual([leaderOf(cluster).operations.list().length, running(cluster)], [1, { db: 1 }])
+})
+
 test('the status names the services that differ from the running revision', async (t) => {
   const cluster = await started(t)
   for (const version of [1, 2]) await ended(cluster, deploy(cluster, { db: version, worker: version }))

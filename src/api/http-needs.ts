@@ -27,6 +27,7 @@ import type { ChangeFeed } from './server/change-feed.ts'
 import type { DashboardSource, MachineReading } from '../telemetry/contract/dashboard-source.ts'
 import type { PortConnector } from '../gateway/index.ts'
 import type { Drains, Operations, ServiceRoutes } from '../deploy/contract/operation.ts'
+import type { Restores } from '../deploy/contract/restores.ts'
 import type { Projects } from '../deploy/contract/project.ts'
 import type { Orchestrator } from '../deploy/contract/orchestrator.ts'
 import type { ClusterRecovery } from '../deploy/contract/recovery.ts'
@@ -135,7 +136,7 @@ export interface HttpApiNeeds {
   auditReader?: AuditReader
   deployments?: Orchestrator
   projects?: Projects
-  operations?: Operations & Drains & ServiceRoutes
+  operations?: Operations & Drains & ServiceRoutes & Restores
   artifacts?: ArtifactUploads
   secrets?: Secrets
   serviceBackups?: ServiceBackups

@@ -13,6 +13,7 @@ import type {
 import type { OPERATION, OPERATIONS } from '../deploy/contract/operation-schemas.ts'
 import type { ROLLBACK_PREVIEW } from '../deploy/contract/rollback.ts'
 import type { DATA_COPIES, VOLUMES } from '../data/contract/data-copies.ts'
+import type * as restores from '../data/contract/restores.ts'
 import type * as backups from '../data/contract/service-backups.ts'
 import type { COMMAND_INPUT_ACK } from '../deploy/contract/service-command.ts'
 import type { ALERT_TEST, ALERTS, SILENCE, SILENCE_REQUEST } from '../telemetry/contract/alert-schemas.ts'
@@ -161,6 +162,11 @@ export interface RouteSchemas {
   'POST /api/deployments/{service}/scale': { body: typeof deployIn.SCALE_DEPLOYMENT_BODY; response: typeof ROLLOUT }
   'POST /api/deployments/{service}/move': { body: typeof MOVE_REQUEST; response: typeof DEPLOYMENT_STATUS }
   'GET /api/backups': { response: typeof backups.SERVICE_BACKUP_LIST }
+  'PUT /api/backups': { body: typeof backups.CHANGE_BACKUPS; response: typeof backups.STARTED_BACKUPS }
+  'POST /api/backups': { body: typeof backups.START_BACKUPS; response: typeof backups.STARTED_BACKUPS }
+  'POST /api/restores': { body: typeof restores.RESTORE_REQUEST; response: typeof OPERATION }
+  'POST /api/restores/plan': { body: typeof restores.RESTORE_REQUEST; response: typeof restores.RESTORE_PLAN }
+  'GET /api/backups/{name}/restore-points': { response: typeof restores.RESTORE_POINTS }
   'GET /api/backups/{name}': { response: typeof backups.SERVICE_BACKUP_DETAILS }
   'PUT /api/backups/{name}': { body: typeof backups.SET_BACKUPS; response: typeof backups.BACKUP_OPERATION }
   'DELETE /api/backups/{name}': object

@@ -49,6 +49,7 @@ export const NODE_FEATURES = {
   proxyProtocol: 'the PROXY protocol',
   release: 'release commands',
   singleton: 'singletons',
+  stagedRestore: 'preparing a restore while the service runs',
   stopFirstOnWrite: 'stopping a service with a write= grant before its replacement starts',
   uses: 'uses',
   volumes: 'shared, read-only or seeded volumes',

@@ -69,7 +69,8 @@ async function newMachines(t: TestContext, safe: string, to = join(safe, 'nas'))
   const shell = async (line: string, input = ''): Promise<string> => {
     const script = `p2p() { "${process.execPath}" "${P2P}" "$@"; }; exec 2>&1; ${line}`
     const running = execute('bash', ['-o', 'pipefail', '-c', script], { cwd, env })
-    running.child.stdin?.end(input)
+    // A command may exit without reading its input.
+    running.child.stdin?.on('error', () => {}).end(input)
     const { stdout } = await running.catch((error: { stdout: string }) => assert.fail(`${line}\n${error.stdout}`))
     if (process.env['P2P_TUTORIAL_OUTPUT']) console.log(`$ ${line}\n${stdout}`)
     return stdout

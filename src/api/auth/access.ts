@@ -154,7 +154,12 @@ export const ACCESS = {
   'POST /api/deployments/{service}/data/export': ADMINS,
   'POST /api/deployments/{service}/data/import': ADMINS,
   'GET /api/backups': VIEWERS,
+  'PUT /api/backups': ADMINS,
+  'POST /api/backups': OPERATORS,
+  'POST /api/restores': ADMINS,
+  'POST /api/restores/plan': ADMINS,
   'GET /api/backups/{name}': VIEWERS,
+  'GET /api/backups/{name}/restore-points': VIEWERS,
   'PUT /api/backups/{name}': ADMINS, // sends data and a secret to any destination
   'DELETE /api/backups/{name}': ADMINS,
   'POST /api/backups/{name}/run': OPERATORS,

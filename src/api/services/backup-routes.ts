@@ -5,12 +5,18 @@ import { SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import {
   BACKUP_KEY,
   BACKUP_OPERATION,
+  CHANGE_BACKUPS,
   RESTORE_BACKUP,
   SCAN_BACKUPS,
   SERVICE_BACKUP_DETAILS,
   SERVICE_BACKUP_LIST,
   SET_BACKUPS,
+  START_BACKUPS,
+  STARTED_BACKUPS,
 } from '../../data/contract/service-backups.ts'
+import { toSnakeCase } from '../../base/field-names.ts'
+import { RESTORE_PLAN, RESTORE_POINTS, RESTORE_REQUEST } from '../../data/contract/restores.ts'
+import { OPERATION } from '../../deploy/contract/operation-schemas.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
@@ -26,6 +32,7 @@ const STARTS = {
 /** Routes for the backups of service data. */
 export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
   const api = coordinatorPart(needs.serviceBackups, needs.membership, 'manage service backups')
+  const restores = coordinatorPart(needs.operations, needs.membership, 'restore service backups')
   app.route({
     method: 'GET',
     url: '/api/backups',
@@ -101,13 +108,83 @@ export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
     schema: {
       ...STARTS,
       operationId: 'restoreServiceBackup',
-      summary: "Replace a service's data with a backup",
+      summary: 'Replace one data directory with a backup',
       body: RESTORE_BACKUP,
     },
     handler: async (request, reply) => {
       const { params, body, caller } = request
       request.actNote = `${body.id} into ${body.into ?? params.name}`
-      return reply.code(202).send(api().restore(params.name, body, principalLabel(caller)))
+      return reply.code(202).send(await restores().restoreDirectory(params.name, body, principalLabel(caller)))
+    },
+  })
+  app.route({
+    method: 'PUT',
+    url: '/api/backups',
+    schema: {
+      operationId: 'changeServiceBackups',
+      summary: 'Schedule the backups of several data directories, or end their schedules',
+      tags: ONE.tags,
+      body: CHANGE_BACKUPS,
+      response: responses({ 202: STARTED_BACKUPS }),
+    },
+    handler: async (request, reply) => {
+      const { names, set } = request.body
+      request.actNote = `${names.join(', ')} ${set ? `to ${set.settings.to}` : 'no longer scheduled'}`
+      return reply.code(202).send(await api().changeAll(request.body, principalLabel(request.caller)))
+    },
+  })
+  app.route({
+    method: 'POST',
+    url: '/api/backups',
+    schema: {
+      operationId: 'startServiceBackups',
+      summary: 'Back up several data directories as one restore point, or test their backups',
+      tags: ONE.tags,
+      body: START_BACKUPS,
+      response: responses({ 202: STARTED_BACKUPS }),
+    },
+    handler: async (request, reply) => {
+      request.actNote = `${request.body.action} ${request.body.names.join(', ')}`
+      return reply.code(202).send(api().startAll(request.body, principalLabel(request.caller)))
+    },
+  })
+  app.route({
+    method: 'GET',
+    url: '/api/backups/:name/restore-points',
+    schema: {
+      ...ONE,
+      operationId: 'listRestorePoints',
+      summary: 'List the restore points of a project or service',
+      response: responses({ 200: RESTORE_POINTS }),
+    },
+    handler: async ({ params }) => ({ restore_points: restores().restorePoints(params.name) }),
+  })
+  app.route({
+    method: 'POST',
+    url: '/api/restores/plan',
+    schema: {
+      operationId: 'planRestore',
+      summary: 'Check a restore, and say what it would replace',
+      tags: ONE.tags,
+      body: RESTORE_REQUEST,
+      response: responses({ 200: RESTORE_PLAN }),
+    },
+    handler: async ({ body }) => restores().planRestore(body),
+  })
+  app.route({
+    method: 'POST',
+    url: '/api/restores',
+    schema: {
+      operationId: 'restore',
+      summary: 'Replace all data of a project or service with its backups, or none of it',
+      tags: ONE.tags,
+      body: RESTORE_REQUEST,
+      response: responses({ 202: OPERATION }),
+    },
+    handler: async (request, reply) => {
+      const { body, caller } = request
+      request.actNote = `${body.id ?? 'the newest backup'} of ${body.name} into ${body.into ?? body.name}`
+      return reply.code(202).send(toSnakeCase(await restores().restore(body, principalLabel(caller))))
     },
   })
   app.route({

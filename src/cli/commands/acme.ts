@@ -4,7 +4,7 @@ import { CliError } from '../../base/errors.ts'
 import { parseDuration } from '../../config/index.ts'
 import type { CliContext } from '../context.ts'
 import { type ActionWrapper, collect, countOption, type FlagsOf, withConnection, withOutput } from '../options.ts'
-import { relativeTime, spanText } from '../output/relative-time.ts'
+import { relativeTime, spanText } from '../../base/relative-time.ts'
 import { show, showRows } from '../output/show.ts'
 import { connect } from '../session/connect.ts'
 

@@ -1,10 +1,12 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import { formatBytes } from '../../base/bytes.ts'
+import type { ApiResult } from '../../api/types.ts'
 import { CliError, DeployError } from '../../base/errors.ts'
 import type { BackupOperation, BackupSettings, ServiceBackupStatus } from '../../data/contract/service-backups.ts'
 import type { CliContext } from '../context.ts'
+import { unlessMissing } from '../older-coordinators/unless-missing.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
-import { relativeTime } from '../output/relative-time.ts'
+import { relativeTime } from '../../base/relative-time.ts'
 import { facts, show, showRows } from '../output/show.ts'
 import { plain } from '../output/style.ts'
 import { backupDirectories, findDirectories } from '../session/backup-directories.ts'
@@ -108,12 +110,13 @@ async function list(cli: CliContext, name: string | undefined, flags: FlagsOf<ty
       cli.stderr.write(`The last backup of ${plain(each)} failed ${ago(failure.time)}. ${plain(failure.reason)}\n`)
     else if (warning !== undefined) cli.stderr.write(`Warning: ${plain(warning)}\n`)
   }
+  const isGroup = new Set(rows.map((row) => row.name)).size > 1
   await showRows(
     cli,
     flags.output,
     rows.sort((a, b) => b.time.localeCompare(a.time)),
     [
-      { title: 'ID', value: (row) => row.id },
+      { title: 'ID', value: (row) => (isGroup ? (row.restore_point ?? row.id) : row.id) },
       { title: 'NAME', value: (row) => row.name },
       { title: 'TIME', value: (row) => `${row.time.slice(0, 19)}Z` },
       { title: 'AGE', value: (row) => ago(row.time) },
@@ -173,7 +176,9 @@ async function set(cli: CliContext, name: string, flags: FlagsOf<typeof setComma
     cli.stderr.write(`The backup settings of ${plain(name)} were not changed\n`)
     return 1
   }
-  const results = await startEach(cli, session, directories, (params) =>
+  const names = directories.map((each) => each.name)
+  const started = await session.call('PUT /api/backups', { body: { names, set: body } }).catch(unlessMissing)
+  const results = await followAll(cli, session, names, started, (params) =>
     session.call('PUT /api/backups/{name}', { params, body }),
   )
   const failed = results.filter(({ state }) => state === 'failed').map((each) => each.name)
@@ -204,8 +209,9 @@ function onlyDirectory(directories: ServiceBackupStatus[], name: string, flag: s
 /** `p2p backups unset NAME` */
 async function unset(cli: CliContext, name: string, flags: FlagsOf<typeof withConnection>): Promise<void> {
   const session = await connect(cli, flags)
-  for (const each of await select(session, name, ({ settings }) => settings))
-    await session.call('DELETE /api/backups/{name}', { params: { name: each.name } })
+  const names = (await select(session, name, ({ settings }) => settings)).map((each) => each.name)
+  if (!(await session.call('PUT /api/backups', { body: { names } }).catch(unlessMissing)))
+    for (const each of names) await session.call('DELETE /api/backups/{name}', { params: { name: each } })
   cli.stderr.write(`${plain(name)} is no longer backed up. Its backups and their key are kept\n`)
 }
 
@@ -214,12 +220,18 @@ function startNow(action: 'run' | 'verify') {
   return async (cli: CliContext, name: string, flags: FlagsOf<typeof runCommand>): Promise<number> => {
     const session = await connect(cli, flags)
     const directories = await select(session, name, (each) => (action === 'run' ? each.settings : each.last_good))
-    const results = await startEach(cli, session, directories, (params) =>
+    const names = directories.map((each) => each.name)
+    const started = await session.call('POST /api/backups', { body: { names, action } }).catch(unlessMissing)
+    const results = await followAll(cli, session, names, started, (params) =>
       session.call(`POST /api/backups/{name}/${action}`, { params }),
     )
     await show(cli, flags.output, results, () => '')
     const states = results.map(({ state }) => state)
-    return states.includes('succeeded') && !states.includes('failed') ? 0 : 1
+    if (!states.includes('succeeded') || states.includes('failed')) return 1
+    const point = started?.restore_point
+    if (point !== undefined)
+      cli.stderr.write(`To return to this restore point: p2p backups restore ${plain(name)} ${point}\n`)
+    return 0
   }
 }
 
@@ -266,14 +278,18 @@ async function select(
   )
 }
 
-async function startEach(
+/** Follows the operations that one request has started. An older coordinator lacks that request, and `startOne` is called for each directory. */
+async function followAll(
   cli: CliContext,
   session: Session,
-  directories: readonly ServiceBackupStatus[],
-  start: (params: { name: string }) => Promise<BackupOperation>,
+  names: readonly string[],
+  started: ApiResult<'POST /api/backups'> | undefined,
+  startOne: (params: { name: string }) => Promise<BackupOperation>,
 ): Promise<(BackupOperation & { name: string })[]> {
   const results = []
-  for (const { name } of directories)
-    results.push({ name, ...(await followBackup(cli, session, name, await start({ name }))) })
+  for (const [index, name] of names.entries()) {
+    const operation = started?.operations[index] ?? (await startOne({ name }))
+    results.push({ name, ...(await followBackup(cli, session, name, operation)) })
+  }
   return results
 }

@@ -1,7 +1,7 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { CliContext } from '../context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
-import { relativeTime } from '../output/relative-time.ts'
+import { relativeTime } from '../../base/relative-time.ts'
 import { showRows } from '../output/show.ts'
 import { plain } from '../output/style.ts'
 import { readTextFile } from '../read-text-file.ts'

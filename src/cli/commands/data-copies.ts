@@ -5,7 +5,7 @@ import { COPY_CHANGE_MS_MAX, COPY_LIST_MS_MAX, type DataCopy } from '../../data/
 import { confirm } from '../confirm.ts'
 import type { CliContext } from '../context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
-import { relativeTime } from '../output/relative-time.ts'
+import { relativeTime } from '../../base/relative-time.ts'
 import { show, table } from '../output/show.ts'
 import { plain } from '../output/style.ts'
 import { connect, type Session } from '../session/connect.ts'

@@ -15,7 +15,7 @@ import {
   withOutput,
 } from '../options.ts'
 import { actorName } from '../output/actor-name.ts'
-import { relativeTime } from '../output/relative-time.ts'
+import { relativeTime } from '../../base/relative-time.ts'
 import { showRows } from '../output/show.ts'
 import { plain } from '../output/style.ts'
 import { askNewSecret } from '../prompt.ts'

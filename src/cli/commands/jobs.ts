@@ -5,7 +5,7 @@ import { strayCopyText } from '../../base/stray-copy.ts'
 import { reportStart } from '../deploy/change-service.ts'
 import type { CliContext } from '../context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
-import { relativeTime } from '../output/relative-time.ts'
+import { relativeTime } from '../../base/relative-time.ts'
 import { showRows } from '../output/show.ts'
 import { connect } from '../session/connect.ts'
 

@@ -1,7 +1,7 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import type { CliContext } from '../context.ts'
 import { type ActionWrapper, type FlagsOf, wholeNumber } from '../options.ts'
-import { relativeTime } from '../output/relative-time.ts'
+import { relativeTime } from '../../base/relative-time.ts'
 import { checkedUrl } from '../session/connect.ts'
 import { chooseCredentialFile } from '../session/sign-in/credential-file.ts'
 import { DEFAULT_PROFILE, type Login, profileFiles, writeLogin } from '../session/sign-in/login-file.ts'

@@ -2,7 +2,7 @@ import type { Command } from '@commander-js/extra-typings'
 import { codeOf } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
 import type { ActionWrapper, FlagsOf } from '../options.ts'
-import { relativeTime } from '../output/relative-time.ts'
+import { relativeTime } from '../../base/relative-time.ts'
 import { LeaderFinder } from '../session/leader-finder.ts'
 import { DEFAULT_PROFILE, type Login, readLogin, removeLogin } from '../session/sign-in/login-file.ts'
 

@@ -12,7 +12,7 @@ import { plural } from '../../base/plural.ts'
 import { parseDuration } from '../../config/index.ts'
 import type { CliContext } from '../context.ts'
 import { type ActionWrapper, countOption, type FlagsOf, withConnection, withOutput } from '../options.ts'
-import { relativeTime } from '../output/relative-time.ts'
+import { relativeTime } from '../../base/relative-time.ts'
 import { show, showRows } from '../output/show.ts'
 import { connect } from '../session/connect.ts'
 

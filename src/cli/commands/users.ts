@@ -13,7 +13,7 @@ import {
   withConnection,
   withOutput,
 } from '../options.ts'
-import { relativeTime } from '../output/relative-time.ts'
+import { relativeTime } from '../../base/relative-time.ts'
 import { type OutputFormat, show, showRows } from '../output/show.ts'
 import { plain } from '../output/style.ts'
 import { reportUnreachableGateways } from '../session/host-coverage.ts'

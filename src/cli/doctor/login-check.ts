@@ -1,6 +1,6 @@
 import { codeOf, messageOf } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
-import { relativeTime } from '../output/relative-time.ts'
+import { relativeTime } from '../../base/relative-time.ts'
 import { connect, hasEnvironmentLogin } from '../session/connect.ts'
 import { LeaderFinder } from '../session/leader-finder.ts'
 import { DEFAULT_PROFILE, type Login, readLogin } from '../session/sign-in/login-file.ts'

@@ -3,7 +3,7 @@ import { describePaths } from '../../base/peer-paths.ts'
 import { formatAddress } from '../../config/address.ts'
 import type { CliContext } from '../context.ts'
 import { isBuiltInService } from '../../base/service-name.ts'
-import { relativeTime } from './relative-time.ts'
+import { relativeTime } from '../../base/relative-time.ts'
 import type { Format } from './style.ts'
 import { type Column, NAME, TEXT_WIDTH_MIN } from './table.ts'
 

@@ -1,5 +1,5 @@
 import type { JsonSchema, MethodDetails } from '../../api/types.ts'
-import { spanText } from '../output/relative-time.ts'
+import { spanText } from '../../base/relative-time.ts'
 import { type Format, plain } from '../output/style.ts'
 import { renderTable } from '../output/table.ts'
 

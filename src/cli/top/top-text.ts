@@ -1,7 +1,7 @@
 import { formatBytes } from '../../base/bytes.ts'
 import type { CliContext } from '../context.ts'
 import { bar } from '../output/graph.ts'
-import { spanText } from '../output/relative-time.ts'
+import { spanText } from '../../base/relative-time.ts'
 import { table } from '../output/show.ts'
 import type { Column } from '../output/table.ts'
 import { type Format, styler } from '../output/style.ts'

@@ -5,7 +5,7 @@ import { messageOf } from '../../base/errors.ts'
 import { runsProgram } from '../../base/service-name.ts'
 import { dataDirectoryOf, type ServiceSpec, systemTools, volumesFileOf } from '../../service/index.ts'
 import type { RestoreEffect } from '../contract/service-backups.ts'
-import type { ServiceData } from '../directories/service-data.ts'
+import type { DataImport, ServiceData } from '../directories/service-data.ts'
 import type { TaskOf } from './backup-task.ts'
 import { databaseOf, toolsOf } from './databases.ts'
 import { isolated, isolationGap, NO_PRIVATE_NETWORK } from './isolation.ts'
@@ -25,7 +25,7 @@ export interface BackupRestorerNeeds extends TemporaryCopyNeeds {
 
 /** A backup, and the service that it is restored for. */
 export interface Restore {
-  task: TaskOf<'restore' | 'verify'>
+  task: TaskOf<'stage' | 'restore' | 'verify'>
   spec: ServiceSpec
   /** Whether the service can run without other services. */
   isSelfContained: boolean
@@ -61,61 +61,92 @@ export class BackupRestorer {
   }
 
   /**
+   * Builds the new data directory beside the one in use, as a copy.
+   * @param isHeld whether the services that use the directory are stopped
+   * @returns the copy's key, or undefined if they must be stopped first
+   */
+  async stage(restore: Restore, isHeld: boolean): Promise<string | undefined> {
+    const incoming = await this.#beginImport(restore)
+    try {
+      return await this.#unpack(restore, incoming, async (unpack, needsStop) =>
+        needsStop && !isHeld ? undefined : unpack().then(() => incoming.keep()),
+      )
+    } finally {
+      await incoming.discard()
+    }
+  }
+
+  /**
+   * Also replaces the data, for leaders before 3.5.
    * @param onEffect reports whether the live data has been replaced, for the message of a later failure
    * @returns notes for the user
    */
   async restore(restore: Restore, onEffect: (effect: RestoreEffect | undefined) => void): Promise<string[]> {
-    const { clock, data } = this.#needs
-    const { task, spec, signal } = restore
-    const { directory, format } = task
-    await this.#declareVolumes(spec, directory, directory)
-    const incoming = await data.beginImport(directory)
+    const { directory } = restore.task
+    const incoming = await this.#beginImport(restore)
     let previous: string | undefined
-    /** @param prepare runs while the service is stopped */
-    const replace = async (prepare?: () => Promise<void>): Promise<void> => {
-      if (prepare) await restore.requireBackup()
+    const undo = async (): Promise<void> => {
+      onEffect('unknown')
+      await incoming.undo()
+      onEffect(undefined)
+    }
+    const replace = async (unpack: () => Promise<void>, needsStop: boolean): Promise<string | undefined> => {
+      if (!needsStop) await unpack()
       const commit = async (): Promise<void> => {
-        await prepare?.()
-        signal.throwIfAborted()
+        if (needsStop) await unpack()
+        restore.signal.throwIfAborted()
         onEffect('unknown')
         previous = await incoming.commit()
         onEffect('restored')
       }
-      const undo = async (): Promise<void> => {
-        onEffect('unknown')
-        await incoming.undo()
-        onEffect(undefined)
-      }
-      const failure = await this.#needs.whileStopped(directory, commit, undo)
-      if (failure !== undefined) throw new Error(`The service is not running. ${failure}`)
+      return this.#needs.whileStopped(directory, commit, undo)
     }
-    const unpack = (archive = restore.read()): Promise<void> => incoming.unpack(archive, clock.wallMs())
-    const load = async (workspace: Workspace): Promise<void> => {
-      // The user's dump may cover only a part of the directory, such as a database file next to uploads.
-      if (format === 'dump' && (await data.has(directory)))
-        await this.#fill(
-          workspace.directory,
-          data.archive(directory, () => {}),
+    const failure = await this.#unpack(restore, incoming, replace).finally(() => incoming.discard())
+    if (failure !== undefined) throw new Error(`The service is not running. ${failure}`)
+    return previous === undefined
+      ? []
+      : [`The previous data is kept. To restore or delete it, see: p2p data ${directory}`]
+  }
+
+  async #beginImport({ task: { directory }, spec }: Restore): Promise<DataImport> {
+    await this.#declareVolumes(spec, directory, directory)
+    return this.#needs.data.beginImport(directory)
+  }
+
+  /** Gives `use` the function that fills the import, and tells it whether the services must be stopped meanwhile. */
+  async #unpack<T>(
+    restore: Restore,
+    incoming: DataImport,
+    use: (unpack: () => Promise<void>, needsStop: boolean) => Promise<T>,
+  ): Promise<T> {
+    const { clock, data } = this.#needs
+    const { task, spec } = restore
+    const { directory, format } = task
+    if (format === 'files') return use(() => incoming.unpack(restore.read(), clock.wallMs()), incoming.needsStop)
+    return this.#withWorkspace(restore, async (workspace) => {
+      if (workspace.gap !== undefined)
+        throw new Error(
+          `The dump must be loaded into a temporary copy of the service, which cannot be isolated: ${workspace.gap}. Fix that, or ${WITHOUT_ISOLATION}`,
         )
-      // A copy that loads a dump may need the service's ports and sockets.
-      await this.#load(restore, workspace).finally(() => workspace.copy.stop())
-      await unpack(data.archive(workspace.directory, () => {}))
-    }
-    try {
-      if (format === 'files') await (incoming.needsStop ? replace(unpack) : unpack().then(() => replace()))
-      else
-        await this.#withWorkspace(restore, (workspace) => {
-          if (workspace.gap === undefined) return replace(() => load(workspace))
-          throw new Error(
-            `The dump must be loaded into a temporary copy of the service, which cannot be isolated: ${workspace.gap}. Fix that, or ${WITHOUT_ISOLATION}`,
+      const load = async (): Promise<void> => {
+        // The user's dump may cover only a part of the directory, such as a database file next to uploads.
+        if (format === 'dump' && (await data.has(directory)))
+          await this.#fill(
+            workspace.directory,
+            data.archive(directory, () => {}),
           )
-        })
-      return previous === undefined
-        ? []
-        : [`The previous data is kept. To restore or delete it, see: p2p data ${directory}`]
-    } finally {
-      await incoming.discard()
-    }
+        await this.#load(restore, workspace).finally(() => workspace.copy.stop())
+        await incoming.unpack(
+          data.archive(workspace.directory, () => {}),
+          clock.wallMs(),
+        )
+      }
+      // Otherwise the copy may need the service's ports, sockets or lock files.
+      const isApart = workspace.hasOwnNetwork && isIsolated(task) && spec.permissions.write.length === 0
+      const needsStop = incoming.needsStop || format === 'dump' || !isApart
+      if (needsStop) await restore.requireBackup()
+      return use(load, needsStop)
+    })
   }
 
   /** @returns what was tested */
@@ -220,7 +251,7 @@ export class BackupRestorer {
 }
 
 function isIsolated(task: Restore['task']): boolean {
-  return task.action !== 'restore' || !task.without_isolation
+  return task.action === 'verify' || !task.without_isolation
 }
 
 /** A test restore runs unattended beside the real service, so nothing is started that could reach that service's data or the outside world. */

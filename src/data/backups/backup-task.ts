@@ -58,6 +58,7 @@ export const BACKUP_TASK = z.discriminatedUnion('action', [
     format: BACKUP_FORMAT,
     dump: z.string().optional(),
     is_live: z.boolean(),
+    restore_point: BACKUP_ID.optional(),
   }),
   z.strictObject({ action: z.literal('forget'), repository: REPOSITORY, id: BACKUP_ID }),
   z.strictObject({
@@ -65,6 +66,13 @@ export const BACKUP_TASK = z.discriminatedUnion('action', [
     repository: REPOSITORY,
     ids: z.array(BACKUP_ID).min(1).max(PRUNED_MAX),
   }),
+  z.strictObject({
+    action: z.literal('stage'),
+    ...SOURCE,
+    without_isolation: z.boolean().optional(),
+    is_held: z.boolean(),
+  }),
+  // Only leaders before 3.5 send this.
   z.strictObject({ action: z.literal('restore'), ...SOURCE, without_isolation: z.boolean().optional() }),
   z.strictObject({ action: z.literal('verify'), ...SOURCE, may_start: z.boolean() }),
 ])
@@ -82,6 +90,8 @@ const TASK_RESULT = z.object({
   expired: z.array(BACKUP_ID).max(BACKUPS_MAX).optional(),
   /** The new snapshot. Absent if there was no data. */
   backup: SERVICE_BACKUP.optional(),
+  /** The key of the copy that holds the staged data. Absent if the services must be held first. */
+  copy: BACKUP_ID.optional(),
   /** Why the new snapshot could not be read back. */
   unreadable: TEXT.optional(),
   check_ms: z.number().optional(),

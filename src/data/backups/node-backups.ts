@@ -31,7 +31,7 @@ import {
   type TaskResult,
 } from './backup-task.ts'
 import { toolsOf, toolVariables } from './databases.ts'
-import { BackupRestorer, type BackupRestorerNeeds } from './backup-restorer.ts'
+import { BackupRestorer, type BackupRestorerNeeds, type Restore } from './backup-restorer.ts'
 import type { Destinations, OpenRepository } from './destinations.ts'
 import type { WriteChunk } from './repository.ts'
 import { startRestic } from './restic-process.ts'
@@ -140,9 +140,10 @@ export class NodeBackups {
           return repository.prune(task.ids).then(() => ({}))
         case 'backup':
           return this.#backUp(task, open, run)
+        case 'stage':
         case 'restore':
         case 'verify':
-          return { notes: await this.#restore(task, open, run) }
+          return this.#restore(task, open, run)
       }
     })
   }
@@ -175,13 +176,13 @@ export class NodeBackups {
   }
 
   async #backUp(task: TaskOf<'backup'>, open: OpenRepository, run: Run): Promise<TaskResult> {
-    const { directory, format, time } = task
+    const { directory, format } = task
     if (format !== 'dump' && !(await this.#needs.data.has(directory))) return {}
     // This fails before the service is stopped if the destination is unavailable.
     await open.repository.unlock()
     const notes: string[] = []
     const progress = enter(run, 'storing')
-    const backup = await open.repository.store({ name: directory, time, format }, async (store, gone) => {
+    const backup = await open.repository.store({ ...task, name: directory }, async (store, gone) => {
       const write: WriteChunk = (chunk) => {
         progress.bytes += chunk.length
         return store(chunk)
@@ -303,7 +304,7 @@ export class NodeBackups {
     return damage && cutReason(`Older backups may be unreadable: ${damage}`)
   }
 
-  async #restore(task: TaskOf<'restore' | 'verify'>, { repository }: OpenRepository, run: Run): Promise<string[]> {
+  async #restore(task: Restore['task'], { repository }: OpenRepository, run: Run): Promise<TaskResult> {
     const { signal } = run
     const { deployment, spec } = await this.#needs.planned(task.service, signal)
     const requireBackup = async (): Promise<void> => {
@@ -327,8 +328,12 @@ export class NodeBackups {
     const isSelfContained = !deployment.job && !deployment.uses && deployment.dependsOn.length === 0
     const restore = { task, spec, isSelfContained, requireBackup, read, signal }
     try {
-      if (task.action === 'verify') return [await this.#restorer.verify(restore, task.may_start)]
-      return await this.#needs.exclusively(task, () => this.#restorer.restore(restore, (data) => (run.data = data)))
+      if (task.action === 'verify') return { notes: [await this.#restorer.verify(restore, task.may_start)] }
+      return await this.#needs.exclusively(task, async () =>
+        task.action === 'stage'
+          ? { copy: await this.#restorer.stage(restore, task.is_held) }
+          : { notes: await this.#restorer.restore(restore, (data) => (run.data = data)) },
+      )
     } catch (error) {
       // Whatever reads the backup reports only that it ended early.
       throw failure ?? error

@@ -3,7 +3,7 @@ import { Readable } from 'node:stream'
 import { z } from 'zod'
 import { cutText } from '../../base/cut-text.ts'
 import { abortAfter, type Clock, HOUR_MS, isoTime, MINUTE_MS, untilAborted } from '../../base/time.ts'
-import type { BackupFormat, BackupSettings, ServiceBackup } from '../contract/service-backups.ts'
+import { BACKUP_ID, type BackupFormat, type BackupSettings, type ServiceBackup } from '../contract/service-backups.ts'
 import { BACKUPS_MAX, MISSING_REMEDY } from './backup-task.ts'
 import { ResticError, type ResticProcess, startRestic } from './restic-process.ts'
 
@@ -20,6 +20,8 @@ const FILE_NAMES: Readonly<Record<BackupFormat, string>> = {
 /** Snapshots without this tag belong to other programs, and are neither listed nor removed. */
 const TAG = '--tag=p2p'
 
+const POINT_TAG = 'restore-point='
+
 const KEEP_FLAGS: Readonly<Record<string, string>> = { h: 'hourly', d: 'daily', w: 'weekly', m: 'monthly', y: 'yearly' }
 const OPEN_MS_MAX = 2 * MINUTE_MS
 /** A transfer fails if restic neither reads nor writes for this long, so that a hung destination cannot keep a service stopped. */
@@ -31,7 +33,11 @@ const READ_AHEAD_CHUNKS = 48
 const MAINTENANCE_MS_MAX = 12 * HOUR_MS
 const OUTPUT_CHARACTERS_MAX = 16 * 1_024 * 1_024
 
-const SNAPSHOTS = z.array(z.object({ id: z.string(), time: z.string(), paths: z.array(z.string()) })).nullable()
+const SNAPSHOTS = z
+  .array(
+    z.object({ id: z.string(), time: z.string(), paths: z.array(z.string()), tags: z.array(z.string()).nullish() }),
+  )
+  .nullable()
 const POLICY_RESULT = z.array(z.object({ keep: SNAPSHOTS, remove: SNAPSHOTS })).nullable()
 const SUMMARY = z.object({ snapshot_id: z.string(), total_bytes_processed: z.number(), data_added: z.number() })
 
@@ -152,11 +158,17 @@ export class Repository {
 
   /** Stores a stream. If `produce` fails, no snapshot is made. */
   async store(
-    { name, time, format }: { name: string; time: string; format: BackupFormat },
+    {
+      name,
+      time,
+      format,
+      restore_point: point,
+    }: { name: string } & Pick<ServiceBackup, 'time' | 'format' | 'restore_point'>,
     produce: (write: WriteChunk, signal: AbortSignal) => Promise<void>,
   ): Promise<ServiceBackup> {
     const second = time.slice(0, 19)
     const args = ['--stdin', '--stdin-filename', FILE_NAMES[format], '--host', name, '--time', second.replace('T', ' ')]
+    if (point !== undefined) args.push(`--tag=${POINT_TAG}${point}`)
     const restic = this.#start(['backup', '--json', '--quiet', TAG, ...args], RETRIES_MAX.transfer)
     const output = textOf(restic)
     const gone = new AbortController()
@@ -247,11 +259,12 @@ export class Repository {
 }
 
 function backupsOf(snapshots: z.infer<typeof SNAPSHOTS>): ServiceBackup[] {
-  const backups = (snapshots ?? []).map(({ id, time, paths }) => {
+  const backups = (snapshots ?? []).map(({ id, time, paths, tags }) => {
     const name = posix.basename((paths[0] ?? '').replaceAll('\\', '/'))
     // A snapshot with another name is listed too, because the retention policy counts it.
     const format = (Object.keys(FILE_NAMES) as BackupFormat[]).find((each) => FILE_NAMES[each] === name) ?? 'dump'
-    return { id: id.slice(0, 8), time: isoTime(Date.parse(time)), format }
+    const point = BACKUP_ID.safeParse(tags?.find((tag) => tag.startsWith(POINT_TAG))?.slice(POINT_TAG.length)).data
+    return { id: id.slice(0, 8), time: isoTime(Date.parse(time)), format, ...(point && { restore_point: point }) }
   })
   return backups.sort((a, b) => b.time.localeCompare(a.time)).slice(0, BACKUPS_MAX)
 }

@@ -10,6 +10,9 @@ export const COPY_ID = describe(
   'ID of a copy',
 )
 
+/** The key of no real copy. Restoring it sets the data aside, which undoes a restore into an empty directory. */
+export const EMPTY_COPY_KEY = '00000000'
+
 /** Data of a service that is stored on a node but not in use. */
 export const DATA_COPY = z.object({
   id: COPY_ID,

@@ -97,6 +97,7 @@ export const SERVICE_BACKUP = z
     id: BACKUP_ID,
     time: describe(TIME, 'When the backup began'),
     format: BACKUP_FORMAT,
+    restore_point: describe(BACKUP_ID.optional(), 'Shared by the backups of a project that were started together'),
     size_bytes: describe(z.number().optional(), 'Size before deduplication and compression'),
     added_bytes: describe(z.number().optional(), 'Size of the data that the repository did not have yet'),
   })
@@ -188,6 +189,22 @@ export const RESTORE_BACKUP = z.strictObject({
   ),
 })
 
+export type RestoreBackup = z.infer<typeof RESTORE_BACKUP>
+
+/** Changes several directories with one request, so that a client which is interrupted cannot leave some out. */
+export const CHANGE_BACKUPS = z.strictObject({
+  names: z.array(z.string().min(1).max(128)).min(1).max(256),
+  set: describe(SET_BACKUPS.optional(), 'Without it, their schedules end'),
+})
+export const START_BACKUPS = z.strictObject({
+  names: CHANGE_BACKUPS.shape.names,
+  action: describe(z.enum(['run', 'verify']), 'The backups of one `run` form a restore point'),
+})
+export const STARTED_BACKUPS = z.object({
+  operations: z.array(z.object({ ...BACKUP_OPERATION.shape, name: z.string() })),
+  restore_point: BACKUP_ID.optional(),
+})
+
 const KEY = z.object({
   repository: describe(z.string(), 'Value for RESTIC_REPOSITORY'),
   password: describe(z.string(), 'Value for RESTIC_PASSWORD'),
@@ -199,7 +216,7 @@ export const BACKUP_KEY = KEY.extend({
 export type BackupKey = z.infer<typeof KEY>
 
 /**
- * Schedules, makes and restores the backups of service data; leader only. An operation runs in the background, after the earlier ones on the
+ * Schedules, makes and tests the backups of service data; leader only. An operation runs in the background, after the earlier ones on the
  * same directory, and reports its progress in the status.
  */
 export interface ServiceBackups {
@@ -214,6 +231,7 @@ export interface ServiceBackups {
   verify(name: string, by: string): BackupOperation
   /** Replaces the list of backups with the repository's, which may be newer after the coordinator was restored. */
   scan(name: string, request: z.infer<typeof SCAN_BACKUPS>, by: string): BackupOperation
-  restore(name: string, request: z.infer<typeof RESTORE_BACKUP>, by: string): BackupOperation
+  changeAll(request: z.infer<typeof CHANGE_BACKUPS>, by: string): Promise<z.infer<typeof STARTED_BACKUPS>>
+  startAll(request: z.infer<typeof START_BACKUPS>, by: string): z.infer<typeof STARTED_BACKUPS>
   key(name: string): z.infer<typeof BACKUP_KEY>
 }

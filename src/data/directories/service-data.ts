@@ -31,6 +31,8 @@ import { type ArchiveOptions, writeArchive } from './write-archive.ts'
 /** Names of the directory that an archive is unpacked into, and of the same directory while its entries are moved into place. */
 const UNPACKED = `${ARRIVING}-import`
 const UNPACKED_COMPLETE = `${ARRIVING}-complete-import`
+/** Name of the copy that an unpacked archive becomes, until a restore swaps it in. */
+const STAGED = `${REPLACED}-staged`
 /** Name that a copy has while it is being deleted. */
 const DELETED = `${ARRIVING}-deleted`
 /**
@@ -58,10 +60,14 @@ export interface DataImport {
   readonly needsStop: boolean
   /** @throws {DeployError} P2P_DEPLOY_INVALID, P2P_ARTIFACT_NO_ROOM; the service's data is untouched */
   unpack(archive: AsyncIterable<Uint8Array>, nowMs: number): Promise<void>
+  /** Makes the unpacked data a copy, in place of one that an earlier call has left. @returns the copy's key */
+  keep(): Promise<string>
   /** Replaces the data. @returns the directory that keeps the previous data, if there was any */
   commit(): Promise<string | undefined>
   /** Restores the previous data after `commit`. The data that it replaces is kept too. */
   undo(): Promise<void>
+  /** Replaces the data with nothing, and keeps it as a copy. */
+  clear(): Promise<void>
   /** Deletes whatever was unpacked but not committed. */
   discard(): Promise<void>
 }
@@ -338,9 +344,21 @@ export function createServiceData(
         const reserved = (await namesIn(unpacked)).find((name) => name.startsWith(INSIDE) && isOfDisk(name))
         if (reserved !== undefined) throw invalidArchive(`the name ${quote(reserved)} is reserved. Remove that entry`)
       },
+      async keep() {
+        const path = join(dirname(unpacked), basename(unpacked).replace(UNPACKED, STAGED))
+        await replace(unpacked, path)
+        const kept = (await storedCopies(service, directory)).find((each) => each.path === path)
+        if (!kept) throw invalidArchive('it is empty')
+        return kept.key
+      },
       async commit() {
         await swap(copy ? basename(copy.path).slice(isAttached ? INSIDE.length : 0) : UNPACKED)
         return (await exists(replaced)) ? replaced : undefined
+      },
+      async clear() {
+        await remove(unpacked)
+        await files.makeDirectory(unpacked)
+        await swap(UNPACKED)
       },
       async undo() {
         await files.makeDirectory(replaced)

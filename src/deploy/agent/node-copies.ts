@@ -4,7 +4,7 @@ import type { NodeId } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import type { ServiceHost } from '../../service/index.ts'
-import type { DataCopy } from '../../data/contract/data-copies.ts'
+import { type DataCopy, EMPTY_COPY_KEY } from '../../data/contract/data-copies.ts'
 import type { ServiceData, StoredCopy } from '../../data/index.ts'
 import type { UnusedData } from '../model.ts'
 import type { DataUsers } from './data-users.ts'
@@ -85,6 +85,12 @@ export class NodeCopies {
   /** Puts a copy into the service's data directory. If a running service does not start with it, the previous data is put back. */
   restore(service: string, id: string, isPinned: boolean): Promise<void> {
     const { data, users } = this.#needs
+    if (id.endsWith(`-${EMPTY_COPY_KEY}`))
+      return this.#needs.exclusively(service, async () => {
+        if (!(await data.has(service))) return
+        const incoming = await data.beginImport(service)
+        await users.whileStopped(service, () => incoming.clear())
+      })
     return this.#change(service, id, isPinned, async (copy) => {
       if (copy.kind === 'left-behind') return
       const incoming = await data.beginImport(service, copy)

@@ -12,6 +12,8 @@ import { contextOfNode } from '../../service/index.ts'
 import { directoriesIn } from '../plan/move-group.ts'
 import { usesDataOn } from '../plan/move.ts'
 import { listVolumes, type VolumeListNeeds } from './list-volumes.ts'
+import type { OperationStatus } from '../contract/operation.ts'
+import type { Replacement } from './operations/data-replacements.ts'
 import type { ServiceMover, ServiceMoverNeeds } from './service-mover.ts'
 
 const LISTED = z.object({ copies: z.array(DATA_COPY) })
@@ -19,7 +21,11 @@ const MEASURED = z.object({ size_bytes: z.number(), has_data: z.boolean().option
 /** Data in use that is not measured within this time is listed without a size. */
 const MEASURE_MS_MAX = 20_000
 
-type ClusterCopiesNeeds = ServiceMoverNeeds & Pick<VolumeListNeeds, 'lastBackupOf'> & { mover: ServiceMover }
+export interface ClusterCopiesNeeds extends ServiceMoverNeeds, Pick<VolumeListNeeds, 'lastBackupOf'> {
+  mover: ServiceMover
+  /** Runs the operation that replaces a directory's data to its end. */
+  replace(replacement: Replacement, by: string): Promise<OperationStatus>
+}
 
 /** Manages the unused copies of service data on all nodes. Only the coordinator knows where a stopped service has its data. */
 export class ClusterCopies implements DataCopies {
@@ -32,18 +38,12 @@ export class ClusterCopies implements DataCopies {
   }
 
   async list(service?: string): ReturnType<DataCopies['list']> {
-    const { state, reconciler } = this.#needs
+    const { reconciler } = this.#needs
     const copies: DataCopy[] = []
     const silent: { node_id: NodeId; reason: string }[] = []
-    const ask = async (nodeId: NodeId): Promise<DataCopy[]> => {
-      const pinned = state.plans().flatMap((plan) => (usesDataOn(plan, nodeId) ? directoriesIn(plan) : []))
-      const params = { ...(service !== undefined && { service_name: service }), pinned }
-      const listed = LISTED.parse(await this.#call(nodeId, 'list_copies', params, COPY_LIST_MS_MAX))
-      return listed.copies.filter(({ id, node_id: named }) => named === nodeId && nodeOf(id) === nodeId)
-    }
     await Promise.all(
       reconciler.planNodes().map(({ nodeId }) =>
-        ask(nodeId).then(
+        this.#listOn(nodeId, service).then(
           (found) => copies.push(...found),
           (error: unknown) => silent.push({ node_id: nodeId, reason: messageOf(error) }),
         ),
@@ -68,11 +68,45 @@ export class ClusterCopies implements DataCopies {
     return listVolumes({ ...this.#needs, copies: this, measure })
   }
 
-  async restore(service: string, id: string, by: string, from?: NodeId): Promise<void> {
-    const { mover, log } = this.#needs
+  async restore(directory: string, id: string, by: string, from?: NodeId): Promise<void> {
+    const { state, mover, log } = this.#needs
     const nodeId = nodeOf(id)
-    await mover.useDataOn(service, { to: nodeId, from }, () => this.#change('restore_copy', service, id))
-    log.info('Data copy restored', { service, copy: id, by })
+    mover.checkPlace(directory, { to: nodeId, from })
+    // A node that runs all the services swaps, checks and swaps back by itself, and their instances on other nodes keep running.
+    if (state.plans().some((plan) => directoriesIn(plan).includes(directory) && usesDataOn(plan, nodeId)))
+      await this.#change('restore_copy', directory, id)
+    else {
+      const copy = (await this.#listOn(nodeId, directory)).find((each) => each.id === id)
+      if (!copy) {
+        const message = `${nodeId} has no copy ${id} of the data of ${directory}. List the copies with: p2p data ${directory}`
+        throw new DeployError('P2P_DEPLOY_REFUSED', message, { service: directory })
+      }
+      const replacement = { directory, nodeId, from, copy: copy.kind === 'left-behind' ? undefined : id }
+      const { state: outcome, message = '' } = await this.#needs.replace(replacement, by)
+      if (outcome === 'failed') throw new DeployError('P2P_DEPLOY_REFUSED', message, { service: directory })
+    }
+    log.info('Data copy restored', { service: directory, copy: id, by })
+  }
+
+  /** Lists a directory's copies on a node, apart from the directory itself. */
+  async setAsideOn(nodeId: NodeId, directory: string): Promise<DataCopy[]> {
+    return (await this.#listOn(nodeId, directory)).filter(({ kind }) => kind !== 'left-behind')
+  }
+
+  /** Swaps a copy in, for an operation that holds the directory's services. */
+  async swapOn(nodeId: NodeId, directory: string, id: string): Promise<void> {
+    await this.#call(nodeId, 'restore_copy', { service_name: directory, id, is_pinned: true }, COPY_CHANGE_MS_MAX)
+  }
+
+  async deleteOn(nodeId: NodeId, directory: string, id: string): Promise<void> {
+    await this.#call(nodeId, 'delete_copy', { service_name: directory, id, is_pinned: true }, COPY_CHANGE_MS_MAX)
+  }
+
+  async #listOn(nodeId: NodeId, directory: string | undefined): Promise<DataCopy[]> {
+    const pinned = this.#needs.state.plans().flatMap((plan) => (usesDataOn(plan, nodeId) ? directoriesIn(plan) : []))
+    const params = { ...(directory !== undefined && { service_name: directory }), pinned }
+    const listed = LISTED.parse(await this.#call(nodeId, 'list_copies', params, COPY_LIST_MS_MAX))
+    return listed.copies.filter(({ id, node_id: named }) => named === nodeId && nodeOf(id) === nodeId)
   }
 
   async delete(service: string, id: string, by: string): Promise<void> {
@@ -90,6 +124,11 @@ export class ClusterCopies implements DataCopies {
     const isPinned = await reconciler.inTurn(async () => {
       const users = state.plans().filter((plan) => directoriesIn(plan).includes(service))
       const moving = users.find(({ move }) => move && (move.state === 'copying' || move.from === nodeId))
+      const held = users.find(({ hold }) => hold)
+      if (held?.hold) {
+        const message = `${held.service} is held, because ${held.hold.reason}. Follow that with: p2p operations ${held.hold.operation} --follow`
+        throw new DeployError('P2P_DEPLOY_BUSY', message, { service: held.service })
+      }
       if (moving) {
         const message = `${service} is being moved. Try again when p2p services ${moving.service} shows no move`
         throw new DeployError('P2P_DEPLOY_BUSY', message, { service })

@@ -13,7 +13,8 @@ import { fixedPorts } from '../../bundles/index.ts'
 import { ClusterBackups } from './backups/cluster-backups.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { Orchestrator } from '../contract/orchestrator.ts'
-import type { Drains, Operations, ServiceRoutes } from '../contract/operation.ts'
+import type { Drains, Operations, OperationStatus, ServiceRoutes } from '../contract/operation.ts'
+import type { Restores } from '../contract/restores.ts'
 import type { HostRouter } from '../contract/host-steps.ts'
 import type { Projects } from '../contract/project.ts'
 import type { ServiceBackups } from '../../data/contract/service-backups.ts'
@@ -21,7 +22,7 @@ import { SecretStore } from '../secrets/secret-store.ts'
 import type { Secrets } from '../contract/secrets.ts'
 import type { ClusterRecovery } from '../contract/recovery.ts'
 import { CallerLedger } from './caller-ledger.ts'
-import { ClusterCopies } from './cluster-copies.ts'
+import { ClusterCopies, type ClusterCopiesNeeds } from './cluster-copies.ts'
 import { PlanRecovery } from './cluster-recovery.ts'
 import { DesiredState } from './desired-state.ts'
 import { engineCheck } from './engine-check.ts'
@@ -69,7 +70,7 @@ export interface DeployCoordinatorOptions {
 export interface DeployCoordinator extends Component {
   readonly orchestrator: Orchestrator
   readonly projects: Projects
-  readonly operations: Operations & Drains & ServiceRoutes
+  readonly operations: Operations & Drains & ServiceRoutes & Restores
   /** Resumes the stored operations and accepts new ones. They need the hosts, which are loaded after this component has started. */
   startOperations(router: HostRouter): void
   readonly secrets: Secrets
@@ -134,6 +135,9 @@ export function createDeployCoordinator(
   const moverNeeds = { clock, random, log, calls, state, reconciler }
   const mover = new ServiceMover(moverNeeds, identity)
   const lastBackupOf = (directory: string): string | undefined => serviceBackups.record(directory)?.backups[0]?.time
+  const replace: ClusterCopiesNeeds['replace'] = async (replacement, by): Promise<OperationStatus> =>
+    runner.ended((await replacements.begin(() => [replacement], by)).id)
+  const copies = new ClusterCopies({ ...moverNeeds, mover, lastBackupOf, replace }, identity)
   const orchestrator = new StoredOrchestrator({
     clock,
     log,
@@ -145,7 +149,7 @@ export function createDeployCoordinator(
     callers,
     retained,
     mover,
-    copies: new ClusterCopies({ ...moverNeeds, mover, lastBackupOf }, identity),
+    copies,
     checkEngines: engineCheck({ clock, random, calls }, identity),
     isReserved,
     isBackupSecret: (name): boolean => serviceBackups.usesSecret(name),
@@ -157,14 +161,26 @@ export function createDeployCoordinator(
     const version = secretStore.version(name)
     return version === undefined ? undefined : secretStore.value(name, version)
   }
-  const serviceBackups = new ClusterBackups({ ...needs, ...moverNeeds, identity, mover, orchestrator, secretValue })
+  const serviceBackups = new ClusterBackups({
+    ...needs,
+    ...moverNeeds,
+    identity,
+    operations: operationStore,
+    secretValue,
+  })
   let hosts: HostRouter | undefined
   const router = (): HostRouter => {
     assert(hosts, 'the hosts must be provided before an operation changes them')
     return hosts
   }
   const shared = { clock, log, state, reconciler, recovery, orchestrator, records, router }
-  const { runner, operations } = createOperations({ ...shared, store: operationStore, backups: serviceBackups })
+  const { runner, replacements, operations } = createOperations({
+    ...shared,
+    mover,
+    copies,
+    store: operationStore,
+    backups: serviceBackups,
+  })
   const projects = new StoredProjects({
     ...shared,
     secrets: secretStore,

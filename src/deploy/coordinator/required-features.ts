@@ -19,6 +19,8 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     proxyProtocol: false,
     release: deployment.release !== undefined,
     singleton: deployment.isSingleton === true,
+    // The leader checks this for each restore.
+    stagedRestore: false,
     // The plan only warns, so that a service which already runs on such a node can still be updated.
     stopFirstOnWrite: false,
     uses: deployment.uses !== undefined,

@@ -10,7 +10,6 @@ import { type DataSize, notEnoughSpace } from '../../data/index.ts'
 import { cancelMove, type ServicePlan } from '../plan/index.ts'
 import { beginGroupMove, directoriesIn, type GroupMove, groupPlans } from '../plan/move-group.ts'
 import { usesDataOn } from '../plan/move.ts'
-import { isPresent } from '../plan/plan-node.ts'
 import { withStrayOn } from '../plan/stray-copies.ts'
 import type { DesiredState } from './desired-state.ts'
 import type { Reconciler } from './reconciler.ts'
@@ -25,6 +24,12 @@ export interface ServiceMoverNeeds {
   calls: Caller
   state: DesiredState
   reconciler: Reconciler
+}
+
+/** The node whose data directory a service is to use, and the one to leave if it is on several. */
+interface Place {
+  to: NodeId
+  from?: NodeId | undefined
 }
 
 /** Moves services to other nodes, with their data. */
@@ -101,51 +106,48 @@ export class ServiceMover {
     return begun
   }
 
-  /**
-   * Makes a service use a data directory on a node. The data on the node that it leaves stays there. If that node was online at the
-   * start, it has to stop the service first.
-   * @param prepare fills that directory; not called if the service cannot run there
-   */
-  async useDataOn(
-    directory: string,
-    { to, from: requested }: { to: NodeId; from: NodeId | undefined },
-    prepare: () => Promise<void>,
-  ): Promise<void> {
-    const { clock, state, reconciler } = this.#needs
-    const nodesAtStart = reconciler.planNodes()
+  /** @throws {DeployError} whatever {@link place} would */
+  checkPlace(directory: string, route: Place): void {
+    this.#placed(this.#userOf(directory, route.to), route)
+  }
+
+  /** Makes the services of a data directory, which must be held, use the one on a node. The data on the node that they leave stays there. */
+  place(directory: string, route: Place): Promise<void> {
+    // A new leader may repeat this.
+    return this.#change(this.#userOf(directory, route.to).service, (plan) =>
+      usesDataOn(plan, route.to) && plan.data ? plan : this.#placed(plan, route),
+    )
+  }
+
+  /** Records that a node could not be told to stop a service. */
+  noteStray(service: string, nodeId: NodeId): Promise<void> {
+    return this.#change(service, (plan) => (plan.job ? plan : withStrayOn(plan, nodeId, this.#needs.clock.wallMs())))
+  }
+
+  #userOf(directory: string, nodeId: NodeId): ServicePlan {
+    const { state } = this.#needs
     const user = state.plan(directory) ?? state.plans().find((plan) => directoriesIn(plan).includes(directory))
-    if (!user) {
-      const message = `Service ${directory} is not deployed. Deploy it on the node that holds the copy first: p2p deploy FOLDER --label node=${to}`
-      throw new DeployError('P2P_DEPLOY_UNKNOWN_SERVICE', message, { service: directory })
+    if (user) return user
+    const message = `Service ${directory} is not deployed. Deploy it on the node that holds the copy first: p2p deploy FOLDER --label node=${nodeId}`
+    throw new DeployError('P2P_DEPLOY_UNKNOWN_SERVICE', message, { service: directory })
+  }
+
+  #placed(plan: ServicePlan, { to, from: requested }: Place): ServicePlan[] {
+    const { service } = plan
+    if (usesDataOn(plan, to)) {
+      if (requested === undefined) return [plan]
+      throw refusalError(service, `it is already on ${to}, which holds the copy. Omit --from`)
     }
-    const { service } = user
-    const leaving = (moved: ServicePlan, from: NodeId): ServicePlan => {
-      if (moved.job || from === to || !state.plan(moved.service)?.nodes.some(({ nodeId }) => nodeId === from))
-        return moved
-      const node = nodesAtStart.find(({ nodeId }) => nodeId === from)
-      if (node && isPresent(node)) return { ...moved, switchover: { from, to } }
-      return node?.status === 'left' ? moved : withStrayOn(moved, from, clock.wallMs())
-    }
-    const pinToNode = (plan: ServicePlan): ServicePlan[] => {
-      if (usesDataOn(plan, to)) {
-        if (requested === undefined) return [plan]
-        throw refusalError(service, `it is already on ${to}, which holds the copy. Omit --from`)
-      }
-      const group = groupPlans(service, state.plans()) ?? [plan]
-      const places = group.flatMap(({ data = [], nodes }) => [...data, ...nodes])
-      // A stopped service without data is on no node.
-      if (places.length === 0 && !plan.job) return [{ ...plan, data: [{ nodeId: to, instances: 1 }] }]
-      const from = requested ?? onlyPlace(plan, group)
-      const instances = [...(plan.data ?? []), ...plan.nodes].find(({ nodeId }) => nodeId === from)?.instances ?? 1
-      return this.#plansAfterMove({ service, from, to }).map((begun) => {
-        const moved = leaving(begun, from)
-        const elsewhere = moved.data?.filter(({ nodeId }) => nodeId !== to) ?? []
-        return moved.service === service ? { ...moved, data: [...elsewhere, { nodeId: to, instances }] } : moved
-      })
-    }
-    pinToNode(user)
-    await prepare()
-    await this.#change(service, pinToNode)
+    const group = groupPlans(service, this.#needs.state.plans()) ?? [plan]
+    const places = group.flatMap(({ data = [], nodes }) => [...data, ...nodes])
+    // A stopped service without data is on no node.
+    if (places.length === 0 && !plan.job) return [{ ...plan, data: [{ nodeId: to, instances: 1 }] }]
+    const from = requested ?? onlyPlace(plan, group)
+    const instances = [...(plan.data ?? []), ...plan.nodes].find(({ nodeId }) => nodeId === from)?.instances ?? 1
+    return (from === to ? [plan] : this.#plansAfterMove({ service, from, to })).map((moved) => {
+      const elsewhere = moved.data?.filter(({ nodeId }) => nodeId !== to) ?? []
+      return moved.service === service ? { ...moved, data: [...elsewhere, { nodeId: to, instances }] } : moved
+    })
   }
 
   /** Forgets the volumes of a data directory that no service uses, once it has been deleted. The next deploy may then choose any node. */

@@ -67,7 +67,6 @@ export function serviceStatus({
     ...withCause('deploy', keptStopped(plan)),
     // With no instances to place, the planner's only other objection is a restore that has not been confirmed.
     ...withCause(dataProblem ? 'data' : wanted === 0 ? 'recovery' : 'placement', problems),
-    ...withCause('data', plan.switchover ? [`waiting for it to stop on ${plan.switchover.from}`] : []),
     ...withCause('lease', leaseProblems),
     ...ownReports.flatMap(({ nodeId, report }) => problemsOf(nodeId, report)),
     ...withCause('dependency', unreachable),

@@ -22,7 +22,6 @@ import {
 } from './service-plan.ts'
 import { stepRollout } from './step-rollout.ts'
 import { withStrays } from './stray-copies.ts'
-import { stepSwitchover } from './switchover.ts'
 
 export interface ReconcileInput {
   /**
@@ -59,7 +58,7 @@ export interface ReconcileResult {
 export function reconcile(input: ReconcileInput, cache: PlacementCache = new PlacementCache()): ReconcileResult {
   const facts = new NodeFacts(input)
   const known = stepMoves(
-    input.plans.map((plan) => stepSwitchover(withData(plan, facts), facts, input.wallMs)),
+    input.plans.map((plan) => withData(plan, facts)),
     facts,
     input.elapsedMs,
   )
@@ -349,10 +348,10 @@ function isChanged(before: ServicePlan, after: ServicePlan): boolean {
 }
 
 function persistentState(plan: ServicePlan): string {
-  const { generation, rollout, nodes, data, move, hasRunAfterMove, switchover, job, strays, deployments } = plan
+  const { generation, rollout, nodes, data, move, hasRunAfterMove, job, strays, deployments } = plan
   const generations = deployments.map((deployment) => deployment.generation)
   return JSON.stringify(
-    { generation, generations, rollout, nodes, data, move, hasRunAfterMove, switchover, job, strays },
+    { generation, generations, rollout, nodes, data, move, hasRunAfterMove, job, strays },
     (key, value: unknown) => (MEASURED.has(key) ? undefined : value),
   )
 }

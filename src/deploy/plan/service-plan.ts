@@ -43,8 +43,6 @@ export interface ServicePlan {
   /** Set if the move changed the service's `node` label, which a cancelled move changes back. */
   hasMovedLabel?: true
   lastMove?: MoveResult
-  /** Set while the service changes to restored data on another node. It starts there only once it has stopped on the node that it leaves. */
-  switchover?: Pick<DataMove, 'from' | 'to'>
   hold?: Hold
   strays?: readonly StrayCopy[]
   /** Progress of the job, if the deployment is a job. */
@@ -103,7 +101,6 @@ export function changeTo(
     ...(plan?.hasMovedLabel && { hasMovedLabel: true }),
     ...(plan?.lastMove && { lastMove: plan.lastMove }),
     ...(plan?.hold && { hold: plan.hold }),
-    ...(plan?.switchover && { switchover: plan.switchover }),
     ...(strays.length > 0 && { strays }),
     ...(deployment.job && !deployment.isStopped && { job: beginJob(deployment, wallMs, plan?.job) }),
   }
@@ -198,7 +195,7 @@ export function assignmentOf(
   return {
     service,
     generation,
-    instances: plan.switchover?.to === nodeId ? 0 : instances,
+    instances,
     deployment: withoutJobs(deploymentOf(plan, generation), jobs),
     ...(isMoving && { move }),
     ...(dataOf !== undefined && { dataOf }),

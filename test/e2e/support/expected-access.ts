@@ -263,12 +263,23 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       'orchestrator/confirm_node_lost',
     ],
   ],
-  ['list service backups', VIEWERS, ['GET /api/backups', 'GET /api/backups/{name}']],
-  ['make or test a service backup', OPERATORS, ['POST /api/backups/{name}/run', 'POST /api/backups/{name}/verify']],
+  [
+    'list service backups',
+    VIEWERS,
+    ['GET /api/backups', 'GET /api/backups/{name}', 'GET /api/backups/{name}/restore-points'],
+  ],
+  [
+    'make or test a service backup',
+    OPERATORS,
+    ['POST /api/backups', 'POST /api/backups/{name}/run', 'POST /api/backups/{name}/verify'],
+  ],
   [
     "send a service's data elsewhere, read it or restore it",
     ADMINS,
     [
+      'PUT /api/backups',
+      'POST /api/restores',
+      'POST /api/restores/plan',
       'PUT /api/backups/{name}',
       'DELETE /api/backups/{name}',
       ...['scan', 'restore', 'key'].map((verb) => `POST /api/backups/{name}/${verb}`),

@@ -168,7 +168,8 @@ export async function p2p(
   })
   let stdout = ''
   let stderr = ''
-  child.stdin?.end(options.input)
+  // A command may exit without reading its input.
+  child.stdin?.on('error', () => {}).end(options.input)
   child.stdout?.on('data', (chunk) => (stdout += chunk))
   child.stderr?.on('data', (chunk) => (stderr += chunk))
   const [code] = await once(child, 'close')

@@ -231,6 +231,15 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
     status: 404,
   }),
   'GET /api/backups': () => ({ path: '/api/backups' }),
+  'PUT /api/backups': () => ({ path: '/api/backups', init: jsonBody({ names: ['shop'] }, 'PUT'), status: 202 }),
+  'POST /api/backups': () => ({
+    path: '/api/backups',
+    init: jsonBody({ names: ['shop'], action: 'run' }),
+    status: 202,
+  }),
+  'POST /api/restores': () => ({ path: '/api/restores', init: jsonBody({ name: 'shop' }), status: 202 }),
+  'POST /api/restores/plan': () => ({ path: '/api/restores/plan', init: jsonBody({ name: 'shop' }) }),
+  'GET /api/backups/{name}/restore-points': () => ({ path: '/api/backups/shop/restore-points' }),
   'GET /api/backups/{name}': () => ({ path: '/api/backups/shop' }),
   'PUT /api/backups/{name}': () => ({
     path: '/api/backups/shop',

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { relativeTime, spanText } from '../../../src/cli/output/relative-time.ts'
+import { relativeTime, spanText } from '../../../src/base/relative-time.ts'
 import { plain, styler } from '../../../src/cli/output/style.ts'
 import { renderTable } from '../../../src/cli/output/table.ts'
 

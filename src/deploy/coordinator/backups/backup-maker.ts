@@ -43,6 +43,12 @@ export interface BackupMakerNeeds {
 
 export type ConfiguredRecord = BackupRecord & { settings: BackupSettings }
 
+export interface BackupRun {
+  isScheduled: boolean
+  /** The restore point that the backup belongs to. */
+  point: string | undefined
+}
+
 /** The leader's steps in creating repositories, making backups and pruning them. */
 export class BackupMaker {
   readonly #needs: BackupMakerNeeds
@@ -134,12 +140,13 @@ export class BackupMaker {
   }
 
   /** Records the outcome, unless this node stops leading. */
-  async backUp(directory: DataDirectory, isScheduled: boolean, operation: Operation): Promise<string> {
+  async backUp(directory: DataDirectory, { isScheduled, point }: BackupRun, operation: Operation): Promise<string> {
     const { clock, records } = this.#needs
     const { name } = directory
-    const attempt = (failedAttempts: number) => (isScheduled ? { attemptedMs: clock.wallMs(), failedAttempts } : {})
+    const attempt = (failedAttempts: number) =>
+      isScheduled ? { attemptedMs: clock.wallMs(), attemptedPoint: point, failedAttempts } : {}
     try {
-      const message = await this.#backUp(directory, operation)
+      const message = await this.#backUp(directory, point, operation)
       await records.update(name, attempt(0))
       return message
     } catch (error) {
@@ -150,7 +157,7 @@ export class BackupMaker {
     }
   }
 
-  async #backUp(directory: DataDirectory, operation: Operation): Promise<string> {
+  async #backUp(directory: DataDirectory, point: string | undefined, operation: Operation): Promise<string> {
     const { clock, records, tasks, artifacts } = this.#needs
     const { name, nodes, deployment } = directory
     const { status, signal } = operation
@@ -176,7 +183,14 @@ export class BackupMaker {
     await records.update(name, { unfinished: unfinished + 1 })
     status.total_bytes = known[0]?.size_bytes
     const { service } = deployment
-    const what = { directory: name, service, format, dump: settings.dump, is_live: settings.live === true }
+    const what = {
+      directory: name,
+      service,
+      format,
+      dump: settings.dump,
+      is_live: settings.live === true,
+      ...(tasks.supports(nodeId, 'stagedRestore') && { restore_point: point }),
+    }
     const {
       backup,
       unreadable,
@@ -197,7 +211,7 @@ export class BackupMaker {
         await tasks.run(pruner, { action: 'forget', repository, id: backup.id }, operation).catch(() => {})
       throw new Error(`The backup could not be read back: ${unreadable}`)
     }
-    const backups = [backup, ...known].slice(0, BACKUPS_MAX)
+    const backups = [{ ...backup, restore_point: point }, ...known].slice(0, BACKUPS_MAX)
     // The service may have been removed meanwhile, which makes this its last backup.
     const left = current().inherited !== inherited && { inherited: backups.map(({ id }) => id) }
     await records.update(name, { backups, ...left, failure: undefined, warning, isEmpty: false })

@@ -3,16 +3,10 @@ import { DeployError, messageOf } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/log.ts'
 import type { Random } from '../../../base/random.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
-import type { BackupOperation, RestoreEffect } from '../../../data/contract/service-backups.ts'
+import type { BackupOperation } from '../../../data/contract/service-backups.ts'
 
 const RUNNING_MAX = 4
 const REMEMBERED_MAX = 8
-/** How the message of a failed restore begins if the data may no longer be what it was. */
-const EFFECTS: Readonly<Record<RestoreEffect, string>> = {
-  restored: 'The data was restored, but a later step failed',
-  unknown:
-    'The outcome of the restore is unknown: each data directory has either all of its previous data or all of the restored data. Run the command again',
-}
 
 /** An operation in progress. Its work updates `status`. */
 export interface Operation {
@@ -80,15 +74,16 @@ export class BackupOperations {
       try {
         signal.throwIfAborted()
         const delaysRestore = (): boolean =>
-          this.of(name).some((other) => other !== status && other.kind === 'restore' && other.state === 'running')
+          this.of(name)
+            .slice(0, this.of(name).indexOf(status))
+            .some((later) => later.kind === 'restore' && later.state === 'running')
         const operation: Operation = { status, signal, delaysRestore }
         status.message = await work(operation)
         status.state = operation.isSkipped ? 'skipped' : 'succeeded'
         log.info('Service backup operation finished', { ...fields, result: status.message })
       } catch (error) {
         status.state = 'failed'
-        const reason = messageOf(signal.aborted ? signal.reason : error)
-        status.message = status.data ? `${EFFECTS[status.data]}. ${reason}` : reason
+        status.message = messageOf(signal.aborted ? signal.reason : error)
         log.warning('Service backup operation failed', { ...fields, reason: status.message })
       }
     })

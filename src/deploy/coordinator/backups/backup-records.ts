@@ -43,6 +43,8 @@ export interface BackupRecord extends Pick<ServiceBackupStatus, 'failure' | 'war
   sinceMs: number
   /** When the last scheduled attempt ended. One that a change of leader interrupts is therefore still due. */
   attemptedMs?: number | undefined
+  /** The restore point of that attempt, which a retry joins. */
+  attemptedPoint?: string | undefined
   /** Failed attempts at the last scheduled backup. */
   failedAttempts?: number
   /** Attempts since the last success, each of which may have left one snapshot that is not in `backups`. */
@@ -88,6 +90,7 @@ export function withFailedAttempt({ failedAttempts = 0 }: BackupRecord): number 
 interface Schedule {
   /** When the next backup or retry is due. */
   backupMs: number
+  isRetry: boolean
   /** When the first backup after the last good one was due. */
   expectedMs: number
   verifyMs: number
@@ -110,6 +113,7 @@ export function scheduleOf(record: BackupRecord): Schedule {
   const isTestPending = !verification?.is_good && attemptedMs > verifiedMs && goodMs > verifiedMs
   const schedule = {
     backupMs: Math.min(after(attemptedMs), retryMs),
+    isRetry: retryMs < after(attemptedMs),
     expectedMs: after(Math.max(sinceMs, goodMs)),
     verifyMs: backups.length === 0 ? Infinity : verifiedMs + (isTestPending ? 0 : VERIFY_EVERY_MS),
   }

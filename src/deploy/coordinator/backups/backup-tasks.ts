@@ -2,7 +2,7 @@ import { z } from 'zod'
 import { toHex } from '../../../base/bytes.ts'
 import { codeOf, messageOf } from '../../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../../base/identity.ts'
-import type { Membership } from '../../../base/member.ts'
+import type { Membership, NodeFeature } from '../../../base/member.ts'
 import type { Random } from '../../../base/random.ts'
 import { type Clock, delay } from '../../../base/time.ts'
 import { type Caller, contextOfNode } from '../../../service/index.ts'
@@ -98,22 +98,12 @@ export class BackupTasks {
     const { status } = operation
     const isUpkeep = status.phase === 'pruning'
     this.#requireOnline(nodeId)
-    const before = status.data
-    const isRestore = task.action === 'restore'
-    // The node may replace the data although its response never arrives.
-    if (isRestore) status.data = 'unknown'
     const id = this.#isResumable(nodeId, task) ? toHex(this.#needs.random.bytes(TASK_ID_BYTES)) : undefined
     const resume: AgentCall | undefined = id === undefined ? undefined : ['resume_backup_task', { id }]
     for await (const item of this.#stream(nodeId, ['run_backup_task', { task, id }], resume, operation)) {
       const event = TASK_EVENT.parse(item)
-      if ('failure' in event) {
-        if (isRestore) status.data = event.data ?? before
-        throw new Error(`On ${nodeId}: ${event.failure}`)
-      }
-      if ('result' in event) {
-        if (isRestore) status.data = 'restored'
-        return event.result
-      }
+      if ('failure' in event) throw new Error(`On ${nodeId}: ${event.failure}`)
+      if ('result' in event) return event.result
       if (!isUpkeep) Object.assign(status, event)
     }
     throw new Error(`Node ${nodeId} ended the task without a result`)
@@ -125,10 +115,13 @@ export class BackupTasks {
       throw new Error(`Node ${nodeId} is ${status ? 'offline' : 'unknown'}. Check it with: p2p nodes`)
   }
 
-  /** A restore cannot be resumed, because it must not replace data while the leader is unaware of it. The other tasks are short. */
+  supports(nodeId: NodeId, feature: NodeFeature): boolean {
+    return this.#needs.membership.get(nodeId)?.record.features?.includes(feature) === true
+  }
+
+  /** The other tasks are short. */
   #isResumable(nodeId: NodeId, { action }: BackupTask): boolean {
-    if (action !== 'backup' && action !== 'verify') return false
-    return this.#needs.membership.get(nodeId)?.record.features?.includes('backupResume') === true
+    return (action === 'backup' || action === 'verify' || action === 'stage') && this.supports(nodeId, 'backupResume')
   }
 
   /** @param resume continues the stream if its connection is lost */

@@ -1,4 +1,5 @@
 import type { ControlStore } from '../../../base/control-store.ts'
+import { formatBytes, toHex } from '../../../base/bytes.ts'
 import { scheduleProblem } from '../../../base/cron.ts'
 import { DeployError } from '../../../base/errors.ts'
 import type { NodeId } from '../../../base/identity.ts'
@@ -12,29 +13,36 @@ import {
   type ServiceBackups,
   type ServiceBackupStatus,
 } from '../../../data/contract/service-backups.ts'
+import { BACKUP_PHASES } from '../../../data/contract/backup-progress.ts'
 import { directoriesOf } from '../../contract/volumes.ts'
 import type { DesiredState } from '../desired-state.ts'
 import type { Reconciler } from '../reconciler.ts'
 import { deploymentOf } from '../../plan/index.ts'
 import { beginGroupMove, groupPlans } from '../../plan/move-group.ts'
-import { BackupMaker, type ConfiguredRecord, separateDataText } from './backup-maker.ts'
+import { BackupMaker, type BackupMakerNeeds, type ConfiguredRecord, separateDataText } from './backup-maker.ts'
 import { BackupOperations } from './backup-operations.ts'
-import type { Step, StepContext, StepResult } from '../operations/operation.ts'
+import { type Step, type StepContext, type StepResult, stepsOf, type StoredOperation } from '../operations/operation.ts'
+import { busyText } from '../operations/operation-runner.ts'
+import type { OperationStore } from '../operations/operation-store.ts'
 import { type BackupRecord, BackupRecords, lateSinceMs, scheduleOf } from './backup-records.ts'
-import { BackupRestores, type BackupRestoresNeeds, type RestorePart } from './backup-restores.ts'
+import { BackupRestores, type BackupToRead } from './backup-restores.ts'
 import { BackupTasks, type BackupTasksNeeds } from './backup-tasks.ts'
-import { type DataDirectory, dataDirectories, formatOf } from './data-directories.ts'
+import { type DataDirectory, dataDirectories, formatOf, noBackups, refusal } from './data-directories.ts'
+import type { RestoreFacts, RestorePart } from './plan-restore.ts'
+import { scheduledPointId } from './restore-points.ts'
+import { restoreStatus } from './restore-status.ts'
 
 /** The first check also leaves a new leader time to hear from the nodes. */
 const CHECK_MS = 10_000
 /** The schedule starts no operation while this many directories are busy, because most backups are due at the same time. */
 const BUSY_MAX = 2
 const PLAN_WAIT = { pollMs: 50, msMax: 15_000 }
+const PROGRESS_MS = 5_000
+const POINT_BYTES = 4
 const SCHEDULE = 'schedule'
 
-export interface ClusterBackupsNeeds
-  extends BackupTasksNeeds,
-    Pick<BackupRestoresNeeds, 'artifacts' | 'mover' | 'orchestrator'> {
+export interface ClusterBackupsNeeds extends BackupTasksNeeds, Pick<BackupMakerNeeds, 'artifacts'> {
+  operations: Pick<OperationStore, 'all' | 'get'>
   log: Logger
   store: ControlStore
   recovery: Recovery
@@ -42,13 +50,15 @@ export interface ClusterBackupsNeeds
   reconciler: Reconciler
 }
 
-type Request<Method extends 'set' | 'scan' | 'restore'> = Parameters<ServiceBackups[Method]>[1]
+type Request<Method extends 'set' | 'scan'> = Parameters<ServiceBackups[Method]>[1]
+type Started = ReturnType<ServiceBackups['startAll']>
 
 /** Checks the users' requests, follows the schedules, and reports the state of every directory's backups. */
 export class ClusterBackups implements ServiceBackups {
   readonly #needs: ClusterBackupsNeeds
   readonly #records: BackupRecords
   readonly #operations: BackupOperations
+  readonly #tasks: BackupTasks
   readonly #maker: BackupMaker
   readonly #restores: BackupRestores
   #timer: Timer | undefined
@@ -57,12 +67,12 @@ export class ClusterBackups implements ServiceBackups {
     this.#needs = needs
     this.#records = new BackupRecords(needs.store)
     this.#operations = new BackupOperations(needs)
+    this.#tasks = new BackupTasks(needs)
     const shared = {
       ...needs,
       records: this.#records,
-      tasks: new BackupTasks(needs),
+      tasks: this.#tasks,
       leader: needs.identity.nodeId,
-      isOnline: this.#isOnline.bind(this),
       reachableNode: this.#reachableNode.bind(this),
       withService: this.#withService.bind(this),
     }
@@ -170,24 +180,30 @@ export class ClusterBackups implements ServiceBackups {
     return { state: status.state === 'failed' ? 'failed' : 'succeeded', message: status.message, notes: status.notes }
   }
 
-  run(name: string, by: string): BackupOperation {
-    this.#directory(name)
-    this.#configured(name)
+  run(name: string, by: string, point?: string): BackupOperation {
+    this.#requireRunnable(name)
     return this.#start(name, 'backup', by, (operation) =>
-      this.#maker.backUp(this.#directory(name), by === SCHEDULE, operation),
+      this.#maker.backUp(this.#directory(name), { isScheduled: by === SCHEDULE, point }, operation),
     )
   }
 
   verify(name: string, by: string): BackupOperation {
-    const prepare = () => {
-      const target = this.#directory(name)
-      return { part: this.#part(name, undefined, target), nodeId: this.#onlineNode(target) }
-    }
-    prepare()
-    return this.#start(name, 'verify', by, (operation) => {
-      const { part, nodeId } = prepare()
-      return this.#restores.verify(part, nodeId, operation)
-    })
+    this.#newest(name)
+    return this.#start(name, 'verify', by, (operation) => this.#restores.verify(this.#newest(name), operation))
+  }
+
+  startAll({ names, action }: Parameters<ServiceBackups['startAll']>[0], by: string): Started {
+    for (const name of names) void (action === 'run' ? this.#requireRunnable(name) : this.#newest(name))
+    const point = action === 'run' && names.length > 1 ? toHex(this.#needs.random.bytes(POINT_BYTES)) : undefined
+    const start = (name: string) => (action === 'run' ? this.run(name, by, point) : this.verify(name, by))
+    return { operations: names.map((name) => ({ ...start(name), name })), restore_point: point }
+  }
+
+  async changeAll({ names, set }: Parameters<ServiceBackups['changeAll']>[0], by: string): Promise<Started> {
+    for (const name of names) void (set ? this.#directory(name) : this.#configured(name))
+    if (set) return { operations: names.map((name) => ({ ...this.set(name, set, by), name })) }
+    for (const name of names) await this.unset(name, by)
+    return { operations: [] }
   }
 
   scan(name: string, { node }: Request<'scan'>, by: string): BackupOperation {
@@ -199,33 +215,62 @@ export class ClusterBackups implements ServiceBackups {
     )
   }
 
-  restore(name: string, request: Request<'restore'>, by: string): BackupOperation {
-    const { id, node, into = name, without_isolation: withoutIsolation } = request
-    const prepare = () => {
-      const target = this.#directory(into)
-      if (target.nodes.length > 1) throw refusal(into, separateDataText(target))
-      const nodeId = node ?? this.#onlineNode(target)
-      const isAvailable = !this.#isUnavailable(target)
-      const group = isAvailable && target.nodes.includes(nodeId) ? [] : this.#groupOf(target)
-      if (isAvailable && target.nodes.length > 0 && group.length > 0) {
-        const move = `p2p move ${target.deployment.service} ${nodeId}`
-        throw refusal(
-          into,
-          `${into} shares its node with ${group.map((other) => other.name).join(', ')}. Move them first: ${move}`,
-        )
-      }
-      const others = group.filter((other) => this.#records.all.get(other.name)?.backups.length)
-      return {
-        main: { ...this.#part(name, id, target), withoutIsolation },
-        others: others.map((other) => this.#part(other.name, undefined, other)),
-        nodeId,
-      }
+  restoreFacts(): RestoreFacts {
+    const known = [...this.#records.all].filter(([, { settings, backups }]) => settings && backups.length > 0)
+    return {
+      wallMs: this.#needs.clock.wallMs(),
+      directories: this.#directories(),
+      backups: new Map(known.map(([name, { backups }]) => [name, backups])),
+      directory: (name) => this.#directory(name),
+      onlineNode: (directory) => this.#onlineNode(directory),
+      isOnline: (nodeId) => this.#isOnline(nodeId),
+      groupOf: (directory) => this.#groupOf(directory),
     }
-    prepare()
-    return this.#start(name, 'restore', by, (operation) => {
-      const { main, others, nodeId } = prepare()
-      return this.#restores.restore(main, others, nodeId, operation)
+  }
+
+  /** @throws {DeployError} P2P_DEPLOY_REFUSED */
+  requireRestorable(part: RestorePart): void {
+    const { name, nodeId } = part
+    this.#restores.source({ ...part, record: this.#configured(name) })
+    if (!this.#isOnline(nodeId)) throw refusal(name, `Node ${nodeId} is offline or unknown. Check it with: p2p nodes`)
+    if (!this.#tasks.supports(nodeId, 'stagedRestore'))
+      throw refusal(name, `Node ${nodeId} runs an earlier release. Run p2p upgrade before you restore on it`)
+  }
+
+  /** Has a node build a copy from a backup, after the directory's earlier backup operations. */
+  async stage(
+    {
+      directory,
+      nodeId,
+      backup: { name, id, withoutIsolation },
+    }: Pick<Step<'stage'>, 'directory' | 'nodeId' | 'backup'>,
+    isHeld: boolean,
+    context: Pick<StepContext, 'operation' | 'report' | 'signal' | 'waitFor'>,
+  ): Promise<{ copy: string | undefined } | StepResult> {
+    let copy: string | undefined
+    const status = this.#start(name, 'restore', context.operation().by, async (operation) => {
+      const record = this.#configured(name)
+      const backup = record.backups.find((each) => each.id === id)
+      if (!backup) throw new Error(`Backup ${id} of ${name} has been pruned`)
+      const part = { name, record, backup, target: this.#directory(directory), nodeId }
+      const cancellable = { ...operation, signal: AbortSignal.any([operation.signal, context.signal]) }
+      copy = await this.#restores.stage(part, { is_held: isHeld, without_isolation: withoutIsolation }, cancellable)
+      return `Backup ${id} ${copy === undefined ? 'waits for its services to stop' : 'is staged'}`
     })
+    const timer = this.#needs.clock.every(PROGRESS_MS, () =>
+      context.report(`${directory}: ${BACKUP_PHASES[status.phase]}, ${formatBytes(status.bytes)}`),
+    )
+    await context.waitFor(this.#operations.settled(name)).finally(() => timer.cancel())
+    return status.state === 'failed' ? { state: 'failed', message: status.message } : { copy }
+  }
+
+  /** Lets the backups of an earlier service be pruned, now that the directory has the data of one of them. */
+  async adopt(name: string, id: string): Promise<void> {
+    if (this.record(name)?.inherited?.includes(id)) await this.#records.update(name, { inherited: undefined })
+  }
+
+  restoreStatus(id: number): BackupOperation {
+    return restoreStatus(this.#needs.operations.get(id) as StoredOperation, undefined)
   }
 
   key(name: string): ReturnType<ServiceBackups['key']> {
@@ -253,13 +298,15 @@ export class ClusterBackups implements ServiceBackups {
       .sort((a, b) => a.backupMs - b.backupMs)
     if (due.length === 0 || recovery.pendingSinceMs !== undefined) return
     const directories = this.#directories()
-    for (const { name, backupMs, verifyMs } of due) {
+    for (const { name, backupMs, verifyMs, isRetry } of due) {
       const directory = directories.get(name)
       if ([...all.keys()].filter((each) => this.#operations.running(each) > 0).length >= BUSY_MAX) return
-      if (!directory) continue
+      if (!directory || this.#restoresOf(name).some(({ state }) => state === 'running')) continue
+      const { project = directory.deployment.service } = directory.deployment
+      const point = isRetry ? all.get(name)?.attemptedPoint : scheduledPointId(project, backupMs)
       const mayVerify = verifyMs <= nowMs && directory.nodes.length === 1 && !this.#isUnavailable(directory)
       if (mayVerify) this.verify(name, SCHEDULE)
-      if (backupMs <= nowMs) this.run(name, SCHEDULE)
+      if (backupMs <= nowMs) this.run(name, SCHEDULE, point)
     }
   }
 
@@ -278,7 +325,7 @@ export class ClusterBackups implements ServiceBackups {
       last_good: lastGood,
       verification: record?.verification,
       restore_node: directory && lastGood && this.#isUnavailable(directory) ? this.#nodeFor(directory) : undefined,
-      operations: this.#operations.of(name),
+      operations: this.#operationsOf(name),
     }
     if (!record?.isScheduled || !directory) return status
     const { backupMs } = scheduleOf(record)
@@ -322,13 +369,38 @@ export class ClusterBackups implements ServiceBackups {
     )
   }
 
-  #part(name: string, id: string | undefined, target: DataDirectory): RestorePart {
-    const record = this.#configured(name)
-    const backup = record.backups.find((each) => id === undefined || each.id === id)
-    if (backup) return { name, record, backup, target }
-    throw id === undefined
-      ? noBackups(name)
-      : refusal(name, `${name} has no backup ${id}. List them with: p2p backups ${name}`)
+  #newest(name: string): BackupToRead {
+    const [target, record] = [this.#directory(name), this.#configured(name)]
+    const [backup] = record.backups
+    if (!backup) throw noBackups(name)
+    return { name, record, backup, target, nodeId: this.#onlineNode(target) }
+  }
+
+  #requireRunnable(name: string): void {
+    this.#directory(name)
+    this.#configured(name)
+    const restore = this.#restoresOf(name).find(({ state }) => state === 'running')
+    if (restore) throw new DeployError('P2P_DEPLOY_BUSY', busyText(restore), { operation: restore.id })
+  }
+
+  /** Lists the restores that read a directory's backups or replace its data, newest first. */
+  #restoresOf(name: string): StoredOperation[] {
+    const concerns = ({ directory, backup }: Step<'stage'>): boolean => directory === name || backup.name === name
+    return this.#needs.operations
+      .all()
+      .filter((operation) => stepsOf(operation, 'stage').some(concerns))
+      .toReversed()
+  }
+
+  /** A restore is listed as a whole, in place of the task that stages its backup. */
+  #operationsOf(name: string): BackupOperation[] {
+    const tasks = this.#operations.of(name)
+    const staging = tasks.find(({ kind, state }) => kind === 'restore' && state === 'running')
+    const restores = this.#restoresOf(name).map((each) =>
+      restoreStatus(each, each.state === 'running' ? staging : undefined),
+    )
+    const others = tasks.filter(({ kind }) => kind !== 'restore')
+    return (tasks[0]?.kind ?? 'restore') === 'restore' ? [...restores, ...others] : [...others, ...restores]
   }
 
   #onlineNode(directory: DataDirectory): NodeId {
@@ -387,12 +459,4 @@ export class ClusterBackups implements ServiceBackups {
       takeBack()
     }
   }
-}
-
-function refusal(service: string, message: string): DeployError {
-  return new DeployError('P2P_DEPLOY_REFUSED', message, { service })
-}
-
-function noBackups(name: string): DeployError {
-  return refusal(name, `${name} has no backup yet. Make one with: p2p backups run ${name}`)
 }

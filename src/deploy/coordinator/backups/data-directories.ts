@@ -1,3 +1,4 @@
+import { DeployError } from '../../../base/errors.ts'
 import type { NodeId } from '../../../base/identity.ts'
 import type { Deployment } from '../../contract/deployment.ts'
 import type { BackupFormat, BackupSettings, Database } from '../../../data/contract/service-backups.ts'
@@ -64,4 +65,12 @@ export function formatOf(
   if (!directory || settings?.files || settings?.live) return 'files'
   const { isStopped, count } = directory.deployment
   return isStopped || count === 0 ? 'files' : (databaseIn(directory, artifacts) ?? 'files')
+}
+
+export function refusal(name: string, message: string): DeployError {
+  return new DeployError('P2P_DEPLOY_REFUSED', message, { service: name })
+}
+
+export function noBackups(name: string): DeployError {
+  return refusal(name, `${name} has no backup yet. Make one with: p2p backups run ${name}`)
 }

@@ -4,6 +4,10 @@ import type { ClusterBackups } from '../backups/cluster-backups.ts'
 import { projectRules } from '../projects/project-results.ts'
 import type { ProjectStore } from '../projects/project-store.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
+import type { Restores } from '../../contract/restores.ts'
+import { createRestores } from '../backups/cluster-restores.ts'
+import { DataReplacements, restoreRules } from './data-replacements.ts'
+import { type DataStepNeeds, dataSteps } from './data-steps.ts'
 import { createDrains, drainRules } from './drains.ts'
 import { Holds } from './holds.ts'
 import { hostSteps } from './host-steps.ts'
@@ -12,7 +16,9 @@ import { OperationRunner, type OperationRunnerNeeds } from './operation-runner.t
 import { createServiceRoutes } from './service-routes.ts'
 import { serviceSteps } from './service-steps.ts'
 
-export interface OperationsNeeds extends Omit<OperationRunnerNeeds, 'holds' | 'runners' | 'rules'> {
+export interface OperationsNeeds
+  extends Omit<OperationRunnerNeeds, 'holds' | 'runners' | 'rules'>,
+    Pick<DataStepNeeds, 'mover' | 'copies'> {
   orchestrator: StoredOrchestrator
   records: ProjectStore
   backups: ClusterBackups
@@ -22,7 +28,8 @@ export interface OperationsNeeds extends Omit<OperationRunnerNeeds, 'holds' | 'r
 /** Gives the runner every kind of step and operation. */
 export function createOperations(needs: OperationsNeeds): {
   runner: OperationRunner
-  operations: Operations & Drains & ServiceRoutes
+  replacements: DataReplacements
+  operations: Operations & Drains & ServiceRoutes & Restores
 } {
   const { orchestrator, records, backups, router } = needs
   const holds = new Holds(needs)
@@ -32,11 +39,13 @@ export function createOperations(needs: OperationsNeeds): {
     runners: {
       ...serviceSteps({ ...needs, holds }),
       ...moveSteps(needs),
+      ...dataSteps({ ...needs, holds }),
       ...hostSteps(router, records),
       schedule: { run: (step, context) => backups.schedule(step, context) },
     },
-    rules: { ...projectRules(needs), drain: drainRules(orchestrator) },
+    rules: { ...projectRules(needs), drain: drainRules(orchestrator), restore: restoreRules(needs.state) },
   })
+  const replacements = new DataReplacements({ ...needs, runner })
   const operations = {
     list: () => runner.list(),
     get: (id) => runner.get(id),
@@ -44,6 +53,7 @@ export function createOperations(needs: OperationsNeeds): {
     requireIdle: (target) => runner.requireIdle(target),
     ...createDrains(orchestrator, runner),
     ...createServiceRoutes(runner),
+    ...createRestores(backups, replacements),
   } satisfies Operations
-  return { runner, operations }
+  return { runner, replacements, operations }
 }

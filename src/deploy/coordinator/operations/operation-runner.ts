@@ -22,6 +22,7 @@ const VERBS: Readonly<Record<OperationKind, string>> = {
   move: 'moving',
   remove: 'removing',
   drain: 'draining',
+  restore: 'restoring',
 }
 
 export interface OperationRunnerNeeds extends Pick<OperationRunNeeds, 'clock' | 'log' | 'store' | 'holds' | 'runners'> {

@@ -38,6 +38,38 @@ export type Action =
       previousMove?: string
     }
   | { action: 'evacuate'; nodeId: NodeId; isLast: boolean }
+  /** `copy` is the ID of the result. It stays absent if the node can stage the backup only while the services are held. */
+  | { action: 'stage'; directory: string; nodeId: NodeId; backup: BackupSource; copy?: string | undefined }
+  | {
+      action: 'hold'
+      service: string
+      /** The nodes that are given up only once they count as lost. */
+      waitsFor: readonly NodeId[]
+      /** The nodes that are never given up. */
+      swapsOn: readonly NodeId[]
+      /** The nodes that had the service. */
+      planned?: readonly NodeId[]
+    }
+  | {
+      action: 'swap'
+      directory: string
+      nodeId: NodeId
+      backup?: BackupSource | undefined
+      copy?: string | undefined
+      hasBegun?: true
+    }
+  | { action: 'place'; directory: string; to: NodeId; from?: NodeId | undefined; previous?: NodeId | undefined }
+  /** `wasHealthy` is false if the previous data is lost, because going back would then not help. */
+  | { action: 'resume'; service: string; wasHealthy: boolean; isUnchecked?: boolean }
+  | { action: 'unswap'; directory: string; nodeId: NodeId; swapped: string; previous?: string }
+  | { action: 'discard'; directory: string; nodeId: NodeId; copy: string }
+
+export interface BackupSource {
+  /** The directory of which it is a backup. */
+  name: string
+  id: string
+  withoutIsolation?: boolean | undefined
+}
 
 type StepStatus = Pick<OperationStatus['steps'][number], 'title' | 'state' | 'message' | 'notes'>
 

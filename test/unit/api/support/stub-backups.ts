@@ -17,6 +17,7 @@ export const stubBackups: ServiceBackups = {
   run: started('backup'),
   verify: started('verify'),
   scan: started('scan'),
-  restore: started('restore'),
+  changeAll: async () => ({ operations: [] }),
+  startAll: () => ({ operations: [] }),
   key: (name) => ({ repository: `/backups/${name}`, password: 'x' }),
 }

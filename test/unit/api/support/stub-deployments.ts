@@ -390,6 +390,17 @@ export function stubOperations(
     ended: async () => OPERATION,
     requireIdle: () => {},
     routeAfter: async () => OPERATION,
+    restorePoints: () => [],
+    planRestore: () => ({ backups: {}, services: [], consequences: [] }),
+    restore: async () => OPERATION,
+    restoreDirectory: async () => ({
+      id: '1',
+      kind: 'restore',
+      state: 'running',
+      phase: 'waiting',
+      bytes: 0,
+      notes: [],
+    }),
     drain: (nodeId, by) => deployments.drain(nodeId, by).then(() => OPERATION),
     undrain: (nodeId, by) => deployments.undrain(nodeId, by),
   }

@@ -76,6 +76,8 @@ export class Cluster {
   onCall: (method: string, to: NodeId) => Promise<void> = async () => {}
   /** Carries a stream from one node to another. */
   onStream: (items: AsyncIterable<unknown>, from: NodeId, to: NodeId) => AsyncIterable<unknown> = (items) => items
+  /** Stands in for restic, which simulated nodes do not have. */
+  backupTask: ((nodeId: NodeId, task: unknown) => AsyncIterable<unknown>) | undefined
   /** Called for each new service runner. */
   onHost: (nodeId: NodeId, host: StubHost) => void = () => {}
   /** Whether workers look for unused data on the real disk. Set it before they start. */
@@ -313,6 +315,8 @@ export class Cluster {
     const services = nodeId === 'c1' ? this.coordinator?.services : worker?.agent && [worker.agent.service]
     const found = services?.find((candidate) => candidate.name === service)
     if (!found) throw new RpcError('P2P_RPC_NO_INSTANCE', `${nodeId} does not run ${name}`)
+    if (method === 'run_backup_task' && this.backupTask)
+      return this.backupTask(nodeId, (params as { task: unknown }).task)
     const checked = await found.methods[method]?.params?.['~standard'].validate(params)
     if (!checked || checked.issues) throw new RpcError('P2P_RPC_INVALID_PARAMS', JSON.stringify(checked?.issues))
     return callMethod(found, method, checked.value as object, caller)

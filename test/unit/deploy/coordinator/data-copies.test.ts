@@ -44,6 +44,16 @@ async function start() {
     write,
     settle,
     copies,
+    /** Lets time pass until a restore has ended, because it waits for the nodes. */
+    async restore(id = ''): Promise<void> {
+      const restoring = orchestrator.copies.restore('db', id, ADA)
+      const ended = restoring.then(
+        () => true,
+        () => true,
+      )
+      while (!(await Promise.race([ended, cluster.pass(1_000)])));
+      return restoring
+    },
     /** Describes each copy by its node, kind and files. */
     listed: async () => (await copies()).map((copy) => `${copy.node_id} ${copy.kind} ${readdirSync(copy.path).join()}`),
     alerts: () =>
@@ -73,7 +83,7 @@ test('raises an alert for the data of a machine that returns, until one set is r
   const [real] = await db.copies()
   assert.equal(real?.size_bytes, 4)
 
-  await orchestrator.copies.restore('db', real.id, ADA)
+  await db.restore(real.id)
   await db.settle()
   assert.deepEqual([Object.keys(cluster.running('db')), await db.listed()], [['w1'], ['w2 left-behind new']])
   await assert.rejects(orchestrator.copies.delete('db', real.id, ADA), /is the data that db is using/)
@@ -91,13 +101,14 @@ for (const fate of ['has stopped it', 'is lost']) {
     const host = cluster.host('w2')
     const remove = host.remove.bind(host)
     host.remove = (name) => promise.then(() => remove(name))
-    await orchestrator.copies.restore('db', (await db.copies())[0]?.id ?? '', ADA)
+    const restoring = orchestrator.copies.restore('db', (await db.copies())[0]?.id ?? '', ADA)
     await db.settle()
     assert.deepEqual(Object.keys(cluster.running('db')), ['w2'])
-    assert.deepEqual(orchestrator.get('db').problems, ['waiting for it to stop on w2'])
+    assert.equal(orchestrator.get('db').hold?.reason, 'its data is being replaced')
     if (fate === 'is lost') cluster.members.set('w2', 'worker', { status: 'dead' })
     else resolve()
     for (let i = 0; i < 20; i++) await cluster.pass(2_000)
+    await restoring
     const { instances, strays = [] } = orchestrator.get('db')
     resolve()
     assert.deepEqual(
@@ -212,7 +223,7 @@ test('keeps and lists all data that was not deleted, after any moves, imports, r
       const copy = copies[pick % copies.length]
       if (!copy) return undefined
       const names = readdirSync(copy.path)
-      await orchestrator.copies[action]('db', copy.id, ADA)
+      await (action === 'restore' ? db.restore(copy.id) : orchestrator.copies.delete('db', copy.id, ADA))
       return action === 'delete' && names.map((name) => expected.delete(name))
     }
     for (const [i, each] of steps.entries()) {

@@ -30,11 +30,8 @@ function leader({ project = undefined as string | undefined, hasData = true } = 
   const node = {
     repositories: new Map<string, ServiceBackup[]>(),
     hasRestic: true,
-    restore: (): TaskEvent => ({ result: {} }),
     isLocked: false,
     isOnline: true,
-    /** What the orchestrator says about the service. */
-    status: {},
     made: 0,
     /** Makes the node go offline in the next backup. */
     isFailing: false,
@@ -42,7 +39,6 @@ function leader({ project = undefined as string | undefined, hasData = true } = 
   const perform = (task: BackupTask): TaskEvent => {
     if (!node.hasRestic) return { failure: 'restic is not installed' }
     if (task.action === 'probe') return { result: {} }
-    if (task.action === 'restore') return node.restore()
     if (task.action === 'prune' && node.isLocked) return { failure: 'It is locked' }
     const to = task.repository.to.replace(/\/$/, '')
     const ifMissing = task.action === 'open' ? task.if_missing : 'fail'
@@ -80,11 +76,10 @@ function leader({ project = undefined as string | undefined, hasData = true } = 
         record: { features: ['backupResume'] },
       }),
     },
-    orchestrator: { get: () => ({ instances: [], ...node.status }) },
+    operations: { all: () => [] },
     state: { plans: () => [plan] },
     artifacts: { get: () => undefined },
     reconciler: { lend: () => () => {}, inTurn: async () => {}, isCurrent: () => true },
-    mover: { useDataOn: (_name: string, _place: object, prepare: () => Promise<void>) => prepare() },
     secretValue: () => 'old key',
     calls: {
       call: async (_method: string, { task }: { task?: BackupTask }) =>
@@ -98,14 +93,13 @@ function leader({ project = undefined as string | undefined, hasData = true } = 
   return {
     clock,
     node,
-    deployment,
     backups,
     ended,
     set: (more: Partial<Parameters<ClusterBackups['set']>[1]> = {}) =>
       ended(backups.set('db', { settings: NAS, ...more }, 'ada')),
     run: () => ended(backups.run('db', 'ada')),
     scan: () => ended(backups.scan('db', {}, 'ada')),
-    restore: (digit: string) => ended(backups.restore('db', { id: digit.repeat(8) }, 'ada')),
+    restore: (digit: string) => backups.adopt('db', digit.repeat(8)),
     /** The first digits of the listed backups. */
     listed: () =>
       backups
@@ -205,31 +199,6 @@ test("warns of a missing restic for a project's service that has no data yet", a
   assert.equal(await run(), 'skipped: db has no data to back up')
 })
 
-test('a failed restore says what has become of the data', async () => {
-  const { node, set, run, restore } = leader()
-  await set()
-  await run()
-  node.restore = () => ({ failure: 'It is truncated' })
-  assert.equal(await restore('1'), 'failed: On w1: It is truncated')
-  node.restore = () => ({ failure: 'The node is stopping', data: 'restored' })
-  assert.match(await restore('1'), /^failed: The data was restored, but .*The node is stopping/)
-  node.restore = () => assert.fail('connection lost')
-  assert.match(await restore('1'), /^failed: The outcome of the restore is unknown.*connection lost/)
-})
-
-test("a restore does not wait for a singleton's lost node, and says how to give it up", async () => {
-  const { node, deployment, backups, ended, set, run } = leader()
-  await set()
-  await run()
-  deployment.count = 1
-  node.isOnline = false
-  node.status = { leaseProblem: 'w2: w1 may still be running this singleton. Run confirm_node_lost' }
-  assert.match(
-    await ended(backups.restore('db', { id: '11111111', node: 'w2' }, 'ada')),
-    /^failed: The data was restored.*confirm_node_lost/,
-  )
-})
-
 test('a backup waits for a lost node, but only until a restore is requested', async () => {
   const { clock, node, backups, ended, set, run } = leader()
   await set()
@@ -245,7 +214,13 @@ test('a backup waits for a lost node, but only until a restore is requested', as
   }
   await passSeconds(30)
   assert.equal(backup.state, 'running')
-  backups.restore('db', { id: '11111111', node: 'w2' }, 'ada')
+  const context = {
+    operation: () => ({ by: 'ada' }),
+    signal: new AbortController().signal,
+    waitFor: (work: unknown) => work,
+    report() {},
+  }
+  void backups.stage({ directory: 'db', nodeId: 'w2', backup: { name: 'db', id: '11111111' } }, false, context as never)
   await passSeconds(2)
   assert.match(await ended(backup), /^failed: Node w1 is offline/)
 })

@@ -1,0 +1,42 @@
+import { z } from 'zod'
+import { describe } from '../../base/schema-docs.ts'
+import { BACKUP_ID, RESTORE_BACKUP, SERVICE_BACKUP } from './service-backups.ts'
+
+const NAME = z.string().min(1).max(128)
+
+export const RESTORE_POINTS = z.object({
+  restore_points: describe(
+    z.array(
+      z.object({
+        id: BACKUP_ID,
+        time: describe(SERVICE_BACKUP.shape.time, 'When the first of its backups began'),
+        backups: z.array(z.object({ ...SERVICE_BACKUP.shape, name: NAME })),
+        missing: describe(z.array(NAME), 'Directories that have other backups only. A restore uses their nearest'),
+      }),
+    ),
+    'Newest first',
+  ),
+})
+export type RestorePoint = z.infer<typeof RESTORE_POINTS>['restore_points'][number]
+
+export const RESTORE_REQUEST = z.strictObject({
+  ...RESTORE_BACKUP.shape,
+  name: describe(NAME, 'A service, a data directory or a project'),
+  id: describe(
+    BACKUP_ID.optional(),
+    'A restore point, or any one of its backups. Default: the newest backup of each directory',
+  ),
+  into: describe(NAME.optional(), 'Another service or project that receives the data'),
+  backups: describe(
+    z.record(NAME, BACKUP_ID).optional(),
+    'The backup of each directory, from the plan that the user has confirmed',
+  ),
+})
+export type RestoreRequest = z.infer<typeof RESTORE_REQUEST>
+
+export const RESTORE_PLAN = z.object({
+  backups: describe(z.record(NAME, BACKUP_ID), 'The backup that each directory goes back to'),
+  services: describe(z.array(z.string()), 'The services that are stopped meanwhile'),
+  consequences: describe(z.array(z.string()), 'Show these before asking for confirmation'),
+})
+export type RestorePlan = z.infer<typeof RESTORE_PLAN>

@@ -1,0 +1,13 @@
+import type { RestorePlan, RestorePoint, RestoreRequest } from '../../data/contract/restores.ts'
+import type { BackupOperation, RestoreBackup } from '../../data/contract/service-backups.ts'
+import type { OperationStatus } from './operation.ts'
+
+/** Restores the backups of services and projects; leader only. Methods throw P2P_DEPLOY_UNKNOWN_SERVICE, P2P_DEPLOY_REFUSED and P2P_DEPLOY_BUSY. */
+export interface Restores {
+  restorePoints(name: string): RestorePoint[]
+  planRestore(request: RestoreRequest): RestorePlan
+  /** Replaces the data of all the directories, or of none. */
+  restore(request: RestoreRequest, by: string): Promise<OperationStatus>
+  /** Restores one directory, and reports that as the directory's other backup operations are. */
+  restoreDirectory(name: string, request: RestoreBackup, by: string): Promise<BackupOperation>
+}

@@ -1,0 +1,43 @@
+import type { RestoreRequest } from '../../../data/contract/restores.ts'
+import type { Restores } from '../../contract/restores.ts'
+import type { DataReplacements, Replacement } from '../operations/data-replacements.ts'
+import type { ClusterBackups } from './cluster-backups.ts'
+import { directoriesNamed, planRestore } from './plan-restore.ts'
+import { restorePoints } from './restore-points.ts'
+
+/** Turns requests for restores into operations. */
+export function createRestores(backups: ClusterBackups, replacements: DataReplacements): Restores {
+  /** @param isExact whether the request names directories, rather than services or projects */
+  const plan = (request: RestoreRequest, isExact = false) => {
+    const facts = backups.restoreFacts()
+    const named = (name: string): string[] => (isExact ? [name] : directoriesNamed(facts, name))
+    const { name, into, without_isolation: withoutIsolation } = request
+    const { parts, consequences } = planRestore(facts, request, named(name), into === undefined ? into : named(into))
+    for (const part of parts) backups.requireRestorable(part)
+    const replaced = parts.map(
+      ({ name: source, backup: { id }, target, nodeId }): Replacement => ({
+        directory: target.name,
+        nodeId,
+        backup: { name: source, id, withoutIsolation },
+      }),
+    )
+    return { replaced, consequences, ids: Object.fromEntries(parts.map((part) => [part.name, part.backup.id])) }
+  }
+  return {
+    restorePoints(name) {
+      const facts = backups.restoreFacts()
+      const names = directoriesNamed(facts, name)
+      return restorePoints(new Map([...facts.backups].filter(([each]) => names.includes(each))))
+    },
+    planRestore(request) {
+      const { replaced, consequences, ids } = plan(request)
+      const { services, warnings } = replacements.preview(replaced)
+      return { backups: ids, services, consequences: [...consequences, ...warnings] }
+    },
+    restore: (request, by) => replacements.begin(() => plan(request).replaced, by),
+    async restoreDirectory(name, request, by) {
+      const { id } = await replacements.begin(() => plan({ ...request, name }, true).replaced, by)
+      return backups.restoreStatus(id)
+    },
+  }
+}

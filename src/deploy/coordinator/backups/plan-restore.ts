@@ -1,0 +1,128 @@
+import { DeployError } from '../../../base/errors.ts'
+import type { NodeId } from '../../../base/identity.ts'
+import { spanText } from '../../../base/relative-time.ts'
+import type { RestoreRequest } from '../../../data/contract/restores.ts'
+import type { ServiceBackup } from '../../../data/contract/service-backups.ts'
+import { separateDataText } from './backup-maker.ts'
+import { type DataDirectory, noBackups, refusal } from './data-directories.ts'
+import { type BackupsByName, chooseBackups } from './restore-points.ts'
+
+/** What the planner needs to know about the cluster. */
+export interface RestoreFacts {
+  wallMs: number
+  directories: ReadonlyMap<string, DataDirectory>
+  /** Of every directory that has any, even if its services have been removed. */
+  backups: BackupsByName
+  /** @throws {DeployError} if no deployed service uses the directory */
+  directory(name: string): DataDirectory
+  /** @throws {DeployError} with another node to use, if the directory's own is offline */
+  onlineNode(directory: DataDirectory): NodeId
+  isOnline(nodeId: NodeId): boolean
+  /** Lists the other directories with data that have to be on the same node. */
+  groupOf(directory: DataDirectory): DataDirectory[]
+}
+
+/** One backup, and the directory and node that receive it. */
+export interface RestorePart {
+  name: string
+  backup: ServiceBackup
+  target: DataDirectory
+  nodeId: NodeId
+}
+
+/** Returns the data directories of a service or, if no service has that name, of a project. */
+export function directoriesNamed(
+  { directories, backups }: Pick<RestoreFacts, 'directories' | 'backups'>,
+  name: string,
+): string[] {
+  const all = [...directories.values()]
+  const ofService = all.filter((each) => each.name === name || each.services.includes(name))
+  const found = ofService.length > 0 ? ofService : all.filter(({ deployment }) => deployment.project === name)
+  if (found.length > 0) return found.map((each) => each.name).sort()
+  if (backups.has(name)) return [name]
+  const message = `No service or project is named ${name}. List them with: p2p services`
+  throw new DeployError('P2P_DEPLOY_UNKNOWN_SERVICE', message, { service: name })
+}
+
+/**
+ * Decides which backup goes where, and words what the user loses.
+ * @param names the directories whose backups are restored
+ * @param into the directories that receive them, if those are others
+ */
+export function planRestore(
+  facts: RestoreFacts,
+  request: RestoreRequest,
+  names: readonly string[],
+  into: readonly string[] | undefined,
+): { parts: RestorePart[]; consequences: string[] } {
+  const { name, id, node } = request
+  const available = new Map([...facts.backups].filter(([each]) => names.includes(each)))
+  if (available.size === 0) throw noBackups(name)
+  const chosen = chooseBackups(available, id)
+  if (!chosen) throw unknownBackup(name, id)
+  const consequences: string[] = []
+  const parts: RestorePart[] = []
+  const add = (source: string, preferred: ServiceBackup, target: DataDirectory, nodeId: NodeId): void => {
+    const confirmed = request.backups?.[source] ?? preferred.id
+    const backup = facts.backups.get(source)?.find((each) => each.id === confirmed)
+    if (!backup) throw unknownBackup(source, confirmed)
+    const age = spanText(facts.wallMs - Date.parse(backup.time))
+    parts.push({ name: source, backup, target, nodeId })
+    consequences.push(
+      source === target.name
+        ? `${source} goes back to backup ${backup.id}, and loses the changes of the last ${age}`
+        : `All data of ${target.name} is replaced with backup ${backup.id} of ${source}, which is ${age} old`,
+    )
+  }
+  for (const [source, { backup, isGuess }] of [...chosen].sort(([a], [b]) => a.localeCompare(b))) {
+    const target = facts.directory(into ? counterpart(facts, source, into, available.size) : source)
+    if (target.nodes.length > 1) throw refusal(target.name, separateDataText(target))
+    if (isGuess)
+      consequences.push(`Warning: ${source} was not backed up together with ${id}, so it gets its nearest backup`)
+    add(source, backup, target, node ?? facts.onlineNode(target))
+  }
+  const mentioned = new Set(parts.map(({ target }) => target.name))
+  for (const { target, nodeId } of parts.slice()) {
+    const isAvailable = !target.isLost && target.nodes.every((each) => facts.isOnline(each))
+    if (isAvailable && target.nodes.includes(nodeId)) continue
+    const others = facts.groupOf(target).filter((other) => !mentioned.has(other.name))
+    if (isAvailable && target.nodes.length > 0 && others.length > 0) {
+      const sharing = `${target.name} shares its node with ${others.map((other) => other.name).join(', ')}`
+      throw refusal(target.name, `${sharing}. Move them first: p2p move ${target.deployment.service} ${nodeId}`)
+    }
+    for (const other of others) {
+      const [newest] = facts.backups.get(other.name) ?? []
+      mentioned.add(other.name)
+      consequences.push(
+        `${other.name} must be on the same node${newest ? '' : ', and has no backup, so it starts empty'}`,
+      )
+      if (newest) add(other.name, newest, other, nodeId)
+    }
+  }
+  const skipped = names.filter((each) => !chosen.has(each) && !mentioned.has(each))
+  if (skipped.length > 0)
+    consequences.push(`Not restored, because they have no data of their own or no known backup: ${skipped.join(', ')}`)
+  for (const nodeId of new Set(parts.flatMap(({ target }) => target.nodes.filter((each) => !facts.isOnline(each)))))
+    consequences.push(
+      `Make sure that ${nodeId} is switched off. If it is only cut off, it keeps accepting writes, which are not merged`,
+    )
+  return { parts, consequences }
+}
+
+/** The directories of two projects are matched by the rest of their names. */
+function counterpart({ directories }: RestoreFacts, source: string, into: readonly string[], sources: number): string {
+  const localName = (name: string): string => {
+    const { project = '' } = directories.get(name)?.deployment ?? {}
+    return name.startsWith(project) ? name.slice(project.length) : name
+  }
+  const target = into.find((each) => (sources === 1 && into.length === 1) || localName(each) === localName(source))
+  if (target !== undefined) return target
+  throw refusal(
+    source,
+    `Nothing corresponds to ${source}. Restore ${source} by itself, into one of: ${into.join(', ')}`,
+  )
+}
+
+function unknownBackup(name: string, id: string | undefined): DeployError {
+  return refusal(name, `${name} has no backup ${id}. List them with: p2p backups ${name}`)
+}

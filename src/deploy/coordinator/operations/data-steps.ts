@@ -1,0 +1,234 @@
+import type { NodeId } from '../../../base/identity.ts'
+import type { Clock } from '../../../base/time.ts'
+import { EMPTY_COPY_KEY } from '../../../data/contract/data-copies.ts'
+import { neededBy } from '../../plan/dependencies.ts'
+import { deploymentOf } from '../../plan/index.ts'
+import { healthOf, isRunning } from '../../plan/instance-health.ts'
+import { isGone, isPresent, type PlanNode } from '../../plan/plan-node.ts'
+import { isKeptStopped } from '../../plan/rollout.ts'
+import type { ClusterBackups } from '../backups/cluster-backups.ts'
+import type { ClusterCopies } from '../cluster-copies.ts'
+import type { DesiredState } from '../desired-state.ts'
+import type { Reconciler } from '../reconciler.ts'
+import type { ServiceMover } from '../service-mover.ts'
+import type { StoredOrchestrator } from '../stored-orchestrator.ts'
+import type { Holds } from './holds.ts'
+import { type Step, type StepContext, type StepResult, type StepRunners, stepsOf } from './operation.ts'
+
+/** Added to a service's own deadline, because its node may have to load an image first. */
+const START_MARGIN_MS = 60_000
+const DONE: StepResult = { state: 'succeeded' }
+
+export interface DataStepNeeds {
+  clock: Clock
+  state: DesiredState
+  reconciler: Reconciler
+  orchestrator: StoredOrchestrator
+  mover: ServiceMover
+  copies: ClusterCopies
+  backups: ClusterBackups
+  holds: Holds
+}
+
+/** The steps that replace data. Staged and previous data are ordinary copies, so `p2p data` lists whatever an operation leaves. */
+export function dataSteps(
+  needs: DataStepNeeds,
+): Pick<StepRunners, 'stage' | 'hold' | 'swap' | 'place' | 'resume' | 'unswap' | 'discard'> {
+  const { backups, mover, copies } = needs
+  return {
+    stage: {
+      async run(step, context) {
+        if (step.copy !== undefined) return DONE
+        const staged = await backups.stage(step, false, context)
+        if ('state' in staged) return staged
+        await context.save(staged)
+        return DONE
+      },
+    },
+    hold: { run: (step, context) => hold(needs, step, context) },
+    swap: { run: (step, context) => swap(needs, step, context) },
+    place: {
+      async run({ directory, to, from }) {
+        await mover.place(directory, { to, from })
+        return DONE
+      },
+    },
+    resume: { run: (step, context) => resume(needs, step, context) },
+    unswap: { run: (step, context) => unswap(needs, step, context) },
+    discard: {
+      async run({ directory, nodeId, copy }, context) {
+        // Once a service has run on it, it may hold writes that exist nowhere else.
+        const hasRun = stepsOf(context.operation(), 'resume').some((step) => step.state !== 'skipped' && !step.after)
+        const kept = `The restored data is kept as a copy. To delete it, see: p2p data ${directory}`
+        if (hasRun) return { ...DONE, notes: [kept] }
+        return context.waitFor(copies.deleteOn(nodeId, directory, copy)).then(
+          () => DONE,
+          () => ({ ...DONE, notes: [kept] }),
+        )
+      },
+    },
+  }
+}
+
+function nodeOf({ reconciler }: DataStepNeeds, nodeId: NodeId): PlanNode | undefined {
+  return reconciler.planNodes().find((node) => node.nodeId === nodeId)
+}
+
+function isOnline(needs: DataStepNeeds, nodeId: NodeId): boolean {
+  const node = nodeOf(needs, nodeId)
+  return node !== undefined && isPresent(node)
+}
+
+/** Holds a service, and waits until it has exited everywhere. A node that only loses the service is given up once it counts as lost. */
+async function hold(needs: DataStepNeeds, step: Step<'hold'>, context: StepContext<'hold'>): Promise<StepResult> {
+  const { state, reconciler, holds, mover } = needs
+  const { service, waitsFor, swapsOn } = step
+  const { id, by } = context.operation()
+  if (state.plan(service)?.move?.state === 'copying')
+    return { state: 'failed', message: `${service} is being moved. Try again when the move has finished` }
+  const planned = step.planned ?? state.plan(service)?.nodes.map(({ nodeId }) => nodeId) ?? []
+  await context.save({ planned })
+  await holds.place([service], { operation: id, by, reason: 'its data is being replaced' })
+  const mayRun = (nodeId: NodeId): boolean => {
+    const node = nodeOf(needs, nodeId)
+    if (!node || !isPresent(node))
+      return swapsOn.includes(nodeId) || (waitsFor.includes(nodeId) && node !== undefined && !isGone(node))
+    const report = reconciler.reports().get(nodeId)
+    const own = report?.assignments.find((assignment) => assignment.service === service)
+    return (
+      !report ||
+      !reconciler.isCurrent(nodeId) ||
+      (own !== undefined && (isRunning(own) || own.run?.state === 'running'))
+    )
+  }
+  await context.until(() => {
+    const busy = [...planned, ...waitsFor].find(mayRun)
+    if (busy !== undefined && !isOnline(needs, busy)) context.report(offlineText(busy))
+    return busy === undefined
+  })
+  const unreachable = planned.filter((nodeId) => !isOnline(needs, nodeId) && nodeOf(needs, nodeId)?.status !== 'left')
+  for (const nodeId of unreachable) await mover.noteStray(service, nodeId)
+  const notes = (state.plan(service)?.strays ?? [])
+    .filter(({ nodeId }) => unreachable.includes(nodeId))
+    .map(
+      ({ nodeId }) =>
+        `Warning: ${nodeId} is not responding, and may still be running ${service} with the previous data. It stops ${service} once it is back`,
+    )
+  return { ...DONE, notes }
+}
+
+function offlineText(nodeId: NodeId): string {
+  return `Waiting for ${nodeId}, which is offline. If it is lost, restore a backup on another node, with --node`
+}
+
+/** Waits for a node, because only it knows whether it has swapped. A lost response makes the work start again. */
+async function onNode<T>(
+  needs: DataStepNeeds,
+  nodeId: NodeId,
+  context: Pick<StepContext, 'until' | 'report' | 'waitFor'>,
+  work: () => Promise<T>,
+): Promise<T> {
+  for (;;) {
+    await context.until(() => isOnline(needs, nodeId) || context.report(offlineText(nodeId)) || undefined)
+    try {
+      return await context.waitFor(work())
+    } catch (error) {
+      if (isOnline(needs, nodeId)) throw error
+    }
+  }
+}
+
+async function swap(needs: DataStepNeeds, step: Step<'swap'>, context: StepContext<'swap'>): Promise<StepResult> {
+  const { backups, copies } = needs
+  const { directory, nodeId, backup } = step
+  let copy = step.copy ?? stepsOf(context.operation(), 'stage').find((each) => each.directory === directory)?.copy
+  if (copy === undefined && backup) {
+    const staged = await backups.stage({ directory, nodeId, backup }, true, context)
+    if ('state' in staged) return staged
+    await context.save(staged)
+    copy = staged.copy
+  }
+  const id = copy as string
+  let mayHaveSwapped = step.hasBegun === true
+  await context.save({ copy: id, hasBegun: true })
+  await onNode(needs, nodeId, context, async () => {
+    if (mayHaveSwapped && !(await copies.setAsideOn(nodeId, directory)).some((each) => each.id === id)) return
+    mayHaveSwapped = true
+    await copies.swapOn(nodeId, directory, id)
+  })
+  if (backup?.name === directory) await backups.adopt(directory, backup.id)
+  return { ...DONE, notes: [`Any previous data is kept. To restore or delete it, see: p2p data ${directory}`] }
+}
+
+async function unswap(needs: DataStepNeeds, step: Step<'unswap'>, context: StepContext<'unswap'>): Promise<StepResult> {
+  const { copies } = needs
+  const { directory, nodeId, swapped } = step
+  let { previous } = step
+  await onNode(needs, nodeId, context, async () => {
+    const setAside = await copies.setAsideOn(nodeId, directory)
+    const has = (id: string): boolean => setAside.some((each) => each.id === id)
+    if (previous === undefined) {
+      if (has(swapped)) return
+      // A swap gives this name to the data that it replaces, after it has numbered the older copies.
+      previous = setAside.find(({ path }) => path.endsWith('data-replaced'))?.id ?? `${nodeId}-${EMPTY_COPY_KEY}`
+      await context.save({ previous })
+    }
+    if (has(previous) || previous.endsWith(EMPTY_COPY_KEY)) await copies.swapOn(nodeId, directory, previous)
+  })
+  return DONE
+}
+
+/** Ends a hold, and waits for the service unless it waits for something that only the user can provide. */
+async function resume(needs: DataStepNeeds, step: Step<'resume'>, context: StepContext<'resume'>): Promise<StepResult> {
+  const { clock, state, reconciler, orchestrator, holds } = needs
+  const { service, isUnchecked } = step
+  const { id } = context.operation()
+  await holds.release(({ operation }, held) => operation === id && held === service)
+  let sinceMs = clock.nowMs()
+  const failure = (message: string): StepResult => ({ state: 'failed', message })
+  return context.until((): StepResult | undefined => {
+    const plan = state.plan(service)
+    if (!plan || isUnchecked || isKeptStopped(plan.rollout)) return DONE
+    const deployment = deploymentOf(plan)
+    if (deployment.isStopped || deployment.job || deployment.count === 0) return DONE
+    const { healthy, leaseProblem, problems } = orchestrator.get(service)
+    if (healthy > 0) return DONE
+    const offline = plan.data?.find(({ nodeId }) => !isOnline(needs, nodeId))?.nodeId
+    if (offline !== undefined) {
+      sinceMs = clock.nowMs()
+      return void context.report(offlineText(offline))
+    }
+    if (
+      leaseProblem !== undefined &&
+      !step.wasHealthy &&
+      state.leases().leases.some(({ holder }) => !isOnline(needs, holder))
+    )
+      return failure(`${service} is waiting on ${leaseProblem}`)
+    const lost = lostAmong(needs, neededBy(deployment))
+    if (lost !== undefined)
+      return { ...DONE, notes: [`${service} needs ${lost}, whose data has not been restored yet`] }
+    for (const { nodeId, generation, instances } of plan.nodes) {
+      const report = reconciler
+        .reports()
+        .get(nodeId)
+        ?.assignments.find((each) => each.service === service)
+      const { processGeneration } = deploymentOf(plan, generation)
+      const health = healthOf(report, { generation, processGeneration, instances }, undefined, 0)
+      if (health.kind === 'good' && reconciler.isCurrent(nodeId)) return DONE
+      if (health.kind === 'bad' && health.isFinal) return failure(`${service} does not start: ${health.reason}`)
+    }
+    if (clock.nowMs() - sinceMs < deployment.deadlineMs + START_MARGIN_MS) return undefined
+    return failure(`${service} is not healthy. ${problems[0] ?? `To find out why: p2p why ${service}`}`)
+  })
+}
+
+/** Finds a service whose data is unavailable, among these and the ones that they need. */
+function lostAmong(needs: DataStepNeeds, services: readonly string[]): string | undefined {
+  const all = new Set(services)
+  for (const service of all) {
+    const plan = needs.state.plan(service)
+    if (plan?.data?.some(({ nodeId, isLost }) => isLost ?? !isOnline(needs, nodeId))) return service
+    for (const next of plan ? neededBy(deploymentOf(plan)) : []) all.add(next)
+  }
+  return undefined
+}

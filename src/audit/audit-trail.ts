@@ -154,7 +154,7 @@ class ChainedAuditTrail implements AuditTrail, AuditReader, AuditFeed, Component
     }
     return new Promise((resolve, reject) => {
       this.#waiting.push({ record, resolve, reject })
-      this.#writing ??= this.#drain().finally(() => (this.#writing = undefined))
+      this.#writing ??= this.#drain()
     })
   }
 
@@ -172,6 +172,8 @@ class ChainedAuditTrail implements AuditTrail, AuditReader, AuditFeed, Component
         for (const { reject } of group) reject(error)
       }
     }
+    // Not in a later microtask, because a record that is added before then would never be written.
+    this.#writing = undefined
   }
 
   #notice(detail: string): void {

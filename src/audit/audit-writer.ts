@@ -98,7 +98,7 @@ export class AuditWriter {
     await files.makeDirectory(this.#options.directory)
     this.#key = await this.#loadKey()
     const known = await getJson<Head>(store, HEAD_ENTRY)
-    const { head, problem } = await this.#findEnd()
+    const { head, problem } = await this.#findEnd(known?.seq ?? 0)
     this.#ended = undefined
     this.#head = head
     const problems = problem === undefined ? [] : [problem]
@@ -190,8 +190,9 @@ export class AuditWriter {
   /**
    * Finds the position for the next record. Removes any incomplete line that a crash left behind, and starts a new file if the last file fails
    * verification.
+   * @param knownSeq the last record that is known to have been durable
    */
-  async #findEnd(): Promise<{ head: Head; problem: string | undefined }> {
+  async #findEnd(knownSeq: number): Promise<{ head: Head; problem: string | undefined }> {
     const { files } = this.#needs
     const all = await listAuditFiles(this.place)
     const last = all.at(-1)
@@ -199,19 +200,25 @@ export class AuditWriter {
     let head: Head = { seq: 0, mac: FIRST_MAC }
     let end = 0
     let problem: string | undefined
+    let isTorn = false
     for await (const { text, end: lineEnd, isWhole } of readLines(files, last.path)) {
       if (!isWhole) break
       const decoded = decodeLine(text, end === 0 ? FIRST_MAC : head.mac, this.#key)
-      if (!decoded?.isChained)
+      // A power failure can save the end of a write without its start, which then reads as zeros.
+      if (!decoded && !isTorn && head.seq >= knownSeq && text.includes('\0')) {
+        isTorn = true
+        continue
+      }
+      if (isTorn || !decoded?.isChained)
         problem ??= `${last.path} was changed: the data after record ${head.seq} failed verification`
-      if (!decoded) break
+      if (isTorn || !decoded) break
       head = { seq: decoded.record.seq, mac: decoded.mac }
       end = lineEnd
     }
     // A crash left this file empty: the last record is in the file before it.
     if (end === 0 && all.length > 1 && problem === undefined) {
       await files.remove(last.path)
-      return this.#findEnd()
+      return this.#findEnd(knownSeq)
     }
     const facts = problem === undefined ? last : auditFile(this.#options.directory, last.number + 1)
     const open = await files.open(facts.path, 'rw')

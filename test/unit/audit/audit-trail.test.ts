@@ -159,6 +159,22 @@ test('preserves a line modified while the node was down, and continues in a new 
   assert.ok((await after.verify()).problems.every(({ file }) => file === path))
 })
 
+test('removes a last line whose start was lost in a power failure, unless it was known to be durable', async () => {
+  for (const wasDurable of [false, true]) {
+    const here = world()
+    const trail = await open(here)
+    await trail.begin(ACT)
+    await trail.stop()
+    const { path, text } = await firstFile(here)
+    const kept = wasDurable ? text.slice(0, text.indexOf('\n') + 1) : text
+    const damaged = `${kept}\0\0\0\0"}\n`
+    await rewrite(here, path, damaged)
+    const { problems } = await (await open(here)).verify()
+    assert.equal(problems.length > 0, wasDurable)
+    assert.equal((await firstFile(here)).text, wasDurable ? damaged : text)
+  }
+})
+
 test('keeps acknowledged records and continues after a power failure at any point', async () => {
   for (const seed of seeds(60)) {
     const here = world(seed)

@@ -4,7 +4,14 @@ import { deploymentOf, jobProgress, type ServicePlan } from '../../plan/index.ts
 import type { DesiredState } from '../desired-state.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
 import type { Holds } from './holds.ts'
-import type { Step, StepContext, StepResult, StepRunner, StepRunners } from './operation.ts'
+import {
+  type Step,
+  type StepContext,
+  type StepResult,
+  type StepRunner,
+  type StepRunners,
+  stepsOf,
+} from './operation.ts'
 
 export interface ServiceStepNeeds {
   state: DesiredState
@@ -28,6 +35,13 @@ export function serviceSteps(
         generation = rollout.generation
         await context.save({ generation })
       }
+      // Its rollout keeps waiting for the dependency, but the operation need not.
+      const { dependsOn = [] } = orchestrator.list([service])[0]?.deployment ?? {}
+      const down = stepsOf(context.operation(), 'start', 'restart').find(
+        (other) => other.state === 'failed' && dependsOn.some((needed) => needed.service === other.service),
+      )
+      if (down && !orchestrator.list([down.service])[0]?.healthy)
+        return { state: 'failed', message: `it is waiting for ${down.service}, which did not start` }
       return outcomeOf(needs, service, generation, context)
     },
   }

@@ -62,7 +62,7 @@ export const COPY_LIST_MS_MAX = 60_000
 /** Manages the copies of service data that are not in use. Nothing else deletes them. */
 export interface DataCopies {
   /** Asks every node, so it includes the data of removed services. */
-  list(service?: string): Promise<z.infer<typeof DATA_COPIES>>
+  list(directory?: string): Promise<z.infer<typeof DATA_COPIES>>
   /** Lists the data that is in use together with the copies. */
   listAll(): Promise<z.infer<typeof VOLUMES>>
   /**
@@ -70,7 +70,7 @@ export interface DataCopies {
    * @param from the node to leave, if the service is on several nodes and the copy is on none of them
    * @throws {DeployError} P2P_DEPLOY_REFUSED, P2P_DEPLOY_BUSY
    */
-  restore(service: string, id: string, by: string, from?: string): Promise<void>
+  restore(directory: string, id: string, by: string, from?: string): Promise<void>
   /** @throws {DeployError} P2P_DEPLOY_REFUSED if there is no such copy, or it is in use */
-  delete(service: string, id: string, by: string): Promise<void>
+  delete(directory: string, id: string, by: string): Promise<void>
 }

@@ -74,35 +74,35 @@ export interface DataImport {
 
 /** Operations on this node's service data directories, used for moves, exports and imports. A directory is never modified while its service is running. Only `drop` and `deleteCopy` delete data; whatever else is in the way is kept as a copy. */
 export interface ServiceData {
-  measure(service: string): Promise<DataSize>
+  measure(directoryName: string): Promise<DataSize>
   /** Whether the service's data directory contains any data. */
-  has(service: string): Promise<boolean>
+  has(directoryName: string): Promise<boolean>
   /** Stages the data for transfer. It stays staged until {@link drop} or {@link takeBack} is called. Only volumes take long enough to report progress. */
-  setAside(service: string, move: DataMove, onProgress?: () => void): Promise<void>
+  setAside(directoryName: string, move: DataMove, onProgress?: () => void): Promise<void>
   /** Streams the staged data. */
-  send(service: string, move: DataMove, position: DataPosition, options?: SendOptions): AsyncIterable<DataItem>
-  takeBack(service: string, move: DataMove): Promise<void>
+  send(directoryName: string, move: DataMove, position: DataPosition, options?: SendOptions): AsyncIterable<DataItem>
+  takeBack(directoryName: string, move: DataMove): Promise<void>
   /** Deletes the staged data. */
-  drop(service: string, move: DataMove): Promise<void>
+  drop(directoryName: string, move: DataMove): Promise<void>
   /**
    * Fetches a service's data, resuming any earlier attempt. The data is moved into place only once all of it is on disk.
    * @throws {DeployError} P2P_ARTIFACT_NO_ROOM before anything is fetched; errors from {@link DataReceiver.write}
    */
-  receive(service: string, move: DataMove, open: OpenData, onProgress: OnProgress): Promise<void>
+  receive(directoryName: string, move: DataMove, open: OpenData, onProgress: OnProgress): Promise<void>
   /** Deletes the data received for a cancelled move. */
-  discard(service: string): Promise<void>
+  discard(directoryName: string): Promise<void>
   /** Streams the data as a tar archive. With `isInUse`, files may change meanwhile. */
-  archive(service: string, onNote: (note: string) => void, options?: ArchiveOptions): AsyncIterable<Uint8Array>
+  archive(directoryName: string, onNote: (note: string) => void, options?: ArchiveOptions): AsyncIterable<Uint8Array>
   /**
    * @param copy becomes the new data at `commit`, in place of an archive
    * @throws {DeployError} P2P_DEPLOY_INVALID if a disk is mounted inside the data directory
    */
-  beginImport(service: string, copy?: StoredCopy): Promise<DataImport>
+  beginImport(directoryName: string, copy?: StoredCopy): Promise<DataImport>
   /** Completes an import that was committed when the node crashed, or deletes an uncommitted import. Call it before the service starts. */
-  recoverImport(service: string): Promise<void>
+  recoverImport(directoryName: string): Promise<void>
   /** Lists the services that have a directory on this node, including removed services. */
   services(): Promise<string[]>
-  copies(service: string): Promise<StoredCopy[]>
+  copies(directoryName: string): Promise<StoredCopy[]>
   /** Omits what it cannot determine before the signal is aborted. */
   measureCopy(copy: StoredCopy, signal: AbortSignal): Promise<{ sizeBytes?: number; modifiedMs?: number }>
   deleteCopy(copy: StoredCopy): Promise<void>
@@ -114,15 +114,15 @@ export interface ServiceData {
  */
 export function createServiceData(
   { files, engineFiles }: { files: Files; engineFiles?: EngineFiles | undefined },
-  { directoryOf, root }: { directoryOf: (service: string) => string; root?: string },
+  { directoryOf, root }: { directoryOf: (directoryName: string) => string; root?: string },
 ): ServiceData {
-  const siblingPath = (service: string, name: string): string => join(dirname(directoryOf(service)), name)
-  const inside = (service: string, name: string): string => join(directoryOf(service), INSIDE + name)
-  const asidePath = (service: string, { id }: DataMove): string => siblingPath(service, ASIDE + id)
+  const siblingPath = (directoryName: string, name: string): string => join(dirname(directoryOf(directoryName)), name)
+  const inside = (directoryName: string, name: string): string => join(directoryOf(directoryName), INSIDE + name)
+  const asidePath = (directoryName: string, { id }: DataMove): string => siblingPath(directoryName, ASIDE + id)
   const volumes = new VolumeData(engineFiles)
   const remove = (path: string): Promise<void> => volumes.remove(path)
-  const packedOf = (service: string, { id }: DataMove): string => siblingPath(service, PACKED + id)
-  const hasVolumes = (service: string): Promise<boolean> => exists(volumesFileOf(directoryOf(service)))
+  const packedOf = (directoryName: string, { id }: DataMove): string => siblingPath(directoryName, PACKED + id)
+  const hasVolumes = (directoryName: string): Promise<boolean> => exists(volumesFileOf(directoryOf(directoryName)))
   const exists = async (path: string): Promise<boolean> => (await files.facts(path)) !== undefined
   /**
    * Whether the data was staged in place. If a data directory cannot be renamed, the data stays there and an empty marker file records that it
@@ -140,58 +140,59 @@ export function createServiceData(
     for (const name of (await files.list(directory)).filter(matches)) await remove(join(directory, name))
   }
   /** Deletes incomplete copies, except those of the given move. */
-  const discard = async (service: string, retained?: DataMove): Promise<void> => {
+  const discard = async (directoryName: string, retained?: DataMove): Promise<void> => {
     const isOf = (prefix: string) => (name: string) =>
       name.startsWith(prefix) && !(retained && name.endsWith(`-${retained.id}`))
     // An interrupted import may have moved part of a restored copy into such a directory.
-    await finishImport(service)
-    await removeAll(dirname(directoryOf(service)), isOf(ARRIVING))
-    await removeAll(directoryOf(service), isOf(INSIDE + ARRIVING))
+    await finishImport(directoryName)
+    await removeAll(dirname(directoryOf(directoryName)), isOf(ARRIVING))
+    await removeAll(directoryOf(directoryName), isOf(INSIDE + ARRIVING))
   }
-  const has = async (service: string): Promise<boolean> =>
-    (await exists(directoryOf(service))) && (await namesIn(directoryOf(service))).some((name) => !isOfDisk(name))
+  const has = async (directoryName: string): Promise<boolean> =>
+    (await exists(directoryOf(directoryName))) &&
+    (await namesIn(directoryOf(directoryName))).some((name) => !isOfDisk(name))
 
   /** Frees the name `REPLACED` by giving the copy that has it a number. @returns that copy's new name */
-  const renumber = async (service: string, at: typeof siblingPath): Promise<string | undefined> => {
-    const path = at(service, REPLACED)
+  const renumber = async (directoryName: string, at: typeof siblingPath): Promise<string | undefined> => {
+    const path = at(directoryName, REPLACED)
     if (!(await namesIfAny(dirname(path))).includes(basename(path))) return undefined
     const taken = new Set([
-      ...(await namesIn(dirname(directoryOf(service)))),
-      ...(await namesIfAny(directoryOf(service))),
+      ...(await namesIn(dirname(directoryOf(directoryName)))),
+      ...(await namesIfAny(directoryOf(directoryName))),
     ])
     let number = 1
     while (taken.has(`${REPLACED}-${number}`) || taken.has(`${INSIDE}${REPLACED}-${number}`)) number++
-    await files.rename(path, at(service, `${REPLACED}-${number}`))
+    await files.rename(path, at(directoryName, `${REPLACED}-${number}`))
     await files.syncDirectory(dirname(path))
     return `${REPLACED}-${number}`
   }
 
   /** Makes a directory the service's data directory, and keeps the previous one as a copy. */
-  const putInPlace = async (service: string, source: string): Promise<void> => {
-    const directory = directoryOf(service)
+  const putInPlace = async (directoryName: string, source: string): Promise<void> => {
+    const directory = directoryOf(directoryName)
     if ((await namesIfAny(directory)).some((name) => name !== LOST_AND_FOUND)) {
-      await renumber(service, siblingPath)
-      await files.rename(directory, siblingPath(service, REPLACED))
+      await renumber(directoryName, siblingPath)
+      await files.rename(directory, siblingPath(directoryName, REPLACED))
     }
     await replace(source, directory)
   }
 
   /** Deletes the data in a data directory that must itself stay. */
-  const empty = async (service: string): Promise<void> => {
-    if (await hasVolumes(service)) await removeAll(directoryOf(service), (name) => !isOfDisk(name))
-    else await emptyDirectory(directoryOf(service), isOfDisk)
+  const empty = async (directoryName: string): Promise<void> => {
+    if (await hasVolumes(directoryName)) await removeAll(directoryOf(directoryName), (name) => !isOfDisk(name))
+    else await emptyDirectory(directoryOf(directoryName), isOfDisk)
   }
 
   /**
    * Moves the contents of a complete copy into the data directory. Used when that directory cannot be replaced as a whole. Safe to repeat
    * after a crash at any step.
    */
-  const install = async (service: string, incoming: string, complete: string): Promise<void> => {
-    const directory = directoryOf(service)
+  const install = async (directoryName: string, incoming: string, complete: string): Promise<void> => {
+    const directory = directoryOf(directoryName)
     if (!(await exists(complete))) {
-      if (await has(service)) {
-        await files.makeDirectory(inside(service, REPLACED))
-        await moveEntries(directory, inside(service, REPLACED))
+      if (await has(directoryName)) {
+        await files.makeDirectory(inside(directoryName, REPLACED))
+        await moveEntries(directory, inside(directoryName, REPLACED))
       }
       await replace(incoming, complete)
     }
@@ -203,11 +204,11 @@ export function createServiceData(
   }
 
   /** Writes a service's volumes to a file that the node can read. */
-  const pack = async (service: string, move: DataMove, onProgress: () => void): Promise<void> => {
-    const packed = packedOf(service, move)
+  const pack = async (directoryName: string, move: DataMove, onProgress: () => void): Promise<void> => {
+    const packed = packedOf(directoryName, move)
     await files.makeDirectory(packed)
     const archive = watched(
-      volumes.archive(directoryOf(service), () => {}),
+      volumes.archive(directoryOf(directoryName), () => {}),
       onProgress,
     )
     await writeFile(join(packed, PACKED_VOLUMES), archive, { flush: true }).catch((error: unknown) => {
@@ -217,7 +218,7 @@ export function createServiceData(
 
   /** Unpacks received volumes, if there are any. @returns the directory with the data */
   const unpackReceived = async (
-    service: string,
+    directoryName: string,
     move: DataMove,
     incoming: string,
     { isAttached, onProgress }: { isAttached: boolean; onProgress: OnProgress },
@@ -225,83 +226,85 @@ export function createServiceData(
     const file = join(incoming, PACKED_VOLUMES)
     const facts = await files.facts(file)
     if (!facts) return incoming
-    if (isAttached) throw attachedVolumes(directoryOf(service))
-    const unpacked = siblingPath(service, `${ARRIVING}-volumes-${move.id}`)
+    if (isAttached) throw attachedVolumes(directoryOf(directoryName))
+    const unpacked = siblingPath(directoryName, `${ARRIVING}-volumes-${move.id}`)
     await remove(unpacked)
     const freeBytes = await freeBytesOf(incoming)
-    if (facts.sizeBytes > freeBytes) throw notEnoughSpace(service, 2 * facts.sizeBytes, freeBytes + facts.sizeBytes)
+    if (facts.sizeBytes > freeBytes)
+      throw notEnoughSpace(directoryName, 2 * facts.sizeBytes, freeBytes + facts.sizeBytes)
     const stream = createReadStream(file)
     // Report a position beyond that of the transfer, so that the coordinator sees progress and keeps waiting.
     const onChunk = (): void => onProgress(facts.sizeBytes, 2 * facts.sizeBytes + stream.bytesRead)
     await volumes.unpack(watched(stream, onChunk), unpacked, () => {}).finally(() => stream.destroy())
-    await writeFile(volumesFileOf(directoryOf(service)), (await namesIn(unpacked)).join('\n'), { flush: true })
+    await writeFile(volumesFileOf(directoryOf(directoryName)), (await namesIn(unpacked)).join('\n'), { flush: true })
     return unpacked
   }
 
-  const receive: ServiceData['receive'] = async (service, move, open, onProgress) => {
-    const directory = directoryOf(service)
+  const receive: ServiceData['receive'] = async (directoryName, move, open, onProgress) => {
+    const directory = directoryOf(directoryName)
     await files.makeDirectory(directory)
     const { isAttached, mounts } = await disksOf(directory)
     if (mounts[0] !== undefined) {
       const message = `A disk is mounted at ${quote(mounts[0])} inside the data directory of the new node. Unmount it, or mount it at ${directory} itself`
       throw new DeployError('P2P_DEPLOY_INVALID', message)
     }
-    await discard(service, move)
-    const incoming = (isAttached ? inside : siblingPath)(service, `${ARRIVING}-${move.id}`)
-    const complete = inside(service, `${ARRIVING}-complete-${move.id}`)
+    await discard(directoryName, move)
+    const incoming = (isAttached ? inside : siblingPath)(directoryName, `${ARRIVING}-${move.id}`)
+    const complete = inside(directoryName, `${ARRIVING}-complete-${move.id}`)
     if (!(await exists(complete))) {
       // Only the first attempt does this, because `install` may have filled the directory partly since.
-      if (isAttached && !(await exists(incoming))) await renumber(service, inside)
+      if (isAttached && !(await exists(incoming))) await renumber(directoryName, inside)
       const receiver = new DataReceiver(incoming, onProgress)
       const { storedBytes, ...position } = await receiver.position()
       const freeBytes = await freeBytesOf(directory)
       if (move.sizeBytes - storedBytes > freeBytes)
-        throw notEnoughSpace(service, move.sizeBytes - storedBytes, freeBytes)
+        throw notEnoughSpace(directoryName, move.sizeBytes - storedBytes, freeBytes)
       await receiver.write(await open(position))
     }
-    const received = await unpackReceived(service, move, incoming, { isAttached, onProgress })
-    if (isAttached) return install(service, incoming, complete)
-    await putInPlace(service, received)
+    const received = await unpackReceived(directoryName, move, incoming, { isAttached, onProgress })
+    if (isAttached) return install(directoryName, incoming, complete)
+    await putInPlace(directoryName, received)
     await remove(incoming)
   }
 
   /** Moves the data of a committed import into place. Safe to repeat after a crash at any step. */
-  const finishImport = async (service: string): Promise<void> => {
-    const marker = siblingPath(service, IMPORTING)
+  const finishImport = async (directoryName: string): Promise<void> => {
+    const marker = siblingPath(directoryName, IMPORTING)
     if (!(await exists(marker))) return
     const name = (await readFile(marker, 'utf8')) || UNPACKED
     const [outer, inner, complete] = [
-      siblingPath(service, name),
-      inside(service, name),
-      inside(service, UNPACKED_COMPLETE),
+      siblingPath(directoryName, name),
+      inside(directoryName, name),
+      inside(directoryName, UNPACKED_COMPLETE),
     ]
-    if (await exists(outer)) await putInPlace(service, outer)
-    else if ((await exists(inner)) || (await exists(complete))) await install(service, inner, complete)
+    if (await exists(outer)) await putInPlace(directoryName, outer)
+    else if ((await exists(inner)) || (await exists(complete))) await install(directoryName, inner, complete)
     await remove(marker)
     await files.syncDirectory(dirname(marker))
   }
 
-  const recoverImport = async (service: string): Promise<void> => {
-    await finishImport(service)
-    for (const name of [UNPACKED, DELETED]) for (const at of [siblingPath, inside]) await remove(at(service, name))
+  const recoverImport = async (directoryName: string): Promise<void> => {
+    await finishImport(directoryName)
+    for (const name of [UNPACKED, DELETED])
+      for (const at of [siblingPath, inside]) await remove(at(directoryName, name))
   }
 
-  const beginImport = async (service: string, copy?: StoredCopy): Promise<DataImport> => {
-    const [directory, marker] = [directoryOf(service), siblingPath(service, IMPORTING)]
+  const beginImport = async (directoryName: string, copy?: StoredCopy): Promise<DataImport> => {
+    const [directory, marker] = [directoryOf(directoryName), siblingPath(directoryName, IMPORTING)]
     await files.makeDirectory(directory)
     const { isAttached, mounts } = await disksOf(directory)
     if (mounts[0] !== undefined) {
       const message = `A disk is mounted at ${quote(mounts[0])} inside the data directory. Unmount it, or mount it at ${directory} itself`
       throw new DeployError('P2P_DEPLOY_INVALID', message)
     }
-    const volumeNames = (await hasVolumes(service))
+    const volumeNames = (await hasVolumes(directoryName))
       ? (await readFile(volumesFileOf(directory), 'utf8')).split('\n')
       : undefined
     if (volumeNames && isAttached) throw attachedVolumes(directory)
     const at = isAttached ? inside : siblingPath
-    const [unpacked, replaced] = [at(service, UNPACKED), at(service, REPLACED)]
+    const [unpacked, replaced] = [at(directoryName, UNPACKED), at(directoryName, REPLACED)]
     if (await exists(marker)) {
-      const message = `An earlier import of the data of ${service} was interrupted. Restart the node to complete it`
+      const message = `An earlier import of the data of ${directoryName} was interrupted. Restart the node to complete it`
       throw new DeployError('P2P_DEPLOY_INVALID', message)
     }
     if (copy && copy.isInside !== isAttached) {
@@ -311,15 +314,15 @@ export function createServiceData(
     /** Replaces the data with the directory of the given name, which is not touched until the marker is on disk. */
     const swap = async (source: string): Promise<void> => {
       // The service may have put a link there.
-      if (!(await lstat(at(service, source))).isDirectory())
-        throw new Error(`Cannot restore the data: ${at(service, source)} is not a directory`)
-      await remove(inside(service, UNPACKED_COMPLETE))
+      if (!(await lstat(at(directoryName, source))).isDirectory())
+        throw new Error(`Cannot restore the data: ${at(directoryName, source)} is not a directory`)
+      await remove(inside(directoryName, UNPACKED_COMPLETE))
       if (source !== UNPACKED) await remove(unpacked)
-      const renumbered = await renumber(service, at)
+      const renumbered = await renumber(directoryName, at)
       const name = (source === REPLACED && renumbered) || source
       await writeFile(marker, name, { flush: true })
       await files.syncDirectory(dirname(marker))
-      await finishImport(service)
+      await finishImport(directoryName)
     }
     return {
       needsStop: isAttached,
@@ -329,13 +332,13 @@ export function createServiceData(
         let neededBytes = 0
         const onFile = (sizeBytes: number): void => {
           neededBytes += sizeBytes
-          if (neededBytes > freeBytes) throw notEnoughSpace(service, neededBytes, freeBytes)
+          if (neededBytes > freeBytes) throw notEnoughSpace(directoryName, neededBytes, freeBytes)
         }
         if (volumeNames) {
           await volumes.unpack(archive, unpacked, onFile)
           if ((await namesIn(unpacked)).some((name) => volumeNames.includes(name))) return
           throw invalidArchive(
-            `it has no directory for any volume of ${service}. Put each volume's files under its name: ${volumeNames.join(', ')}`,
+            `it has no directory for any volume of ${directoryName}. Put each volume's files under its name: ${volumeNames.join(', ')}`,
           )
         }
         const receiver = new DataReceiver(unpacked, () => {}, { isLocal: true })
@@ -347,7 +350,7 @@ export function createServiceData(
       async keep() {
         const path = join(dirname(unpacked), basename(unpacked).replace(UNPACKED, STAGED))
         await replace(unpacked, path)
-        const kept = (await storedCopies(service, directory)).find((each) => each.path === path)
+        const kept = (await storedCopies(directoryName, directory)).find((each) => each.path === path)
         if (!kept) throw invalidArchive('it is empty')
         return kept.key
       },
@@ -369,52 +372,53 @@ export function createServiceData(
   }
 
   return {
-    async measure(service) {
-      const directory = directoryOf(service)
+    async measure(directoryName) {
+      const directory = directoryOf(directoryName)
       await files.makeDirectory(directory)
       const [sizeBytes, freeBytes] = await Promise.all([
-        hasVolumes(service).then((has) => (has ? volumes.measure(directory) : sizeOf(directory))),
+        hasVolumes(directoryName).then((has) => (has ? volumes.measure(directory) : sizeOf(directory))),
         freeBytesOf(directory),
       ])
-      return { sizeBytes, freeBytes, hasData: await has(service) }
+      return { sizeBytes, freeBytes, hasData: await has(directoryName) }
     },
     has,
-    async setAside(service, move, onProgress = () => {}) {
-      const [aside, directory] = [asidePath(service, move), directoryOf(service)]
+    async setAside(directoryName, move, onProgress = () => {}) {
+      const [aside, directory] = [asidePath(directoryName, move), directoryOf(directoryName)]
       if (await exists(aside)) return
       // The data that an unfinished move has staged is kept. Its marker file and its packed volumes are not needed.
       for (const name of (await namesIfAny(dirname(aside))).filter((each) => each.startsWith(ASIDE))) {
-        if (name.startsWith(PACKED) || (await isInPlace(siblingPath(service, name))))
-          await remove(siblingPath(service, name))
+        if (name.startsWith(PACKED) || (await isInPlace(siblingPath(directoryName, name))))
+          await remove(siblingPath(directoryName, name))
       }
       await files.makeDirectory(directory)
-      if (await hasVolumes(service)) await pack(service, move, onProgress)
+      if (await hasVolumes(directoryName)) await pack(directoryName, move, onProgress)
       const { isAttached, mounts } = await disksOf(directory)
       if (isAttached || mounts.length > 0) await writeFile(aside, '')
       else await replace(directory, aside)
     },
-    async *send(service, move, position, options) {
-      const aside = asidePath(service, move)
-      const root = (await isInPlace(aside)) ? directoryOf(service) : aside
-      if (await exists(inside(service, `${ARRIVING}-${move.id}`))) {
-        const message = `Both nodes use the same data directory, so nothing needs copying. Run p2p move ${service} ${move.to} --without-data`
+    async *send(directoryName, move, position, options) {
+      const aside = asidePath(directoryName, move)
+      const root = (await isInPlace(aside)) ? directoryOf(directoryName) : aside
+      if (await exists(inside(directoryName, `${ARRIVING}-${move.id}`))) {
+        const message = `Both nodes use the same data directory, so nothing needs copying. Run p2p move ${directoryName} ${move.to} --without-data`
         throw new DeployError('P2P_DEPLOY_INVALID', message)
       }
-      if (await exists(packedOf(service, move))) return yield* sentData(packedOf(service, move), position, options)
+      if (await exists(packedOf(directoryName, move)))
+        return yield* sentData(packedOf(directoryName, move), position, options)
       for (const mount of (await disksOf(root)).mounts) {
         options?.onNote?.(`The files on the disk mounted at ${quote(mount)} were copied, and also remain on that disk`)
       }
       yield* sentData(root, position, { ...options, skips: await skipsIn(root) })
     },
-    async takeBack(service, move) {
-      const aside = asidePath(service, move)
-      if (await exists(aside)) await ((await isInPlace(aside)) ? remove(aside) : putInPlace(service, aside))
-      await remove(packedOf(service, move))
+    async takeBack(directoryName, move) {
+      const aside = asidePath(directoryName, move)
+      if (await exists(aside)) await ((await isInPlace(aside)) ? remove(aside) : putInPlace(directoryName, aside))
+      await remove(packedOf(directoryName, move))
     },
-    async drop(service, move) {
-      const aside = asidePath(service, move)
-      await remove(packedOf(service, move))
-      if ((await exists(aside)) && (await isInPlace(aside))) await empty(service)
+    async drop(directoryName, move) {
+      const aside = asidePath(directoryName, move)
+      await remove(packedOf(directoryName, move))
+      if ((await exists(aside)) && (await isInPlace(aside))) await empty(directoryName)
       await remove(aside)
     },
     receive: (...request) =>
@@ -422,9 +426,9 @@ export function createServiceData(
         throw fileError('write', '', error)
       }),
     discard,
-    async *archive(service, onNote, options) {
-      const root = directoryOf(service)
-      if (await hasVolumes(service)) return yield* volumes.archive(root, onNote)
+    async *archive(directoryName, onNote, options) {
+      const root = directoryOf(directoryName)
+      if (await hasVolumes(directoryName)) return yield* volumes.archive(root, onNote)
       const skips = await skipsIn(root)
       const isLeftOver = (path: BytePath): boolean => path.startsWith(INSIDE) && isOfDisk(path)
       yield* writeArchive(root, {
@@ -436,22 +440,22 @@ export function createServiceData(
     beginImport,
     recoverImport,
     services: async () => (root === undefined ? [] : (await namesIfAny(root)).filter(isServiceName)),
-    copies: (service) => storedCopies(service, directoryOf(service)),
+    copies: (directoryName) => storedCopies(directoryName, directoryOf(directoryName)),
     measureCopy: (copy, signal) =>
       measureCopy(copy, signal)
         .catch(async () => {
-          if (signal.aborted || !(await hasVolumes(copy.service))) return {}
+          if (signal.aborted || !(await hasVolumes(copy.directoryName))) return {}
           const sizeBytes = await volumes.measure(copy.path)
           return signal.aborted ? {} : { sizeBytes }
         })
         .catch(() => ({})),
-    async deleteCopy({ service, path, isInside }) {
-      if (path === directoryOf(service)) {
+    async deleteCopy({ directoryName, path, isInside }) {
+      if (path === directoryOf(directoryName)) {
         const { isAttached, mounts } = await disksOf(path)
-        if (isAttached || mounts.length > 0) return empty(service)
+        if (isAttached || mounts.length > 0) return empty(directoryName)
       }
       // Renaming comes first, so that a crash cannot leave part of the data listed as a copy.
-      const deleted = (isInside ? inside : siblingPath)(service, DELETED)
+      const deleted = (isInside ? inside : siblingPath)(directoryName, DELETED)
       await replace(path, deleted)
       await remove(deleted)
     },
@@ -509,8 +513,17 @@ function attachedVolumes(directory: string): DeployError {
 }
 
 /** Creates the error for service data that does not fit on a node. */
-export function notEnoughSpace(service: string, neededBytes: number, freeBytes: number, nodeId?: string): DeployError {
+export function notEnoughSpace(
+  directoryName: string,
+  neededBytes: number,
+  freeBytes: number,
+  nodeId?: string,
+): DeployError {
   const where = nodeId === undefined ? 'this node' : nodeId
-  const message = `The data of ${service} needs ${formatBytes(neededBytes)}, but ${where} has only ${formatBytes(freeBytes)} free. Free up disk space there`
-  return new DeployError('P2P_ARTIFACT_NO_ROOM', message, { service, needed_bytes: neededBytes, free_bytes: freeBytes })
+  const message = `The data of ${directoryName} needs ${formatBytes(neededBytes)}, but ${where} has only ${formatBytes(freeBytes)} free. Free up disk space there`
+  return new DeployError('P2P_ARTIFACT_NO_ROOM', message, {
+    service: directoryName,
+    needed_bytes: neededBytes,
+    free_bytes: freeBytes,
+  })
 }

@@ -8,7 +8,7 @@ import { ASIDE, INSIDE, isOfDisk, PACKED, REPLACED } from './data-names.ts'
 
 /** A directory on this node that holds data of a service. */
 export interface StoredCopy {
-  service: string
+  directoryName: string
   /** Identifies the directory, even after it has been renamed. */
   key: string
   /** The data directory itself is always `left-behind`. Only the caller knows whether it is in use. */
@@ -20,7 +20,7 @@ export interface StoredCopy {
 }
 
 /** Finds the directories with data at, next to and inside a data directory. Their names are the only record of them. */
-export async function storedCopies(service: string, directory: string): Promise<StoredCopy[]> {
+export async function storedCopies(directoryName: string, directory: string): Promise<StoredCopy[]> {
   const parent = dirname(directory)
   const [siblings, inside] = await Promise.all([namesIfAny(parent), namesIfAny(directory)])
   const named = (names: readonly string[], below: string, prefix: string, kind: CopyKind) =>
@@ -41,8 +41,11 @@ export async function storedCopies(service: string, directory: string): Promise<
     if (!stats?.isDirectory()) continue
     const names = await namesIfAny(candidate.path).catch(() => undefined)
     if (names?.length === 0) continue
-    const key = createHash('sha256').update(`${service} ${stats.ino} ${stats.birthtimeNs}`).digest('hex').slice(0, 8)
-    copies.push({ ...candidate, service, key, modifiedMs: Number(stats.mtimeMs) })
+    const key = createHash('sha256')
+      .update(`${directoryName} ${stats.ino} ${stats.birthtimeNs}`)
+      .digest('hex')
+      .slice(0, 8)
+    copies.push({ ...candidate, directoryName, key, modifiedMs: Number(stats.mtimeMs) })
   }
   return copies
 }

@@ -22,7 +22,7 @@ export interface NodeCopiesNeeds {
    * Runs work that must not overlap with a command, a job, an export, an import or a move of the service.
    * @throws {DeployError} P2P_DEPLOY_BUSY
    */
-  exclusively(service: string, work: () => Promise<void>): Promise<void>
+  exclusively(directory: string, work: () => Promise<void>): Promise<void>
   /** Called when {@link NodeCopies.unused} has changed. */
   onChange(): void
 }
@@ -46,7 +46,7 @@ export class NodeCopies {
   unused(): UnusedData[] {
     return this.#found
       .flatMap((copy) =>
-        copy.kind === 'replaced' || this.#isInUse(copy) ? [] : { service: copy.service, kind: copy.kind },
+        copy.kind === 'replaced' || this.#isInUse(copy) ? [] : { service: copy.directoryName, kind: copy.kind },
       )
       .slice(0, UNUSED_DATA_MAX)
   }
@@ -69,75 +69,75 @@ export class NodeCopies {
   }
 
   /** @param pinned services whose data directory on this node is in use even if they are stopped */
-  async list(service: string | undefined, pinned: readonly string[]): Promise<DataCopy[]> {
+  async list(directory: string | undefined, pinned: readonly string[]): Promise<DataCopy[]> {
     const { data, nodeId } = this.#needs
     const signal = AbortSignal.timeout(MEASURE_MS_MAX)
     const listed: DataCopy[] = []
-    for (const copy of await this.#stored(service)) {
-      if (this.#isInUse(copy, pinned.includes(copy.service))) continue
+    for (const copy of await this.#stored(directory)) {
+      if (this.#isInUse(copy, pinned.includes(copy.directoryName))) continue
       const { sizeBytes = null, modifiedMs = copy.modifiedMs } = await data.measureCopy(copy, signal)
       const facts = { kind: copy.kind, path: copy.path, size_bytes: sizeBytes, modified_ms: modifiedMs }
-      listed.push({ id: `${nodeId}-${copy.key}`, service: copy.service, node_id: nodeId, ...facts })
+      listed.push({ id: `${nodeId}-${copy.key}`, service: copy.directoryName, node_id: nodeId, ...facts })
     }
     return listed
   }
 
   /** Puts a copy into the service's data directory. If a running service does not start with it, the previous data is put back. */
-  restore(service: string, id: string, isPinned: boolean): Promise<void> {
+  restore(directory: string, id: string, isPinned: boolean): Promise<void> {
     const { data, users } = this.#needs
     if (id.endsWith(`-${EMPTY_COPY_KEY}`))
-      return this.#needs.exclusively(service, async () => {
-        if (!(await data.has(service))) return
-        const incoming = await data.beginImport(service)
-        await users.whileStopped(service, () => incoming.clear())
+      return this.#needs.exclusively(directory, async () => {
+        if (!(await data.has(directory))) return
+        const incoming = await data.beginImport(directory)
+        await users.whileStopped(directory, () => incoming.clear())
       })
-    return this.#change(service, id, isPinned, async (copy) => {
+    return this.#change(directory, id, isPinned, async (copy) => {
       if (copy.kind === 'left-behind') return
-      const incoming = await data.beginImport(service, copy)
+      const incoming = await data.beginImport(directory, copy)
       await users.whileStopped(
-        service,
+        directory,
         async () => void (await incoming.commit()),
         () => incoming.undo(),
       )
     })
   }
 
-  delete(service: string, id: string, isPinned: boolean): Promise<void> {
+  delete(directory: string, id: string, isPinned: boolean): Promise<void> {
     const { data, users } = this.#needs
-    return this.#change(service, id, isPinned, async (copy) => {
+    return this.#change(directory, id, isPinned, async (copy) => {
       // The service must not start on a data directory that is being deleted, or redirect the deletion with a symbolic link.
       if (copy.kind !== 'left-behind' && !copy.isInside) return data.deleteCopy(copy)
-      await users.whileStopped(service, async () => {
-        if (this.#isInUse(copy)) throw inUse(service, id)
+      await users.whileStopped(directory, async () => {
+        if (this.#isInUse(copy)) throw inUse(directory, id)
         await data.deleteCopy(copy)
       })
     })
   }
 
-  #change(service: string, id: string, isPinned: boolean, work: (copy: StoredCopy) => Promise<void>): Promise<void> {
+  #change(directory: string, id: string, isPinned: boolean, work: (copy: StoredCopy) => Promise<void>): Promise<void> {
     const { nodeId } = this.#needs
-    return this.#needs.exclusively(service, async () => {
-      const copy = (await this.#stored(service)).find(({ key }) => `${nodeId}-${key}` === id)
+    return this.#needs.exclusively(directory, async () => {
+      const copy = (await this.#stored(directory)).find(({ key }) => `${nodeId}-${key}` === id)
       if (!copy) {
-        const message = `${nodeId} has no copy ${id} of the data of ${service}. List the copies with: p2p data ${service}`
-        throw new DeployError('P2P_DEPLOY_REFUSED', message, { service })
+        const message = `${nodeId} has no copy ${id} of the data of ${directory}. List the copies with: p2p data ${directory}`
+        throw new DeployError('P2P_DEPLOY_REFUSED', message, { service: directory })
       }
-      if (this.#isInUse(copy, isPinned)) throw inUse(service, id)
+      if (this.#isInUse(copy, isPinned)) throw inUse(directory, id)
       await work(copy).finally(() => this.rescan())
     })
   }
 
-  async #stored(service?: string): Promise<StoredCopy[]> {
+  async #stored(directory?: string): Promise<StoredCopy[]> {
     const { data } = this.#needs
     const found: StoredCopy[] = []
-    for (const name of service === undefined ? await data.services() : [service])
+    for (const name of directory === undefined ? await data.services() : [directory])
       found.push(...(await data.copies(name)))
     return found
   }
 
-  #isInUse({ service, kind, path }: StoredCopy, isPinned = false): boolean {
+  #isInUse({ directoryName, kind, path }: StoredCopy, isPinned = false): boolean {
     const { host, nodeId } = this.#needs
-    const users = this.#needs.users.of(service)
+    const users = this.#needs.users.of(directoryName)
     const { move } = users[0] ?? {}
     if (kind === 'unfinished-move') return move !== undefined && path.endsWith(`-${move.id}`)
     if (kind === 'replaced') return false
@@ -146,12 +146,12 @@ export class NodeCopies {
       isPinned ||
       users.some(({ instances }) => instances > 0) ||
       isMoving ||
-      host.states().some(({ name }) => name === service)
+      host.states().some(({ name }) => name === directoryName)
     )
   }
 }
 
-function inUse(service: string, id: string): DeployError {
-  const message = `${id} is the data that ${service} is using. List the other copies with: p2p data ${service}`
-  return new DeployError('P2P_DEPLOY_REFUSED', message, { service })
+function inUse(directory: string, id: string): DeployError {
+  const message = `${id} is the data that ${directory} is using. List the other copies with: p2p data ${directory}`
+  return new DeployError('P2P_DEPLOY_REFUSED', message, { service: directory })
 }

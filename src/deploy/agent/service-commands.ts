@@ -72,22 +72,22 @@ export class ServiceCommands {
   }
 
   /** Restores or deletes a copy. Like a transfer, this counts as a command. The service need not be in this node's plan. */
-  async changeCopies(service: string, work: () => Promise<void>): Promise<void> {
-    const users = this.#needs.users.of(service)
+  async changeCopies(directory: string, work: () => Promise<void>): Promise<void> {
+    const users = this.#needs.users.of(directory)
     const isMoving = users.some(({ move }) => move?.state === 'copying')
     const isBusy = (name: string): boolean => this.#counts.has(name) || this.#needs.state.run(name)?.state === 'running'
-    if (isMoving || isBusy(service) || users.some((user) => isBusy(user.service))) {
-      const message = `A command, a job or a move is using the data of ${service} on ${this.#needs.nodeId}. Try again when it has finished`
-      throw new DeployError('P2P_DEPLOY_BUSY', message, { service })
+    if (isMoving || isBusy(directory) || users.some((user) => isBusy(user.service))) {
+      const message = `A command, a job or a move is using the data of ${directory} on ${this.#needs.nodeId}. Try again when it has finished`
+      throw new DeployError('P2P_DEPLOY_BUSY', message, { service: directory })
     }
-    this.#add(service, 1)
-    this.#changingCopies.add(service)
+    this.#add(directory, 1)
+    this.#changingCopies.add(directory)
     try {
       await work()
     } finally {
-      this.#changingCopies.delete(service)
-      this.#add(service, -1)
-      this.#wake(service)
+      this.#changingCopies.delete(directory)
+      this.#add(directory, -1)
+      this.#wake(directory)
     }
   }
 

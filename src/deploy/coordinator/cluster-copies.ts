@@ -37,13 +37,13 @@ export class ClusterCopies implements DataCopies {
     this.#identity = identity
   }
 
-  async list(service?: string): ReturnType<DataCopies['list']> {
+  async list(directory?: string): ReturnType<DataCopies['list']> {
     const { reconciler } = this.#needs
     const copies: DataCopy[] = []
     const silent: { node_id: NodeId; reason: string }[] = []
     await Promise.all(
       reconciler.planNodes().map(({ nodeId }) =>
-        this.#listOn(nodeId, service).then(
+        this.#listOn(nodeId, directory).then(
           (found) => copies.push(...found),
           (error: unknown) => silent.push({ node_id: nodeId, reason: messageOf(error) }),
         ),
@@ -109,20 +109,20 @@ export class ClusterCopies implements DataCopies {
     return listed.copies.filter(({ id, node_id: named }) => named === nodeId && nodeOf(id) === nodeId)
   }
 
-  async delete(service: string, id: string, by: string): Promise<void> {
+  async delete(directory: string, id: string, by: string): Promise<void> {
     const { mover, log } = this.#needs
-    await this.#change('delete_copy', service, id)
-    log.info('Data copy deleted', { service, copy: id, by })
-    await mover.forgetStrayData(service, nodeOf(id))
-    await mover.forgetDeleted(service, nodeOf(id))
+    await this.#change('delete_copy', directory, id)
+    log.info('Data copy deleted', { service: directory, copy: id, by })
+    await mover.forgetStrayData(directory, nodeOf(id))
+    await mover.forgetDeleted(directory, nodeOf(id))
   }
 
-  async #change(method: string, service: string, id: string): Promise<void> {
+  async #change(method: string, directory: string, id: string): Promise<void> {
     const { state, reconciler } = this.#needs
     const nodeId = nodeOf(id)
     // Taking a turn also refuses the change while a restored state, which may be wrong about the data in use, is unconfirmed.
     const isPinned = await reconciler.inTurn(async () => {
-      const users = state.plans().filter((plan) => directoriesIn(plan).includes(service))
+      const users = state.plans().filter((plan) => directoriesIn(plan).includes(directory))
       const moving = users.find(({ move }) => move && (move.state === 'copying' || move.from === nodeId))
       const held = users.find(({ hold }) => hold)
       if (held?.hold) {
@@ -130,12 +130,12 @@ export class ClusterCopies implements DataCopies {
         throw new DeployError('P2P_DEPLOY_BUSY', message, { service: held.service })
       }
       if (moving) {
-        const message = `${service} is being moved. Try again when p2p services ${moving.service} shows no move`
-        throw new DeployError('P2P_DEPLOY_BUSY', message, { service })
+        const message = `${directory} is being moved. Try again when p2p services ${moving.service} shows no move`
+        throw new DeployError('P2P_DEPLOY_BUSY', message, { service: directory })
       }
       return users.some((plan) => usesDataOn(plan, nodeId))
     })
-    await this.#call(nodeId, method, { service_name: service, id, is_pinned: isPinned }, COPY_CHANGE_MS_MAX)
+    await this.#call(nodeId, method, { service_name: directory, id, is_pinned: isPinned }, COPY_CHANGE_MS_MAX)
   }
 
   async #call(nodeId: NodeId, method: string, params: object, timeoutMs: number): Promise<unknown> {

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { globSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { jsonValue, parseJsonValue } from '../../../../src/base/control-store.ts'
+import type { BackupSettings } from '../../../../src/data/contract/service-backups.ts'
 import type { ProjectRequest } from '../../../../src/deploy/contract/project.ts'
 import { fc } from '../../../support/fast-check.ts'
 import { Cluster } from './cluster.ts'
@@ -33,13 +34,13 @@ function send(cluster: Cluster, request: ProjectRequest) {
   return leaderOf(cluster).projects.deploy(request, { first, last: [], removed, owned }, 'ada')
 }
 
-function deploy(cluster: Cluster, file: File) {
+function deploy(cluster: Cluster, file: File, backup?: BackupSettings | null) {
   const services = Object.entries(file).map(([key, version]) => {
     const service = `shop-${key}`
     const dependsOn = key === 'web' && file.db ? [{ service: 'shop-db', healthy: true }] : []
     const artifact = cluster.upload(service, `${version}.0.0`)
     const request = { artifact, dependsOn, placement: { labels: { role: 'worker' } } }
-    return { service, request, hosts: [{ host: `${key}.example` }] }
+    return { service, request, hosts: [{ host: `${key}.example` }], backup }
   })
   return send(cluster, { project: 'shop', services, isComplete: true, isAdmin: true, prune: true, force: true })
 }
@@ -51,7 +52,7 @@ function rollBack(cluster: Cluster, revision?: number) {
 /** Lets time pass until no operation is running. @returns the latest one */
 async function ended(cluster: Cluster, starting?: Promise<unknown>) {
   await Promise.all([starting, cluster.pass(1_000)])
-  for (let seconds = 0; seconds < 600; seconds += 2) {
+  for (let seconds = 0; seconds < 1_500; seconds += 2) {
     const all = leaderOf(cluster).operations.list()
     if (all.every(({ state }) => state !== 'running')) return all[0]
     await cluster.pass(2_000)
@@ -219,29 +220,47 @@ test('a deploy that an earlier release has begun is finished', async (t) => {
 
 const VERSION = fc.integer({ min: 1, max: 3 })
 const EVENT = fc.record({
-  kind: fc.constantFrom('deploy', 'deploy', 'rollback', 'stop', 'start', 'restart'),
+  kind: fc.constantFrom('deploy', 'deploy', 'rollback', 'stop', 'start', 'restart', 'move', 'drain'),
+  node: fc.constantFrom(...WORKERS),
+  backup: fc.constantFrom(null, { to: '/nas' }, { to: '/other' }),
   file: fc.record({ db: VERSION, web: VERSION, worker: VERSION }, { requiredKeys: ['web'], noNullPrototype: true }),
   failing: fc.constantFrom(undefined, undefined, 'shop-db', 'shop-web'),
   crashAfterMs: fc.option(fc.nat(8_000), { nil: undefined }),
 })
 
-test('every operation ends despite failures and lost leaders, and the reported revision is the one that runs', async () => {
+test('every operation ends despite failures and lost leaders, the reported revision is the one that runs, and no file is lost', async () => {
+  const kinds = new Set<string>()
   const property = fc.asyncProperty(fc.array(EVENT, { minLength: 2, maxLength: 5 }), async (events) => {
     const cluster = await started()
     try {
-      const files = new Map<number, File>([[1, { web: 1 }]])
-      await ended(cluster, deploy(cluster, { web: 1 }))
-      for (const { kind, file, failing, crashAfterMs } of events) {
+      cluster.backupTask = async function* () {
+        yield { result: {} }
+      }
+      for (const nodeId of WORKERS) cluster.host(nodeId).data.add('shop-db')
+      const files = new Map<number, File>([[1, { db: 1, web: 1 }]])
+      const written: string[] = []
+      await ended(cluster, deploy(cluster, { db: 1, web: 1 }))
+      for (const { kind, file, node, backup, failing, crashAfterMs } of events) {
+        for (const nodeId of Object.keys(cluster.running('shop-db'))) {
+          mkdirSync(cluster.dataOf(nodeId, 'shop-db'), { recursive: true })
+          writeFileSync(join(cluster.dataOf(nodeId, 'shop-db'), `row-${written.length}`), '')
+          written.push(`row-${written.length}`)
+        }
         failOn(cluster, failing)
         const begin = async () => {
-          if (kind === 'deploy') return deploy(cluster, file)
+          if (kind === 'deploy') return deploy(cluster, file, backup)
+          if (kind === 'move') return leaderOf(cluster).projects.move('shop', { to: node }, 'ada')
+          if (kind === 'drain') return leaderOf(cluster).operations.drain(node, 'ada')
           return kind === 'rollback' ? rollBack(cluster) : leaderOf(cluster).projects.control('shop', kind, 'ada')
         }
         const refusal = begin().catch((error: { code?: string }) => assert.match(error.code ?? '', /^P2P_DEPLOY_/))
         await Promise.all([refusal, cluster.pass(crashAfterMs ?? 0)])
         if (crashAfterMs !== undefined) await cluster.loseCoordinatorsPower()
-        assert.ok((await ended(cluster))?.message)
+        const last = await ended(cluster)
+        assert.ok(last?.message)
+        kinds.add(last.kind)
         failOn(cluster, undefined)
+        await leaderOf(cluster).operations.undrain(node, 'ada')
         await cluster.pass(60_000)
         const { projects } = leaderOf(cluster)
         for (const { number, rollbackTo } of projects.revisions('shop'))
@@ -251,10 +270,22 @@ test('every operation ends despite failures and lost leaders, and the reported r
         const { number = 0, differingServices = [] } = projects.get('shop')?.revision ?? {}
         for (const [key, version] of Object.entries(running(cluster)))
           if (!differingServices.includes(`shop-${key}`)) assert.equal(version, files.get(number)?.[key as keyof File])
+        if (kind === 'deploy' && last.state === 'succeeded' && last.revision === number && files.get(number) === file) {
+          assert.deepEqual(
+            [...cluster.hosts.keys()].sort(),
+            Object.keys(file)
+              .map((key) => `${key}.example`)
+              .sort(),
+          )
+          assert.equal(leaderOf(cluster).serviceBackups.get('shop-web').settings?.to, backup?.to)
+        }
+        const found = WORKERS.flatMap((nodeId) => globSync(join(cluster.dataOf(nodeId, 'shop-db'), '../*/row-*')))
+        assert.deepEqual([...new Set(written).difference(new Set(found.map((path) => basename(path))))], [])
       }
     } finally {
       await cluster.stop()
     }
   })
-  await fc.assert(property, { numRuns: 8, endOnFailure: true })
+  await fc.assert(property, { numRuns: Number(process.env['P2P_TEST_RUNS'] ?? 12), endOnFailure: true })
+  assert.ok(kinds.size >= 5, [...kinds].join())
 })

@@ -146,7 +146,7 @@ test('the guide to losing every machine', { timeout: 900_000, skip: missing && `
     await machines.addWorker('worker-2', await machines.follow(restoreCoordinator, recoveryKey))
     const output = await machines.follow(restoreData)
     assert.match(output, /If that is lost, restore a backup: p2p backups restore shop-db --node worker-2/)
-    assert.match(output, /Make sure that worker-1 is switched off[^]*shop-app needs shop-db/)
+    assert.match(output, /Make sure that worker-1 is switched off[^]*Done: Restored .* of shop-db on worker-2/)
     assert.match(output, /worker-1 is not responding, and may still be running shop-db/)
     assert.equal(await machines.contents(), '42\npicture\n')
   })

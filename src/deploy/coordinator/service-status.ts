@@ -59,7 +59,8 @@ export function serviceStatus({
   const lostOn = (plan.data ?? []).filter(({ isLost }) => isLost).map(({ nodeId }) => nodeId)
   // A drain counts as stuck only if there is a problem. Otherwise the replacement instances are still starting. A job never blocks a drain,
   // because it exits on its own.
-  const isStuck = !plan.job && (problems.length > 0 || instances.some(keepsCrashing))
+  const failsToStart = ownReports.some(({ report }) => report.hasArtifact && report.failure !== undefined)
+  const isStuck = !plan.job && (problems.length > 0 || failsToStart || instances.some(keepsCrashing))
   const stays = isStuck ? plan.nodes.map(({ nodeId }) => nodeId).filter((nodeId) => drained.has(nodeId)) : []
   const unreachable = unreachableUses(plan, ownReports, reports)
   const unusedDataOn = isEphemeral ? [] : nodesWithUnusedData(plan, reports)

@@ -159,6 +159,15 @@ test('a drain moves a service with its data although the leader restarts', async
   assert.equal(readFileSync(join(cluster.dataOf(to, 'shop-db'), 'rows'), 'utf8'), 'order 41')
 })
 
+test('a drain ends if a service cannot start on another node', async (t) => {
+  const cluster = await started(t)
+  await ended(cluster, deploy(cluster, { web: 1 }))
+  const [from = ''] = Object.keys(cluster.running('shop-web'))
+  failOn(cluster, 'shop-web')
+  const drain = await ended(cluster, leaderOf(cluster).operations.drain(from, 'ada'))
+  assert.equal(drain?.message, `Not empty: shop-web remains on ${from}`)
+})
+
 test('a move of a project that fails halfway moves the other services back', async (t) => {
   const cluster = await started(t)
   await cluster.startWorker('w3')

@@ -51,10 +51,20 @@ const service = createRoute({
   validateSearch: (search: Record<string, unknown>) => pickStrings(search, ['range', 'tab']),
   component: lazyRouteComponent(() => import('./pages/service.tsx'), 'ServicePage'),
 })
+const projects = createRoute({
+  getParentRoute: () => root,
+  path: '/projects',
+  component: lazyRouteComponent(() => import('./pages/projects.tsx'), 'ProjectsPage'),
+})
 const project = createRoute({
   getParentRoute: () => root,
   path: '/projects/$project',
   component: lazyRouteComponent(() => import('./pages/project.tsx'), 'ProjectPage'),
+})
+const backups = createRoute({
+  getParentRoute: () => root,
+  path: '/backups',
+  component: lazyRouteComponent(() => import('./pages/backups.tsx'), 'BackupsPage'),
 })
 const hosts = createRoute({
   getParentRoute: () => root,
@@ -132,7 +142,9 @@ export const router = createRouter({
     node,
     services,
     service,
+    projects,
     project,
+    backups,
     hosts,
     logs,
     updates,

@@ -1,4 +1,4 @@
-/* Backs up and restores a project's volume from the dashboard, with real nodes, restic and Chromium. */
+/* Operates a project, and backs up and restores its volume, from the dashboard, with real nodes, restic and Chromium. */
 import assert from 'node:assert/strict'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -24,7 +24,7 @@ services:
 backup: { to: "node:coordinator-1", cron: "0 0 29 2 *" }
 `
 
-test('the dashboard shows a project, and backs up and restores its volume', {
+test('the dashboard operates a project, and backs up and restores its volume', {
   skip: ['chromium', 'restic 0.14'].some(isLeftOut) && 'needs chromium and restic 0.14',
 }, async (t) => {
   const home = makeHome(t)
@@ -67,5 +67,26 @@ test('the dashboard shows a project, and backs up and restores its volume', {
   await dialog.getByRole('button', { name: 'Replace the data' }).click()
   await page.getByRole('status').getByText('Restore succeeded').waitFor()
   assert.equal(await inside('cat "$UPLOADS/note"'), 'first\n')
+
+  writeFileSync(join(cwd, 'p2p.yaml'), PROJECT.replace('env: {', 'env: { RELEASE: second,'))
+  await run('deploy')
+  const menu = page.getByRole('navigation', { name: 'Pages' })
+  await menu.getByRole('link', { name: 'Backups' }).click()
+  await page.getByRole('region', { name: 'Project shop' }).getByRole('link', { name: 'shop_volumes' }).waitFor()
+  await menu.getByRole('link', { name: 'Projects' }).click()
+  await page
+    .getByRole('row', { name: /revision 2/ })
+    .getByRole('link', { name: 'shop' })
+    .click()
+  await page.getByRole('button', { name: 'Roll back to 1…' }).click()
+  await dialog.getByText('RELEASE').first().waitFor()
+  await dialog.getByRole('button', { name: 'Roll back', exact: true }).click()
+  await page.getByRole('status').getByText('Rollback succeeded').waitFor()
+  await page.getByRole('row', { name: /^3 \(running\) Rollback to 1/ }).waitFor()
+  assert.equal(await inside('echo "${RELEASE:-first}"'), 'first\n')
+
+  await page.getByRole('button', { name: 'Stop…' }).click()
+  await dialog.getByRole('button', { name: 'Stop', exact: true }).click()
+  await page.getByRole('status').getByText('Stop succeeded').waitFor()
   assert.deepEqual(errors, [])
 })

@@ -50,6 +50,8 @@ export function ConfirmButton(props: {
   appearance?: ButtonStyle
   isDangerous?: boolean
   isDisabled?: boolean
+  /** Disables the confirmation button while the dialog lacks a required choice. */
+  isIncomplete?: boolean
   perform: () => Promise<unknown>
   onDone?: () => void
 }) {
@@ -81,6 +83,7 @@ export function ConfirmButton(props: {
           <div className="form-row">
             <Button
               loading={mutation.isPending}
+              disabled={props.isIncomplete ?? false}
               onClick={() => mutation.mutate()}
               {...(props.isDangerous && { color: 'red', className: 'button-danger' })}
               data-autofocus

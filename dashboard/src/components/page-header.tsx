@@ -11,7 +11,7 @@ export function PageHeader(props: {
   /** Text shown after the title in regular font weight. It usually contains a duration. */
   since?: ReactNode
   /** Breadcrumb link to the parent page. */
-  crumb?: { to: '/nodes' | '/services' | '/hosts'; text: string }
+  crumb?: { to: '/nodes' | '/services' | '/projects' | '/hosts'; text: string }
   /** Shown next to the title. */
   action?: ReactNode
   lead?: ReactNode

@@ -5,6 +5,7 @@ import { getRouteApi, Link } from '@tanstack/react-router'
 import type { HistoryPoint, LiveNode, NodeService } from '../../../src/api/types.ts'
 import { call, messageOf } from '../api/http.ts'
 import { hasRole } from '../api/session.ts'
+import { LatestOperation } from '../components/operation-progress.tsx'
 import { PageHeader } from '../components/page-header.tsx'
 import { ConfirmButton } from '../components/confirm-button.tsx'
 import { CopyButton } from '../components/copy-button.tsx'
@@ -83,6 +84,7 @@ export function NodePage() {
         />
       )}
       <div className="page">
+        <LatestOperation scope="node" subject={node.node_id} />
         <Graphs node={node} trouble={trouble} />
         <div className="split">
           <NodeServices node={node} />

@@ -2,31 +2,36 @@ import { getRouteApi, Link } from '@tanstack/react-router'
 import type { Project } from '../../../src/api/types.ts'
 import { commitText } from '../../../src/deploy/contract/source.ts'
 import { messageOf } from '../api/http.ts'
+import { hasRole } from '../api/session.ts'
 import { BackupSummary } from '../components/backups/backup-summary.tsx'
 import { type Column, DataTable } from '../components/data-table.tsx'
-import { RolloutProgress, RolloutState } from '../components/deploy/rollout.tsx'
+import { RolloutState } from '../components/deploy/rollout.tsx'
 import { Empty, ErrorMessage } from '../components/empty.tsx'
 import { formatCount } from '../components/format.ts'
 import { PageLoading } from '../components/loading.tsx'
+import { LatestOperation } from '../components/operation-progress.tsx'
 import { PageHeader } from '../components/page-header.tsx'
+import { ProjectActions } from '../components/projects/project-actions.tsx'
+import { Revisions } from '../components/projects/revisions.tsx'
 import { Facts, Section } from '../components/section.tsx'
 import { callsColumn, FAILED, LATENCY, RUNNING, SERVICE_NAME, VERSION } from '../components/services/service-table.tsx'
 import { Ago } from '../components/time.tsx'
 import { actorName, escapeInvisible } from '../components/visible-text.ts'
 import { isUnhealthy } from '../live/shown-service.ts'
-import { useCluster } from '../live/use-live.ts'
+import { useCluster, useLive } from '../live/use-live.ts'
 import { useProjects } from '../live/use-projects.ts'
 import { useServices } from '../live/use-services.ts'
 
 const route = getRouteApi('/projects/$project')
-const SERVICES = { to: '/services', text: 'Services' } as const
+const PROJECTS = { to: '/projects', text: 'Projects' } as const
 
 type Deploy = NonNullable<Project['deploy']>
 
-/** A project's source, hosts and volumes, its services, its last deploy and its backups. */
+/** A project's source, hosts and volumes, its services, its operations, its revisions and its backups. */
 export function ProjectPage() {
   const { project: name } = route.useParams()
   const { data, error, isPending } = useProjects()
+  const { session } = useLive()
   const all = useServices()
   const isLoaded = useCluster((view) => view.isLoaded)
   if (isPending || !isLoaded) return <PageLoading />
@@ -35,7 +40,7 @@ export function ProjectPage() {
     return (
       <PageHeader
         title={`Project ${escapeInvisible(name)} ${data ? 'not found' : 'is unavailable'}`}
-        crumb={SERVICES}
+        crumb={PROJECTS}
         lead={data ? 'It may have been removed or renamed.' : messageOf(error)}
       />
     )
@@ -48,7 +53,12 @@ export function ProjectPage() {
     <>
       <PageHeader
         title={`Project ${escapeInvisible(name)}`}
-        crumb={SERVICES}
+        crumb={PROJECTS}
+        actions={
+          hasRole(session.me, 'operator') && project.services.length > 0 ? (
+            <ProjectActions key={name} project={project} />
+          ) : undefined
+        }
         {...(unhealthy.length > 0
           ? { tone, since: `${unhealthy.length} of ${count} unhealthy` }
           : project.deploy?.state === 'failed'
@@ -57,6 +67,7 @@ export function ProjectPage() {
       />
       <div className="page">
         <Summary project={project} />
+        <LatestOperation scope="project" subject={name} />
         <Section title="Services">
           <DataTable
             label="Services"
@@ -67,7 +78,8 @@ export function ProjectPage() {
             empty={<Empty title="No services">Its volumes and secrets are kept for the next deploy.</Empty>}
           />
         </Section>
-        {project.deploy && <LastDeploy deploy={project.deploy} />}
+        {project.deploy?.state === 'failed' && <FailedDeploy deploy={project.deploy} />}
+        <Revisions project={name} />
         <BackupSummary of={({ project: owner }) => owner === name} />
       </div>
     </>
@@ -104,7 +116,7 @@ const STEPS: Column<Deploy['steps'][number]>[] = [
   { title: 'Reason', kind: 'fits', cell: ({ reason, rollout }) => escapeInvisible(reason ?? rollout?.reason ?? '') },
 ]
 
-function LastDeploy({ deploy: { number, state, reason, by, at_ms: atMs, steps } }: { deploy: Deploy }) {
+function FailedDeploy({ deploy: { number, state, reason, by, at_ms: atMs, steps } }: { deploy: Deploy }) {
   return (
     <Section title="Last deploy">
       <div className="form">
@@ -123,10 +135,6 @@ function LastDeploy({ deploy: { number, state, reason, by, at_ms: atMs, steps } 
           columns={STEPS}
           empty={<p className="muted">No service had to change.</p>}
         />
-        {steps.map(
-          ({ service, rollout }) =>
-            rollout?.state === 'running' && <RolloutProgress key={service} rollout={rollout} what={service} />,
-        )}
       </div>
     </Section>
   )

@@ -1,4 +1,4 @@
-import type { ApiResult, Project } from '../../../src/api/types.ts'
+import type { ApiResult, Project, Revision } from '../../../src/api/types.ts'
 
 /* The project and the service backups of the dashboard's stub cluster. */
 
@@ -27,6 +27,17 @@ export const PROJECT: Project = {
     ],
   },
 }
+
+const REVISIONS: Revision[] = [12, 11, 10].map((number) => ({
+  number,
+  state: number === 12 ? 'failed' : 'succeeded',
+  is_running: number === 11,
+  services: PROJECT.services,
+  changed_services: ['tickets-web'],
+  source: { commit: `${number}c4e7b2a`, subject: 'Show the seat map before checkout' },
+  by: 'program:ci',
+  at_ms: NOW_MS - (13 - number) * 7_200_000,
+}))
 
 function directory(name: string, services: string[], hours: number[], format: BackupDetails['format']): BackupDetails {
   const backups = hours.map((age) => ({
@@ -71,6 +82,7 @@ const DIRECTORIES: BackupDetails[] = [
 
 export const PROJECT_ROUTES = {
   '/api/projects': { projects: [PROJECT] },
+  '/api/projects/tickets/revisions': { revisions: REVISIONS },
   '/api/backups': { directories: DIRECTORIES },
   ...Object.fromEntries(DIRECTORIES.map((details) => [`/api/backups/${details.name}`, details])),
 }

@@ -26,14 +26,20 @@ const COLUMNS: Column<ServiceBackupStatus>[] = [
 ]
 
 /** One row for each selected data directory. Renders nothing if there is no data. */
-export function BackupSummary({ of }: { of: (status: ServiceBackupStatus) => boolean }) {
+export function BackupSummary({
+  title = 'Backups',
+  of,
+}: {
+  title?: string
+  of: (status: ServiceBackupStatus) => boolean
+}) {
   const statuses = useBackups().data?.filter(of) ?? []
   if (statuses.length === 0) return null
   return (
-    <Section title="Backups">
+    <Section title={title}>
       <div className="form">
         <DataTable
-          label="Backups"
+          label={title}
           className="table-aligned"
           rows={statuses}
           keyOf={({ name }) => name}

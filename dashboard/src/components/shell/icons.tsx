@@ -92,3 +92,13 @@ export const SignOutIcon = () => (
     <path d="M6.5 2.5h-4v11h4M6 8h8M11 5l3 3-3 3" strokeLinecap="round" strokeLinejoin="round" />
   </Icon>
 )
+export const ProjectsIcon = () => (
+  <Icon>
+    <path d="M2 3.5h4.2l1.5 1.8H14v7.2H2z" strokeLinejoin="round" />
+  </Icon>
+)
+export const BackupsIcon = () => (
+  <Icon>
+    <path d="M2 3h12v3H2zM3 6v7h10V6M6.5 8.8h3" strokeLinecap="round" strokeLinejoin="round" />
+  </Icon>
+)

@@ -13,6 +13,7 @@ import { ClusterChart, type NodeBar } from './cluster-chart.tsx'
 import { Dialog } from '../dialog.tsx'
 import { formatCount, timeOfDay } from '../format.ts'
 import {
+  BackupsIcon,
   CertificatesIcon,
   EventsIcon,
   HostsIcon,
@@ -22,6 +23,7 @@ import {
   MoreIcon,
   NodesIcon,
   OverviewIcon,
+  ProjectsIcon,
   UsersIcon,
   ServicesIcon,
   SunIcon,
@@ -37,16 +39,18 @@ const LINKS = [
   { to: '/services', key: '2', text: 'Services', icon: <ServicesIcon /> },
   { to: '/nodes', key: '3', text: 'Nodes', icon: <NodesIcon /> },
   { to: '/logs', key: '4', text: 'Logs', icon: <LogsIcon /> },
+  { to: '/projects', key: 'p', text: 'Projects', icon: <ProjectsIcon /> },
   { to: '/events', key: '5', text: 'Events', icon: <EventsIcon /> },
   { to: '/hosts', key: '6', text: 'Hosts', icon: <HostsIcon /> },
   { to: '/tasks', key: 't', text: 'Tasks', icon: <TasksIcon /> },
+  { to: '/backups', key: 'b', text: 'Backups', icon: <BackupsIcon /> },
   { to: '/updates', key: '7', text: 'Updates', icon: <UpdatesIcon /> },
   { to: '/certificates', key: '8', text: 'Certificates', icon: <CertificatesIcon /> },
   { to: '/people', key: '9', text: 'Users', icon: <UsersIcon /> },
 ] as const
 const ON_PHONE = 4
 /** Number of navigation links that are used daily. They come first, and a gap separates them from the other links. */
-const DAILY = 7
+const DAILY = 8
 
 /** Layout of every page: navigation, cluster status and connection status. */
 export function Shell() {

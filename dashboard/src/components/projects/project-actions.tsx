@@ -1,0 +1,79 @@
+import { NativeSelect } from '@mantine/core'
+import { useQueryClient } from '@tanstack/react-query'
+import { useState } from 'react'
+import type { Project } from '../../../../src/api/types.ts'
+import { call } from '../../api/http.ts'
+import { useCluster } from '../../live/use-live.ts'
+import { ConfirmButton } from '../confirm-button.tsx'
+import { escapeInvisible } from '../visible-text.ts'
+import { RollBackProjectButton } from './roll-back-project.tsx'
+
+const CONTROLS = [
+  {
+    verb: 'Restart',
+    route: 'POST /api/projects/{project}/restart',
+    effect: 'The services of the project restart, each after those that it depends on.',
+  },
+  {
+    verb: 'Stop',
+    route: 'POST /api/projects/{project}/stop',
+    effect: 'All services of the project stop until you start them again. Their data is kept.',
+  },
+  {
+    verb: 'Start',
+    route: 'POST /api/projects/{project}/start',
+    effect: 'The stopped services of the project start, each after those that it depends on.',
+  },
+] as const
+
+/** Buttons for operators. Each starts one operation, which the coordinator runs. */
+export function ProjectActions({ project }: { project: Project }) {
+  const queries = useQueryClient()
+  const refresh = (): void => void queries.invalidateQueries()
+  return (
+    <>
+      {(project.deploy?.number ?? 0) > 1 && <RollBackProjectButton project={project.name} />}
+      {CONTROLS.map(({ verb, route, effect }) => (
+        <ConfirmButton
+          key={verb}
+          text={`${verb}…`}
+          title={`${verb} ${escapeInvisible(project.name)}`}
+          isDangerous={verb === 'Stop'}
+          perform={() => call(route, { params: { project: project.name } })}
+          onDone={refresh}
+        >
+          {effect}
+        </ConfirmButton>
+      ))}
+      <MoveProjectButton project={project.name} onDone={refresh} />
+    </>
+  )
+}
+
+function MoveProjectButton({ project, onDone }: { project: string; onDone: () => void }) {
+  const nodes = useCluster((view) => view.nodes)
+  const [to, setTo] = useState('')
+  const ids = nodes.filter(({ status, drain }) => status === 'alive' && !drain).map(({ node_id: id }) => id)
+  return (
+    <ConfirmButton
+      text="Move…"
+      title={`Move ${escapeInvisible(project)}`}
+      isIncomplete={!ids.includes(to)}
+      perform={() => call('POST /api/projects/{project}/move', { params: { project }, body: { to } })}
+      onDone={onDone}
+    >
+      <div className="form">
+        <NativeSelect
+          label="To"
+          value={to}
+          data={[{ value: '', label: 'Choose a node' }, ...ids]}
+          onChange={(event) => setTo(event.currentTarget.value)}
+        />
+        <p className="muted small">
+          Services with data stop while it is copied, and start on the new node. If one cannot move, the others move
+          back.
+        </p>
+      </div>
+    </ConfirmButton>
+  )
+}

@@ -1,0 +1,110 @@
+import { Button } from '@mantine/core'
+import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useState } from 'react'
+import type { ApiResult } from '../../../../src/api/types.ts'
+import { revisionText } from '../../../../src/deploy/contract/source.ts'
+import { call, messageOf } from '../../api/http.ts'
+import { StyledButton } from '../confirm-button.tsx'
+import { Dialog } from '../dialog.tsx'
+import { ErrorMessage } from '../empty.tsx'
+import { escapeInvisible } from '../visible-text.ts'
+
+type Preview = ApiResult<'GET /api/projects/{project}/rollback'>
+
+/** Previews a rollback and asks for confirmation. Without `revision`, the coordinator chooses the target. */
+export function RollBackProjectButton({ project, revision }: { project: string; revision?: number }) {
+  const [isOpen, setOpen] = useState(false)
+  return (
+    <>
+      <StyledButton appearance={revision === undefined ? 'plain' : 'link'} onClick={() => setOpen(true)}>
+        {revision === undefined ? 'Roll back…' : `Roll back to ${revision}…`}
+      </StyledButton>
+      <Dialog title={`Roll back ${escapeInvisible(project)}`} isOpen={isOpen} onClose={() => setOpen(false)}>
+        <RollBackForm project={project} revision={revision} onClose={() => setOpen(false)} />
+      </Dialog>
+    </>
+  )
+}
+
+function RollBackForm(props: { project: string; revision: number | undefined; onClose: () => void }) {
+  const { project, revision, onClose } = props
+  const queries = useQueryClient()
+  const { data: preview, error } = useQuery({
+    queryKey: ['projects', project, 'rollback', revision],
+    queryFn: ({ signal }) =>
+      call('GET /api/projects/{project}/rollback', {
+        params: { project },
+        query: revision === undefined ? {} : { revision: String(revision) },
+        signal,
+      }),
+    // A plan from an earlier visit must not be confirmed.
+    gcTime: 0,
+    staleTime: 0,
+  })
+  const rolling = useMutation({
+    // Name the previewed revision, because another deploy may have changed the default.
+    mutationFn: (number: number) =>
+      call('POST /api/projects/{project}/rollback', { params: { project }, body: { revision: number } }),
+    onSuccess: onClose,
+    onSettled: () => void queries.invalidateQueries(),
+  })
+  const failure = rolling.error ?? error
+  return (
+    <div className="form">
+      {preview ? <Plan preview={preview} /> : !error && <p className="muted">Computing changes…</p>}
+      {failure && <ErrorMessage>{messageOf(failure)}</ErrorMessage>}
+      <div className="form-row">
+        <Button
+          loading={rolling.isPending}
+          disabled={!preview || error !== null || refusalsOf(preview).length > 0}
+          onClick={() => preview && rolling.mutate(preview.revision.number)}
+        >
+          {preview?.plan.restored?.length ? 'Roll back anyway' : 'Roll back'}
+        </Button>
+        <Button variant="default" onClick={onClose}>
+          Cancel
+        </Button>
+      </div>
+    </div>
+  )
+}
+
+function refusalsOf({ plan }: Preview): string[] {
+  return [plan, ...plan.services].flatMap(({ refusals }) => refusals.map(({ message }) => `Refused: ${message}`))
+}
+
+function Plan({ preview }: { preview: Preview }) {
+  const { revision, plan, prunes } = preview
+  const lines = (texts: readonly string[], className = '') =>
+    [...new Set(texts)].map((text) => (
+      <p key={text} className={`${className} wrap`}>
+        {escapeInvisible(text)}
+      </p>
+    ))
+  const cautions = [
+    ...plan.unlisted.map((name) => `${name} is not in this revision, and ${prunes ? 'is removed' : 'keeps running'}.`),
+    ...(plan.backups ?? []).map(
+      ({ name, settings }) => `The backup schedule of ${name} ${settings ? 'changes' : 'ends'}.`,
+    ),
+    ...plan.warnings,
+    ...plan.services.flatMap(({ warnings }) => warnings),
+    ...(plan.restored ?? []),
+  ]
+  return (
+    <>
+      {lines([`Returns to ${revisionText(revision)}. Data is not rolled back.`])}
+      {plan.services.map(({ service, from_version: from, changes }) => (
+        <div key={service}>
+          <b>{escapeInvisible(service)}</b>
+          {from === undefined
+            ? lines(['Deployed again'])
+            : changes.length === 0
+              ? lines(['No changes'], 'muted')
+              : lines(changes.map((change) => `${change.path}: ${change.from ?? '–'} → ${change.to ?? '–'}`))}
+        </div>
+      ))}
+      {lines(cautions, 'warn')}
+      {lines(refusalsOf(preview), 'bad')}
+    </>
+  )
+}

@@ -1,0 +1,18 @@
+import { useQuery } from '@tanstack/react-query'
+import type { Operation } from '../../../src/api/types.ts'
+import { call } from '../api/http.ts'
+import { pollEvery } from '../api/polling.ts'
+
+const EVERY_MS = { idle: 5_000, busy: 1_000 }
+
+/** Polls the latest operation on a project, service or node, often enough to show its progress. */
+export function useLatestOperation(scope: Operation['scope'], subject: string): Operation | undefined {
+  const latestOf = (data?: { operations: Operation[] }) => data?.operations.find((each) => each.scope === scope)
+  const { data } = useQuery({
+    queryKey: ['operations', subject],
+    queryFn: ({ signal }) => call('GET /api/operations', { query: { subject }, signal }),
+    refetchInterval: (query) =>
+      pollEvery(latestOf(query.state.data)?.state === 'running' ? EVERY_MS.busy : EVERY_MS.idle)(query),
+  })
+  return latestOf(data)
+}

@@ -15,7 +15,7 @@ export interface StrayCopy {
 /** Describes a stray copy in one sentence, without the final full stop. */
 export function strayCopyText(service: string, { nodeId, sinceMs, untilMs }: StrayCopy): string {
   if (untilMs === undefined) {
-    return `A second copy of ${service} may still be running on ${nodeId}, which is not responding. To rule that out, set "singleton": true in manifest.json`
+    return `A second copy of ${service} may still be running on ${nodeId}, which is not responding. To rule that out, set "singleton": true`
   }
   if (untilMs === sinceMs) return `${nodeId} has returned, and was no longer running ${service}`
   return `An extra copy of ${service} kept running on ${nodeId} while that node was unreachable, between ${isoSecond(sinceMs)} and ${isoSecond(untilMs)}`

@@ -12,7 +12,7 @@ export function withinLimit<T>(
   { limitMs, what, setting, signal }: { limitMs: number; what: string; setting: string; signal?: AbortSignal },
   step: () => T | Promise<T>,
 ): Promise<T> {
-  const message = `${what} did not finish within ${limitMs} ms (${setting} in manifest.json)`
+  const message = `${what} did not finish within ${limitMs} ms (${setting})`
   const late = (): RpcError => new RpcError('P2P_SERVICE_START_FAILED', message)
   return withDeadline(clock, limitMs, { signal, late }, step)
 }

@@ -27,7 +27,7 @@ export class ExecDriver implements Driver {
 /** Exit codes that a shell or sandbox uses to report that a command is missing or not executable. */
 const NOT_FOUND_CODES: ReadonlySet<number> = new Set([126, 127])
 const HIDDEN =
-  " (the sandbox shows only system directories, the program's installation, its folder, its data and the paths in permissions.read in manifest.json)"
+  " (the sandbox shows only system directories, the program's installation, its folder, its data and the paths in permissions.read)"
 
 class ExecRun implements InstanceRun {
   readonly #needs: DriverNeeds & { processes: ProcessTable }
@@ -165,4 +165,4 @@ class ExecRun implements InstanceRun {
 
 /** Advice logged for a program that writes to its own directory. */
 const READ_ONLY_ADVICE =
-  'Program stores files in its own directory, which is replaced on every deployment. Use {data} in the "exec" section of manifest.json to give the program a persistent directory'
+  'Program stores files in its own directory, which is replaced on every deployment. Use {data} in the command or in "env" to give the program a persistent directory'

@@ -18,7 +18,7 @@ export function checkSpec({ name, manifest, folder, permissions, secrets }: Serv
     ...notCovered(requested.write, permissions.write).map((path) => `write ${path}`),
   ]
   if (missing.length > 0) {
-    const message = `Service ${name} requests permissions that were not granted: ${missing.join(', ')}. Grant them, or remove them from "permissions" in manifest.json`
+    const message = `Service ${name} requests permissions that were not granted: ${missing.join(', ')}. Grant them, or remove them from "permissions"`
     throw new RpcError('P2P_SERVICE_PERMISSION_DENIED', message, { service: name, missing })
   }
   const lacking = (manifest.secrets ?? []).filter((secret) => !Object.hasOwn(secrets, secret))

@@ -35,5 +35,5 @@ export function withPortHint(reason: string, { ports = {}, container }: Manifest
     return `${reason} (another process on this machine is using port ${fixed.join(' or ')}; find that process with "ss -ltnp")`
   }
   if (fixed.includes(Number(port))) return reason
-  return `${reason} (the port is not declared in manifest.json; add "ports": { "web": ${port ?? 'NUMBER'} } so that the old instance stops first and no other service gets the port)`
+  return `${reason} (the port is not declared; add "ports": { "web": ${port ?? 'NUMBER'} } so that the old instance stops first and no other service gets the port)`
 }

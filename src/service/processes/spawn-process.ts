@@ -373,7 +373,7 @@ async function limitingGroup(
   try {
     if (groups) return await groups.create(instance, limits)
   } catch (error) {
-    warn(`Failed to set kernel resource limits from manifest.json: ${messageOf(error)}`)
+    warn(`Failed to set kernel resource limits: ${messageOf(error)}`)
   }
   if (cpus !== undefined) {
     warn(

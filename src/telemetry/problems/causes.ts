@@ -12,15 +12,15 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
   ],
   'out-of-memory': [
     'out-of-memory',
-    'Raise limits.memoryMb in manifest.json (mem_limit in a Compose file) and redeploy, or look for a memory leak with p2p top.',
+    'Raise limits.memoryMb (mem_limit in a Compose file) and redeploy, or look for a memory leak with p2p top.',
   ],
   limit: [
     'limit',
-    'Raise the limit in manifest.json and redeploy, or look for the cause in the logs: p2p logs {service}',
+    'Raise the limit and redeploy, or look for the cause in the logs: p2p logs {service}',
   ],
   'health-check': [
     'health-check',
-    'Review the health check in manifest.json or the Compose file, and read the logs from that time: p2p logs {service}',
+    'Review the health check, and read the logs from that time: p2p logs {service}',
   ],
   disk: ['disk', 'Free up space, or enlarge the file system that holds state_directory.'],
   certificate: ['certificate', 'Run p2p ca, and search the logs: p2p logs --grep certificate'],

@@ -38,7 +38,7 @@ export class ActiveSubjects {
     const subjects = SUBJECT_FIELDS.flatMap((field) =>
       subject[field] === undefined ? [] : [`${field} ${subject[field]}`],
     )
-    const message = `Service ${this.#service} may not call on behalf of ${subjects.join(', ')}: it is not handling a call for that subject (end user). To let the service choose any subject, set "permissions": { "subject": true } in manifest.json`
+    const message = `Service ${this.#service} may not call on behalf of ${subjects.join(', ')}: it is not handling a call for that subject (end user). To let the service choose any subject, set "permissions": { "subject": true }`
     throw new RpcError('P2P_RPC_ACCESS_DENIED', message, { service: this.#service })
   }
 }

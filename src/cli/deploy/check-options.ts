@@ -5,6 +5,8 @@ import { plain } from '../output/style.ts'
 import { findDeployment } from '../session/all-services.ts'
 import type { Session } from '../session/connect.ts'
 import type { DeployFlags } from './deploy-flags.ts'
+import type { ServiceSpec } from './service-spec.ts'
+import { asFlag, type NameOf, SpecError } from './spec-keys.ts'
 
 export type PackFlags = DeployFlags & { host?: string[] }
 
@@ -38,20 +40,25 @@ export async function staysProcess(session: Session, service: string, flags: Pac
   return current !== undefined && !(ENGINE_LABEL in current.placement.labels)
 }
 
-/** @throws {CliError} P2P_CLI_USAGE if a flag would have no effect on the packed service */
-export async function checkOptions(session: Session, packed: PackedBundle, flags: PackFlags): Promise<void> {
+/** @throws {CliError} P2P_CLI_USAGE if a setting would have no effect on the packed service */
+export async function checkOptions(
+  session: Session,
+  packed: PackedBundle,
+  spec: ServiceSpec,
+  nameOf: NameOf,
+): Promise<void> {
   const { service, manifest } = packed.manifest
   const name = plain(service)
-  if (!manifest.container) refuseContainerFlags(flags, `${name} is not a container`)
+  if (!manifest.container) refuseContainerFlags(spec, `${name} is not a container`, nameOf)
   if (packed.runs === 'files') {
     const provided = [
-      ...flagSecrets(flags).map((secret) => `--secret ${secret}`),
-      ...(flags.env ? ['--env'] : []),
-      ...(flags.envFile ? ['--env-file'] : []),
-      ...(flags.uses ? ['--uses'] : []),
-      ...(flags.config === undefined ? [] : ['--config']),
-      ...(flags.once ? ['--once'] : []),
-      ...(flags.cron === undefined ? [] : ['--cron']),
+      ...namesSet(spec.secrets).map((secret) => `${nameOf('secrets')} ${secret}`),
+      ...(namesSet(spec.env).length > 0 ? [nameOf('env')] : []),
+      ...(spec['env-file'] ? [nameOf('env-file')] : []),
+      ...(namesSet(spec.uses).length > 0 ? [nameOf('uses')] : []),
+      ...(typeof spec.config === 'string' ? [nameOf('config')] : []),
+      ...(spec.once ? [nameOf('once')] : []),
+      ...(spec.cron === undefined ? [] : [nameOf('cron')]),
     ]
     if (provided.length > 0) {
       throw usage(
@@ -59,35 +66,48 @@ export async function checkOptions(session: Session, packed: PackedBundle, flags
       )
     }
   }
-  if (packed.runs === 'detected' && flags.config !== undefined) {
+  if (packed.runs === 'detected' && typeof spec.config === 'string') {
     const section = manifest.container ? 'container' : 'exec'
-    throw usage(
-      `--config has no effect on ${name}, which has no "${section}" in manifest.json. Set environment variables with --env NAME=value or --secret NAME=secret, or add "${section}" with "env": { "NAME": "{config:NAME}" }`,
+    throw new SpecError(
+      'config',
+      `${nameOf('config')} has no effect on ${name}, which has no "${section}" in manifest.json. Set environment variables with ${nameOf('env')} NAME=value or ${nameOf('secrets')} NAME=secret, or add "${section}" with "env": { "NAME": "{config:NAME}" }`,
     )
   }
-  if (!flags.host) return
-  const isNewJob = flags.once === true || flags.cron !== undefined
-  if (isNewJob || (flags.job && (await currentDeployment(session, service))?.job)) {
-    throw usage(
-      `--host cannot route to ${name}, because it is a job. Deploy it without --host${isNewJob ? '' : ', or as a service with --no-job'}`,
+  if (!spec.hosts) return
+  const isNewJob = spec.once === true || spec.cron !== undefined
+  if (isNewJob || (spec.job && (await currentDeployment(session, service))?.job)) {
+    throw new SpecError(
+      'hosts',
+      `${nameOf('hosts')} cannot route to ${name}, because it is a job. Deploy it without ${nameOf('hosts')}${isNewJob ? '' : ', or as a service with --no-job'}`,
     )
   }
   if (manifest.container && !manifest.ports) {
-    throw usage(
-      `--host cannot route to ${name}, because it has no port. Use --port with the port that the program listens on`,
+    throw new SpecError(
+      'hosts',
+      `${nameOf('hosts')} cannot route to ${name}, because it has no port. Use ${nameOf('port')} with the port that the program listens on`,
     )
   }
   if (manifest.exec && !manifest.ports) {
-    throw usage(
-      `--host cannot route to ${name}, because it has no port. Add "ports": { "http": 0 }, "permissions": { "net": true } and "web": {} to manifest.json`,
+    throw new SpecError(
+      'hosts',
+      `${nameOf('hosts')} cannot route to ${name}, because it has no port. Add "ports": { "http": 0 }, "permissions": { "net": true } and "web": {} to manifest.json`,
     )
   }
 }
 
-/** @throws {CliError} P2P_CLI_USAGE if a flag is given that applies only to an image */
-export function refuseContainerFlags(flags: DeployFlags, reason: string): void {
-  const provided = (['port', 'pull', 'platform'] as const).find((flag) => flags[flag] !== undefined)
-  if (provided !== undefined) throw usage(`--${provided} has no effect, because ${reason}. Remove it`)
+/** @throws {CliError} P2P_CLI_USAGE if a setting is given that applies only to an image */
+export function refuseContainerFlags(
+  spec: Pick<ServiceSpec, 'port' | 'pull' | 'platform'>,
+  reason: string,
+  nameOf = asFlag,
+): void {
+  const provided = (['port', 'pull', 'platform'] as const).find((flag) => spec[flag] !== undefined)
+  if (provided !== undefined)
+    throw new SpecError(provided, `${nameOf(provided)} has no effect, because ${reason}. Remove it`)
+}
+
+function namesSet(entries: Readonly<Record<string, string | null>> = {}): string[] {
+  return Object.keys(entries).filter((name) => entries[name] !== null)
 }
 
 function flagSecrets({ secret = [] }: DeployFlags): string[] {

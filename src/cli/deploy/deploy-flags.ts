@@ -3,15 +3,16 @@ import { resolve } from 'node:path'
 import { Option } from '@commander-js/extra-typings'
 import type { DeployPlan, DeployRequest } from '../../api/types.ts'
 import { DEPLOYED_SERVICE } from '../../base/bounds.ts'
-import { PRIVILEGE, PRIVILEGE_RULE } from '../../base/privileges.ts'
-import { CliError, messageOf } from '../../base/errors.ts'
+import { CliError } from '../../base/errors.ts'
 import { isServiceName } from '../../base/service-name.ts'
 import { decodeText } from '../../base/text-encoding.ts'
 import { USE_NAME, USE_NAME_RULE, USE_TARGET, USE_TARGET_RULE } from '../../base/uses.ts'
 import { DataFile, parseDuration } from '../../config/index.ts'
 import type { CliContext } from '../context.ts'
 import { collect, coreCount, countOption, type FlagsOf, instanceCount, optionSet } from '../options.ts'
-import { variablesOf } from './variable-flags.ts'
+import { requestOf, type ServiceSpec } from './service-spec.ts'
+import { asFlag } from './spec-keys.ts'
+import { assignmentsOf } from './variable-flags.ts'
 
 /** Adds the options of `deploy` and `plan` that describe a deployment. */
 export const withDeployment = optionSet((command) =>
@@ -105,46 +106,31 @@ Omitted options keep their current values, or use the defaults for a new service
 
 /** Builds the deploy request from the flags. @throws {CliError} P2P_CLI_USAGE naming the invalid flag */
 export async function deployBody(cli: CliContext, flags: DeployFlags): Promise<DeployRequest> {
-  if (flags.every && flags.count !== undefined) throw usage('--count and --every cannot be used together')
   if (flags.name !== undefined && !isServiceName(flags.name)) {
     throw usage(`Invalid --name "${flags.name}": expected 1 to 63 letters, digits, "_" or "-", starting with a letter`)
   }
-  if (flags.platform !== undefined && !/^linux\/\w+(\/\w+)?$/.test(flags.platform)) {
-    throw usage(
-      `Invalid --platform "${flags.platform}": expected one Linux platform, such as linux/amd64 or linux/arm64`,
-    )
-  }
-  const env = await variablesOf(cli, flags)
-  const count = flags.every ? 'every' : flags.count
-  const update = updateOf(flags)
-  const placement = placementOf(flags)
-  const job = jobOf(flags)
-  const healthyMs = durationOf('--healthy-for', flags.healthyFor)
-  const deadlineMs = durationOf('--deadline', flags.deadline)
-  const releaseTimeoutMs = durationOf('--release-timeout', flags.releaseTimeout)
-  const release = flags.release === false ? null : flags.release
-  if (release?.trim() === '') throw usage('--release requires a command. To remove the command, use --no-release')
   return {
-    ...(count !== undefined && { count }),
-    ...(placement && { placement }),
-    ...(update && { update }),
-    ...(update && update.kind !== 'all-at-once' && flags.batch === undefined && { grows_batches: true }),
-    ...(job !== undefined && { job }),
-    ...(healthyMs !== undefined && { healthy_ms: healthyMs }),
-    ...(deadlineMs !== undefined && { deadline_ms: deadlineMs }),
-    ...(release !== undefined && { release }),
-    ...(releaseTimeoutMs !== undefined && { release_timeout_ms: releaseTimeoutMs }),
-    ...(flags.after && { depends_on: flags.after.map(dependencyOf) }),
-    ...((flags.memory ?? flags.cpus) !== undefined && {
-      reserve: { memory_mb: flags.memory ?? 0, cpus: flags.cpus ?? 0 },
-    }),
-    ...(flags.config !== undefined && { config: readConfig(cli, flags.config) }),
-    ...(env && { env }),
-    ...((flags.secret ?? flags.unsetSecret) && { secrets: secretsOf(flags) }),
-    ...((flags.uses ?? flags.unsetUses) && { uses: usesOf(flags) }),
-    ...(flags.grant && { granted: grantedOf(flags.grant) }),
+    ...(await requestOf(cli, specOf(flags), asFlag)),
     ...(flags.force && { force: true }),
     ...(flags.reason !== undefined && { reason: flags.reason }),
+  }
+}
+
+/** @throws {CliError} P2P_CLI_USAGE if the value of a flag cannot be parsed */
+export function specOf(flags: DeployFlags & { host?: string[] }): ServiceSpec {
+  return {
+    ...flags,
+    hosts: flags.host,
+    label: flags.label && pairs('--label', flags.label),
+    env: (flags.env ?? flags.unsetEnv) && assignmentsOf(flags),
+    secrets: (flags.secret ?? flags.unsetSecret) && secretsOf(flags),
+    uses: (flags.uses ?? flags.unsetUses) && usesOf(flags),
+    'env-file': flags.envFile,
+    'spread-by': flags.spreadBy,
+    'per-node': flags.perNode,
+    'healthy-for': flags.healthyFor,
+    'release-timeout': flags.releaseTimeout,
+    'time-zone': flags.timeZone,
   }
 }
 
@@ -172,58 +158,6 @@ function usesOf({ uses = [], unsetUses = [] }: DeployFlags): DeployRequest['uses
   return Object.fromEntries(found)
 }
 
-function placementOf({ label, spreadBy, perNode }: DeployFlags): DeployRequest['placement'] {
-  if (!label && spreadBy === undefined && perNode === undefined) return undefined
-  return {
-    labels: pairs('--label', label ?? []),
-    ...(spreadBy !== undefined && { spread_by: spreadBy }),
-    ...(perNode !== undefined && { per_node_max: perNode }),
-  }
-}
-
-const RETRIES_DEFAULT = 3
-
-function jobOf({ once, cron, timeZone, retries, job }: DeployFlags): DeployRequest['job'] {
-  if (once && cron !== undefined) throw usage('--once and --cron cannot be used together')
-  if (timeZone !== undefined && cron === undefined) throw usage('--time-zone requires --cron')
-  if (retries !== undefined && !once && cron === undefined) throw usage('--retries requires --once or --cron')
-  if (!job) {
-    if (once || cron !== undefined) throw usage('--no-job cannot be used with --once or --cron')
-    return null
-  }
-  const tries = { retries: retries ?? RETRIES_DEFAULT }
-  if (cron !== undefined) return { kind: 'cron', schedule: cron, time_zone: timeZone ?? 'UTC', ...tries }
-  return once ? { kind: 'once', ...tries } : undefined
-}
-
-/** Parses `stock` or `stock=healthy`. */
-function dependencyOf(text: string): { service: string; healthy: boolean } {
-  const [service = '', condition, ...rest] = text.split('=')
-  if (service !== '' && (condition === undefined || condition === 'healthy') && rest.length === 0) {
-    return { service, healthy: condition === 'healthy' }
-  }
-  throw usage(`Invalid --after "${text}": expected SERVICE or SERVICE=healthy`)
-}
-
-const WATCH_MS_DEFAULT = 60_000
-
-function updateOf({ strategy, batch, watch }: DeployFlags): DeployRequest['update'] {
-  if (watch !== undefined && strategy !== 'canary') throw usage('--watch requires --strategy canary')
-  if (batch !== undefined && (strategy === undefined || strategy === 'all-at-once')) {
-    throw usage('--batch requires --strategy rolling or canary')
-  }
-  switch (strategy) {
-    case undefined:
-      return undefined
-    case 'rolling':
-      return { kind: 'rolling', batch: batch ?? 1 }
-    case 'canary':
-      return { kind: 'canary', nodes: 1, watch_ms: durationOf('--watch', watch) ?? WATCH_MS_DEFAULT, batch: batch ?? 1 }
-    case 'all-at-once':
-      return { kind: 'all-at-once' }
-  }
-}
-
 /** @throws {CliError} P2P_CLI_USAGE */
 export function durationOf(flag: string, text: string | undefined): number | undefined {
   if (text === undefined) return undefined
@@ -245,29 +179,6 @@ function pairs(flag: string, texts: readonly string[]): Record<string, string> {
   return Object.fromEntries(found)
 }
 
-/** Parses permissions such as `net,childProcess,read=/srv/data`, from one or more flags. */
-export function grantedOf(texts: readonly string[]): NonNullable<DeployRequest['granted']> {
-  const granted: NonNullable<DeployRequest['granted']> = { net: false, child_process: false, read: [], write: [] }
-  const words = texts.flatMap((text) => text.split(',')).map((text) => text.trim())
-  if (words.includes('none') && words.some((word) => word !== 'none')) {
-    throw usage('--grant none cannot be combined with other permissions')
-  }
-  for (const word of words) {
-    const [, kind, path] = /^(read|write)=(\/.*|[A-Za-z]:[\\/].*)$/.exec(word) ?? []
-    if (word === 'net') granted.net = true
-    else if (word === 'childProcess') granted.child_process = true
-    else if (word === 'subject') granted.subject = true
-    else if (PRIVILEGE.test(word)) granted.privileges = [...new Set([...(granted.privileges ?? []), word])]
-    else if (kind !== undefined && path !== undefined) granted[kind as 'read' | 'write'].push(path)
-    else if (word !== 'none') {
-      throw usage(
-        `Invalid --grant "${word}": expected net, childProcess, subject, read=PATH, write=PATH or none. Paths must be absolute. A container may also get ${PRIVILEGE_RULE}`,
-      )
-    }
-  }
-  return granted
-}
-
 /** For each refusal caused by the `--config` file, adds the file name, line and column of the invalid value. */
 export function withLocations(cli: CliContext, { config: file }: DeployFlags, plan: DeployPlan): DeployPlan {
   if (file === undefined || plan.refusals.every(({ key }) => key === undefined)) return plan
@@ -278,17 +189,6 @@ export function withLocations(cli: CliContext, { config: file }: DeployFlags, pl
     return place === undefined ? refusal : { ...refusal, message: `${place}: ${refusal.message}` }
   })
   return { ...plan, refusals }
-}
-
-function readConfig(cli: CliContext, file: string): Record<string, unknown> {
-  let value: unknown
-  try {
-    value = new DataFile(decodeText(readFileSync(resolve(cli.workingDirectory, file))), file).value
-  } catch (error) {
-    throw new CliError('P2P_CLI_USAGE', `Cannot read --config ${file}: ${messageOf(error)}`, {}, { cause: error })
-  }
-  if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as Record<string, unknown>
-  throw usage(`--config ${file} must contain a YAML or JSON object`)
 }
 
 function usage(message: string): CliError {

@@ -20,6 +20,8 @@ import type { Session } from '../session/connect.ts'
 import { checkOptions, type PackFlags, releaseCommand, secretNames, staysProcess } from './check-options.ts'
 import type { ImageNeeds } from './image/deploy-image.ts'
 import { uploadWithProgress } from './upload-with-progress.ts'
+import { specOf } from './deploy-flags.ts'
+import { asFlag } from './spec-keys.ts'
 import { withoutListenAddress } from './variable-flags.ts'
 
 /** A bundle that has been uploaded to the coordinator. */
@@ -40,7 +42,8 @@ export function withBundle(
   flags: PackFlags,
 ): DeployRequest {
   const { exec, container, web, env, release, renamedFrom, uses, singleton } = manifest
-  const provided = body.env && (exec ?? container) && web ? withoutListenAddress(cli, body.env, flags) : body.env
+  const provided =
+    body.env && (exec ?? container) && web ? withoutListenAddress(cli, body.env, specOf(flags).env) : body.env
   // A coordinator of an earlier release would ignore these parts of the manifest, but it rejects a request that has `env`.
   const needsSupport = singleton === true || (env ?? release ?? renamedFrom ?? uses) !== undefined
   return { ...body, artifact, ...((provided ?? needsSupport) && { env: provided ?? {} }) }
@@ -75,7 +78,7 @@ export async function packAndUpload(
     const packed = await (flags.image === undefined
       ? packBundle(folder, file, options)
       : packImage(flags.image, file, options))
-    await checkOptions(session, packed, flags)
+    await checkOptions(session, packed, specOf(flags), asFlag)
     // The second pass follows a rejected patch, and must not ask the user again.
     if (mayPatch) await check?.(packed.manifest.service, packed.manifest.manifest)
     return packed

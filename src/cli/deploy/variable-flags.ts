@@ -6,6 +6,7 @@ import { VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/variables.ts'
 import type { CliContext } from '../context.ts'
 import { plain } from '../output/style.ts'
 import { parseEnvFile } from './env-file.ts'
+import { asFlag, type NameOf, SpecError } from './spec-keys.ts'
 
 const FILE_BYTES_MAX = 1_024 * 1_024
 
@@ -20,11 +21,27 @@ export interface VariableFlags {
  * `--unset-env` override all files.
  * @throws {CliError} P2P_CLI_USAGE; the message never contains a value
  */
-export async function variablesOf(
+export async function variablesOf(cli: CliContext, flags: VariableFlags): ReturnType<typeof mergeVariables> {
+  return mergeVariables(cli, flags.envFile, assignmentsOf(flags), asFlag)
+}
+
+/** Parses `--env` and `--unset-env`. */
+export function assignmentsOf({ env = [], unsetEnv = [] }: VariableFlags): Record<string, string | null> {
+  const provided = [...env.map(assignmentOf), ...unsetEnv.map(removalOf)]
+  for (const [i, [name]] of provided.entries()) {
+    if (provided.findIndex(([other]) => other === name) < i) throw usage(`The variable ${name} is specified twice`)
+  }
+  return Object.fromEntries<string | null>(provided)
+}
+
+/** Reads the env files in order, then applies the variables that were given directly. */
+export async function mergeVariables(
   cli: CliContext,
-  { env = [], envFile = [], unsetEnv = [] }: VariableFlags,
+  envFile: readonly string[] = [],
+  provided: Readonly<Record<string, string | null>> = {},
+  nameOf: NameOf,
 ): Promise<Record<string, string | null> | undefined> {
-  if (env.length + envFile.length + unsetEnv.length === 0) return undefined
+  if (envFile.length + Object.keys(provided).length === 0) return undefined
   const found = new Map<string, { value: string | null; place: string }>()
   const set = (name: string, value: string | null, place: string): void => {
     const earlier = found.get(name)
@@ -33,17 +50,13 @@ export async function variablesOf(
     found.set(name, { value, place })
   }
   for (const file of envFile) {
-    const variables = parseEnvFile(await readEnvFile(cli, file), file)
+    const variables = parseEnvFile(await readEnvFile(cli, file, nameOf), file)
     // Node.js reads the --env-file itself first, unless it is started with "--", so a pipe may already be empty.
     if (variables.length === 0)
       throw usage(`${file} contains no variables. If it is a pipe, use a regular file instead`)
     for (const { name, value, line } of variables) set(name, value, `${file}:${line}`)
   }
-  const provided = [...env.map(assignmentOf), ...unsetEnv.map(removalOf)]
-  for (const [i, [name, value]] of provided.entries()) {
-    if (provided.findIndex(([other]) => other === name) < i) throw usage(`The variable ${name} is specified twice`)
-    set(name, value, value === null ? '--unset-env' : '--env')
-  }
+  for (const [name, value] of Object.entries(provided)) set(name, value, value === null ? '--unset-env' : nameOf('env'))
   return Object.fromEntries([...found].map(([name, { value }]) => [name, value]))
 }
 
@@ -54,10 +67,10 @@ export async function variablesOf(
 export function withoutListenAddress(
   cli: CliContext,
   variables: Readonly<Record<string, string | null>>,
-  { env = [] }: VariableFlags,
+  provided: Readonly<Record<string, unknown>> = {},
 ): Record<string, string | null> {
   const skipped = ['PORT', 'HOST'].filter(
-    (name) => typeof variables[name] === 'string' && !env.some((text) => text.startsWith(`${name}=`)),
+    (name) => typeof variables[name] === 'string' && !Object.hasOwn(provided, name),
   )
   if (skipped.length > 0) {
     cli.stderr.write(`Skipped ${skipped.join(' and ')} in the env file: the node chooses where the app listens\n`)
@@ -78,10 +91,12 @@ function removalOf(name: string): [name: string, value: null] {
   throw usage(`Cannot unset "${name.replace(/=.*/s, '=…')}": expected only the name of a variable`)
 }
 
-async function readEnvFile(cli: CliContext, file: string): Promise<Uint8Array> {
+async function readEnvFile(cli: CliContext, file: string, nameOf: NameOf): Promise<Uint8Array> {
   const bytes = await buffer(createReadStream(resolve(cli.workingDirectory, file), { end: FILE_BYTES_MAX })).catch(
     (error: unknown) => {
-      throw new CliError('P2P_CLI_USAGE', `Cannot read --env-file ${file}: ${messageOf(error)}`, {}, { cause: error })
+      throw new SpecError('env-file', `Cannot read ${nameOf('env-file')} ${file}: ${messageOf(error)}`, {
+        cause: error,
+      })
     },
   )
   if (bytes.length > FILE_BYTES_MAX) throw usage(`${file} is larger than 1 MiB, so it is probably not an env file`)

@@ -14,14 +14,8 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
     'out-of-memory',
     'Raise limits.memoryMb (mem_limit in a Compose file) and redeploy, or look for a memory leak with p2p top.',
   ],
-  limit: [
-    'limit',
-    'Raise the limit and redeploy, or look for the cause in the logs: p2p logs {service}',
-  ],
-  'health-check': [
-    'health-check',
-    'Review the health check, and read the logs from that time: p2p logs {service}',
-  ],
+  limit: ['limit', 'Raise the limit and redeploy, or look for the cause in the logs: p2p logs {service}'],
+  'health-check': ['health-check', 'Review the health check, and read the logs from that time: p2p logs {service}'],
   disk: ['disk', 'Free up space, or enlarge the file system that holds state_directory.'],
   certificate: ['certificate', 'Run p2p ca, and search the logs: p2p logs --grep certificate'],
   dependency: ['exit', 'Check the service that it needs with p2p why, and the connection to its node with p2p nodes'],

@@ -5,6 +5,7 @@ import { type TestContext, test } from 'node:test'
 import { stringify } from 'yaml'
 import { looksLikeSecret } from '../../../src/base/variables.ts'
 import type { CliContext } from '../../../src/cli/context.ts'
+import { deployBody } from '../../../src/cli/deploy/deploy-flags.ts'
 import { readFileProject } from '../../../src/cli/deploy/project/file-project.ts'
 import { withKeys } from '../../../src/cli/deploy/project/flag-keys.ts'
 import type { Uploads } from '../../../src/cli/deploy/project/project.ts'
@@ -119,4 +120,21 @@ test('messages name keys instead of flags, except for flags that are not keys or
     withKeys('correct --secret or --label, or use --force, or run p2p scale web --count 2'),
     'correct "secrets" or "label", or use --force, or run p2p scale web --count 2',
   )
+})
+
+test('the same problem names keys and a line in a file, and flags on the command line', async (t) => {
+  await assert.rejects(
+    prepared(t, { services: { web: { ...APP, 'time-zone': 'UTC' } } }),
+    /p2p\.yaml:6:\d+: services\.web: "time-zone" requires "cron"/,
+  )
+  await assert.rejects(deployBody({} as CliContext, { job: true, timeZone: 'UTC' }), /--time-zone requires --cron/)
+})
+
+test('a value that looks like a flag is quoted unchanged, and an override names the key', async (t) => {
+  await assert.rejects(prepared(t, { services: { web: { ...APP, grant: '--count' } } }), /Invalid "grant" "--count"/)
+  const file = join(temporaryDirectory(t), 'vars')
+  writeFileSync(file, 'A=1\n')
+  const { request, stderr } = await prepared(t, { services: { web: { ...APP, 'env-file': file, env: { A: 2 } } } })
+  assert.deepEqual(request.env, { A: '2' })
+  assert.match(stderr, /^A: "env" overrides /)
 })

@@ -11,12 +11,13 @@ import { startOrder } from '../../../deploy/index.ts'
 import { escapePlaceholders } from '../../../service/index.ts'
 import type { CliContext } from '../../context.ts'
 import { plain } from '../../output/style.ts'
-import { checkOptions, type PackFlags } from '../check-options.ts'
-import { deployBody, grantedOf } from '../deploy-flags.ts'
+import { checkOptions } from '../check-options.ts'
+import { deployBody, specOf } from '../deploy-flags.ts'
 import { loginBody } from '../host-login.ts'
 import { isFolder } from '../service-folder.ts'
+import { grantedOf, requestOf, type ServiceSpec } from '../service-spec.ts'
+import { asFileKey, SpecError } from '../spec-keys.ts'
 import { withoutListenAddress } from '../variable-flags.ts'
-import { keyIn, withKeys } from './flag-keys.ts'
 import { resolveBackup } from './project-backups.ts'
 import { fileError, type ParsedFile, parseProjectFile } from './project-file.ts'
 import { type ProjectFlags, refuseServiceFlags } from './project-flags.ts'
@@ -57,7 +58,7 @@ export async function readFileProject(cli: CliContext, path: string, flags: Proj
         members.push({ ...(await memberOf(context, key, keys)), backup })
     } catch (error) {
       if (!(error instanceof CliError)) throw error
-      problems.push(problemAt(file, key, keyIn(error.message), withKeys(error.message)))
+      problems.push(problemAt(file, key, error instanceof SpecError ? error.key : undefined, error.message))
     }
   }
   if (problems.length > 0) throw fileError(problems)
@@ -177,50 +178,37 @@ function keyProblems({ cli, file, flags }: FileContext, keys: ServiceKeys): [key
   return problems.flatMap(([isProblem, key, text]) => (isProblem ? [[key, text] as [string, string]] : []))
 }
 
-const SAME_NAMES = 'image port count every memory cpus strategy batch watch release once cron retries'.split(
-  ' ',
-) as (keyof ServiceKeys)[]
-
-/** Converts a service's keys to the flags of the same names. Flags on the command line apply to every service. */
-function flagsOf(
-  { file, flags, names }: FileContext,
-  keys: ServiceKeys,
-  variables: Record<string, unknown>,
-): PackFlags {
-  const pairs = (values: Readonly<Record<string, unknown>> = {}): string[] =>
-    Object.entries(values).map(([name, value]) => `${name}=${String(value)}`)
+/** Resolves the names in a service's keys. Flags on the command line apply to every service. */
+function specOfKeys({ file, flags, names }: FileContext, keys: ServiceKeys, env: [string, unknown][]): ServiceSpec {
+  const mapped = (entries: [string, unknown][], map = (text: string) => text) =>
+    entries.length > 0 ? Object.fromEntries(entries.map(([name, value]) => [name, map(String(value))])) : undefined
+  const unlessEmpty = (list: string[]) => (list.length > 0 ? list : undefined)
   const inCluster = (text: string): string => text.replace(/^[^:=]+/, (key) => names.get(key) ?? key)
   const secretName = (name: string): string => (name.includes('/') ? name.replace(/^\//, '') : `${file.name}/${name}`)
   const dependencies = keys.dependsOn?.map((each) =>
     typeof each === 'string' ? each : `${each.service}${each.healthy ? '=healthy' : ''}`,
   )
   const job = keys.once === true || keys.cron !== undefined
-  const all = {
-    ...Object.fromEntries(SAME_NAMES.map((name) => [name, keys[name]])),
+  return {
+    ...keys,
+    // The file is the whole truth, so a service never keeps its current kind of job.
+    job,
     pull: flags.pull ?? (keys.pull || undefined),
     platform: flags.platform ?? keys.platform,
-    host: listOf(keys.hosts),
-    label: [...pairs(keys.label), ...(flags.label ?? [])],
-    spreadBy: keys['spread-by'],
-    perNode: keys['per-node'],
-    env: pairs(variables),
-    envFile: listOf(keys['env-file']),
-    secret: Object.entries(keys.secrets ?? {}).map(([name, secret]) => `${name}=${secretName(secret)}`),
-    uses: Object.entries(keys.uses ?? {}).map(([name, target]) => `${name}=${inCluster(target)}`),
-    config: typeof keys.config === 'string' ? keys.config : undefined,
-    grant: [...listOf(keys.grant), ...(flags.grant ?? [])],
-    healthyFor: (job ? undefined : flags.healthyFor) ?? keys['healthy-for'],
+    hosts: unlessEmpty(listOf(keys.hosts)),
+    label: mapped(Object.entries({ ...keys.label, ...specOf(flags).label })),
+    env: mapped(env),
+    'env-file': unlessEmpty(listOf(keys['env-file'])),
+    secrets: mapped(Object.entries(keys.secrets ?? {}), secretName),
+    uses: mapped(Object.entries(keys.uses ?? {}), inCluster),
+    grant: unlessEmpty([...listOf(keys.grant), ...(flags.grant ?? [])]),
+    'healthy-for': (job ? undefined : flags.healthyFor) ?? keys['healthy-for'],
     deadline: flags.deadline ?? keys.deadline,
-    after: listOf(keys.after ?? dependencies).map(inCluster),
-    releaseTimeout: keys['release-timeout'],
-    timeZone: keys['time-zone'],
+    after: unlessEmpty(listOf(keys.after ?? dependencies).map(inCluster)),
   }
-  const given = Object.entries(all).filter(([, value]) => value !== undefined && JSON.stringify(value) !== '[]')
-  // `job` would keep the current kind of job, but the file is the whole truth.
-  return { ...Object.fromEntries(given), job } as PackFlags
 }
 
-/** @throws {CliError} P2P_CLI_USAGE naming the flag that corresponds to an invalid key */
+/** @throws {SpecError} */
 async function memberOf(context: FileContext, key: string, keys: ServiceKeys): Promise<Member> {
   const { cli, file, names } = context
   const name = names.get(key) as string
@@ -228,25 +216,25 @@ async function memberOf(context: FileContext, key: string, keys: ServiceKeys): P
   const { expanded = [], literal = [] } = Object.groupBy(Object.entries(keys.env ?? {}), ([, value]) =>
     escapePlaceholders(String(value)) !== value ? 'expanded' : 'literal',
   )
-  const flags = { ...flagsOf(context, keys, Object.fromEntries(literal)), name }
-  const { job, ...body } = await deployBody(cli, flags)
+  const spec = specOfKeys(context, keys, literal)
+  const { job, ...body } = await requestOf(cli, spec, asFileKey)
   for (const [variable] of expanded) delete body.env?.[variable]
   const manifest: Record<string, unknown> = Object.fromEntries(
     Object.entries(keys).filter(([each]) => each in MANIFEST_KEYS && each !== 'dependsOn'),
   )
   if (expanded.length > 0) manifest['env'] = Object.fromEntries(expanded)
-  const listens = (flags.host ?? keys.port ?? keys.ports ?? keys.web) !== undefined
+  const listens = (spec.hosts ?? keys.port ?? keys.ports ?? keys.web) !== undefined
   const { child_process: childProcess, ...granted } = grantedOf(listOf(keys.grant))
   const volumes = listOf(keys.volumes).map((text) => text.split(':') as [name: string, path?: string, mode?: string])
   const settings: ProjectSettings = {
     manifest,
     command: keys.command,
     listens,
-    hasHosts: flags.host !== undefined,
+    hasHosts: spec.hosts !== undefined,
     permissions: {
       ...granted,
       childProcess,
-      net: granted.net || flags.uses !== undefined || Object.keys(keys.ports ?? {}).length > 0,
+      net: granted.net || spec.uses !== undefined || Object.keys(keys.ports ?? {}).length > 0,
     },
     volumes: volumes.map(([volume, path, mode]) => ({ name: volume, path, isReadOnly: mode === 'ro' })),
   }
@@ -259,22 +247,31 @@ async function memberOf(context: FileContext, key: string, keys: ServiceKeys): P
     async prepare(uploads) {
       const secretsOf = async (): Promise<string[]> => Object.keys(body.secrets ?? {})
       const bundle = await uploads.upload(
-        flags,
+        {
+          job: spec.job ?? false,
+          once: spec.once || undefined,
+          cron: spec.cron,
+          name,
+          image,
+          port,
+          pull: spec.pull || undefined,
+          platform: spec.platform,
+          host: spec.hosts,
+          label: spec.label && Object.entries(spec.label).map((pair) => pair.join('=')),
+        },
         async (output, shared) => {
           const options = { ...shared, name, project: settings, secretsOf, releaseOf: async () => body.release }
           const packed = await (folder === undefined
             ? packImage(image as string, output, options)
             : packBundle(folder, output, options))
-          await checkOptions(uploads.session, packed, flags).catch((error: unknown) => {
-            throw fileError([withKeys(messageOf(error))])
-          })
+          await checkOptions(uploads.session, packed, spec, asFileKey)
           return packed
         },
         folder,
       )
       if (!bundle) return undefined
       const { secrets = [], uses = {}, dependsOn, permissions, web, exec, container } = bundle.manifest
-      const impliesNet = permissions?.net && (listens || flags.uses || image !== undefined)
+      const impliesNet = permissions?.net && (listens || spec.uses || image !== undefined)
       const ownUses = Object.entries(uses).flatMap(([use, target]) => {
         const { service, port: targetPort } = parseUse(target)
         return names.has(service) ? [[use, `${names.get(service)}:${targetPort}`] as const] : []
@@ -288,10 +285,9 @@ async function memberOf(context: FileContext, key: string, keys: ServiceKeys): P
         }),
         ...body,
         ...(job && { job }),
-        ...(typeof keys.config === 'object' && { config: keys.config }),
-        ...(body.env && (exec ?? container) && web && { env: withoutListenAddress(cli, body.env, flags) }),
+        ...(body.env && (exec ?? container) && web && { env: withoutListenAddress(cli, body.env, spec.env) }),
         artifact: bundle.digest,
-        granted: { ...grantedOf(flags.grant ?? []), ...(impliesNet && { net: true }) },
+        granted: { ...grantedOf(spec.grant ?? []), ...(impliesNet && { net: true }) },
         // What the folder's manifest needs comes from the project too, so that staging never receives what belongs to production.
         secrets: { ...Object.fromEntries(ownSecrets), ...body.secrets },
         uses: { ...Object.fromEntries(ownUses), ...body.uses },
@@ -300,7 +296,7 @@ async function memberOf(context: FileContext, key: string, keys: ServiceKeys): P
       return {
         service: name,
         request,
-        hosts: (flags.host ?? []).map((host) => ({ host, ...loginBody(keys.login ?? web?.login) })),
+        hosts: (spec.hosts ?? []).map((host) => ({ host, ...loginBody(keys.login ?? web?.login) })),
         // An environment must not take over a service that the file names for production.
         adopts: keys.name !== undefined && !file.inherits(['services', key, 'name']),
         definition: JSON.stringify({ path, image, command, port, pull, platform, volumes: keys.volumes, ...manifest }),

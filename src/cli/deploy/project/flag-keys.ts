@@ -16,8 +16,3 @@ function keyOf(flag: string | undefined): string | undefined {
 export function withKeys(message: string): string {
   return message.replaceAll(FLAG, (match, flag: string | undefined) => (keyOf(flag) ? `"${keyOf(flag)}"` : match))
 }
-
-/** Returns the key of the first flag that a message names. */
-export function keyIn(message: string): string | undefined {
-  return [...message.matchAll(FLAG)].map(([, flag]) => keyOf(flag)).find(Boolean)
-}

@@ -18,7 +18,7 @@ const listOf = (item: z.ZodString) => z.union([item, z.array(item).max(64)])
 /** Numbers and booleans are taken as they are written. */
 const SCALAR = z.union([z.string(), z.number(), z.boolean()])
 
-/** The keys that are flags of `p2p deploy`. `deployBody` checks how they combine. */
+/** The keys that are flags of `p2p deploy`. `requestOf` checks how they combine. */
 const FLAG_KEYS = {
   name: NAME.describe('Name in the cluster, instead of PROJECT-SERVICE. An existing service of that name is adopted'),
   image: TEXT.describe('Image to run, instead of a folder'),

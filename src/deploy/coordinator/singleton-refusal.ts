@@ -4,5 +4,5 @@ import type { Deployment } from '../contract/deployment.ts'
 export function singletonRefusal({ isSingleton, count, service }: Deployment): string | undefined {
   if (!isSingleton || (count !== 'every' && count <= 1)) return undefined
   const desired = count === 'every' ? 'on every node' : `with a count of ${count}`
-  return `${service} has "singleton": true, so it cannot run ${desired}. Use a count of 1, or remove "singleton"`
+  return `${service} has "singleton": true and cannot run ${desired}. Use a count of 1, or remove "singleton"`
 }

@@ -62,7 +62,7 @@ test('p2p why mentions a second copy, its data, and what a singleton is waiting 
       deployment: { version: '1', isStopped: false, by: 'person:ada', problems: [], change: undefined, ...more },
     })
   const stray = { nodeId: 'w1', sinceMs: 0 }
-  assert.match(why({ strays: [stray] }).summary, /A second copy of db may still be running on w1.*manifest\.json\.$/)
+  assert.match(why({ strays: [stray] }).summary, /A second copy of db may still be running on w1.*"singleton": true\.$/)
   assert.match(why({ strays: [stray], isStopped: true }).summary, /may still be running on w1/)
   const split = why({ strays: [{ ...stray, untilMs: 60_000, hasData: true }] })
   assert.match(split.summary, /kept running on w1 .* db has a second set of data on w1/)

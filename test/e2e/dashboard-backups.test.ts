@@ -85,6 +85,14 @@ test('the dashboard operates a project, and backs up and restores its volume', {
   await page.getByRole('row', { name: /^3 \(running\) Rollback to 1/ }).waitFor()
   assert.equal(await inside('echo "${RELEASE:-first}"'), 'first\n')
 
+  await page.getByRole('row', { name: /^shop-web .*[KM]i?B$/ }).waitFor()
+  await inside('echo third >"$UPLOADS/note"')
+  await page.getByRole('button', { name: 'Restore…' }).click()
+  await dialog.getByText('shop_volumes goes back to backup').waitFor()
+  await dialog.getByRole('button', { name: 'Replace the data' }).click()
+  await page.getByRole('status').getByText('Restore succeeded').waitFor()
+  assert.equal(await inside('cat "$UPLOADS/note"'), 'first\n')
+
   await page.getByRole('button', { name: 'Stop…' }).click()
   await dialog.getByRole('button', { name: 'Stop', exact: true }).click()
   await page.getByRole('status').getByText('Stop succeeded').waitFor()

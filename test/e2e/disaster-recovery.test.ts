@@ -170,7 +170,8 @@ test('the guide to losing every machine', { timeout: 900_000, skip: missing && `
     await assert.rejects(machines.follow(deploy), /has a different key/)
     await assert.rejects(machines.shell('p2p backups set shop --to /x --key-secret old-key'), /Name one of/)
     await machines.follow(restore?.replaceAll('shop-db', 'shop-app').split('\n', 2).join('\n'))
-    assert.match(await machines.follow(restore), /Not restored.*: shop-web/)
+    // shop-web has all of its data in a volume, which is restored.
+    assert.doesNotMatch(await machines.follow(restore), /no known backup/)
     assert.equal(await machines.contents(), '42\npicture\n')
   })
 

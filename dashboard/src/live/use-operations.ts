@@ -1,4 +1,5 @@
-import { useQuery } from '@tanstack/react-query'
+import { useQuery, useQueryClient } from '@tanstack/react-query'
+import { useEffect, useRef } from 'react'
 import type { Operation } from '../../../src/api/types.ts'
 import { call } from '../api/http.ts'
 import { pollEvery } from '../api/polling.ts'
@@ -14,5 +15,13 @@ export function useLatestOperation(scope: Operation['scope'], subject: string): 
     refetchInterval: (query) =>
       pollEvery(latestOf(query.state.data)?.state === 'running' ? EVERY_MS.busy : EVERY_MS.idle)(query),
   })
+  const queries = useQueryClient()
+  const isRunning = latestOf(data)?.state === 'running'
+  const wasRunning = useRef(false)
+  useEffect(() => {
+    // The rest of the page is polled less often, and would contradict the result.
+    if (wasRunning.current && !isRunning) void queries.invalidateQueries()
+    wasRunning.current = isRunning
+  }, [isRunning, queries])
   return latestOf(data)
 }

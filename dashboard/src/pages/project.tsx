@@ -1,4 +1,6 @@
+import { NativeSelect } from '@mantine/core'
 import { getRouteApi, Link } from '@tanstack/react-router'
+import { useState } from 'react'
 import type { Project } from '../../../src/api/types.ts'
 import { commitText } from '../../../src/deploy/contract/source.ts'
 import { messageOf } from '../api/http.ts'
@@ -9,12 +11,16 @@ import { RolloutState } from '../components/deploy/rollout.tsx'
 import { Empty, ErrorMessage } from '../components/empty.tsx'
 import { formatCount } from '../components/format.ts'
 import { PageLoading } from '../components/loading.tsx'
+import { ShortLog } from '../components/logs/short-log.tsx'
 import { LatestOperation } from '../components/operation-progress.tsx'
 import { PageHeader } from '../components/page-header.tsx'
 import { ProjectActions } from '../components/projects/project-actions.tsx'
+import { ProjectLink } from '../components/projects/project-link.tsx'
+import { RestorePoints } from '../components/projects/restore-points.tsx'
 import { Revisions } from '../components/projects/revisions.tsx'
+import { USAGE_COLUMNS } from '../components/projects/usage-columns.tsx'
 import { Facts, Section } from '../components/section.tsx'
-import { callsColumn, FAILED, LATENCY, RUNNING, SERVICE_NAME, VERSION } from '../components/services/service-table.tsx'
+import { RUNNING, SERVICE_NAME, VERSION } from '../components/services/service-table.tsx'
 import { Ago } from '../components/time.tsx'
 import { actorName, escapeInvisible } from '../components/visible-text.ts'
 import { isUnhealthy } from '../live/shown-service.ts'
@@ -27,7 +33,7 @@ const PROJECTS = { to: '/projects', text: 'Projects' } as const
 
 type Deploy = NonNullable<Project['deploy']>
 
-/** A project's source, hosts and volumes, its services, its operations, its revisions and its backups. */
+/** A project's source, hosts and volumes, its services, operations, logs, revisions and backups. */
 export function ProjectPage() {
   const { project: name } = route.useParams()
   const { data, error, isPending } = useProjects()
@@ -66,7 +72,7 @@ export function ProjectPage() {
             : { since: count })}
       />
       <div className="page">
-        <Summary project={project} />
+        <Summary project={project} environments={environmentsOf(project, data ?? [])} />
         <LatestOperation scope="project" subject={name} />
         <Section title="Services">
           <DataTable
@@ -74,19 +80,50 @@ export function ProjectPage() {
             className="table-aligned"
             rows={services}
             keyOf={(service) => service.name}
-            columns={[SERVICE_NAME, RUNNING, VERSION, callsColumn(), FAILED, LATENCY]}
+            columns={[SERVICE_NAME, RUNNING, VERSION, ...USAGE_COLUMNS]}
             empty={<Empty title="No services">Its volumes and secrets are kept for the next deploy.</Empty>}
           />
         </Section>
         {project.deploy?.state === 'failed' && <FailedDeploy deploy={project.deploy} />}
+        <ProjectLog key={name} services={project.services} />
         <Revisions project={name} />
         <BackupSummary of={({ project: owner }) => owner === name} />
+        <RestorePoints project={name} />
       </div>
     </>
   )
 }
 
-function Summary({ project: { file, source, hosts, volumes } }: { project: Project }) {
+/** An environment is a project of its own. It comes from the same file, and its name extends that of the main one. */
+function environmentsOf(project: Project, all: readonly Project[]): string[] {
+  const placeOf = ({ source, file }: Project): string => [source?.remote, source?.path, file].join('/')
+  const names = all.flatMap((other) => (placeOf(other) === placeOf(project) ? other.name : []))
+  const isOf = (main: string, name: string): boolean => name === main || name.startsWith(`${main}-`)
+  const [main = project.name] = names.filter((name) => isOf(name, project.name)).sort()
+  return names.filter((name) => name !== project.name && isOf(main, name))
+}
+
+function ProjectLog({ services }: { services: string[] }) {
+  const [chosen, setChosen] = useState('')
+  // The last service depends on the others, so it is usually the application.
+  const service = services.includes(chosen) ? chosen : services.at(-1)
+  if (service === undefined) return null
+  return (
+    <ShortLog of={{ service }}>
+      <NativeSelect
+        aria-label="Service whose logs are shown"
+        size="xs"
+        value={service}
+        data={services}
+        onChange={(event) => setChosen(event.currentTarget.value)}
+      />
+    </ShortLog>
+  )
+}
+
+function Summary({ project, environments }: { project: Project; environments: string[] }) {
+  const { file, source, hosts, volumes } = project
+  const others = environments.map((name) => <ProjectLink key={name} project={name} />)
   const place = [source?.remote, source?.path, file].filter((part) => part !== undefined).join('/')
   const links = hosts.map((host) => (
     <Link key={host} className="link" to="/hosts" search={{ host }}>
@@ -100,6 +137,7 @@ function Summary({ project: { file, source, hosts, volumes } }: { project: Proje
         ['Commit', <span title={source?.commit}>{commitText(source) ?? 'unknown'}</span>],
         ['Hosts', hosts.length > 0 ? <span className="addresses">{links}</span> : 'none'],
         ['Volumes', escapeInvisible(volumes.join(', ')) || 'none'],
+        ['Other environments', others.length > 0 ? <span className="addresses">{others}</span> : 'none'],
       ]}
     />
   )

@@ -15,6 +15,7 @@ import { Instances } from '../components/services/instances.tsx'
 import { PageLoading } from '../components/loading.tsx'
 import { JobRuns } from '../components/services/job-runs.tsx'
 import { MoreMenu } from '../components/more-menu.tsx'
+import { LatestOperation } from '../components/operation-progress.tsx'
 import { Methods } from '../components/services/methods.tsx'
 import { RollBackButton, useHistory, useRollbackPreview, VersionTable } from '../components/deploy/roll-back.tsx'
 import { RolloutProgress } from '../components/deploy/rollout.tsx'
@@ -108,6 +109,7 @@ export function ServicePage() {
             {rollout && isShownRollout(rollout) && !isShownInHeader && (
               <RolloutProgress rollout={rollout} what={name} />
             )}
+            {status && project === undefined && <LatestOperation scope="service" subject={name} />}
             <Now name={name} shown={shown} status={status} />
           </>
         )}

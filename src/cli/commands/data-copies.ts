@@ -81,7 +81,7 @@ async function restoreCopy(
   })
   const name = plain(service)
   cli.stderr.write(
-    `Restored ${plain(id)}. Check the service with: p2p services ${name}\nAny data that it used before is kept. See: p2p data ${name}\n`,
+    `Restored ${plain(id)}. Check the services with: p2p services\nAny data that it used before is kept. See: p2p data ${name}\n`,
   )
 }
 

@@ -83,6 +83,14 @@ const DIRECTORIES: BackupDetails[] = [
 export const PROJECT_ROUTES = {
   '/api/projects': { projects: [PROJECT] },
   '/api/projects/tickets/revisions': { revisions: REVISIONS },
+  '/api/backups/tickets/restore-points': {
+    restore_points: DATABASE_BACKUPS.backups.map((backup) => ({
+      id: backup.id,
+      time: backup.time,
+      backups: [{ ...backup, name: 'tickets-db' }],
+      missing: ['tickets_volumes'],
+    })),
+  },
   '/api/backups': { directories: DIRECTORIES },
   ...Object.fromEntries(DIRECTORIES.map((details) => [`/api/backups/${details.name}`, details])),
 }

@@ -1,6 +1,6 @@
 import { useQuery } from '@tanstack/react-query'
 import { Link } from '@tanstack/react-router'
-import { useMemo, useState } from 'react'
+import { type ReactNode, useMemo, useState } from 'react'
 import { fetchLogs } from '../../live/fetch-cluster.ts'
 import { logQueryOf, NO_FILTER } from '../../live/log-filter.ts'
 import { useFilteredLines } from '../../live/use-filtered-lines.ts'
@@ -11,8 +11,8 @@ import { Section } from '../section.tsx'
 
 const EARLIER_LINES = 200
 
-/** Live tail of the logs of one node or service. */
-export function ShortLog(props: { of: { node: string } | { service: string } }) {
+/** Live tail of the logs of one node or service. The children are further controls. */
+export function ShortLog(props: { of: { node: string } | { service: string }; children?: ReactNode }) {
   const { cluster } = useLive()
   const [isFollowing, setFollowing] = useState(true)
   const { node = '', service = '' } = props.of as { node?: string; service?: string }
@@ -32,9 +32,12 @@ export function ShortLog(props: { of: { node: string } | { service: string } }) 
       title="Recent logs"
       note="live"
       actions={
-        <Link to="/logs" search={props.of} className="link">
-          View all
-        </Link>
+        <>
+          {props.children}
+          <Link to="/logs" search={props.of} className="link">
+            View all
+          </Link>
+        </>
       }
     >
       {lines.length === 0 ? (

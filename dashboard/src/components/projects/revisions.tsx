@@ -50,6 +50,8 @@ export function Revisions({ project }: { project: string }) {
     <Section title="Revisions">
       {error && <ErrorMessage>{messageOf(error)}</ErrorMessage>}
       <DataTable
+        // The table would otherwise keep its order while it has the focus, and put a new revision last.
+        key={data?.revisions[0]?.number}
         label="Revisions"
         rows={data?.revisions ?? []}
         keyOf={({ number }) => String(number)}

@@ -60,7 +60,7 @@ export function planRestore(
   if (available.size === 0) throw noBackups(name)
   const chosen = chooseBackups(available, id)
   if (!chosen) throw unknownBackup(name, id)
-  const consequences: string[] = []
+  const consequences = id !== undefined && chosen.size > 1 ? [`The backups of ${id} have IDs of their own`] : []
   const parts: RestorePart[] = []
   const add = (source: string, preferred: ServiceBackup, target: DataDirectory, nodeId: NodeId): void => {
     const confirmed = request.backups?.[source] ?? preferred.id
@@ -99,14 +99,22 @@ export function planRestore(
       if (newest) add(other.name, newest, other, nodeId)
     }
   }
-  const skipped = names.filter((each) => !chosen.has(each) && !mentioned.has(each))
+  const skipped = names.filter(
+    (each) => !chosen.has(each) && !mentioned.has(each) && mayHaveData(facts.directories.get(each)),
+  )
   if (skipped.length > 0)
-    consequences.push(`Not restored, because they have no data of their own or no known backup: ${skipped.join(', ')}`)
+    consequences.push(`These have no known backup, so any data of theirs stays as it is: ${skipped.join(', ')}`)
   for (const nodeId of new Set(parts.flatMap(({ target }) => target.nodes.filter((each) => !facts.isOnline(each)))))
     consequences.push(
       `Make sure that ${nodeId} is switched off. If it is only cut off, it keeps accepting writes, which are not merged`,
     )
   return { parts, consequences }
+}
+
+/** A service with volumes usually keeps nothing in its own directory. Any other may only be empty because the cluster is new. */
+function mayHaveData(directory: DataDirectory | undefined): boolean {
+  const { hasData, deployment, plan } = directory ?? {}
+  return hasData === true || !deployment?.volumes || plan?.data?.some(({ hasOwnData }) => hasOwnData) === true
 }
 
 /** The directories of two projects are matched by the rest of their names. */

@@ -165,7 +165,7 @@ export function restoreRules(state: DesiredState): OperationRules {
       const { steps } = operation
       const swaps = stepsOf(operation, 'swap')
       const failed = steps.filter((step) => step.state === 'failed')
-      const cause = failed[0]?.message
+      const [cause] = failed.map(failureText)
       if (operation.state === 'succeeded') {
         const parts = swaps.flatMap(({ backup, directory, nodeId }) =>
           backup
@@ -174,9 +174,11 @@ export function restoreRules(state: DesiredState): OperationRules {
         )
         const stopped = stepsOf(operation, 'resume').flatMap(({ service }) => {
           const plan = state.plan(service)
-          return plan && deploymentOf(plan).isStopped ? `. Start it with: p2p start ${service}` : []
+          return plan && deploymentOf(plan).isStopped ? service : []
         })
-        return `Restored ${parts.join(', ') || `the data of ${operation.subject}`}${stopped.join('')}`
+        const names = stopped.length > 1 && operation.scope === 'project' ? operation.subject : stopped[0]
+        const next = names === undefined ? '' : `. Start it with: p2p start ${names}`
+        return `Restored ${parts.join(', ') || `the data of ${operation.subject}`}${next}`
       }
       if (keepsRestoredData(operation)) return `The data was restored, but a later step failed. ${cause}`
       const stuck = stepsOf(operation, 'unswap', 'place').filter(
@@ -185,10 +187,14 @@ export function restoreRules(state: DesiredState): OperationRules {
       if (stuck.length > 0)
         return `Not restored: ${cause}. The previous data of ${stuck.map(({ directory }) => directory).join(', ')} could not be put back: ${stuck[0]?.message}. Find it with: p2p data`
       const down = failed.slice(1).filter(({ action }) => action === 'resume')
-      const rest = down.map(({ message }) => `. ${message}`).join('')
+      const rest = down.map((step) => `. ${failureText(step)}`).join('')
       return `Not restored: ${cause}. ${operation.subject} has its previous data${rest}`
     },
   }
+}
+
+function failureText(step: Step): string {
+  return `${'service' in step ? `${step.service}: ` : ''}${step.message}`
 }
 
 /** Going back would not help a service that was already down, or whose previous data is lost. */

@@ -203,7 +203,7 @@ async function resume(needs: DataStepNeeds, step: Step<'resume'>, context: StepC
       !step.wasHealthy &&
       state.leases().leases.some(({ holder }) => !isOnline(needs, holder))
     )
-      return failure(`${service} is waiting on ${leaseProblem}`)
+      return failure(`it is waiting on ${leaseProblem}`)
     const lost = lostAmong(needs, neededBy(deployment))
     if (lost !== undefined)
       return { ...DONE, notes: [`${service} needs ${lost}, whose data has not been restored yet`] }
@@ -215,10 +215,10 @@ async function resume(needs: DataStepNeeds, step: Step<'resume'>, context: StepC
       const { processGeneration } = deploymentOf(plan, generation)
       const health = healthOf(report, { generation, processGeneration, instances }, undefined, 0)
       if (health.kind === 'good' && reconciler.isCurrent(nodeId)) return DONE
-      if (health.kind === 'bad' && health.isFinal) return failure(`${service} does not start: ${health.reason}`)
+      if (health.kind === 'bad' && health.isFinal) return failure(`it does not start: ${health.reason}`)
     }
     if (clock.nowMs() - sinceMs < deployment.deadlineMs + START_MARGIN_MS) return undefined
-    return failure(`${service} is not healthy. ${problems[0] ?? `To find out why: p2p why ${service}`}`)
+    return failure(`it is not healthy. ${problems[0] ?? `To find out why: p2p why ${service}`}`)
   })
 }
 

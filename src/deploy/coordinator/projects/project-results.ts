@@ -20,7 +20,7 @@ export function projectRules(needs: ResultNeeds): Record<ProjectKind, OperationR
   const start: OperationRules = {
     finish: (operation) =>
       operation.state === 'succeeded'
-        ? runningText(needs, operation.subject)
+        ? `${operation.subject} was ${operation.kind}ed. ${runningText(needs, operation.subject)}`
         : `Not ${operation.kind}ed: ${servicesLeft(operation.steps)}`,
   }
   return {

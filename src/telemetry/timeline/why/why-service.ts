@@ -47,7 +47,8 @@ export function whyService(facts: ServiceWhyFacts): WhyAnswer {
   const copies = strays.map((stray) => strayCopyText(name, stray))
   if (deployment?.hold) {
     const text = `${name} is held by an operation of ${displayName(deployment.hold.by)}, because ${deployment.hold.reason}`
-    const sentences = [text, 'The hold ends with that operation. To follow it: p2p operations', ...copies]
+    const follow = `The hold ends with that operation. To see what it waits for: p2p operations ${deployment.hold.operation}`
+    const sentences = [text, follow, ...copies, ...titlesOf(problems)]
     return answerOf('service', facts, { state: 'stopped', sentences, cause: { code: 'stopped', text }, problems })
   }
   if (deployment?.isStopped) {

@@ -148,6 +148,14 @@ test('says which backup it guesses for a directory that the restore point lacks'
   assert.match(consequences.join('\n'), /shop-app was not backed up together with/)
 })
 
+test('names the directories that it has no backup of', async () => {
+  await using shop = await start()
+  const request = { service: 'shop-wiki', project: 'shop', artifact: shop.cluster.upload('shop-wiki', '1.0.0') }
+  await shop.settle(shop.cluster.orchestrator.deploy(request, 'ada'))
+  const { consequences } = shop.leader().operations.planRestore({ name: 'shop' })
+  assert.match(consequences.join('\n'), /no known backup.*: shop-wiki$/)
+})
+
 test('refuses an unknown restore point, an older node and a busy project before anything changes', async () => {
   await using shop = await start()
   await assert.rejects(shop.restore({ id: 'ffffffff' }), /no backup ffffffff.*p2p backups shop/)

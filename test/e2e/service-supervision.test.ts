@@ -158,10 +158,7 @@ describe('an instance that is unusable', () => {
     await node.until(() => first(node, 'leak').state === 'backoff')
     // Either V8 or the node's memory check terminates it, whichever is first.
     const { reason = '' } = first(node, 'leak')
-    assert.match(
-      reason,
-      /^(out of memory|memory limit exceeded \([\d.]+ MiB used\)): limits\.memoryMb in manifest\.json is 160$/,
-    )
+    assert.match(reason, /^(out of memory|memory limit exceeded \([\d.]+ MiB used\)): limits\.memoryMb is 160$/)
   })
 
   test('because it exceeds its process limit is killed with its children and reports that reason', {
@@ -178,7 +175,7 @@ describe('an instance that is unusable', () => {
     })
     await node.until(() => node.instances('bomb')[0]?.state === 'failed')
     const { reason = '' } = node.instances('bomb')[0] ?? {}
-    assert.match(reason, /^too many processes \(\d+\): limits\.processes in manifest\.json is 6$/)
+    assert.match(reason, /^too many processes \(\d+\): limits\.processes is 6$/)
     assert.deepEqual(sleepers(), [])
   })
 

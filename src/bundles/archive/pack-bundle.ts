@@ -169,7 +169,11 @@ async function packDescribedContainer(
   const { imageOf, isDetected } = options
   if (!imageOf) throw invalid('container', basename(folder), 'is a container, which only p2p deploy can pack.')
   notes.push(...(await addSecretVariables(manifest, options, isDetected)))
-  const packed = await packContainer(folder, manifest, output, { ...options, imageOf })
+  const packed = await packContainer(folder, manifest, output, {
+    ...options,
+    imageOf,
+    isInProject: options.project !== undefined,
+  })
   return { ...packed, runs: isDetected ? 'detected' : undefined, notes: [...notes, ...(packed.notes ?? [])] }
 }
 

@@ -18,6 +18,8 @@ export interface ImageChoices {
   wantsPort: boolean
   /** A job would never pass the health check of a server that shares its image. */
   isJob: boolean
+  /** Whether the settings come from `p2p.yaml`. */
+  isInProject?: boolean
 }
 
 /**
@@ -33,6 +35,7 @@ export function withImageDefaults(
   const notes: string[] = []
   const manifest = { ...written, container: { ...written.container } }
   const { container } = manifest
+  const [portName, file] = choice.isInProject ? ['"port"', 'p2p.yaml'] : ['--port', 'manifest.json']
   const exposed = Object.keys(image.ExposedPorts ?? {}).map((port) =>
     port.endsWith('/udp') ? port : Number.parseInt(port),
   )
@@ -41,20 +44,25 @@ export function withImageDefaults(
     Object.assign(manifest, { ports: { http: 0 }, web: { port: 'http', ...manifest.web } })
     manifest.permissions ??= { net: true } as NonNullable<Manifest['permissions']>
   } else if (!manifest.ports && choice.wantsPort) {
-    notes.push('The image exposes no TCP port, so none is published. If the program listens on a port, use --port')
+    notes.push(`The image exposes no TCP port, so none is published. If the program listens on a port, use ${portName}`)
   }
   const names = Object.keys(manifest.ports ?? {})
   const main = manifest.web?.port ?? (names.length === 1 ? names[0] : undefined)
   if (choice.port !== undefined && main === undefined) {
     throw invalid(
-      `--port is ambiguous, because manifest.json has ${names.length} ports. Set "ports" in "container" instead`,
+      `${portName} is ambiguous, because ${file} has ${names.length} ports. Set "ports" in "container" instead`,
     )
   }
   for (const [name, outer] of Object.entries(manifest.ports ?? {})) {
     const provided = (name === main ? choice.port : undefined) ?? container.ports?.[name] ?? (outer || undefined)
     const inner = provided ?? (tcp.length === 1 ? tcp[0] : undefined)
     if (inner === undefined) {
-      const fix = name === main ? '--port N' : `"ports": { "${name}": N } in "container" in manifest.json`
+      const fix =
+        name !== main
+          ? `"ports": { "${name}": N } in "container" in ${file}`
+          : choice.isInProject
+            ? '"port: N"'
+            : '--port N'
       const found = exposed.length === 0 ? 'no port' : exposed.join(', ')
       throw invalid(`Cannot tell which port the program listens on: the image exposes ${found}. Specify it with ${fix}`)
     }

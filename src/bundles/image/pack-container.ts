@@ -29,6 +29,8 @@ export interface ContainerOptions {
   texts?: Readonly<Record<string, string>>
   /** Advice for a mounted file that contains credentials, if the user has no manifest.json to edit. */
   credentialFix?: string
+  /** Whether the settings come from `p2p.yaml`. */
+  isInProject?: boolean
   signal?: AbortSignal | undefined
 }
 
@@ -49,7 +51,12 @@ export async function packContainer(
   const local = await options.imageOf(container, service, folder)
   const { config, port, isJob } = local
   const wantsPort = options.isDetected === true && !isJob && written.permissions?.net === true
-  const { manifest, notes } = withImageDefaults(written, parseImageConfig(config), { port, wantsPort, isJob })
+  const { manifest, notes } = withImageDefaults(written, parseImageConfig(config), {
+    port,
+    wantsPort,
+    isJob,
+    isInProject: options.isInProject === true,
+  })
   // Build arguments may be confidential, and the paths differ from one machine to the next.
   delete manifest.container?.build
   checkManifest(manifest)

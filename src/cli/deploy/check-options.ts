@@ -6,7 +6,8 @@ import { findDeployment } from '../session/all-services.ts'
 import type { Session } from '../session/connect.ts'
 import type { DeployFlags } from './deploy-flags.ts'
 import type { ServiceSpec } from './service-spec.ts'
-import { asFlag, type NameOf, SpecError } from './spec-keys.ts'
+import { asFlag } from '../../deploy/contract/setting-text.ts'
+import { type NameOf, SpecError } from './spec-keys.ts'
 
 export type PackFlags = DeployFlags & { host?: string[] }
 
@@ -99,7 +100,7 @@ export async function checkOptions(
 export function refuseContainerFlags(
   spec: Pick<ServiceSpec, 'port' | 'pull' | 'platform'>,
   reason: string,
-  nameOf = asFlag,
+  nameOf: NameOf = asFlag,
 ): void {
   const provided = (['port', 'pull', 'platform'] as const).find((flag) => spec[flag] !== undefined)
   if (provided !== undefined)

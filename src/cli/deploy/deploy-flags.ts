@@ -11,7 +11,7 @@ import { DataFile, parseDuration } from '../../config/index.ts'
 import type { CliContext } from '../context.ts'
 import { collect, coreCount, countOption, type FlagsOf, instanceCount, optionSet } from '../options.ts'
 import { requestOf, type ServiceSpec } from './service-spec.ts'
-import { asFlag } from './spec-keys.ts'
+import { asFlag } from '../../deploy/contract/setting-text.ts'
 import { assignmentsOf } from './variable-flags.ts'
 
 /** Adds the options of `deploy` and `plan` that describe a deployment. */

@@ -21,7 +21,7 @@ import { checkOptions, type PackFlags, releaseCommand, secretNames, staysProcess
 import type { ImageNeeds } from './image/deploy-image.ts'
 import { uploadWithProgress } from './upload-with-progress.ts'
 import { specOf } from './deploy-flags.ts'
-import { asFlag } from './spec-keys.ts'
+import { asFlag } from '../../deploy/contract/setting-text.ts'
 import { withoutListenAddress } from './variable-flags.ts'
 
 /** A bundle that has been uploaded to the coordinator. */

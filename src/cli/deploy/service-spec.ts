@@ -7,7 +7,8 @@ import { decodeText } from '../../base/text-encoding.ts'
 import { DataFile, parseDuration } from '../../config/index.ts'
 import type { CliContext } from '../context.ts'
 import type { ServiceKeys } from './project/service-keys.ts'
-import { asFlag, type NameOf, SpecError } from './spec-keys.ts'
+import { asFlag } from '../../deploy/contract/setting-text.ts'
+import { type NameOf, SpecError } from './spec-keys.ts'
 import { mergeVariables } from './variable-flags.ts'
 
 type DurationKey = 'watch' | 'healthy-for' | 'deadline' | 'release-timeout'
@@ -137,7 +138,7 @@ function updateOf({ strategy, batch, watch }: ServiceSpec, nameOf: NameOf): Depl
 }
 
 /** Parses permissions such as `net,childProcess,read=/srv/data`, from one or more flags. */
-export function grantedOf(texts: readonly string[], nameOf = asFlag): NonNullable<DeployRequest['granted']> {
+export function grantedOf(texts: readonly string[], nameOf: NameOf = asFlag): NonNullable<DeployRequest['granted']> {
   const granted: NonNullable<DeployRequest['granted']> = { net: false, child_process: false, read: [], write: [] }
   const words = texts.flatMap((text) => text.split(',')).map((text) => text.trim())
   if (words.includes('none') && words.some((word) => word !== 'none')) {

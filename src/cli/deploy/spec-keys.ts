@@ -6,9 +6,6 @@ type SpecKey = keyof ServiceKeys
 /** Returns a key of a service in the form in which the user writes it. */
 export type NameOf = (key: SpecKey) => string
 
-export const asFlag: NameOf = (key) => `--${key === 'hosts' ? 'host' : key === 'secrets' ? 'secret' : key}`
-export const asFileKey: NameOf = (key) => `"${key}"`
-
 /** A problem with one key of a service. The reader of a file adds that key's line. */
 export class SpecError extends CliError {
   readonly key: SpecKey

@@ -6,7 +6,8 @@ import { VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/variables.ts'
 import type { CliContext } from '../context.ts'
 import { plain } from '../output/style.ts'
 import { parseEnvFile } from './env-file.ts'
-import { asFlag, type NameOf, SpecError } from './spec-keys.ts'
+import { asFlag } from '../../deploy/contract/setting-text.ts'
+import { type NameOf, SpecError } from './spec-keys.ts'
 
 const FILE_BYTES_MAX = 1_024 * 1_024
 

@@ -145,7 +145,7 @@ export class ReleaseRunner {
     } catch (error) {
       if (cancelled.aborted) return 'was interrupted and may have run in part'
       if (!late.signal.aborted) return cutReason(`could not start: ${messageOf(error)}`)
-      return `timed out after ${releaseTimeoutMs / 1_000} s and was killed. To allow more time, use --release-timeout`
+      return `timed out after ${releaseTimeoutMs / 1_000} s and was killed. To allow more time, use --release-timeout, or "release-timeout" in p2p.yaml`
     } finally {
       limit.cancel()
     }

@@ -1,6 +1,7 @@
 import { looksLikeSecret } from '../../base/variables.ts'
 import { isWholeSite, type Manifest, programOf } from '../../service/index.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployment.ts'
+import { isFromFile } from '../contract/setting-text.ts'
 import { diffManifests } from '../plan/diff-manifests.ts'
 import { diffDeployments } from '../plan/index.ts'
 import { hasPlaceholder } from './unused-options.ts'
@@ -40,7 +41,10 @@ export function variableRefusals(request: DeployRequest, { deployment, manifest 
     }),
     ...Object.keys(deployment.env ?? {})
       .filter((name) => isFromSecret(manifest, name))
-      .map((name) => `${name} is set from a secret: remove the variable, or deploy with --unset-secret ${name}`),
+      .map(
+        (name) =>
+          `${name} is set from a secret: remove the variable, or ${isFromFile({ deployment, manifest }) ? 'the secret' : `deploy with --unset-secret ${name}`}`,
+      ),
     ...(tooLarge ? [`its variables are larger than ${ENV_BYTES_MAX} bytes: move large values into files`] : []),
   ]
 }
@@ -79,11 +83,14 @@ export function variableWarnings(
       .filter(([, value]) => /\$\{\w|\{(port|folder|data|instance|config|secret|file)[:}]/.test(value))
       .map(
         ([name]) =>
-          `${name} is passed as written: \${…} is never expanded, and {…} only under "env" in manifest.json or p2p.yaml`,
+          `${name} is passed as written: \${…} is never expanded, and {…} only under "env" in ${isFromFile(next) ? '' : 'manifest.json or '}p2p.yaml`,
       ),
     ...provided
       .filter(([name, value]) => value !== null && !(name in (deployment.env ?? {})))
-      .map(([name]) => `The variable ${name} is not stored, because --secret ${name} overrides it`),
+      .map(
+        ([name]) =>
+          `The variable ${name} is not stored, because ${isFromFile(next) ? 'the secret' : '--secret'} ${name} overrides it`,
+      ),
     ...provided
       .filter(([name, value]) => value === null && !Object.hasOwn(base?.env ?? {}, name))
       .map(([name]) =>
@@ -130,7 +137,7 @@ export function changesWithManifest(
 ): DeployPlan['changes'] {
   const merged = ({ deployment, manifest }: DescribedDeployment): Deployment => {
     const marked = Object.entries(manifest.env ?? {}).map(
-      ([name, value]) => [name, `${value} (manifest.json)`] as const,
+      ([name, value]) => [name, isFromFile({ deployment, manifest }) ? value : `${value} (manifest.json)`] as const,
     )
     return { ...deployment, env: { ...Object.fromEntries(marked), ...deployment.env } }
   }

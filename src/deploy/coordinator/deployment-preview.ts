@@ -5,6 +5,7 @@ import { ownValue } from '../../base/own-value.ts'
 import type { Clock } from '../../base/time.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { DeployPlan, DeployRequest } from '../contract/deployment.ts'
+import { asFileKey, asFlag, type SettingText } from '../contract/setting-text.ts'
 import { changeTo, deploymentOf, type PlanNode, type ServicePlan } from '../plan/index.ts'
 import { usesDataOn } from '../plan/move.ts'
 import type { SecretStore } from '../secrets/secret-store.ts'
@@ -94,7 +95,9 @@ export class DeploymentPreview {
     })
     const preview = this.#withSizeCheck(prepared)
     const lost = lostPrivateCalls(preview, callers.calls(), this.#needs.membership.members())
-    const data = plan ? this.#dataAdvice(plan) : leftBehind(preview, state.dataLeftOn(request.service))
+    const data = plan
+      ? this.#dataAdvice(plan)
+      : leftBehind(preview, state.dataLeftOn(request.service), request.isComplete ? asFileKey : asFlag)
     return { ...prepared, preview: { ...preview, warnings: [...preview.warnings, ...lost, ...data] } }
   }
 
@@ -135,10 +138,10 @@ export class DeploymentPreview {
 }
 
 /** Warns if a service was removed and is now being deployed again, but to nodes that do not hold its old data. */
-function leftBehind({ service, nodes }: DeployPlan, dataOn: readonly NodeId[]): string[] {
+function leftBehind({ service, nodes }: DeployPlan, dataOn: readonly NodeId[], setting: SettingText): string[] {
   const [home] = dataOn
   if (home === undefined || nodes.some(({ nodeId }) => dataOn.includes(nodeId))) return []
   return [
-    `${service} will start without the data it left on ${dataOn.join(', ')} when the service was removed. To reuse that data, deploy with --label node=${home}`,
+    `${service} will start without the data it left on ${dataOn.join(', ')} when the service was removed. To reuse that data, deploy with ${setting('label', ['node', home])}`,
   ]
 }

@@ -10,6 +10,7 @@ import {
   withoutUnusedPrivileges,
 } from '../../bundles/index.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployment.ts'
+import { isFromFile } from '../contract/setting-text.ts'
 import type { ContractOfBundle } from './known-contracts.ts'
 import { deploymentOf, planDeployment, type PlanNode, type ServicePlan } from '../plan/index.ts'
 import {
@@ -113,7 +114,7 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
   })
   const unused = (input.artifact ? abandonedVolumes(before, next, plans) : []).map(
     (volume) =>
-      `the new version would not use the data of ${volume}: mount a volume of that name ("container.volumes" in manifest.json, or "volumes" in a Compose file)`,
+      `the new version would not use the data of ${volume}: mount a volume of that name ("container.volumes" in manifest.json, or "volumes" in p2p.yaml or a Compose file)`,
   )
   const broken = [...brokenUses(deployment, input), ...unused]
   const contradiction = singletonRefusal(deployment)
@@ -316,14 +317,17 @@ function ownRefusals(
 }
 
 /** Returns a refusal for each configuration value that violates the service's schema. Each refusal says where to correct the value. */
-function configRefusals({ contracts, artifact }: PreparationInput, { config }: Deployment): Refusal[] {
+function configRefusals({ contracts, artifact }: PreparationInput, deployment: Deployment): Refusal[] {
+  const { config } = deployment
   return (contracts.after?.configIssues ?? []).map(({ key, message }) => {
     const [, name = ''] = /^config\.([^.[]+)/.exec(key) ?? []
-    const remedy = Object.hasOwn(config, name)
-      ? 'correct it in the --config file'
-      : Object.hasOwn(artifact?.manifest.config ?? {}, name)
-        ? 'correct it under "config" in manifest.json'
-        : 'set it with --config, or under "config" in manifest.json'
+    const remedy = isFromFile({ deployment })
+      ? 'set it under "config"'
+      : Object.hasOwn(config, name)
+        ? 'correct it in the --config file'
+        : Object.hasOwn(artifact?.manifest.config ?? {}, name)
+          ? 'correct it under "config" in manifest.json'
+          : 'set it with --config, or under "config" in manifest.json'
     return { code: 'P2P_DEPLOY_INVALID', message: `${key}: ${message}; ${remedy}`, key }
   })
 }

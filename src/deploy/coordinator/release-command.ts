@@ -1,5 +1,6 @@
 import { isWholeSite, type Manifest } from '../../service/index.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployment.ts'
+import { isFromFile, settingTextOf } from '../contract/setting-text.ts'
 import { deploymentOf, needsRelease, type ServicePlan } from '../plan/index.ts'
 import type { DescribedDeployment } from './check-variables.ts'
 import { isSameProcess } from './next-deployment.ts'
@@ -30,9 +31,11 @@ export function startsRelease(plan: ServicePlan | undefined, next: Deployment): 
   return !base || !isSameProcess(base, next) || base.release?.command !== next.release?.command
 }
 
-export function releaseRefusals({ deployment: { release, job }, manifest }: DescribedDeployment): string[] {
+export function releaseRefusals({ deployment, manifest }: DescribedDeployment): string[] {
+  const { release, job } = deployment
+  const without = isFromFile({ deployment, manifest }) ? '"release: false"' : '--no-release'
   if (!release) return []
-  if (job) return ['a job cannot have a release command: run that command in the job, and deploy with --no-release']
+  if (job) return [`a job cannot have a release command: run that command in the job, and deploy with ${without}`]
   if (isWholeSite(manifest)) return ['a static site cannot have a release command: build the site before you deploy it']
   return []
 }
@@ -58,7 +61,11 @@ export function releaseRemarks(
         ? ['Skipping the release command in manifest.json or the Procfile until the folder is deployed again']
         : [],
       warnings:
-        request.releaseTimeoutMs === undefined ? [] : ['--release-timeout has no effect: there is no release command'],
+        request.releaseTimeoutMs === undefined
+          ? []
+          : [
+              `${settingTextOf({ deployment, manifest })('release-timeout')} has no effect: there is no release command`,
+            ],
     }
   }
   if (!startsRelease(plan, deployment) && !(plan && needsRelease(plan))) {

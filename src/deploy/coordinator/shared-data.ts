@@ -1,6 +1,7 @@
 import { isWithin } from '../../base/is-within.ts'
 import { stopFirstReason } from '../../service/index.ts'
 import type { DeployPlan } from '../contract/deployment.ts'
+import { settingTextOf } from '../contract/setting-text.ts'
 import { effectivePermissions, NO_PERMISSIONS } from '../../bundles/index.ts'
 import { deploymentOf, outdatedText, type PlanNode, type ServicePlan } from '../plan/index.ts'
 import { groupPlans } from '../plan/move-group.ts'
@@ -73,7 +74,7 @@ function crowdedNodes({ before, next, placed }: Change): string[] {
   const crowded = placed.find(({ from, to }) => to > 1 && (to > from || isNew))
   if (!crowded || storage.length === 0) return []
   return [
-    `${crowded.to} instances of ${next.deployment.service} on ${crowded.nodeId} would share ${storage.join(' and ')}, which databases usually lock. Use --per-node 1 to run at most one instance per node`,
+    `${crowded.to} instances of ${next.deployment.service} on ${crowded.nodeId} would share ${storage.join(' and ')}, which databases usually lock. Use ${settingTextOf(next)('per-node', '1')} to run at most one instance per node`,
   ]
 }
 
@@ -90,7 +91,7 @@ function separateData({ before, next, placed }: Change, hasWarned: boolean): str
     ]
   }
   return [
-    `${next.deployment.service} has a separate data directory on each of ${nodeIds.join(', ')}, so a file that one instance stores, such as an upload, is missing for the others. Keep such files in a volume of a p2p.yaml, or use --label node=${nodeIds[0]}. If they are only a cache, set "data": "ephemeral"`,
+    `${next.deployment.service} has a separate data directory on each of ${nodeIds.join(', ')}, so a file that one instance stores, such as an upload, is missing for the others. Keep such files in a volume of a p2p.yaml, or use ${settingTextOf(next)('label', ['node', nodeIds[0] as string])}. If they are only a cache, set "data": "ephemeral"`,
   ]
 }
 

@@ -1,5 +1,6 @@
 import { isWholeSite, type Manifest, programOf } from '../../service/index.ts'
 import type { Deployment, DeployRequest } from '../contract/deployment.ts'
+import { isFromFile, settingTextOf, type Worded } from '../contract/setting-text.ts'
 import { missingGrants, NO_PERMISSIONS } from '../../bundles/index.ts'
 import { applyChanges } from './next-deployment.ts'
 
@@ -16,40 +17,51 @@ export function unusedOptions(
   manifest: Manifest | undefined,
 ): string[] {
   if (!manifest) return []
+  const worded = { deployment, manifest }
+  const setting = settingTextOf(worded)
   const { job, count } = deployment
   const { placement, granted } = request
   // --grant applies to every service of a Compose file, and most need only a part of it.
   const unrequested =
     granted && !manifest.container?.compose ? missingGrants(granted, manifest.permissions ?? NO_PERMISSIONS) : []
   const unused: [isUnused: unknown, option: string, reason: string][] = [
-    [job && request.update, '--strategy', 'a job has no rollout'],
-    [job && request.healthyMs !== undefined, '--healthy-for', 'a job has no rollout'],
+    [job && request.update, setting('strategy'), 'a job has no rollout'],
+    [job && request.healthyMs !== undefined, setting('healthy-for'), 'a job has no rollout'],
     [
       (job ?? count === 'every') && (placement?.perNodeMax ?? 1) > 1,
-      '--per-node',
+      setting('per-node'),
       'each node runs at most one instance',
     ],
-    [count === 'every' && placement?.spreadBy, '--spread-by', 'it runs on every eligible node'],
+    [count === 'every' && placement?.spreadBy, setting('spread-by'), 'it runs on every eligible node'],
     [
       unrequested.length > 0,
-      `--grant ${unrequested.join(',')}`,
-      'the service does not request that under "permissions" in manifest.json',
+      setting('grant', unrequested.join(',')),
+      `the service does not request that under "permissions"${isFromFile(worded) ? '' : ' in manifest.json'}`,
     ],
   ]
   return [
     ...unused.filter(([isUnused]) => isUnused).map(([, option, reason]) => `${option} has no effect: ${reason}`),
-    ...unusedSettings(manifest, 'secret', Object.keys(applyChanges({}, request.secrets))),
-    ...unusedSettings(manifest, 'config', Object.keys(request.config ?? {})),
+    ...unusedSettings(worded, 'secret', Object.keys(applyChanges({}, request.secrets))),
+    ...unusedSettings(worded, 'config', Object.keys(request.config ?? {})),
   ]
 }
 
-function unusedSettings(manifest: Manifest, kind: 'secret' | 'config', names: readonly string[]): string[] {
-  if (isWholeSite(manifest)) return names.map((name) => `--${kind} ${name} has no effect: a static site runs no code`)
+function unusedSettings(
+  worded: Worded & { manifest: Manifest },
+  kind: 'secret' | 'config',
+  names: readonly string[],
+): string[] {
+  const { manifest } = worded
+  const option = isFromFile(worded) ? `The ${kind === 'secret' ? kind : 'configuration value'}` : `--${kind}`
+  const place = isFromFile(worded)
+    ? 'the service in p2p.yaml'
+    : `"${manifest.exec ? 'exec' : 'container'}" in manifest.json`
+  if (isWholeSite(manifest)) return names.map((name) => `${option} ${name} has no effect: a static site runs no code`)
   if (!programOf(manifest)) return []
   return names
     .filter((name) => !hasPlaceholder(manifest, kind, name))
     .map(
       (name) =>
-        `--${kind} ${name} is passed only to "p2p exec" and health scripts, not to the program. Add "env": { "${name}": "{${kind}:${name}}" } to "${manifest.exec ? 'exec' : 'container'}" in manifest.json`,
+        `${option} ${name} is passed only to "p2p exec" and health scripts, not to the program. Add "env": { "${name}": "{${kind}:${name}}" } to ${place}`,
     )
 }

@@ -2,6 +2,7 @@ import { didYouMean } from '../../base/did-you-mean.ts'
 import { parseUse, USES_MAX } from '../../base/uses.ts'
 import { type Manifest, programOf } from '../../service/index.ts'
 import type { Deployment, DeployRequest } from '../contract/deployment.ts'
+import { isFromFile, settingTextOf } from '../contract/setting-text.ts'
 import { deploymentOf, outdatedText, type PlanNode, type ServicePlan } from '../plan/index.ts'
 
 /** The cluster in which a deployment's `uses` are checked. */
@@ -23,7 +24,7 @@ export function useRefusals(deployment: Deployment, context: UseContext): string
   if (uses.length > USES_MAX) refusals.push(`it has ${uses.length} uses; the limit is ${USES_MAX}`)
   if (uses.length > 0 && manifest && !manifest.permissions?.net) {
     refusals.push(
-      'uses requires network access: add "permissions": { "net": true } to manifest.json and deploy with --grant net',
+      `uses requires network access: ${isFromFile({ deployment, manifest }) ? 'set "grant: net"' : 'add "permissions": { "net": true } to manifest.json and deploy with --grant net'}`,
     )
   }
   for (const [match, written] of placeholdersIn(deployment, manifest)) {
@@ -31,7 +32,9 @@ export function useRefusals(deployment: Deployment, context: UseContext): string
     if (Object.hasOwn(deployment.uses ?? {}, name)) continue
     const fix = name.includes('.')
       ? 'expected {uses:NAME}, {uses:NAME.host} or {uses:NAME.port}'
-      : `declare it with --uses ${name}=SERVICE:PORT, or under "uses" in manifest.json or p2p.yaml`
+      : isFromFile({ deployment, manifest })
+        ? `declare it with "uses: { ${name}: SERVICE:PORT }"`
+        : `declare it with --uses ${name}=SERVICE:PORT, or under "uses" in manifest.json or p2p.yaml`
     refusals.push(`placeholder ${match} has no value: ${fix}`)
   }
   return refusals
@@ -73,14 +76,14 @@ export function useWarnings(
       ...(mentioned.has(name) || isUnknown
         ? []
         : [
-            `uses.${name} has no effect, because nothing contains {uses:${name}}. Pass the address with --env 'NAME={uses:${name}}'`,
+            `uses.${name} has no effect, because nothing contains {uses:${name}}. Pass the address with ${isFromFile({ deployment, manifest }) ? `env: { NAME: "{uses:${name}}" }` : `--env 'NAME={uses:${name}}'`}`,
           ]),
       ...(current(service)?.isStopped
         ? [`uses.${name}: ${service} is stopped. Start it with p2p start ${service}`]
         : []),
       ...(isShared
         ? [
-            `uses.${name}: ${target} is shared with ${original}. To use a different service, deploy with --uses ${name}=SERVICE:PORT`,
+            `uses.${name}: ${target} is shared with ${original}. To use a different service, deploy with ${settingTextOf({ deployment, manifest })('uses', [name, 'SERVICE:PORT'])}`,
           ]
         : []),
     ]

@@ -209,7 +209,10 @@ class Step {
     node.state = 'starting'
     if (node.pendingMs < deadlineMs) return undefined
     // A longer deadline would not help an instance that started in time but fails its health check.
-    const remedy = health.kind === 'starting' ? '; if it needs longer to start, deploy it with a longer --deadline' : ''
+    const remedy =
+      health.kind === 'starting'
+        ? '; if it needs longer to start, deploy it with a longer --deadline, or "deadline" in p2p.yaml'
+        : ''
     return `not healthy after ${seconds(deadlineMs)}${reasonSuffix(health.reason)}${remedy}`
   }
 

@@ -156,7 +156,8 @@ class ContainerRun implements InstanceRun, RunContainer {
     }
     if (mayBeClosed) return
     const others = listeners.reachable.join(', ')
-    const hint = others && ` (the program listens on port ${others}; set that with --port, or in "container.ports")`
+    const hint =
+      others && ` (the program listens on port ${others}; set that with --port, or in "port" or "container.ports")`
     throw new Error(`nothing listens on port ${port.number} in the container${hint}`)
   }
 

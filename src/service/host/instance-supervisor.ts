@@ -465,12 +465,12 @@ export class InstanceSupervisor {
       this.#usage = { ...usage, atMs, cpuPercent }
       const { memoryMb, processes = PROCESSES_MAX } = this.#spec.manifest.limits ?? {}
       if (usage.processes !== undefined && usage.processes > processes) {
-        const reason = `too many processes (${usage.processes}): limits.processes in manifest.json is ${processes}`
+        const reason = `too many processes (${usage.processes}): limits.processes is ${processes}`
         this.#terminateRun('limit', reason)
         return
       }
       if (memoryMb === undefined || usage.isMemoryLimited || usage.memoryBytes <= memoryMb * MIB) return
-      const reason = `memory limit exceeded (${formatBytes(usage.memoryBytes)} used): limits.memoryMb in manifest.json is ${memoryMb}`
+      const reason = `memory limit exceeded (${formatBytes(usage.memoryBytes)} used): limits.memoryMb is ${memoryMb}`
       this.#terminateRun('out-of-memory', reason)
     } catch (error) {
       this.#needs.log.debug('Failed to read resource usage of service', { instance: this.id, reason: messageOf(error) })
@@ -527,5 +527,5 @@ function withJobHint(reason: string, { kind, manifest }: ServiceSpec): string {
   if (!runsProgram(kind) || (manifest.restart?.policy ?? 'always') !== 'always') return reason
   if (manifest.container?.compose)
     return `${reason} (a service with ports or "restart: always" must keep running. For a set-up container, remove those keys)`
-  return `${reason} (a service must keep running. If this is a one-off or scheduled job, deploy it with --once or --cron. If the program daemonises, use its option to stay in the foreground)`
+  return `${reason} (a service must keep running. If this is a one-off or scheduled job, deploy it with --once or --cron, or set "once" or "cron" in p2p.yaml. If the program daemonises, use its option to stay in the foreground)`
 }

@@ -88,7 +88,7 @@ function isAnnouncement({ text }: LastLine): boolean {
 }
 
 export function outOfMemory(memoryMb: number | undefined): string {
-  const limit = memoryMb === undefined ? '' : `: limits.memoryMb in manifest.json is ${memoryMb}`
+  const limit = memoryMb === undefined ? '' : `: limits.memoryMb is ${memoryMb}`
   return `out of memory${limit}`
 }
 

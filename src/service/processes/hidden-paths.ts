@@ -24,7 +24,7 @@ export function hiddenPathAdvice(view: SandboxView, line: string): string | unde
   const path = named.map((each) => hiddenPart(view, each)).find(Boolean)
   return (
     path &&
-    `the sandbox hides ${path}. Add it to permissions.read in manifest.json and deploy with --grant read=${path}, or use permissions.write and --grant write=${path} to change it`
+    `the sandbox hides ${path}. Add it to permissions.read in manifest.json and deploy with --grant read=${path}, or use permissions.write and --grant write=${path} to change it. In p2p.yaml, "grant" alone is enough`
   )
 }
 

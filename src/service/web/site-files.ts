@@ -42,7 +42,7 @@ export async function openSite(options: SiteOptions): Promise<WebFiles> {
   const { folder, serviceFolder, fallback } = options
   const index = await SiteIndex.read(folder, folder === serviceFolder)
   if (fallback !== undefined && !index.has(fallback)) {
-    throw new Error(`web.fallback in manifest.json: ${fallback} not found in ${folder}`)
+    throw new Error(`web.fallback: ${fallback} not found in ${folder}`)
   }
   const site = new Site(options, index, await digestsOf(options))
   const { earlierFolder } = options

@@ -8,7 +8,7 @@ import type { EventKind, EventSeverity, EventType } from '../contract/timeline.t
 
 const OLD_REASONS: readonly [FailureCause, RegExp][] = [
   ['out-of-memory', /memory limit|limits\.memoryMb/i],
-  ['limit', /limits\.\w+ in manifest\.json/],
+  ['limit', /limits\.\w+ i[ns] /],
   ['health-check', /health check/i],
   ['stopped', /stopped by a user|a person stopped it/i],
   ['bundle-missing', /Bundle \w+ is missing on the coordinator/],

@@ -16,10 +16,10 @@ import { hostAdvice } from '../../session/host-advice.ts'
 import { askGrants } from '../ask-grants.ts'
 import { checkProjectSource } from '../check-source.ts'
 import { deployOneByOne, planOneByOne } from '../../older-coordinators/compose-deploy.ts'
+import { withKeys } from '../../older-coordinators/flag-keys.ts'
 import { confirmPlans, wantsEmptyVolumes } from '../confirm-plan.ts'
 import { grantedOf } from '../service-spec.ts'
 import { readSource } from '../folder-source.ts'
-import { withKeys } from './flag-keys.ts'
 import { withGrantCommand } from './grant-command.ts'
 import { prepareMembers } from './prepare-members.ts'
 import { applyBackups, backupChanges } from '../../older-coordinators/project-backups.ts'
@@ -148,7 +148,7 @@ async function prepare(
   if (!services) return undefined
   const [first] = problems
   if (first) {
-    const lines = problems.map(({ member, error }) => `${member.placeOf?.()}: ${withKeys(messageOf(error))}`)
+    const lines = problems.map(({ member, error }) => `${member.placeOf?.()}: ${messageOf(error)}`)
     throw new CliError(first.error.code, lines.join('\n'), {}, { cause: first.error })
   }
   const { prune, force, reason } = flags
@@ -183,11 +183,12 @@ const KEYS: Readonly<Record<string, string>> = {
 async function requestPlan(
   session: Session,
   project: Project,
-  { body, members, hasOldCoordinator }: Prepared,
+  { body, members, hasOldCoordinator, hasOperations }: Prepared,
 ): Promise<ProjectPlan> {
   if (hasOldCoordinator) return planOneByOne(session, project.name, body)
   const request = { params: { project: project.name }, body, timeoutMs: PREPARATION_MS_MAX }
   const plan = await session.call('POST /api/projects/{project}/plan', request)
+  const worded = (text: string): string => (hasOperations ? text : withKeys(text))
   const located = (each: DeployPlan): DeployPlan => {
     const member = members.find(({ name }) => name === each.service)
     if (!member?.placeOf) return each
@@ -196,14 +197,14 @@ async function requestPlan(
       const place = member.placeOf?.(grant ? 'grant' : (key?.replace(/\W.*/s, '') ?? KEYS[code]))
       const message = grant
         ? `it needs permissions that are not granted: set "grant: [${grant.join(', ')}]"`
-        : withKeys(refusal.message)
+        : worded(refusal.message)
       return { ...refusal, message: `${place}: ${message}` }
     })
     return {
       ...each,
       refusals,
-      warnings: each.warnings.map(withKeys),
-      ...(each.notes && { notes: each.notes.map(withKeys) }),
+      warnings: each.warnings.map(worded),
+      ...(each.notes && { notes: each.notes.map(worded) }),
     }
   }
   return { ...plan, services: plan.services.map(located) }

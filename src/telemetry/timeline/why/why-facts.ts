@@ -37,7 +37,7 @@ export interface ServiceWhyFacts extends WhyContext {
     strays?: readonly StrayCopy[] | undefined
     job?: DeployedService['job']
     /** Set while an operation keeps the service stopped. */
-    hold?: { by: string; reason: string } | undefined
+    hold?: { operation: number; by: string; reason: string } | undefined
     /** The rollout in progress. `waitsBecause` is the reason why the rollout is waiting, if that is known. */
     change: { waitsBecause: string | undefined } | undefined
   }

@@ -112,6 +112,28 @@ test('a rollback to an unknown revision is refused with its fix, and starts no o
   assert.deepEqual([leaderOf(cluster).operations.list().length, running(cluster)], [1, { db: 1 }])
 })
 
+test('a rollback to a revision whose secret is gone is refused with its fix', async (t) => {
+  const cluster = await started(t)
+  const { secrets } = leaderOf(cluster)
+  await secrets.set('shop/key', 'value', 'ada')
+  const request = { artifact: cluster.upload('shop-web', '1.0.0'), secrets: { KEY: 'shop/key' } }
+  const services = [{ service: 'shop-web', request }]
+  await ended(cluster, send(cluster, { project: 'shop', services, isComplete: true, isAdmin: true }))
+  await ended(cluster, deploy(cluster, { web: 2 }))
+  await secrets.delete('shop/key', 'ada')
+  await assert.rejects(async () => rollBack(cluster), /p2p secrets set shop\/key/)
+  assert.deepEqual([leaderOf(cluster).operations.list().length, running(cluster)], [2, { web: 2 }])
+})
+
+test("a project's advice names the keys of its file", async (t) => {
+  const cluster = await started(t)
+  const request = { artifact: cluster.upload('shop-web', '1.0.0'), releaseTimeoutMs: 1_000 }
+  const warningsOf = async (more: object) =>
+    (await cluster.orchestrator.plan({ service: 'shop-web', ...request, ...more })).warnings.join()
+  assert.match(await warningsOf({}), /--release-timeout has no effect/)
+  assert.match(await warningsOf({ project: 'shop', isComplete: true }), /"release-timeout" has no effect/)
+})
+
 test('the status names the services that differ from the running revision', async (t) => {
   const cluster = await started(t)
   for (const version of [1, 2]) await ended(cluster, deploy(cluster, { db: version, worker: version }))

@@ -166,7 +166,11 @@ test('describes each kind of failure and stops the update at the first node', ()
     ['crash', 1, 'n1: exit code 1 (main.ts:3)'],
     ['refused', 1, 'n1: it asks for the network, which was not granted'],
     ['failing', 30, 'n1: not healthy after 30 s: its health check is failing: the disk is full'],
-    ['slow', 30, 'n1: not healthy after 30 s; if it needs longer to start, deploy it with a longer --deadline'],
+    [
+      'slow',
+      30,
+      'n1: not healthy after 30 s; if it needs longer to start, deploy it with a longer --deadline, or "deadline" in p2p.yaml',
+    ],
     ['old-stopping', 901, 'n1: the previous instance did not exit within 900 s'],
     ['no-artifact', 900, 'n1: it did not receive its plan and artifact within 900 s'],
   ] as const

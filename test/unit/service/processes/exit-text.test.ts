@@ -29,10 +29,7 @@ test('adds a reason only for a crash, and reports out of memory', () => {
   assert.equal(exitText({ code: 0, signal: null }, odd, undefined), 'exited with code 0')
   assert.equal(exitText({ code: null, signal: 'SIGKILL' }, odd, undefined), 'killed by SIGKILL')
   const tail = lines('WARNING', 'FATAL ERROR: Allocation failed - JavaScript heap out of memory', '1: 0xb7', '----')
-  assert.equal(
-    exitText({ code: null, signal: 'SIGABRT' }, tail, 64),
-    'out of memory: limits.memoryMb in manifest.json is 64',
-  )
+  assert.equal(exitText({ code: null, signal: 'SIGABRT' }, tail, 64), 'out of memory: limits.memoryMb is 64')
 })
 
 test('uses the error as the reason, not the output that follows it', () => {

@@ -1,4 +1,6 @@
-import { SERVICE } from './service-keys.ts'
+import { SERVICE } from '../deploy/project/service-keys.ts'
+
+/* A coordinator before 3.5 words its advice for flags only. */
 
 const KEY_OF_FLAG: Readonly<Record<string, string>> = {
   host: 'hosts',

@@ -85,21 +85,24 @@ export class DataReplacements {
       throw new DeployError('P2P_DEPLOY_BUSY', message, { service: moving })
     }
     const target = targetOf(deploymentOf(plans[0] as ServicePlan))
-    // An operation that waits for lost data would otherwise prevent the restore of that data.
-    const isLost = plans.some((plan) => !this.#hasItsData(plan))
-    if (!isLost) runner.requireIdle(target)
     const obsolete = runner.workingOn(target)
-    if (obsolete?.scope === 'node') runner.requireIdle(target)
+    // An operation that waits for lost data would otherwise prevent the restore of that data.
+    const returnsTo = obsolete ? stepsOf(obsolete, 'place').filter((step) => step.state === 'running') : []
+    const isStuck = plans.some((plan) => !this.#hasItsData(plan)) || returnsTo.some(({ to }) => !this.#isOnline(to))
+    if (!isStuck || obsolete?.scope === 'node') runner.requireIdle(target)
     return { plans, target, obsolete }
   }
 
   #hasItsData({ data = [] }: ServicePlan): boolean {
-    const online = this.#needs.reconciler.planNodes().filter(isPresent)
-    return data.every(({ nodeId, isLost }) => !isLost && online.some((node) => node.nodeId === nodeId))
+    return data.every(({ nodeId, isLost }) => !isLost && this.#isOnline(nodeId))
+  }
+
+  #isOnline(nodeId: NodeId): boolean {
+    return this.#needs.reconciler.planNodes().some((node) => node.nodeId === nodeId && isPresent(node))
   }
 
   #steps(replacements: readonly Replacement[], plans: readonly ServicePlan[]): PlannedStep[] {
-    const { state, orchestrator, reconciler } = this.#needs
+    const { state, orchestrator } = this.#needs
     const steps: PlannedStep[] = []
     for (const { directory, nodeId, backup } of replacements)
       if (backup)
@@ -111,7 +114,6 @@ export class DataReplacements {
           backup,
         })
     const staged = allOf(steps)
-    const online = reconciler.planNodes().flatMap((node) => (isPresent(node) ? node.nodeId : []))
     const swapsOn = [...new Set(replacements.map(({ nodeId }) => nodeId))]
     const clientsOf = stopOrderOf(plans.map((plan) => deploymentOf(plan)))
     // A job may need any of the services to finish its run.
@@ -120,7 +122,7 @@ export class DataReplacements {
       const first = jobs.includes(service) ? [] : [...jobs, ...(clientsOf.get(service) ?? [])]
       const { nodes, data = [] } = state.plan(service) as ServicePlan
       const places = [...new Set([...nodes, ...data].map(({ nodeId }) => nodeId))]
-      const waitsFor = [...new Set([...places.filter((nodeId) => online.includes(nodeId)), ...swapsOn])]
+      const waitsFor = [...new Set([...places.filter((nodeId) => this.#isOnline(nodeId)), ...swapsOn])]
       const needs = [...staged, ...indexesOf(steps, first)]
       steps.push({ action: 'hold', title: `Stop ${service}`, service, waitsFor, swapsOn, needs })
     }
@@ -213,6 +215,11 @@ function undoSteps(operation: StoredOperation): PlannedStep[] {
   if (stepsOf(operation, 'resume').some(hasRun))
     for (const { service, swapsOn } of holds)
       add({ action: 'hold', title: `Stop ${service} again`, service, swapsOn, waitsFor: swapsOn })
+  for (const { directory, to, previous, state } of stepsOf(operation, 'place'))
+    if (state === 'succeeded' && previous !== undefined && previous !== to)
+      add({ action: 'place', title: `Use ${directory} on ${previous} again`, directory, to: previous, from: to })
+  // A service that cannot return to its node must not start with the empty directory that the other node had before.
+  const needs = allOf(steps).map((index) => operation.steps.length + index)
   for (const { directory, nodeId, copy, hasBegun } of stepsOf(operation, 'swap'))
     if (hasBegun)
       add({
@@ -221,10 +228,8 @@ function undoSteps(operation: StoredOperation): PlannedStep[] {
         directory,
         nodeId,
         swapped: copy as string,
+        needs,
       })
-  for (const { directory, to, previous, state } of stepsOf(operation, 'place'))
-    if (state === 'succeeded' && previous !== undefined && previous !== to)
-      add({ action: 'place', title: `Use ${directory} on ${previous} again`, directory, to: previous, from: to })
   for (const { service, wasHealthy } of stepsOf(operation, 'resume'))
     if (holds.some((hold) => hold.service === service))
       add({ action: 'resume', title: `Start ${service} again`, service, wasHealthy, isUnchecked: !wasHealthy })

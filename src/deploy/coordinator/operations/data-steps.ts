@@ -48,8 +48,8 @@ export function dataSteps(
     hold: { run: (step, context) => hold(needs, step, context) },
     swap: { run: (step, context) => swap(needs, step, context) },
     place: {
-      async run({ directory, to, from }) {
-        await mover.place(directory, { to, from })
+      async run({ directory, to, from }, context) {
+        await onNode(needs, to, context, () => mover.place(directory, { to, from }))
         return DONE
       },
     },
@@ -128,12 +128,16 @@ async function onNode<T>(
   context: Pick<StepContext, 'until' | 'report' | 'waitFor'>,
   work: () => Promise<T>,
 ): Promise<T> {
+  const isAlive = (): boolean => nodeOf(needs, nodeId)?.status === 'alive'
   for (;;) {
-    await context.until(() => isOnline(needs, nodeId) || context.report(offlineText(nodeId)) || undefined)
+    await context.until(() => {
+      if (!isOnline(needs, nodeId)) context.report(offlineText(nodeId))
+      return isAlive()
+    })
     try {
       return await context.waitFor(work())
     } catch (error) {
-      if (isOnline(needs, nodeId)) throw error
+      if (isAlive()) throw error
     }
   }
 }

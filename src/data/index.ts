@@ -13,7 +13,7 @@ export {
   type TaskResult,
   isConnectionFailure,
 } from './backups/backup-task.ts'
-export { databaseOf, toolsOf } from './backups/databases.ts'
+export { databaseOf, isDatabasePath, toolsOf, volumesBesideDatabase } from './backups/databases.ts'
 export type { DataItem, DataPosition } from './directories/data-stream.ts'
 export { installationId } from './directories/installation.ts'
 export { type DataSize, type ServiceData, createServiceData, notEnoughSpace } from './directories/service-data.ts'

@@ -351,6 +351,14 @@ test('service backups', { timeout: 900_000, ...lacks('restic 0.14') }, async (t)
           `-c 'create role app' -c 'create database shop owner app' -c '\\c shop' -c 'create table orders as select 42'`,
         ),
       )
+      const searchable =
+        'create function plain(text) returns text immutable language sql as \\$\\$ select unaccent(\\$1) \\$\\$'
+      await inside(
+        'postgres',
+        psql(
+          `-d shop -c 'create extension unaccent' -c "${searchable}" -c "create table names as select 'é' n" -c 'create index on names (plain(n))' -c 'alter system set work_mem = 7000'`,
+        ),
+      )
       assert.match(await run('backups', 'set', 'postgres', '--to', 'node:w2'), /PostgreSQL \(pg_dumpall\)/)
       await run('backups', 'run', 'postgres')
       assert.match(await run('backups', 'verify', 'postgres'), /became healthy/)
@@ -362,6 +370,10 @@ test('service backups', { timeout: 900_000, ...lacks('restic 0.14') }, async (t)
         ),
         '42\napp',
       )
+      await inside('postgres', psql(`-c 'alter system reset all'`))
+      await run('backups', 'restore', 'postgres', '--yes')
+      const setting = (name: string) => inside(name, psql(`-c 'show work_mem'`))
+      assert.deepEqual([await setting('postgres'), await setting('staging')], ['7000kB', '4MB'])
       for (const name of ['postgres', 'staging']) await run('remove', name, '--yes')
     },
   )

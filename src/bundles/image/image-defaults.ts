@@ -10,6 +10,8 @@ const CHECK_MS_DEFAULT = 30_000
 const RETRIES_DEFAULT = 3
 /** A database initialises its volume at the first start, and replays its log after a crash. */
 const START_WITH_VOLUME_MS = 120_000
+/** Current images declare no VOLUME. Docker keeps their files across restarts, but here every start creates a new container. */
+const REDIS = { image: /^(?!.*bitnami)(?:.*\/)?(?:redis|valkey)(?:[:@][^/]*)?$/, path: '/data' }
 
 export interface ImageChoices {
   /** The value of `--port`. */
@@ -74,6 +76,14 @@ export function withImageDefaults(
     if (taken.includes(path)) continue
     container.volumes = { ...container.volumes, [path]: volumeName(path, Object.values(container.volumes ?? {})) }
     notes.push(`${path} is kept in the service's data directory, because the image declares it as a VOLUME`)
+  }
+  const isKept = [...taken, ...Object.keys({ ...container.volumes, ...container.tmpfs })].includes(REDIS.path)
+  if (REDIS.image.test(container.image ?? '') && !isKept && !choice.isJob) {
+    container.volumes = {
+      ...container.volumes,
+      [REDIS.path]: volumeName(REDIS.path, Object.values(container.volumes ?? {})),
+    }
+    notes.push(`${REDIS.path} is kept in the service's data directory, because Redis and Valkey store their data there`)
   }
   if (!manifest.health && !choice.isJob && image.Healthcheck) {
     const check = healthFields({ ...image.Healthcheck, ...container.healthTiming }, container.compose)

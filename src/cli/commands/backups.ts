@@ -95,6 +95,7 @@ async function list(cli: CliContext, name: string | undefined, flags: FlagsOf<ty
       ],
       'No service has data',
     )
+    for (const text of rows.flatMap((row) => row.left_out ?? [])) cli.stderr.write(`Warning: ${plain(text)}\n`)
     return 0
   }
   const rows = []
@@ -104,7 +105,13 @@ async function list(cli: CliContext, name: string | undefined, flags: FlagsOf<ty
       const scan = await session.call('POST /api/backups/{name}/scan', { params, body: {} })
       if ((await followBackup(cli, session, each, scan)).state === 'failed') return 1
     }
-    const { backups, failure, warning } = await session.call('GET /api/backups/{name}', { params })
+    const {
+      backups,
+      failure,
+      warning,
+      left_out: leftOut = [],
+    } = await session.call('GET /api/backups/{name}', { params })
+    for (const text of leftOut) cli.stderr.write(`Warning: ${plain(text)}\n`)
     rows.push(...backups.map((backup) => ({ ...backup, name: each })))
     if (failure)
       cli.stderr.write(`The last backup of ${plain(each)} failed ${ago(failure.time)}. ${plain(failure.reason)}\n`)

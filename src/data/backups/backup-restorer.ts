@@ -7,7 +7,7 @@ import { dataDirectoryOf, type ServiceSpec, systemTools, volumesFileOf } from '.
 import type { RestoreEffect } from '../contract/service-backups.ts'
 import type { DataImport, ServiceData } from '../directories/service-data.ts'
 import type { TaskOf } from './backup-task.ts'
-import { databaseOf, toolsOf } from './databases.ts'
+import { databaseOf, toolsOf, volumesBesideDatabase } from './databases.ts'
 import { isolated, isolationGap, NO_PRIVATE_NETWORK } from './isolation.ts'
 import { openPrivateNetwork } from './private-network.ts'
 import { TemporaryCopy, type TemporaryCopyNeeds } from './temporary-copy.ts'
@@ -123,17 +123,19 @@ export class BackupRestorer {
     const { task, spec } = restore
     const { directory, format } = task
     if (format === 'files') return use(() => incoming.unpack(restore.read(), clock.wallMs()), incoming.needsStop)
+    const volumes = foldersIn(directory, spec, volumesBesideDatabase(spec.manifest))
+    const keepsFiles = (format === 'dump' || volumes.length > 0) && (await data.has(directory))
     return this.#withWorkspace(restore, async (workspace) => {
       if (workspace.gap !== undefined)
         throw new Error(
           `The dump must be loaded into a temporary copy of the service, which cannot be isolated: ${workspace.gap}. Fix that, or ${WITHOUT_ISOLATION}`,
         )
       const load = async (): Promise<void> => {
-        // The user's dump may cover only a part of the directory, such as a database file next to uploads.
-        if (format === 'dump' && (await data.has(directory)))
+        // A dump may cover only a part of the directory, such as a database next to uploads.
+        if (keepsFiles)
           await this.#fill(
             workspace.directory,
-            data.archive(directory, () => {}),
+            data.archive(directory, () => {}, format === 'dump' ? {} : { volumes }),
           )
         await this.#load(restore, workspace).finally(() => workspace.copy.stop())
         await incoming.unpack(
@@ -143,7 +145,7 @@ export class BackupRestorer {
       }
       // Otherwise the copy may need the service's ports, sockets or lock files.
       const isApart = workspace.hasOwnNetwork && isIsolated(task) && spec.permissions.write.length === 0
-      const needsStop = incoming.needsStop || format === 'dump' || !isApart
+      const needsStop = incoming.needsStop || format === 'dump' || keepsFiles || !isApart
       if (needsStop) await restore.requireBackup()
       return use(load, needsStop)
     })
@@ -178,7 +180,8 @@ export class BackupRestorer {
     try {
       if (needsServer && runsProgram(spec.kind)) await copy.start(isDatabase, signal)
       const line = tools?.load ?? task.load ?? ''
-      await copy.run({ title: 'The load command', line, input: restore.read(), signal })
+      const env = { P2P_IS_OTHER_SERVICE: task.repository.name === task.directory ? '' : '1' }
+      await copy.run({ title: 'The load command', line, env, input: restore.read(), signal })
     } catch (error) {
       const { write, privileges = [] } = spec.permissions
       if (!isIsolated(task) || (write.length === 0 && privileges.length === 0 && !spec.uses)) throw error
@@ -228,10 +231,8 @@ export class BackupRestorer {
   }
 
   /** Marks a directory as holding container volumes, as the container's first start would, so that an import keeps the owners of the files. */
-  async #declareVolumes({ name, manifest, volumes = {} }: ServiceSpec, real: string, directory: string): Promise<void> {
-    const folders = Object.values(manifest.container?.volumes ?? {})
-      .map((local) => volumes[local] ?? { directory: name, folder: local })
-      .flatMap((volume) => (volume.directory === real ? volume.folder : []))
+  async #declareVolumes(spec: ServiceSpec, real: string, directory: string): Promise<void> {
+    const folders = foldersIn(real, spec, spec.manifest.container?.volumes)
     if (folders.length === 0) return
     const path = dataDirectoryOf(this.#needs.stateDirectory, directory)
     await mkdir(path, { recursive: true, mode: 0o700 })
@@ -248,6 +249,17 @@ export class BackupRestorer {
     for (const copy of await data.copies(name)) await data.deleteCopy(copy)
     await rm(dirname(dataDirectoryOf(stateDirectory, name)), { recursive: true, force: true })
   }
+}
+
+/** Returns the folders that a data directory has for some of a container's volumes. */
+function foldersIn(
+  directory: string,
+  { name, volumes = {} }: ServiceSpec,
+  mounted: Readonly<Record<string, string>> = {},
+): string[] {
+  return Object.values(mounted)
+    .map((local) => volumes[local] ?? { directory: name, folder: local })
+    .flatMap((volume) => (volume.directory === directory ? volume.folder : []))
 }
 
 function isIsolated(task: Restore['task']): boolean {

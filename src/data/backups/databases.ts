@@ -1,6 +1,7 @@
 import { posix } from 'node:path'
 import { type Manifest, programOf } from '../../service/index.ts'
 import type { Database } from '../contract/service-backups.ts'
+import { POSTGRES_DUMP, POSTGRES_LOAD } from './postgres-tools.ts'
 
 /*
  * The scripts run in the service's environment, and take passwords from its variables so that none appears in an argument. $P2P_DATA is set
@@ -13,6 +14,8 @@ interface DatabaseTools {
   /** Matches the last part of an image's name. */
   image: RegExp
   command: RegExp
+  /** Where the official image keeps its files. */
+  paths: RegExp
   dump: string
   load: string
   /** Set if `load` writes files, so the server must not run meanwhile. */
@@ -22,20 +25,6 @@ interface DatabaseTools {
 const COMMON = String.raw`set -e
 secret() { for file; do if [ -f "$file" ]; then cat "$file"; return; fi; done; }
 await() { tries=0; until "$@" >/dev/null 2>&1 </dev/null; do tries=$((tries + 1)); if [ $tries -ge 120 ]; then "$@" </dev/null >/dev/null; return; fi; sleep 1; done; }
-`
-
-const POSTGRES = String.raw`${COMMON}
-[ -n "$PGDATA" ] || PGDATA=$(dirname "$(find "$P2P_DATA/" -maxdepth 3 -name postmaster.pid | head -n 1)")
-[ -f "$PGDATA/postmaster.pid" ] || { echo 'PostgreSQL is not running' >&2; exit 1; }
-PATH=/usr/lib/postgresql/$(cat "$PGDATA/PG_VERSION")/bin:$PATH
-PGPORT=$(sed -n 4p "$PGDATA/postmaster.pid") PGHOST=$(sed -n 5p "$PGDATA/postmaster.pid")
-[ -S "$PGHOST/.s.PGSQL.$PGPORT" ] || PGHOST=127.0.0.1
-[ -z "$POSTGRES_USER" ] || PGUSER=$POSTGRES_USER
-[ -n "$PGUSER" ] || PGUSER=$(secret "$POSTGRES_USER_FILE")
-[ -n "$PGUSER" ] || PGUSER=postgres
-[ -z "$POSTGRES_PASSWORD" ] || PGPASSWORD=$POSTGRES_PASSWORD
-[ -n "$PGPASSWORD" ] || PGPASSWORD=$(secret "$POSTGRES_PASSWORD_FILE" "$PASSWORD")
-export PATH PGHOST PGPORT PGUSER PGPASSWORD
 `
 
 const MYSQL = String.raw`${COMMON}
@@ -74,18 +63,15 @@ const TOOLS: Readonly<Record<Database, DatabaseTools>> = {
     title: 'PostgreSQL (pg_dumpall)',
     image: /^(?:postgres|postgis|pgvector|timescaledb)$/,
     command: /^(?:postgres|postmaster)$/,
-    dump: `${POSTGRES}exec pg_dumpall --no-password --clean --if-exists`,
-    // The superuser exists already. It keeps its password, because psql signs in again for each database.
-    load: String.raw`${POSTGRES}await psql -Xw -d postgres -c 'SELECT 1'
-LC_ALL=C sed -E '1,/^\\connect /{
-/^(DROP ROLE IF EXISTS|CREATE ROLE) "?'"$PGUSER"'"?;$/d
-/^ALTER ROLE "?'"$PGUSER"'"? WITH /d
-}' | psql -Xqw -v ON_ERROR_STOP=1 -d postgres >/dev/null`,
+    paths: /^\/var\/lib\/postgresql(?:\/|$)/,
+    dump: COMMON + POSTGRES_DUMP,
+    load: COMMON + POSTGRES_LOAD,
   },
   mysql: {
     title: 'MariaDB or MySQL (mariadb-dump or mysqldump)',
     image: /^(?:mariadb|mysql)$/,
     command: /^(?:mariadbd|mysqld)(?:[-_]safe)?$/,
+    paths: /^\/var\/lib\/mysql$/,
     dump: `${MYSQL}tool=$(command -v mariadb-dump || echo mysqldump)
 "$tool" --version | grep -qi mariadb || set -- "$@" --set-gtid-purged=OFF
 exec "$tool" "$@" --all-databases --single-transaction --routines --events --hex-blob --max-allowed-packet=1G`,
@@ -105,13 +91,17 @@ check=$(sed -n 's/^password=//p' /var/lib/mysql/.my-healthcheck.cnf 2>/dev/null 
     title: 'MongoDB (mongodump)',
     image: /^mongo$/,
     command: /^mongod$/,
+    paths: /^\/data(?:\/(?:db|configdb))?$/,
     dump: `${MONGODB}run mongodump "$@"`,
-    load: `${MONGODB}run mongorestore "$@" --drop --stopOnError`,
+    // Users are restored before indexes, and --drop would replace the one who is signed in.
+    load: `${MONGODB}[ -n "$user" ] || set -- "$@" --drop
+run mongorestore "$@" --stopOnError`,
   },
   redis: {
     title: 'Redis (redis-cli --rdb)',
     image: /^(?:redis|valkey)$/,
     command: /^(?:redis|valkey)-server$/,
+    paths: /^\/data$/,
     // Before version 7, redis-cli can write only to a file.
     dump: String.raw`${REDIS}set -- "$(command -v redis-cli || echo valkey-cli)"
 [ -z "$P2P_PORT" ] || set -- "$@" -p "$P2P_PORT"
@@ -150,6 +140,21 @@ export function databaseOf(manifest: Manifest): Database | undefined {
   const env = { ...manifest.exec?.env, ...manifest.env }
   if (env['PGDATA']?.startsWith('{data}')) return 'postgres'
   return env['MYSQL_UNIX_PORT']?.startsWith('{data}') ? 'mysql' : undefined
+}
+
+/** Whether a database's container keeps its files at a path inside it. */
+export function isDatabasePath(manifest: Manifest, written: string): boolean {
+  const database = databaseOf(manifest)
+  const path = posix.resolve('/', written)
+  const { PGDATA: chosen = '' } = { ...manifest.container?.env, ...manifest.env }
+  return database !== undefined && (TOOLS[database].paths.test(path) || `${chosen}/`.startsWith(`${path}/`))
+}
+
+/** Returns the volumes of a database's container that its dump does not cover. There are none if the database's own volume is unknown. */
+export function volumesBesideDatabase(manifest: Manifest): Record<string, string> {
+  const all = Object.entries(manifest.container?.volumes ?? {})
+  const others = all.filter(([path]) => !isDatabasePath(manifest, path))
+  return others.length < all.length ? Object.fromEntries(others) : {}
 }
 
 /** Returns the variables that the scripts need in addition to the service's own. */

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { DeployError, messageOf } from '../../base/errors.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { Clock } from '../../base/time.ts'
-import { destinationOf } from '../contract/service-backups.ts'
+import { destinationOf, repositoryAt } from '../contract/service-backups.ts'
 import type { RepositoryAccess, StoreItem, StoreRequest } from './backup-task.ts'
 import { RepositoryFiles } from './repository-files.ts'
 import { Repository } from './repository.ts'
@@ -34,20 +34,20 @@ export class Destinations {
     const { clock } = this.#needs
     const { name, to, password, credentials } = access
     const destination = destinationOf(to)
-    const repositoryAt = (location: string): Repository =>
+    const open = (location: string): Repository =>
       new Repository(
         clock,
         location,
-        { ...credentials, RESTIC_REPOSITORY: location, RESTIC_PASSWORD: password },
+        { ...credentials, ...locationOf(location, credentials), RESTIC_PASSWORD: password },
         signal,
       )
     if (destination.kind === 'node') return this.#useNode(destination.nodeId, access, signal, work)
-    if (destination.kind === 'url') return work({ repository: repositoryAt(`${to.replace(/\/+$/, '')}/${name}`) })
+    if (destination.kind === 'url') return work({ repository: open(repositoryAt(to, name)) })
     // The directory is never created, because it may be on a disk that is not mounted.
     if (!(await stat(to).catch(() => undefined))?.isDirectory())
       throw new Error(`The directory ${to} does not exist. Mount or create it, and make it writable by the node's user`)
     const path = join(to, name)
-    return work({ repository: repositoryAt(path), checkFiles: async () => new RepositoryFiles(path).check() })
+    return work({ repository: open(path), checkFiles: async () => new RepositoryFiles(path).check() })
   }
 
   /** Returns the body of a request that restic has sent to the bridge. */
@@ -79,4 +79,14 @@ export class Destinations {
       bridge.close()
     }
   }
+}
+
+/** Before 0.16.1, restic takes the credentials of a REST server only from its URL. */
+function locationOf(location: string, credentials: RepositoryAccess['credentials']): Record<string, string> {
+  const { RESTIC_REST_USERNAME: user, RESTIC_REST_PASSWORD: password = '' } = credentials
+  const [, scheme, rest] = /^(rest:https?:\/\/)([^@]*)$/.exec(location) ?? []
+  if (user === undefined || scheme === undefined) return { RESTIC_REPOSITORY: location }
+  const encoded = encodeURIComponent(password)
+  // The last variable only has that form of the password masked in errors.
+  return { RESTIC_REPOSITORY: `${scheme}${encodeURIComponent(user)}:${encoded}@${rest}`, P2P_URL_PASSWORD: encoded }
 }

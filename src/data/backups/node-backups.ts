@@ -5,7 +5,7 @@ import { cutReason } from '../../base/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
 import { isWithin } from '../../base/is-within.ts'
 import type { Logger } from '../../base/log.ts'
-import { HOUR_MS, idleTimer } from '../../base/time.ts'
+import { delay, HOUR_MS, idleTimer } from '../../base/time.ts'
 import {
   dataDirectoryOf,
   type HostCommand,
@@ -44,6 +44,10 @@ const NOTES_MAX = 10
 const BLOCK_BYTES = 1_024 * 1_024
 /** A dump that hangs would hold up every later operation, including a restore. Some dumps write a file first, and print nothing meanwhile. */
 const DUMP_SILENCE_MS_MAX = HOUR_MS
+/** A backup that stops the services lets a job finish first, because both are often scheduled for the same hour. */
+const JOB_WAIT = { pollMs: 1_000, msMax: 2 * HOUR_MS }
+/** sqlite3 ends a dump like this if the database is locked, and still exits with 0. */
+const FAILED_SQLITE_DUMP = 'ROLLBACK; -- due to errors\n'
 
 export interface NodeBackupsNeeds extends BackupRestorerNeeds {
   log: Logger
@@ -53,9 +57,10 @@ export interface NodeBackupsNeeds extends BackupRestorerNeeds {
   runCommand(service: string, command: HostCommand): ReturnType<ServiceHost['runCommand']>
   /**
    * Runs work that reads or replaces the files of a data directory. Moves wait for it.
-   * @throws {DeployError} P2P_DEPLOY_BUSY if a move, a job or a command is using the directory
+   * @throws {DeployError} P2P_DEPLOY_BUSY if a move is using the directory, or a job or a command is, unless the work is a live copy
    */
-  exclusively<T>(subject: { service: string; directory: string }, work: () => Promise<T>): Promise<T>
+  exclusively<T>(subject: { service: string; directory: string; is_live?: boolean }, work: () => Promise<T>): Promise<T>
+  isJobRunning(directory: string): boolean
 }
 
 interface Run {
@@ -178,6 +183,7 @@ export class NodeBackups {
   async #backUp(task: TaskOf<'backup'>, open: OpenRepository, run: Run): Promise<TaskResult> {
     const { directory, format } = task
     if (format !== 'dump' && !(await this.#needs.data.has(directory))) return {}
+    if (format === 'files' && !task.is_live) await this.#untilNoJobRuns(directory, run)
     // This fails before the service is stopped if the destination is unavailable.
     await open.repository.unlock()
     const notes: string[] = []
@@ -204,6 +210,15 @@ export class NodeBackups {
     } catch (error) {
       run.signal.throwIfAborted()
       return { backup, unreadable: cutReason(messageOf(error)) }
+    }
+  }
+
+  async #untilNoJobRuns(directory: string, run: Run): Promise<void> {
+    const { clock } = this.#needs
+    const untilMs = clock.nowMs() + JOB_WAIT.msMax
+    while (this.#needs.isJobRunning(directory) && clock.nowMs() < untilMs) {
+      enter(run, 'waiting')
+      await delay(clock, JOB_WAIT.pollMs, run.signal)
     }
   }
 
@@ -247,8 +262,11 @@ export class NodeBackups {
     const timer = idleTimer(this.#needs.clock, DUMP_SILENCE_MS_MAX, () =>
       silent.abort(new Error('The dump command was stopped, because it printed nothing for an hour')),
     )
+    let end = ''
     const watched: WriteChunk = (chunk) => {
       timer.restart()
+      const { length } = FAILED_SQLITE_DUMP
+      end = (end + Buffer.from(chunk.subarray(-length)).toString('latin1')).slice(-length)
       return output(chunk)
     }
     const script = {
@@ -269,6 +287,10 @@ export class NodeBackups {
           : `The service is not running: p2p why ${service}`
         throw new Error(`${messageOf(error)}. ${fix}`)
       })
+    if (end === FAILED_SQLITE_DUMP)
+      throw new Error(
+        'The SQLite dump is incomplete. To copy the files instead, run p2p backups set without --dump and --load',
+      )
   }
 
   /**

@@ -51,7 +51,7 @@ const CAUSES = [
   [
     'full',
     /no space left|quota exceeded|not enough space/i,
-    'Free up space at the destination and in the temporary directory of the node',
+    'Free up space at the destination and in the temporary directory of the node, or keep fewer backups with p2p backups set and --keep',
   ],
   [
     'ssh',

@@ -67,7 +67,9 @@ export function startRestic(clock: Clock, args: readonly string[], options: Rest
   const done = Promise.all([once(child, 'exit'), once(child.stderr, 'close')])
     .catch((error: unknown) => {
       if (systemCode(error) !== 'ENOENT') throw error
-      throw new Error('restic is not installed. Install version 0.14 or later, for example with: apt install restic')
+      throw new Error(
+        "restic is not installed. Install version 0.14 or later: with apt install restic, or on Ubuntu 22.04 from restic's own releases",
+      )
     })
     .then(([[code, killedBy]]) => {
       signal.throwIfAborted()

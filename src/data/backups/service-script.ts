@@ -61,7 +61,10 @@ export async function runScript(
   failed.signal.throwIfAborted()
   if (code === 0 && !isInputUnread) return
   if (code === 0) throw new Error(`${title} exited before it had read the whole backup`)
-  const lines = new SecretMask(Object.values(secrets)).text(errors).trim().split('\n').slice(-SHOWN.linesMax)
+  const all = new SecretMask(Object.values(secrets)).text(errors).trim().split('\n')
+  // A database follows its error with details and the failed statement.
+  const errorAt = all.findLastIndex((each) => /\bERROR\b/.test(each))
+  const lines = errorAt < 0 ? all.slice(-SHOWN.linesMax) : all.slice(errorAt, errorAt + SHOWN.linesMax)
   const said = cutText(lines.join(' ').replace(/\.$/, ''), SHOWN.charactersMax)
   throw new Error(
     `${title} ${code === null ? `was killed by ${killedBy}` : `exited with code ${code}`}${said && `: ${said}`}`,

@@ -9,7 +9,7 @@ import {
   type ServiceHost,
   type ServiceSpec,
 } from '../../service/index.ts'
-import { toolVariables } from './databases.ts'
+import { databaseOf, toolVariables } from './databases.ts'
 import type { PrivateNetwork } from './private-network.ts'
 import { runScript, type ServiceScript } from './service-script.ts'
 
@@ -18,6 +18,7 @@ const START_MS_MAX = 10 * MINUTE_MS
 const POLL_MS = 200
 /** A program without a health check counts as healthy once it has run this long. */
 const SETTLE_MS = 1_000
+const INIT_SCRIPTS = '/docker-entrypoint-initdb.d'
 const PORTS = { min: 20_000, max: 30_000 }
 
 /** The node is not in the copy's network, so a script makes the request of an `http` health check. */
@@ -71,11 +72,11 @@ export class TemporaryCopy {
     }
   }
 
-  run(script: Omit<ServiceScript, 'env'>): Promise<void> {
+  run(script: Omit<ServiceScript, 'env'> & Partial<Pick<ServiceScript, 'env'>>): Promise<void> {
     const { host } = this.#needs
     const spec = this.#spec
     const idle = host.states().some(({ name }) => name === spec.name) ? undefined : spec
-    const env = toolVariables(spec.manifest, spec.manifest.ports ?? {})
+    const env = { ...toolVariables(spec.manifest, spec.manifest.ports ?? {}), ...script.env }
     return runScript((command) => host.runCommand(spec.name, command, idle), spec, { ...script, env })
   }
 
@@ -98,6 +99,11 @@ function notHealthy(reason: string): Error {
 function containerCopy(spec: ServiceSpec, service: string): ServiceSpec {
   const { ports: _ports, health, permissions, container = {}, ...rest } = spec.manifest
   const { network: _network, ...program } = container
+  // MongoDB's dump cannot replace the documents that init scripts insert.
+  if (program.mounts && databaseOf(spec.manifest) === 'mongodb')
+    program.mounts = Object.fromEntries(
+      Object.entries(program.mounts).filter(([path]) => !path.startsWith(INIT_SCRIPTS)),
+    )
   // The listeners of `uses` need a network, but the copy does not need its project's.
   const net = spec.permissions.net && Object.keys(spec.uses ?? rest.uses ?? {}).length > 0
   const manifest: Manifest = {

@@ -3,7 +3,7 @@ import type { BackupOperation, BackupPhase } from './service-backups.ts'
 /* How the CLI and the dashboard describe an operation. The dashboard cannot load the schemas, so this file imports only types. */
 
 export const BACKUP_PHASES: Readonly<Record<BackupPhase, string>> = {
-  waiting: 'waiting for an earlier operation',
+  waiting: 'waiting for an earlier operation or a job',
   opening: 'opening the repository',
   storing: 'storing',
   checking: 'reading back',

@@ -74,10 +74,19 @@ export function destinationOf(to: string): { kind: 'node'; nodeId: string } | { 
   return { kind: /^\w{2,}:/.test(to) ? 'url' : 'directory' }
 }
 
+/** Returns where a directory's repository is. restic separates a bucket from its path with a colon. */
+export function repositoryAt(to: string, name: string): string {
+  const base = to.replace(/[/\\]+$/, '')
+  if (/^b2:[^:]+$/.test(base)) return `${base}:${name}`
+  return /^(?:azure|gs|swift):[^:]+$/.test(base) ? `${base}:/${name}` : `${base}/${name}`
+}
+
 /** @param version the output of `restic version` */
 export function resticProblem(version: string): string | undefined {
   const minor = Number(/restic 0\.(\d+)/.exec(version)?.[1])
-  return minor < 14 ? `restic 0.${minor} is too old: service backups need version 0.14 or later` : undefined
+  return minor < 14
+    ? `restic 0.${minor} is too old: service backups need version 0.14 or later. Install the binary from restic's own releases`
+    : undefined
 }
 
 const DATABASES = ['postgres', 'mysql', 'mongodb', 'redis'] as const
@@ -139,6 +148,7 @@ export const SERVICE_BACKUP_STATUS = z
     format: describe(BACKUP_FORMAT, 'What the next backup will hold'),
     settings: describe(BACKUP_SETTINGS.optional(), 'Absent if no backups are scheduled'),
     is_from_file: describe(z.literal(true).optional(), "Set if the settings come from a project's file"),
+    left_out: describe(z.array(z.string()).optional(), 'What the services can write but the backups do not hold'),
     last_good: SERVICE_BACKUP.optional(),
     next_run: TIME.optional(),
     late_since: describe(TIME.optional(), 'When the backup that is overdue should have begun'),

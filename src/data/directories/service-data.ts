@@ -428,7 +428,7 @@ export function createServiceData(
     discard,
     async *archive(directoryName, onNote, options) {
       const root = directoryOf(directoryName)
-      if (await hasVolumes(directoryName)) return yield* volumes.archive(root, onNote)
+      if (await hasVolumes(directoryName)) return yield* volumes.archive(root, onNote, options?.volumes)
       const skips = await skipsIn(root)
       const isLeftOver = (path: BytePath): boolean => path.startsWith(INSIDE) && isOfDisk(path)
       yield* writeArchive(root, {

@@ -49,8 +49,12 @@ export class VolumeData {
     return Math.max(1, sizeBytes)
   }
 
-  /** Streams a directory as a tar archive with owners. */
-  async *archive(directory: string, onNote: (note: string) => void): AsyncGenerator<Uint8Array> {
+  /** Streams a directory as a tar archive with owners. @param only the folders to include; by default all */
+  async *archive(
+    directory: string,
+    onNote: (note: string) => void,
+    only?: readonly string[],
+  ): AsyncGenerator<Uint8Array> {
     let root: BytePath | undefined
     const inner = (path: BytePath): BytePath => {
       root ??= posix.resolve('/', path)
@@ -64,8 +68,13 @@ export class VolumeData {
         const path = inner(entry.path)
         missing.delete(path)
         const target = entry.type === TAR_TYPES.hardlink ? inner(entry.target) : entry.target
-        if (!SUPPORTED_TYPES.includes(entry.type)) onNote(`Not copied: special file ${quote(path)}`)
-        else yield* copyEntryContent(reader, { ...entry, ...(await ownerOf?.(path)), path, target })
+        if (!SUPPORTED_TYPES.includes(entry.type)) {
+          onNote(`Not copied: special file ${quote(path)}`)
+          continue
+        }
+        const isWanted = only?.includes(path.split('/', 1)[0] as string) ?? true
+        for await (const chunk of copyEntryContent(reader, { ...entry, ...(await ownerOf?.(path)), path, target }))
+          if (isWanted) yield chunk
       }
       for (const name of missing) {
         if ((await lstat(pathIn(directory, name))).isDirectory())

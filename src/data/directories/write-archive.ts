@@ -20,6 +20,8 @@ import { encodeHeaders, paddingOf, TAR_TYPES, type TarEntry } from './tar-format
 export interface ArchiveOptions extends Pick<WalkOptions, 'isInUse'> {
   /** Receives the content of all files in turn, so that reading makes no garbage. Each chunk is then valid only until the next is requested. */
   buffer?: Buffer
+  /** Limits an archive of container volumes to these folders. */
+  volumes?: readonly string[] | undefined
 }
 
 /**

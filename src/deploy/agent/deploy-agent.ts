@@ -260,9 +260,12 @@ class VaultDeployAgent implements DeployAgent {
       },
       runCommand: (service, command) => this.#commands.run(service, command),
       whileStopped: (...request) => users.whileStopped(...request),
-      exclusively: ({ service, directory }, work) =>
+      isJobRunning: (directory) =>
+        users.of(directory).some(({ service }) => this.#state.run(service)?.state === 'running'),
+      exclusively: ({ service, directory, is_live: isLive }, work) =>
         this.#commands.transfer(service, () => {
-          this.#commands.requireIdle(service, directory)
+          if (isLive) this.#commands.requireSettled(service)
+          else this.#commands.requireIdle(service, directory)
           return work()
         }),
     })

@@ -91,15 +91,20 @@ export class ServiceCommands {
     }
   }
 
+  /** @throws {DeployError} P2P_DEPLOY_BUSY unless the service is on this node, and stays there */
+  requireSettled(service: string): void {
+    const assignment = this.#needs.plan.assignment(service)
+    if (!assignment) throw busyError(service, `${service} is not deployed on ${this.#needs.nodeId}`)
+    if (assignment.move?.state === 'copying' || this.#needs.moves.isInTransit(assignment))
+      throw busyError(service, 'It is being moved. Try again when the move has finished')
+  }
+
   /** @throws {DeployError} P2P_DEPLOY_BUSY unless only instances and one transfer of the service are using the data directory */
   requireIdle(service: string, directory: string): void {
-    const assignment = this.#needs.plan.assignment(service)
     const refuse = (message: string): never => {
-      throw new DeployError('P2P_DEPLOY_BUSY', message, { service })
+      throw busyError(service, message)
     }
-    if (!assignment) refuse(`${service} is not deployed on ${this.#needs.nodeId}`)
-    if (assignment && (assignment.move?.state === 'copying' || this.#needs.moves.isInTransit(assignment)))
-      refuse('It is being moved. Try again when the move has finished')
+    this.requireSettled(service)
     if (this.#needs.state.run(service)?.state === 'running')
       refuse('The job is running. Try again when it has finished')
     if ((this.#counts.get(service) ?? 0) > 1)
@@ -127,4 +132,8 @@ export class ServiceCommands {
     else this.#counts.delete(service)
     this.#needs.onChange()
   }
+}
+
+function busyError(service: string, message: string): DeployError {
+  return new DeployError('P2P_DEPLOY_BUSY', message, { service })
 }

@@ -103,6 +103,11 @@ function Problems({ status }: { status: ServiceBackupStatus }) {
           A backup was due <Ago at={lateSince} />.
         </p>
       )}
+      {status.left_out?.map((text) => (
+        <p key={text} className="note note-warn">
+          {escapeInvisible(text)}.
+        </p>
+      ))}
       {warning !== undefined && <p className="note note-warn">{escapeInvisible(reasonSentence(warning))}</p>}
     </>
   )

@@ -9,6 +9,7 @@ import {
   type BackupFormat,
   type BackupSettings,
   destinationOf,
+  repositoryAt,
   type ServiceBackup,
   type ServiceBackups,
 } from '../../../data/contract/service-backups.ts'
@@ -25,6 +26,7 @@ import type { Operation } from './backup-operations.ts'
 import { type BackupRecord, type BackupRecords, withFailedAttempt } from './backup-records.ts'
 import type { BackupTasks } from './backup-tasks.ts'
 import { type DataDirectory, databaseIn, formatOf } from './data-directories.ts'
+import { databaseFolderOf, databaseFolderText, leftOutOf } from './left-out.ts'
 
 const KEY_BYTES = 32
 
@@ -119,13 +121,18 @@ export class BackupMaker {
       notes.push(
         `The repository has backups of an earlier ${name}. They are not pruned until you restore one: p2p backups restore ${name}`,
       )
+    const { manifest } = artifacts.get(deployment.artifact) ?? {}
+    const format = formatOf(directory, settings, artifacts)
+    const folder = format === 'dump' ? undefined : databaseFolderOf(manifest)
+    if (folder !== undefined) return `Warning: ${databaseFolderText(name, folder)}`
     notes.push(...sameNodeNotes(directory, settings))
+    notes.push(...leftOutOf(directory, manifest, format, settings).map((text) => `Warning: ${text}`))
     if (settings.live && databaseIn(directory, artifacts))
       notes.push('Warning: a live copy of the files of a database may not be usable. Omit --live to dump it')
     if (opened && !old && keySecret === undefined)
       notes.push(`Without its key, no backup can be restored. Save it outside the cluster: p2p backups key ${name}`)
     if (isDeferred) return `${name} will be backed up to ${settings.to} once it has data`
-    return `${name} is backed up to ${settings.to} ${methodText(formatOf(directory, settings, artifacts), settings)}`
+    return `${name} is backed up to ${settings.to} ${methodText(format, settings)}`
   }
 
   /** Reads the list of backups from the repository. */
@@ -175,9 +182,18 @@ export class BackupMaker {
     if (other !== undefined) throw new Error(separateDataText(directory))
     const repository = tasks.access(name, settings, password)
     const format = formatOf(directory, settings, artifacts)
+    const folder = format === 'dump' ? undefined : databaseFolderOf(artifacts.get(deployment.artifact)?.manifest)
+    if (folder !== undefined) throw new Error(databaseFolderText(name, folder))
     if (!current().location) {
       if (format !== 'dump' && !directory.plan.data) return skip()
       await records.update(name, await this.#open(nodeId, repository, 'create', current(), operation))
+    }
+    // Only the leader may delete from a repository on a node.
+    const pruner = destinationOf(settings.to).kind === 'node' ? this.#needs.leader : nodeId
+    // The destination may be full, and the policy may have been tightened since. Any other cause fails the backup itself again.
+    if (current().failure && current().backups.length > 1) {
+      const attempted = { ...current(), unfinished: (current().unfinished ?? 0) + 1 }
+      await this.#prune(pruner, repository, attempted, operation).catch(() => signal.throwIfAborted())
     }
     const { unfinished = 0, backups: known, inherited } = current()
     await records.update(name, { unfinished: unfinished + 1 })
@@ -204,8 +220,6 @@ export class BackupMaker {
     status.notes.push(...notes, ...sameNodeNotes(directory, settings))
     status.check_ms = checkMs
     status.phase = 'pruning'
-    // Only the leader may delete from a repository on a node.
-    const pruner = destinationOf(settings.to).kind === 'node' ? this.#needs.leader : nodeId
     if (unreadable !== undefined) {
       if (known.every(({ id }) => id !== backup.id))
         await tasks.run(pruner, { action: 'forget', repository, id: backup.id }, operation).catch(() => {})
@@ -292,7 +306,7 @@ export class BackupMaker {
     if (isSame && ifMissing === 'fail') requireBackups(backups, record, repository)
     operation.status.notes.push(...notes, ...(isSame ? lossNotes(backups, record) : []))
     const location = {
-      repository: path ?? pathOf(repository),
+      repository: path ?? repositoryAt(repository.to, repository.name),
       ...(destination.kind === 'node' && { node: destination.nodeId }),
     }
     const inherited = backups.map(({ id }) => id).filter((id) => !isSame || record.inherited?.includes(id))
@@ -304,12 +318,8 @@ export function separateDataText({ name, nodes }: DataDirectory): string {
   return `${name} has a separate data directory on each of ${nodes.join(', ')}, but backups need one. Run it on one node`
 }
 
-function pathOf({ to, name }: RepositoryAccess): string {
-  return `${to.replace(/[/\\]+$/, '')}/${name}`
-}
-
 function isAt({ node, repository }: NonNullable<BackupRecord['location']>, access: RepositoryAccess): boolean {
-  return node === undefined ? repository === pathOf(access) : access.to === `node:${node}`
+  return node === undefined ? repository === repositoryAt(access.to, access.name) : access.to === `node:${node}`
 }
 
 /** Pruning never removes the last backup, so an empty repository is not the one that had them. */

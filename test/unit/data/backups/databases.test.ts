@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { databaseOf } from '../../../../src/data/backups/databases.ts'
+import { withImageDefaults } from '../../../../src/bundles/image/image-defaults.ts'
+import { databaseOf, volumesBesideDatabase } from '../../../../src/data/backups/databases.ts'
+import { repositoryAt } from '../../../../src/data/contract/service-backups.ts'
 
 test('recognises a database by its image, but not the tools around it', () => {
   const expected = {
@@ -17,4 +19,29 @@ test('recognises a database by its image, but not the tools around it', () => {
   for (const [image, database] of Object.entries(expected))
     assert.equal(databaseOf({ container: { image } }), database, image)
   assert.equal(databaseOf({ container: { image: 'mongo', args: ['--replSet', 'main'] } }), undefined)
+})
+
+test("tells a database's own volume from the others", () => {
+  const beside = (volumes: Record<string, string>, env = {}) =>
+    Object.keys(volumesBesideDatabase({ env, container: { image: 'postgres:18', volumes } }))
+  assert.deepEqual(beside({ '/var/lib/postgresql': 'pg', '/ledgers': 'ledgers' }), ['/ledgers'])
+  assert.deepEqual(beside({ '/pg': 'pg', '/pg2': 'other' }, { PGDATA: '/pg/data' }), ['/pg2'])
+  assert.deepEqual(beside({ '/elsewhere': 'pg' }), [])
+})
+
+test('separates a bucket from the repository as restic does', () => {
+  const places = ['b2:shop', 'b2:shop:old', 'gs:shop', 's3:https://s3.example/shop/'].map((to) =>
+    repositoryAt(to, 'db'),
+  )
+  assert.deepEqual(places, ['b2:shop:db', 'b2:shop:old/db', 'gs:shop:/db', 's3:https://s3.example/shop/db'])
+})
+
+test('keeps the data of Redis and Valkey, whose images declare no volume', () => {
+  const volumesOf = (image: string, more = {}) =>
+    withImageDefaults({ container: { image, ...more } }, {}, { wantsPort: false, isJob: false }).manifest.container
+      ?.volumes
+  for (const image of ['redis:8', 'docker.io/valkey/valkey:9-alpine', 'redis@sha256:00'])
+    assert.deepEqual(volumesOf(image), { '/data': 'data' })
+  for (const image of ['bitnami/redis', 'oliver006/redis_exporter']) assert.equal(volumesOf(image), undefined)
+  assert.equal(volumesOf('redis', { tmpfs: { '/data': '' } }), undefined)
 })

@@ -19,7 +19,14 @@ const NAS = { to: '/nas', keep: 1 }
 /** A leader whose node keeps its repositories in memory. */
 function leader({ project = undefined as string | undefined, hasData = true } = {}) {
   const place = [{ nodeId: 'w1', instances: 1 }]
-  const deployment = { service: 'db', generation: 1, count: 0, project, dependsOn: [] }
+  const deployment = {
+    service: 'db',
+    generation: 1,
+    count: 0,
+    project,
+    dependsOn: [],
+    granted: { write: [] as string[] },
+  }
   const plan = {
     service: 'db',
     generation: 1,
@@ -33,6 +40,7 @@ function leader({ project = undefined as string | undefined, hasData = true } = 
     isLocked: false,
     isOnline: true,
     made: 0,
+    capacity: Infinity,
     /** Makes the node go offline in the next backup. */
     isFailing: false,
   }
@@ -46,6 +54,7 @@ function leader({ project = undefined as string | undefined, hasData = true } = 
     if (!node.repositories.has(to) && ifMissing === 'create') node.repositories.set(to, [])
     const backups = node.repositories.get(to) ?? []
     const result: TaskResult = { backups }
+    if (task.action === 'backup' && backups.length >= node.capacity) return { failure: 'It is full' }
     if (task.action === 'backup') {
       result.backup = { id: String(++node.made).repeat(8), time: isoTime(node.made * 1_000), format: 'files' }
       node.repositories.set(to, [result.backup, ...backups])
@@ -93,6 +102,7 @@ function leader({ project = undefined as string | undefined, hasData = true } = 
   return {
     clock,
     node,
+    deployment,
     backups,
     ended,
     set: (more: Partial<Parameters<ClusterBackups['set']>[1]> = {}) =>
@@ -146,6 +156,25 @@ test('lists no backup that is being pruned, and prunes it later if that fails', 
   node.isLocked = false
   assert.doesNotMatch(await run(), /Warning/)
   assert.equal(node.repositories.get('/nas')?.length, 1)
+})
+
+test('a full destination works again once fewer backups are kept', async () => {
+  const { node, set, run, listed } = leader()
+  node.capacity = 3
+  await set({ settings: { ...NAS, keep: 9 } })
+  for (let i = 0; i < 3; i++) await run()
+  for (let i = 0; i < 2; i++) assert.match(await run(), /^failed: .*full/)
+  assert.equal(listed(), '321')
+  await set()
+  assert.match(await run(), /^succeeded/)
+  assert.equal(listed(), '4')
+})
+
+test('says which writable folders the backups do not hold', async () => {
+  const { deployment, backups, set } = leader()
+  deployment.granted.write.push('/srv/scans')
+  assert.match(await set(), /Warning: \/srv\/scans is a folder of the node, and is not in the backups/)
+  assert.equal(backups.get('db').left_out?.length, 1)
 })
 
 test('warns if the previous backup has disappeared', async () => {

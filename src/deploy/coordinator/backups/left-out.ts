@@ -1,0 +1,38 @@
+import type { BackupFormat, BackupSettings } from '../../../data/contract/service-backups.ts'
+import { databaseOf, isDatabasePath, volumesBesideDatabase } from '../../../data/index.ts'
+import type { Manifest } from '../../../service/index.ts'
+import type { DataDirectory } from './data-directories.ts'
+
+/** Returns the folder of the node in which a database's container keeps its files. No backup can restore those. */
+export function databaseFolderOf(manifest: Manifest | undefined): string | undefined {
+  const { mounts = {}, volumes = {} } = manifest?.container ?? {}
+  if (!manifest || Object.keys(volumes).some((path) => isDatabasePath(manifest, path))) return undefined
+  return Object.entries(mounts).find(([path, source]) => source.startsWith('/') && isDatabasePath(manifest, path))?.[1]
+}
+
+export function databaseFolderText(name: string, folder: string): string {
+  return `${name} keeps its database in ${folder}, a folder of the node, which is not backed up. Move the files into a volume, or back that folder up by other means`
+}
+
+/** Says what a directory's service can write but its backups do not hold, or may hold only in part. */
+export function leftOutOf(
+  { name, deployment }: DataDirectory,
+  manifest: Manifest | undefined,
+  format: BackupFormat,
+  { dump = '' }: BackupSettings,
+): string[] {
+  const isDatabaseDump = format !== 'files' && format !== 'dump' && manifest && databaseOf(manifest)
+  const volumes = isDatabaseDump ? Object.keys(volumesBesideDatabase(manifest)) : []
+  return [
+    ...deployment.granted.write.map((path) => `${path} is a folder of the node, and is not in the backups of ${name}`),
+    ...volumes.map(
+      (path) =>
+        `The volume at ${path} is not in the dump of ${name}, and a restore leaves it as it is. To include it, use --files`,
+    ),
+    ...(/\bsqlite3\b.*\.dump\b/.test(dump)
+      ? [
+          `The SQLite dump of ${name} lacks user_version, and fails while the app writes. Omit --dump and --load to copy its files`,
+        ]
+      : []),
+  ]
+}

@@ -38,8 +38,8 @@ test('separates a bucket from the repository as restic does', () => {
 
 test('keeps the data of Redis and Valkey, whose images declare no volume', () => {
   const volumesOf = (image: string, more = {}) =>
-    withImageDefaults({ container: { image, ...more } }, {}, { wantsPort: false, isJob: false }).manifest.container
-      ?.volumes
+    withImageDefaults({ container: { image, ...more } }, {} as never, { wantsPort: false, isJob: false }).manifest
+      .container?.volumes
   for (const image of ['redis:8', 'docker.io/valkey/valkey:9-alpine', 'redis@sha256:00'])
     assert.deepEqual(volumesOf(image), { '/data': 'data' })
   for (const image of ['bitnami/redis', 'oliver006/redis_exporter']) assert.equal(volumesOf(image), undefined)

@@ -39,6 +39,35 @@ if [ -n "$P2P_DATA" ]; then
 fi
 `
 
+/**
+ * The dump replaces all users. MariaDB's image creates one for its health check, whose password is in the new data directory. Another service
+ * also keeps the passwords in its variables, and must find the database that they name.
+ */
+const MYSQL_LOAD = String.raw`${MYSQL}tool=$(command -v mariadb || echo mysql)
+await "$tool" "$@" -e 'SET GLOBAL max_allowed_packet = 1073741824'
+check=$(sed -n 's/^password=//p' /var/lib/mysql/.my-healthcheck.cnf 2>/dev/null || true)
+own() { [ -z "$P2P_IS_OTHER_SERVICE" ] || printenv "MARIADB_$1" || printenv "MYSQL_$1" || secret "$(printenv "MARIADB_$1_FILE")" "$(printenv "MYSQL_$1_FILE")"; }
+text() { printf "'%s'" "$(printf %s "$1" | sed "s/[\\\\']/\\\\&/g")"; }
+database=$(own DATABASE) user=$(own USER) tick=$(printf '\140')
+name=$tick$(printf %s "$database" | sed "s/$tick/&&/g")$tick
+{
+  [ -z "$database" ] || printf 'DROP DATABASE IF EXISTS %s;\n' "$name"
+  cat
+  echo "FLUSH PRIVILEGES; SET sql_mode = '';"
+  [ -z "$check" ] || for host in localhost 127.0.0.1 ::1; do
+    printf "ALTER USER IF EXISTS healthcheck@'%s' IDENTIFIED BY '%s';\n" "$host" "$check"
+  done
+  [ -z "$P2P_IS_OTHER_SERVICE" ] || [ -z "$MYSQL_PWD" ] || for host in localhost 127.0.0.1 %; do
+    printf "ALTER USER IF EXISTS root@'%s' IDENTIFIED BY %s;\n" "$host" "$(text "$MYSQL_PWD")"
+  done
+  if [ -n "$user" ]; then
+    printf 'CREATE USER IF NOT EXISTS %s; ALTER USER %s IDENTIFIED BY %s;\n' "$(text "$user")" "$(text "$user")" "$(text "$(own PASSWORD)")"
+    [ -z "$database" ] || printf 'GRANT ALL ON %s.* TO %s;\n' "$name" "$(text "$user")"
+  fi
+} | "$tool" "$@" --binary-mode --max-allowed-packet=1G
+[ -z "$database" ] || "$tool" "$@" --database="$database" -e 'SELECT 1' >/dev/null ||
+  { echo "ERROR: the backup has no database $database. Give both services the same MYSQL_DATABASE or MARIADB_DATABASE" >&2; exit 1; }`
+
 const MONGODB = String.raw`${COMMON}
 user=$MONGO_INITDB_ROOT_USERNAME password=$MONGO_INITDB_ROOT_PASSWORD
 [ -n "$user" ] || user=$(secret "$MONGO_INITDB_ROOT_USERNAME_FILE")
@@ -75,17 +104,7 @@ const TOOLS: Readonly<Record<Database, DatabaseTools>> = {
     dump: `${MYSQL}tool=$(command -v mariadb-dump || echo mysqldump)
 "$tool" --version | grep -qi mariadb || set -- "$@" --set-gtid-purged=OFF
 exec "$tool" "$@" --all-databases --single-transaction --routines --events --hex-blob --max-allowed-packet=1G`,
-    // MariaDB's image creates a user for its health check, whose password is in the new data directory.
-    load: String.raw`${MYSQL}tool=$(command -v mariadb || echo mysql)
-await "$tool" "$@" -e 'SET GLOBAL max_allowed_packet = 1073741824'
-check=$(sed -n 's/^password=//p' /var/lib/mysql/.my-healthcheck.cnf 2>/dev/null || true)
-{
-  cat
-  echo 'FLUSH PRIVILEGES;'
-  [ -z "$check" ] || for host in localhost 127.0.0.1 ::1; do
-    printf "ALTER USER IF EXISTS healthcheck@'%s' IDENTIFIED BY '%s';\n" "$host" "$check"
-  done
-} | "$tool" "$@" --binary-mode --max-allowed-packet=1G`,
+    load: MYSQL_LOAD,
   },
   mongodb: {
     title: 'MongoDB (mongodump)',

@@ -62,8 +62,22 @@ const SETTINGS = String.raw`part() { LC_ALL=C sed -n "s/^-- p2p-file $1 //p" "$s
 done
 rm "$saved"`
 
+/** Another service keeps the passwords that its own init scripts set, and must find the database that its variables name. */
+const OTHER_SERVICE = {
+  before: `passwords=$(psql -XAtw -d postgres -c "SELECT format('ALTER ROLE %I PASSWORD %L;', rolname, rolpassword) FROM pg_authid WHERE oid >= 16384")`,
+  after: String.raw`if [ -n "$P2P_IS_OTHER_SERVICE" ]; then
+  printf '%s\n' "$passwords" | psql -Xqw -v ON_ERROR_STOP=1 -d postgres
+  [ -n "$POSTGRES_DB" ] || POSTGRES_DB=$POSTGRES_USER
+  found=$(psql -XAtw -d postgres -c 'SELECT datname FROM pg_database WHERE NOT datistemplate')
+  [ -z "$POSTGRES_DB" ] || printf '%s\n' "$found" | grep -qxF -e "$POSTGRES_DB" ||
+    { echo "ERROR: the backup has no database $POSTGRES_DB. Set POSTGRES_DB to one of:" $found >&2; exit 1; }
+fi`,
+}
+
 export const POSTGRES_LOAD = `${CONNECTION}await psql -Xw -d postgres -c 'SELECT 1'
 saved=$PGDATA/p2p-settings
+${OTHER_SERVICE.before}
 ${CLEAR}
 ${LOAD}
+${OTHER_SERVICE.after}
 ${SETTINGS}`

@@ -392,7 +392,7 @@ export class ClusterBackups implements ServiceBackups {
     const concerns = ({ directory, backup }: Step<'stage'>): boolean => directory === name || backup.name === name
     return this.#needs.operations
       .all()
-      .filter((operation) => stepsOf(operation, 'stage').some(concerns))
+      .filter((operation) => operation.kind === 'restore' && stepsOf(operation, 'stage').some(concerns))
       .toReversed()
   }
 

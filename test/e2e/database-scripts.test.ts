@@ -1,0 +1,105 @@
+/* Runs the dump and load scripts against real servers, set up as the official images' entrypoints do it. */
+import assert from 'node:assert/strict'
+import { execFile, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { chmodSync } from 'node:fs'
+import { join } from 'node:path'
+import { test, type TestContext } from 'node:test'
+import { promisify } from 'node:util'
+import { MARIADB } from '../../scripts/parts.ts'
+import { toolsOf } from '../../src/data/backups/databases.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { isLeftOut } from './support/left-out.ts'
+import { eventually } from './support/node-process.ts'
+
+type Variables = Record<string, string>
+
+const OTHER = { P2P_IS_OTHER_SERVICE: '1' }
+const lacks = (part: string) => ({ skip: isLeftOut(part) && `needs ${part}`, timeout: 300_000 })
+
+/** Starts a server in a new directory, which `$D` names. @returns a function that runs a script in its environment */
+async function server(t: TestContext, variables: Variables, scripts: { start: string; isReady: string }) {
+  const stopping = Promise.withResolvers<() => Promise<unknown>>()
+  t.after(async () => (await stopping.promise)())
+  const directory = temporaryDirectory(t)
+  chmodSync(directory, 0o777)
+  const PATH = [process.env['PATH'], join(MARIADB, 'usr/bin'), join(MARIADB, 'usr/sbin')].join(':')
+  const LD_LIBRARY_PATH = join(MARIADB, 'usr/lib/x86_64-linux-gnu')
+  const env = { PATH, LD_LIBRARY_PATH, D: directory, P2P_DATA: directory, ...variables }
+  const child = spawn('sh', ['-ec', scripts.start], { env, cwd: directory, stdio: 'ignore' })
+  const exited = once(child, 'exit')
+  stopping.resolve(() => (child.kill(), exited))
+  const run = async (script: string, input = '', more: Variables = {}): Promise<string> => {
+    const running = promisify(execFile)('sh', ['-c', script], { env: { ...env, ...more }, maxBuffer: 2 ** 26 })
+    running.child.stdin?.on('error', () => {}).end(input)
+    const { stdout } = await running.catch((error: { stderr: string }) => Promise.reject(new Error(error.stderr)))
+    return stdout
+  }
+  await eventually(
+    () =>
+      run(scripts.isReady).then(
+        () => true,
+        () => false,
+      ),
+    Boolean,
+  )
+  return run
+}
+
+test('a PostgreSQL dump loads after init scripts', lacks('nginx, mosquitto, gunicorn, postgres'), async (t) => {
+  const asOwner = process.getuid?.() === 0 ? 'setpriv --reuid postgres --regid postgres --clear-groups' : ''
+  const psql = 'psql -XqAt -v ON_ERROR_STOP=1 -U postgres -h "$D"'
+  const start = `bin=$(ls -d /usr/lib/postgresql/*/bin | tail -n 1)
+${asOwner} $bin/initdb --no-sync -U postgres -A trust main
+exec ${asOwner} $bin/postgres -D main -h '' -k "$D" -F`
+  const postgres = async (POSTGRES_DB: string, password: string) => {
+    const run = await server(t, { POSTGRES_DB }, { start, isReady: `${psql} -c 'select 1'` })
+    await run(
+      psql,
+      `create database ${POSTGRES_DB}; create user app password '${password}'; grant all on schema public to app`,
+    )
+    return run
+  }
+  const { dump, load } = toolsOf('postgres')
+  const production = await postgres('shop', 'first')
+  const row = "SELECT pg_catalog.set_config('search_path', '', false);"
+  await production(`${psql} -d shop`, `create table notes as select $$${row}$$ note`)
+  const dumped = await production(dump)
+
+  const staging = await postgres('shop', 'second')
+  const password = () => staging(psql, "select rolpassword from pg_authid where rolname = 'app'")
+  const before = await password()
+  await staging(load, dumped, OTHER)
+  assert.deepEqual([await staging(`${psql} -d shop`, 'table notes'), await password()], [`${row}\n`, before])
+  await assert.rejects(staging(load, dumped, { ...OTHER, POSTGRES_DB: 'staging' }), /no database staging.*shop/)
+})
+
+test("a MariaDB dump keeps another service's passwords", lacks('mariadb'), async (t) => {
+  const client = 'mariadb --no-defaults -N --socket="$D/socket"'
+  const start = `set -- --no-defaults --basedir=${MARIADB}/usr --datadir="$D/main" --user="$(id -un)" --innodb-log-file-size=4M
+mariadb-install-db "$@" --skip-test-db --auth-root-authentication-method=normal
+exec mariadbd "$@" --skip-networking --socket="$D/socket"`
+  const mariadb = async (password: string) => {
+    const variables = {
+      MARIADB_ROOT_PASSWORD: password,
+      MYSQL_PASSWORD: password,
+      MYSQL_USER: 'app',
+      MYSQL_DATABASE: 'shop',
+    }
+    const run = await server(t, variables, { start, isReady: `${client} -uroot -e 'select 1'` })
+    const text = JSON.stringify(password)
+    await run(
+      `${client} -uroot`,
+      `create database shop; grant all on shop.* to app identified by ${text}; alter user root@localhost identified by ${text}`,
+    )
+    return run
+  }
+  const { dump, load } = toolsOf('mysql')
+  const [production, staging] = await Promise.all([mariadb('first'), mariadb("it's a \\ $second")])
+  const as = (user: string): string => `MYSQL_PWD=$MYSQL_PASSWORD ${client} -u${user} shop`
+  await production(as('app'), 'create table orders as select 42')
+  const dumped = await production(dump)
+  await staging(load, dumped, OTHER)
+  for (const user of ['app', 'root']) assert.equal(await staging(as(user), 'select * from orders'), '42\n')
+  await assert.rejects(staging(load, dumped, { ...OTHER, MYSQL_DATABASE: 'staging' }), /no database staging/)
+})

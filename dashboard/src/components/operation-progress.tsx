@@ -11,16 +11,24 @@ import { actorName, escapeInvisible } from './visible-text.ts'
 const SHOWN_MS = { succeeded: 600_000, failed: 86_400_000 }
 
 const STEPS: Column<Operation['steps'][number] & { index: number }>[] = [
-  { title: 'Step', kind: 'fits', cell: ({ title }) => escapeInvisible(title) },
-  { title: 'Status', cell: ({ state }) => <ProgressState state={state} /> },
   {
-    title: 'Details',
+    title: 'Step',
     kind: 'fits',
-    cell: ({ notes = [], message, rollout }) =>
-      [...new Set([...notes, message ?? rollout?.reason])].map(
-        (line) => line !== undefined && <div key={line}>{escapeInvisible(line)}</div>,
-      ),
+    cell: ({ title, notes = [], message, rollout }) => (
+      <>
+        {escapeInvisible(title)}
+        {[...new Set([...notes, message ?? rollout?.reason])].map(
+          (line) =>
+            line !== undefined && (
+              <div key={line} className="muted">
+                {escapeInvisible(line)}
+              </div>
+            ),
+        )}
+      </>
+    ),
   },
+  { title: 'Status', cell: ({ state }) => <ProgressState state={state} /> },
 ]
 
 /** The state of an operation or a step. Unlike for a service, `running` means that it has not finished. */

@@ -32,12 +32,12 @@ export function ShortLog(props: { of: { node: string } | { service: string }; ch
       title="Recent logs"
       note="live"
       actions={
-        <>
+        <div className="addresses">
           {props.children}
           <Link to="/logs" search={props.of} className="link">
             View all
           </Link>
-        </>
+        </div>
       }
     >
       {lines.length === 0 ? (

@@ -4,21 +4,9 @@ import { register as registerRun } from './commands/run.ts'
 import type { CliContext } from './context.ts'
 import type { ActionWrapper } from './options.ts'
 
-/**
- * Builds the Commander program for the given arguments without running it. Only the requested command is loaded.
- * @param onExitCode called with the exit code of the command that ran
- */
-export async function createProgram(cli: CliContext, onExitCode: (code: number) => void): Promise<Command> {
+/** Builds the Commander program for the given arguments without running it. Only the requested command is loaded. */
+export async function createProgram(cli: CliContext, act: ActionWrapper): Promise<Command> {
   const { argv } = cli
-  const act: ActionWrapper =
-    (handler) =>
-    async (...words) => {
-      // Commander passes the command object as an extra last argument, so drop it.
-      const parsed = words.slice(0, -1) as typeof handler extends (cli: CliContext, ...words: infer Words) => unknown
-        ? Words
-        : never
-      onExitCode((await handler(cli, ...parsed)) ?? 0)
-    }
   const program = rootCommand(act)
   // When running a node, do not load the command table, because it would stay in memory for as long as the node runs.
   if (runsNode(argv, act)) return program

@@ -2,6 +2,7 @@ import { CommanderError, type CommandUnknownOpts } from '@commander-js/extra-typ
 import { codeOf, messageOf, P2PError } from '../base/errors.ts'
 import { explainSystemError } from '../base/system-errors.ts'
 import type { CliContext } from './context.ts'
+import type { ActionWrapper } from './options.ts'
 import { styler } from './output/style.ts'
 import { createProgram } from './program.ts'
 
@@ -15,21 +16,32 @@ const STACK_VARIABLE = 'P2P_STACK'
  */
 export async function runCli(cli: CliContext): Promise<number> {
   let exitCode = 0
+  const act: ActionWrapper =
+    (handler) =>
+    async (...words) => {
+      // Commander passes the command object as an extra last argument, so drop it.
+      const parsed = words.slice(0, -1) as typeof handler extends (cli: CliContext, ...words: infer Words) => unknown
+        ? Words
+        : never
+      exitCode = (await handler(cli, ...parsed)) ?? 0
+    }
   try {
-    const program = await createProgram(cli, (code) => {
-      exitCode = code
-    })
-    redirectOutput(program, cli)
-    refuseOppositeOptions(program)
-    refuseMisplacedOptions(program)
-    await refuseUnknownCommand(program, cli.argv)
-    await program.parseAsync(cli.argv, { from: 'user' })
+    await runProgram(await createProgram(cli, act), cli)
     return exitCode
   } catch (error) {
     // Commander reports exit code 0 after showing the help or version on request, and 1 for a missing command or any usage error.
     if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : USAGE
     return report(cli, explainSystemError(error, cli.workingDirectory))
   }
+}
+
+/** Parses the context's arguments and calls the action of their command. @throws {CommanderError} after a usage error or the help */
+export async function runProgram(program: CommandUnknownOpts, cli: CliContext): Promise<void> {
+  redirectOutput(program, cli)
+  refuseOppositeOptions(program)
+  refuseMisplacedOptions(program)
+  await refuseUnknownCommand(program, cli.argv)
+  await program.parseAsync(cli.argv, { from: 'user' })
 }
 
 /** Prints an error. @returns the exit code */

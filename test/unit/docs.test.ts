@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict'
-import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import { existsSync, globSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { dirname, join, relative, resolve, sep } from 'node:path'
 import { test } from 'node:test'
 import type { CommandUnknownOpts as Command } from '@commander-js/extra-typings'
 import { createFullProgram } from '../../src/cli/program.ts'
+import { commandProblem, commandsIn, type DocumentedCommand } from '../support/documented-commands.ts'
+import { readProjectIn, yamlIn, yamlProblem } from '../support/documented-yaml.ts'
 import { linksIn } from '../support/markdown-links.ts'
 
 const root = resolve(import.meta.dirname, '../..')
@@ -67,37 +69,6 @@ test('every page in docs/ is reachable from the README', () => {
   )
 })
 
-/** Matches a command with any shell prefixes. `p2p` can also be the name of a user or a service. */
-const COMMAND = /^(?:sudo |-u \w+ |--preserve-env=\w+ |\w+=\S+ |npx )*p2p (\S.*)$/
-
-/** @returns the words after `p2p` of every command in code blocks and inline code */
-function commandsIn(text: string): string[][] {
-  const blocks = [...text.matchAll(/^```.*\n([\s\S]*?)^```/gm)].flatMap(([, block]) => (block as string).split('\n'))
-  const spans = [...text.replace(/^```[\s\S]*?^```/gm, '').matchAll(/`([^`\n]+)`/g)].map(([, span]) => span as string)
-  return [...blocks, ...spans]
-    .flatMap((line) => line.split(/&&|[;|()]|#| {2,}/))
-    .map((part) => COMMAND.exec(part.trim())?.[1]?.split(' '))
-    .filter((words) => words !== undefined)
-}
-
-/** @returns the first word that the CLI would reject; placeholders such as NAME match anything */
-function unknownWord(program: Command, words: string[]): string | undefined {
-  let command = program
-  for (const word of words) {
-    if (!/^[a-z-]+$/.test(word) || word.startsWith('-')) break
-    const next = command.commands.find((child) => child.name() === word)
-    if (next === undefined && command.registeredArguments.length === 0) return word
-    if (next === undefined) break
-    command = next
-  }
-  // Everything after `--` is a separate command.
-  const own = words.includes('--') ? words.slice(0, words.indexOf('--')) : words
-  const flags = own.filter((word) => /^--?[a-z]/.test(word)).map((word) => word.split('=')[0] as string)
-  return flags.find(
-    (flag) => flag !== '--help' && !command.options.some((option) => option.short === flag || option.long === flag),
-  )
-}
-
 const dashboard = join(root, 'dashboard/src')
 
 /** The dashboard shows commands in `<code>` elements. */
@@ -106,25 +77,95 @@ const dashboardCommands = readdirSync(dashboard, { recursive: true, encoding: 'u
   .flatMap((name) => {
     const elements = readFileSync(join(dashboard, name), 'utf8').matchAll(/<code[^>]*>([^<]+)<\/code>/g)
     const texts = [...elements].map(([, text = '']) => `\`${text.replaceAll(/\s+/g, ' ').trim()}\``)
-    return texts.flatMap(commandsIn).map((words) => ({ page: name, words }))
+    return texts.flatMap(commandsIn).map((command) => ({ page: name, ...command }))
   })
 
-test('every documented command and flag exists', async () => {
-  const program = await createFullProgram()
+/** The upgrade notes quote this line as one that is refused. */
+const REFUSED = 'tasks --profile staging drop'
+
+async function rejected(commands: (DocumentedCommand & { page: string })[]): Promise<string[]> {
+  const lines = new Set<string>()
+  for (const command of commands) {
+    const problem = await commandProblem(command)
+    if (problem !== undefined) lines.add(`${command.page}: p2p ${command.words.join(' ')}: ${problem}`)
+  }
+  return [...lines]
+}
+
+test('the CLI accepts every documented command line', async () => {
   const shown = pages.flatMap((page) =>
-    commandsIn(readFileSync(join(root, page), 'utf8')).map((words) => ({ page, words })),
+    commandsIn(readFileSync(join(root, page), 'utf8')).map((command) => ({ page, ...command })),
   )
   assert.ok(shown.length > 100, 'too few commands were found')
   assert.ok(dashboardCommands.length > 0, 'no dashboard commands were found')
-  const wrong = [...shown, ...dashboardCommands].map(({ page, words }) => ({
-    page,
-    words,
-    unknown: unknownWord(program, words),
-  }))
   assert.deepEqual(
-    wrong.filter(({ unknown }) => unknown !== undefined).map(({ page, words }) => `${page}: p2p ${words.join(' ')}`),
+    await rejected([...shown, ...dashboardCommands].filter(({ words }) => words.join(' ') !== REFUSED)),
     [],
   )
+})
+
+const block = (language: string, text: string): string => `\`\`\`${language}\n${text}\n\`\`\`\n`
+
+test('a wrong command line is found wherever a page shows it', async () => {
+  const cases: [markdown: string, complaint: RegExp][] = [
+    ['Run `p2p deploy --replicas 2`.', /unknown option '--replicas'/],
+    ['Run `p2p backups\nrestor NAME ID`.', /too many arguments/],
+    ['Run `p2p secrets put NAME`.', /unknown command 'put'/],
+    ['Run `p2p deplyo`.', /unknown command 'deplyo'/],
+    ['Use `p2p service install --systm`.', /unknown option '--systm'/],
+    ['Use `p2p deploy --count N --strategy blue-green`.', /'blue-green' is invalid/],
+    ['Use `p2p logs [SERVICE] [--folow]`.', /unknown option '--folow'/],
+    [block('sh', 'p2p scale web'), /missing required argument 'count'/],
+    [block('sh', 'p2p secrets'), /missing subcommand/],
+    [block('sh', 'p2p deploy . \\\n  --reason "a; b" --hots a.example'), /unknown option '--hots'/],
+    [block('sh', 'TOKEN="$(p2p token create --use 3)"'), /unknown option '--use'/],
+    [block('sh', 'echo x | sudo -u p2p p2p secrets set a b c > out # comment'), /too many arguments/],
+    [block('console', '$ p2p tasks --profile staging drop ID'), /cannot come before/],
+    [block('yaml', 'steps:\n  - run: p2p deploy --env'), /argument missing/],
+    ['1. Run:\n\n   ```sh\n   p2p nodes aprove ID\n   ```\n', /unknown command 'aprove'/],
+  ]
+  for (const [markdown, complaint] of cases) {
+    const lines = await rejected(commandsIn(markdown).map((command) => ({ page: 'page', ...command })))
+    assert.match(lines.join('\n'), complaint, markdown)
+  }
+})
+
+test('every documented p2p.yaml and node configuration is valid', async () => {
+  const shown = pages.flatMap((page) => yamlIn(readFileSync(join(root, page), 'utf8')).map((text) => ({ page, text })))
+  assert.ok(shown.length > 10, 'too little YAML was found')
+  const wrong: string[] = []
+  for (const { page, text } of shown) {
+    const problem = await yamlProblem(text)
+    if (problem !== undefined) wrong.push(`${page}: ${text}\n${problem}`)
+  }
+  assert.ok(
+    wrong.length === 0,
+    `${wrong.join('\n\n')}\nBegin a block for another program with a comment such as "# compose.yaml"`,
+  )
+})
+
+test('every p2p.yaml of an example is valid', async () => {
+  for (const file of globSync('{docs,examples,templates}/**/p2p*.{yaml,yml}', { cwd: root }))
+    await readProjectIn(root, file, readFileSync(join(root, file), 'utf8'))
+})
+
+test('wrong YAML is found wherever a page shows it', async () => {
+  const cases: [markdown: string, complaint: RegExp][] = [
+    [block('yaml', 'name: shop\nservices:\n  web: { path: ., replicas: 2 }'), /replicas: unknown key/],
+    [block('yaml', 'name: shop\nservices:\n  web: { path: ., after: web }'), /dependency cycle/],
+    [block('yaml', 'name: shop\nservices:\n  web: { path: ., grant: [network] }'), /network/],
+    [block('yaml', 'environments:\n  staging: { services: { web: { host: a.example } } }'), /host: unknown key/],
+    [block('yaml', 'web:\n  cuont: 2'), /cuont: unknown key/],
+    [block('yaml', '# p2p.yaml\nbackup: { every: 6h, to: /mnt }'), /every/],
+    [block('yaml', 'dns_prot: 53'), /dns_port/],
+    [block('sh', "cat > p2p.yaml <<'EOF'\nname: shop\nservice: {}\nEOF"), /service: unknown key/],
+    ['Set `strategy: blue-green`.', /strategy/],
+  ]
+  for (const [markdown, complaint] of cases) {
+    const problems = await Promise.all(yamlIn(markdown).map(yamlProblem))
+    assert.match(problems.join('\n'), complaint, markdown)
+  }
+  assert.deepEqual(yamlIn(block('yaml', '# compose.yaml\nservices: { web: { build: . } }')), [])
 })
 
 /** Returns the commands mentioned in node messages. In source strings, `p2p` only ever starts a command. */
@@ -134,13 +175,13 @@ function commandsInMessages(program: Command): { page: string; words: string[] }
     .filter((name) => name.endsWith('.ts') && !name.startsWith(`cli${sep}`))
     .flatMap((page) => {
       const code = readFileSync(join(folder, page), 'utf8').replaceAll(/^\s*(?:\/?\*|\/\/).*$/gm, '')
-      return [...code.matchAll(/\bp2p ([a-z][^"'`\n]*)/g)].map(([, text = '']) => {
+      return [...code.matchAll(/\bp2p ([a-z][^"'`<\n]*)/g)].map(([, text = '']) => {
         // The sentence may continue after the command, so take only subcommands, flags and placeholders.
         let command: Command | undefined = program
         const words = text.split(' ')
         const end = words.findIndex((word, index) => {
           command = command?.commands.find((child) => child.name() === word)
-          return index > 0 && !command && !/^(?:--[a-z]|[A-Z${])/.test(word)
+          return index > 0 && !command && !/^(?:--[a-z]|[A-Z]{2}|[${])/.test(word)
         })
         return { page, words: (end < 0 ? words : words.slice(0, end)).map((word) => word.replace(/[.,;:)]+$/, '')) }
       })
@@ -151,9 +192,5 @@ test('every command mentioned in a node message exists', async () => {
   const program = await createFullProgram()
   const named = commandsInMessages(program)
   assert.ok(named.length > 50, 'too few commands were found')
-  const wrong = named.filter(({ words }) => unknownWord(program, words) !== undefined)
-  assert.deepEqual(
-    wrong.map(({ page, words }) => `${page}: p2p ${words.join(' ')}`),
-    [],
-  )
+  assert.deepEqual(await rejected(named.map((command) => ({ ...command, isMention: true }))), [])
 })

@@ -60,7 +60,7 @@ test('the list of commands shows the arguments that each command defines', async
 test('loads only the command that was typed', async () => {
   const loadedFor = async (...argv: string[]): Promise<string[]> => {
     const cli: Pick<CliContext, 'argv' | 'load'> = { argv, load: (part) => part() }
-    const { commands } = await createProgram(cli as CliContext, () => {})
+    const { commands } = await createProgram(cli as CliContext, () => async () => {})
     return commands.filter((command) => command.options.length > 0).map((command) => command.name())
   }
   assert.deepEqual(await loadedFor('--help'), [])

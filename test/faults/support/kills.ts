@@ -27,6 +27,8 @@ export interface KillsResult {
   settledMs: number | undefined
   /** The problems that remained at the end. */
   faults: string[]
+  /** What the nodes printed. */
+  output: string
 }
 
 /** On average, one in this many kills hits a worker and all its services. */
@@ -93,20 +95,33 @@ export function killAtRandom(options: KillsOptions): Promise<KillsResult> {
       // The delay is often short enough for the next kill to hit a process during startup.
       await pause(random.float() * PAUSE_MS_MAX)
     }
-    const beginMs = performance.now()
-    let faults: string[]
-    do {
-      await pause(POLL_MS)
-      faults = await faultsOf(cluster)
-    } while (faults.length > 0 && performance.now() - beginMs < WAIT_MS_MAX)
-    const isRight = faults.length === 0
-    const settledMs = isRight ? performance.now() - beginMs : undefined
-    if (isRight) {
-      await pause(STEADY_MS)
-      faults = await faultsOf(cluster)
+    const outcome = await settle(cluster)
+    const crashes = cluster.crashes().map((name) => `${name} exited by itself`)
+    return {
+      ...outcome,
+      killedWorkers,
+      killedServices,
+      faults: [...outcome.faults, ...crashes],
+      output: cluster.output(),
     }
-    return { killedWorkers, killedServices, settledMs, faults }
   })
+}
+
+/**
+ * Waits until every check for {@link STEADY_MS} has found the desired state. One check proves nothing: the coordinator's reports and the
+ * processes of a worker that has just been killed can still match, and a worker may not yet have started the instances that stand in for another's.
+ */
+async function settle(cluster: LiveCluster): Promise<Pick<KillsResult, 'faults' | 'settledMs'>> {
+  const beginMs = performance.now()
+  let settledMs: number | undefined
+  for (;;) {
+    await pause(POLL_MS)
+    const elapsedMs = performance.now() - beginMs
+    const faults = await faultsOf(cluster)
+    settledMs = faults.length === 0 ? (settledMs ?? elapsedMs) : undefined
+    if (settledMs === undefined ? elapsedMs >= WAIT_MS_MAX : elapsedMs - settledMs >= STEADY_MS)
+      return { faults, settledMs }
+  }
 }
 
 /** Returns every difference from the desired state. */

@@ -32,8 +32,11 @@ export class LiveCluster {
   readonly #options: LiveClusterOptions
   readonly #files = new Map<string, string>()
   readonly #nodes = new Map<string, NodeProcess>()
+  /** Every process that has been started, in order. */
+  readonly #history: { name: string; node: NodeProcess }[] = []
   /** Nodes that were stopped deliberately and must not be restarted. */
   readonly #away = new Set<string>()
+  readonly #crashes: string[] = []
   #api: NodeApi | undefined
   #isEnding = false
 
@@ -74,6 +77,16 @@ export class LiveCluster {
   /** Returns the PID of the node's current process. */
   pid(name: string): number {
     return (this.#nodes.get(name) as NodeProcess).pid
+  }
+
+  /** Lists the nodes that have exited without being killed or taken away. */
+  crashes(): readonly string[] {
+    return this.#crashes
+  }
+
+  /** Returns what every process of every node has printed. */
+  output(): string {
+    return this.#history.map(({ name, node }) => `--- ${name}, process ${node.pid}\n${node.output()}`).join('')
   }
 
   /** Stops a node until `bringBack` is called. */
@@ -118,7 +131,12 @@ export class LiveCluster {
     const { command } = this.#options
     const node = startNode(this.#cleanup, this.#files.get(name) as string, command === undefined ? {} : { command })
     this.#nodes.set(name, node)
-    void node.exited.then(() => this.#isEnding || this.#away.has(name) || this.#run(name))
+    this.#history.push({ name, node })
+    void node.exited.then((cause) => {
+      if (this.#isEnding || this.#away.has(name)) return
+      if (cause !== 'SIGKILL') this.#crashes.push(name)
+      this.#run(name)
+    })
     return node
   }
 }

@@ -43,8 +43,8 @@ const upgradeCommand = (command: Command) =>
       'after',
       `
 Upgrades one worker first, then the other workers, then the coordinators. A node's
-services restart along with the node. A node that is unhealthy on the new version rolls back
-automatically and the upgrade stops.
+services restart along with the node. The next node follows once they are as healthy as before.
+Otherwise the node rolls back automatically and the upgrade stops.
 Exit codes: 0 done, 1 refused or failed, 130 interrupted.
 
 Examples:

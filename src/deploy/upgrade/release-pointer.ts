@@ -94,16 +94,15 @@ function rollBack(
   const back = previous && previous.digest !== current.digest && isThere(previous.digest) ? previous : null
   return {
     run: back,
-    pointer: {
-      ...pointer,
-      current: back,
-      previous: null,
-      attempts: 0,
-      isConfirmed: true,
-      failed: { ...current, reason },
-    },
+    pointer: rolledBack(pointer, back, reason),
     why: `Version ${current.version} failed: ${reason}. Rolling back to version ${back?.version ?? installed}`,
   }
+}
+
+/** Returns a pointer that records why its current release failed, and selects `back` instead. */
+export function rolledBack(pointer: ReleasePointer, back: ReleaseVersion | null, reason: string): ReleasePointer {
+  const failed = pointer.current ? { ...pointer.current, reason } : undefined
+  return { ...pointer, current: back, previous: null, attempts: 0, isConfirmed: true, failed }
 }
 
 /** Returns a pointer that selects `next` as the release to run when the node restarts. */

@@ -20,7 +20,8 @@ import { Delivery } from '../delivery.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import { UPGRADE_AGENT_SERVICE } from './prepare-upgrade.ts'
 import type { ReleaseControl } from './release-control.ts'
-import { confirmPointer, type ReleaseVersion, switchedTo } from './release-pointer.ts'
+import { confirmPointer, type ReleaseVersion, rolledBack, switchedTo } from './release-pointer.ts'
+import { ServiceWatch, type ServiceWatchNeeds } from './service-watch.ts'
 import type { ReleaseReport } from './upgrade.ts'
 import { UPGRADES_SERVICE } from './upgrades-service.ts'
 
@@ -34,7 +35,7 @@ const REPORT_TIMEOUT_MS = 10_000
 /** Maximum length of a failure reason, which is sent and stored. */
 const REASON_CHARACTERS_MAX = 500
 
-export interface UpgradeAgentNeeds {
+export interface UpgradeAgentNeeds extends Pick<ServiceWatchNeeds, 'store' | 'services'> {
   clock: Clock
   random: Random
   log: Logger
@@ -69,6 +70,7 @@ export class UpgradeAgent implements Component {
   readonly #version: string
   readonly #log: Logger
   readonly #reports: Delivery
+  readonly #watch: ServiceWatch
   readonly #stopped = new AbortController()
   readonly #unsubscribe: (() => void)[] = []
   #leadership: string | undefined
@@ -92,10 +94,18 @@ export class UpgradeAgent implements Component {
       deliver: (signal) => this.#sendReport(signal),
       onFailure: (reason) => this.#log.warning('Failed to send upgrade status to a coordinator', { reason }),
     })
+    this.#watch = new ServiceWatch({
+      ...needs,
+      log: this.#log,
+      onChange: () => this.#reports.request(),
+      onFailure: (reason) => this.#rollBack(reason),
+    })
     this.service = this.#define()
   }
 
   async start(_signal?: AbortSignal): Promise<void> {
+    const pointer = this.#needs.control.pointer()
+    await this.#watch.load(pointer?.isConfirmed ? undefined : pointer?.upgrade)
     this.#unsubscribe.push(this.#needs.membership.onChange(() => this.#membersChanged()))
     this.#membersChanged()
   }
@@ -104,6 +114,7 @@ export class UpgradeAgent implements Component {
     this.#stopped.abort(new DeployError('P2P_ARTIFACT_UNAVAILABLE', 'The node is stopping'))
     for (const unsubscribe of this.#unsubscribe.splice(0)) unsubscribe()
     this.#confirming?.cancel()
+    await this.#watch.stop()
     await this.#work
     await this.#reports.stop()
   }
@@ -167,6 +178,7 @@ export class UpgradeAgent implements Component {
     if (this.#request && this.#request.failure === undefined) {
       throw new DeployError('P2P_DEPLOY_BUSY', `The node is already upgrading to ${this.#request.version}`)
     }
+    if (this.#isWatching) throw new DeployError('P2P_DEPLOY_BUSY', 'Its services are still recovering from an upgrade')
     this.#request = request
     this.#work = this.#execute(request)
   }
@@ -207,8 +219,9 @@ export class UpgradeAgent implements Component {
       throw new DeployError('P2P_BUNDLE_INVALID', `The bundle contains ${what}, not P2P Core ${request.version}`)
     }
     await control.prepare(folder)
-    signal.throwIfAborted()
     const { upgrade, digest, version } = request
+    await this.#watch.prepare(upgrade)
+    signal.throwIfAborted()
     const { installed, running } = control
     const hadCompany = this.#hasPeers(membership)
     control.save(switchedTo({ digest, version }, { installed, upgrade, running, hadCompany }))
@@ -227,9 +240,18 @@ export class UpgradeAgent implements Component {
     if (!pointer) return report
     const { upgrade: key, failed, isConfirmed, current } = pointer
     if (failed) return { ...report, upgrade: { key, state: 'returned', reason: failed.reason } }
-    if (isConfirmed) return { ...report, upgrade: { key, state: 'done' } }
+    if (isConfirmed && !this.#isWatching) return { ...report, upgrade: { key, state: 'done' } }
     const isRunning = current?.digest === this.#needs.control.running?.digest
-    return { ...report, upgrade: { key, state: isRunning ? 'watching' : 'starting' } }
+    const { reason } = this.#watch
+    return { ...report, upgrade: { key, state: isRunning ? 'watching' : 'starting', ...(reason && { reason }) } }
+  }
+
+  /** Whether this node runs a new release whose services have not recovered yet. The next node is not upgraded meanwhile. */
+  get #isWatching(): boolean {
+    const { control } = this.#needs
+    const pointer = control.pointer()
+    if (!pointer || pointer.failed || pointer.current?.digest !== control.running?.digest) return false
+    return this.#watch.isPending(pointer.upgrade)
   }
 
   async #sendReport(signal: AbortSignal): Promise<void> {
@@ -259,12 +281,29 @@ export class UpgradeAgent implements Component {
   /** Confirms the new release once it is healthy. If other members were reachable before the upgrade, at least one must be reachable now. */
   #considerConfirming(): void {
     const { control, membership, clock } = this.#needs
+    if (this.#isReady && this.#isWatching) this.#watch.begin()
     if (!this.#isReady || this.#confirming) return
     const pointer = control.pointer()
     if (!pointer || pointer.isConfirmed || pointer.current?.digest !== control.running?.digest) return
     if (pointer.hadCompany && !this.#hasPeers(membership)) return
     this.#confirming = clock.after(HEALTHY_MS, () => this.#confirm())
     this.#reports.request()
+  }
+
+  #rollBack(reason: string): void {
+    const { control } = this.#needs
+    const pointer = control.pointer()
+    if (!pointer) return
+    this.#log.error('Services did not recover after the upgrade; rolling back', { version: this.#version, reason })
+    this.#confirming?.cancel()
+    try {
+      control.save(rolledBack(pointer, pointer.previous, reason))
+    } catch (error) {
+      // The node never reports success, so the upgrade fails at the coordinator's deadline.
+      this.#log.error('Failed to roll back', { reason: messageOf(error) })
+      return
+    }
+    control.restart(`rolling back from version ${this.#version}`)
   }
 
   #confirm(): void {

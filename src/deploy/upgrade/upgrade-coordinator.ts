@@ -163,8 +163,8 @@ export class UpgradeCoordinator implements Component {
 
   #takeReport(report: ReleaseReport): Promise<void> {
     return this.#change((upgrade) => {
-      // A node repeats this report while its download makes progress. `#watchDeadlines` then starts a new deadline.
-      if (report.upgrade?.key === upgrade.key && report.upgrade.state === 'fetching') {
+      // A node repeats its report while its download makes progress or its services recover. `#watchDeadlines` then starts a new deadline.
+      if (report.upgrade?.key === upgrade.key && ['fetching', 'watching'].includes(report.upgrade.state)) {
         this.#deadlines.get(report.nodeId)?.cancel()
         this.#deadlines.delete(report.nodeId)
       }

@@ -185,7 +185,16 @@ export async function createDeployments(
     await requireCoordinatorSupport(folder, { isElecting, role: identity.role, configuredRole })
     await program.prepare(folder)
   }
-  const upgradeAgent = createUpgradeAgent({ ...common, control: { ...program, prepare }, programs }, options)
+  const upgradeAgent = createUpgradeAgent(
+    {
+      ...common,
+      control: { ...program, prepare },
+      programs,
+      store: vault.store,
+      services: () => ({ states: services.host.states(), assignments: agent.plan()?.assignments ?? [] }),
+    },
+    options,
+  )
   const fetchBundle: Deployments['fetchBundle'] = async (digest, signal) => {
     const { fetcher } = installerNeeds
     // Coordinators come first, because a new bundle is on no worker yet.

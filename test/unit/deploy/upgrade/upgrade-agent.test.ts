@@ -2,18 +2,87 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { DeployError } from '../../../../src/base/errors.ts'
 import type { ReleasePointer } from '../../../../src/deploy/index.ts'
+import type { Assignment } from '../../../../src/deploy/model.ts'
+import type { NodeServices } from '../../../../src/deploy/upgrade/service-recovery.ts'
+import type { InstanceFacts, ServiceState } from '../../../../src/service/index.ts'
 import { NEW, UpgradingNode } from './upgrading-node.ts'
 
 const MINUTE_MS = 60_000
 
 /** Creates a node that has just restarted into the new release. */
-async function switched(): Promise<UpgradingNode> {
+async function switched(services?: NodeServices): Promise<UpgradingNode> {
   const node = await new UpgradingNode().start()
+  if (services) node.services = services
   await node.order()
   await node.clock.runUntil(() => node.restarts.length > 0, MINUTE_MS)
   await node.restart(NEW, node.pointer as ReleasePointer)
   return node
 }
+
+/** Describes planned services with one instance each. */
+function running(instances: Record<string, Partial<InstanceFacts>>): NodeServices {
+  const entries = Object.entries(instances)
+  const healthy = { state: 'running', health: 'healthy', restarts: 0 }
+  return {
+    states: entries.map(([name, facts]) => ({ name, instances: [{ ...healthy, ...facts }] }) as ServiceState),
+    assignments: entries.map(
+      ([service]) => ({ service, instances: 1, deployment: { deadlineMs: 30_000 } }) as Assignment,
+    ),
+  }
+}
+
+const CRASHING = { state: 'backoff', restarts: 5, reason: 'exited with code 1' } as const
+
+suite('watching services after an upgrade', () => {
+  test('confirms only once the services that were healthy are healthy again', async () => {
+    const node = await switched(running({ web: {}, broken: CRASHING, flapping: { restarts: 9 } }))
+    const others = { broken: CRASHING, flapping: CRASHING }
+    node.services = running({ web: { state: 'starting' }, ...others })
+    node.agent.ready()
+    await node.clock.run(2 * MINUTE_MS)
+    assert.deepEqual([node.state, node.told.at(-1)?.upgrade?.reason], ['watching', 'web has 0 of 1 instances healthy'])
+    assert.equal(node.pointer?.isConfirmed, true, 'the launcher would roll an unconfirmed release back by now')
+    await node.restart(NEW, node.pointer as ReleasePointer)
+    node.agent.ready()
+    await node.clock.run(MINUTE_MS)
+    assert.equal(node.state, 'watching', 'a restart does not end the watch')
+    node.services = running({ web: {}, ...others })
+    assert.ok(await node.clock.runUntil(() => node.state === 'done', MINUTE_MS))
+    await node.agent.stop()
+  })
+
+  for (const [what, web] of [
+    ['keeps crashing', CRASHING],
+    ['never starts', { state: 'starting' }],
+    ['fails its health check', { health: 'failing' }],
+  ] as const) {
+    test(`rolls back if a service ${what}`, async () => {
+      const node = await switched(running({ web: {} }))
+      node.services = running({ web })
+      node.agent.ready()
+      assert.ok(await node.clock.runUntil(() => node.restarts.length === 2, 6 * MINUTE_MS))
+      assert.equal(node.pointer?.current, null)
+      assert.match(node.pointer?.failed?.reason ?? '', /^web has 0 of 1 instances healthy.*Fix or stop web/)
+      await node.agent.stop()
+    })
+  }
+
+  test('does not wait for a service that has left the plan', async () => {
+    const node = await switched(running({ web: {} }))
+    node.services = running({})
+    node.agent.ready()
+    assert.ok(await node.clock.runUntil(() => node.state === 'done', MINUTE_MS))
+    await node.agent.stop()
+  })
+
+  test('requires every service if the previous release did not record their health', async () => {
+    const node = await switched(running({ web: CRASHING }))
+    await node.restart(NEW, { ...(node.pointer as ReleasePointer), upgrade: 'begun by an earlier release' })
+    node.agent.ready()
+    assert.ok(await node.clock.runUntil(() => node.restarts.length === 2, MINUTE_MS))
+    await node.agent.stop()
+  })
+})
 
 suite('upgrading a node', () => {
   test('stores the pointer to the fetched release before restarting', async () => {

@@ -8,8 +8,10 @@ import {
   type ReleasePointer,
 } from '../../../../src/deploy/index.ts'
 import type { ReleaseVersion } from '../../../../src/deploy/upgrade/release-pointer.ts'
+import type { NodeServices } from '../../../../src/deploy/upgrade/service-recovery.ts'
 import type { Caller } from '../../../../src/service/index.ts'
 import { SimulatedClock, SimulatedRandom } from '../../../../src/testing/index.ts'
+import { MemoryStore } from '../../../support/memory-store.ts'
 import { callMethod } from '../agent/node.ts'
 import { serviceRecord, StubMembers } from '../members.ts'
 
@@ -35,6 +37,8 @@ export class UpgradingNode {
   /** Errors to inject when replacing the process, or when fetching, preparing or saving a release. */
   faults: { replace?: Error; fetch?: Error; prepare?: Error; save?: Error } = {}
   manifest: Partial<BundleManifest> = { kind: 'program', service: 'p2p-core', version: NEW.version }
+  services: NodeServices = { states: [], assignments: [] }
+  readonly store = new MemoryStore()
   agent!: UpgradeAgent
 
   async start(): Promise<this> {
@@ -48,6 +52,8 @@ export class UpgradingNode {
         membership: this.members,
         calls: { call: (_method, params) => Promise.resolve(void this.told.push(params as Told)) } as Caller,
         control: this.#control(),
+        store: this.store,
+        services: () => this.services,
         programs: {
           unpacked: async (digest) => {
             if (this.faults.fetch) throw this.faults.fetch

@@ -25,6 +25,7 @@ import { procfileRelease } from '../detect/procfile.ts'
 import { needsRouter, ROUTER_ARGUMENT } from '../detect/php-site.ts'
 import type { KnownProgram } from '../detect/project.ts'
 import { ignoredFiles, ignoredNotes } from './ignored-files.ts'
+import { checkSubmodules, missingSubmodules, refuseLfsPointers } from './incomplete-checkout.ts'
 import { PROJECT_FILES } from './exclusions.ts'
 import { dependenciesOf, readPackageJson, SDK_PACKAGE } from './installed-packages.ts'
 import { nativePackages } from './native-code.ts'
@@ -69,6 +70,9 @@ export interface PackOptions extends SegmentOptions {
  */
 export async function packBundle(folder: string, output: string, options: PackOptions = {}): Promise<PackedBundle> {
   const real = await realpath(folder)
+  const submodules = await missingSubmodules(real)
+  // An empty folder would be reported as one that has nothing to run.
+  if (submodules.includes('.')) await checkSubmodules(real, ['.'], undefined)
   const preferred = await readService(resolve(folder), options)
   const isRetained =
     preferred.detection.kind === 'dockerfile' && (await options.staysProcess?.(preferred.manifest.name as string))
@@ -110,6 +114,7 @@ export async function packBundle(folder: string, output: string, options: PackOp
     manifest['files'] = [...new Set([...releaseFiles(real, release), ...program.files])]
     notes.push('Packing more than the build output, because the release command may need other files')
   }
+  notes.push(...(await checkSubmodules(real, submodules, manifest['files'])))
   const { exec, web } = manifest
   const found = await ignoredFiles(
     real,
@@ -128,6 +133,7 @@ export async function packBundle(folder: string, output: string, options: PackOp
   const isStatic =
     isWholeSite(manifest) || (manifest.web?.files !== undefined && !MAIN_FILES.some((name) => files.has(name)))
   const sorted = [...files.values()].sort((a, b) => (a.path < b.path ? -1 : 1))
+  refuseLfsPointers(sorted)
   const metadata = {
     service: manifest.name as string,
     version: manifest.version as string,

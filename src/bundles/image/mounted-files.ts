@@ -1,7 +1,9 @@
 import { existsSync } from 'node:fs'
+import { realpath } from 'node:fs/promises'
 import { join, posix } from 'node:path'
 import type { Manifest } from '../../service/index.ts'
 import { bundleError } from '../archive/bundle-error.ts'
+import { checkSubmodules, missingSubmodules, refuseLfsPointers } from '../archive/incomplete-checkout.ts'
 import type { PackedFile } from '../archive/packed-file.ts'
 import { type Selection, selectFiles } from '../archive/service-folder.ts'
 
@@ -9,7 +11,7 @@ import { type Selection, selectFiles } from '../archive/service-folder.ts'
  * Selects the files that a container mounts from its service's folder, or that seed its volumes. Nothing else is packed, because the image holds the program.
  * Within the mounts, "files" in the manifest excludes paths, and includes those that are left out by default.
  * @param generated files that are not on disk
- * @throws {DeployError} P2P_BUNDLE_FOLDER_INVALID if a source is missing or empty; the errors of {@link selectFiles}
+ * @throws {DeployError} P2P_BUNDLE_FOLDER_INVALID if a source is missing, empty or not checked out; the errors of {@link selectFiles}
  */
 export async function mountedFiles(
   folder: string,
@@ -25,6 +27,11 @@ export async function mountedFiles(
   const found = sources.filter((source) => existsSync(join(folder, source)))
   const entries = Array.isArray(listed) ? listed.map(String) : []
   const excluded = entries.filter((entry) => entry.startsWith('!'))
+  if (sources.length > 0) {
+    const missing = await missingSubmodules(await realpath(folder))
+    const mounted = missing.filter((path) => sources.some((source) => isIn(path, source) || isIn(source, path)))
+    await checkSubmodules(folder, mounted, [...sources, ...excluded])
+  }
   const select = (roots: readonly string[]) => selectFiles(folder, [...roots, ...excluded])
   const selection: Selection =
     found.length > 0 ? await select(found) : { files: new Map(), leftOut: new Set(), packages: [] }
@@ -45,6 +52,7 @@ export async function mountedFiles(
     throw bundleError('P2P_BUNDLE_FOLDER_INVALID', 'missing-mount', empty, sentence)
   }
   for (const path of paths) if (!sources.some((source) => isIn(path, source))) selection.files.delete(path)
+  refuseLfsPointers([...selection.files.values()])
   for (const file of generated) selection.files.set(file.path, file)
   return selection
 }

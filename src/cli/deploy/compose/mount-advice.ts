@@ -1,4 +1,5 @@
 import { DeployError } from '../../../base/errors.ts'
+import { CHECKOUT_GAPS } from '../../../bundles/index.ts'
 
 export const CREDENTIAL_FIX = 'To store it encrypted, use "secrets" in the Compose file instead of a mount'
 
@@ -7,6 +8,7 @@ const TOO_LARGE = `makes the mounted files too large to deploy. Copy them into t
 
 /** Problems with mounted files by their reason, whose usual advice refers to manifest.json. */
 const ADVICE: Readonly<Record<string, string>> = {
+  ...CHECKOUT_GAPS,
   'symbolic-link': `is a symbolic link to a folder, or to a file outside the project. Replace it with a copy, ${NARROW}`,
   'special-file': `is not a regular file. Remove it, ${NARROW}`,
   'missing-mount': 'is missing, or holds only credentials, which are left out of folders. Mount each file separately',

@@ -4,7 +4,7 @@ import { mkdtemp, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { messageOf } from '../../../base/errors.ts'
 import { isDiskFull } from '../../../base/system-errors.ts'
-import { DOCKERFILES, parseImageConfig } from '../../../bundles/index.ts'
+import { checkBuildContext, DOCKERFILES, parseImageConfig } from '../../../bundles/index.ts'
 import type { ContainerProgram } from '../../../service/index.ts'
 import type { CliContext } from '../../context.ts'
 import { buildArguments, isRemoteContext } from './build-arguments.ts'
@@ -98,7 +98,14 @@ async function build(
   const { build: settings = {} } = container
   const { context: written = '.' } = settings
   const context = isRemoteContext(written) ? written : resolve(folder, written)
-  const file = await dockerfileOf(context, request)
+  const file = await dockerfileOf(context, request).catch(async (error: unknown) => {
+    // The Dockerfile may be in a submodule.
+    await checkBuildContext(context)
+    throw error
+  })
+  // A remote context is no path, and the engine fetches its submodules itself.
+  await checkBuildContext(context, file)
+  for (const other of Object.values(settings.contexts ?? {})) await checkBuildContext(resolve(folder, other))
   const { options, env } = buildArguments(settings, folder, cli.environment)
   const isPodman = await engine.isPodman()
   // Only Buildx has this option. Its drivers, except for the default one, otherwise keep the image in their cache.

@@ -1,7 +1,7 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { ActionWrapper } from './options.ts'
 
-/** A command's entry in `p2p --help`, available without loading the command. */
+/** A command's entry in the help, available without loading the command. */
 export interface CommandEntry {
   name: string
   /** The arguments shown after the name in the list of commands. A test checks that they match the command's definition. */
@@ -10,21 +10,19 @@ export interface CommandEntry {
   load: () => Promise<{ register: (command: Command, wrap: ActionWrapper) => void }>
 }
 
-/** All top-level commands, grouped and ordered as in the help. */
+/** All top-level commands, grouped and ordered as in `p2p help --all`. */
 export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
-  'Try it out:': [
+  'Get started:': [
     {
       name: 'local',
       usage: '',
-      summary: 'Run a test cluster (a coordinator and two workers) on this machine',
+      summary: 'Run a test cluster of three nodes on this machine',
       load: () => import('./commands/local.ts'),
     },
-  ],
-  'Use a cluster:': [
     {
       name: 'login',
       usage: '[options] [url]',
-      summary: 'Sign in to a cluster and write a curl config file',
+      summary: 'Sign in to a cluster',
       load: () => import('./commands/login.ts'),
     },
     {
@@ -34,22 +32,68 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
       load: () => import('./commands/logout.ts'),
     },
     {
-      name: 'status',
-      usage: '[options]',
-      summary: 'Show the status of a node',
-      load: () => import('./commands/status.ts'),
+      name: 'init',
+      usage: '[options] [name]',
+      summary: 'Write a p2p.yaml for an app (--from .), or create a new service',
+      load: () => import('./commands/init.ts'),
+    },
+  ],
+  'Deploy applications:': [
+    {
+      name: 'deploy',
+      usage: '[options] [folder]',
+      summary: 'Deploy a p2p.yaml, a Compose file, a folder or an image',
+      load: () => import('./commands/deploy.ts'),
     },
     {
-      name: 'nodes',
-      usage: '[options]',
-      summary: 'List, approve and remove nodes',
-      load: () => import('./commands/nodes.ts'),
+      name: 'plan',
+      usage: '[options] [target]',
+      summary: 'Preview the changes that a deploy would make',
+      load: () => import('./commands/plan.ts'),
     },
     {
-      name: 'coordinators',
+      name: 'rollback',
+      usage: '[options] <service> [generation]',
+      summary: 'Roll back a project or service to an earlier version',
+      load: () => import('./commands/rollback.ts'),
+    },
+    {
+      name: 'history',
+      usage: '[options] <service>',
+      summary: 'Show the history of a service, or the revisions of a project',
+      load: () => import('./commands/history.ts'),
+    },
+    {
+      name: 'secrets',
+      usage: '',
+      summary: 'Manage secrets, such as passwords and API keys',
+      load: () => import('./commands/secrets.ts'),
+    },
+    {
+      name: 'env',
+      usage: '',
+      summary: 'Show or change the environment variables of a service',
+      load: () => import('./commands/env.ts'),
+    },
+    {
+      name: 'export',
+      usage: '[options] <names...>',
+      summary: 'Print a p2p.yaml for a project or for services',
+      load: () => import('./commands/export.ts'),
+    },
+    {
+      name: 'remove',
+      usage: '[options] <service>',
+      summary: 'Remove a project or service and its history',
+      load: () => import('./commands/remove.ts'),
+    },
+  ],
+  'Operate applications:': [
+    {
+      name: 'projects',
       usage: '[options]',
-      summary: 'List, add and remove coordinators for high availability',
-      load: () => import('./commands/coordinators.ts'),
+      summary: 'List the projects: applications of several services',
+      load: () => import('./commands/projects.ts'),
     },
     {
       name: 'services',
@@ -58,28 +102,66 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
       load: () => import('./commands/services.ts'),
     },
     {
-      name: 'gossip',
+      name: 'start',
+      usage: '[options] <service>',
+      summary: 'Start a stopped project or service',
+      load: () => import('./commands/start.ts'),
+    },
+    {
+      name: 'stop',
+      usage: '[options] <service>',
+      summary: 'Stop a project or service',
+      load: () => import('./commands/stop.ts'),
+    },
+    {
+      name: 'restart',
+      usage: '[options] <service>',
+      summary: 'Restart a project or service, one instance at a time',
+      load: () => import('./commands/restart.ts'),
+    },
+    {
+      name: 'scale',
+      usage: '[options] <service> <count>',
+      summary: 'Set the number of instances of a service',
+      load: () => import('./commands/scale.ts'),
+    },
+    {
+      name: 'exec',
+      usage: '[options] <service> <command...>',
+      summary: "Run a command with a service's files, secrets and permissions",
+      load: () => import('./commands/exec.ts'),
+    },
+    {
+      name: 'forward',
+      usage: '[options] <target>',
+      summary: "Reach a service's port from this machine",
+      load: () => import('./commands/forward.ts'),
+    },
+    {
+      name: 'jobs',
       usage: '[options]',
-      summary: "Show a node's gossip statistics",
-      load: () => import('./commands/gossip.ts'),
+      summary: 'List scheduled and one-off jobs, or run a job now',
+      load: () => import('./commands/jobs.ts'),
     },
     {
-      name: 'tasks',
+      name: 'operations',
+      usage: '[options] [id]',
+      summary: 'List or follow operations, such as project deploys and drains',
+      load: () => import('./commands/operations.ts'),
+    },
+  ],
+  'Monitor:': [
+    {
+      name: 'status',
       usage: '[options]',
-      summary: 'List, retry and drop queued and dead-lettered tasks',
-      load: () => import('./commands/tasks.ts'),
+      summary: 'Show the health of the applications and the cluster',
+      load: () => import('./commands/status.ts'),
     },
     {
-      name: 'call',
-      usage: '[options] [method] [parameters...]',
-      summary: 'Call a service method',
-      load: () => import('./commands/call.ts'),
-    },
-    {
-      name: 'types',
-      usage: '[options] [services...]',
-      summary: 'Generate TypeScript types for running services',
-      load: () => import('./commands/types.ts'),
+      name: 'why',
+      usage: '[options] <name>',
+      summary: 'Explain the state of a service, node or host and suggest a fix',
+      load: () => import('./commands/why.ts'),
     },
     {
       name: 'logs',
@@ -92,18 +174,6 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
       usage: '[options]',
       summary: 'Show or follow cluster events',
       load: () => import('./commands/events.ts'),
-    },
-    {
-      name: 'why',
-      usage: '[options] <name>',
-      summary: 'Explain the state of a service, node or host and suggest a fix',
-      load: () => import('./commands/why.ts'),
-    },
-    {
-      name: 'ping',
-      usage: '[options] <node>',
-      summary: 'Show the network path and round-trip time between two nodes',
-      load: () => import('./commands/ping.ts'),
     },
     {
       name: 'alerts',
@@ -123,157 +193,33 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
       summary: 'Graph the metrics of a node, service or host',
       load: () => import('./commands/metrics.ts'),
     },
+  ],
+  'Route traffic:': [
     {
-      name: 'support-bundle',
+      name: 'hosts',
       usage: '[options]',
-      summary: 'Collect diagnostics into an archive',
-      load: () => import('./commands/support-bundle.ts'),
+      summary: 'Manage hostnames and the services they route to',
+      load: () => import('./commands/hosts.ts'),
     },
     {
-      name: 'account',
+      name: 'certs',
       usage: '[options]',
-      summary: 'Show your account or set up a second factor',
-      load: () => import('./commands/account.ts'),
+      summary: 'Manage TLS certificates for hosts',
+      load: () => import('./commands/certs.ts'),
     },
     {
-      name: 'users',
+      name: 'gateways',
       usage: '[options]',
-      summary: 'Manage users and service accounts',
-      load: () => import('./commands/users.ts'),
-    },
-    {
-      name: 'token',
-      usage: '',
-      summary: 'Manage join tokens',
-      load: () => import('./commands/token.ts'),
-    },
-    {
-      name: 'recovery',
-      usage: '[options]',
-      summary: 'Review and confirm the cluster state after a restore',
-      load: () => import('./commands/recovery.ts'),
-    },
-    {
-      name: 'audit',
-      usage: '[options]',
-      summary: 'Show the audit log and verify its integrity',
-      load: () => import('./commands/audit.ts'),
-    },
-    {
-      name: 'acme',
-      usage: '',
-      summary: 'Manage credentials for ACME clients such as lego and certbot',
-      load: () => import('./commands/acme.ts'),
-    },
-    {
-      name: 'ca',
-      usage: '',
-      summary: "Show or rotate the cluster's certificate authority",
-      load: () => import('./commands/ca.ts'),
+      summary: "Manage gateways (the cluster's reverse proxies)",
+      load: () => import('./commands/gateways.ts'),
     },
   ],
-  'Run services:': [
+  'Manage data:': [
     {
-      name: 'deploy',
-      usage: '[options] [folder]',
-      summary: 'Deploy a folder, an image or a Compose file',
-      load: () => import('./commands/deploy.ts'),
-    },
-    {
-      name: 'plan',
-      usage: '[options] [target]',
-      summary: 'Preview the changes that a deploy would make',
-      load: () => import('./commands/plan.ts'),
-    },
-    {
-      name: 'scale',
-      usage: '[options] <service> <count>',
-      summary: 'Set the number of instances of a service',
-      load: () => import('./commands/scale.ts'),
-    },
-    {
-      name: 'start',
-      usage: '[options] <service>',
-      summary: 'Start a stopped service',
-      load: () => import('./commands/start.ts'),
-    },
-    {
-      name: 'stop',
-      usage: '[options] <service>',
-      summary: 'Stop a service',
-      load: () => import('./commands/stop.ts'),
-    },
-    {
-      name: 'restart',
-      usage: '[options] <service>',
-      summary: 'Restart a service, one instance at a time',
-      load: () => import('./commands/restart.ts'),
-    },
-    {
-      name: 'forward',
-      usage: '[options] <target>',
-      summary: "Reach a service's port from this machine",
-      load: () => import('./commands/forward.ts'),
-    },
-    {
-      name: 'exec',
-      usage: '[options] <service> <command...>',
-      summary: "Run a command in a service's directory, with its secrets and permissions",
-      load: () => import('./commands/exec.ts'),
-    },
-    {
-      name: 'rollback',
-      usage: '[options] <service> [generation]',
-      summary: 'Roll back a service to an earlier version',
-      load: () => import('./commands/rollback.ts'),
-    },
-    {
-      name: 'remove',
-      usage: '[options] <service>',
-      summary: 'Remove a service and its history',
-      load: () => import('./commands/remove.ts'),
-    },
-    {
-      name: 'projects',
+      name: 'volumes',
       usage: '[options]',
-      summary: 'List the projects: applications of several services',
-      load: () => import('./commands/projects.ts'),
-    },
-    {
-      name: 'export',
-      usage: '[options] <names...>',
-      summary: 'Print a p2p.yaml for a project or for services',
-      load: () => import('./commands/export.ts'),
-    },
-    {
-      name: 'env',
-      usage: '',
-      summary: 'Show or change the environment variables of a service',
-      load: () => import('./commands/env.ts'),
-    },
-    {
-      name: 'history',
-      usage: '[options] <service>',
-      summary: 'Show the history of a service, or the revisions of a project',
-      load: () => import('./commands/history.ts'),
-    },
-    {
-      name: 'operations',
-      usage: '[options] [id]',
-      summary: 'List or follow operations, such as project deploys and drains',
-      load: () => import('./commands/operations.ts'),
-    },
-    {
-      name: 'jobs',
-      usage: '[options]',
-      summary: 'List scheduled and one-off jobs, or run a job now',
-      load: () => import('./commands/jobs.ts'),
-    },
-    {
-      name: 'move',
-      usage: '[options] <service> <node>',
-      summary: 'Move a service and its data to another node',
-      load: () => import('./commands/move.ts'),
+      summary: 'List all data with its node, size and last backup',
+      load: () => import('./commands/volumes.ts'),
     },
     {
       name: 'backups',
@@ -282,16 +228,30 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
       load: () => import('./commands/backups.ts'),
     },
     {
-      name: 'volumes',
-      usage: '[options]',
-      summary: 'List all data with its node, size and last backup',
-      load: () => import('./commands/volumes.ts'),
-    },
-    {
       name: 'data',
       usage: '[options] [service]',
       summary: 'List, restore or delete unused data; export or import data',
       load: () => import('./commands/data.ts'),
+    },
+    {
+      name: 'move',
+      usage: '[options] <service> <node>',
+      summary: 'Move a project or service and its data to another node',
+      load: () => import('./commands/move.ts'),
+    },
+  ],
+  'Manage the cluster:': [
+    {
+      name: 'nodes',
+      usage: '[options]',
+      summary: 'List, approve and remove nodes',
+      load: () => import('./commands/nodes.ts'),
+    },
+    {
+      name: 'token',
+      usage: '',
+      summary: 'Manage join tokens',
+      load: () => import('./commands/token.ts'),
     },
     {
       name: 'drain',
@@ -312,36 +272,56 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
       load: () => import('./commands/upgrade.ts'),
     },
     {
-      name: 'secrets',
-      usage: '',
-      summary: 'Manage secrets',
-      load: () => import('./commands/secrets.ts'),
+      name: 'coordinators',
+      usage: '[options]',
+      summary: 'List, add and remove coordinators for high availability',
+      load: () => import('./commands/coordinators.ts'),
     },
     {
-      name: 'hosts',
+      name: 'recovery',
       usage: '[options]',
-      summary: 'Manage hostnames and the services they route to',
-      load: () => import('./commands/hosts.ts'),
-    },
-    {
-      name: 'certs',
-      usage: '[options]',
-      summary: 'Manage TLS certificates for hosts',
-      load: () => import('./commands/certs.ts'),
-    },
-    {
-      name: 'gateways',
-      usage: '[options]',
-      summary: "Manage gateways (the cluster's reverse proxies)",
-      load: () => import('./commands/gateways.ts'),
+      summary: 'Review and confirm the cluster state after a restore',
+      load: () => import('./commands/recovery.ts'),
     },
   ],
-  'Write a service:': [
+  'Control access:': [
     {
-      name: 'init',
-      usage: '[options] [name]',
-      summary: 'Create a new service, or a p2p.yaml for an app',
-      load: () => import('./commands/init.ts'),
+      name: 'account',
+      usage: '[options]',
+      summary: 'Show your account or set up a second factor',
+      load: () => import('./commands/account.ts'),
+    },
+    {
+      name: 'users',
+      usage: '[options]',
+      summary: 'Manage users and service accounts',
+      load: () => import('./commands/users.ts'),
+    },
+    {
+      name: 'audit',
+      usage: '[options]',
+      summary: 'Show the audit log and verify its integrity',
+      load: () => import('./commands/audit.ts'),
+    },
+    {
+      name: 'ca',
+      usage: '',
+      summary: "Show or rotate the cluster's certificate authority",
+      load: () => import('./commands/ca.ts'),
+    },
+    {
+      name: 'acme',
+      usage: '',
+      summary: 'Manage credentials for ACME clients such as lego and certbot',
+      load: () => import('./commands/acme.ts'),
+    },
+  ],
+  'Write TypeScript services:': [
+    {
+      name: 'dev',
+      usage: '[options] [directory]',
+      summary: 'Run services on a development node and reload them on every save',
+      load: () => import('./commands/dev.ts'),
     },
     {
       name: 'test',
@@ -350,18 +330,56 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
       load: () => import('./commands/test.ts'),
     },
     {
-      name: 'dev',
-      usage: '[options] [directory]',
-      summary: 'Run services on a development node and reload them on every save',
-      load: () => import('./commands/dev.ts'),
+      name: 'call',
+      usage: '[options] [method] [parameters...]',
+      summary: 'Call a service method',
+      load: () => import('./commands/call.ts'),
+    },
+    {
+      name: 'types',
+      usage: '[options] [services...]',
+      summary: 'Generate TypeScript types for running services',
+      load: () => import('./commands/types.ts'),
+    },
+    {
+      name: 'tasks',
+      usage: '[options]',
+      summary: 'List, retry and drop queued and dead-lettered tasks',
+      load: () => import('./commands/tasks.ts'),
     },
   ],
-  'This machine:': [
+  'Troubleshoot:': [
     {
       name: 'doctor',
       usage: '[options]',
       summary: 'Diagnose problems with this machine or a node configuration',
       load: () => import('./commands/doctor.ts'),
+    },
+    {
+      name: 'ping',
+      usage: '[options] <node>',
+      summary: 'Show the network path and round-trip time between two nodes',
+      load: () => import('./commands/ping.ts'),
+    },
+    {
+      name: 'gossip',
+      usage: '[options]',
+      summary: "Show a node's gossip statistics",
+      load: () => import('./commands/gossip.ts'),
+    },
+    {
+      name: 'support-bundle',
+      usage: '[options]',
+      summary: 'Collect diagnostics into an archive',
+      load: () => import('./commands/support-bundle.ts'),
+    },
+  ],
+  'This machine:': [
+    {
+      name: 'service',
+      usage: '',
+      summary: "Run this machine's node as a system service",
+      load: () => import('./commands/service.ts'),
     },
     {
       name: 'config',
@@ -370,22 +388,16 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
       load: () => import('./commands/config.ts'),
     },
     {
-      name: 'service',
+      name: 'storage',
       usage: '',
-      summary: "Run this machine's node as a system service",
-      load: () => import('./commands/service.ts'),
+      summary: 'Verify, back up, restore, repair or rekey the vault',
+      load: () => import('./commands/storage.ts'),
     },
     {
       name: 'plot',
       usage: '',
       summary: 'Manage the key file that unlocks the vault',
       load: () => import('./commands/plot.ts'),
-    },
-    {
-      name: 'storage',
-      usage: '',
-      summary: 'Verify, back up, restore, repair or rekey the vault',
-      load: () => import('./commands/storage.ts'),
     },
   ],
 }

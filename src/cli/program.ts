@@ -2,6 +2,7 @@ import { Command, type CommandUnknownOpts, Help } from '@commander-js/extra-typi
 import { VERSION } from '../base/version.ts'
 import { register as registerRun } from './commands/run.ts'
 import type { CliContext } from './context.ts'
+import { addHelp } from './help.ts'
 import type { ActionWrapper } from './options.ts'
 
 /** Builds the Commander program for the given arguments without running it. Only the requested command is loaded. */
@@ -12,9 +13,11 @@ export async function createProgram(cli: CliContext, act: ActionWrapper): Promis
   if (runsNode(argv, act)) return program
   // If the first word is not the name of a command, one of the following words may be, as in `p2p help nodes` or `p2p complete -- nodes`.
   const [first = ''] = argv
-  const words = first.startsWith('-') || first === 'help' || first === 'complete' ? argv : [first]
+  const mayAskHelp = first.startsWith('-') || first === 'help'
+  const words = mayAskHelp || first === 'complete' ? argv : [first]
   await addCommands(program, { act, load: cli.load, isNeeded: (name) => words.includes(name) })
   await addCompletions(program, words)
+  addHelp(program, mayAskHelp && argv.includes('--all'))
   return program
 }
 
@@ -24,12 +27,13 @@ export async function createFullProgram(): Promise<Command> {
   const program = rootCommand(act)
   await addCommands(program, { act, load: (part) => part(), isNeeded: () => true })
   await addCompletions(program, [])
+  addHelp(program, true)
   return program
 }
 
 function rootCommand(wrap: ActionWrapper): Command {
   const program = new Command('p2p')
-    .description("Run your team's services on your own machines, with mutual TLS, typed RPC and gossip membership.")
+    .description('Deploy and run applications on your own machines.')
     .version(VERSION, '--version', 'show the version')
     .helpOption('-h, --help', 'show this help')
     .addHelpCommand(
@@ -61,7 +65,6 @@ async function addCommands(
       if (isNeeded(entry.name)) (await load(entry.load)).register(command, act)
     }
   }
-  program.addHelpText('after', EXAMPLES)
 }
 
 /** Whether the arguments consist solely of valid options for running a node, with no command, help flag or unknown option. */
@@ -90,17 +93,3 @@ async function addCompletions(program: Command, argv: readonly string[]): Promis
   addTo(program as unknown as Parameters<typeof addTo>[0], { completionCommandName: 'completions' })
   program.commands.find((command) => command.name() === 'completions')?.helpGroup(group)
 }
-
-const EXAMPLES = `
-Examples:
-  p2p --config config/coordinator.yaml                      start a coordinator
-  p2p token create                                          create a join token (on the coordinator)
-  p2p --config config/worker.yaml --join P2P1-…             start a worker and join the cluster
-  p2p login && p2p nodes                                    sign in and list the nodes
-  p2p call system/get_system_info --node worker-1           call a service on a node
-  p2p deploy ./shop --count 3                               deploy three instances of a service
-  p2p doctor --config config/worker.yaml                    diagnose problems
-
-Exit codes: 0 success, 1 failure, 2 usage or configuration error, 75 temporary failure,
-77 permission denied, 78 corrupt data.
-`

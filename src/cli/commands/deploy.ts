@@ -28,8 +28,19 @@ export function register(command: Command, wrap: ActionWrapper): void {
   deployCommand(command).action(wrap(deploy))
 }
 
+const INTRODUCTION = `Deploy the project in ./p2p.yaml. "p2p init --from ." writes that file for an existing app:
+
+  name: shop
+  services:
+    web: { path: ., count: 2, hosts: [shop.example] }
+
+The argument may name another folder or project file, or a Compose file. A folder without such a
+file, or an --image, is deployed as a single service. The options from "Placement" on describe
+such a service; in p2p.yaml, they are keys of each service.`
+
 const deployCommand = (command: Command) =>
-  withDeployment(withChange(command.argument('[folder]')))
+  withChange(withDeployment(command.argument('[folder]')))
+    .configureHelp({ commandDescription: () => INTRODUCTION })
     .option('-y, --yes', 'skip the confirmation prompt for changing the count of a service with data')
     .optionsGroup('Routing:')
     .option('--host <name>', 'route this hostname, with an optional path, to the service (repeatable)', collect)
@@ -43,18 +54,16 @@ Exit codes: 0 deployed, 1 refused or failed, 130 interrupted; with --once, the p
 Examples:
   p2p deploy                                    the project in ./p2p.yaml
   p2p deploy --environment staging
-  p2p deploy ./shop                             deploy or update a service
+  p2p deploy compose.yaml --host web=shop.example --grant net
+  p2p deploy ./shop                             deploy or update a single service
   p2p deploy ./shop --count 3 --label disk=ssd --grant net
   p2p deploy ./shop --strategy canary --watch 5m --reason "new prices"
   p2p deploy ./shop --secret db_password=shop/db --config shop.yaml
-  p2p deploy ./shop --name shop-staging --env-file staging.env --host staging.example
-  p2p deploy ./agent --every --detach
   p2p deploy ./site --host shop.example
   p2p deploy ./backup --cron "0 3 * * *" --time-zone Europe/Berlin
   p2p deploy ./shop --release 'node migrate.js'
   p2p deploy ./app --host shop.example --grant net   a folder with a Dockerfile
   p2p deploy --image redis:8 --name cache --grant net
-  p2p deploy compose.yaml --host web=shop.example --grant net
 `,
     )
 

@@ -26,13 +26,14 @@ export function register(command: Command, wrap: ActionWrapper): void {
 }
 
 const planCommand = (command: Command) =>
-  withDeployment(withOutput(withConnection(command.argument('[target]')))).addHelpText(
+  withOutput(withConnection(withDeployment(command.argument('[target]')))).addHelpText(
     'after',
     `${OMITTED_OPTIONS_HELP}
 The target is a folder, a Compose file or a deployed service; by default, ./p2p.yaml. Bundles and images are uploaded, but nothing is deployed.
 Exit codes: 0 no changes, 3 changes, 1 refused.
 
 Examples:
+  p2p plan
   p2p plan ./shop
   p2p plan shop --count 5
 `,

@@ -39,9 +39,6 @@ export function register(command: Command, wrap: ActionWrapper): void {
   command.addHelpText(
     'after',
     `
-These commands manage the node process on this machine. For services deployed to the
-cluster, see p2p services, p2p deploy and p2p stop.
-
 Examples:
   sudo p2p service install --config config/worker.yaml
   sudo systemctl stop p2p                                 stop the node until the next boot

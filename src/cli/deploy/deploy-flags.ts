@@ -21,6 +21,16 @@ export const withDeployment = optionSet((command) =>
     .option('--environment <name>', 'apply this environment of p2p.yaml, as the project NAME-ENVIRONMENT')
     .option('--merge <file>', 'merge this Compose file over the others (repeatable)', collect)
     .option('--prune', 'remove the services that are no longer in the file; their data is kept')
+    .optionsGroup('Options:')
+    .option(
+      '--force',
+      'deploy despite breaking changes, a downgrade, no eligible node or a rollout in progress; implies --empty-volumes',
+    )
+    .option(
+      '--empty-volumes',
+      'start with empty volumes if a removed project left their data on a node that is offline',
+    )
+    .option('--reason <text>', 'reason to record in the history')
     .optionsGroup('Placement:')
     .addOption(new Option('--count <number>', 'total number of instances, or "every"').argParser(instanceCount))
     .option('--every', 'run one instance on every eligible node')
@@ -85,24 +95,16 @@ export const withDeployment = optionSet((command) =>
       countOption('--retries <number>', 'retries after a failed run, 3 by default', 0, DEPLOYED_SERVICE.retriesMax),
     )
     .option('--no-job', 'turn a job back into a long-running service')
-    .optionsGroup('Options:')
-    .option(
-      '--force',
-      'deploy despite breaking changes, a downgrade, no eligible node or a rollout in progress; implies --empty-volumes',
-    )
-    .option(
-      '--empty-volumes',
-      'start with empty volumes if a removed project left their data on a node that is offline',
-    )
-    .option('--reason <text>', 'reason to record in the history'),
+    // The options that a command adds later belong to this group.
+    .optionsGroup('Options:'),
 )
 
 /** The flags of `p2p deploy` and `p2p plan` that describe a deployment, apart from its bundle. */
 export type DeployFlags = FlagsOf<typeof withDeployment>
 
 export const OMITTED_OPTIONS_HELP = `
-Omitted options keep their current values, or use the defaults for a new service.
---label, --grant and --after replace the existing values; --env, --env-file, --secret and --uses add to them.`
+For a single service, omitted options keep their current values. --label, --grant and --after
+replace the existing values; --env, --env-file, --secret and --uses add to them.`
 
 /** Builds the deploy request from the flags. @throws {CliError} P2P_CLI_USAGE naming the invalid flag */
 export async function deployBody(cli: CliContext, flags: DeployFlags): Promise<DeployRequest> {

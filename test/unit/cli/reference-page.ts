@@ -6,8 +6,14 @@ import { tableOf, withBlock } from '../../support/generated-blocks.ts'
 
 const PAGE = resolve(import.meta.dirname, '../../../docs/reference/cli.md')
 
-/** Flags that many commands share. The page describes them once, as `p2p status` defines them. */
-const SHARED_FROM = 'status'
+/** The page describes these flags once, as the named command defines them. */
+const SHARED_FLAGS = {
+  status: ['--url', '--profile', '--output'],
+  restart: ['--detach'],
+  'storage verify': ['--config', '--storage', '--password', '--password-fd', '--manual-password', '--use-plot-auth'],
+}
+/** A command that takes most flags of another, by its path. */
+const LIKE: Readonly<Record<string, string>> = { 'p2p plan': 'p2p deploy' }
 
 /** Returns the current and the regenerated docs/reference/cli.md. Only the marked blocks can differ. */
 export async function referencePage(): Promise<{ written: string; expected: string }> {
@@ -19,38 +25,49 @@ export async function referencePage(): Promise<{ written: string; expected: stri
 
 function commandTables(program: Command): string {
   const groups = Map.groupBy(program.commands, (command) => command.helpGroup())
-  const sections = [...groups].map(([group, commands]) => {
-    const rows = commands.map((command) => [
-      `[\`${pathOf(command)}\`](#${pathOf(command).replaceAll(' ', '-')})`,
-      prose(command.description()),
-    ])
-    return `### ${group.replace(/:$/, '')}\n\n${tableOf(['Command', 'Description'], rows)}`
-  })
-  return sections.join('\n')
+  const rows = [...groups].map(([group, commands]) => [
+    group.replace(/:$/, ''),
+    commands.map((command) => linkTo(command, command.name())).join(', '),
+  ])
+  return tableOf(['Topic', 'Commands'], rows)
+}
+
+function linkTo(command: Command, text: string): string {
+  return `[\`${text}\`](#${pathOf(command).replaceAll(' ', '-')})`
 }
 
 function flagTables(program: Command): string {
-  const shared = program.commands.find((command) => command.name() === SHARED_FROM)?.options ?? []
-  const isShared = ({ flags, description }: Option): boolean =>
-    shared.some((option) => option.flags === flags && option.description === description)
-  const sectionsOf = (command: Command): string[] => {
-    const options = command.createHelp().visibleOptions(command)
-    const own = options.filter((option) => command.options.includes(option) && !isShared(option))
-    const others = options.filter(isShared).map(({ long }) => `\`${long}\``)
+  const below = (command: Command): Command[] => [command, ...command.commands.flatMap(below)]
+  const all = below(program)
+  const find = (path: string | undefined) => all.find((command) => pathOf(command) === path)
+  const shared = Object.entries(SHARED_FLAGS).flatMap(
+    ([path, flags]) => find(`p2p ${path}`)?.options.filter(({ long = '' }) => flags.includes(long)) ?? [],
+  )
+  const isIn = (options: readonly Option[], { flags, description }: Option): boolean =>
+    options.some((option) => option.flags === flags && option.description === description)
+  const names = (options: readonly Option[]): string => options.map(({ long }) => `\`${long}\``).join(', ')
+  const sectionOf = (command: Command): string[] => {
+    const visible = command.createHelp().visibleOptions(command)
+    const options = visible.filter((option) => command.options.includes(option))
+    const model = find(LIKE[pathOf(command)])
+    const common = model?.options ?? shared
+    const own = options.filter((option) => !isIn(common, option))
+    const others = options.filter((option) => isIn(common, option))
     const usages = command
       .usage()
       .split('\n')
-      .map((line, index) => `\`${index === 0 ? `${pathOf(command)} ${line}` : line.trim()}\``)
-    return [
-      `### ${pathOf(command)}\n`,
-      `${usages.join(' or ')}\n`,
-      `${prose(command.description()).replace(/\.?$/, '.')}\n`,
-      flagTable(command, own),
-      others.length === 0 ? '' : `[Shared flags](#shared-flags): ${others.join(', ')}.\n`,
-      ...command.commands.flatMap(sectionsOf),
+      .map((line, index) => (index === 0 ? `${pathOf(command)} ${line}` : line.trim()).replace(' [options]', ''))
+      .filter((usage) => usage.replace(' [command]', '') !== pathOf(command))
+    const sentences = [
+      usages.length > 0 && `${usages.map((usage) => `\`${usage}\``).join(' or ')}:`,
+      prose(command.description()).replace(/\.?$/, '.'),
+      model
+        ? `Takes the flags of ${linkTo(model, pathOf(model))}, except ${names(common.filter((option) => !isIn(options, option)))}.`
+        : others.length > 0 && `[Shared](#shared-flags): ${names(others)}.`,
     ]
+    return [`### ${pathOf(command)}\n`, `${sentences.filter(Boolean).join(' ')}\n`, flagTable(command, own)]
   }
-  const sections = ['### Shared flags\n', flagTable(program.createCommand(), shared), ...sectionsOf(program)]
+  const sections = ['### Shared flags\n', flagTable(program.createCommand(), shared), ...all.flatMap(sectionOf)]
   return sections.filter((section) => section !== '').join('\n')
 }
 

@@ -4,6 +4,8 @@ import { type CommandUnknownOpts as Command, Help } from '@commander-js/extra-ty
 import type { CliContext } from '../../../src/cli/context.ts'
 import { createFullProgram, createProgram } from '../../../src/cli/program.ts'
 import { VERSION } from '../../../src/base/version.ts'
+import { commandProblem, commandsIn } from '../../support/documented-commands.ts'
+import { yamlProblem } from '../../support/documented-yaml.ts'
 import { fakeUser } from './fake-context.ts'
 import { referencePage } from './reference-page.ts'
 
@@ -26,7 +28,7 @@ function required([first, second]: string[]): string[] {
   return ['--config', 'x.yaml', ...(second === 'repair' ? ['--to-seq', '1'] : [])]
 }
 
-test('every command prints help to stdout and exits with 0', async (t) => {
+test('every command prints help with valid examples to stdout and exits with 0', async (t) => {
   const user = fakeUser(t)
   const commands = await allCommands()
   assert.ok(commands.length > 25, 'the commands were not found')
@@ -36,6 +38,9 @@ test('every command prints help to stdout and exits with 0', async (t) => {
     assert.equal(code, 0, words.join(' '))
     assert.match(output, new RegExp(`^Usage: p2p ${words.join(' ')}`), words.join(' '))
     assert.equal(stderr, '', words.join(' '))
+    const [, examples = ''] = /^(?:Examples?|Run a node):\n([\s\S]*?)(?:\n\n|(?![\s\S]))/m.exec(output) ?? []
+    for (const example of commandsIn(`\`\`\`\n${examples}\n\`\`\``))
+      assert.equal(await commandProblem(example), undefined, example.words.join(' '))
   }
 })
 
@@ -61,7 +66,8 @@ test('loads only the command that was typed', async () => {
   const loadedFor = async (...argv: string[]): Promise<string[]> => {
     const cli: Pick<CliContext, 'argv' | 'load'> = { argv, load: (part) => part() }
     const { commands } = await createProgram(cli as CliContext, () => async () => {})
-    return commands.filter((command) => command.options.length > 0).map((command) => command.name())
+    const defined = commands.filter((command) => command.options.length > 0).map((command) => command.name())
+    return defined.filter((name) => name !== 'help')
   }
   assert.deepEqual(await loadedFor('--help'), [])
   assert.deepEqual(await loadedFor('--config', 'node.yaml', '--node-id', 'dev'), [])
@@ -70,13 +76,62 @@ test('loads only the command that was typed', async () => {
   assert.deepEqual(await loadedFor('complete', '--', 'nodes', ''), ['nodes'])
 })
 
-test('the help names every group and shows examples', async (t) => {
-  const { output } = await fakeUser(t).run('--help')
-  for (const heading of ['Run a node:', 'Use a cluster:', 'This machine:', 'Examples:', 'Exit codes:']) {
+test('the help fits on one screen, and leads to the full list', async (t) => {
+  const user = fakeUser(t)
+  const { output } = await user.run('--help')
+  const lines = output.trimEnd().split('\n')
+  assert.ok(lines.length <= 40, output)
+  assert.deepEqual(
+    lines.filter((line) => line.length > 80 || line.includes('undefined')),
+    [],
+  )
+  assert.match(output, /^ {2}deploy +Deploy a p2p\.yaml[\s\S]*p2p --config [\s\S]*p2p help --all/m)
+  assert.deepEqual(await user.run('help'), { code: 0, output, stderr: '' })
+})
+
+test('help --all lists every command and every option of a node', async (t) => {
+  const user = fakeUser(t)
+  const { code, output } = await user.run('help', '--all')
+  assert.equal(code, 0)
+  const { commands, options } = await createFullProgram()
+  for (const term of [...commands.map((command) => command.name()), ...options.map(({ flags }) => flags)])
+    assert.ok(output.includes(`\n  ${term} `), term)
+  for (const heading of ['Run a node:', 'This machine:', 'Examples:', 'Exit codes:'])
     assert.ok(output.includes(heading), heading)
+  assert.equal((await user.run('--help', '--all')).output, output)
+})
+
+test('help shows a command or subcommand, and refuses anything else', async (t) => {
+  const user = fakeUser(t)
+  assert.match((await user.run('help', 'token', 'create')).output, /^Usage: p2p token create/)
+  assert.match((await user.run('token', 'help', 'create')).output, /^Usage: p2p token create/)
+  assert.match((await user.run('help', 'logs', 'shop')).output, /^Usage: p2p logs/)
+  for (const words of ['deplyo', 'token craete', 'deploy --all'])
+    assert.equal((await user.run('help', ...words.split(' '))).code, 2, words)
+})
+
+test('the help of deploy begins with the project file', async (t) => {
+  const { output } = await fakeUser(t).run('deploy', '--help')
+  const [example = ''] = /^ {2}name:[\s\S]*?\n\n/m.exec(output) ?? []
+  assert.equal(await yamlProblem(example), undefined)
+  assert.deepEqual(output.match(/^[A-Z][a-z ]+:$/gm)?.slice(0, 3), ['Projects:', 'Options:', 'Placement:'])
+})
+
+test('similar commands point to each other', async (t) => {
+  const user = fakeUser(t)
+  for (const set of [
+    ['service', 'services'],
+    ['export', 'data export'],
+    ['jobs', 'tasks'],
+    ['backups', 'storage backup'],
+    ['recovery', 'coordinators recover'],
+    ['backups restore', 'data restore', 'storage restore'],
+  ]) {
+    for (const path of set) {
+      const [, pointers = ''] = (await user.run(...path.split(' '), '--help')).output.split('See also:')
+      for (const other of set) assert.equal(pointers.includes(`  p2p ${other}  `), other !== path, `${path}: ${other}`)
+    }
   }
-  assert.match(output, /--use-plot-auth/)
-  assert.match((await fakeUser(t).run('help', 'token', 'create')).output, /Usage: p2p token/)
 })
 
 test('--version prints the version', async (t) => {

@@ -235,7 +235,7 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'python3-jwt',
-    usedBy: 'the example of docs/guides/logins.md in Python',
+    usedBy: 'the example of docs/reference/authentication.md in Python',
     isThere: () => spawnSync('/usr/bin/python3', ['-c', 'import jwt, cryptography'], { stdio: 'ignore' }).status === 0,
     debianPackages: ['python3-jwt', 'python3-cryptography'],
   },

@@ -7,8 +7,8 @@ import { test } from 'node:test'
 const root = resolve(import.meta.dirname, '../..')
 const EXAMPLE = 'examples/simulation/ledger.test.ts'
 
-test('the example in docs/guides/simulator.md matches the example file and passes', () => {
-  const [, shown] = /```ts\n([\s\S]*?)```/.exec(readFileSync(join(root, 'docs/guides/simulator.md'), 'utf8')) ?? []
+test('the example in docs/reference/simulator.md matches the example file and passes', () => {
+  const [, shown] = /```ts\n([\s\S]*?)```/.exec(readFileSync(join(root, 'docs/reference/simulator.md'), 'utf8')) ?? []
   assert.equal(shown, readFileSync(join(root, EXAMPLE), 'utf8'))
   const { status, stdout } = spawnSync(process.execPath, ['--conditions=source', '--test', EXAMPLE], {
     cwd: root,

@@ -56,7 +56,7 @@ const DELIBERATE: Record<string, (difference: Difference) => boolean> = {
 }
 
 function isDeliberate(difference: Difference): boolean {
-  const guide = readFileSync(join(import.meta.dirname, '../../docs/guides/compose.md'), 'utf8')
+  const guide = readFileSync(join(import.meta.dirname, '../../docs/reference/compose.md'), 'utf8')
   const [table = ''] = /^## Differences from Compose$.*?^## /ms.exec(guide) ?? []
   return Object.entries(DELIBERATE).some(([row, permits]) => table.includes(`\n| ${row} |`) && permits(difference))
 }

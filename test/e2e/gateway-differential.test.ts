@@ -19,7 +19,7 @@ import { seeds } from '../support/seed.ts'
 
 /*
  * Sends generated exchanges to a backend directly, through the gateway and through nginx, over HTTP/1.1 and HTTP/2. The differences that are
- * ignored are listed in docs/guides/gateways.md under "What a gateway changes".
+ * ignored are listed in docs/reference/gateways.md under "What a gateway changes".
  * Set P2P_GATEWAY_SEEDS=2000 to run more seeds, or P2P_TEST_SEED=17 to start at that seed.
  */
 const SEEDS = Number(process.env['P2P_GATEWAY_SEEDS'] ?? 100)

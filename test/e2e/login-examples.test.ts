@@ -16,7 +16,7 @@ import { isLeftOut } from './support/left-out.ts'
 
 const run = promisify(execFile)
 const root = resolve(import.meta.dirname, '../..')
-const PAGE = readFileSync(join(root, 'docs/guides/logins.md'), 'utf8')
+const PAGE = readFileSync(join(root, 'docs/reference/authentication.md'), 'utf8')
 
 /** Returns the documented example in this language, pointed at a test key server, and assertions for it to verify. */
 async function prepare(t: TestContext, language: string) {

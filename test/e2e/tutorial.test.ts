@@ -6,7 +6,7 @@ import './support/own-network.ts'
 import assert from 'node:assert/strict'
 import { execFile, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
+import { chmodSync, cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
 import { text } from 'node:stream/consumers'
@@ -28,6 +28,12 @@ const [ROTATE = '', ROTATE_IN_IMAGE = ''] = [
     /^```bash\n([^]*?)^```/gm,
   ),
 ].map(([, script]) => script)
+
+/** The README's quick start and its output. It needs the same cluster as the tutorial. */
+const [, QUICK_START = '', GREETING = ''] =
+  /^```bash\n(npx p2p login\n[^]*?)^```\n\n```text\n([^]*?)^```/m.exec(
+    readFileSync(join(import.meta.dirname, '../../README.md'), 'utf8'),
+  ) ?? []
 
 /** Deploys `db`, which behaves like the PostgreSQL image: it reads the password only once, and trusts its Unix socket. */
 const DEPLOY_LIKE_IMAGE = `
@@ -179,4 +185,8 @@ test('the tutorial takes a Django project through a migration, a staging copy, a
   assert.equal(await run(lastPage?.script ?? ''), lastPage?.shown, 'the app logs in with the new password')
   await run(`p2p rollback guestbook-db\n${logIn('guestbook-db')}`)
   await run(`${DEPLOY_LIKE_IMAGE}${ROTATE_IN_IMAGE}${logIn('db')}`)
+
+  cpSync(join(import.meta.dirname, '../../examples/hello'), join(cwd, 'examples/hello'), { recursive: true })
+  const output = await run(QUICK_START.replaceAll('npx ', ''))
+  assert.ok(GREETING !== '' && output.endsWith(`\n${GREETING}`), output)
 })

@@ -67,7 +67,7 @@ function readingsOf(text: string): (() => unknown)[] {
   return [...asPart, ...roles.map(asNode)]
 }
 
-/** Reads a file as `p2p deploy` does, among empty stand-ins for the folders and files that it names. */
+/** Reads a file as `p2p deploy` does, among stand-ins for the folders and files that it names. */
 async function readWholeProject(text: string): Promise<void> {
   const root = mkdtempSync(join(tmpdir(), 'p2p-docs-'))
   // Paths may lead to the parent folder.
@@ -83,7 +83,7 @@ async function readWholeProject(text: string): Promise<void> {
       for (const { path, config, 'env-file': files = [] } of services) {
         if (path !== undefined) mkdirSync(join(folder, path), { recursive: true })
         if (typeof config === 'string') create(config, '{}')
-        for (const file of [files].flat()) create(file, '')
+        for (const file of [files].flat()) create(file, 'EXAMPLE=1')
       }
     }
     await readProjectIn(folder, 'p2p.yaml', text)

@@ -56,7 +56,7 @@ export function registerTrustRoutes(app: App, needs: RouteNeeds): void {
   })
 }
 
-/** Routes for rotating the CA without downtime (docs/guides/certificates.md). */
+/** Routes for rotating the CA without downtime (docs/reference/certificates.md). */
 function registerRotationRoutes(app: App, rotation: () => CaRotationAdmin): void {
   const tags = ['trust']
 

@@ -68,7 +68,7 @@ test('decides every key once, and reads exactly the keys that it calls supported
 })
 
 test('the guide shows the table of keys', () => {
-  const guide = readFileSync(new URL('../../../docs/guides/compose.md', import.meta.url), 'utf8')
+  const guide = readFileSync(new URL('../../../docs/reference/compose.md', import.meta.url), 'utf8')
   const rows = COMPOSE_KEYS.map(
     ([support, keys, text]) => `| ${keys.replaceAll(/\S+/g, '`$&`').replaceAll(' ', ', ')} | ${support} | ${text} |`,
   )

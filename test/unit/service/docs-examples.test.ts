@@ -9,11 +9,11 @@ import { VIEWER } from './support/node.ts'
 
 const root = resolve(import.meta.dirname, '../../..')
 
-/** The service that the first TypeScript block behind a heading of a page defines. */
-async function exampleOf(t: TestContext, heading: string, name = 'services.md'): Promise<TestableService> {
-  const page = readFileSync(join(root, 'docs/guides', name), 'utf8')
+/** The service that the first TypeScript block behind a heading of the guide defines. */
+async function exampleOf(t: TestContext, heading: string): Promise<TestableService> {
+  const page = readFileSync(join(root, 'docs/guides/services.md'), 'utf8')
   const [, code] = /```ts\n([\s\S]*?)```/.exec(page.slice(page.indexOf(`\n## ${heading}\n`))) ?? []
-  assert.ok(code, `${name} has a TypeScript block under ${heading}`)
+  assert.ok(code, `the guide has a TypeScript block under ${heading}`)
   // Inside the project, where `p2p-core/service` is found.
   const folder = mkdtempSync(join(root, 'test/.example-'))
   t.after(() => rmSync(folder, { recursive: true }))
@@ -45,7 +45,7 @@ test('Configuration with a schema', async (t) => {
 
 test('Serve HTTP from a TypeScript service', async (t) => {
   const services = { library: { list: () => ['Momo'] } }
-  const shop = await startTestService(t, await exampleOf(t, 'Serve HTTP from a TypeScript service', 'web-apps.md'), {
+  const shop = await startTestService(t, await exampleOf(t, 'Serve HTTP from a TypeScript service'), {
     services,
   })
   const get = async (path: string): Promise<Response> => fetch(`${await shop.url()}${path}`)

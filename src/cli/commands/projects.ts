@@ -5,8 +5,9 @@ import type { CliContext } from '../context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { relativeTime } from '../../base/relative-time.ts'
 import { showRows } from '../output/show.ts'
+import { STATUS_STYLES } from '../output/status-style.ts'
 import { TEXT_WIDTH_MIN } from '../output/table.ts'
-import { allServices } from '../session/all-services.ts'
+import { allServices, combinedStatus } from '../session/all-services.ts'
 import { connect } from '../session/connect.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
@@ -15,32 +16,19 @@ export function register(command: Command, wrap: ActionWrapper): void {
 
 const projectsCommand = (command: Command) => withOutput(withConnection(command))
 
-/** The statuses of a service, worst first. */
-const STATUSES = ['failing', 'failed', 'degraded', 'updating', 'healthy', 'job', 'stopped']
-const STYLES: Readonly<Record<string, 'red' | 'yellow' | 'cyan' | 'green'>> = {
-  failing: 'red',
-  failed: 'red',
-  degraded: 'yellow',
-  updating: 'cyan',
-  healthy: 'green',
-}
-
 /** `p2p projects` */
 async function projects(cli: CliContext, flags: FlagsOf<typeof projectsCommand>): Promise<void> {
   const session = await connect(cli, flags)
   const [response, services] = await Promise.all([session.call('GET /api/projects'), allServices(session)])
-  const statusOf = (project: Project): string => {
-    const own = services.filter(({ service }) => project.services.includes(service)).map(({ status }) => status)
-    const worst = STATUSES.find((status) => own.includes(status)) ?? 'failed'
-    return worst === 'healthy' && own.includes('stopped') ? 'partly stopped' : worst
-  }
+  const statusOf = (project: Project): string =>
+    combinedStatus(services.filter(({ service }) => project.services.includes(service)).map(({ status }) => status))
   await showRows(
     cli,
     flags.output,
     response.projects.map((project) => ({ ...project, status: statusOf(project) })),
     [
       { title: 'PROJECT', value: ({ name }) => name },
-      { title: 'STATUS', value: ({ status }) => status, style: ({ status }) => STYLES[status] ?? 'dim' },
+      { title: 'STATUS', value: ({ status }) => status, style: ({ status }) => STATUS_STYLES[status] ?? 'dim' },
       { title: 'SERVICES', value: (project) => project.services.join(', '), widthMin: TEXT_WIDTH_MIN },
       { title: 'VOLUMES', value: ({ volumes }) => volumes.join(', ') || undefined, isOptional: true },
       { title: 'HOSTS', value: ({ hosts }) => hosts.join(', ') || undefined, isOptional: true },

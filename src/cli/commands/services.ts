@@ -9,7 +9,8 @@ import { isBuiltInService } from '../../base/service-name.ts'
 import { actorName } from '../output/actor-name.ts'
 import { relativeTime, spanText } from '../../base/relative-time.ts'
 import { facts, show, showRows, table } from '../output/show.ts'
-import { type Format, plain, styler } from '../output/style.ts'
+import { STATUS_STYLES } from '../output/status-style.ts'
+import { plain, styler } from '../output/style.ts'
 import { type Column, NAME, TEXT_WIDTH_MIN } from '../output/table.ts'
 import { allServices, findDeployment } from '../session/all-services.ts'
 import { connect } from '../session/connect.ts'
@@ -30,13 +31,6 @@ async function services(cli: CliContext, name: string | undefined, flags: Flags)
   else await showService(cli, name, flags)
 }
 
-const STATUS_STYLES: Readonly<Record<string, Format>> = {
-  healthy: 'green',
-  failing: 'red',
-  degraded: 'yellow',
-  updating: 'cyan',
-  stopped: 'dim',
-}
 const NODES_SHOWN_MAX = 2
 
 async function listServices(cli: CliContext, flags: Flags): Promise<void> {

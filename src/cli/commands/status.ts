@@ -1,56 +1,124 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { NodeStatus } from '../../api/types.ts'
 import { formatBytes } from '../../base/bytes.ts'
+import { P2PError } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { relativeTime } from '../../base/relative-time.ts'
-import { facts, show } from '../output/show.ts'
+import { facts, show, table } from '../output/show.ts'
+import { STATUS_STYLES } from '../output/status-style.ts'
 import { plain } from '../output/style.ts'
-import { connect } from '../session/connect.ts'
+import { NAME, TEXT_WIDTH_MIN } from '../output/table.ts'
+import { type Application, readApplications } from '../session/applications.ts'
+import { connect, type Session } from '../session/connect.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   statusCommand(command).action(wrap(status))
 }
 
-const statusCommand = (command: Command) => withOutput(withConnection(command))
+const statusCommand = (command: Command) =>
+  withOutput(withConnection(command)).addHelpText(
+    'after',
+    `
+Shows the cluster's problems, each project and single service, and the node that responded.
+Exits with 0 whenever that node responds. Scripts read "cluster_status" and "applications"
+from "p2p status -o json".`,
+  )
+
+const LEADER_WAIT_MS = 10_000
+const APPLICATIONS_SHOWN = 20
+
+type Status = NodeStatus & {
+  applications?: Application[]
+  /** Why `applications` is missing. */
+  applications_unknown?: string
+}
 
 /** `p2p status` */
 async function status(cli: CliContext, flags: FlagsOf<typeof statusCommand>): Promise<void> {
   const session = await connect(cli, flags)
-  const node = await session.call('GET /api/status')
-  const since = (iso: string): string => relativeTime(Date.parse(iso), cli.wallMs())
-  const { members, services, waiting_nodes: waiting = [] } = node
-  await show(cli, flags.output, node, () =>
-    facts(cli, [
-      ['Node', `${node.node_id} (${node.role})`],
-      ['Cluster', node.cluster],
-      ['Status', statusText(node)],
-      ...attentionLines(node),
-      ['Version', node.version],
-      ['Started', since(node.started_at)],
-      ['Addresses', node.addresses.join(', ')],
-      ['Members', countsText(members)],
-      [
-        'Services',
-        `${services.healthy} healthy of ${services.total}${services.degraded > 0 ? `, ${services.degraded} degraded` : ''}`,
-      ],
-      ['Certificate', node.certificate.not_after && `expires ${since(node.certificate.not_after)}`],
-      ['Refused', refusalText(node)],
-      ['Waiting', waiting.length > 0 ? `${waiting.map(plain).join(', ')} for approval: p2p nodes pending` : undefined],
-      ['Memory', node.memory_rss_bytes && formatBytes(node.memory_rss_bytes)],
-      ['Storage', node.storage_bytes && formatBytes(node.storage_bytes)],
-      ['Cache', cacheText(node)],
-      ...backupLines(node, cli.wallMs()),
-      ['Service data', withoutBackupText(node)],
-    ]),
+  let hasLeader = true
+  const node = await session.call('GET /api/status', {
+    onHeaders: (headers) => void (hasLeader = !('p2p-no-leader' in headers)),
+  })
+  // The node's own status is most needed during an outage, so the command does not wait for an election.
+  const all = hasLeader
+    ? await withApplications(session, node)
+    : { ...node, applications_unknown: 'This node knows no leader. See: p2p coordinators' }
+  await show(cli, flags.output, all, () =>
+    [clusterFacts(cli, all), applicationTable(cli, all), nodeFacts(cli, node)].filter((part) => part !== '').join('\n'),
   )
+}
+
+async function withApplications(session: Session, node: NodeStatus): Promise<Status> {
+  const signal = AbortSignal.timeout(LEADER_WAIT_MS)
+  try {
+    return { ...node, ...(await readApplications(session, node, signal)) }
+  } catch (error) {
+    if (signal.aborted)
+      return { ...node, applications_unknown: `The leader did not respond within ${LEADER_WAIT_MS / 1_000} s` }
+    if (error instanceof P2PError) return { ...node, applications_unknown: error.message }
+    throw error
+  }
+}
+
+function clusterFacts(cli: CliContext, all: Status): string {
+  const { members, waiting_nodes: waiting = [] } = all
+  return facts(cli, [
+    ['Cluster', all.cluster],
+    ['Status', statusText(all)],
+    ...attentionLines(all),
+    ['Applications', applicationsText(all)],
+    ['Service data', withoutBackupText(all)],
+    ['Members', countsText(members)],
+    ['Waiting', waiting.length > 0 ? `${waiting.map(plain).join(', ')} for approval: p2p nodes pending` : undefined],
+  ])
+}
+
+function applicationsText({ applications, applications_unknown: reason = '' }: Status): string {
+  if (!applications) return `unknown: ${plain(reason)}`
+  if (applications.length === 0) return 'none; deploy one with: p2p deploy'
+  const groups = Map.groupBy(applications, (application) => application.status)
+  return [...groups]
+    .map(([name, { length }]) => `${length} ${name === 'job' && length > 1 ? 'jobs' : plain(name)}`)
+    .join(', ')
+}
+
+function applicationTable(cli: CliContext, { applications = [] }: Status): string {
+  if (applications.length === 0) return ''
+  const more = applications.length - APPLICATIONS_SHOWN
+  const rows = table(cli, applications.slice(0, APPLICATIONS_SHOWN), [
+    { title: 'APPLICATION', value: (row) => row.name, ...NAME },
+    { title: 'STATUS', value: (row) => row.status, style: (row) => STATUS_STYLES[row.status] },
+    { title: 'HEALTHY', value: (row) => (row.wanted > 0 ? `${row.healthy}/${row.wanted}` : undefined), align: 'right' },
+    { title: 'HOSTS', value: (row) => row.hosts.join(', ') || undefined, widthMin: TEXT_WIDTH_MIN },
+  ])
+  return more > 0 ? `${rows}and ${more} more: p2p projects, p2p services\n` : rows
+}
+
+function nodeFacts(cli: CliContext, node: NodeStatus): string {
+  const since = (iso: string): string => relativeTime(Date.parse(iso), cli.wallMs())
+  const { healthy, total, degraded } = node.services
+  return facts(cli, [
+    ['Node', `${node.node_id} (${node.role})`],
+    ['Version', node.version],
+    ['Started', since(node.started_at)],
+    ['Addresses', node.addresses.join(', ')],
+    ['Services', `${healthy} healthy of ${total}${degraded > 0 ? `, ${degraded} degraded` : ''} on this node`],
+    ['Certificate', node.certificate.not_after && `expires ${since(node.certificate.not_after)}`],
+    ['Refused', refusalText(node)],
+    ['Memory', node.memory_rss_bytes && formatBytes(node.memory_rss_bytes)],
+    ['Storage', node.storage_bytes && formatBytes(node.storage_bytes)],
+    ['Cache', cacheText(node)],
+    ...backupLines(node, cli.wallMs()),
+  ])
 }
 
 /** Says "healthy" without qualification only if the whole cluster is known to be healthy. */
 function statusText({ status, attention }: NodeStatus): string {
-  if (status !== 'healthy' || attention?.length === 0) return status
-  if (!attention) return 'healthy (this node only; the leading coordinator reports on the cluster)'
-  return `degraded (${attention.length === 1 ? '1 problem' : `${attention.length} problems`} in the cluster, none on this node)`
+  if (!attention) return `${status} (this node only; the leading coordinator reports on the cluster)`
+  if (attention.length === 0) return status
+  return `degraded (${attention.length === 1 ? '1 problem' : `${attention.length} problems`} in the cluster)`
 }
 
 const PROBLEMS_SHOWN = 5

@@ -22,12 +22,38 @@ export interface ServiceSummary {
 /** Lists the services that are running or deployed in the cluster, sorted by name. */
 export async function allServices(session: Session): Promise<ServiceSummary[]> {
   const [{ nodes }, deployments] = await Promise.all([session.call('GET /cluster/nodes'), allDeployments(session)])
+  return summarizeServices(nodes, deployments)
+}
+
+/** Combines what the nodes report with the deployments, sorted by name. */
+export function summarizeServices(
+  nodes: readonly ClusterNode[],
+  deployments: readonly DeploymentStatus[],
+): ServiceSummary[] {
   const liveNodes = nodes.filter((node) => node.status === 'alive' || node.status === 'suspected')
   const deployed = new Map(deployments.map((status) => [status.deployment.service, status]))
   // A service that ran only on dead nodes is listed as unknown.
   const members = nodes.filter((node) => node.status !== 'left')
   const names = new Set([...members.flatMap((node) => Object.keys(node.services)), ...deployed.keys()])
   return [...names].toSorted().map((name) => summary(name, liveNodes, deployed.get(name)))
+}
+
+/** The statuses of deployed services and projects, worst first. */
+export const SERVICE_STATUSES = [
+  'failing',
+  'failed',
+  'degraded',
+  'updating',
+  'partly stopped',
+  'healthy',
+  'job',
+  'stopped',
+]
+
+/** Returns a project's status from those of its services. A status that is not listed above, such as `unknown`, counts as the worst. */
+export function combinedStatus(statuses: readonly string[]): string {
+  const [worst = 'failed'] = statuses.toSorted((a, b) => SERVICE_STATUSES.indexOf(a) - SERVICE_STATUSES.indexOf(b))
+  return worst === 'healthy' && statuses.includes('stopped') ? 'partly stopped' : worst
 }
 
 /** Returns all deployments, or none if the node is not a coordinator. */

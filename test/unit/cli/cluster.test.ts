@@ -977,7 +977,7 @@ suite('p2p token, ca, status and logout', () => {
     assert.match(output, /^Attention +The clock of worker-1 is 40 days ahead: p2p why worker-1$/m)
     assert.match(output, /^Attention +and 2 more: p2p alerts$/m)
     assert.match(output, /^Members +2 alive, 1 dead$/m)
-    assert.match(output, /^Services +2 healthy of 3, 1 degraded$/m)
+    assert.match(output, /^Services +2 healthy of 3, 1 degraded on this node$/m)
     assert.match(output, /^Certificate +expires in 364 d$/m)
     assert.match(output, /^Cache +in memory; Redis 10\.0\.0\.9:6379\/0 is unavailable: READONLY: name the primary$/m)
     assert.match(output, /^Memory +80\.0 MiB$/m)
@@ -991,7 +991,7 @@ suite('p2p token, ca, status and logout', () => {
     const { body } = node.answers['GET /api/status'] as { body: object }
     const cases: [attention: object[] | undefined, line: RegExp][] = [
       [[], /^Status +healthy$/m],
-      [[{ title: 'Service shop is failing' }], /^Status +degraded \(1 problem in the cluster, none on this node\)$/m],
+      [[{ title: 'Service shop is failing' }], /^Status +degraded \(1 problem in the cluster\)$/m],
       [undefined, /^Status +healthy \(this node only;/m],
     ]
     for (const [attention, line] of cases) {

@@ -36,3 +36,5 @@ export { type ArtifactSource, CHUNK_BYTES_MAX } from './store/artifact-source.ts
 export { ArtifactStore } from './store/artifact-store.ts'
 export { inPieces } from './store/in-pieces.ts'
 export { firstBytes, storedSegments } from './store/stored-segments.ts'
+export { wordsOf } from './archive/ignored-files.ts'
+export type { ReservedFile } from './archive/reserved-files.ts'

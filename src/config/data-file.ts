@@ -72,6 +72,20 @@ export class DataFile {
     return isScalar(node) ? node.source : undefined
   }
 
+  /** Whether an alias refers to a value, or to a part of it. */
+  isAliased(path: readonly string[]): boolean {
+    const { value } = this.#find(path) ?? {}
+    const [start = 0, end = 0] = (isNode(value) && value.range) || []
+    let isFound = false
+    visit(this.#document, {
+      Alias: (_key, alias) => {
+        const [offset = -1] = alias.resolve(this.#document)?.range ?? []
+        isFound ||= offset >= start && offset < end
+      },
+    })
+    return isFound
+  }
+
   #place(offset: number): string {
     const { line, col } = this.#lines.linePos(offset)
     return `${this.#file}:${Math.max(line, 1)}:${Math.max(col, 1)}`

@@ -27,6 +27,8 @@ const PRIVATE = {
   'data/users/list.txt': 'SECRET',
   "it's.pem": `-----BEGIN PRIVATE KEY-----\n${'SECRET'.repeat(9)}`,
   'server.js': 'SECRET',
+  'admin/run.php': 'SECRET',
+  'admin/notes/a.txt': 'SECRET',
 }
 const PUBLIC = {
   '.well-known/security.txt': 'contact',
@@ -34,6 +36,7 @@ const PUBLIC = {
   'img/logo.svg': 'logo',
   'settings.json': '{}',
   'index.php': '<?php echo "home ", $_SERVER["PATH_INFO"] ?? "";',
+  'admin.php': `<?php echo $_SERVER['HTTPS'] ?? 'off', ' ', $_SERVER['SERVER_NAME'], ':', $_SERVER['SERVER_PORT'];`,
   'mail.php': '<?php echo basename(getcwd());',
 }
 
@@ -44,7 +47,9 @@ test('a PHP site serves no private files, however the URL is spelled', { skip },
   const folder = join(top, 'unpacked')
   await writeFolder(join(top, 'club'), { ...PRIVATE, ...PUBLIC })
   await writeFolder(folder, { '.keep': '' })
-  const { manifest } = await packBundle(join(top, 'club'), join(top, 'bundle'))
+  const { manifest } = await packBundle(join(top, 'club'), join(top, 'bundle'), {
+    reserved: [{ path: join(top, 'club/admin') }],
+  })
   execFileSync('tar', ['xzf', join(top, 'bundle'), '-C', folder])
   const args = (manifest.manifest.exec?.args ?? []).map((arg) => arg.replace('{port}', '0').replace('{folder}', folder))
   const php = spawn('php', args, { cwd: folder, stdio: ['ignore', 'ignore', 'pipe'] })
@@ -52,8 +57,8 @@ test('a PHP site serves no private files, however the URL is spelled', { skip },
   const [started] = await once(createInterface(php.stderr), 'line')
   const port = /127\.0\.0\.1:(\d+)/.exec(String(started))?.[1]
   // fetch would normalise the path.
-  const body = async (path: string): Promise<string> => {
-    const [response] = await once(get({ host: '127.0.0.1', port, path, agent: false }), 'response')
+  const body = async (path: string, headers = {}): Promise<string> => {
+    const [response] = await once(get({ host: '127.0.0.1', port, path, headers, agent: false }), 'response')
     return text(response as IncomingMessage)
   }
 
@@ -73,5 +78,15 @@ test('a PHP site serves no private files, however the URL is spelled', { skip },
     for (const spelling of spellings) assert.equal(await body(`/${spelling}`), 'Not found\n', spelling)
   }
   const pages = ['/', '/books/1', '/mail.php', '/img/logo.svg', '/.well-known/security.txt', '/settings.json']
-  assert.deepEqual(await Promise.all(pages.map(body)), ['home ', 'home /books/1', 'unpacked', 'logo', 'contact', '{}'])
+  assert.deepEqual(await Promise.all(pages.map((path) => body(path))), [
+    'home ',
+    'home /books/1',
+    'unpacked',
+    'logo',
+    'contact',
+    '{}',
+  ])
+  const seen = (host: string, protocol: string) => body('/admin.php', { host, 'x-forwarded-proto': protocol })
+  assert.equal(await seen('club.example', 'https'), 'on club.example:443')
+  assert.equal(await seen('club.example:8080', 'http'), 'off club.example:8080')
 })

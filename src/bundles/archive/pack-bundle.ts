@@ -22,14 +22,15 @@ import type { BundleMethod } from './bundle-manifest.ts'
 import { checkInstalled, checkLocked } from './check-packages.ts'
 import { type Detection, detectionNotes, detectService, procfileNotes, releaseNotes } from '../detect/detect-service.ts'
 import { procfileRelease } from '../detect/procfile.ts'
-import { needsRouter, ROUTER_ARGUMENT } from '../detect/php-site.ts'
+import { hasRouter, withRouter } from '../detect/php-site.ts'
 import type { KnownProgram } from '../detect/project.ts'
 import { ignoredFiles, ignoredNotes } from './ignored-files.ts'
 import { checkSubmodules, missingSubmodules, refuseLfsPointers } from './incomplete-checkout.ts'
 import { PROJECT_FILES } from './exclusions.ts'
 import { dependenciesOf, readPackageJson, SDK_PACKAGE } from './installed-packages.ts'
 import { nativePackages } from './native-code.ts'
-import { protectPrivateFiles } from './private-files.ts'
+import { protectPrivateFiles, protectServedFolder } from './private-files.ts'
+import { applyReserved, type ReservedFile } from './reserved-files.ts'
 import { completeSettings, detectCommand, type ProjectSettings, withSettings } from './project-settings.ts'
 import { releaseFiles, releasePackages } from './release-files.ts'
 import { onlyExcludes, type Selection, selectFiles, type SelectOptions } from './service-folder.ts'
@@ -44,6 +45,8 @@ export interface PackOptions extends SegmentOptions {
    * they are build output or dependencies, or "files" lists them.
    */
   project?: ProjectSettings | undefined
+  /** Files and folders that the deploy names for other purposes. */
+  reserved?: readonly ReservedFile[]
   /** Returns the release command that the deploy sets or keeps, or null if it removes the command. Without one, the manifest's applies. */
   releaseOf?: (service: string) => Promise<string | null | undefined>
   /** The service's methods, if known. Otherwise the first node that runs this version reports them. */
@@ -104,8 +107,9 @@ export async function packBundle(folder: string, output: string, options: PackOp
       notes,
     )
   notes.push(...(await addSecretVariables(manifest, options, program !== undefined)))
-  if (manifest.exec && needsRouter(manifest.exec)) {
-    manifest.exec = { ...manifest.exec, args: [...manifest.exec.args, ROUTER_ARGUMENT] }
+  const routed = manifest.exec && { ...manifest.exec, args: withRouter(manifest.exec) }
+  if (routed && hasRouter(routed)) {
+    manifest.exec = routed
     notes.push('Added a PHP router script that returns 404 for private files, such as dotfiles, logs and databases')
   }
   const requested = program && (await options.releaseOf?.(manifest.name as string))
@@ -128,7 +132,12 @@ export async function packBundle(folder: string, output: string, options: PackOp
   // Otherwise every edit of the file would restart every service.
   if (options.project) for (const name of PROJECT_FILES) selection.files.delete(name)
   notes.push(...ignoredNotes(found, selection.ignored))
-  notes.push(...(await protectPrivateFiles(selection, manifest, hasOwnManifest)), ...manifestNotes(manifest))
+  const reserved = applyReserved(real, selection, manifest, options.reserved ?? [])
+  notes.push(
+    ...protectServedFolder(real, selection, manifest, reserved),
+    ...(await protectPrivateFiles(selection, manifest, { hasOwnManifest, reserved })),
+    ...manifestNotes(manifest),
+  )
   const { files, leftOut } = selection
   const isStatic =
     isWholeSite(manifest) || (manifest.web?.files !== undefined && !MAIN_FILES.some((name) => files.has(name)))

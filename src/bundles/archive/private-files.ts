@@ -1,8 +1,11 @@
 import { posix } from 'node:path'
 import { isCredentialName } from '../../base/credential-name.ts'
 import { credentialIn, findServerCode, type Manifest, SITE_PAGE, serverCodeText } from '../../service/index.ts'
-import { phpRouter, ROUTER_ARGUMENT } from '../detect/php-site.ts'
+import { documentRootIn, hasRouter, phpRouter } from '../detect/php-site.ts'
+import { commandTexts } from '../detect/project.ts'
+import { wordsOf } from './ignored-files.ts'
 import { readable } from './packed-file.ts'
+import { isAtOrBelow, leaveOut } from './reserved-files.ts'
 import type { Selection } from './service-folder.ts'
 
 const WARNINGS_MAX = 8
@@ -10,18 +13,56 @@ const WARNINGS_MAX = 8
 const RARELY_PUBLIC =
   /^(?!(.*\/)?(\.|_downloads\/)).*\.(py|rb|go|rs|java|cs|sh|sql|sqlite3?|db|log|bak)$|^(config|secrets|(docker-)?compose)[^/]*\.(ya?ml|toml|ini)$/i
 
+interface PrivateFileOptions {
+  /** False if manifest.json is a web app manifest, which browsers need. */
+  hasOwnManifest: boolean
+  /** Paths in the bundle that the deploy names for other purposes. */
+  reserved?: readonly string[]
+  /** Replaces the advice for a file with credentials, if the user has no manifest.json to edit. */
+  credentialFix?: string | undefined
+}
+
+/**
+ * Keeps reserved paths out of a site. They are removed from the selection unless the generated PHP router hides them.
+ * @returns notes, without final full stops
+ */
+export function protectServedFolder(
+  folder: string,
+  selection: Selection,
+  manifest: Manifest,
+  reserved: readonly string[],
+): string[] {
+  const { exec, web } = manifest
+  const commands = commandTexts(folder, manifest)
+  const php = documentRootIn(commands)
+  const servesAll = commands.some((text) => /\s-m\s*http\.server\b/.test(text))
+  const root = web?.files === undefined ? (php ?? (servesAll ? '' : undefined)) : posix.join(web.files, '.')
+  if (root === undefined) return []
+  const top = root.replace(/^\.\/?$|\/$/, '')
+  const served = reserved.filter((path) => path !== top && isAtOrBelow(path, top))
+  if (exec && hasRouter(exec)) {
+    const names = served.slice(0, WARNINGS_MAX).join(', ')
+    return names === ''
+      ? []
+      : [`Not served, because the deploy uses them otherwise: ${names}. To serve one, list it in "files"`]
+  }
+  const needed = wordsOf(commands)
+  for (const path of served) if (!needed.some((word) => isAtOrBelow(word, path))) leaveOut(selection, path)
+  if (php === undefined) return []
+  return [
+    `Warning: PHP's web server runs without the router that hides private files and detects HTTPS, so it may serve every file in ${top || 'the folder'}. To get that router, put "php -S" into the command itself, without a router script`,
+  ]
+}
+
 /**
  * Prevents private files from being served. Credentials in a static site are removed from the selection. A program may need its credentials,
  * so they are packed, with a warning unless "files" lists them. A PHP site gets a router that does not serve them.
- * @param hasOwnManifest false if manifest.json is a web app manifest, which browsers need
- * @param credentialFix replaces the advice for a file with credentials, if the user has no manifest.json to edit
  * @returns warnings, without final full stops
  */
 export async function protectPrivateFiles(
   { files, leftOut }: Selection,
   manifest: Manifest,
-  hasOwnManifest: boolean,
-  credentialFix?: string,
+  { hasOwnManifest, reserved = [], credentialFix }: PrivateFileOptions,
 ): Promise<string[]> {
   const site = manifest.web?.files === undefined ? undefined : posix.join(manifest.web.files, '/').replace(/^\.\/$/, '')
   const named = Array.isArray(manifest['files']) ? manifest['files'].map((path) => posix.normalize(String(path))) : []
@@ -60,9 +101,9 @@ export async function protectPrivateFiles(
       `Warning: ${warnings.length - WARNINGS_MAX} more files appear to contain credentials`,
     )
   }
-  if (manifest.exec?.args?.includes(ROUTER_ARGUMENT)) {
+  if (manifest.exec && hasRouter(manifest.exec)) {
     const code = (await findServerCode(own, '')).filter(({ path }) => !/\.php$/i.test(path)).map(({ path }) => path)
-    const router = phpRouter([...credentials, ...code, ...(hasOwnManifest ? ['manifest.json'] : [])])
+    const router = phpRouter([...credentials, ...code, ...reserved, ...(hasOwnManifest ? ['manifest.json'] : [])])
     files.set(router.path, router)
   }
   if (site === undefined) return warnings

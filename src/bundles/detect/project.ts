@@ -1,5 +1,7 @@
 import { readdirSync, readFileSync, type Stats, statSync } from 'node:fs'
 import { join } from 'node:path'
+import type { Manifest } from '../../service/index.ts'
+import { wordsOf } from '../archive/ignored-files.ts'
 
 /** How to run a folder whose manifest has no start command. */
 export interface KnownProgram {
@@ -58,6 +60,18 @@ export function names(folder: string, path: string): string[] {
   return readdirSync(join(folder, path))
     .filter((name) => !name.startsWith('.'))
     .sort()
+}
+
+const SCRIPT_BYTES_MAX = 64 * 1_024
+
+/** Returns a service's commands, and the text of the folder's shell scripts that they name. */
+export function commandTexts(folder: string, { exec, release }: Manifest): string[] {
+  const commands = [...(exec ? [[exec.command, ...(exec.args ?? [])].join(' ')] : []), ...(release ? [release] : [])]
+  const scripts = wordsOf(commands)
+    .filter((path) => !path.startsWith('/') && (statsOf(folder, path)?.size ?? Infinity) <= SCRIPT_BYTES_MAX)
+    .map((path) => ({ path, source: text(folder, path) }))
+    .filter(({ path, source }) => path.endsWith('.sh') || /^#!.*sh\b/.test(source))
+  return [...commands, ...scripts.map(({ source }) => source)]
 }
 
 /** Characters that only a shell can interpret. */

@@ -61,7 +61,7 @@ export async function packContainer(
   delete manifest.container?.build
   checkManifest(manifest)
   notes.push(
-    ...(await protectPrivateFiles(selection, manifest, true, options.credentialFix)),
+    ...(await protectPrivateFiles(selection, manifest, { hasOwnManifest: true, credentialFix: options.credentialFix })),
     ...manifestNotes(manifest),
   )
   const image = { config, layers: await local.upload(), ...(port !== undefined && { port }) }

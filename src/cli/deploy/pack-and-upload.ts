@@ -2,7 +2,7 @@ import { plural } from '../../base/plural.ts'
 import { withVersion } from '../../deploy/contract/deployment.ts'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
+import { dirname, join, resolve } from 'node:path'
 import { setFlagsFromString } from 'node:v8'
 import { formatBytes } from '../../base/bytes.ts'
 import { CliError, codeOf, messageOf } from '../../base/errors.ts'
@@ -70,6 +70,10 @@ export async function packAndUpload(
       baseOf: mayPatch ? (service: string) => findBase(session, service, signal) : undefined,
       onProgress: packProgress(cli),
       name: flags.name,
+      reserved: [
+        ...(flags.envFile ?? []).map((path) => ({ path: resolve(cli.workingDirectory, path), hasVariables: true })),
+        ...(flags.config === undefined ? [] : [{ path: resolve(cli.workingDirectory, flags.config) }]),
+      ],
       secretsOf: (service: string) => secretNames(session, service, flags),
       releaseOf: (service: string) => releaseCommand(session, service, flags),
       staysProcess: (service: string) => staysProcess(session, service, flags),

@@ -11,16 +11,25 @@ import { withKeys } from '../../../src/cli/older-coordinators/flag-keys.ts'
 import type { Uploads } from '../../../src/cli/deploy/project/project.ts'
 import type { Session } from '../../../src/cli/session/connect.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { writeFolder } from '../bundles/archive/support.ts'
 
 const APP = { path: '.', command: 'sleep 60' }
 
 /** Reads and packs the first service of the project `shop`, without a cluster. */
-async function prepared(t: TestContext, file: object, flags: { environment?: string; healthyFor?: string } = {}) {
+async function prepared(
+  t: TestContext,
+  file: object,
+  flags: { environment?: string; healthyFor?: string } = {},
+  files: Record<string, string> = {},
+) {
   const top = temporaryDirectory(t)
   const folder = join(top, 'shop')
   mkdirSync(folder)
   writeFileSync(join(folder, 'p2p.yaml'), stringify({ name: 'shop', ...file }))
   writeFileSync(join(folder, 'notes.txt'), '')
+  await writeFolder(folder, files)
+  let paths: string[] = []
+  let notes: readonly string[] = []
   let stderr = ''
   const cli = {
     workingDirectory: folder,
@@ -30,14 +39,17 @@ async function prepared(t: TestContext, file: object, flags: { environment?: str
   let bundle: Awaited<ReturnType<Uploads['upload']>>
   const upload: Uploads['upload'] = async (_flags, pack) => {
     const imageOf = () => assert.fail('no service has an image')
-    const { digest, manifest } = await pack(join(top, 'bundle'), { signal: t.signal, imageOf })
+    const packed = await pack(join(top, 'bundle'), { signal: t.signal, imageOf })
+    const { digest, manifest } = packed
+    paths = manifest.files.map(({ path }) => path)
+    notes = packed.notes ?? []
     bundle = { ...manifest, digest }
     return bundle
   }
   const [member] = await (await readFileProject(cli, 'p2p.yaml', { job: true, ...flags })).members(session)
   const wanted = await member?.prepare({ session, upload })
   assert.ok(wanted && bundle)
-  return { ...wanted, manifest: bundle.manifest, stderr }
+  return { ...wanted, manifest: bundle.manifest, stderr, paths, notes: notes.join('\n') }
 }
 
 test('a program with "exec" gets the network for its ports, and its secrets as variables unless it places them', async (t) => {
@@ -137,4 +149,49 @@ test('a value that looks like a flag is quoted unchanged, and an override names 
   const { request, stderr } = await prepared(t, { services: { web: { ...APP, 'env-file': file, env: { A: 2 } } } })
   assert.deepEqual(request.env, { A: '2' })
   assert.match(stderr, /^A: "env" overrides /)
+})
+
+test('no site serves what the file names for another purpose, in any environment', async (t) => {
+  const files = { 'env/live': 'A=1', 'env/test': 'A=2', 'api/notes.txt': '', 'tasks/clean': '', 'docs/a.txt': '' }
+  const project = (web: object) => ({
+    services: {
+      web: { path: '.', hosts: ['shop.example'], 'env-file': 'env/live', files: ['.', 'docs'], ...web },
+      api: { ...APP, path: 'api', 'env-file': 'env/live' },
+      docs: { ...APP, path: 'docs' },
+      job: { path: '.', command: 'sh ./tasks/clean && php index.php cron' },
+    },
+    environments: { staging: { services: { web: { 'env-file': 'env/test' } } } },
+  })
+  const site = await prepared(
+    t,
+    { ...project({ web: { files: '.' }, 'env-file': undefined }), env: { A: 'b' } },
+    {},
+    files,
+  )
+  assert.equal(site.request.env, undefined)
+  assert.deepEqual(site.paths, ['docs/a.txt', 'notes.txt'])
+  const php = await prepared(t, project({}), {}, { ...files, 'index.php': '' })
+  assert.deepEqual(
+    php.paths.filter((path) => path.startsWith('env/')),
+    [],
+  )
+  assert.match(php.notes, /Not served, .*: api, tasks\/clean\./)
+  const start = { 'start.sh': '. env/live\nexec php \\\n  -S $HOST:$PORT' }
+  const script = await prepared(t, project({ command: 'sh start.sh' }), {}, { ...files, ...start })
+  assert.deepEqual(script.paths, ['docs/a.txt', 'env/live', 'notes.txt', 'start.sh'])
+  assert.match(script.notes, /Warning: PHP's web server runs without the router/)
+})
+
+test("PHP's web server gets the router in any command that has none", async (t) => {
+  const lineOf = async (command: string) => {
+    const { manifest, notes } = await prepared(t, { services: { web: { path: '.', command, ports: { http: 0 } } } })
+    const line = manifest.exec?.args.join(' ').replace(/.*?; /, '')
+    return `${line?.replace('{folder}/.p2p/router.php', 'ROUTER')}${notes.includes('Warning') ? ' (warning)' : ''}`
+  }
+  assert.equal(await lineOf('php -d a="b c" -S $HOST:$PORT'), `php -d a="b c" -S $HOST:$PORT 'ROUTER'`)
+  assert.equal(
+    await lineOf('php init && exec /usr/bin/php8.2 -S "$HOST:$PORT" -t web 2>&1 | cat'),
+    `php init && exec /usr/bin/php8.2 -S "$HOST:$PORT" -t web 'ROUTER' 2>&1 | cat`,
+  )
+  assert.equal(await lineOf('php -S $HOST:$PORT own.php'), 'php -S $HOST:$PORT own.php (warning)')
 })

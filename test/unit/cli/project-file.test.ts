@@ -118,3 +118,32 @@ test('the JSON Schema is current, and the reference names every key', () => {
     [],
   )
 })
+
+test("an environment's variables override those of the project and its services, but not its own services'", () => {
+  const text = FILE.replace('services:', 'env: { ALL: 1.0, KEEP: lost, GONE: x }\nservices:').replace(
+    '  staging:\n',
+    '  staging:\n    env: { RATE: 2.50, DEBUG: lost, GONE: null }\n',
+  )
+  const production = { ALL: '1.0', KEEP: 'kept', GONE: 'x', DEBUG: 'False', RATE: '1.10', DROP: 'x' }
+  assert.deepEqual(parsed(text).services['nightly']?.env, production)
+  assert.deepEqual(parsed(text, 'staging').services['web']?.env, {
+    ALL: '1.0',
+    KEEP: 'kept',
+    DEBUG: 'True',
+    RATE: '2.50',
+  })
+  assert.throws(() => parsed(text.replace('ALL: 1.0', 'ALL: [1]')), /p2p\.yaml:5:\d+: env\.ALL: must be text/)
+})
+
+test('refuses an environment that overrides a shared block, unless its services use the new block', () => {
+  const text = FILE.replace('  staging:\n', '  staging:\n    x-app: &other { env: { KEEP: other } }\n')
+  assert.throws(
+    () => parsed(text, 'staging'),
+    /p2p\.yaml:16:5: environments\.staging\.x-app: .*environments\.staging\.env/,
+  )
+  assert.equal(parsed(text).name, 'shop')
+  assert.equal(
+    parsed(text.replace('nightly: null', 'nightly: *other'), 'staging').services['nightly']?.env?.['KEEP'],
+    'other',
+  )
+})

@@ -6,7 +6,7 @@ import { CliError, messageOf } from '../../../base/errors.ts'
 import { isServiceName } from '../../../base/service-name.ts'
 import { decodeText } from '../../../base/text-encoding.ts'
 import { parseUse } from '../../../base/uses.ts'
-import { packBundle, packImage, type ProjectSettings } from '../../../bundles/index.ts'
+import { packBundle, packImage, type ProjectSettings, type ReservedFile } from '../../../bundles/index.ts'
 import { startOrder } from '../../../deploy/index.ts'
 import { escapePlaceholders } from '../../../service/index.ts'
 import type { CliContext } from '../../context.ts'
@@ -23,6 +23,7 @@ import { resolveBackup } from './project-backups.ts'
 import { fileError, type ParsedFile, parseProjectFile } from './project-file.ts'
 import { type ProjectFlags, refuseServiceFlags } from './project-flags.ts'
 import type { Member, Project } from './project.ts'
+import { reservedFiles } from './reserved-files.ts'
 import { MANIFEST_KEYS, type ServiceKeys } from './service-keys.ts'
 
 const FILE_BYTES_MAX = 1_024 * 1_024
@@ -34,6 +35,7 @@ interface FileContext {
   flags: ProjectFlags
   /** Each service's name in the cluster, by its key. */
   names: ReadonlyMap<string, string>
+  reserved: readonly ReservedFile[]
 }
 
 /** Reads `p2p.yaml`. @throws {CliError} P2P_CLI_USAGE with the file, line and fix of every problem */
@@ -46,7 +48,8 @@ export async function readFileProject(cli: CliContext, path: string, flags: Proj
   const folder = dirname(absolute)
   const entries = Object.entries(file.services)
   const names = new Map(entries.map(([key, { name }]) => [key, name ?? `${file.name}-${key}`]))
-  const context = { cli: { ...cli, workingDirectory: folder }, file, flags, names }
+  const reserved = reservedFiles(absolute, file.variants)
+  const context = { cli: { ...cli, workingDirectory: folder }, file, flags, names, reserved }
   const problems = [...nameProblems(context), ...cycleProblems(file)]
   const members: Member[] = []
   for (const [key, keys] of entries) {
@@ -211,7 +214,7 @@ function specOfKeys({ file, flags, names }: FileContext, keys: ServiceKeys, env:
 
 /** @throws {SpecError} */
 async function memberOf(context: FileContext, key: string, keys: ServiceKeys): Promise<Member> {
-  const { cli, file, names } = context
+  const { cli, file, names, reserved } = context
   const name = names.get(key) as string
   // A deployment's variables are passed as written. Those with placeholders go into the manifest, where the node expands them.
   const { expanded = [], literal = [] } = Object.groupBy(Object.entries(keys.env ?? {}), ([, value]) =>
@@ -241,6 +244,7 @@ async function memberOf(context: FileContext, key: string, keys: ServiceKeys): P
   }
   const folder = keys.path === undefined ? undefined : resolve(cli.workingDirectory, keys.path)
   const { path, image, command, port, pull, platform } = keys
+  const isShared = (variable: string): boolean => Object.hasOwn(file.env ?? {}, variable)
   return {
     name,
     placeOf: (own) => file.placeOf(['services', key, ...(own === undefined ? [] : [own])]),
@@ -261,11 +265,21 @@ async function memberOf(context: FileContext, key: string, keys: ServiceKeys): P
           label: spec.label && Object.entries(spec.label).map((pair) => pair.join('=')),
         },
         async (output, shared) => {
-          const options = { ...shared, name, project: settings, secretsOf, releaseOf: async () => body.release }
+          const options = {
+            ...shared,
+            name,
+            project: settings,
+            reserved,
+            secretsOf,
+            releaseOf: async () => body.release,
+          }
           const packed = await (folder === undefined
             ? packImage(image as string, output, options)
             : packBundle(folder, output, options))
-          await checkOptions(uploads.session, packed, spec, asFileKey)
+          // A static site has no use for the variables of the whole project, which is not a mistake.
+          const isUnused = packed.runs === 'files' && Object.keys(spec.env ?? {}).every(isShared)
+          await checkOptions(uploads.session, packed, isUnused ? { ...spec, env: undefined } : spec, asFileKey)
+          if (isUnused) delete body.env
           return packed
         },
         folder,

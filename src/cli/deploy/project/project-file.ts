@@ -16,6 +16,8 @@ export interface ParsedFile extends ProjectFile {
   inherits(path: Path): boolean
   /** The keys of the services that the environment removes. */
   removed: readonly string[]
+  /** The file without an environment, and with each of them. */
+  variants: readonly ProjectFile[]
 }
 
 /** Other spellings of a service's keys, in lower case without "_" and "-". */
@@ -73,16 +75,56 @@ export function parseProjectFile(text: string, file: string, environment?: strin
     return { value, placeOf, problems }
   }
   // Every environment is checked, so that a mistake does not wait for the next deploy to production.
-  const problems = [undefined, ...Object.keys(environments)].flatMap((name) => variant(name).problems)
+  const variants = [undefined, ...Object.keys(environments)].map(variant)
+  const problems = [
+    ...variants.flatMap((each) => each.problems),
+    ...(environment === undefined ? [] : ignoredOverrides(data, environment)),
+  ]
   if (problems.length > 0) throw fileError([...new Set(problems)])
   const { value, placeOf } = variant(environment)
-  const project = value as ProjectFile
+  const own = environment === undefined ? undefined : environments[environment]
+  const project = withSharedVariables(value as ProjectFile, (own ?? {}) as Overrides)
   return {
     ...project,
     placeOf,
+    variants: variants.map((each) => each.value as ProjectFile),
     inherits: (path) => environment !== undefined && data.placeOf(['environments', environment, ...path]) === undefined,
     removed: Object.keys(base['services'] as Mapping).filter((key) => !Object.hasOwn(project.services, key)),
   }
+}
+
+/** YAML copies a shared block into the services before an environment is applied, so overriding the block itself would change nothing. */
+function ignoredOverrides(data: DataFile, environment: string): string[] {
+  const file = data.value as Mapping
+  const own = (file['environments'] as Mapping)[environment]
+  const pathOf = (key: string): Path => ['environments', environment, key]
+  return Object.keys(isMapping(own) ? own : {})
+    .filter((key) => key.startsWith('x-') && Object.hasOwn(file, key) && !data.isAliased(pathOf(key)))
+    .map(
+      (key) =>
+        `${data.nearestPlace(pathOf(key))}: ${pathOf(key).join('.')}: an environment cannot override a shared block, so the services would keep its original values. Put variables under environments.${environment}.env, and other keys under environments.${environment}.services`,
+    )
+}
+
+/** The variables that an environment sets or removes. */
+interface Overrides {
+  env?: Mapping | null
+  services?: Record<string, { env?: Mapping | null } | undefined>
+}
+
+/**
+ * Gives each service the variables of the whole project. From lowest to highest precedence: the project, the service, the environment, and the
+ * environment's service.
+ */
+function withSharedVariables(project: ProjectFile, overrides: Overrides): ProjectFile {
+  if (!project.env) return project
+  const services = Object.entries(project.services).map(([key, service]) => {
+    const shared = Object.entries(project.env ?? {}).filter(([name]) => !Object.hasOwn(service.secrets ?? {}, name))
+    const layers = [service.env, overrides.env, overrides.services?.[key]?.env]
+    const env = layers.reduce<Mapping>((all, layer) => merged(all, layer ?? {}), Object.fromEntries(shared))
+    return [key, { ...service, env }] as const
+  })
+  return { ...project, services: Object.fromEntries(services) as ProjectFile['services'] }
 }
 
 export function fileError(lines: readonly string[]): CliError {
@@ -97,7 +139,8 @@ function isMapping(value: unknown): value is Mapping {
 function asWritten(data: DataFile, value: unknown, path: Path): unknown {
   const own = path[0] === 'environments' ? path.slice(2) : path
   const isInService = own[0] === 'services'
-  if (isInService && own.length === 4 && ['env', 'label', 'labels'].includes(own[2] ?? '')) {
+  const isShared = own.length === 2 && own[0] === 'env'
+  if (isShared || (isInService && own.length === 4 && ['env', 'label', 'labels'].includes(own[2] ?? ''))) {
     return typeof value === 'number' || typeof value === 'boolean' ? (data.sourceOf(path) ?? String(value)) : value
   }
   if (!isMapping(value) || own.length > 3) return value
@@ -147,6 +190,8 @@ function issueLines(issue: z.core.$ZodIssue, file: Mapping): [Path, string][] {
           .find((each) => !['invalid_type', 'invalid_value'].includes(each.code) || each.path.length > 0)
       : undefined
   if (inner) return issueLines({ ...inner, path: [...issue.path, ...inner.path] }, file)
+  if (path[0] === 'env' && issue.code === 'invalid_union')
+    return [[path, `${path.join('.')}: ${wrongFormText(['', '', ...path])}`]]
   if (path[0] !== 'services' || path.length < 3) return [[path, manifestIssueText(issue, file)]]
   const service = (file['services'] as Mapping)[path[1] as string]
   const place = issue.code === 'unrecognized_keys' ? [...path, ...issue.keys.slice(0, 1)] : path

@@ -98,6 +98,7 @@ const SERVICES = z
 export const PROJECT_FILE = z.strictObject({
   name: NAME.describe('Name of the project'),
   services: SERVICES,
+  env: FLAG_KEYS.env.optional().describe('Environment variables of every service'),
   backup: PROJECT_BACKUP.optional().describe('Backups of the data of every service'),
 })
 export type ProjectFile = z.input<typeof PROJECT_FILE>

@@ -55,7 +55,7 @@ const source = defineService({
 
 /** Starts the far node, and a bare TLS server that reads a line with two byte counts: how many to receive, and how many to send in return. */
 async function serve(material: TlsMaterial): Promise<number> {
-  const { transport, peers, manager } = createBenchNode('far', 'worker', material, undefined, '0.0.0.0')
+  const { transport, peers, manager } = createBenchNode('far', 'worker', material, '0.0.0.0')
   manager.register(source)
   for (const component of [transport, peers, manager]) await component.start(new AbortController().signal)
   createServer({ cert: material.certificateChainPem, key: material.keyPem }, (socket) => {

@@ -15,7 +15,7 @@ import { MESSAGE_BYTES_MAX } from './client-message.ts'
 import type { SocketOpener } from './dashboard-socket.ts'
 
 /** Maximum number of open dashboards, per user and overall. */
-export const SOCKET_LIMITS: WatcherLimits = { perCaller: 128, overall: 256 }
+const SOCKET_LIMITS: WatcherLimits = { perCaller: 128, overall: 256 }
 
 /** The name under which the WebSocket route appears in the access table and the audit log. */
 const SOCKET_ROUTE = 'GET /ws/dashboard'

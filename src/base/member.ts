@@ -99,6 +99,8 @@ export interface NodeRecord {
   /** The live peers that the node cannot dial, and how it reaches them instead. */
   paths?: PeerPath[]
   services: ServiceRecord[]
+  /** Services that the node has stopped for a while, as for a backup. Requests wait longer for them. */
+  paused?: string[] | undefined
   /** Set if `services` was truncated because the record was full. */
   hasMoreServices?: true
   labels: Record<string, string>

@@ -45,6 +45,8 @@ export interface NodePlan {
   permits?: readonly UsePermit[]
   /** Bundles of services that wait for their dependencies, and will probably be assigned next. The node fetches them in the meantime. */
   upcoming?: readonly ArtifactDigest[]
+  /** Services with data on this node that an operation keeps stopped. Requests wait for them. */
+  held?: readonly string[]
   isDraining: boolean
   /** Leases that this node holds or witnesses. Present, even if empty, while the coordinator needs reports on this node's leases. */
   leases?: readonly Lease[]

@@ -5,6 +5,7 @@ import type { RevocationList } from '../base/credentials.ts'
 import type { NodeIdentity } from '../base/identity.ts'
 import type { Logger } from '../base/log.ts'
 import { ADDRESSES_MAX, type Membership } from '../base/member.ts'
+import { pausedOn } from '../base/planned-stop.ts'
 import type { Recovery } from '../base/recovery.ts'
 import { SerialQueue } from '../base/serial-queue.ts'
 import type { Clock, Timer } from '../base/time.ts'
@@ -202,9 +203,11 @@ class GatewayAgent implements Component {
         const record = services.find(({ name, health }) => name === service && TAKES_REQUESTS.has(health))
         return record ? { nodeId, addresses, version: record.version } : []
       })
+    const paused = new Set(members.flatMap(pausedOn))
     return {
       cluster: this.#cluster,
       plan,
+      paused: Object.keys(plan.permits).filter((target) => paused.has(parseTarget(target).service)),
       isCutOff: hasLostAll || !alive.some(({ record }) => record.role === 'coordinator'),
       ownNodeAddress: formatHostPort(host === '::' || host === '0.0.0.0' ? '127.0.0.1' : host, port),
       addresses: this.#needs.membership

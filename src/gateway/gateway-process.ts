@@ -133,6 +133,7 @@ export class GatewayProcess {
   async stop(): Promise<void> {
     this.#retry?.cancel()
     this.#crashes?.expiry.cancel()
+    if (this.#running) this.#stopProcess(this.#running, true)
     this.applySettings(undefined)
     await this.ended
   }
@@ -244,11 +245,11 @@ export class GatewayProcess {
   }
 
   /** Stops a process. It releases its ports before finishing its last requests, so that the next process can start. */
-  #stopProcess(running: RunningProcess): void {
+  #stopProcess(running: RunningProcess, isNodeStopping = false): void {
     if (running.isEnding) return
     running.isEnding = true
     this.#settled = Promise.withResolvers()
-    this.#send(running, { type: 'stop' })
+    this.#send(running, { type: 'stop', isNodeStopping })
     const kill = this.#needs.clock.after(SHUTDOWN_MS_MAX, () => running.child.kill('SIGKILL'))
     const ending = running.ended.then(() => {
       kill.cancel()

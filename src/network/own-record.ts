@@ -16,6 +16,7 @@ export type RecordPatch = Partial<
     NodeRecord,
     | 'role'
     | 'term'
+    | 'paused'
     | 'addresses'
     | 'publicAddresses'
     | 'seeds'

@@ -13,6 +13,7 @@ import {
   SERVICES_MAX,
 } from '../base/member.ts'
 import { tryParseJson } from '../base/parse-json.ts'
+import { PAUSED_MAX } from '../base/planned-stop.ts'
 import { PATHS_MAX } from '../base/peer-paths.ts'
 import { canonicalJson } from '../base/canonical-json.ts'
 import { LIMITS } from './swim/limits.ts'
@@ -61,6 +62,7 @@ const nodeRecord = z.object({
       }),
     )
     .max(SERVICES_MAX),
+  paused: z.array(z.string().max(128)).max(PAUSED_MAX).optional(),
   hasMoreServices: z.literal(true).optional(),
   labels: z.record(z.string().regex(/^[A-Za-z0-9][A-Za-z0-9._/-]{0,127}$/), z.string().max(256)),
   capacity: z.object({ cpus: z.number().min(0), memoryBytes: z.number().min(0) }),

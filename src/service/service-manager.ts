@@ -112,6 +112,8 @@ export interface ServiceManager extends ServiceDirectory, Caller, RpcEndpoint, S
   unregister(name: string): Promise<void>
   /** Returns the services for this node's gossip record, ordered by name. */
   records(): ServiceRecord[]
+  /** Returns `NodeRecord.paused`. */
+  paused(): string[] | undefined
   /**
    * Returns a method's priority for inclusion in this node's gossip record, which has a size limit. Methods of built-in services come first,
    * followed by the most frequently called methods.
@@ -199,6 +201,7 @@ class NodeServiceManager implements ServiceManager, Component {
         events: this.#events,
         stopped,
         expected: this.#expected,
+        membership,
         visitors,
         uses: needs.uses,
         engine: needs.engine,
@@ -300,6 +303,11 @@ class NodeServiceManager implements ServiceManager, Component {
     const known = this.#ordered().map((service) => this.#recordOf(service))
     const expected = this.#expected.names().filter((name) => !this.#isKnown(name))
     return [...known, ...expected.map(expectedRecord)].sort((a, b) => (a.name < b.name ? -1 : 1))
+  }
+
+  paused(): string[] | undefined {
+    const names = this.#host.paused()
+    return names.length > 0 ? names : undefined
   }
 
   worthOf(service: string, method: string): number {

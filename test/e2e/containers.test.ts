@@ -203,6 +203,7 @@ describe('containers', { skip: NO_ENGINE }, () => {
         }
       },
       problems: () => [],
+      isUsedRemotely: () => false,
       onChange: () => () => {},
     }
     const node = await start(t, uses)

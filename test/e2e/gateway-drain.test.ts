@@ -48,4 +48,14 @@ test('a drained gateway signals load balancers before closing its ports, and let
     () => door.ask('shop.example').catch(() => undefined),
     (each) => each?.body === 'shop',
   )
+
+  // During a pause, a waiting request outranks a download.
+  const download = await ask('/slow')
+  door.blocked.add('shop')
+  const drained = door.open.idle('shop#1')
+  const waiting = door.ask('shop.example', '/', { method: 'POST', body: 'order' })
+  await assert.rejects(text(download))
+  await drained
+  door.blocked.clear()
+  assert.equal((await waiting).body, 'shop')
 })

@@ -1,4 +1,5 @@
 import type { Command } from '@commander-js/extra-typings'
+import { confirm } from '../confirm.ts'
 import type { CliContext } from '../context.ts'
 import { drainByHand } from '../older-coordinators/project-commands.ts'
 import { type ActionWrapper, type FlagsOf, withConnection } from '../options.ts'
@@ -20,6 +21,7 @@ const drainCommand = (command: Command) =>
   withConnection(command.argument('<node>'))
     .option('--detach', 'do not wait for the drain to finish')
     .option('--keep-data', 'leave the services that have data on the node, as for a reboot')
+    .option('-y, --yes', 'drain the only gateway without asking')
     .addHelpText(
       'after',
       '\nServices with data are stopped while it is copied. Those that share a volume or a\ncontainer network move together. The drain continues if you interrupt the command.\n\nExamples:\n  p2p drain worker-2\n  p2p undrain worker-2\n',
@@ -32,11 +34,13 @@ const drainCommand = (command: Command) =>
  */
 async function drain(cli: CliContext, node: string, flags: FlagsOf<typeof drainCommand>): Promise<number> {
   const session = await connect(cli, flags)
+  // Failing to list gateways must not abort the drain.
+  const gateway = await gatewayEffect(session, node).catch(() => undefined)
+  if (gateway?.isOutage && !flags.yes) await confirm(cli, `${gateway.text}. Continue?`, '--yes')
+  else if (gateway) cli.stderr.write(`${gateway.text}\n`)
   const query = flags.keepData ? { keep_data: 'true' as const } : {}
   const { operation } = await session.call('POST /api/nodes/{id}/drain', { params: { id: node }, query })
   const undo = `To undo: p2p undrain ${plain(node)}`
-  // Failing to list gateways must not abort the drain.
-  cli.stderr.write(await gatewayText(session, node).catch(() => ''))
   if (flags.detach) {
     cli.stderr.write(`Draining: ${plain(node)}. ${undo}\n`)
     return 0
@@ -96,12 +100,17 @@ function taskAdvice(tasks: NodeTasks): string {
 Tasks for a non-public method need their service on ${node}. Run "p2p undrain ${node}" to let the service run there again`
 }
 
-/** Describes how the drain affects incoming traffic. Empty if the node is not a gateway. */
-async function gatewayText(session: Session, node: string): Promise<string> {
+/** Describes how the drain affects incoming traffic. Undefined if the node is not a gateway. */
+async function gatewayEffect(session: Session, node: string): Promise<{ text: string; isOutage: boolean } | undefined> {
   const { gateways } = await session.call('GET /api/gateways')
-  if (!gateways.some(({ node_id: id }) => id === node)) return ''
+  const own = gateways.find(({ node_id: id }) => id === node)
+  if (!own) return undefined
   const others = gateways.filter(({ node_id: id, state }) => id !== node && state === 'running')
   const end = `${plain(node)} stops accepting external requests and finishes those in flight`
-  if (others.length > 0) return `${end}; remaining gateways: ${others.map(({ node_id: id }) => plain(id)).join(', ')}\n`
-  return `${end}. No other gateway is running, so all sites are unreachable until you run "p2p undrain ${plain(node)}"\n`
+  const text =
+    others.length > 0
+      ? `${end}; remaining gateways: ${others.map(({ node_id: id }) => plain(id)).join(', ')}`
+      : `${end}. No other gateway is running, so all sites are unreachable until you run "p2p undrain ${plain(node)}"`
+  const isLast = others.length === 0 && own.state === 'running'
+  return { text, isOutage: isLast && (await session.call('GET /api/hosts')).hosts.length > 0 }
 }

@@ -33,6 +33,8 @@ export interface DataMovesNeeds {
   read(directory: string, move: DataMove, position: DataPosition, signal: AbortSignal): Promise<AsyncIterable<unknown>>
   /** Whether a `p2p exec` command is running for the service on this node. */
   hasCommands(service: string): boolean
+  /** Called before a running service stops for its move. */
+  pause(service: string): void
   /** Called when {@link DataMoves.progress} has changed. */
   onChange(): void
   /** Called when the service can take its next step, because the target node has requested the data or the rest of its group has caught up. */
@@ -132,6 +134,7 @@ export class DataMoves {
       this.#members(service, move).every((member) => map.get(member) === move.id)
     // Keep the service running until the target node requests the data, because that node may need minutes to fetch the artifact.
     if (local.isOnHost && !isTrueOfAll(this.#requested)) return 'stays'
+    if (local.isOnHost) this.#needs.pause(service)
     await local.end()
     if (this.#stopped.get(service) !== move.id) {
       this.#stopped.set(service, move.id)

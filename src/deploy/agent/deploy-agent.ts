@@ -27,6 +27,7 @@ import { RecentCallers } from './recent-callers.ts'
 import { ReleaseRunner } from './release-runner.ts'
 import { RunningCommands } from './running-command.ts'
 import { ServiceCommands } from './service-commands.ts'
+import { ServicePauses } from './service-pauses.ts'
 import { ServiceReconciler } from './service-reconciler.ts'
 import { StatusReporter } from './status-reporter.ts'
 
@@ -89,6 +90,7 @@ class VaultDeployAgent implements DeployAgent {
   readonly #reconcilers = new Map<string, ServiceReconciler>()
   readonly #releases = new Map<string, ReleaseRunner>()
   readonly #prefetcher: Prefetcher
+  readonly #pauses: ServicePauses
   readonly #moves: DataMoves
   readonly #leases: NodeLeases
   readonly #transfers: DataTransfers
@@ -122,8 +124,13 @@ class VaultDeployAgent implements DeployAgent {
     }
     this.#prefetcher = new Prefetcher(shared)
     const users = new DataUsers({ ...needs, assignments: () => this.#plan.value?.assignments ?? [] })
+    this.#pauses = new ServicePauses({
+      host: needs.host,
+      settled: (service) => this.#reconcilers.get(service)?.settled(),
+    })
     this.#moves = new DataMoves({
       ...shared,
+      pause: (service) => this.#pauses.add(this.#plan.assignment(service)?.deployment.job ? [] : [service]),
       assignment: (service) => this.#plan.assignment(service),
       read: (service, move, position, signal) => client.readData(service, move.from, position, signal),
       hasCommands: (service) => this.#commands.count(service) !== undefined,
@@ -305,6 +312,8 @@ class VaultDeployAgent implements DeployAgent {
     this.#leases.setPlanned(this.#plan.value?.leases ?? [])
     if (!this.#isRunning) return
     const desired = new Map(this.#plan.value?.assignments.map((assignment) => [assignment.service, assignment]))
+    const { held = [] } = this.#plan.value ?? {}
+    this.#pauses.add(held)
     for (const service of new Set([...desired.keys(), ...this.#reconcilers.keys()])) {
       const assignment = desired.get(service)
       // The reconciler does not see the release command, so starting one does not disturb the running version.
@@ -312,6 +321,8 @@ class VaultDeployAgent implements DeployAgent {
       const runner = assignment?.release ? this.#releaseRunner(service) : this.#releases.get(service)
       runner?.setTarget(assignment?.release)
     }
+    const moving = [...desired.values()].filter(({ move }) => move?.state === 'copying').map(({ service }) => service)
+    this.#pauses.keepOnly([...held, ...moving])
     this.#prefetcher.setTarget(this.#plan.value?.upcoming ?? [], this.#assignedArtifacts())
     const places = JSON.stringify(
       [...desired.values()].map(({ service, instances, move }) => [service, instances, move]),

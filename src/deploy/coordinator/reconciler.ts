@@ -495,6 +495,7 @@ export class Reconciler {
         const permits = all.filter(({ from, to }) => from.includes(nodeId) || to.includes(nodeId))
         const leases = leasesOf(state.leases(), nodeId)
         const upcoming = bundles.get(nodeId)
+        const held = state.index().held.get(nodeId)
         // A node that was downgraded would run a singleton without a lease.
         const canLease = this.#reports.get(nodeId)?.report.leases !== undefined
         const assignments = canLease ? planned : planned.filter(({ deployment }) => !deployment.isSingleton)
@@ -504,6 +505,7 @@ export class Reconciler {
           assignments,
           ...(permits.length > 0 && { permits }),
           ...(upcoming && { upcoming }),
+          ...(held && { held }),
           isDraining,
           ...(leases && { leases }),
         })

@@ -11,6 +11,8 @@ export interface PlanIndex {
   readonly assignments: ReadonlyMap<NodeId, readonly Assignment[]>
   /** Nodes that have instances or data. */
   readonly holders: ReadonlySet<NodeId>
+  /** The held services that will run again, by the nodes that have their data. */
+  readonly held: ReadonlyMap<NodeId, readonly string[]>
   /** Services of which any generation in use is a singleton. */
   readonly singletons: readonly string[]
   /** Deployments in use that connect to other services. */
@@ -23,6 +25,7 @@ export function indexPlans(plans: readonly ServicePlan[]): PlanIndex {
   const jobs = new Set(plans.filter((plan) => deploymentOf(plan).job).map(({ service }) => service))
   const assignments = new Map<NodeId, Assignment[]>()
   const holders = new Set<NodeId>()
+  const held = new Map<NodeId, string[]>()
   const singletons: string[] = []
   const withUses: Deployment[] = []
   for (const plan of plans) {
@@ -39,12 +42,15 @@ export function indexPlans(plans: readonly ServicePlan[]): PlanIndex {
     if (move) for (const nodeId of [move.from, move.to]) assign(nodeId)
     if (isReleasing(rollout.release) && rollout.release.nodeId !== undefined) assign(rollout.release.nodeId)
     for (const { nodeId } of data) holders.add(nodeId)
+    if (plan.hold && !jobs.has(plan.service) && !deploymentOf(plan).isStopped)
+      for (const { nodeId } of data) held.set(nodeId, [...(held.get(nodeId) ?? []), plan.service])
     if (deployments.some(({ isSingleton }) => isSingleton)) singletons.push(plan.service)
     for (const deployment of deployments) if (deployment.uses) withUses.push(deployment)
   }
   return {
     assignments,
     holders,
+    held,
     singletons,
     withUses,
     groups: groupsOf(plans.flatMap(({ deployments }) => deployments)),

@@ -9,6 +9,8 @@ export interface GatewaySettings {
   plan: GatewayPlan
   /** For each service, the nodes on which it accepts requests and the addresses of those nodes. Keyed by `targetOf(host)`. */
   services: Readonly<Record<string, readonly ServiceNode[]>>
+  /** The keys of `services` that some node has paused. */
+  paused?: readonly string[]
   /** `host:port` addresses at which other nodes can reach this gateway's HTTPS port. */
   addresses?: readonly string[]
   /** `host:port` of the gateway's own node, which forwards connections to nodes that the gateway cannot dial. */
@@ -61,7 +63,8 @@ export type GatewayCommand =
   | { type: 'sign-ins'; facts: SignInFacts }
   | { type: 'answer'; id: number; answer?: unknown; error?: { code: string | undefined; message: string } }
   | { type: 'revoked'; nodeId: NodeId }
-  | { type: 'stop' }
+  /** `isNodeStopping`: no successor needs the ports until this process has exited. */
+  | { type: 'stop'; isNodeStopping?: boolean }
 
 /**
  * A message from the gateway process to its node. A `closed` message means that the process has released its ports and is finishing in-flight

@@ -193,6 +193,11 @@ export class Listeners {
     this.#https.setSecureContext({ cert: chainPem, key: keyPem, minVersion: TLS_VERSION_MIN })
   }
 
+  /** See {@link OpenResponses.untilNoneIsSlow}. */
+  untilNoneIsSlow(waitMsMax: number): Promise<void> {
+    return this.#responses.untilNoneIsSlow(waitMsMax)
+  }
+
   /** Stops listening. Existing connections stay open. */
   async closePorts(): Promise<void> {
     // Wait until the event loop has accepted the pending connections. Closing the port resets any connection that is still in the kernel's
@@ -205,13 +210,13 @@ export class Listeners {
   }
 
   /** Resolves when the last response is complete or the time limit expires. */
-  async end(drainMsMax: number): Promise<void> {
+  async end(drainMsMax: number, downloadMsMax?: number): Promise<void> {
     await Promise.race([Promise.all(this.#closed), delay(this.#clock, FIRST_REQUEST_MS_MAX)])
     for (const session of this.#sessions) session.close()
     this.#http.closeIdleConnections()
     // When HTTP/1.1 is allowed, the HTTP/2 server also has this method, although its TypeScript type does not declare it.
     ;(this.#https as unknown as Server).closeIdleConnections()
-    await this.#responses.finish(drainMsMax)
+    await this.#responses.finish(drainMsMax, downloadMsMax)
     // WebSockets would stay open indefinitely. Their clients reconnect to another gateway.
     for (const socket of this.#webSockets) socket.destroy()
     await Promise.race([Promise.all(this.#closed), delay(this.#clock, FLUSH_MS_MAX)])

@@ -3,7 +3,7 @@ import type { LogFields, Logger, LogLevel } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
 import { type Clock, delay } from '../../base/time.ts'
 import type { GatewayCommand, GatewayReport } from '../contract/gateway-settings.ts'
-import { DRAIN_MS_MAX, NOTICE_MS } from '../shutdown.ts'
+import { DRAIN_MS_MAX, LAST_MS_MAX, NOTICE_MS } from '../shutdown.ts'
 import { Admission } from './admission.ts'
 import { DialBacks } from './dial-backs.ts'
 import { Compression } from './compression.ts'
@@ -71,13 +71,17 @@ export function runGateway(
     link.send({ type: 'traffic', connections, hosts: [...traffic.take()] })
   }
 
-  async function end(): Promise<void> {
+  async function end(isNodeStopping = false): Promise<void> {
     proxy.beginShutdown()
     // Give load balancers time to notice the shutdown, unless nothing has ever polled the readiness endpoint.
-    if (readiness.isWatched) await delay(needs.clock, NOTICE_MS)
+    const { isWatched } = readiness
+    if (isWatched) await delay(needs.clock, NOTICE_MS)
+    // Without a load balancer, closed ports turn clients away, so they stay open while a slow response delays the restart.
+    const staysOpen = isNodeStopping && !isWatched
+    if (staysOpen) await listeners.untilNoneIsSlow(DRAIN_MS_MAX)
     await listeners.closePorts()
     link.send({ type: 'closed' })
-    await listeners.end(DRAIN_MS_MAX)
+    await (staysOpen ? listeners.end(LAST_MS_MAX.request, LAST_MS_MAX.download) : listeners.end(DRAIN_MS_MAX))
     await report()
     tunnels.close()
     exit()
@@ -85,7 +89,7 @@ export function runGateway(
 
   link.onCommand((command) => {
     if (command.type === 'stop') {
-      void end()
+      void end(command.isNodeStopping)
       return
     }
     if (command.type === 'answer') {

@@ -8,6 +8,7 @@ import {
   CLIENT_TAG_HEADER,
   DRAINING_PATH,
   INSTANCE_HEADER,
+  PAUSED_HEADER,
   PERMIT_HEADER,
   PINNED_HEADER,
   PORT_HEADER,
@@ -78,9 +79,11 @@ export class NodeConnections {
 
   /**
    * Opens a tunnel to an instance of the service on that node.
-   * @throws {TransportError} P2P_TRANSPORT_UNREACHABLE, in which case nothing was sent to any instance
+   * @throws {TransportError} P2P_TRANSPORT_UNREACHABLE, in which case nothing was sent to any instance. Its details have `isPaused` if
+   * the node asks the request to wait
    */
   async open(nodeId: NodeId, service: string, affinity?: Affinity): Promise<OpenTunnel> {
+    let isPaused = false
     try {
       const { connection } = await this.pool.connect(nodeId)
       const { stream, status, headers } = await connection.open({
@@ -91,6 +94,8 @@ export class NodeConnections {
       const [instance, port] = [String(headers[INSTANCE_HEADER]), headers[PORT_HEADER]?.toString()]
       if (status === 200) return { stream, instance, port, connection, isSticky: CLIENT_TAG_HEADER in headers }
       stream.resume().close()
+      isPaused = PAUSED_HEADER in headers
+      if (isPaused) throw new Error(`a service that ${service} needs is paused`)
       const hint =
         parseTarget(service).port === undefined
           ? ''
@@ -98,7 +103,7 @@ export class NodeConnections {
       throw new Error(`no instance of ${service} is accepting requests (${status})${hint}`)
     } catch (error) {
       const message = `Cannot open a tunnel to ${nodeId}: ${messageOf(error)}`
-      throw new TransportError('P2P_TRANSPORT_UNREACHABLE', message, { nodeId })
+      throw new TransportError('P2P_TRANSPORT_UNREACHABLE', message, { nodeId, isPaused })
     }
   }
 }

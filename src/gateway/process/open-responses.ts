@@ -1,6 +1,6 @@
 import type { Http2Session } from 'node:http2'
 import type { Readable } from 'node:stream'
-import type { Clock } from '../../base/time.ts'
+import { type Clock, delay } from '../../base/time.ts'
 import type { Request } from './host-headers.ts'
 import { closeEmitter, type Response } from './response-page.ts'
 import type { Traffic } from './traffic.ts'
@@ -20,6 +20,10 @@ const PROGRESS_BYTES_MIN = 1024
 const LINGER_MS_MAX = { http1: 30_000, http2: 2_000 }
 const LINGER_IDLE_MS = 5_000
 const LINGER_BYTES_MAX = 256 * 1024 * 1024
+
+/** During a shutdown, a response that takes this long is slow. */
+const SLOW_MS = 1_000
+const SLOW_CHECK_MS = 50
 
 /** Records when a client's connection last made progress, and how many bytes had been written to it by then. */
 interface Progress {
@@ -54,13 +58,31 @@ export class OpenResponses {
     return this.#open.keys().some((each) => 'stream' in each && each.stream.session === session)
   }
 
-  /** Resolves when all responses are complete, aborting any that exceed the time limit. */
-  async finish(waitMsMax: number): Promise<void> {
+  /** Resolves once all responses that were open at some moment have finished quickly, or at the time limit. */
+  async untilNoneIsSlow(waitMsMax: number): Promise<void> {
+    const clock = this.#clock
+    const untilMs = clock.nowMs() + waitMsMax
+    let [watched, sinceMs] = [[...this.#open.keys()], clock.nowMs()]
+    while (watched.some((response) => this.#open.has(response)) && clock.nowMs() < untilMs) {
+      if (clock.nowMs() - sinceMs >= SLOW_MS) [watched, sinceMs] = [[...this.#open.keys()], clock.nowMs()]
+      await delay(clock, SLOW_CHECK_MS)
+    }
+  }
+
+  /**
+   * Resolves when all responses are complete, aborting any that exceed the time limit.
+   * @param downloadMsMax the limit for responses that have begun
+   */
+  async finish(waitMsMax: number, downloadMsMax = waitMsMax): Promise<void> {
     if (this.#open.size === 0) return
     const { promise, resolve } = Promise.withResolvers<void>()
     const timer = this.#clock.after(waitMsMax, resolve)
+    const downloads = this.#clock.every(downloadMsMax, () => {
+      for (const response of this.#open.keys()) if (response.headersSent) this.#abort(response, 'the gateway stopped')
+    })
     this.#onEmpty = resolve
     await promise
+    downloads.cancel()
     timer.cancel()
     for (const response of this.#open.keys()) this.#abort(response, 'the gateway stopped')
   }

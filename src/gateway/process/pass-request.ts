@@ -14,7 +14,7 @@ import { RequestBody } from './request-body.ts'
 import type { ResponseFilter } from './response-relay.ts'
 import type { Traffic } from './traffic.ts'
 import type { Tunnel } from './tunnel.ts'
-import type { Tunnels } from './tunnels.ts'
+import { STREAM_GRACE_MS, type Tunnels } from './tunnels.ts'
 
 /**
  * Safe methods (RFC 9110 section 9.2.1). A request with one of these methods is retried on another instance if the first instance exits before
@@ -33,8 +33,8 @@ export const FIRST_BYTE_MS_MAX = 60_000
 /** Maximum number of nodes tried for a script or stylesheet. During a rollout, only a few nodes may run the page's version. */
 const ASSET_NODES_MAX = 4
 
-/** Content types of responses that may never end. */
-const STREAM_TYPE = /^(?:text\/event-stream|application\/grpc)/i
+/** An unfinished upload, or a safe request without a response, is cut once it has kept others waiting for this long. */
+const PENDING_GRACE_MS = 10_000
 
 interface Needs {
   tunnels: Tunnels
@@ -73,7 +73,9 @@ export async function passRequest(needs: Needs, incoming: ProxiedRequest): Promi
   const service = targetOf(host)
   const mayRetry = SAFE_METHODS.includes(request.method ?? 'GET')
   const onWait = (): void => traffic.waits(response)
-  let tunnel = await tunnels.take(service, gone.signal, { isNonIdempotent: !mayRetry, isHttp2, onWait, affinity })
+  const bodyBytes = hasBody(request) ? Number(request.headers['content-length']) || Infinity : 0
+  const options = { isNonIdempotent: !mayRetry, isHttp2, bodyBytes, onWait, affinity }
+  let tunnel = await tunnels.take(service, gone.signal, options)
   if (hasBody(request)) {
     // A streaming call may be idle for a long time.
     const silenceMsMax = isHttp2 && isGrpcCall(request) ? Infinity : undefined
@@ -150,8 +152,14 @@ async function exchange(
     body: body ?? null,
     headersTimeout: host.timeoutMs ?? FIRST_BYTE_MS_MAX,
   }
+  let respondedMs: number | undefined
+  tunnels.allowCut(targetOf(host), tunnel, (waitedMs) => {
+    if (respondedMs !== undefined) return clock.nowMs() - respondedMs >= STREAM_GRACE_MS
+    // A complete request with side effects is never cut, because its client could not tell whether it took effect.
+    return waitedMs >= PENDING_GRACE_MS && (body ? !body.writableEnded : SAFE_METHODS.includes(dispatched.method))
+  })
   const filter: ResponseFilter = (head) => {
-    if (STREAM_TYPE.test(String(head.headers.get('content-type')))) tunnels.markStream(targetOf(host), tunnel)
+    respondedMs = clock.nowMs()
     applyHostHeaders(head.headers, host)
     if (tunnel.sticky) affinity?.pin(tunnel.sticky, head.headers)
     return host.compress ? compression.encoderFor(host.name, response, head) : undefined

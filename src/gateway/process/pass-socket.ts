@@ -49,7 +49,7 @@ export async function passSocket(
   try {
     const onWait = (): void => traffic.waits(socket)
     const tunnel = await tunnels.take(service, gone.signal, { isNew: true, onWait, affinity })
-    tunnels.markStream(service, tunnel)
+    tunnels.allowCut(service, tunnel)
     tunnel.stream.once('close', () => tunnels.release(service, tunnel, false))
     const closeTunnel = (): void => tunnel.stream.resume().close()
     if (socket.destroyed) {

@@ -11,6 +11,8 @@ export interface Tunnel {
   readonly instance: string
   /** The instance's listening port, if it has one. */
   readonly port?: string | undefined
+  /** Orders the request for this tunnel among the notices of draining instances. */
+  readonly sequence: number
   readonly stream: ClientHttp2Stream
   readonly client: Client
   readonly connection: TunnelConnection

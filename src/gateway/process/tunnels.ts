@@ -1,6 +1,7 @@
-import { messageOf, RpcError } from '../../base/errors.ts'
+import { messageOf, P2PError, RpcError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
+import { PAUSE_WAIT_MS_MAX } from '../../base/planned-stop.ts'
 import { type Random, shuffle } from '../../base/random.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import type { GatewaySettings, ServiceNode } from '../contract/gateway-settings.ts'
@@ -11,27 +12,27 @@ import { clientOn } from './instance-client.ts'
 import { NodeConnections } from './node-connections.ts'
 import { speaksHttp2 } from './pass-http2.ts'
 import type { Tunnel } from './tunnel.ts'
+import { WaitingRequests } from './waiting-requests.ts'
 
-/** Maximum time that a request waits for an instance, for example while the instance or its node restarts or a replacement starts. */
+/** Maximum time that a request waits for a service that is not paused, for example while its instance or node restarts. */
 const INSTANCE_WAIT_MS_MAX = 15_000
-/**
- * Long-lived streams to an old instance can prevent the new instance from starting. Such streams are closed once a request has waited this
- * long.
- */
-const STREAM_GRACE_MS = 3_000
+/** Downloads and streams from a draining instance can keep its successor from starting. They are cut once a request has waited this long. */
+export const STREAM_GRACE_MS = 2_000
 /** Delay before retrying after every node has refused to open a tunnel. A settings update ends the delay early. */
 const RETRY_MS = 250
 /** Idle tunnel timeout. It is short because many servers close idle connections after 2 to 5 s, and a request sent at that moment would fail. */
 const IDLE_MS_MAX = 1_000
-/** Maximum number of requests waiting for an instance of one service. */
-const WAITING_MAX = 1_000
 const DRAINING_MAX = 10_000
+
+/** Decides whether a request to a draining instance must give way to one that has waited this long. */
+type MayCut = (waitedMs: number) => boolean
 
 interface TakeOptions {
   failed?: NodeId
   isNew?: boolean
   isNonIdempotent?: boolean
   isHttp2?: boolean | undefined
+  bodyBytes?: number
   onWait?: () => void
   affinity?: Affinity | undefined
 }
@@ -46,11 +47,15 @@ export class Tunnels {
   readonly #idle = new Map<string, { tunnel: Tunnel; expiry: Timer }[]>()
   /** Number of in-flight requests by node and service. */
   readonly #busy = new Map<string, number>()
-  readonly #waiting = new Map<string, Set<() => void>>()
-  /** Draining instances, as `node instance`. The oldest entries are evicted. */
-  readonly #draining = new Set<string>()
-  /** Tunnels that carry a long-lived stream, keyed by service name (without a port name). */
-  readonly #streams = new Map<string, Set<Tunnel>>()
+  readonly #waiting: WaitingRequests
+  /**
+   * The sequence number of the last draining notice by `node instance`. An instance takes requests again after a pause, so a notice applies only
+   * to earlier tunnels. The oldest entries are evicted.
+   */
+  readonly #draining = new Map<string, number>()
+  #sequence = 0
+  /** Busy tunnels that may be cut, keyed by service name (without a port name). */
+  readonly #cuttable = new Map<string, Map<Tunnel, MayCut>>()
 
   /** Nodes that have already triggered a warning because they do not support sticky sessions. */
   readonly #notSticky = new Set<NodeId>()
@@ -60,6 +65,7 @@ export class Tunnels {
     this.#log = needs.log
     const onDraining = (nodeId: NodeId, instance: string): void => this.#drain(nodeId, instance)
     this.#connections = new NodeConnections({ clock: needs.clock, dialBack: needs.callBack, onDraining })
+    this.#waiting = new WaitingRequests(needs.clock)
     this.#clock = needs.clock
     this.#random = needs.random
   }
@@ -68,7 +74,7 @@ export class Tunnels {
   applySettings(settings: GatewaySettings): void {
     this.#settings = settings
     this.#connections.applySettings(settings)
-    for (const wake of [...this.#waiting.values()].flatMap((set) => [...set])) wake()
+    this.#waiting.wake()
   }
 
   /**
@@ -77,6 +83,7 @@ export class Tunnels {
    * @param options.isNew whether the tunnel must be unused
    * @param options.isNonIdempotent whether the request must not be retried; if so, the node is pinged before a tunnel is reused
    * @param options.isHttp2 whether the tunnel is for HTTP/2; a tunnel keeps the protocol of its first request
+   * @param options.bodyBytes size of the request's body; infinite if it is unknown
    * @param options.onWait called once if the request has to wait
    * @param options.affinity identifies a sticky client, whose own instance is preferred
    * @throws {RpcError} P2P_GATEWAY_NO_INSTANCE if no instance became available in time
@@ -84,36 +91,47 @@ export class Tunnels {
   async take(
     service: string,
     signal: AbortSignal,
-    { failed, isNew = false, isNonIdempotent = false, isHttp2 = false, onWait, affinity }: TakeOptions = {},
+    {
+      failed,
+      isNew = false,
+      isNonIdempotent = false,
+      isHttp2 = false,
+      bodyBytes = 0,
+      onWait,
+      affinity,
+    }: TakeOptions = {},
   ): Promise<Tunnel> {
-    const deadlineMs = this.#clock.nowMs() + INSTANCE_WAIT_MS_MAX
+    const beganMs = this.#clock.nowMs()
     const fits = (tunnel: Tunnel): boolean => speaksHttp2(tunnel) === isHttp2 && (affinity?.accepts(tunnel) ?? true)
-    let hasWaited = false
-    let hasClosedStreams = false
-    for (let reason = 'it is not running on any node'; ; ) {
-      const tunnel = isNew ? undefined : await this.#reuse(service, failed, isNonIdempotent, fits)
-      if (tunnel) return tunnel
-      for (const node of this.#ranked(service, failed, affinity)) {
-        try {
-          return await this.open(service, node, affinity)
-        } catch (error) {
-          reason = messageOf(error)
-          signal.throwIfAborted()
+    let isPaused = false
+    let leave: (() => void) | undefined
+    try {
+      for (let reason = 'it is not running on any node'; ; ) {
+        const tunnel = isNew ? undefined : await this.#reuse(service, failed, isNonIdempotent, fits)
+        if (tunnel) return tunnel
+        for (const node of this.#ranked(service, failed, affinity)) {
+          try {
+            return await this.open(service, node, affinity)
+          } catch (error) {
+            reason = messageOf(error)
+            isPaused ||= error instanceof P2PError && error.details['isPaused'] === true
+            signal.throwIfAborted()
+          }
         }
+        isPaused ||= this.#settings?.paused?.includes(service) ?? false
+        const waitedMs = this.#clock.nowMs() - beganMs
+        const leftMs = (isPaused ? PAUSE_WAIT_MS_MAX : INSTANCE_WAIT_MS_MAX) - waitedMs
+        if (leftMs <= 0) {
+          const message = `No instance of ${service} is accepting requests: ${reason}`
+          throw new RpcError('P2P_GATEWAY_NO_INSTANCE', message, { service })
+        }
+        if (!leave) onWait?.()
+        leave ??= this.#waiting.enter(service, bodyBytes)
+        if (waitedMs >= STREAM_GRACE_MS) this.#cutDraining(service, waitedMs)
+        await this.#waiting.sleep(Math.min(RETRY_MS, leftMs), signal)
       }
-      const leftMs = deadlineMs - this.#clock.nowMs()
-      if (leftMs <= 0) {
-        throw new RpcError('P2P_GATEWAY_NO_INSTANCE', `No instance of ${service} is accepting requests: ${reason}`, {
-          service,
-        })
-      }
-      if (!hasWaited) onWait?.()
-      hasWaited = true
-      if (!hasClosedStreams && INSTANCE_WAIT_MS_MAX - leftMs >= STREAM_GRACE_MS) {
-        hasClosedStreams = true
-        this.#closeDrainingStreams(service)
-      }
-      await this.#waitForUpdate(service, Math.min(RETRY_MS, leftMs), signal)
+    } finally {
+      leave?.()
     }
   }
 
@@ -131,27 +149,31 @@ export class Tunnels {
     })
   }
 
-  /** Marks a tunnel's request as long-lived: a WebSocket, an event stream or a gRPC stream. */
-  markStream(service: string, tunnel: Tunnel): void {
+  /** Allows cutting a tunnel's request if its instance is draining and others have waited for {@link STREAM_GRACE_MS}. */
+  allowCut(service: string, tunnel: Tunnel, mayCut: MayCut = () => true): void {
     const name = parseTarget(service).service
-    this.#streams.set(name, (this.#streams.get(name) ?? new Set<Tunnel>()).add(tunnel))
+    this.#cuttable.set(name, (this.#cuttable.get(name) ?? new Map<Tunnel, MayCut>()).set(tunnel, mayCut))
   }
 
-  /**
-   * Closes long-lived streams to draining instances. During a move, or an update that stops the old instance first, the new instance cannot
-   * start until these streams have closed.
-   */
-  #closeDrainingStreams(service: string): void {
-    for (const tunnel of this.#streams.get(parseTarget(service).service) ?? []) {
-      if (this.#draining.has(keyOf(tunnel))) end(tunnel)
+  /** During a pause, the instance stops only when its requests have ended, so one slow client would keep all others waiting. */
+  #cutDraining(service: string, waitedMs: number): void {
+    const tunnels = this.#cuttable.get(parseTarget(service).service)
+    for (const [tunnel, mayCut] of tunnels ?? []) {
+      if (!this.#isDraining(tunnel) || !mayCut(waitedMs)) continue
+      tunnels?.delete(tunnel)
+      end(tunnel)
     }
+  }
+
+  #isDraining(tunnel: Tunnel): boolean {
+    return tunnel.sequence < (this.#draining.get(keyOf(tunnel)) ?? 0)
   }
 
   /** Returns a tunnel to the pool after its request, or discards it if it cannot be reused. */
   release(service: string, tunnel: Tunnel, isReusable: boolean): void {
     this.#count(service, tunnel.nodeId, -1)
-    if (this.#streams.size > 0) this.#streams.get(parseTarget(service).service)?.delete(tunnel)
-    if (!isReusable || !tunnel.connection.isUsable || tunnel.stream.closed || this.#draining.has(keyOf(tunnel))) {
+    this.#cuttable.get(parseTarget(service).service)?.delete(tunnel)
+    if (!isReusable || !tunnel.connection.isUsable || tunnel.stream.closed || this.#isDraining(tunnel)) {
       end(tunnel)
       return
     }
@@ -225,6 +247,7 @@ export class Tunnels {
   /** Opens a tunnel to an instance on that node. @throws {TransportError} P2P_TRANSPORT_UNREACHABLE */
   async open(service: string, node: ServiceNode, affinity?: Affinity): Promise<Tunnel> {
     const { nodeId } = node
+    const sequence = ++this.#sequence
     this.#count(service, nodeId, 1)
     try {
       const { stream, isSticky, ...of } = await this.#connections.open(nodeId, service, affinity)
@@ -234,7 +257,14 @@ export class Tunnels {
           `${nodeId} runs an older version: --sticky pins clients to that node but not to an instance. Upgrade the node`,
         )
       }
-      return { ...of, nodeId, stream, client: clientOn(stream), sticky: affinity?.describe(nodeId, of.instance) }
+      return {
+        ...of,
+        nodeId,
+        sequence,
+        stream,
+        client: clientOn(stream),
+        sticky: affinity?.describe(nodeId, of.instance),
+      }
     } catch (error) {
       this.#count(service, nodeId, -1)
       throw error
@@ -243,10 +273,11 @@ export class Tunnels {
 
   /** Closes the tunnels to a draining instance. Idle tunnels are closed immediately, and busy tunnels when their request finishes. */
   #drain(nodeId: NodeId, instance: string): void {
-    this.#draining.add(keyOf({ nodeId, instance }))
-    if (this.#draining.size > DRAINING_MAX) this.#draining.delete(this.#draining.values().next().value as string)
+    this.#draining.delete(keyOf({ nodeId, instance }))
+    this.#draining.set(keyOf({ nodeId, instance }), ++this.#sequence)
+    if (this.#draining.size > DRAINING_MAX) this.#draining.delete(this.#draining.keys().next().value as string)
     for (const idle of this.#idle.values()) {
-      for (const each of idle.filter(({ tunnel }) => this.#draining.has(keyOf(tunnel)))) {
+      for (const each of idle.filter(({ tunnel }) => this.#isDraining(tunnel))) {
         each.expiry.cancel()
         idle.splice(idle.indexOf(each), 1)
         end(each.tunnel)
@@ -285,27 +316,6 @@ export class Tunnels {
 
   #runsOn(service: string, nodeId: NodeId): boolean {
     return this.#settings?.services[service]?.some((node) => node.nodeId === nodeId) ?? false
-  }
-
-  /** Resolves at the next settings update, or after the delay. */
-  async #waitForUpdate(service: string, pauseMs: number, signal: AbortSignal): Promise<void> {
-    const waiting = this.#waiting.get(service) ?? new Set()
-    this.#waiting.set(service, waiting)
-    if (waiting.size >= WAITING_MAX) {
-      throw new RpcError(
-        'P2P_GATEWAY_NO_INSTANCE',
-        `Too many requests are waiting for ${service} (limit ${WAITING_MAX})`,
-        { service },
-      )
-    }
-    const { promise, resolve } = Promise.withResolvers<void>()
-    const timer = this.#clock.after(pauseMs, resolve)
-    waiting.add(resolve)
-    signal.addEventListener('abort', () => resolve(), { once: true })
-    await promise
-    timer.cancel()
-    waiting.delete(resolve)
-    signal.throwIfAborted()
   }
 }
 

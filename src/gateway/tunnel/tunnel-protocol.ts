@@ -37,6 +37,8 @@ export const PORT_HEADER = 'p2p-port'
 export const CLIENT_TAG_HEADER = 'p2p-client-tag'
 /** For a host with sticky sessions: a short hash of the ID of the instance that the client is pinned to. */
 export const PINNED_HEADER = 'p2p-pinned'
+/** Set on a 503 if the request should wait, because a service behind the requested one is paused. */
+export const PAUSED_HEADER = 'p2p-paused'
 export const TUNNEL_PATH = '/tunnel'
 export const DRAINING_PATH = '/draining'
 /** Maximum number of tunnels per connection. */

@@ -18,6 +18,7 @@ import {
   DRAINING_PATH,
   GATEWAY_SERVER_NAME,
   INSTANCE_HEADER,
+  PAUSED_HEADER,
   PERMIT_HEADER,
   PINNED_HEADER,
   PORT_HEADER,
@@ -36,7 +37,7 @@ const PERMITS_MAX = 2_000
 
 export interface TunnelServerNeeds {
   transport: Pick<Transport, 'onUpgrade' | 'facts' | 'serve'>
-  services: Pick<ServiceHost, 'states' | 'openWeb'>
+  services: Pick<ServiceHost, 'states' | 'openWeb' | 'isBlocked'>
   verifier: NodeVerifier
   open: OpenTunnels
   trust: { credentials: Credentials; revocations: RevocationList }
@@ -149,6 +150,10 @@ export class TunnelServer implements Component {
     if (service === DASHBOARD) {
       stream.respond({ ':status': 200, [INSTANCE_HEADER]: service })
       this.#needs.transport.serve(stream)
+      return
+    }
+    if (this.#needs.services.isBlocked(service)) {
+      stream.respond({ ':status': 503, [PAUSED_HEADER]: '1' }, { endStream: true })
       return
     }
     const client = headers[CLIENT_TAG_HEADER]?.toString()

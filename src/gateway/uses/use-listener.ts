@@ -4,6 +4,7 @@ import type { Http2Stream } from 'node:http2'
 import { createServer, type Server, Socket } from 'node:net'
 import { messageOf, RpcError } from '../../base/errors.ts'
 import type { Logger } from '../../base/log.ts'
+import { PAUSE_WAIT_MS_MAX } from '../../base/planned-stop.ts'
 import { systemCode } from '../../base/system-errors.ts'
 import { type Clock, delay, type Timer } from '../../base/time.ts'
 import { closeGracefully, type ListenerOptions } from '../../service/index.ts'
@@ -13,7 +14,7 @@ import { reset, spliceTcp } from './splice-tcp.ts'
 /** Above the ports that Linux assigns to outgoing connections, and above the usual ports of servers. */
 const PORTS = { first: 61_000, count: 4_000 }
 const BIND_ATTEMPTS_MAX = 64
-/** A connection waits this long for an instance, which covers a restart, and is then reset. */
+/** A connection waits this long for an instance, which covers a restart, and is then reset unless the target is paused. */
 export const WAIT_MS_MAX = 30_000
 const RETRY_MS = 250
 /** A target counts as unreachable once connections have failed for this long. It is then checked at the same interval. */
@@ -25,6 +26,7 @@ export interface UseListenerNeeds {
   log: Logger
   /** @throws {Error} with the reason */
   connect(method: 'POST' | 'HEAD'): Promise<Socket | Http2Stream>
+  isPaused(): boolean
   /** Called when {@link UseListener.problem} has changed. */
   onChange(): void
 }
@@ -99,7 +101,10 @@ export class UseListener {
     if (socket.destroyed) return
     this.#sockets.add(socket)
     socket.once('close', () => this.#sockets.delete(socket))
-    const limit = clock.after(WAIT_MS_MAX, () => reset(socket))
+    let limit = clock.after(WAIT_MS_MAX, () => {
+      if (this.#needs.isPaused()) limit = clock.after(PAUSE_WAIT_MS_MAX - WAIT_MS_MAX, () => reset(socket))
+      else reset(socket)
+    })
     while (!socket.destroyed) {
       const connection = await this.#needs.connect('POST').catch(() => this.#checkLater())
       if (connection) {

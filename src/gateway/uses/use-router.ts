@@ -10,7 +10,7 @@ import type { UseConnections } from './use-connections.ts'
 
 export interface UseRouterNeeds {
   random: Random
-  membership: Pick<Membership, 'self' | 'get'>
+  membership: Pick<Membership, 'self' | 'get' | 'members'>
   local: LocalTargets
   remote: UseConnections
   permit(target: string): UsePermit | undefined

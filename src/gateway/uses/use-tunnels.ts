@@ -4,7 +4,8 @@ import type { Component } from '../../base/component.ts'
 import type { NodeId } from '../../base/identity.ts'
 import { Listeners } from '../../base/listeners.ts'
 import type { Logger } from '../../base/log.ts'
-import { unreachableUse, type UsePermit, type Uses } from '../../base/uses.ts'
+import { pausedOn } from '../../base/planned-stop.ts'
+import { parseUse, unreachableUse, type UsePermit, type Uses } from '../../base/uses.ts'
 import type { ListenerOptions, UseListeners } from '../../service/index.ts'
 import { type LocalServices, LocalTargets } from './local-target.ts'
 import { UseConnections, type UseConnectionsNeeds } from './use-connections.ts'
@@ -100,12 +101,20 @@ class UseTunnels implements UseListeners, Component {
     )
   }
 
+  isUsedRemotely(service: string): boolean {
+    const { nodeId } = this.#needs.membership.self().record
+    return this.#needs
+      .permits()
+      .some(({ target, from }) => parseUse(target).service === service && from.some((id) => id !== nodeId))
+  }
+
   onChange(listener: () => void): () => void {
     return this.#changes.add(listener)
   }
 
   #createListener(service: string, target: string): UseListener {
     const connect = (method: 'POST' | 'HEAD') => connectToTarget(this.#needs, target, method)
-    return new UseListener({ ...this.#needs, connect, onChange: () => this.#changes.emit() }, service, target)
+    const isPaused = () => this.#needs.membership.members().flatMap(pausedOn).includes(parseUse(target).service)
+    return new UseListener({ ...this.#needs, connect, isPaused, onChange: () => this.#changes.emit() }, service, target)
   }
 }

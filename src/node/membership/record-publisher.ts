@@ -10,7 +10,7 @@ import { publicAddresses, seedsToReport } from './public-addresses.ts'
 
 export interface RecordPublisherNeeds {
   gossip: Gossip
-  services: Pick<ServiceManager, 'records' | 'onChange'>
+  services: Pick<ServiceManager, 'records' | 'onChange' | 'paused'>
   credentials: Pick<RenewableCredentials, 'addressesChanged' | 'certificate' | 'onChange'>
   /** The port that this node listens on. */
   port: number
@@ -36,7 +36,7 @@ export function createRecordPublisher(needs: RecordPublisherNeeds): Component {
     name: 'record',
     async start() {
       unsubscribe.push(
-        services.onChange(() => gossip.update({ services: services.records() })),
+        services.onChange(() => gossip.update({ services: services.records(), paused: services.paused() })),
         watchAddresses(clock, addresses, () => {
           publishAddresses()
           credentials.addressesChanged()

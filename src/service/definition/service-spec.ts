@@ -188,6 +188,13 @@ export interface ServiceHost {
    * @returns a function to call once the service has started or failed
    */
   expect(name: string): () => void
+  /**
+   * Announces that a service is stopping for a while. HTTP requests for it and for its clients then wait longer, as do `uses` connections.
+   * @returns a function that ends the pause
+   */
+  pause(name: string): () => void
+  /** Whether HTTP requests for the service must wait, because a service that it needs is paused. */
+  isBlocked(name: string): boolean
   /** Stops and removes a deployed service. If this node has a local service folder with the same name, the service in that folder runs again. */
   remove(name: string): Promise<void>
   /** @throws {RpcError} P2P_SERVICE_NOT_FOUND */

@@ -25,6 +25,8 @@ export interface UseListeners {
   open(service: string, uses: Uses, options?: ListenerOptions): Promise<{ addresses: UseAddresses; release(): void }>
   /** Describes each of the service's uses whose target is currently unreachable. */
   problems(service: string): string[]
+  /** Whether a service on another node uses this one. */
+  isUsedRemotely(service: string): boolean
   /** Calls the listener when `problems` changes. @returns a function that unsubscribes */
   onChange(listener: () => void): () => void
 }

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../base/time.ts'
 import type { Reply } from '../../rpc/index.ts'
 
-/** Maximum time that calls wait for the next instance. HTTP requests at a gateway wait equally long. */
+/** Maximum time that calls wait for the next instance. */
 const GAP_MS_MAX = 15_000
 
 interface WaitingCall {

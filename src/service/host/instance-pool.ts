@@ -30,6 +30,8 @@ const DESCRIPTION_LENGTH_MAX = 1_000
 export interface PoolNeeds {
   clock: Clock
   dispatch: MethodDispatcher
+  /** See `PlannedStops`. */
+  stops: { begin(service: string): () => void; drained(service: string): Promise<unknown> | undefined }
   /** @throws {RpcError} P2P_SERVICE_LOAD_FAILED if this node cannot run that kind */
   createInstance(spec: ServiceSpec, owner: InstanceOwner, slot: number): InstanceSupervisor
   /** Returns undefined if services have no data directory. */
@@ -109,6 +111,11 @@ export class InstancePool implements InstanceOwner {
   /** Returns the run of an instance that is ready, if any. */
   get run(): InstanceRun | undefined {
     return this.#ready[0]?.run
+  }
+
+  /** Returns the IDs of the instances that are ready. */
+  get readyIds(): string[] {
+    return this.#ready.map(({ id }) => id)
   }
 
   /** Returns the ports of a running instance, or the ports in the manifest if no instance is running. */
@@ -239,18 +246,35 @@ export class InstancePool implements InstanceOwner {
         const reason = await this.#allReady(paused, {}).then(() => undefined, messageOf)
         return this.#isStopped ? undefined : reason
       }
-      await stoppedFor(work)
-      const reason = await failure()
-      if (reason === undefined || !wasRunning || !undo) return reason
-      await stoppedFor(undo)
-      const again = await failure()
-      const message = `${reason}. Its previous data was restored${again === undefined ? '' : `. ${again}`}`
-      throw new RpcError('P2P_SERVICE_START_FAILED', message, { service: this.#name })
+      return this.#whilePaused(paused, async () => {
+        await stoppedFor(work)
+        const reason = await failure()
+        if (reason === undefined || !wasRunning || !undo) return reason
+        await stoppedFor(undo)
+        const again = await failure()
+        const message = `${reason}. Its previous data was restored${again === undefined ? '' : `. ${again}`}`
+        throw new RpcError('P2P_SERVICE_START_FAILED', message, { service: this.#name })
+      })
     })
   }
 
-  /** Stops all instances immediately, even while another operation is in progress. */
+  /** Makes requests wait if `work` stops every ready instance. If it fails, they also wait for those instances to start again. */
+  async #whilePaused<T>(stopping: readonly InstanceSupervisor[], work: () => Promise<T>): Promise<T> {
+    const { stops } = this.#needs
+    if (this.#ready.length === 0 || this.#ready.some((instance) => !stopping.includes(instance))) return work()
+    const resume = stops.begin(this.#name)
+    try {
+      await stops.drained(this.#name)
+      return await work()
+    } finally {
+      void Promise.all(stopping.map((instance) => instance.settled())).then(resume)
+    }
+  }
+
+  /** Stops all instances, even while another operation is in progress. Only a paused service first waits for the requests of its clients. */
   async end(): Promise<void> {
+    const drained = this.#needs.stops.drained(this.#name)
+    if (drained) await drained
     this.#isStopped = true
     this.#gap.close()
     await this.#retire([...this.#instances, ...this.#others])
@@ -438,19 +462,19 @@ export class InstancePool implements InstanceOwner {
     spec: ServiceSpec,
     options: DeployOptions,
   ): Promise<void> {
-    const isStopFirst = await this.#isStopFirst(spec)
-    if (isStopFirst) {
+    if (!(await this.#isStopFirst(spec))) return this.#startInstances(fresh, options)
+    await this.#whilePaused(old, async () => {
       // An inline service's methods belong to its instance, so calls cannot wait for the next instance.
       if (!this.#facts?.direct) this.#gap.open('update', () => this.changed())
       await this.#retire(old)
       this.#gap.oldHaveExited()
-    }
-    try {
-      await this.#startInstances(fresh, options)
-    } catch (error) {
-      if (isStopFirst) for (const instance of old) instance.start()
-      throw error
-    }
+      try {
+        await this.#startInstances(fresh, options)
+      } catch (error) {
+        for (const instance of old) instance.start()
+        throw error
+      }
+    })
   }
 
   async #isStopFirst({ manifest, permissions: { write }, volumes = {} }: ServiceSpec): Promise<boolean> {

@@ -9,6 +9,7 @@ import { RpcError } from '../../base/errors.ts'
 import type { Files } from '../../base/files.ts'
 import type { NodeIdentity } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
+import type { Membership } from '../../base/member.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
 import { SecretMask } from '../../base/secret-mask.ts'
@@ -27,6 +28,7 @@ import type { UseListeners } from '../drivers/use-addresses.ts'
 import { healthProbe } from './health-probe.ts'
 import { findServiceFolders, specOfFolder } from './service-folders.ts'
 import { InstancePool } from './instance-pool.ts'
+import { PlannedStops } from './planned-stops.ts'
 import { PoolOrder } from './pool-order.ts'
 import { type InstanceOwner, InstanceSupervisor } from './instance-supervisor.ts'
 
@@ -51,6 +53,7 @@ export interface NodeServiceHostNeeds {
   stopped: StoppedServices | undefined
   /** Services that are about to run here, because their data or files are being transferred or the node has just started. */
   expected: ExpectedServices
+  membership: Membership
   visitors?: WebClients | undefined
   uses?: UseListeners | undefined
   engine?: ContainerEngine | undefined
@@ -83,6 +86,7 @@ export class NodeServiceHost implements ServiceHost {
   readonly #drivers: Drivers
   readonly #pools = new Map<string, InstancePool>()
   readonly #order: PoolOrder
+  readonly #stops: PlannedStops
   /** Services that are being removed, by name. */
   readonly #leaving = new Map<string, Promise<void>>()
   /** Services that are stopped for {@link whileStopped}, by name. */
@@ -101,6 +105,15 @@ export class NodeServiceHost implements ServiceHost {
     const { callTimeoutMs, sdkUrl, outside } = options
     this.#drivers = new Drivers(needs, { callTimeoutMs, sdkUrl, outside })
     this.#order = new PoolOrder(needs.clock, () => this.pools())
+    this.#stops = new PlannedStops({
+      clock: needs.clock,
+      nodeId: needs.identity.nodeId,
+      membership: needs.membership,
+      visitors: needs.visitors,
+      pools: () => this.pools(),
+      isUsedRemotely: (name) => needs.uses?.isUsedRemotely(name) ?? false,
+      onChange: () => this.#changed(),
+    })
     needs.uses?.onChange(() => this.#changed())
   }
 
@@ -118,6 +131,7 @@ export class NodeServiceHost implements ServiceHost {
    * @returns a function that resolves when every service is running or has failed
    */
   async begin(): Promise<() => Promise<void>> {
+    this.#stops.start()
     this.#stoppedNames = new Set(await this.#needs.stopped?.load())
     const pools = await this.#addFolders()
     const settled = this.#startInOrder(pools)
@@ -198,6 +212,18 @@ export class NodeServiceHost implements ServiceHost {
     return this.#needs.expected.expect(name)
   }
 
+  pause(name: string): () => void {
+    return this.#stops.begin(name)
+  }
+
+  paused(): string[] {
+    return this.#stops.names()
+  }
+
+  isBlocked(name: string): boolean {
+    return this.#stops.isBlocked(name)
+  }
+
   async remove(name: string): Promise<void> {
     const pool = this.#pools.get(name)
     if (!pool || pool.origin !== 'deployed') return
@@ -268,6 +294,7 @@ export class NodeServiceHost implements ServiceHost {
     this.#needs.engine?.beginClosing()
     await this.#order.end([...this.#pools.values()])
     await this.#drivers.stop()
+    this.#stops.stop()
   }
 
   /** Creates a pool for each folder that has no pool yet, in name order. Does not start the pools. */
@@ -326,6 +353,7 @@ export class NodeServiceHost implements ServiceHost {
       {
         clock,
         dispatch,
+        stops: this.#stops,
         createInstance: (desired, owner, slot) => this.#createInstance(desired, owner, slot),
         dataFolder: (onChange) =>
           outside && new DataFolder(files, dataDirectoryOf(outside.stateDirectory, spec.name), onChange),
@@ -477,6 +505,7 @@ export class NodeServiceHost implements ServiceHost {
 
   #changed(): void {
     if (this.#isStopping) return
+    this.#stops.update()
     this.#needs.onChange()
     this.#listeners.emit()
   }

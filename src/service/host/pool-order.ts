@@ -64,7 +64,8 @@ export class PoolOrder {
   }
 }
 
-function neededBy({ spec }: OrderedPool): string[] {
+/** Lists the services that a pool uses or depends on. */
+export function neededBy({ spec }: Pick<InstancePool, 'spec'>): string[] {
   const { manifest, dependsOn = manifest.dependsOn ?? [], uses = manifest.uses ?? {} } = spec
   return [...dependsOn, ...Object.values(uses).map(parseUse)].map(({ service }) => service)
 }

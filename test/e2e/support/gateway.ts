@@ -116,9 +116,11 @@ export async function startTestGateway(
   }
 
   const open = new OpenTunnels()
+  const blocked = new Set<string>()
+  const services = { states, openWeb, isBlocked: (name: string) => blocked.has(name) }
   const verifier = createRecordVerifier({ credentials, revocations, clock })
   const tunnels = createTunnelServer(
-    { transport, services: { states, openWeb }, verifier, open, trust: { credentials, revocations }, clock, log },
+    { transport, services, verifier, open, trust: { credentials, revocations }, clock, log },
     { cluster },
   )
   const identity = { cluster, nodeId: 'edge-1', role: 'coordinator' } as const
@@ -202,6 +204,9 @@ export async function startTestGateway(
     log,
     door,
     tunnels,
+    open,
+    /** Services whose requests must wait for a paused service. */
+    blocked,
     gateway,
     address,
     ask,

@@ -884,6 +884,18 @@ suite('p2p drain', () => {
     assert.match(stderr, /Moving db, web to w2, with the data\nMoved: db, web are on w2\nDrained: w1/)
   })
 
+  test('asks before it drains the only gateway', async (t) => {
+    const { user, node } = await shop(t)
+    let drains = 0
+    node.answers['POST /api/nodes/w1/drain'] = () => ({ body: { drains: ++drains } })
+    node.answers['GET /api/gateways'] = { body: { gateways: [{ node_id: 'w1', state: 'running' }] } }
+    node.answers['GET /api/hosts'] = { body: { hosts: [{ name: 'shop.example' }] } }
+    assert.match((await user.run('drain', 'w1', '--detach')).stderr, /all sites are unreachable.*use --yes/s)
+    assert.equal(drains, 0)
+    assert.equal((await user.run('drain', 'w1', '--detach', '--yes')).code, 0)
+    assert.equal(drains, 1)
+  })
+
   test('waits until nothing is running on the node', async (t) => {
     const { user, node } = await shop(t)
     node.answers['POST /api/nodes/w1/drain'] = { body: {} }

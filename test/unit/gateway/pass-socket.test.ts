@@ -34,7 +34,7 @@ async function pass(socket: Duplex, response: string | undefined): Promise<Duple
     if (response === undefined) throw new Error('no instance')
     return { nodeId: 'worker-1', stream: Object.assign(stream, { close: ignore }) }
   }
-  const tunnels = { take, markStream: ignore, release: ignore, abandonIfSilent: () => ignore } as unknown as Tunnels
+  const tunnels = { take, allowCut: ignore, release: ignore, abandonIfSilent: () => ignore } as unknown as Tunnels
   const traffic = { forwarded: ignore, responded: ignore, failed: ignore } as unknown as Traffic
   const proxied = { service: 'shop', host: HOST, socket, head: Buffer.alloc(0), headers: [], path: '/' }
   await passSocket({ tunnels, traffic, clock: new SimulatedClock() }, { ...proxied, affinity: undefined })

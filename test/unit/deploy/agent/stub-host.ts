@@ -21,6 +21,7 @@ export class StubHost implements ServiceHost {
   readonly failures = new Map<string, Error>()
   /** A promise that blocks each service's next deployment. */
   readonly gates = new Map<string, Promise<void>>()
+  readonly pauses = new Set<{ name: string }>()
   readonly folders = new Set<string>()
   /** Deployed services that have written data. */
   readonly data = new Set<string>()
@@ -47,6 +48,16 @@ export class StubHost implements ServiceHost {
   async whileStopped(name: string, work: () => Promise<void>): Promise<undefined> {
     this.calls.push(`pause ${name}`)
     await work().finally(() => this.calls.push(`resume ${name}`))
+  }
+
+  pause(name: string): () => void {
+    const pause = { name }
+    this.pauses.add(pause)
+    return () => this.pauses.delete(pause)
+  }
+
+  isBlocked(): boolean {
+    return false
   }
 
   async openWeb(): Promise<never> {

@@ -1,0 +1,155 @@
+import type { NodeId } from '../../base/identity.ts'
+import type { Member, Membership } from '../../base/member.ts'
+import { PAUSE_WAIT_MS_MAX, PAUSED_MAX, pausedOn } from '../../base/planned-stop.ts'
+import { type Clock, delay, type Timer } from '../../base/time.ts'
+import type { WebClients } from '../drivers/driver-needs.ts'
+import type { InstancePool } from './instance-pool.ts'
+import { neededBy } from './pool-order.ts'
+
+/** How long a service keeps running for the requests that its clients are still handling. */
+const CLIENT_DRAIN_MS_MAX = 10_000
+/** Time for clients on other nodes to learn of a pause by gossip, and to finish their requests. */
+const NOTICE_MS = 1_000
+
+export type PausablePool = Pick<InstancePool, 'name' | 'spec' | 'readyIds'>
+
+export interface PlannedStopsNeeds {
+  clock: Clock
+  nodeId: NodeId
+  membership: Pick<Membership, 'members' | 'onChange'>
+  visitors: WebClients | undefined
+  pools(): readonly PausablePool[]
+  isUsedRemotely(service: string): boolean
+  /** Called when {@link PlannedStops.names} has changed. */
+  onChange(): void
+}
+
+/**
+ * Tracks the services that are paused, here or on other nodes. While no instance of one is left, the services in front of it take no HTTP
+ * requests, so that those wait at the gateway instead of failing at a proxy or a database.
+ */
+export class PlannedStops {
+  readonly #needs: PlannedStopsNeeds
+  readonly #own = new Set<{ service: string; drained: Promise<unknown> | undefined }>()
+  /** The other nodes that have paused a service. */
+  readonly #pausing = new Map<NodeId, Member>()
+  /** Paused services with no instance left. Once the timer has fired, their clients take requests again. */
+  readonly #down = new Map<string, { limit: Timer; isOverdue: boolean }>()
+  /** Services that take no requests, each with a promise that resolves when its last request has finished. */
+  readonly #blocked = new Map<string, Promise<unknown>>()
+  #unsubscribe: (() => void) | undefined
+
+  constructor(needs: PlannedStopsNeeds) {
+    this.#needs = needs
+  }
+
+  start(): void {
+    this.#unsubscribe = this.#needs.membership.onChange(({ member, isRemoved }) => {
+      const { nodeId } = member.record
+      if (nodeId === this.#needs.nodeId) return
+      if (isRemoved || pausedOn(member).length === 0) this.#pausing.delete(nodeId)
+      else this.#pausing.set(nodeId, member)
+      this.update()
+    })
+  }
+
+  stop(): void {
+    this.#unsubscribe?.()
+    for (const { limit } of this.#down.values()) limit.cancel()
+  }
+
+  /** Lists the services that this node has paused. */
+  names(): string[] {
+    return [...new Set([...this.#own].map(({ service }) => service))].sort().slice(0, PAUSED_MAX)
+  }
+
+  /** Whether requests for the service must wait, because a service behind it is paused. */
+  isBlocked(service: string): boolean {
+    return this.#blocked.has(service)
+  }
+
+  /** @returns a function that ends the pause */
+  begin(service: string): () => void {
+    const pause: { service: string; drained: Promise<unknown> | undefined } = { service, drained: undefined }
+    this.#own.add(pause)
+    this.update()
+    pause.drained = this.#drainClients(service)
+    this.#needs.onChange()
+    return () => {
+      if (!this.#own.delete(pause)) return
+      this.update()
+      this.#needs.onChange()
+    }
+  }
+
+  /** Returns what a paused service must wait for before it stops, if anything. */
+  drained(service: string): Promise<unknown> | undefined {
+    return [...this.#own].findLast((pause) => pause.service === service)?.drained
+  }
+
+  /** Call this when a pool has changed. */
+  update(): void {
+    if (this.#own.size + this.#pausing.size + this.#down.size === 0) return
+    const { clock, visitors } = this.#needs
+    const paused = new Set([...this.names(), ...[...this.#pausing.values()].flatMap(pausedOn)])
+    const down = [...paused].filter((service) => !this.#isServed(service))
+    for (const [service, { limit }] of this.#down) {
+      if (down.includes(service)) continue
+      limit.cancel()
+      this.#down.delete(service)
+    }
+    for (const service of down.filter((each) => !this.#down.has(each))) {
+      const limit = clock.after(PAUSE_WAIT_MS_MAX, () => {
+        this.#down.set(service, { limit, isOverdue: true })
+        this.update()
+      })
+      this.#down.set(service, { limit, isOverdue: false })
+    }
+    const clients = this.#clientsOf(down.filter((service) => !this.#down.get(service)?.isOverdue))
+    for (const name of this.#blocked.keys()) if (!clients.some((pool) => pool.name === name)) this.#blocked.delete(name)
+    for (const { name, readyIds } of clients.filter((pool) => !this.#blocked.has(pool.name)))
+      this.#blocked.set(name, Promise.all(readyIds.map(async (id) => visitors?.idle(id))))
+  }
+
+  #isServed(service: string): boolean {
+    const { membership, nodeId } = this.#needs
+    const own = this.#needs.pools().find(({ name }) => name === service)
+    if (own && own.readyIds.length > 0 && !this.names().includes(service)) return true
+    return membership
+      .members()
+      .some(
+        ({ status, record }) =>
+          record.nodeId !== nodeId &&
+          status === 'alive' &&
+          !record.paused?.includes(service) &&
+          record.services.some(({ name, health }) => name === service && health === 'healthy'),
+      )
+  }
+
+  /** Lists the pools that need any of the services, directly or through other services on this node. */
+  #clientsOf(services: readonly string[]): PausablePool[] {
+    const pools = this.#needs.pools()
+    const clients = new Set<PausablePool>()
+    const needed = new Set(services)
+    for (const service of needed) {
+      for (const pool of pools.filter((each) => neededBy(each).includes(service))) {
+        clients.add(pool)
+        needed.add(pool.name)
+      }
+    }
+    return [...clients]
+  }
+
+  #drainClients(service: string): Promise<unknown> | undefined {
+    const { clock, visitors } = this.#needs
+    if (!this.#down.has(service)) return undefined
+    const waits = this.#clientsOf([service])
+      .filter(({ readyIds }) => readyIds.some((id) => (visitors?.count(id) ?? 0) > 0))
+      .flatMap(({ name }) => this.#blocked.get(name) ?? [])
+    if (this.#needs.isUsedRemotely(service)) waits.push(delay(clock, NOTICE_MS))
+    if (waits.length === 0) return undefined
+    const { promise: overdue, resolve } = Promise.withResolvers<void>()
+    const limit = clock.after(CLIENT_DRAIN_MS_MAX, resolve)
+    return Promise.race([Promise.all(waits), overdue]).finally(() => limit.cancel())
+  }
+}

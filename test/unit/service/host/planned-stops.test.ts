@@ -1,0 +1,84 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setImmediate as turn } from 'node:timers/promises'
+import type { Member, MemberEvent } from '../../../../src/base/member.ts'
+import { PAUSE_WAIT_MS_MAX } from '../../../../src/base/planned-stop.ts'
+import { OpenTunnels } from '../../../../src/gateway/index.ts'
+import { type PausablePool, PlannedStops } from '../../../../src/service/host/planned-stops.ts'
+import { ManualClock } from '../../../support/manual-clock.ts'
+
+const SHOP = { db: {}, web: { uses: { db: 'db:sql' } }, proxy: { dependsOn: [{ service: 'web' }] }, blog: {} }
+
+function world(specs: Record<string, object> = SHOP) {
+  const clock = new ManualClock()
+  const visitors = new OpenTunnels()
+  const pools = Object.entries(specs).map(
+    ([name, spec]) => ({ name, spec: { manifest: {}, ...spec }, readyIds: [`${name}#1`] }) as unknown as PausablePool,
+  )
+  const members = new Map<string, Member>()
+  let listener = (_event: MemberEvent): void => {}
+  const membership = {
+    members: () => [...members.values()],
+    onChange(added: typeof listener) {
+      listener = added
+      return () => {}
+    },
+  }
+  const needs = { clock, nodeId: 'n1', membership, visitors, pools: () => pools }
+  const stops = new PlannedStops({ ...needs, isUsedRemotely: () => false, onChange: () => {} })
+  stops.start()
+  const gossip = (nodeId: string, record: object, status = 'alive'): void => {
+    const member = { status, record: { nodeId, services: [], ...record } } as unknown as Member
+    members.set(nodeId, member)
+    listener({ member, previous: undefined })
+  }
+  return { clock, visitors, stops, gossip, blocked: () => Object.keys(specs).filter((name) => stops.isBlocked(name)) }
+}
+
+test('a pause blocks the services in front, for a limited time', () => {
+  const { clock, stops, blocked } = world()
+  const end = stops.begin('db')
+  assert.deepEqual([stops.names(), blocked()], [['db'], ['web', 'proxy']])
+  end()
+  assert.deepEqual([stops.names(), blocked()], [[], []])
+  stops.begin('web')
+  assert.deepEqual(blocked(), ['proxy'])
+  clock.advance(PAUSE_WAIT_MS_MAX)
+  assert.deepEqual([stops.names(), blocked()], [['web'], []])
+})
+
+test("a paused service waits for its clients' requests, but not forever", async () => {
+  const { clock, visitors, stops } = world()
+  const drained: string[] = []
+  const pause = (service: string): (() => void) => {
+    const end = stops.begin(service)
+    void stops.drained(service)?.then(() => drained.push(service))
+    return end
+  }
+  visitors.opened('proxy#1')
+  const end = pause('db')
+  await turn()
+  assert.deepEqual(drained, [])
+  visitors.closed('proxy#1')
+  await turn()
+  assert.deepEqual(drained, ['db'])
+  end()
+  visitors.opened('proxy#1')
+  pause('web')
+  clock.advance(10_000)
+  await turn()
+  assert.deepEqual(drained, ['db', 'web'])
+})
+
+test('a pause on another node blocks clients only while no instance is left and that node is online', () => {
+  const { gossip, blocked } = world({ web: SHOP.web })
+  const services = [{ name: 'db', health: 'healthy' }]
+  gossip('n2', { services, paused: ['db'] })
+  assert.deepEqual(blocked(), ['web'])
+  gossip('n3', { services })
+  assert.deepEqual(blocked(), [])
+  gossip('n3', {})
+  assert.deepEqual(blocked(), ['web'])
+  gossip('n2', { paused: ['db'] }, 'dead')
+  assert.deepEqual(blocked(), [])
+})

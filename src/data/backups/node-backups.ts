@@ -32,16 +32,14 @@ import {
 } from './backup-task.ts'
 import { toolsOf, toolVariables } from './databases.ts'
 import { BackupRestorer, type BackupRestorerNeeds, type Restore } from './backup-restorer.ts'
+import { copyFiles, type CopyFilesNeeds } from './copy-files.ts'
 import type { Destinations, OpenRepository } from './destinations.ts'
 import type { WriteChunk } from './repository.ts'
 import { startRestic } from './restic-process.ts'
 import { RunningTask } from './running-task.ts'
 import { runScript } from './service-script.ts'
-import { Spool } from './spool.ts'
 
 const OPENING: TaskProgress = { phase: 'opening', bytes: 0 }
-const NOTES_MAX = 10
-const BLOCK_BYTES = 1_024 * 1_024
 /** A dump that hangs would hold up every later operation, including a restore. Some dumps write a file first, and print nothing meanwhile. */
 const DUMP_SILENCE_MS_MAX = HOUR_MS
 /** A backup that stops the services lets a job finish first, because both are often scheduled for the same hour. */
@@ -49,17 +47,12 @@ const JOB_WAIT = { pollMs: 1_000, msMax: 2 * HOUR_MS }
 /** sqlite3 ends a dump like this if the database is locked, and still exits with 0. */
 const FAILED_SQLITE_DUMP = 'ROLLBACK; -- due to errors\n'
 
-export interface NodeBackupsNeeds extends BackupRestorerNeeds {
+export interface NodeBackupsNeeds extends BackupRestorerNeeds, CopyFilesNeeds {
   log: Logger
   destinations: Destinations
   /** Returns a service as this node's plan has it. @throws {DeployError} if the plan lacks it */
   planned(service: string, signal: AbortSignal): Promise<{ deployment: Deployment; spec: ServiceSpec }>
   runCommand(service: string, command: HostCommand): ReturnType<ServiceHost['runCommand']>
-  /**
-   * Runs work that reads or replaces the files of a data directory. Moves wait for it.
-   * @throws {DeployError} P2P_DEPLOY_BUSY if a move is using the directory, or a job or a command is, unless the work is a live copy
-   */
-  exclusively<T>(subject: { service: string; directory: string; is_live?: boolean }, work: () => Promise<T>): Promise<T>
   isJobRunning(directory: string): boolean
 }
 
@@ -193,7 +186,7 @@ export class NodeBackups {
         progress.bytes += chunk.length
         return store(chunk)
       }
-      if (format === 'files') await this.#copyFiles(task, write, notes)
+      if (format === 'files') await copyFiles(this.#needs, task, { write, notes })
       else await this.#dump(task, format, write, gone)
       if (progress.bytes === 0)
         throw new Error('The dump command printed nothing. It must write the data to standard output')
@@ -220,31 +213,6 @@ export class NodeBackups {
       enter(run, 'waiting')
       await delay(clock, JOB_WAIT.pollMs, run.signal)
     }
-  }
-
-  async #copyFiles(task: TaskOf<'backup'>, write: WriteChunk, notes: string[]): Promise<void> {
-    const { directory, is_live: isLive } = task
-    const onNote = (note: string): void => {
-      if (notes.length < NOTES_MAX) notes.push(cutReason(note.replace(/^Not exported/, 'Not backed up')))
-    }
-    const copy = (to: WriteChunk): Promise<void> => {
-      const buffer = Buffer.allocUnsafe(BLOCK_BYTES)
-      return writeInBlocks(this.#needs.data.archive(directory, onNote, { isInUse: isLive, buffer }), to)
-    }
-    const copyStopped = async (to: WriteChunk): Promise<void> => {
-      const failure = await this.#needs.whileStopped(directory, () => copy(to))
-      if (failure !== undefined) notes.push(cutReason(`The service has not started again. ${failure}`))
-    }
-    await this.#needs.exclusively(task, async () => {
-      if (isLive) return copy(write)
-      // A disk that is full or read-only is when a backup matters most.
-      const spool = await Spool.open(dataDirectoryOf(this.#needs.stateDirectory, directory)).catch(() => undefined)
-      await (spool ? spool.pass(copyStopped, write) : copyStopped(write))
-      if (!spool || spool.wasFull)
-        notes.push(
-          'The service had to wait for the destination, because its disk has no room for a temporary copy of the data',
-        )
-    })
   }
 
   async #dump(
@@ -361,22 +329,6 @@ export class NodeBackups {
       throw failure ?? error
     }
   }
-}
-
-/** Copies chunks into one buffer, and writes it whenever it is full. Unlike `joinChunks`, it keeps no chunk and allocates nothing more. */
-async function writeInBlocks(chunks: AsyncIterable<Uint8Array>, write: WriteChunk): Promise<void> {
-  const block = Buffer.allocUnsafe(BLOCK_BYTES)
-  let filled = 0
-  for await (const chunk of chunks) {
-    for (let done = 0; done < chunk.length; ) {
-      const part = chunk.subarray(done, done + block.length - filled)
-      block.set(part, filled)
-      done += part.length
-      filled = (filled + part.length) % block.length
-      if (filled === 0) await write(block)
-    }
-  }
-  await write(block.subarray(0, filled))
 }
 
 function enter(run: Run, phase: BackupPhase): TaskProgress {

@@ -17,7 +17,7 @@ function gateway(paused: string[]) {
   const ask = (service: string, bodyBytes = 0, signal = new AbortController().signal): void =>
     void tunnels.take(service, signal, { bodyBytes }).catch((error: unknown) => {
       const { status, headers } = failureOf(error)
-      if (!signal.aborted) refused.push(`${service} ${status} ${headers?.['retry-after']}`)
+      if (!signal.aborted) refused.push(`${service} ${status} ${String(headers?.['retry-after'])}`)
     })
   return { clock, refused, ask }
 }

@@ -1,7 +1,7 @@
 /*
  * Measures deploys beside Docker Compose and Docker Swarm, with default options. Three machines are network namespaces with a Docker each,
  * and the user has a fourth Docker. Needs root and the programs that `npm test` fetches. Exits with 1 if a request failed during an update.
- *   node --conditions=source bench/orchestrators.ts [--rounds 3] [compose] [start] [kill] [update] [loss]
+ *   node --conditions=source bench/orchestrators.ts [--rounds 3] [compose] [pull] [start] [kill] [update] [loss]
  */
 import { eventually, makeHome, p2pRunner } from '../test/e2e/support/node-process.ts'
 import { makeNetwork, type TestMachine } from '../test/e2e/support/namespaces.ts'
@@ -16,10 +16,11 @@ import { text } from 'node:stream/consumers'
 import { setTimeout as pause } from 'node:timers/promises'
 import { parseArgs, promisify } from 'node:util'
 import { startCluster } from '../test/e2e/support/cluster.ts'
+import { pushImage, startRegistry } from '../test/e2e/support/registry.ts'
 import { withCleanup } from '../test/support/cleanup.ts'
 import { spread } from './support/spread.ts'
 
-const SCENARIOS = ['compose', 'start', 'kill', 'update', 'loss']
+const SCENARIOS = ['compose', 'pull', 'start', 'kill', 'update', 'loss']
 const { values: flags, positionals } = parseArgs({
   options: { rounds: { type: 'string', default: '3' } },
   allowPositionals: true,
@@ -33,6 +34,7 @@ const SERVER = { Cmd: ['sh', '-c', 'httpd -h /etc; trap exit TERM; sleep 100000 
 const PAGE = { name: 'etc/index.html', content: 'ok\n' }
 /** As large as the files of Redis. */
 const DATABASE_BYTES = 40_000_000
+const REGISTRY_PORT = 5_000
 const WAIT_MS_MAX = 300_000
 
 /** One service on the three machines. */
@@ -66,7 +68,7 @@ async function docker({ socketPath }: TestEngine, ...args: string[]): Promise<st
   return (await promisify(execFile)('/usr/bin/docker', ['--host', `unix://${socketPath}`, ...args])).stdout.trim()
 }
 
-function composeFile(database: string, edition: number): string {
+function composeFile(database: string, edition: number, image = IMAGE): string {
   const environment = { EDITION: edition }
   const healthcheck = { test: 'wget -q -O - 127.0.0.1', interval: '1s' }
   const healthy = { condition: 'service_healthy' }
@@ -76,7 +78,7 @@ function composeFile(database: string, edition: number): string {
   ])
   const apps = ['web', 'api', 'admin', 'worker', 'mailer', 'clock'].map((name) => [
     name,
-    { image: IMAGE, environment, depends_on: { db: healthy, cache: healthy } },
+    { image, environment, depends_on: { db: healthy, cache: healthy } },
   ])
   return JSON.stringify({ services: Object.fromEntries([...stores, ...apps]), volumes: { db: {}, cache: {} } })
 }
@@ -153,7 +155,7 @@ await withCleanup(async (t) => {
     create: (count) =>
       service('create', '--name=web', `--replicas=${count}`, '--network=own', '--no-resolve-image', IMAGE),
   }
-  if (chosen.some((name) => name !== 'compose')) {
+  if (chosen.some((name) => name !== 'compose' && name !== 'pull')) {
     for (const engine of engines)
       await engine.load(await busyboxImage({ ...SERVER, Labels: { for: 'swarm' } }, [PAGE]), IMAGE)
     await docker(manager, 'swarm', 'init', `--advertise-addr=${first.address}`)
@@ -201,6 +203,38 @@ await withCleanup(async (t) => {
     }
   }
 
+  /** Both sides pull images of which no engine and no node has a layer. Ours goes first, while the user's engine still lacks them. */
+  async function pull(round: number): Promise<void> {
+    const push = async (name: string, files: Parameters<typeof busyboxImage>[1]): Promise<string> => {
+      const { config, layers } = await busyboxImage(SERVER, files)
+      // Padding after the end of an archive changes only its digest.
+      const padded = layers.map((layer) => Buffer.concat([layer, Buffer.alloc(512 * round)]))
+      const repository = `127.0.0.1:${REGISTRY_PORT}/${name}`
+      await pushImage(repository, String(round), { config: JSON.parse(config), layers: padded })
+      return `${repository}:${round}`
+    }
+    const content = readFileSync(process.execPath).subarray(0, DATABASE_BYTES)
+    const [database, web] = [
+      await push('database', [PAGE, { name: 'etc/database', content }]),
+      await push('web', [PAGE]),
+    ]
+    const [project, file] = [`pulled${round}`, join(cwd, `pulled${round}`, 'compose.yaml')]
+    mkdirSync(join(cwd, project))
+    writeFileSync(file, composeFile(database, 1, web))
+    const [healthy, returns] = ['From a registry: eight containers are healthy', 'From a registry: the command returns']
+    await until(() => running.size === 0)
+    // The six containers without a health check start only when the other two are healthy. The rest of the command is our watch.
+    await measure('P2P Core', {
+      [healthy]: until(() => running.size === 8),
+      [returns]: p2p('deploy', file, '--grant', 'net', '--label', 'node=w1'),
+    })
+    await p2p('remove', project, '--yes')
+    await until(() => running.size === 0)
+    const up = docker(user, 'compose', '--file', file, 'up', '--detach', '--wait')
+    await measure('Compose', { [healthy]: up, [returns]: up })
+    await docker(user, 'compose', '--file', file, 'down', '--rmi', 'all')
+  }
+
   async function start(orchestrator: Orchestrator): Promise<void> {
     await measure(orchestrator.name, {
       '50 containers run': until(() => running.size === 50),
@@ -242,9 +276,17 @@ await withCleanup(async (t) => {
   }
 
   if (chosen.includes('update')) await p2p('gateways', 'add', 'coordinator-1')
+  if (chosen.includes('pull')) {
+    // Only a registry on loopback needs no TLS, so the user's engine and the command each get a server for the same files.
+    mkdirSync(join(cwd, 'registry'))
+    for (const prefix of [[], first.prefix])
+      await startRegistry(t, join(cwd, 'registry'), { port: REGISTRY_PORT, prefix })
+  }
   const scenarios = Object.entries({ start, kill, update, loss }).filter(([name]) => chosen.includes(name))
   for (let round = 1; round <= Number(flags.rounds); round++) {
     if (chosen.includes('compose')) await compose(round)
+    if (chosen.includes('pull')) await pull(round)
+    await until(() => running.size === 0)
     for (const [name, scenario] of scenarios) {
       const all = name === 'start' ? [ours, swarm, swarmWithNetwork] : [ours, swarm]
       for (const orchestrator of round % 2 === 1 ? all : all.toReversed()) {

@@ -53,6 +53,9 @@ export const MARIADB = join(PARTS_DIRECTORY, 'mariadb-server-core')
 /** Root of HAProxy's unpacked packages. */
 export const HAPROXY = join(PARTS_DIRECTORY, 'haproxy')
 
+/** The reference implementation of an image registry. */
+export const REGISTRY = join(PARTS_DIRECTORY, 'docker-registry/usr/bin/docker-registry')
+
 /** Directory of `mongodump` and `mongorestore`. */
 export const MONGO_TOOLS = join(condaFolder('mongo-tools'), 'bin')
 
@@ -307,6 +310,14 @@ export const PARTS: readonly Part[] = [
       'docker.io docker-cli docker-buildx docker-compose containerd runc tini-static',
       'libc6 libseccomp2 libsystemd0',
     ].flatMap((line) => line.split(' ')),
+  },
+  {
+    name: 'docker-registry',
+    usedBy: 'images from a registry',
+    isThere: () => existsSync(REGISTRY),
+    debianPackages: [],
+    // Installing it would start a server.
+    unpackedPackages: ['docker-registry'],
   },
   {
     name: 'tini',

@@ -232,7 +232,7 @@ test('p2p deploy with a current Docker', { skip: NO_ENGINE }, async (t) => {
 
   await t.test('deploys a pulled image whose layer Docker has only in another compression', async () => {
     const registry = await startRegistry(t)
-    await docker(['pull', `${registry}/pulled:1`])
+    for (const tag of [1, 2]) await docker(['pull', `${registry}/pulled:${tag}`])
     assert.match(
       await run('deploy', '--image', `${registry}/pulled:2`, '--grant', 'net', '--healthy-for', '1s'),
       /2 layers, 1 new/,

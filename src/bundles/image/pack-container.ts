@@ -10,7 +10,7 @@ import { parseImageConfig } from './bundle-image.ts'
 import { withImageDefaults } from './image-defaults.ts'
 import { mountedFiles } from './mounted-files.ts'
 
-/** An image that the user's engine has built or pulled. */
+/** An image that the user's machine has built or pulled. */
 export interface LocalImage {
   config: string
   /** The value of `--port`, from this deploy or an earlier one. */

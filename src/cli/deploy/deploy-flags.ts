@@ -59,9 +59,12 @@ export const withDeployment = optionSet((command) =>
       collect,
     )
     .optionsGroup('Containers:')
-    .option('--image <name>', 'deploy this image instead of a folder; it is pulled if your engine lacks it')
+    .option(
+      '--image <name>',
+      'deploy this image instead of a folder; it comes from its registry unless your engine has it',
+    )
     .addOption(countOption('--port <number>', 'port that the program listens on in the container', 1, 65_535))
-    .option('--pull', 'pull the image or its base images, even if your engine has them')
+    .option('--pull', 'pull the image or its base images again, to get the newest with that tag')
     .option('--platform <os/arch>', 'platform to build or pull for, such as linux/arm64 (default: that of the nodes)')
     .optionsGroup('Rollout:')
     .addOption(new Option('--strategy <kind>', 'rollout strategy').choices(['rolling', 'canary', 'all-at-once']))

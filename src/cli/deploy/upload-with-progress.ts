@@ -13,15 +13,15 @@ export function uploadWithProgress(
   upload: Pick<BundleUpload, 'file' | 'digest' | 'sizeBytes' | 'diffId' | 'signal'>,
   title = 'Uploading',
 ): Promise<UploadResult> {
-  const view = uploadView(cli, upload.sizeBytes, title)
+  const view = transferView(cli, upload.sizeBytes, title)
   const wallMs = (): number => cli.wallMs()
   return uploadBundle(session, { ...upload, pause: cli.pause, wallMs, onProgress: view.progress, onLost: view.lost })
 }
 
 const BAR_WIDTH = 24
 
-/** Shows upload progress as a bar on a terminal, or otherwise as one line per 25 %. */
-function uploadView(
+/** Shows a transfer's progress as a bar on a terminal, or otherwise as one line per 25 %. */
+export function transferView(
   cli: CliContext,
   sizeBytes: number,
   title: string,

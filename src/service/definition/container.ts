@@ -21,7 +21,7 @@ const PORT_INSIDE = z.custom<number | string>((port) => {
 
 /** The `container` section of a manifest. `p2p deploy` completes `ports` and `volumes` from the image. */
 export const CONTAINER = z.strictObject({
-  /** Name of an image in the engine of the user who deploys. */
+  /** Name of an image in a registry, or in the engine of the user who deploys. */
   image: z
     .string()
     .regex(/^[A-Za-z0-9][\w.:/@-]{0,511}$/, 'must be an image name, such as postgres:17')

@@ -43,7 +43,7 @@ test('an unchanged project needs no export, and no request for each service', as
   const digests: string[] = []
   const layers = [{ diff_id: LAYER.diffId, digest: LAYER.digest, size_bytes: 1 }]
   const deploy = async (id: string) => {
-    writeFileSync(join(home, 'id'), id)
+    writeFileSync(join(home, 'id'), `${id} linux/amd64`)
     writeFileSync(join(home, 'calls'), '')
     const routes: string[] = []
     const everything = {

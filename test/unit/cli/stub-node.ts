@@ -73,7 +73,7 @@ export interface StubNode {
   port: number
   requests: StubRequest[]
   /** Keyed by `METHOD /path`, with or without the query. A function receives the request. */
-  answers: Record<string, StubAnswer | ((request: StubRequest) => StubAnswer)>
+  answers: Record<string, StubAnswer | ((request: StubRequest) => StubAnswer | Promise<StubAnswer>)>
 }
 
 export async function stubNode(t: TestContext, authority: TestAuthority): Promise<StubNode> {
@@ -81,7 +81,8 @@ export async function stubNode(t: TestContext, authority: TestAuthority): Promis
   const server: Server = createServer({ cert: authority.cert, key: authority.key }, (incoming, outgoing) => {
     const chunks: Buffer[] = []
     incoming.on('data', (chunk: Buffer) => chunks.push(chunk))
-    incoming.on('end', () => {
+    incoming.on('end', () => void respond())
+    const respond = async (): Promise<void> => {
       const bytes = Buffer.concat(chunks)
       const isJson = incoming.headers['content-type'] === 'application/json'
       const request: StubRequest = {
@@ -102,13 +103,13 @@ export async function stubNode(t: TestContext, authority: TestAuthority): Promis
       } = found === undefined
         ? problem('P2P_HTTP_NOT_FOUND', 404)
         : typeof found === 'function'
-          ? found(request)
+          ? await found(request)
           : found
       if (hangs) return
       const payload =
         body === undefined ? '' : typeof body === 'string' || body instanceof Uint8Array ? body : JSON.stringify(body)
       outgoing.writeHead(status, { 'content-type': 'application/json', ...headers }).end(payload)
-    })
+    }
   })
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
   t.after(() => {

@@ -1,10 +1,11 @@
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { parse } from 'yaml'
 import type { z } from 'zod'
 import { CliError } from '../../../base/errors.ts'
+import { DataFile } from '../../../config/index.ts'
 import type { CliContext } from '../../context.ts'
 import { plain } from '../../output/style.ts'
 import { EngineCommand, toolFailed } from '../image/engine-command.ts'
@@ -56,6 +57,19 @@ export async function readComposeFile(cli: CliContext, file: string, ...others: 
   if (texts.some((text) => MAY_HAVE_BACKUPS.test(text))) project.yaml = await config(files, 'yaml')
   await resolveVariables(project, (path) => config(['--project-directory', dirname(paths[0] ?? ''), '--file', path]))
   return project
+}
+
+/** Returns the file and line of a key, or only its path if it comes from `include` or `extends`. Later files override earlier ones. */
+export function placeInFiles(cli: CliContext, files: readonly string[], path: readonly string[]): string {
+  const placeIn = (file: string): string | undefined => {
+    try {
+      return new DataFile(readFileSync(resolve(cli.workingDirectory, file), 'utf8'), file).placeOf(path)
+    } catch {
+      // Compose has tags of its own, such as `!reset`.
+      return undefined
+    }
+  }
+  return files.map(placeIn).findLast(Boolean) ?? path.join('.')
 }
 
 /** Compose prints only the name of a secret's variable. A service that inherits the variable makes it print the value, also from `.env`. */

@@ -6,12 +6,13 @@ import { missingGrants, NO_PERMISSIONS, packContainer } from '../../../bundles/i
 import type { CliContext } from '../../context.ts'
 import { plain } from '../../output/style.ts'
 import { deployBody } from '../deploy-flags.ts'
+import { imageError, isImageError } from '../image/image-reference.ts'
 import { grantedOf } from '../service-spec.ts'
 import { loginBody } from '../host-login.ts'
 import { type ProjectFlags, refuseServiceFlags } from '../project/project-flags.ts'
 import type { Member, Project } from '../project/project.ts'
 import { composeBackups } from './compose-backups.ts'
-import { readComposeFile, refusal } from './compose-file.ts'
+import { placeInFiles, readComposeFile, refusal } from './compose-file.ts'
 import { type ProjectService, projectServices } from './compose-services.ts'
 import { deployedServices } from './deployed-services.ts'
 import { forOutdatedNodes, keysOfLaterReleases } from './outdated-nodes.ts'
@@ -40,6 +41,7 @@ export async function readComposeProject(
   )
   if (other) throw refusal(file, [`services.${other.key}.platform: it contradicts --platform; remove one of them`])
   const hosts = hostsOf(services, flags.host ?? [])
+  const placeOf = (path: readonly string[]): string => placeInFiles(cli, [file, ...others], path)
   return {
     name: project.name,
     file,
@@ -69,7 +71,7 @@ export async function readComposeProject(
       }
       if (adapted) cli.stderr.write(`${plain(adapted.note)}\n`)
       return (adapted?.services ?? services).map((service) => ({
-        ...memberOf(service, { folder, flags, requested, deployed, hosts: hosts.get(service.key) ?? [] }),
+        ...memberOf(service, { placeOf, folder, flags, requested, deployed, hosts: hosts.get(service.key) ?? [] }),
         backup: backups.get(service.key),
       }))
     },
@@ -77,6 +79,7 @@ export async function readComposeProject(
 }
 
 interface MemberContext {
+  placeOf: (path: readonly string[]) => string
   folder: string
   flags: ProjectFlags
   /** What the flags ask of every service. */
@@ -86,7 +89,10 @@ interface MemberContext {
   hosts: readonly string[]
 }
 
-function memberOf(service: ProjectService, { folder, flags, requested, deployed, hosts }: MemberContext): Member {
+function memberOf(
+  service: ProjectService,
+  { placeOf, folder, flags, requested, deployed, hosts }: MemberContext,
+): Member {
   const { name, manifest, texts, platform = flags.platform } = service
   const current = deployed.find((deployment) => deployment.service === name)
   const labels = labelsOf(requested, current ?? deployed[0])
@@ -101,7 +107,8 @@ function memberOf(service: ProjectService, { folder, flags, requested, deployed,
         (file, { imageOf, signal }) =>
           packContainer(folder, manifest, file, { imageOf, texts, credentialFix: CREDENTIAL_FIX, signal }).catch(
             (error: unknown) => {
-              throw asMountError(service.key, error)
+              if (!isImageError(error)) throw asMountError(service.key, error)
+              throw imageError(`${placeOf(['services', service.key, 'image'])}: ${error.message}`)
             },
           ),
       )

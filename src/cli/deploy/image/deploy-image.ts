@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events'
 import { mkdtemp } from 'node:fs/promises'
 import { join } from 'node:path'
 import { formatBytes } from '../../../base/bytes.ts'
@@ -12,10 +13,9 @@ import { plain } from '../../output/style.ts'
 import { allDeployments } from '../../session/all-services.ts'
 import type { Session } from '../../session/connect.ts'
 import { currentDeployment, type PackFlags } from '../check-options.ts'
-import { uploadWithProgress } from '../upload-with-progress.ts'
-import { EngineCommand, toolFailed } from './engine-command.ts'
-import { obtainImage, withoutVariant } from './obtain-image.ts'
-import { gzippedLayer, type SavedImage } from './saved-image.ts'
+import { type ObtainedImage, withoutVariant } from './image-request.ts'
+import { layerSender } from './layer-sender.ts'
+import { obtainImage } from './obtain-image.ts'
 
 /** Maximum number of layers in one query, which keeps its URL short. */
 const LAYERS_PER_QUERY = 32
@@ -77,7 +77,6 @@ export async function localImage(
   const key = JSON.stringify([container.image ?? [folder, container.build], platform, pull])
   const { known, report } = await joinUpload(needs.shared?.images, key, signal)
   const obtain = async (): Promise<Pick<LocalImage, 'config' | 'upload'>> => {
-    const engine = await EngineCommand.find(cli, signal)
     const directory = await mkdtemp(join(needs.temporary, 'image-'))
     let found: Map<string, StoredLayer> | undefined
     const isStored = async (diffIds: readonly string[]): Promise<boolean> => {
@@ -85,7 +84,7 @@ export async function localImage(
       if (diffIds.every((diffId) => layers.has(diffId))) found = layers
       return found !== undefined
     }
-    const image = await obtainImage(cli, engine, { container, service, folder, platform, pull, directory, isStored })
+    const image = await obtainImage(cli, { container, service, folder, platform, pull, directory, isStored, signal })
     const upload = async (): Promise<StoredLayer[]> => {
       const layers = await uploadLayers(needs, image, container.image ?? service, found)
       report?.({ config: image.config, layers })
@@ -146,38 +145,32 @@ async function platformOf(
 }
 
 async function uploadLayers(
-  { cli, session, signal, shared }: ImageNeeds,
-  { facts, layerFiles }: SavedImage,
+  needs: ImageNeeds,
+  image: ObtainedImage,
   name: string,
   found: Map<string, StoredLayer> | undefined,
 ): Promise<StoredLayer[]> {
+  const { cli, session, shared } = needs
+  const { facts } = image
   const known = found ?? (await storedLayers(session, facts.diffIds))
+  const failed = new AbortController()
+  const signal = AbortSignal.any([needs.signal, failed.signal])
+  const send = layerSender({ ...needs, signal }, image)
   const sent: number[] = []
-  const layers: StoredLayer[] = []
-  for (const [index, diffId] of facts.diffIds.entries()) {
-    const joined = known.has(diffId) ? {} : await joinUpload(shared?.layers, diffId, signal)
-    let layer = known.get(diffId) ?? joined.known
-    if (!layer) {
-      const saved = layerFiles[index]
-      if (saved === undefined) {
-        throw toolFailed(
-          `The engine exported ${name} without its layer ${index + 1}. Deploy with --pull to download it again`,
-        )
-      }
-      const { file, digest, sizeBytes } = await gzippedLayer(saved, signal)
-      await uploadWithProgress(
-        cli,
-        session,
-        { file, digest, sizeBytes, diffId, signal },
-        `Uploading layer ${index + 1} of ${layerFiles.length}`,
-      )
-      layer = { diffId, digest, sizeBytes }
-      known.set(diffId, layer)
-      joined.report?.(layer)
-      sent.push(sizeBytes)
-    }
-    layers.push(layer)
+  const provide = async (diffId: string): Promise<void> => {
+    const joined = await joinUpload(shared?.layers, diffId, signal)
+    const layer = joined.known ?? (await send(diffId))
+    known.set(diffId, layer)
+    joined.report?.(layer)
+    if (!joined.known) sent.push(layer.sizeBytes)
   }
+  const missing = [...new Set(facts.diffIds)].filter((diffId) => !known.has(diffId))
+  // Each missing layer listens to the signal.
+  setMaxListeners(0, signal)
+  await Promise.all(missing.map((diffId) => provide(diffId).catch((error: unknown) => failed.abort(error))))
+  failed.signal.throwIfAborted()
+  await image.onStored?.()
+  const layers = facts.diffIds.map((diffId) => known.get(diffId) as StoredLayer)
   // Reproducible builds set the time to zero.
   const builtMs = Date.parse(facts.created ?? '')
   const built = builtMs > 0 ? `, built ${relativeTime(builtMs, cli.wallMs())}` : ''

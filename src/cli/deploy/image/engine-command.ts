@@ -56,6 +56,14 @@ export class EngineCommand {
 
   /** @throws {CliError} P2P_CLI_TOOL_FAILED if neither command is installed */
   static async find(cli: CliContext, signal: AbortSignal): Promise<EngineCommand> {
+    const command = await EngineCommand.findIfInstalled(cli, signal)
+    if (command) return command
+    throw toolFailed(
+      'Neither docker nor podman is installed on this machine, which needs one to build an image or to read a Compose file. Install one of them. To deploy a folder without its Dockerfile, set "container": false in manifest.json',
+    )
+  }
+
+  static async findIfInstalled(cli: CliContext, signal: AbortSignal): Promise<EngineCommand | undefined> {
     const known = foundCommands.get(cli.environment)
     for (const name of known ? [known.name] : ['docker', 'podman']) {
       const command = new EngineCommand(cli, name, signal)
@@ -68,9 +76,7 @@ export class EngineCommand {
         if (systemCode(error) !== 'ENOENT') throw error
       }
     }
-    throw toolFailed(
-      'Neither docker nor podman is installed on this machine, which builds and pulls the images. Install one of them. To deploy a folder without its Dockerfile, set "container": false in manifest.json',
-    )
+    return undefined
   }
 
   /** Resolves as soon as the command has started. @throws if it cannot be started */
@@ -82,6 +88,10 @@ export class EngineCommand {
       () => '',
     )
     await Promise.race([started.promise, running])
+  }
+
+  async isRunning(): Promise<boolean> {
+    return (await this.run(['version'])).isOk
   }
 
   /** @throws {CliError} P2P_CLI_TOOL_FAILED if the engine does not respond */

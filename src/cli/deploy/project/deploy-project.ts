@@ -21,6 +21,7 @@ import { confirmPlans, wantsEmptyVolumes } from '../confirm-plan.ts'
 import { grantedOf } from '../service-spec.ts'
 import { readSource } from '../folder-source.ts'
 import { withGrantCommand } from './grant-command.ts'
+import { isImageError } from '../image/image-reference.ts'
 import { prepareMembers } from './prepare-members.ts'
 import { applyBackups, backupChanges } from '../../older-coordinators/project-backups.ts'
 import { followDeploy } from '../../older-coordinators/project-commands.ts'
@@ -142,13 +143,16 @@ async function prepare(
   const members = await project.members(shared, hasOldCoordinator)
   const problems: { member: Member; error: P2PError }[] = []
   const services = await prepareMembers(cli, shared, members, (member, error) => {
-    if (!member.placeOf || !(error instanceof P2PError) || !/^P2P_(BUNDLE_|CLI_USAGE)/.test(error.code)) throw error
+    if (!member.placeOf || !(error instanceof P2PError)) throw error
+    if (!isImageError(error) && !/^P2P_(BUNDLE_|CLI_USAGE)/.test(error.code)) throw error
     problems.push({ member, error })
   })
   if (!services) return undefined
   const [first] = problems
   if (first) {
-    const lines = problems.map(({ member, error }) => `${member.placeOf?.()}: ${messageOf(error)}`)
+    const lines = problems.map(
+      ({ member, error }) => `${member.placeOf?.(isImageError(error) ? 'image' : undefined)}: ${messageOf(error)}`,
+    )
     throw new CliError(first.error.code, lines.join('\n'), {}, { cause: first.error })
   }
   const { prune, force, reason } = flags

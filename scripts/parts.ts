@@ -56,6 +56,9 @@ export const HAPROXY = join(PARTS_DIRECTORY, 'haproxy')
 /** The reference implementation of an image registry. */
 export const REGISTRY = join(PARTS_DIRECTORY, 'docker-registry/usr/bin/docker-registry')
 
+/** Root of AppArmor 4, the first version with rules for user namespaces, and of the libraries that it needs. */
+export const APPARMOR = join(PARTS_DIRECTORY, 'trixie')
+
 /** Directory of `mongodump` and `mongorestore`. */
 export const MONGO_TOOLS = join(condaFolder('mongo-tools'), 'bin')
 
@@ -318,6 +321,14 @@ export const PARTS: readonly Part[] = [
     debianPackages: [],
     // Installing it would start a server.
     unpackedPackages: ['docker-registry'],
+  },
+  {
+    name: 'apparmor_parser',
+    usedBy: 'the syntax of the AppArmor profile',
+    isThere: () => existsSync(join(APPARMOR, 'usr/sbin/apparmor_parser')),
+    debianPackages: [],
+    suite: 'trixie',
+    unpackedPackages: ['apparmor', 'libc6'],
   },
   {
     name: 'tini',

@@ -1,5 +1,6 @@
 import { cpSync, mkdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { APPARMOR_PROFILE } from '../../src/cli/system-service/apparmor-profile.ts'
 import { SERVICE_USER } from '../../src/cli/system-service/systemd-unit.ts'
 import { systemd } from '../../src/cli/system-service/systemd.ts'
 import type { Processor } from './lay-out-program.ts'
@@ -33,6 +34,8 @@ export function makeDebianPackage(file: string, program: string, root: string, o
   renameSync(program, join(root, PROGRAM))
   symlinkSync('../lib/p2p-core/bin/p2p', join(root, 'usr/bin/p2p'))
   writeCopyright(root)
+  // postinst copies it to /etc/apparmor.d where it is needed. AppArmor before version 4 would fail on it at every boot.
+  writeFileSync(join(root, PROGRAM, 'apparmor-profile'), APPARMOR_PROFILE)
   writeFileSync(join(root, 'usr/lib/systemd/system/p2p.service'), unit())
   cpSync(join(SOURCES, 'node.yaml'), join(root, CONFIGURATION))
   writeFileSync(join(root, 'DEBIAN/conffiles'), `${CONFIGURATION}\n`)

@@ -65,7 +65,13 @@ export { holdsService, whyNoService } from './drivers/unusable-folder.ts'
 export { confinementGap } from './processes/confinement.ts'
 export { hiddenPathFinder } from './processes/hidden-paths.ts'
 export { listenersInside } from './processes/listening-ports.ts'
-export { systemTools } from './processes/system-tools.ts'
+export {
+  APPARMOR_REMEDY,
+  isBlockedByAppArmor,
+  restrictsUserNamespaces,
+  type SandboxFailure,
+} from './processes/sandbox-failure.ts'
+export { systemTools, type SystemTools, trySandbox, findCommand } from './processes/system-tools.ts'
 export { defineService, type ServiceDefinition } from './sdk/define-service.ts'
 export { method, type MethodCall } from './sdk/method.ts'
 export { createServiceManager, type ServiceManager, type ServiceManagerOptions } from './service-manager.ts'

@@ -77,6 +77,7 @@ test('the Debian package can be installed, run, upgraded, removed and purged', {
   for (const file of ['man/man1/p2p.1.gz', 'bash-completion/completions/p2p', 'zsh/vendor-completions/_p2p']) {
     await must('test', '-s', `/usr/share/${file}`)
   }
+  assert.match(await must('cat', '/usr/lib/p2p-core/apparmor-profile'), /^profile p2p-core /m)
   await must('bash', '-n', '/usr/share/bash-completion/completions/p2p')
 
   const unconfigured = await machine.run(['p2p', '--config', '/etc/p2p-core/node.yaml'])

@@ -66,6 +66,10 @@ export function registerClusterRoutes(app: App, needs: RouteNeeds): void {
       const attention = problems?.all.filter(({ severity }) => severity !== 'info')
       const unprotected =
         problems?.all.flatMap(({ cause, service = '' }) => (cause === 'no-service-backup' ? service : [])) ?? []
+      const unconfined =
+        problems?.all.flatMap(({ cause, severity, node_id: id = '' }) =>
+          cause === 'no-sandbox' && severity === 'info' ? id : [],
+        ) ?? []
       const hasProblem = attention?.some(({ node_id: subject }) => subject === record.nodeId) === true
       const { certificateNotAfterMs, refusal, memoryRssBytes, storageBytes, sharedCache, backup, recoverySinceMs } =
         nodeFacts()
@@ -96,6 +100,7 @@ export function registerClusterRoutes(app: App, needs: RouteNeeds): void {
         ...(sharedCache && { shared_cache: toSnakeCase(sharedCache) }),
         ...(backup && { backup }),
         ...(unprotected.length > 0 && { data_without_backup: [...new Set(unprotected)].sort() }),
+        ...(unconfined.length > 0 && { nodes_without_sandbox: unconfined.sort() }),
         ...(recoverySinceMs !== undefined && { recovery_since: isoTime(recoverySinceMs) }),
         timestamp: health.timestamp,
       }

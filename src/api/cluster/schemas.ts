@@ -166,6 +166,9 @@ export const NODE_STATUS = z
     data_without_backup: z.array(z.string()).optional().register(SCHEMA_DOCS, {
       description: 'Coordinator only: services whose data has no scheduled backups',
     }),
+    nodes_without_sandbox: z.array(z.string()).optional().register(SCHEMA_DOCS, {
+      description: 'Coordinator only: Linux nodes that have no sandbox, except those that `attention` lists for it',
+    }),
     recovery_since: z.iso.datetime().optional().register(SCHEMA_DOCS, {
       description: 'When a backup was restored. Present only until the restored state is confirmed',
     }),

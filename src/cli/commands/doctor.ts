@@ -13,6 +13,7 @@ import { checkConfinement, checkEnvironment, checkNodeVersion } from '../doctor/
 import { checkCoordinators, checkPorts } from '../doctor/network-checks.ts'
 import { checkOidc } from '../doctor/oidc-check.ts'
 import { checkRedis } from '../doctor/redis-check.ts'
+import { type NodeTools, nodeTools } from '../doctor/node-tools.ts'
 import { checkSandboxes } from '../doctor/sandbox-check.ts'
 import { checkService, checkServiceUser } from '../doctor/service-checks.ts'
 import { checkStart } from '../doctor/start-checks.ts'
@@ -35,12 +36,13 @@ async function doctor(cli: CliContext, flags: FlagsOf<typeof doctorCommand>): Pr
   // The Debian package installs a unit that stays inactive until it is configured.
   const isInUse = service && (service.state.isEnabled || service.state.state !== 'inactive')
   const file = flags.config ?? (isInUse ? service.state.configurationFile : undefined)
+  const tools = await nodeTools(isInUse ? service.state : undefined)
   const findings = [
     checkNodeVersion(process.versions.node),
     checkEnvironment(cli.environment, ENVIRONMENT_VARIABLES),
     ...(service ? [checkService(service.manager, service.state)] : []),
-    ...(file === undefined ? [] : await checkConfiguration(cli, file, service?.state)),
-    ...(await checkConfinement(cli.platform)),
+    ...(file === undefined ? [] : await checkConfiguration(cli, file, service?.state, tools)),
+    ...checkConfinement(cli.platform, tools),
     ...(await checkCompose(cli)),
     ...(await checkLogin(cli)),
   ]
@@ -54,6 +56,7 @@ async function checkConfiguration(
   cli: CliContext,
   file: string,
   service: ServiceState | undefined,
+  tools: NodeTools,
 ): Promise<Finding[]> {
   let config: NodeConfig
   try {
@@ -71,7 +74,7 @@ async function checkConfiguration(
     ),
     checkCoordinators(config, () => cli.wallMs()),
     checkRedis(config.redisUrl),
-    checkEngine(config.containerEngineSocket, config.stateDirectory),
+    checkEngine(config.containerEngineSocket, config.stateDirectory, tools),
     checkOidc(config.oidc),
   ])
   return [ok('Configuration', `${file}: ${role} ${config.nodeId}`), ...findings, ...checked.flat()]

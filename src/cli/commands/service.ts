@@ -2,12 +2,13 @@ import { chownSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync
 import { get } from 'node:https'
 import { dirname, join, resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
-import { CliError } from '../../base/errors.ts'
+import { CliError, messageOf } from '../../base/errors.ts'
 import { loadConfig, type NodeConfig } from '../../config/index.ts'
 import { dataDirectoryOf, servicesStateOf } from '../../service/index.ts'
 import { confirm } from '../confirm.ts'
 import { confirmDowntime } from '../deploy/confirm-downtime.ts'
 import type { CliContext } from '../context.ts'
+import { APPARMOR_PROFILE, lacksProfile, PROFILE_FILE, removeProfile } from '../system-service/apparmor-profile.ts'
 import { startOnce } from '../system-service/first-start.ts'
 import {
   type InstallPlan,
@@ -82,7 +83,8 @@ async function installService(cli: CliContext, flags: FlagsOf<typeof installServ
   const isProven = before?.isRunning && before.configurationFile === file
   if (manager.name === 'launchd' && !isProven) requireVisibleToLaunchd(plan, config)
   const hasToken = Boolean(environment.P2P_JOIN_TOKEN) && !(before?.isRunning && (await isResponding(config)))
-  const isSame = existsSync(manager.file) && readFileSync(manager.file, 'utf8') === text
+  const needsProfile = lacksProfile(before?.pid)
+  const isSame = !needsProfile && existsSync(manager.file) && readFileSync(manager.file, 'utf8') === text
   const hasSecrets = secretNames(environment).length > 0
   if (isSame && before?.isRunning && before.isEnabled && plan.handOver.length === 0 && !hasToken && !hasSecrets) {
     cli.stderr.write(`Nothing to do: the system service for ${file} is already installed and running\n`)
@@ -109,6 +111,7 @@ async function installService(cli: CliContext, flags: FlagsOf<typeof installServ
   const { secretsFile } = manager
   if (hasSecrets && secretsFile !== undefined)
     writeAtomically(secretsFile, secretsFileWith(environment, secretsFile), 0o600)
+  if (needsProfile) installProfile(cli)
   writeAtomically(manager.file, text, 0o644)
   manager.start()
   if (!isWaiting) return await outcome(cli, manager, config)
@@ -127,6 +130,7 @@ function planText(
     `Installing ${service.configurationFile} as a system service (${name}):`,
     ...(replaced === undefined ? [] : [`  replaces  the service for ${replaced}, stopping that node`]),
     `  writes    ${file}`,
+    ...(lacksProfile(undefined) ? [`  writes    ${PROFILE_FILE}, so that AppArmor allows the node's sandboxes`] : []),
     ...(secrets === '' || secretsFile === undefined ? [] : [`  writes    ${secretsFile}, for root only: ${secrets}`]),
     ...(user.ids ? [] : [`  creates   the system user ${user.name}`]),
     ...handOver.map(({ path, isWhole }) => {
@@ -137,6 +141,18 @@ function planText(
     `            as user ${user.name}, now and at every boot`,
   ]
   return `${lines.join('\n')}\n`
+}
+
+/** A failure is only a warning, because the node has been stopped by now, and can run without sandboxes. */
+function installProfile(cli: CliContext): void {
+  try {
+    writeAtomically(PROFILE_FILE, APPARMOR_PROFILE, 0o644)
+    runTool('apparmor_parser', ['--replace', PROFILE_FILE])
+  } catch (error) {
+    cli.stderr.write(
+      `Warning: programs will not be sandboxed, because the AppArmor profile cannot be loaded: ${messageOf(error)}\n`,
+    )
+  }
 }
 
 /** Creates missing directories and transfers ownership of the node's files to the service user. */
@@ -290,6 +306,7 @@ function remove(cli: CliContext, manager: ServiceManager, { file }: ServiceState
   manager.stop()
   if (file === manager.file) {
     rmSync(file)
+    removeProfile()
     manager.forget()
   } else cli.stderr.write(`${file} belongs to a package and remains until you remove the package\n`)
 }

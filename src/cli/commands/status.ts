@@ -70,6 +70,7 @@ function clusterFacts(cli: CliContext, all: Status): string {
     ...attentionLines(all),
     ['Applications', applicationsText(all)],
     ['Service data', withoutBackupText(all)],
+    ['Sandbox', withoutSandboxText(all)],
     ['Members', countsText(members)],
     ['Waiting', waiting.length > 0 ? `${waiting.map(plain).join(', ')} for approval: p2p nodes pending` : undefined],
   ])
@@ -134,9 +135,16 @@ function attentionLines({ attention = [] }: NodeStatus): [string, string][] {
 }
 
 function withoutBackupText({ data_without_backup: names }: NodeStatus): string | undefined {
-  if (!names) return undefined
+  return names && `no backups of ${firstNames(names)}: p2p backups set NAME --to DESTINATION`
+}
+
+function withoutSandboxText({ nodes_without_sandbox: names }: NodeStatus): string | undefined {
+  return names && `none on ${firstNames(names)}, so programs are not confined: run p2p doctor there`
+}
+
+function firstNames(names: readonly string[]): string {
   const more = names.length > PROBLEMS_SHOWN ? ` and ${names.length - PROBLEMS_SHOWN} more` : ''
-  return `no backups of ${names.slice(0, PROBLEMS_SHOWN).map(plain).join(', ')}${more}: p2p backups set NAME --to DESTINATION`
+  return `${names.slice(0, PROBLEMS_SHOWN).map(plain).join(', ')}${more}`
 }
 
 function cacheText({ shared_cache: redis }: NodeStatus): string | undefined {

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { statSync } from 'node:fs'
 import { messageOf } from '../../base/errors.ts'
-import { socketAccessFix, systemTools } from '../../service/index.ts'
+import { socketAccessFix, type SystemTools } from '../../service/index.ts'
 import type { CliContext } from '../context.ts'
 import { EngineCommand } from '../deploy/image/engine-command.ts'
 import { type Finding, ok, problem, warning } from './finding.ts'
@@ -12,7 +12,11 @@ const DOCKER_PROTECTS_LOOPBACK = 28
 const COMPOSE_MS_MAX = 20_000
 
 /** Checks that the node can use its container engine, and hide the socket from programs. Returns nothing if no engine is configured. */
-export async function checkEngine(socketPath: string | undefined, stateDirectory: string): Promise<Finding[]> {
+export async function checkEngine(
+  socketPath: string | undefined,
+  stateDirectory: string,
+  { bwrap, sandboxFailure }: Pick<SystemTools, 'bwrap' | 'sandboxFailure'>,
+): Promise<Finding[]> {
   if (socketPath === undefined) return []
   const { probeEngine } = await import('../../node/index.ts')
   const found = await probeEngine(socketPath).then(
@@ -25,10 +29,14 @@ export async function checkEngine(socketPath: string | undefined, stateDirectory
       problem(CHECK, messageOf(error), `check the engine with: docker --host unix://${socketPath} version`),
     ],
   )
-  if ((await systemTools()).bwrap !== undefined) return found
+  if (bwrap !== undefined) return found
   return [
     ...found,
-    problem(CHECK, "programs can use the engine's socket, which gives them root access", 'install bubblewrap'),
+    problem(
+      CHECK,
+      "programs can use the engine's socket, which gives them root access",
+      sandboxFailure?.remedy ?? 'install bubblewrap',
+    ),
   ]
 }
 

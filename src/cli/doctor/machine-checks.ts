@@ -1,6 +1,7 @@
 import { HTTP2_DEADLOCK, hasHttp2Deadlock } from '../../base/node-version.ts'
-import { confinementGap, systemTools } from '../../service/index.ts'
+import { APPARMOR_REMEDY, confinementGap } from '../../service/index.ts'
 import { type Finding, ok, problem, warning } from './finding.ts'
+import type { NodeTools } from './node-tools.ts'
 
 const NODE_MAJOR_MIN = 24
 
@@ -24,8 +25,7 @@ export function checkEnvironment(
 }
 
 /** Checks whether this machine can enforce service permissions, assuming that the node runs on this Node.js. */
-export async function checkConfinement(platform: NodeJS.Platform): Promise<Finding[]> {
-  const tools = await systemTools()
+export function checkConfinement(platform: NodeJS.Platform, tools: NodeTools): Finding[] {
   const check = 'Permissions'
   const ofServices = confinementGap('process', tools, platform)
   const ofPrograms = confinementGap('exec', tools, platform)
@@ -35,12 +35,17 @@ export async function checkConfinement(platform: NodeJS.Platform): Promise<Findi
         check,
         'enforced by bubblewrap. Since 3.1.0, a program sees only system directories, its installation, its folder, its data and its grants',
       ),
+      // From 25.04 on, Ubuntu has a profile for bubblewrap, but none for unshare.
+      ...(tools.isBlocked
+        ? [warning('AppArmor', 'it may deny unshare the private networks in which backups are tested', APPARMOR_REMEDY)]
+        : []),
     ]
   }
+  const cause = tools.sandboxFailure ? `, because ${tools.sandboxFailure.reason}` : ''
   return [
     warning(
       check,
-      `services are not sandboxed: ${ofServices.gap}.\nFor programs and commands, ${ofPrograms.gap}`,
+      `services are not sandboxed${cause}: ${ofServices.gap}.\nFor programs and commands, ${ofPrograms.gap}`,
       ofServices.remedy,
     ),
   ]

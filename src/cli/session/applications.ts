@@ -19,7 +19,7 @@ export interface Application {
 /** The part of a status that only the leader has. */
 type ClusterProblems = Pick<
   NodeStatus,
-  'attention' | 'problems' | 'cluster_status' | 'data_without_backup' | 'waiting_nodes'
+  'attention' | 'problems' | 'cluster_status' | 'data_without_backup' | 'nodes_without_sandbox' | 'waiting_nodes'
 >
 
 /**
@@ -65,8 +65,16 @@ export async function readApplications(
     ...projects.map(({ name, services }) => describe('project', name, services)),
     ...summaries.flatMap(({ service }) => (members.has(service) ? [] : describe('service', service, [service]))),
   ].toSorted((one, other) => rankOf(one.status) - rankOf(other.status) || one.name.localeCompare(other.name))
-  const { attention, problems, cluster_status, data_without_backup, waiting_nodes } = leader
-  return { attention, problems, cluster_status, data_without_backup, waiting_nodes, applications }
+  const { attention, problems, cluster_status, data_without_backup, nodes_without_sandbox, waiting_nodes } = leader
+  return {
+    attention,
+    problems,
+    cluster_status,
+    data_without_backup,
+    nodes_without_sandbox,
+    waiting_nodes,
+    applications,
+  }
 }
 
 /** Healthy instances do not make an application well while its site is down or its job fails. */

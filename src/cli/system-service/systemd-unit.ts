@@ -1,4 +1,5 @@
 import { CliError } from '../../base/errors.ts'
+import { PROFILE_NAME } from './apparmor-profile.ts'
 
 /** Name of the systemd service: `systemctl status p2p`. */
 export const SERVICE_NAME = 'p2p'
@@ -68,6 +69,8 @@ Delegate=yes
 OOMPolicy=continue
 TasksMax=infinity
 
+# Where AppArmor restricts user namespaces, this profile allows those of the sandboxes. Elsewhere it does not exist.
+AppArmorProfile=-${PROFILE_NAME}
 NoNewPrivileges=yes
 # Ports below 1024, for a gateway. Services do not inherit it.
 CapabilityBoundingSet=CAP_NET_BIND_SERVICE

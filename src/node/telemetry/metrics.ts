@@ -11,7 +11,7 @@ import {
   systemRandom as random,
 } from '../../platform/index.ts'
 import type { GatewayTraffic } from '../../gateway/contract/host-traffic.ts'
-import type { ServiceDefinition, ServiceManager } from '../../service/index.ts'
+import { type ServiceDefinition, type ServiceManager, type SandboxFailure, systemTools } from '../../service/index.ts'
 import type { TaskQueue } from '../../tasks/index.ts'
 import type { MachineReading } from '../../telemetry/contract/dashboard-source.ts'
 import {
@@ -53,6 +53,15 @@ export function createMetrics(
     { clock, log, machine, io: createIoCounters(), openLoopLag: createLoopLagMeter },
     { statePath: stateDirectory },
   )
+  let failure: SandboxFailure | undefined
+  // The tools are tried at the first report, so that they do not delay the start.
+  const sandboxFailure = (): SandboxFailure | undefined => {
+    systemTools().then(
+      (tools) => (failure = tools.sandboxFailure),
+      () => {},
+    )
+    return failure
+  }
   const reporter = createMetricsReporter(
     {
       clock,
@@ -67,6 +76,7 @@ export function createMetrics(
       callsByNode: () => services.callsByNode(),
       traffic,
       tasks,
+      sandboxFailure,
       own: { report: (from, report) => void cluster()?.report(from, report) },
       folderSizes,
     },

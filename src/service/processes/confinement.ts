@@ -155,7 +155,7 @@ export interface ConfinementGap {
 /** Returns the restrictions that cannot be enforced for services of that kind; undefined if all are enforced. */
 export function confinementGap(
   kind: 'process' | 'thread' | 'exec',
-  { bwrap, hasNetPermission, unshareNet }: SystemTools,
+  { bwrap, sandboxFailure, hasNetPermission, unshareNet }: SystemTools,
   platform: NodeJS.Platform,
 ): ConfinementGap | undefined {
   if (kind === 'thread')
@@ -164,7 +164,8 @@ export function confinementGap(
       remedy: 'use "kind": "process"',
     }
   if (bwrap !== undefined) return undefined
-  const sandbox = platform === 'linux' ? 'install bubblewrap' : 'run only services you trust'
+  const sandbox =
+    platform === 'linux' ? (sandboxFailure?.remedy ?? 'install bubblewrap') : 'run only services you trust'
   if (kind === 'exec') {
     const gap = unshareNet
       ? 'only "net" is enforced, so a program can access every file and Unix socket that its user can'

@@ -3,6 +3,7 @@ import { accessSync, constants, readFileSync, realpathSync, statSync } from 'nod
 import { delimiter, isAbsolute, join, resolve, sep } from 'node:path'
 import { isNodeAtLeast } from '../../base/node-version.ts'
 import { commandExtensions } from '../../platform/os/index.ts'
+import { explainSandboxFailure, isBlockedByAppArmor, type SandboxFailure } from './sandbox-failure.ts'
 
 /**
  * Finds a command as a shell would.
@@ -34,6 +35,8 @@ export interface SystemTools {
   readonly setpriv: string | undefined
   /** Path of `bwrap` (bubblewrap), if it works on this machine. */
   readonly bwrap: string | undefined
+  /** Set on Linux if there is no `bwrap`. */
+  readonly sandboxFailure?: SandboxFailure | undefined
   /** Whether bubblewrap has `--bind-fd`, which Debian and Ubuntu have also added to versions before 0.10. */
   readonly canMountDescriptors?: boolean
   /** Set if the node runs as root: the capabilities that a sandboxed program keeps. */
@@ -68,17 +71,18 @@ async function findTools(): Promise<SystemTools> {
   const setpriv = findCommand('setpriv', '/')
   const bwrap = findCommand('bwrap', '/')
   const withoutCapabilities = setpriv !== undefined && hasCapabilities() ? [setpriv, '--ambient-caps=-all', '--'] : []
-  // bubblewrap refuses to run with inherited capabilities.
-  const [sandbox, ...sandboxArgs] = [...withoutCapabilities, bwrap ?? '', ...TRIAL]
   // Test each tool first. The setpriv in BusyBox lacks `--pdeathsig`, and a kernel or container may forbid sandboxes.
-  const [canSetpriv, canSandbox, unshareNet, unshareMounts] = await Promise.all([
+  const [canSetpriv, sandboxFailure, unshareNet, unshareMounts] = await Promise.all([
     setpriv !== undefined && succeeds(setpriv, ['--pdeathsig', 'KILL', 'true']),
-    bwrap !== undefined && succeeds(sandbox as string, sandboxArgs),
+    // bubblewrap refuses to run with inherited capabilities.
+    trySandbox(withoutCapabilities, isBlockedByAppArmor()),
     findUnshare(['--net'], ['true']),
     findUnshare(['--mount', '--propagation', 'private'], ['mount', '-o', 'bind', '/usr', '/mnt'], ['--keep-caps']),
   ])
+  const canSandbox = sandboxFailure === undefined
   return {
     setpriv: canSetpriv ? setpriv : undefined,
+    sandboxFailure,
     bwrap: canSandbox ? realpathSync(bwrap as string) : undefined,
     canMountDescriptors: canSandbox && (await helpOf(bwrap as string)).includes('--ro-bind-fd'),
     rootCapabilities: process.getuid?.() === 0 ? harmlessCapabilities() : undefined,
@@ -88,6 +92,22 @@ async function findTools(): Promise<SystemTools> {
     canDropNetPermission,
     withoutCapabilities,
   }
+}
+
+/**
+ * @param prefix a command that runs bubblewrap
+ * @param isBlocked whether AppArmor restricts that command
+ * @returns undefined if the sandbox works
+ */
+export async function trySandbox(prefix: readonly string[], isBlocked: boolean): Promise<SandboxFailure | undefined> {
+  const bwrap = findCommand('bwrap', '/')
+  if (bwrap === undefined) return explainSandboxFailure({ output: undefined, isBlocked })
+  const [command = '', ...args] = [...prefix, bwrap, ...TRIAL]
+  return new Promise((answer) => {
+    execFile(command, args, (error, _, output) =>
+      answer(error ? explainSandboxFailure({ output, isBlocked }) : undefined),
+    )
+  })
 }
 
 /**

@@ -257,5 +257,12 @@ export const NODE_REPORT = z.object({
     z.array(QUEUE_REPORT).max(512).optional().catch(undefined),
     'Absent until the node has counted its tasks',
   ),
+  no_sandbox: describe(
+    z
+      .object({ is_installed: z.boolean(), reason: text(500), remedy: text(500), programs: z.int().min(0) })
+      .optional()
+      .catch(undefined),
+    'Present if a Linux node has no sandbox. `programs` counts the services of kind `exec` that run there',
+  ),
 })
 export type MetricsReport = z.infer<typeof NODE_REPORT>

@@ -20,6 +20,7 @@ export const PROBLEM_CAUSE = z
     'no-path',
     'indirect-path',
     'clock',
+    'no-sandbox',
     'log-errors',
     'node-certificate',
     'server-certificate',

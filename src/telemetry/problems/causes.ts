@@ -68,6 +68,7 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
   'no-path': ['node', 'Open the port in one direction, or upgrade both nodes and a coordinator so that it can relay'],
   'indirect-path': ['node', 'Open the port in both directions if you want a direct connection'],
   clock: ['node', 'Enable time synchronisation (NTP) on both machines.'],
+  'no-sandbox': ['node', 'Run p2p doctor on {node}.'],
   'log-errors': [
     'errors',
     "View the errors: p2p logs --node {node} --level ERROR. View the service's errors: p2p logs {service} --level ERROR",

@@ -1,7 +1,9 @@
 import type { NodeId } from '../../base/identity.ts'
 import type { Member } from '../../base/member.ts'
+import { plural } from '../../base/plural.ts'
 import type { PendingNode } from '../../pki/contract/enrolment.ts'
 import { DAY_MS, HOUR_MS } from '../../base/time.ts'
+import type { MetricsReport } from '../contract/dashboard-schemas.ts'
 import type { Finding } from '../contract/problem.ts'
 import { spanText } from './wording.ts'
 
@@ -20,6 +22,7 @@ export interface MachineFacts {
   /** How far the node's clock is behind the coordinator's, in milliseconds; negative if it is ahead. */
   clockBehindMs: number
   certificate: { notBeforeMs: number; notAfterMs: number } | undefined
+  noSandbox?: MetricsReport['no_sandbox']
 }
 
 /**
@@ -94,7 +97,12 @@ export function duplicateProblems(waiting: PendingNode, holder: Member | undefin
 }
 
 export function machineProblems(machine: MachineFacts, nowMs: number): Finding[] {
-  return [...certificateProblems(machine, nowMs), ...diskProblems(machine), ...clockProblems(machine)]
+  return [
+    ...certificateProblems(machine, nowMs),
+    ...diskProblems(machine),
+    ...clockProblems(machine),
+    ...sandboxProblems(machine),
+  ]
 }
 
 function certificateProblems({ nodeId, certificate }: MachineFacts, nowMs: number): Finding[] {
@@ -190,6 +198,26 @@ function clockProblems({ nodeId, clockBehindMs }: MachineFacts): Finding[] {
       brief: `clock is ${off} ${clockBehindMs > 0 ? 'behind' : 'ahead'}`,
       detail:
         "The difference is measured against this coordinator's clock. Certificates and tokens can be verified only if the time is correct.",
+      node_id: nodeId,
+    },
+  ]
+}
+
+/** The sandbox is optional, so its absence is a warning only where programs run unconfined although bubblewrap was installed for them. */
+function sandboxProblems({ nodeId, noSandbox }: MachineFacts): Finding[] {
+  if (!noSandbox) return []
+  const { is_installed: isInstalled, reason, remedy, programs } = noSandbox
+  const effect =
+    programs > 0 ? `It runs ${plural(programs, 'program')} unconfined` : 'Programs would run unconfined there'
+  return [
+    {
+      id: `sandbox/${nodeId}`,
+      cause: 'no-sandbox',
+      severity: isInstalled && programs > 0 ? 'warning' : 'info',
+      title: `Node ${nodeId} has no working sandbox`,
+      brief: 'has no working sandbox',
+      detail: `${effect}, because ${reason}.`,
+      remedy: `On ${nodeId}, ${remedy}${isInstalled ? '' : '. Then restart the node'}`,
       node_id: nodeId,
     },
   ]

@@ -134,6 +134,7 @@ export class ReportedProblems {
       // Network latency is negligible compared with the clock skew threshold.
       clockBehindMs: receivedWallMs - sentAtMs,
       certificate: certificate && { notBeforeMs: certificate.not_before, notAfterMs: certificate.not_after },
+      noSandbox: report.no_sandbox,
     }
   }
 }

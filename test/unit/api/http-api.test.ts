@@ -116,12 +116,17 @@ test('a coordinator reports the same problems in its status and its node list', 
   const dashboard = new StubDashboard()
   const about = { detail: '', cause: 'clock', node_id: 'coordinator-1' } as const
   const clock = { ...about, id: 'clock/coordinator-1', severity: 'error', title: 'The clock is wrong' } as const
-  dashboard.items = [clock, { ...about, id: 'x', severity: 'info', title: 'Nothing much' }]
+  dashboard.items = [
+    clock,
+    { ...about, id: 'x', severity: 'info', title: 'Nothing much' },
+    { ...about, id: 'y', cause: 'no-sandbox', severity: 'info', title: '' },
+  ]
   await using node = await startStubNode({ dashboard, problems: { list: () => listOf(dashboard.items) } })
   const token = await node.tokenFor('viewer')
   const status = (await node.ask('/api/status', { token })).json()
   assert.deepEqual([status['status'], status['attention']], ['degraded', listOf([clock]).all])
   assert.deepEqual(status['problems'], listOf([clock]).groups)
+  assert.deepEqual(status['nodes_without_sandbox'], ['coordinator-1'])
   const { nodes } = (await node.ask('/cluster/nodes', { token })).json() as unknown as ClusterNodes
   assert.deepEqual(
     nodes.flatMap(({ attention }) => attention ?? []),

@@ -22,8 +22,8 @@ async function startDocker(t: TestContext, Version: string, DockerRootDir = '/va
   t.after(() => server.close())
   await once(server.listen(socketPath), 'listening')
   const complaints = async (): Promise<string> =>
-    (await checkEngine(socketPath, directory))
-      .filter(({ result, remedy }) => result !== 'ok' && remedy !== 'install bubblewrap')
+    (await checkEngine(socketPath, directory, { bwrap: '/usr/bin/bwrap' }))
+      .filter(({ result }) => result !== 'ok')
       .map(({ result, detail }) => `${result}: ${detail}`)
       .join('\n')
   return { directory, socketPath, complaints }

@@ -160,3 +160,12 @@ test('does not wait for a leader if the node knows none', async (t) => {
   assert.match(String((await json())['applications_unknown']), /knows no leader/)
   assert.equal(node.requests.at(-1)?.path, '/api/status')
 })
+
+test('names the nodes without a sandbox, and still calls the cluster healthy', async (t) => {
+  const { user, node } = await cluster(t)
+  node.answers['GET /api/status'] = { body: { ...CALM, nodes_without_sandbox: ['w1', 'w2'] } }
+  const { code, output } = await user.run('status')
+  assert.equal(code, 0)
+  assert.match(output, /^Status +healthy$/m)
+  assert.match(output, /^Sandbox +none on w1, w2, so programs are not confined: run p2p doctor there$/m)
+})

@@ -8,7 +8,13 @@ import type { Membership } from '../../../base/member.ts'
 import type { Random } from '../../../base/random.ts'
 import type { Clock, Timer } from '../../../base/time.ts'
 import type { GatewayTraffic } from '../../../gateway/contract/host-traffic.ts'
-import { type Caller, defineService, method, type ServiceDefinition } from '../../../service/index.ts'
+import {
+  type Caller,
+  defineService,
+  method,
+  type SandboxFailure,
+  type ServiceDefinition,
+} from '../../../service/index.ts'
 import type { QueueStats } from '../../../tasks/index.ts'
 import type { MetricsReport } from '../../contract/dashboard-schemas.ts'
 import { HISTORY_POINT, HISTORY_POINTS_MAX, HISTORY_RANGES, MACHINE_METRICS } from '../../contract/machine-metrics.ts'
@@ -30,6 +36,8 @@ export interface MetricsReporterNeeds extends ServiceMeterNeeds {
   traffic?: () => GatewayTraffic | undefined
   /** Returns the node's task queues, or undefined until the node has counted its tasks. */
   tasks?: (() => readonly QueueStats[] | undefined) | undefined
+  /** Returns why the node has no sandbox, once that is known. */
+  sandboxFailure?: () => SandboxFailure | undefined
   /** Returns the validity period of the node's certificate, in Unix milliseconds. */
   certificate: () => { notBeforeMs: number; notAfterMs: number }
   /** On a coordinator, receives the coordinator's own reports. */
@@ -152,6 +160,7 @@ class PeriodicReporter implements MetricsReporter, Component {
       dead_lettered: deadLettered,
       overdue_ms: overdueMs,
     }))
+    const failure = this.#needs.sandboxFailure?.()
     const report: MetricsReport = {
       worker_id: this.#options.nodeId,
       sent_at: clock.wallMs(),
@@ -162,9 +171,17 @@ class PeriodicReporter implements MetricsReporter, Component {
       certificate: { not_before: notBeforeMs, not_after: notAfterMs },
       ...(gateway && { gateway }),
       ...(tasks && { tasks }),
+      ...(failure && { no_sandbox: this.#withPrograms(failure) }),
     }
     this.#callsBefore = calls
     return report
+  }
+
+  #withPrograms({ isInstalled, reason, remedy }: SandboxFailure): NonNullable<MetricsReport['no_sandbox']> {
+    const running = this.#needs.host
+      .states()
+      .filter(({ instances }) => instances.some(({ kind, pid }) => kind === 'exec' && pid !== undefined))
+    return { is_installed: isInstalled, reason, remedy, programs: running.length }
   }
 
   #coordinators(): NodeId[] {

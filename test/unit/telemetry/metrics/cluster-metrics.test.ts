@@ -471,6 +471,7 @@ function startReporter(role: NodeRole, calls: Caller) {
       sampler,
       certificate: () => ({ notBeforeMs: 1, notAfterMs: 2 }),
       callsByNode: () => callers,
+      sandboxFailure: () => ({ isInstalled: true, reason: 'blocked', remedy: 'allow it' }),
       folderSizes: async () => ({ entries: [], isWhole: true }),
       ...(role === 'coordinator' && { own: { report: (_nodeId, told) => void own.push(told) } }),
     },
@@ -503,6 +504,12 @@ test('reports new calls to every live coordinator every four seconds', async () 
       ['c1', { c1: 4 }, 4, { not_before: 1, not_after: 2 }],
     ],
   )
+  assert.deepEqual(sent[0]?.params.no_sandbox, {
+    is_installed: true,
+    reason: 'blocked',
+    remedy: 'allow it',
+    programs: 0,
+  })
   await started.reporter.stop()
   await started.sampler.stop()
   started.clock.advance(20_000)

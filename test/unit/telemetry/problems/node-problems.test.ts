@@ -194,3 +194,19 @@ test('reports a service if at least ten and at least half of its calls fail', ()
     )
   assert.deepEqual([ids(9, 9), ids(21, 10), ids(20, 10)], [[], [], ['service/shop/calls']])
 })
+
+test('a missing sandbox degrades the cluster only if programs run although bubblewrap is installed', () => {
+  const found = (isInstalled: boolean, programs: number) => {
+    const noSandbox = { is_installed: isInstalled, reason: 'it is blocked', remedy: 'allow it', programs }
+    return listOf(machineProblems({ ...MACHINE, noSandbox }, NOW_MS))
+  }
+  for (const { all, groups } of [found(false, 0), found(false, 2), found(true, 0)])
+    assert.deepEqual([all.map(({ cause }) => cause), groups], [['no-sandbox'], []])
+  assert.partialDeepStrictEqual(found(true, 2).groups, [
+    {
+      headline: 'worker-1 has no working sandbox',
+      detail: 'It runs 2 programs unconfined, because it is blocked.',
+      remedy: 'On worker-1, allow it',
+    },
+  ])
+})

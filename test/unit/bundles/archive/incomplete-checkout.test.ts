@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { checkBuildContext, packBundle } from '../../../../src/bundles/index.ts'
+import { runGit } from '../../../support/git-repository.ts'
 import { folderWith, imageWith } from '../image/support.ts'
 
 const POINTER = `version https://git-lfs.github.com/spec/v1\noid sha256:${'ab'.repeat(32)}\nsize 48213\n`
@@ -11,10 +11,7 @@ const SITE = { 'index.html': '<h1>Shop</h1>' }
 const SUBMODULE = /"(.*\/)?themes\/plain" is a git submodule that is not checked out\. Run "git submodule update --init/
 const LFS = /"(.*\/)?media\/logo\.png" is a Git LFS pointer instead of the file\. Run "git lfs install/
 
-function git(cwd: string, ...args: string[]): void {
-  const settings = ['user.name=Test', 'user.email=test@localhost', 'protocol.file.allow=always', 'commit.gpgsign=false']
-  execFileSync('git', [...settings.flatMap((each) => ['-c', each]), ...args], { cwd, stdio: 'ignore' })
-}
+const git = (folder: string, ...args: string[]) => runGit(folder, '-c', 'protocol.file.allow=always', ...args)
 
 function repository(t: TestContext, files: Record<string, string>, submodules: Record<string, string> = {}): string {
   const folder = folderWith(t, files)

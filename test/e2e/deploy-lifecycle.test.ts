@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { globSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { platform } from 'node:process'
 import { type TestContext, test } from 'node:test'
@@ -312,9 +312,9 @@ test('a service is deployed, updated, rolled back and moved, and survives coordi
 })
 
 function childrenOf(pid: number): number[] {
-  if (!existsSync(`/proc/${pid}/task`)) return []
-  const own = readdirSync(`/proc/${pid}/task`).flatMap((task) =>
-    textOf(`/proc/${pid}/task/${task}/children`).split(' ').filter(Boolean).map(Number),
+  // Unlike readdirSync, this finds nothing if the process has just exited.
+  const own = globSync(`/proc/${pid}/task/*`).flatMap((task) =>
+    textOf(`${task}/children`).split(' ').filter(Boolean).map(Number),
   )
   return own.flatMap((child) => [child, ...childrenOf(child)])
 }

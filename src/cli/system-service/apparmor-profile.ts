@@ -1,8 +1,8 @@
 import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { isBlockedByAppArmor, restrictsUserNamespaces } from '../../service/index.ts'
 import { tryTool } from './run-tool.ts'
+import { PROFILE_NAME } from './systemd-unit.ts'
 
-export const PROFILE_NAME = 'p2p-core'
 export const PROFILE_FILE = `/etc/apparmor.d/${PROFILE_NAME}`
 
 /**

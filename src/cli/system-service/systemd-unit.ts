@@ -1,10 +1,11 @@
 import { CliError } from '../../base/errors.ts'
-import { PROFILE_NAME } from './apparmor-profile.ts'
 
 /** Name of the systemd service: `systemctl status p2p`. */
 export const SERVICE_NAME = 'p2p'
 /** System user that runs the node when its directory is owned by root. */
 export const SERVICE_USER = 'p2p'
+/** The AppArmor profile that the unit selects. */
+export const PROFILE_NAME = 'p2p-core'
 
 export interface SystemdUnitOptions {
   /** @default "P2P Core node" */

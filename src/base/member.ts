@@ -46,6 +46,7 @@ export const NODE_FEATURES = {
   hostname: "a container's hostname or domainname",
   name: '--name',
   portVariables: 'container.portVariables (used by Compose files)',
+  programFolders: "volumes and scratch folders in a program's folder or home",
   proxyProtocol: 'the PROXY protocol',
   release: 'release commands',
   singleton: 'singletons',

@@ -84,3 +84,12 @@ export { type EngineFiles, engineFiles } from './containers/engine-files.ts'
 export { closeGracefully } from './host/local-connection.ts'
 export { requireLeader, requireService, requireUser } from './calls/internal-caller.ts'
 export { contextOfNode } from './calls/node-call.ts'
+export {
+  HOME_PATH,
+  isInside,
+  keepsOwnHome,
+  nestingProblem,
+  scratchOf,
+  subfolderOf,
+} from './definition/program-folders.ts'
+export { recordSharedHomes } from './processes/program-home.ts'

@@ -21,6 +21,7 @@ import { bundleError } from './bundle-error.ts'
 import type { BundleMethod } from './bundle-manifest.ts'
 import { checkInstalled, checkLocked } from './check-packages.ts'
 import { type Detection, detectionNotes, detectService, procfileNotes, releaseNotes } from '../detect/detect-service.ts'
+import { applyFrameworkFolders } from '../detect/framework-folders.ts'
 import { procfileRelease } from '../detect/procfile.ts'
 import { hasRouter, withRouter } from '../detect/php-site.ts'
 import type { KnownProgram } from '../detect/project.ts'
@@ -31,6 +32,7 @@ import { dependenciesOf, readPackageJson, SDK_PACKAGE } from './installed-packag
 import { nativePackages } from './native-code.ts'
 import { protectPrivateFiles, protectServedFolder } from './private-files.ts'
 import { applyReserved, type ReservedFile } from './reserved-files.ts'
+import { checkWritableFolders } from './program-folders.ts'
 import { completeSettings, detectCommand, type ProjectSettings, withSettings } from './project-settings.ts'
 import { releaseFiles, releasePackages } from './release-files.ts'
 import { onlyExcludes, type Selection, selectFiles, type SelectOptions } from './service-folder.ts'
@@ -107,6 +109,7 @@ export async function packBundle(folder: string, output: string, options: PackOp
       notes,
     )
   notes.push(...(await addSecretVariables(manifest, options, program !== undefined)))
+  notes.push(...applyFrameworkFolders(real, manifest, Boolean(options.project?.volumes.length)))
   const routed = manifest.exec && { ...manifest.exec, args: withRouter(manifest.exec) }
   if (routed && hasRouter(routed)) {
     manifest.exec = routed
@@ -136,6 +139,7 @@ export async function packBundle(folder: string, output: string, options: PackOp
   notes.push(
     ...protectServedFolder(real, selection, manifest, reserved),
     ...(await protectPrivateFiles(selection, manifest, { hasOwnManifest, reserved })),
+    ...checkWritableFolders(manifest, selection),
     ...manifestNotes(manifest),
   )
   const { files, leftOut } = selection

@@ -1,6 +1,7 @@
 import { escapePlaceholders, type Manifest } from '../../service/index.ts'
 import type { Permissions } from '../../deploy/contract/deployment.ts'
 import { bundleError } from './bundle-error.ts'
+import { placeVolumes } from './program-folders.ts'
 import { type Detection, DOCKERFILES } from '../detect/detect-service.ts'
 import { programOfLine } from '../detect/procfile.ts'
 import { has, isRunnable, parseCommand } from '../detect/project.ts'
@@ -82,11 +83,7 @@ export function completeSettings(manifest: Manifest, settings: ProjectSettings):
   // A command with a port counts as a web app, whose versions may share a volume. Without hosts, it may as well be a database.
   const mayBeDatabase = command !== undefined && manifest.web && !settings.hasHosts && !settings.manifest['web']
   if (mayBeDatabase && volumes.length > 0) manifest.update ??= { order: 'stop-first' }
-  const mounted = volumes.find(({ path }) => path !== undefined)
-  if (mounted)
-    throw invalid(
-      `is not for a container, so it cannot mount ${mounted.path}. List only "${mounted.name}" in "volumes", and use {volume:${mounted.name}}.`,
-    )
+  placeVolumes(manifest, volumes)
 }
 
 function completeContainer(
@@ -102,8 +99,11 @@ function completeContainer(
     container.args = isPlain ? [parsed.command, ...parsed.args] : ['/bin/sh', '-c', escapeVariables(command)]
   }
   for (const { name, path, isReadOnly } of volumes) {
-    if (path === undefined)
-      throw invalid(`is for a container, so its volume needs a path. Write "${name}:/path" in "volumes".`)
+    if (!path?.startsWith('/'))
+      throw invalid(
+        `is for a container, so its volume needs an absolute path. Write "${name}:/path" in "volumes".`,
+        'volumes',
+      )
     container.volumes = { ...container.volumes, [path]: name }
     if (isReadOnly) container.volumeOptions = { ...container.volumeOptions, [path]: { readOnly: true } }
   }
@@ -117,6 +117,6 @@ function completeContainer(
   }
 }
 
-function invalid(sentence: string): Error {
-  return bundleError('P2P_BUNDLE_FOLDER_INVALID', 'service-manifest', undefined, sentence)
+function invalid(sentence: string, reason = 'service-manifest'): Error {
+  return bundleError('P2P_BUNDLE_FOLDER_INVALID', reason, undefined, sentence)
 }

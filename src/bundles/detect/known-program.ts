@@ -48,6 +48,13 @@ function withBuild(declared: KnownProgram, { exec, files, copies }: KnownProgram
 
 function rubyApp(folder: string): LookupResult {
   if (!has(folder, 'config.ru')) return undefined
+  if (has(folder, 'bin/rails') && has(folder, 'config/application.rb')) {
+    const env = { RAILS_ENV: 'production', RAILS_LOG_TO_STDOUT: '1', RAILS_SERVE_STATIC_FILES: '1' }
+    const exec = { command: 'ruby', args: ['bin/rails', 'server', '-b', '127.0.0.1', '-p', '{port}'], env }
+    const hint =
+      'Rails needs the secret RAILS_MASTER_KEY or SECRET_KEY_BASE, because config/master.key is not packed. To migrate its database, set "release: ruby bin/rails db:prepare"'
+    return { name: 'a Rails app', why: 'it has bin/rails', exec, hint }
+  }
   const first = 'Specify its server in a Procfile, such as "web: bundle exec puma -b tcp://127.0.0.1:$PORT"'
   return { name: 'a Ruby program', first }
 }

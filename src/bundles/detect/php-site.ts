@@ -19,7 +19,7 @@ export function phpSite(folder: string): LookupResult {
   }
   return {
     ...site,
-    hint: "The app's folder is read-only and .env is not packed. Use --secret for variables and {data} for storage and caches",
+    hint: '.env is not packed. Set its variables with "env" and "secrets", or with --env and --secret',
   }
 }
 

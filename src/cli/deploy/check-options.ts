@@ -1,5 +1,5 @@
-import { CliError } from '../../base/errors.ts'
-import { ENGINE_LABEL } from '../../base/member.ts'
+import { CliError, codeOf } from '../../base/errors.ts'
+import { ENGINE_LABEL, NODE_FEATURES } from '../../base/member.ts'
 import type { PackedBundle } from '../../bundles/index.ts'
 import { plain } from '../output/style.ts'
 import { findDeployment } from '../session/all-services.ts'
@@ -51,6 +51,7 @@ export async function checkOptions(
   const { service, manifest } = packed.manifest
   const name = plain(service)
   if (!manifest.container) refuseContainerFlags(spec, `${name} is not a container`, nameOf)
+  if (manifest.exec?.volumes ?? manifest.scratch?.length) await requireProgramFolders(session, name)
   if (packed.runs === 'files') {
     const provided = [
       ...namesSet(spec.secrets).map((secret) => `${nameOf('secrets')} ${secret}`),
@@ -121,4 +122,12 @@ export async function currentDeployment(session: Session, service: string) {
 
 function usage(message: string): CliError {
   return new CliError('P2P_CLI_USAGE', message)
+}
+
+/** A coordinator of an earlier release would ignore `scratch`. It is recognised by a route of the same release. */
+async function requireProgramFolders(session: Session, name: string): Promise<void> {
+  const failure = await session.call('GET /api/operations', { query: { subject: name } }).then(() => undefined, codeOf)
+  if (failure !== 'P2P_HTTP_NOT_FOUND') return
+  const message = `The coordinator runs an earlier release, which does not support ${NODE_FEATURES.programFolders}. Run p2p upgrade first`
+  throw new CliError('P2P_DEPLOY_REFUSED', message)
 }

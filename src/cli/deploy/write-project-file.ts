@@ -23,7 +23,8 @@ export async function writeProjectFile(cli: CliContext, path: string, chosenName
   const packageName = (await readSource(folder))?.package?.replace(/\/v\d+$/, '').replace(/.*\//, '')
   const name = chosenName ?? nearServiceName(packageName ?? basename(folder))
   if (name === undefined) throw usage('Cannot derive a name for the project. Specify one: p2p init NAME --from FOLDER')
-  const { main, others } = await folderProcesses(folder)
+  const { main, others, storage } = await folderProcesses(folder)
+  const volumes = storage ? [`    ${storage.line}`] : []
   const guesses = chosenName ? [] : [`The project is named ${name}, after its ${packageName ? 'package' : 'folder'}`]
   const lines = [entry('name', name), 'services:']
   if (main) {
@@ -31,9 +32,11 @@ export async function writeProjectFile(cli: CliContext, path: string, chosenName
     lines.push('  web:', `    # ${plain(main.notes[0] ?? '').replace(/ \(override .*/, '')}`, '    path: .')
     lines.push(
       ...(main.needsNetwork ? ['    grant: [net]'] : []),
+      ...volumes,
       `    # hosts: [${name.toLowerCase().replaceAll('_', '-')}.example]`,
     )
     if (main.needsNetwork) guesses.push('web may use the network')
+    if (storage) guesses.push(`${storage.framework} keeps the files that its users save in ${storage.line}`)
   }
   const release = others.get('release')
   const addRelease = (service: string): void => {
@@ -49,7 +52,13 @@ export async function writeProjectFile(cli: CliContext, path: string, chosenName
       guesses.push(`Skipped the Procfile's "${type}" line, which looks interactive. Run it with p2p exec`)
       continue
     }
-    lines.push(`  ${stringify(type).trim()}:`, '    path: .', `    ${entry('command', command)}`, '    grant: [net]')
+    lines.push(
+      `  ${stringify(type).trim()}:`,
+      '    path: .',
+      `    ${entry('command', command)}`,
+      '    grant: [net]',
+      ...volumes,
+    )
     guesses.push(`${type} is a long-running process from the Procfile, and may use the network: ${command}`)
     if (!hasRelease) addRelease(type)
     hasRelease = true

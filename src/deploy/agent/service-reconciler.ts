@@ -209,6 +209,7 @@ export class ServiceReconciler {
       ...(this.#waitsFor !== undefined && { waitsFor: this.#waitsFor }),
       ...(this.waitsForLease && { waitsForLease: true }),
       ...(state?.hasData && { hasData: true }),
+      ...(state?.homeEntry !== undefined && { homeEntry: cutReason(state.homeEntry) }),
       ...(this.#lacksData && { lacksData: true }),
       ...(state?.unreachableUses && { unreachableUses: state.unreachableUses.map(cutReason) }),
       ...(move && { move }),

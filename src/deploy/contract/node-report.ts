@@ -96,6 +96,8 @@ const ASSIGNMENT = z.object({
   waitsForLease: optional(z.boolean()),
   /** Set if the service's data directory on this node contains persistent data. */
   hasData: optional(z.boolean()),
+  /** An entry of the program's home on this node that holds more than caches. */
+  homeEntry: optional(TEXT),
   /** Set if the node was reinstalled and lost the service's data. The service does not start until a user intervenes. */
   lacksData: optional(z.boolean()),
   /** Describes each use whose target this node cannot reach. */

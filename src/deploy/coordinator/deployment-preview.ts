@@ -17,6 +17,7 @@ import type { PlanSizeLimit } from './plan-size-limit.ts'
 import { type PreparationInput, type PreparedDeployment, prepareDeployment } from './prepare-deployment.ts'
 import { lostPrivateCalls } from './private-calls.ts'
 import type { Reconciler } from './reconciler.ts'
+import { homeWarnings } from './home-warnings.ts'
 
 export interface DeploymentPreviewNeeds {
   clock: Clock
@@ -90,6 +91,7 @@ export class DeploymentPreview {
         ((name) => secrets.version(name, ownValue(request.rollback?.secretVersions ?? {}, name))),
       isReserved,
       isBackupSecret: this.#needs.isBackupSecret,
+      homeWarnings: homeWarnings(reconciler.reports(), [request.service]),
       by,
       atMs: clock.wallMs(),
     })

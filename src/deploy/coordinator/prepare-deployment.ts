@@ -1,6 +1,6 @@
 import { isServiceName } from '../../base/service-name.ts'
 import type { ErrorCode } from '../../base/errors.ts'
-import { undescribedValues } from '../../service/index.ts'
+import { keepsOwnHome, undescribedValues } from '../../service/index.ts'
 import {
   type ArtifactFacts,
   fixedPorts,
@@ -71,6 +71,8 @@ export interface PreparationInput {
   secretVersion: (name: string) => number | undefined
   isReserved: (service: string) => boolean
   isBackupSecret: (name: string) => boolean
+  /** What to say if the service keeps using its present home folder. */
+  homeWarnings?: readonly string[]
   by: string
   atMs: number
 }
@@ -154,6 +156,7 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
   const warnings = [
     ...group.warnings,
     ...shared.warnings,
+    ...(keepsOwnHome(next.manifest, deployment.env) ? (input.homeWarnings ?? []) : []),
     ...droppedVolumeWarnings(before, deployment, plans),
     ...hostnameWarnings(input.artifactBefore, input.artifact),
     ...interruptedStartWarnings(plan, input.artifactBefore),

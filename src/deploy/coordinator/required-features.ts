@@ -15,6 +15,7 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     // A program does not know its own service name.
     name: manifest.renamedFrom !== undefined && !programOf(manifest),
     portVariables: manifest.container?.portVariables !== undefined,
+    programFolders: manifest.exec?.volumes !== undefined || Boolean(manifest.scratch?.length),
     // This is a setting of gateways.
     proxyProtocol: false,
     release: deployment.release !== undefined,

@@ -12,6 +12,7 @@ import { beginGroupMove, directoriesIn, type GroupMove, groupPlans } from '../pl
 import { usesDataOn } from '../plan/move.ts'
 import { withStrayOn } from '../plan/stray-copies.ts'
 import type { DesiredState } from './desired-state.ts'
+import { homeWarnings } from './home-warnings.ts'
 import type { Reconciler } from './reconciler.ts'
 
 /** Timeout for a node to measure the size of a service's data. */
@@ -78,6 +79,12 @@ export class ServiceMover {
     })
     const sizeBytes = sizes?.values().reduce((sum, size) => sum + size, 0)
     log.info('Move started', { service, from, to, by, ...(sizeBytes !== undefined && { sizeBytes }) })
+    warnings.push(
+      ...homeWarnings(
+        this.#needs.reconciler.reports(),
+        members.map((member) => member.service),
+      ),
+    )
     const others = members.map((member) => member.service).filter((name) => name !== service)
     const together = `Also moving ${others.join(', ')}: services that share a volume or a network run on one node`
     return others.length > 0 ? [together, ...warnings] : warnings

@@ -121,6 +121,8 @@ export function volumeRefusals(
       refusals.push(`the container does not mount the volume ${name}: write it as ${name}:/PATH`)
     return refusals
   }
+  for (const name of Object.values(manifest.exec?.volumes ?? {}).filter((each) => !Object.hasOwn(volumes, each)))
+    refusals.push(`the program mounts the volume ${name}, which it does not have: add it to its "volumes"`)
   const named = JSON.stringify([manifest.exec, manifest.env, env]).matchAll(/\{volume:([\w.-]+)\}/g)
   for (const name of new Set(named.map(([, each = '']) => each))) {
     if (!Object.hasOwn(volumes, name)) refusals.push(`{volume:${name}} has no value: add ${name} to its "volumes"`)

@@ -37,6 +37,7 @@ import {
   type ServiceDirectory,
   installationFileOf,
   type ServiceHost,
+  recordSharedHomes,
   servicesStateOf,
 } from '../../service/index.ts'
 import { createRecovery, type Vault } from '../../storage/index.ts'
@@ -140,6 +141,7 @@ export async function createDeployments(
     },
   )
   const programs = createArtifactInstaller({ ...installerNeeds, folders: releaseFolders }, { ownsStore: false })
+  await recordSharedHomes(stateDirectory)
   const data = createServiceData(
     { files, engineFiles: engine && engineFiles(engine) },
     { directoryOf: (service) => dataDirectoryOf(stateDirectory, service), root: servicesStateOf(stateDirectory) },

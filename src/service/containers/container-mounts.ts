@@ -1,18 +1,5 @@
 import { existsSync } from 'node:fs'
-import {
-  chmod,
-  copyFile,
-  lstat,
-  mkdir,
-  mkdtemp,
-  opendir,
-  readdir,
-  readlink,
-  rename,
-  rm,
-  symlink,
-  writeFile,
-} from 'node:fs/promises'
+import { lstat, opendir, readdir, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { messageOf, RpcError } from '../../base/errors.ts'
 import { isWithin } from '../../base/is-within.ts'
@@ -22,11 +9,14 @@ import { followLinks, resolveGrantedPath } from '../processes/granted-path.ts'
 import { makeWorldReadable } from '../processes/program-user.ts'
 import type { ForeignPaths } from '../processes/sandbox-view.ts'
 import { servicesStateOf, volumesFileOf } from '../processes/service-directories.ts'
-import { ensureVolumeFolder, volumePathOf } from '../processes/volume-folders.ts'
+import { ensureVolumeFolder, seedVolume, volumePathOf } from '../processes/volume-folders.ts'
 import type { ContainerEngine } from './container-engine.ts'
 
-/** Prefix of a volume that is being filled. A data directory's entries with this prefix do not count as data. */
-const SEEDING = '.p2p-data-arriving-seed-'
+/** The container's user is unknown, so anyone may write to a seeded volume. MySQL and MariaDB would ignore such an option file. */
+const SEED_MODES = {
+  directory: 0o777,
+  file: (mode: number, name: string): number => mode | (name.endsWith('.cnf') ? 0o644 : 0o666),
+}
 
 export interface MountNeeds {
   engine: ContainerEngine
@@ -105,35 +95,14 @@ export async function volumeFolders(stateDirectory: string, spec: ServiceSpec): 
     const { seed, noCopy, readOnly = false, subpath } = volumeOptions[target] ?? {}
     // A bundle has no empty directories.
     const hasSeed = seed !== undefined && existsSync(join(spec.folder, seed))
-    await ensureVolumeFolder(path, hasSeed ? () => seedVolume(spec.folder, seed, path) : undefined)
+    const fill = (from: string): Promise<void> =>
+      seedVolume(resolveGrantedPath(from, [spec.folder], []), path, SEED_MODES)
+    await ensureVolumeFolder(path, hasSeed ? () => fill(join(spec.folder, seed)) : undefined)
     folders.push({ path, target, isNew: !noCopy && (await isEmpty(path)), readOnly, subpath })
   }
   for (const data of new Set(folders.map(({ path }) => dirname(path))))
     await writeFile(volumesFileOf(data), (await readdir(data)).join('\n'), { flush: true })
   return folders
-}
-
-/** Copies files of the bundle into a new volume, which appears only when it is complete. The container's user is unknown, so anyone may write. */
-async function seedVolume(folder: string, seed: string, path: string): Promise<void> {
-  const copy = async (from: string, to: string): Promise<void> => {
-    for (const entry of await readdir(from, { withFileTypes: true })) {
-      const [source, target] = [join(from, entry.name), join(to, entry.name)]
-      if (entry.isSymbolicLink()) await symlink(await readlink(source), target)
-      else if (entry.isDirectory()) await mkdir(target).then(() => copy(source, target))
-      else await copyFile(source, target).then(async () => chmod(target, (await lstat(source)).mode | 0o666))
-    }
-    await chmod(to, 0o777)
-  }
-  const partial = await mkdtemp(join(dirname(path), SEEDING))
-  try {
-    await copy(resolveGrantedPath(join(folder, seed), [folder], []), partial)
-    await rename(partial, path).catch(async (error: unknown) => {
-      // Another service that mounts the volume may have been faster.
-      if (!(await lstat(path).catch(() => undefined))) throw error
-    })
-  } finally {
-    await rm(partial, { recursive: true, force: true })
-  }
 }
 
 /** A directory that the node cannot read already belongs to the container. */

@@ -14,6 +14,7 @@ import { VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/variables.ts'
 import type { Permissions } from '../../deploy/contract/deployment.ts'
 import { CONTAINER, type ContainerProgram, checkContainer } from './container.ts'
 import { ARGUMENTS, INNER_PATH, PATH, TEXT, VARIABLES, WORD } from './manifest-values.ts'
+import { FOLDER_PATH_RULE, HOME_PATH, nestingProblem, scratchOf, subfolderOf } from './program-folders.ts'
 import { isDescriptiveKey, nestedReplacements, replacementFor } from './unknown-keys.ts'
 import { isWebAppManifest } from './web-app-manifest.ts'
 
@@ -108,6 +109,8 @@ const PERMISSIONS = z.strictObject({
   write: z.array(PATH).max(64).default([]),
 })
 
+const SCRATCH = z.array(PATH.refine((path) => subfolderOf(path) !== undefined, FOLDER_PATH_RULE)).max(32)
+
 const EXEC = z.strictObject({
   /** A program name in PATH, a path relative to the service's folder (`./server`), or an absolute path. */
   command: PATH,
@@ -119,6 +122,13 @@ const EXEC = z.strictObject({
    * is sent.
    */
   files: z.record(WORD, TEXT).optional(),
+  /** The project's volumes by their path in the program's folder, or `~` for its home. Set from `volumes` in `p2p.yaml`. */
+  volumes: z
+    .record(
+      PATH.refine((path) => path === HOME_PATH || subfolderOf(path) === path, FOLDER_PATH_RULE),
+      WORD,
+    )
+    .optional(),
 })
 
 const DEPENDENCY = z.union([
@@ -177,6 +187,10 @@ const MANIFEST = z
         login: z.enum(USER_ROLES).optional(),
       })
       .optional(),
+    /** Subfolders of a program's folder that are writable, and are reset at each start. */
+    scratch: SCRATCH.optional(),
+    /** The default of `scratch`, set by detection. A node of an earlier release may ignore it. */
+    detectedScratch: SCRATCH.optional(),
     /** `ephemeral` marks the data directory as disposable, so the service may move to another node without it. */
     data: z.literal('ephemeral', 'must be "ephemeral" if the data is disposable; otherwise omit it').optional(),
     /**
@@ -231,13 +245,17 @@ export type Manifest = z.infer<typeof MANIFEST>
 /** The schema of each field, without the checks of how they combine. */
 export const MANIFEST_FIELDS = MANIFEST.shape
 
+/** Fields that the packer sets. */
+const GENERATED_FIELDS: readonly string[] = ['renamedFrom', 'detectedScratch']
 /**
  * Known manifest fields. `files` selects what goes into the bundle. An unknown field is accepted unless it looks like a misspelling of a known
  * field.
  */
-const FIELDS: readonly string[] = [...Object.keys(MANIFEST.shape), 'files'].filter((key) => key !== 'renamedFrom')
+const FIELDS: readonly string[] = [...Object.keys(MANIFEST.shape), 'files'].filter(
+  (key) => !GENERATED_FIELDS.includes(key),
+)
 /** Fields that earlier releases ignored. A bundle that they stored may hold any value under these names, or under a similar name. */
-const LATER_FIELDS: readonly string[] = ['container', 'env', 'release', 'uses']
+const LATER_FIELDS: readonly string[] = ['container', 'env', 'release', 'scratch', 'uses']
 /** Minimum length of a field name that is checked for typos. Shorter names produce too many false matches. */
 const MISSPELT_LENGTH_MIN = 4
 
@@ -329,6 +347,13 @@ function checkTogether(manifest: z.infer<typeof MANIFEST>, context: z.Refinement
   if (exec && user?.includes(':')) issue('user', 'must be a user name or a numeric user ID')
   if (permissions?.privileges?.length && !manifest.container)
     issue('permissions.privileges', 'applies only to containers')
+  if (manifest.scratch?.length && !exec)
+    issue(
+      'scratch',
+      'applies only to programs; a container has "container.tmpfs", and other services have their data directory',
+    )
+  const nesting = nestingProblem(Object.keys(exec?.volumes ?? {}), scratchOf(manifest))
+  if (nesting !== undefined) issue('exec.volumes', nesting)
   if (kind === 'exec' && !exec) issue('exec', 'is missing: kind "exec" needs { "command": … }')
   if (exec && kind !== undefined && kind !== 'exec') issue('kind', `must be "exec" when exec is set, not "${kind}"`)
   if (stopSignal !== undefined && !program)
@@ -409,7 +434,7 @@ export function manifestNotes(manifest: Manifest): string[] {
   const noEffect = (key: string, advice: string): string => `"${key}" in manifest.json has no effect; ${advice}`
   const others: string[] = []
   const unknown = Object.keys(manifest).filter(
-    (key) => !FIELDS.includes(key) && key !== 'renamedFrom' && !isDescriptiveKey(key),
+    (key) => !FIELDS.includes(key) && !GENERATED_FIELDS.includes(key) && !isDescriptiveKey(key),
   )
   const advised = unknown.flatMap((key) => {
     const part = parts.find(([, members]) => members.includes(key))?.[0]
@@ -475,7 +500,7 @@ function wrongTypeText(expected: string, provided: unknown): string {
 
 /** Known fields of the sections that reject unknown fields. Used to suggest corrections. */
 const KNOWN_FIELDS: Readonly<Record<string, readonly string[]>> = {
-  exec: Object.keys(EXEC.shape),
+  exec: Object.keys(EXEC.shape).filter((key) => key !== 'volumes'),
   container: Object.keys(CONTAINER.shape),
   restart: Object.keys(RESTART.shape),
   limits: ['memoryMb', 'cpus', 'processes'],

@@ -118,6 +118,8 @@ export interface ServiceState {
   wanted: number
   /** Set if the data directory contains files that must not be lost. */
   hasData?: true
+  /** An entry of the program's home that holds more than caches. */
+  homeEntry?: string
   /** Describes each use whose target is currently unreachable. */
   unreachableUses?: string[]
   instances: InstanceFacts[]

@@ -2,6 +2,7 @@ import { PassThrough, type Readable } from 'node:stream'
 import { silentLogger } from '../../base/log.ts'
 import type { DriverNeeds, DriverOptions } from './driver-needs.ts'
 import type { ProcessTable } from '../processes/process-table.ts'
+import { readOnlyAdvice } from '../processes/folder-advice.ts'
 import { readLines } from '../processes/output/output-lines.ts'
 import { type Advice, ServiceLog } from '../processes/output/service-log.ts'
 import { type SpawnedProcess, spawnProcess } from '../processes/spawn-process.ts'
@@ -22,8 +23,9 @@ export async function execCommand(
   const { files, processes } = driverNeeds
   const { command, args, env, isRelease, ports, signal, takeInput, takeSignals } = request
   const needs = await processes.needs()
-  const setting = await ProgramEnvironment.prepare(files, stateDirectory, order, ports)
+  const setting = await ProgramEnvironment.prepare(files, stateDirectory, order, ports, { command: id })
   try {
+    await setting.fillScratch()
     signal.throwIfAborted()
     const { log, take } = commandOutput(driverNeeds, order.spec.name, request)
     const program = setting.beside(command, isRelease ? setting.releaseArguments(args) : args)
@@ -37,7 +39,12 @@ export async function execCommand(
       takeOutput:
         takeOutput &&
         ((stdout, stderr) =>
-          takeOutput(stdout, needs.tools.bwrap ? withAdvice(stderr, (line) => child.adviceFor(line)) : stderr)),
+          takeOutput(
+            stdout,
+            needs.tools.bwrap
+              ? withAdvice(stderr, (line) => child.adviceFor(line) ?? readOnlyAdvice(line, program.confinement.folder))
+              : stderr,
+          )),
       takeInput,
     })
     takeSignals?.((sent) => child.terminate(sent))

@@ -2,7 +2,8 @@ import { messageOf, RpcError } from '../../base/errors.ts'
 import type { ServiceMetricsSnapshot } from '../definition/descriptor.ts'
 import { chosenPorts } from './chosen-ports.ts'
 import { type DriverNeeds, type DriverOptions, serviceLogOf } from './driver-needs.ts'
-import { causeOf, exitText, isOutOfMemory, READ_ONLY, withFolderHint } from '../processes/exit-text.ts'
+import { causeOf, exitText, isOutOfMemory } from '../processes/exit-text.ts'
+import { ELSEWHERE_ADVICE, lockAdvice, readOnlyAdvice } from '../processes/folder-advice.ts'
 import type { Settings } from '../child/child-message.ts'
 import type { ProcessTable } from '../processes/process-table.ts'
 import { ProgramEnvironment } from './program-environment.ts'
@@ -114,7 +115,7 @@ class ExecRun implements InstanceRun {
       end = exitOf(error)
     }
     await this.#setting?.remove().catch((error: unknown) => {
-      this.#needs.log.warning('Failed to remove the files created for exec.files', {
+      this.#needs.log.warning('Failed to remove the temporary files of a program', {
         instance: this.#runSpec.id,
         reason: messageOf(error),
       })
@@ -130,14 +131,14 @@ class ExecRun implements InstanceRun {
     this.ports = await chosenPorts(ports)
     const needs = await processes.needs()
     this.#setting = await ProgramEnvironment.prepare(files, this.#options.stateDirectory, this.#runSpec, this.ports)
+    await this.#setting.fillScratch()
     const program = this.#setting.program()
     if (this.#isStopRequested) return { cause: 'killed', reason: 'stopped before it started' }
     const serviceLog = serviceLogOf(this.#needs, spec.name)
-    serviceLog.adviseWith((line) =>
-      READ_ONLY.test(line) && !this.#process?.adviceFor(line) ? READ_ONLY_ADVICE : undefined,
-    )
+    const folderAdvice = (line: string): string | undefined => readOnlyAdvice(line, program.confinement.folder)
+    serviceLog.adviseWith((line) => (this.#process?.adviceFor(line) ? undefined : folderAdvice(line)))
     if (this.#setting.ownFile !== undefined)
-      serviceLog.write('WARNING', `${READ_ONLY_ADVICE}: ${this.#setting.ownFile}`, {})
+      serviceLog.write('WARNING', `${OWN_FILE}: ${this.#setting.ownFile}. ${ELSEWHERE_ADVICE}`, {})
     const child = await spawnProcess(needs, {
       ...program,
       log: serviceLog,
@@ -153,16 +154,16 @@ class ExecRun implements InstanceRun {
     const { tail } = serviceLog
     const reason = exitText(exit, tail, limits?.memoryMb)
     const lines = causeOf(exit) === 'fault' ? tail.toReversed() : []
-    const advice = lines.map(({ text }) => child.adviceFor(text)).find(Boolean)
+    const advice = lines
+      .map(({ text }) => child.adviceFor(text) ?? folderAdvice(text) ?? lockAdvice(text, spec))
+      .find(Boolean)
     return {
       cause: causeOf(exit),
-      reason: advice ? `${reason} (${advice})` : `${withFolderHint(reason)}${hint}`,
+      reason: advice ? `${reason} (${advice})` : `${reason}${hint}`,
       isOutOfMemory: isOutOfMemory(exit, tail),
       ...(exit.code !== null && { exitCode: exit.code }),
     }
   }
 }
 
-/** Advice logged for a program that writes to its own directory. */
-const READ_ONLY_ADVICE =
-  'Program stores files in its own directory, which is replaced on every deployment. Use {data} in the command or in "env" to give the program a persistent directory'
+const OWN_FILE = 'Program stores files in its own directory, which is replaced on every deployment'

@@ -7,6 +7,7 @@ import { isWholeSite, siteOf } from '../definition/site.ts'
 import { findMain } from './main-file.ts'
 import { type RunSpec, usesNeighbours } from './instance-run.ts'
 import { dataDirectoryOf } from '../processes/service-directories.ts'
+import { StablePaths } from '../processes/stable-paths.ts'
 import { programVolumes } from '../processes/volume-folders.ts'
 import { serviceVariables } from './service-variables.ts'
 import type { TranspileCache } from './transpile-cache.ts'
@@ -25,6 +26,7 @@ export async function prepareLoad(
   { sdkUrl, stateDirectory, callTimeoutMs }: DriverOptions,
   translations: TranspileCache,
   runSpec: RunSpec,
+  hasSandbox = false,
 ): Promise<LoadRequest> {
   const { spec, startTimeoutMs, stopTimeoutMs } = runSpec
   const folder = realpathSync(spec.folder)
@@ -38,7 +40,7 @@ export async function prepareLoad(
   const { name, renamedFrom, version, description, web, ports = {} } = spec.manifest
   const { config, secrets } = spec
   const data = realpathSync(dataDirectory)
-  const volumes = await programVolumes(stateDirectory, spec)
+  const volumes = new StablePaths(stateDirectory, spec, hasSandbox).volumes(await programVolumes(stateDirectory, spec))
   const uses = (runSpec.isOnlyDescribed ? undefined : await runSpec.uses?.open()) ?? {}
   const instance = runSpec.id.slice(runSpec.id.indexOf('#') + 1)
   return {

@@ -24,11 +24,17 @@ import {
 import type { ServiceLog } from '../processes/output/service-log.ts'
 import { closeWithSocket, socketPipe } from '../child/socket-pipe.ts'
 import { spawnProcess } from '../processes/spawn-process.ts'
+import { StablePaths } from '../processes/stable-paths.ts'
+import { systemTools } from '../processes/system-tools.ts'
 import { programVolumes } from '../processes/volume-folders.ts'
 import type { TranspileCache } from './transpile-cache.ts'
 
 /** Share of `limits.memoryMb` for the JavaScript heap. The rest is for the engine and for buffers. */
 const HEAP_SHARE = 0.75
+
+async function hasSandbox(): Promise<boolean> {
+  return (await systemTools()).bwrap !== undefined
+}
 
 /** Runs each instance in its own Node.js process. */
 export class ProcessDriver implements Driver {
@@ -42,7 +48,8 @@ export class ProcessDriver implements Driver {
 
   start(runSpec: RunSpec, events: RunEvents): InstanceRun {
     const launcher: ChildLauncher = {
-      prepare: () => prepareLoad(this.#needs, this.#options, this.#needs.translations, runSpec),
+      prepare: async () =>
+        prepareLoad(this.#needs, this.#options, this.#needs.translations, runSpec, await hasSandbox()),
       launch: (load, log, handlers) => this.#launch(runSpec, load, log, handlers),
     }
     return new ChildRun(this.#needs, launcher, runSpec, events)
@@ -66,12 +73,16 @@ export class ProcessDriver implements Driver {
       ...(usesNeighbours(runSpec) ? [...load.shared, ...(await packageFolders(load.folder))] : []),
       ...(earlier === undefined ? [] : [earlier]),
     ]
+    const volumes = await programVolumes(stateDirectory, spec)
+    const stable = new StablePaths(stateDirectory, spec, await hasSandbox())
+    stable.volumes(volumes)
     const confinement: Confinement = {
       permissions: spec.permissions,
       granted: spec.granted,
       folder: load.folder,
       dataDirectory: load.dataDirectory,
-      volumes: Object.values(await programVolumes(stateDirectory, spec)),
+      volumes: Object.values(volumes),
+      binds: stable.binds,
       stateDirectory: realpathSync(stateDirectory),
       program: [
         ...program.readable,

@@ -6,14 +6,16 @@ import { RpcError } from '../../base/errors.ts'
 import type { Files } from '../../base/files.ts'
 import type { Settings } from '../child/child-message.ts'
 import { PROCESSES_MAX } from '../definition/manifest.ts'
+import { scratchOf } from '../definition/program-folders.ts'
 import { ExecFiles } from '../processes/exec-files.ts'
+import { homeVariables } from '../processes/program-home.ts'
+import { openLayout, type ProgramLayout } from '../processes/program-layout.ts'
 import { chownTree, makeWorldReadable, type ProgramUser, programUser } from '../processes/program-user.ts'
 import { startProblem } from '../processes/start-problem.ts'
 import { dataDirectoryOf } from '../processes/service-directories.ts'
 import { ownNodeFiles, packageManagerAdvice, servicePath } from '../processes/service-path.ts'
 import type { SpawnRequest } from '../processes/spawn-process.ts'
-import { findCommand } from '../processes/system-tools.ts'
-import { programVolumes } from '../processes/volume-folders.ts'
+import { findCommand, systemTools } from '../processes/system-tools.ts'
 import { expandPlaceholders, expandUses, expandVolumes, type Placeholders, portOf } from './placeholders.ts'
 import type { RunSpec } from './instance-run.ts'
 import { serviceVariables } from './service-variables.ts'
@@ -30,6 +32,7 @@ export class ProgramEnvironment {
   readonly #stateDirectory: string
   readonly #user: ProgramUser | undefined
   readonly #files: ExecFiles | undefined
+  readonly #layout: ProgramLayout
   /** A file that the program wrote to its own directory at a time when the directory was writable; undefined if there is no such file. */
   readonly ownFile: string | undefined
   #values: Required<Placeholders>
@@ -41,6 +44,7 @@ export class ProgramEnvironment {
       stateDirectory: string
       user: ProgramUser | undefined
       files: ExecFiles | undefined
+      layout: ProgramLayout
       ownFile: string | undefined
     },
   ) {
@@ -49,12 +53,14 @@ export class ProgramEnvironment {
     this.#stateDirectory = own.stateDirectory
     this.#user = own.user
     this.#files = own.files
+    this.#layout = own.layout
     this.ownFile = own.ownFile
   }
 
   /**
-   * Creates the data directory and the files of `exec.files`.
+   * Creates the writable folders and the files of `exec.files`.
    * @param ports ports of the running instance
+   * @param command the ID of a command other than the main program
    * @throws {RpcError} P2P_SERVICE_LOAD_FAILED if a placeholder has no value; P2P_SERVICE_START_FAILED if the user does not exist
    */
   static async prepare(
@@ -62,6 +68,7 @@ export class ProgramEnvironment {
     stateDirectory: string,
     runSpec: RunSpec,
     ports: Readonly<Record<string, number>>,
+    { command }: { command?: string } = {},
   ): Promise<ProgramEnvironment> {
     const { spec, id } = runSpec
     const state = realpathSync(stateDirectory)
@@ -69,8 +76,9 @@ export class ProgramEnvironment {
     const data = dataDirectoryOf(state, spec.name)
     await files.makeDirectory(data)
     const user = await programUser(spec.manifest.user)
-    const volumes = await programVolumes(state, spec)
-    const writable = [data, ...Object.values(volumes)]
+    const tools = await systemTools()
+    const layout = await openLayout({ stateDirectory: state, folder, spec, user, tools, instance: id, command })
+    const writable = [data, ...layout.kept]
     if (user) await Promise.all([...writable.map((path) => chownTree(user, path)), makeWorldReadable(folder)])
     const uses = (await runSpec.uses?.open()) ?? {}
     const names = Object.keys(spec.manifest.exec?.files ?? {})
@@ -78,16 +86,23 @@ export class ProgramEnvironment {
     const values: Required<Placeholders> = {
       ports,
       folder,
-      data,
-      volumes,
+      data: layout.shown.data,
+      volumes: layout.shown.volumes,
       instance: id.slice(id.indexOf('#') + 1),
       config: spec.config,
       secrets: spec.secrets,
       uses,
       files: Object.fromEntries(names.map((name) => [name, created?.pathOf(name) ?? ''])),
     }
-    const ownFile = spec.generation === undefined || spec.isIsolated ? undefined : await ownFileIn(folder)
-    const setting = new ProgramEnvironment(runSpec, values, { stateDirectory: state, user, files: created, ownFile })
+    const ownFile =
+      spec.generation === undefined || spec.isIsolated ? undefined : await ownFileIn(folder, scratchOf(spec.manifest))
+    const setting = new ProgramEnvironment(runSpec, values, {
+      stateDirectory: state,
+      user,
+      files: created,
+      layout,
+      ownFile,
+    })
     try {
       await setting.#write(values)
     } catch (error) {
@@ -138,8 +153,13 @@ export class ProgramEnvironment {
     this.#values = values
   }
 
+  /** Resets the scratch folders. Call it before starting a process. */
+  fillScratch(): Promise<void> {
+    return this.#layout.fillScratch()
+  }
+
   async remove(): Promise<void> {
-    await this.#files?.remove()
+    await Promise.all([this.#files?.remove(), this.#layout.remove()])
   }
 
   async #write(values: Placeholders): Promise<void> {
@@ -153,7 +173,9 @@ export class ProgramEnvironment {
     const { name, home } = this.#user ?? {}
     const ofUser: Record<string, string> =
       name === undefined || home === undefined ? {} : { USER: name, LOGNAME: name, HOME: home }
-    return { ...ofUser, ...this.#webVariables(), ...serviceVariables(this.#runSpec.spec, this.#values) }
+    const { home: own } = this.#layout.shown
+    const ofHome = own === undefined ? {} : homeVariables(own, this.#user)
+    return { ...ofUser, ...ofHome, ...this.#webVariables(), ...serviceVariables(this.#runSpec.spec, this.#values) }
   }
 
   /** Returns the variables that most web frameworks read to choose their listen address. */
@@ -182,7 +204,7 @@ export class ProgramEnvironment {
   #part(program: string, args: readonly string[], env: Record<string, string>): ServicePart {
     const { id, spec } = this.#runSpec
     const { limits, exec } = spec.manifest
-    const { folder, data } = this.#values
+    const { folder } = this.#values
     return {
       instance: id,
       command: [program, ...args],
@@ -192,8 +214,9 @@ export class ProgramEnvironment {
         permissions: spec.permissions,
         granted: spec.granted,
         folder,
-        dataDirectory: data,
-        volumes: Object.values(this.#values.volumes),
+        dataDirectory: dataDirectoryOf(this.#stateDirectory, spec.name),
+        volumes: [...this.#layout.kept, ...this.#layout.scratch],
+        binds: this.#layout.binds,
         stateDirectory: this.#stateDirectory,
         executable: program,
         mainExecutable: exec && findCommand(exec.command, folder, servicePath()),
@@ -216,10 +239,11 @@ function notExecutable(command: string): string {
     : `${command} is not executable. Run chmod +x ${command} and deploy again`
 }
 
-/** Finds a file that was created after the bundle was unpacked. Such a file is writable, whereas bundle files are read-only. Ignores caches. */
-async function ownFileIn(folder: string): Promise<string | undefined> {
+/** Finds a file that was created after the bundle was unpacked. Such a file is writable, whereas bundle files are read-only. Ignores caches and scratch folders. */
+async function ownFileIn(folder: string, scratch: readonly string[]): Promise<string | undefined> {
   if (process.platform === 'win32') return undefined
-  const tests = ['-type', 'f', '-perm', '-200', '!', '-path', '*cache*', '-print', '-quit']
+  const ignored = ['*cache*', ...scratch.map((path) => `${folder}/${path}/*`)].flatMap((path) => ['!', '-path', path])
+  const tests = ['-type', 'f', '-perm', '-200', ...ignored, '-print', '-quit']
   const { stdout } = await promisify(execFile)('find', [folder, ...tests]).catch(() => ({ stdout: '' }))
   return stdout.trim() || undefined
 }

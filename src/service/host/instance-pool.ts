@@ -16,6 +16,7 @@ import { stopFirstReason } from '../definition/update-order.ts'
 import { mergedMetrics } from './merged-metrics.ts'
 import type { ReadyInfo, InstanceRun } from '../drivers/instance-run.ts'
 import type { DataFolder } from './data-folder.ts'
+import type { HomeFolder } from './home-folder.ts'
 import type { InstanceOwner, InstanceSupervisor } from './instance-supervisor.ts'
 import { CallGap } from './call-gap.ts'
 import { LeastBusy } from './least-busy.ts'
@@ -36,6 +37,7 @@ export interface PoolNeeds {
   createInstance(spec: ServiceSpec, owner: InstanceOwner, slot: number): InstanceSupervisor
   /** Returns undefined if services have no data directory. */
   dataFolder(onChange: () => void): DataFolder | undefined
+  homeFolder?(onChange: () => void): HomeFolder | undefined
   /**
    * Claims the name that a service folder's code declares.
    * @throws {RpcError} P2P_SERVICE_LOAD_FAILED if the name is taken
@@ -65,6 +67,7 @@ export class InstancePool implements InstanceOwner {
   #folder: string | undefined
   readonly #needs: PoolNeeds
   readonly #data: DataFolder | undefined
+  readonly #home: HomeFolder | undefined
   #spec: ServiceSpec
   #isNameKnown: boolean
   #isStopped = false
@@ -93,6 +96,7 @@ export class InstancePool implements InstanceOwner {
     })
     this.#gap = new CallGap(needs.clock)
     this.#data = needs.dataFolder(() => needs.onChange())
+    this.#home = needs.homeFolder?.(() => needs.onChange())
     this.#spec = spec
     this.#name = options.name
     this.#origin = options.origin
@@ -281,6 +285,7 @@ export class InstancePool implements InstanceOwner {
     await this.#operations.settled
     await this.#retire([...this.#instances, ...this.#others])
     this.#data?.close()
+    this.#home?.close()
   }
 
   claim(name: string): void {
@@ -308,6 +313,7 @@ export class InstancePool implements InstanceOwner {
   }
 
   changed(): void {
+    this.#home?.follow(this.#spec)
     const tookCalls = this.#ready.length > 0
     this.#ready = this.#instances.filter((instance) => instance.isReady)
     this.#updateCallGap(tookCalls)
@@ -378,6 +384,7 @@ export class InstancePool implements InstanceOwner {
       isStopped: this.#isStopped,
       wanted: this.#spec.instances - this.#completeCount,
       ...(this.#data?.isUsed && this.#spec.manifest.data !== 'ephemeral' && { hasData: true }),
+      ...(this.#home?.keptEntry !== undefined && { homeEntry: this.#home.keptEntry }),
       instances: [...this.#instances, ...this.#others].map((instance) => instance.facts()),
     }
   }

@@ -6,6 +6,7 @@ import type { OwnCaller } from '../calls/routing/router.ts'
 import { basename } from 'node:path'
 import type { Duplex, Writable } from 'node:stream'
 import { RpcError } from '../../base/errors.ts'
+import { homeFilesText } from '../../base/home-files.ts'
 import type { Files } from '../../base/files.ts'
 import type { NodeIdentity } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
@@ -17,9 +18,10 @@ import type { ContainerEngine } from '../containers/container-engine.ts'
 import type { Caller, ServiceContract } from '../definition/descriptor.ts'
 import type { MethodDispatcher } from '../calls/dispatch/method-dispatcher.ts'
 import type { HostCommand, MethodCallers, ServiceHost, ServiceSpec, ServiceState } from '../definition/service-spec.ts'
-import { dataDirectoryOf } from '../processes/service-directories.ts'
+import { dataDirectoryOf, homeDirectoryOf } from '../processes/service-directories.ts'
 import { checkSpec } from './check-spec.ts'
 import { DataFolder } from './data-folder.ts'
+import { HomeFolder } from './home-folder.ts'
 import { describeService } from './describe-service.ts'
 import type { OutsideOptions, WebClients } from '../drivers/driver-needs.ts'
 import { Drivers } from '../drivers/drivers.ts'
@@ -357,6 +359,13 @@ export class NodeServiceHost implements ServiceHost {
         createInstance: (desired, owner, slot) => this.#createInstance(desired, owner, slot),
         dataFolder: (onChange) =>
           outside && new DataFolder(files, dataDirectoryOf(outside.stateDirectory, spec.name), onChange),
+        homeFolder: (onChange) =>
+          outside &&
+          new HomeFolder(clock, homeDirectoryOf(outside.stateDirectory, spec.name), (entry) => {
+            if (entry !== undefined)
+              this.#needs.log.child(`Service.${spec.name}`).warning(homeFilesText(spec.name, entry))
+            onChange()
+          }),
         claim: (claiming, desired) => this.#claim(claiming, desired),
         onChange: () => this.#changed(),
       },

@@ -34,10 +34,11 @@ export function nodeCommand(args: readonly string[], confinement: Confinement, t
 }
 
 function nodePermissionArgs(
-  { permissions, folder, dataDirectory, volumes = [], program }: Confinement,
+  { permissions, folder, dataDirectory, volumes: real = [], binds = [], program }: Confinement,
   { hasNetPermission, canDropNetPermission }: SystemTools,
 ): string[] {
   const { net, childProcess, read, write } = permissions
+  const volumes = [...real, ...binds.map(({ target }) => target)]
   const reads = new Set([folder, dataDirectory, ...volumes, ...program, ...read, ...write])
   return [
     '--permission',
@@ -76,7 +77,7 @@ export function confinedCommand(
   { tools, sandbox, cwd, closed }: SandboxEnvironment,
 ): string[] {
   const { bwrap, setpriv, unshareNet = [], unshareMounts, withoutCapabilities = [], rootCapabilities } = tools
-  const { permissions, executable, user, isFolderLocked, networkEntry = [] } = confinement
+  const { permissions, executable, user, isFolderLocked, binds = [], networkEntry = [] } = confinement
   if (user && setpriv === undefined) {
     throw new RpcError(
       'P2P_SERVICE_START_FAILED',
@@ -105,7 +106,7 @@ export function confinedCommand(
     const message = `user: ${user.name} cannot access ${closed}, which contains the service. Run chmod o+x ${closed}`
     throw new RpcError('P2P_SERVICE_START_FAILED', message)
   }
-  const hasMounts = unshareMounts !== undefined && (isFolderLocked || closed !== undefined)
+  const hasMounts = unshareMounts !== undefined && (isFolderLocked || closed !== undefined || binds.length > 0)
   const mounts = hasMounts ? [...unshareMounts, ...mountingPrefix(mountedPaths(confinement, closed))] : []
   const dropped = hasMounts ? ['--ambient-caps=-all', '--inh-caps=-all'] : []
   const tied = [setpriv, '--pdeathsig', 'KILL', ...dropped, ...asUser, '--']
@@ -132,10 +133,10 @@ function opening({ view }: Sandbox): string[] {
  * service's folder read-only.
  */
 function mountedPaths(
-  { permissions, folder, dataDirectory, volumes = [], executable, program, libraries = [] }: Confinement,
+  { permissions, folder, dataDirectory, volumes = [], binds, executable, program, libraries = [] }: Confinement,
   closed: string | undefined,
 ): MountedPaths {
-  if (closed === undefined) return { closed, readOnly: [folder], writable: [] }
+  if (closed === undefined) return { closed, readOnly: [folder], writable: [], binds }
   const { read, write } = permissions
   const real = executable && followLinks(executable).real
   const installed = executable && real ? [executable, real, ...programLibraries(real)] : []
@@ -143,6 +144,7 @@ function mountedPaths(
     closed,
     readOnly: [folder, ...installed, ...program, ...libraries, ...read],
     writable: [dataDirectory, ...volumes, ...write],
+    binds,
   }
 }
 

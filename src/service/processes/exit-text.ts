@@ -91,12 +91,3 @@ export function outOfMemory(memoryMb: number | undefined): string {
   const limit = memoryMb === undefined ? '' : `: limits.memoryMb is ${memoryMb}`
   return `out of memory${limit}`
 }
-
-/** Matches the error of a program that tries to write to its own directory. */
-export const READ_ONLY = /read-only file system|EROFS/i
-
-/** Appends advice to the exit reason of a program that tried to write to its own directory. */
-export function withFolderHint(reason: string): string {
-  if (!READ_ONLY.test(reason)) return reason
-  return `${reason} (the service directory is read-only and is replaced on every deployment; to give the program a writable directory, use the {data} placeholder in the command or in "env")`
-}

@@ -14,6 +14,8 @@ import { findCommand } from './system-tools.ts'
 const FILE_ERROR =
   /no such file|not found|ENOENT|EACCES|EROFS|permission denied|read-only file|does not exist|can(?:no|')t open|nonexistent/i
 const ABSOLUTE_PATH = /(?<![\w./:}])\/[^\s'"`\u2018\u2019\u201c\u201d:,;()<>[\]\\]+/g
+/** A grant for one of these would expose the files of other programs, or of the node. */
+const TOO_WIDE = /^\/(var(\/(lib|log|cache|opt|spool|local))?|home(\/[^/]+)?|root|run|opt|usr\/local)?\/?$/
 const PATHS_PER_LINE_MAX = 4
 const SCRIPT_BYTES_MAX = 64 * 1024
 
@@ -31,7 +33,7 @@ export function hiddenPathAdvice(view: SandboxView, line: string): string | unde
 /** Returns the path, its venv, or the directory in which it would be created, if that exists on the machine but not in the sandbox. */
 function hiddenPart({ mounts }: SandboxView, path: string): string | undefined {
   const existing = [path, dirname(path)].find((each) => statsOf(each))
-  if (existing === undefined || existing === '/') return undefined
+  if (existing === undefined || TOO_WIDE.test(existing)) return undefined
   const { real } = followLinks(existing)
   const mount = mountOf(mounts, real)
   const isHidden = mount === undefined || mount.kind === 'hidden' || (mount.kind === 'scratch' && mount.path !== real)

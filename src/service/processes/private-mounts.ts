@@ -1,5 +1,6 @@
 import { statSync } from 'node:fs'
 import { dirname } from 'node:path'
+import type { Bind } from './sandbox-view.ts'
 
 /**
  * Shell script that sets up a program's private mounts. Paths marked `r` become read-only. If the program's user cannot traverse a parent
@@ -39,6 +40,11 @@ while [ "$1" != -- ]; do
   shift
 done 2>/dev/null
 shift
+while [ "$1" != -- ]; do
+  mount -o bind "$1" "$2"
+  shift 2
+done
+shift
 # The working directory is still the one below the new mounts.
 cd "$place"
 exec "$@"
@@ -49,15 +55,26 @@ export interface MountedPaths {
   closed: string | undefined
   readOnly: readonly string[]
   writable: readonly string[]
+  binds?: readonly Bind[] | undefined
 }
 
 /** Returns a command prefix that sets up these mounts. It must run in its own mount namespace. */
-export function mountingPrefix({ closed = '', readOnly, writable }: MountedPaths): string[] {
+export function mountingPrefix({ closed = '', readOnly, writable, binds = [] }: MountedPaths): string[] {
   const marked = [...readOnly.map((path) => `r:${path}`), ...writable.map((path) => `w:${path}`)]
   const isShown = (each: string): boolean => closed === '' || each.startsWith(`${closed}/`, 2)
   // Mount directories before their contents.
   const paths = [...new Set(marked.filter(isShown))].sort((a, b) => a.length - b.length)
-  return ['/bin/sh', '-c', SCRIPT, 'sh', closed, ...paths, '--']
+  return [
+    '/bin/sh',
+    '-c',
+    SCRIPT,
+    'sh',
+    closed,
+    ...paths,
+    '--',
+    ...binds.flatMap(({ source, target }) => [source, target]),
+    '--',
+  ]
 }
 
 /** Finds the topmost parent directory that other users cannot traverse. */

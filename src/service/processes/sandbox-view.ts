@@ -10,6 +10,12 @@ import { servicesStateOf } from './service-directories.ts'
 import { servicePath } from './service-path.ts'
 import { ADD_ON_DIRECTORIES, isEssential, isShared, SCRATCH_DIRECTORIES, statsOf, systemPaths } from './system-paths.ts'
 
+/** A writable directory that also appears at another path. */
+export interface Bind {
+  source: string
+  target: string
+}
+
 /** Permissions and paths of one process of a service. All paths are absolute and exist. */
 export interface Confinement {
   permissions: Permissions
@@ -19,8 +25,10 @@ export interface Confinement {
   folder: string
   /** The only directory that is always writable. */
   dataDirectory: string
-  /** The project's volumes that the service uses, which are writable too. */
+  /** The service's volumes, home and scratch folders, which are writable too. */
   volumes?: readonly string[]
+  /** A target need not exist outside a sandbox. */
+  binds?: readonly Bind[]
   /** Directory of the node's own data. Within this directory, the service can see only its own data directory. */
   stateDirectory: string
   /** The program that the service names. Absent for a Node.js process that the node starts itself. */
@@ -54,6 +62,8 @@ export interface Mount {
   path: string
   /** `hidden` and `scratch` are empty, `devices` and `processes` are the sandbox's own, and the others show the machine's files. */
   kind: 'read' | 'write' | 'hidden' | 'scratch' | 'devices' | 'processes'
+  /** The machine's path, if it differs. */
+  source?: string
   /** Whether a service might replace the path with a symbolic link. */
   isGranted?: boolean
 }
@@ -144,6 +154,7 @@ export function sandboxView(
     ...as('devices', ['/dev']),
     ...as('processes', seesProcesses ? [] : ['/proc']),
   ])
+  for (const { source, target } of confinement.binds ?? []) mounts.push({ path: target, kind: 'write', source })
   const named = [
     ...system.shown,
     ...system.links,

@@ -37,7 +37,8 @@ export async function openSandbox(
   const view = sandboxView(confinement, foreign, await restrictedSystemPaths(user !== undefined && user.uid !== 0))
   const { mounts, links } = view
   const descriptors: number[] = []
-  const bind = (option: string, { path, isGranted }: Mount): string[] => {
+  const bind = (option: string, { path, source, isGranted }: Mount): string[] => {
+    if (source !== undefined) return [option, source, path]
     if (!isGranted || !tools.canMountDescriptors) return [`${option}-try`, path, path]
     descriptors.push(openRealPath(path))
     return [`${option}-fd`, String(FIRST_MOUNT_FD + descriptors.length - 1), path]

@@ -13,6 +13,21 @@ export function dataDirectoryOf(stateDirectory: string, service: string): string
   return join(servicesStateOf(stateDirectory), service, 'data')
 }
 
+/** Home folder of a program. It is kept like the data directory, but stays on its node. */
+export function homeDirectoryOf(stateDirectory: string, service: string): string {
+  return join(servicesStateOf(stateDirectory), service, 'home')
+}
+
+/** Directory for the scratch folders of one instance or command. */
+export function scratchDirectoryOf(stateDirectory: string, service: string, run: string): string {
+  return join(servicesStateOf(stateDirectory), service, 'scratch', run)
+}
+
+/** Returns the path of the file that lists the services from before programs had their own homes, one per line. */
+export function sharedHomeFileOf(stateDirectory: string): string {
+  return join(servicesStateOf(stateDirectory), '.shared-home')
+}
+
 /** Returns the path of the file that lists the container volumes in a data directory, one per line. It exists once a container has had a volume. */
 export function volumesFileOf(dataDirectory: string): string {
   return join(dataDirectory, '..', 'volumes')

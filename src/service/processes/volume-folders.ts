@@ -1,9 +1,30 @@
-import { chmod, lstat, mkdir, realpath } from 'node:fs/promises'
+import {
+  chmod,
+  copyFile,
+  lstat,
+  mkdir,
+  mkdtemp,
+  readdir,
+  readlink,
+  realpath,
+  rename,
+  rm,
+  symlink,
+} from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { RpcError } from '../../base/errors.ts'
 import { ownValue } from '../../base/own-value.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
 import { dataDirectoryOf } from './service-directories.ts'
+
+/** Prefix of a volume that is being filled. A data directory's entries with this prefix do not count as data. */
+const SEEDING = '.p2p-data-arriving-seed-'
+
+/** The permissions of a copy. */
+interface CopyModes {
+  directory: number
+  file: (mode: number, name: string) => number
+}
 
 /** Returns the path of a volume. One that does not belong to the project is a folder of the service's own data directory. */
 export function volumePathOf(stateDirectory: string, { name, volumes = {} }: ServiceSpec, volume: string): string {
@@ -34,4 +55,32 @@ export async function programVolumes(stateDirectory: string, spec: ServiceSpec):
     return [name, await realpath(path)] as const
   })
   return Object.fromEntries(await Promise.all(entries))
+}
+
+/** Copies files of a bundle into a new volume, which appears only when it is complete. */
+export async function seedVolume(seed: string, path: string, modes: CopyModes): Promise<void> {
+  const partial = await mkdtemp(join(dirname(path), SEEDING))
+  try {
+    await copyFolder(seed, partial, modes)
+    await rename(partial, path).catch(async (error: unknown) => {
+      // Another service that mounts the volume may have been faster.
+      if (!(await lstat(path).catch(() => undefined))) throw error
+    })
+  } finally {
+    await rm(partial, { recursive: true, force: true })
+  }
+}
+
+/** Copies a folder's content into an empty directory. */
+export async function copyFolder(from: string, to: string, modes: CopyModes): Promise<void> {
+  for (const entry of await readdir(from, { withFileTypes: true })) {
+    const [source, target] = [join(from, entry.name), join(to, entry.name)]
+    if (entry.isSymbolicLink()) await symlink(await readlink(source), target)
+    else if (entry.isDirectory()) await mkdir(target).then(() => copyFolder(source, target, modes))
+    else if (entry.isFile()) {
+      await copyFile(source, target)
+      await chmod(target, modes.file((await lstat(source)).mode, entry.name))
+    }
+  }
+  await chmod(to, modes.directory)
 }

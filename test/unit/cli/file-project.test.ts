@@ -35,7 +35,7 @@ async function prepared(
     workingDirectory: folder,
     stderr: { write: (text: string) => (stderr += text) },
   } as unknown as CliContext
-  const session = {} as Session
+  const session = { call: async () => [] } as unknown as Session
   let bundle: Awaited<ReturnType<Uploads['upload']>>
   const upload: Uploads['upload'] = async (_flags, pack) => {
     const imageOf = () => assert.fail('no service has an image')
@@ -194,4 +194,40 @@ test("PHP's web server gets the router in any command that has none", async (t) 
     `php init && exec /usr/bin/php8.2 -S "$HOST:$PORT" -t web 'ROUTER' 2>&1 | cat`,
   )
   assert.equal(await lineOf('php -S $HOST:$PORT own.php'), 'php -S $HOST:$PORT own.php (warning)')
+})
+
+test("a program's volumes go into its folder or its home, and a wrong path is refused with its key", async (t) => {
+  const packed = (keys: object) => prepared(t, { services: { web: { ...APP, ...keys } } }, {}, { 'media/logo': '' })
+  const { manifest, request, notes } = await packed({ volumes: ['a:./media/', 'b:~', 'c'], scratch: ['tmp'] })
+  assert.deepEqual([manifest.exec?.volumes, manifest.update], [{ media: 'a', '~': 'b' }, { order: 'stop-first' }])
+  assert.deepEqual(Object.keys(request.volumes ?? {}), ['a', 'b', 'c'])
+  assert.match(notes, /The files in media are copied into the volume a/)
+  for (const path of ['../x', 'media/../../x', '.'])
+    await assert.rejects(packed({ volumes: [`a:${path}`] }), /p2p\.yaml:6:5: .* is not inside the program's folder/)
+  await assert.rejects(packed({ scratch: ['/tmp'] }), /p2p\.yaml:7:\d+: .*scratch\.0: must be a subfolder/)
+  const refusals: [volumes: string[], message: RegExp][] = [
+    [['a:/srv'], /Write a path in the program's folder/],
+    [['a:~/.app'], /Write a path in the program's folder/],
+    [['a:media:ro'], /cannot be read-only/],
+    [['a:media/logo/x'], /has the file media\/logo/],
+    [['a:media', 'b:media/'], /listed twice/],
+    [['a:media', 'b:media/x'], /is inside media/],
+  ]
+  for (const [volumes, message] of refusals) await assert.rejects(packed({ volumes }), { key: 'volumes', message })
+})
+
+test('a known framework gets scratch folders, and is told which volumes it needs', async (t) => {
+  const rails = {
+    'config.ru': '',
+    'bin/rails': '',
+    'config/application.rb': '',
+    'config/storage.yml': 'root: storage/',
+  }
+  const packed = (keys: object) => prepared(t, { services: { web: { path: '.', ...keys } } }, {}, rails)
+  const { manifest, notes } = await packed({})
+  assert.deepEqual(manifest.detectedScratch, ['tmp', 'tmp/pids', 'tmp/sockets', 'log'])
+  assert.match(notes, /Warning: Rails needs a volume .*"volumes: \[storage:storage\]"/)
+  const own = await packed({ volumes: ['files:tmp/storage', 'log:log'] })
+  assert.deepEqual([own.manifest.detectedScratch, own.notes.includes('Warning')], [['tmp/pids', 'tmp/sockets'], false])
+  assert.equal((await packed({ scratch: [] })).manifest.detectedScratch, undefined)
 })

@@ -19,6 +19,7 @@ import { deployOneByOne, planOneByOne } from '../../older-coordinators/compose-d
 import { withKeys } from '../../older-coordinators/flag-keys.ts'
 import { confirmPlans, wantsEmptyVolumes } from '../confirm-plan.ts'
 import { grantedOf } from '../service-spec.ts'
+import { SpecError } from '../spec-keys.ts'
 import { readSource } from '../folder-source.ts'
 import { withGrantCommand } from './grant-command.ts'
 import { isImageError } from '../image/image-reference.ts'
@@ -150,9 +151,9 @@ async function prepare(
   if (!services) return undefined
   const [first] = problems
   if (first) {
-    const lines = problems.map(
-      ({ member, error }) => `${member.placeOf?.(isImageError(error) ? 'image' : undefined)}: ${messageOf(error)}`,
-    )
+    const keyOf = (error: P2PError) =>
+      error instanceof SpecError ? error.key : isImageError(error) ? 'image' : undefined
+    const lines = problems.map(({ member, error }) => `${member.placeOf?.(keyOf(error))}: ${messageOf(error)}`)
     throw new CliError(first.error.code, lines.join('\n'), {}, { cause: first.error })
   }
   const { prune, force, reason } = flags

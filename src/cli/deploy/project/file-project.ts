@@ -2,7 +2,7 @@ import { createReadStream } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import type { DeployRequest } from '../../../api/types.ts'
-import { CliError, messageOf } from '../../../base/errors.ts'
+import { CliError, DeployError, messageOf } from '../../../base/errors.ts'
 import { isServiceName } from '../../../base/service-name.ts'
 import { decodeText } from '../../../base/text-encoding.ts'
 import { parseUse } from '../../../base/uses.ts'
@@ -150,6 +150,7 @@ function keyProblems({ cli, file, flags }: FileContext, keys: ServiceKeys): [key
   // Otherwise the name would refer to a service of the cluster.
   const removed = neededKeys(keys).find((key) => file.removed.includes(key))
   const both = Object.keys(keys.secrets ?? {}).find((name) => Object.hasOwn(keys.env ?? {}, name))
+  const outside = listOf(keys.volumes).find((text) => /[:/\\]\.\.([:/\\]|$)|:\.\/?$/.test(text))
   const problems: [isProblem: unknown, key: string, text: string][] = [
     [path !== undefined && image !== undefined, 'image', '"path" and "image" cannot be combined; remove one'],
     [path === undefined && image === undefined, 'path', 'it needs "path", such as "path: .", or "image"'],
@@ -171,6 +172,11 @@ function keyProblems({ cli, file, flags }: FileContext, keys: ServiceKeys): [key
     ],
     [login !== undefined && listOf(hosts).length === 0, 'login', '"login" requires "hosts"'],
     [after && dependsOn, 'dependsOn', '"after" and "dependsOn" cannot be combined; remove one'],
+    [
+      outside,
+      'volumes',
+      `${outside} is not inside the program's folder; name a subfolder, as in uploads:public/uploads`,
+    ],
     [unknown, 'env', `{volume:${unknown}} has no value; add ${unknown} to "volumes"`],
     [
       removed,
@@ -210,6 +216,12 @@ function specOfKeys({ file, flags, names }: FileContext, keys: ServiceKeys, env:
     deadline: flags.deadline ?? keys.deadline,
     after: unlessEmpty(listOf(keys.after ?? dependencies).map(inCluster)),
   }
+}
+
+/** Points an error of the packer at the key that caused it. */
+function withKey(error: unknown): never {
+  const reason = error instanceof DeployError ? error.details['reason'] : undefined
+  throw reason === 'volumes' || reason === 'scratch' ? new SpecError(reason, messageOf(error), { cause: error }) : error
 }
 
 /** @throws {SpecError} */
@@ -275,7 +287,8 @@ async function memberOf(context: FileContext, key: string, keys: ServiceKeys): P
           }
           const packed = await (folder === undefined
             ? packImage(image as string, output, options)
-            : packBundle(folder, output, options))
+            : packBundle(folder, output, options)
+          ).catch(withKey)
           // A static site has no use for the variables of the whole project, which is not a mistake.
           const isUnused = packed.runs === 'files' && Object.keys(spec.env ?? {}).every(isShared)
           await checkOptions(uploads.session, packed, isUnused ? { ...spec, env: undefined } : spec, asFileKey)

@@ -68,18 +68,31 @@ const OWN_KEYS = {
   path: TEXT.describe('Folder to deploy, relative to the file'),
   command: TEXT.max(4_096).describe("Shell command that replaces the detected one, or the image's"),
   volumes: listOf(
-    z.string().regex(/^[A-Za-z_][\w.-]{0,62}(:\/[^:]+(:r[ow])?)?$/, 'must be NAME, or NAME:/path[:ro] for a container'),
-  ).describe('Volumes of the project: NAME for {volume:NAME}, or NAME:/path[:ro] in a container'),
+    z
+      .string()
+      .regex(
+        /^[A-Za-z_][\w.-]{0,62}(:[^:]+(:r[ow])?)?$/,
+        'must be NAME, NAME:subfolder or NAME:~ for a program, or NAME:/path[:ro] for a container',
+      ),
+  ).describe(
+    "Volumes of the project: NAME for {volume:NAME}, NAME:subfolder in a program's folder, NAME:~ for its home, or NAME:/path[:ro] in a container",
+  ),
 }
 
-const { name: _name, renamedFrom: _renamedFrom, instances: _instances, ...fields } = MANIFEST_FIELDS
+const {
+  name: _name,
+  renamedFrom: _renamedFrom,
+  instances: _instances,
+  detectedScratch: _detected,
+  ...fields
+} = MANIFEST_FIELDS
 const { env: _env, secrets: _secrets, uses: _uses, config: _config, release: _release, ...MANIFEST_ONLY } = fields
 
 /** The keys that only `manifest.json` has. They replace those of the folder's own manifest. */
 export const MANIFEST_KEYS = {
   ...MANIFEST_ONLY,
   // The key `command` may provide the command.
-  exec: MANIFEST_ONLY.exec.unwrap().partial({ command: true }).optional(),
+  exec: MANIFEST_ONLY.exec.unwrap().omit({ volumes: true }).partial({ command: true }).optional(),
   files: z.array(z.string()).describe('Files to deploy; "!NAME" excludes one'),
 }
 

@@ -28,6 +28,7 @@ import { type BackupRecord, BackupRecords, lateSinceMs, scheduleOf } from './bac
 import { BackupRestores, type BackupToRead } from './backup-restores.ts'
 import { BackupTasks, type BackupTasksNeeds } from './backup-tasks.ts'
 import { type DataDirectory, dataDirectories, formatOf, noBackups, refusal } from './data-directories.ts'
+import { homeWarnings } from '../home-warnings.ts'
 import { leftOutOf } from './left-out.ts'
 import type { RestoreFacts, RestorePart } from './plan-restore.ts'
 import { scheduledPointId } from './restore-points.ts'
@@ -332,7 +333,10 @@ export class ClusterBackups implements ServiceBackups {
     const { backupMs } = scheduleOf(record)
     const lateMs = hasData ? lateSinceMs(record, clock.wallMs(), this.#operations.running(name) > 0) : undefined
     const { manifest } = artifacts.get(directory.deployment.artifact) ?? {}
-    const leftOut = record.settings ? leftOutOf(directory, manifest, status.format, record.settings) : []
+    const leftOut = [
+      ...(record.settings ? leftOutOf(directory, manifest, status.format, record.settings) : []),
+      ...homeWarnings(this.#needs.reconciler.reports(), directory.services),
+    ]
     return {
       ...status,
       ...(leftOut.length > 0 && { left_out: leftOut }),

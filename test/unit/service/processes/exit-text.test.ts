@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { LogLevel } from '../../../../src/base/log.ts'
-import { causeOf, exitText, withFolderHint, withSignal } from '../../../../src/service/processes/exit-text.ts'
+import { causeOf, exitText, withSignal } from '../../../../src/service/processes/exit-text.ts'
 import type { LastLine } from '../../../../src/service/processes/output/service-log.ts'
 
 test('distinguishes an external kill from a crash', () => {
@@ -77,10 +77,4 @@ test('falls back to the last lines if the program logged no warning or error', (
     'exited with code 3: licence not found',
   )
   assert.equal(ended([]), 'exited with code 3')
-})
-
-test('suggests the data directory to a program that writes to its own folder', () => {
-  const reason = "exited with code 1: OSError: [Errno 30] Read-only file system: 'out.txt'"
-  assert.match(withFolderHint(reason), /'out\.txt' \(.*\{data\}/)
-  assert.equal(withFolderHint('exited with code 1'), 'exited with code 1')
 })

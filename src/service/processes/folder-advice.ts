@@ -1,0 +1,41 @@
+import { posix } from 'node:path'
+import { subfolderOf } from '../definition/program-folders.ts'
+import type { ServiceSpec } from '../definition/service-spec.ts'
+
+const READ_ONLY = /read-only file system|EROFS/i
+/** The sandbox has no /var/lib, so creating a directory there fails in another way. */
+const MISSING_PARENT = /^(?=.*(mkdir|creat))(?=.*(ENOENT|no such file)).*[\s'"`\u2018(]\/var\//i
+const CREATES_DIRECTORY = /mkdir|director(y|ies)\b/i
+const QUOTED_PATH = /(?<=['"\u2018(])[\w.][\w./-]*(?=['"\u2019)])/
+const LOCKED =
+  /\b(f?lock(ed|file)?|unable to lock)\b|resource temporarily unavailable|already running|another (process|instance)/i
+
+export const ELSEWHERE_ADVICE =
+  'Give the program a writable folder: add "volumes: [files]" to p2p.yaml and pass {volume:files} in "command" or "env", or pass {data}'
+
+/**
+ * If the line is an error about a read-only path, returns advice that names the key to add.
+ * @param folder the real path of the program's folder
+ */
+export function readOnlyAdvice(line: string, folder: string): string | undefined {
+  if (!READ_ONLY.test(line) && !MISSING_PARENT.test(line)) return undefined
+  // PHP ends its messages with the script in which the error occurred.
+  const message = line.replace(/ in \/\S+( on line |:)\d+.*/, '')
+  const [, below] = message.split(`${folder}/`)
+  const path = subfolderOf(
+    (below === undefined ? QUOTED_PATH.exec(message) : /^[^\s'"`\u2019:,)]+/.exec(below))?.[0] ?? '',
+  )
+  const directory = path && (CREATES_DIRECTORY.test(message) ? path : posix.dirname(path))
+  if (directory === undefined || directory === '.')
+    return `The program's folder and the system's folders are read-only. ${ELSEWHERE_ADVICE}`
+  const name = /[A-Za-z][\w-]*$/.exec(directory)?.[0] ?? 'files'
+  return `The program's folder is read-only. In p2p.yaml, add "volumes: [${name}:${directory}]" to keep its files there, or "scratch: [${directory}]" if they are temporary. Elsewhere, use {data}`
+}
+
+/** If the line says that something is locked, and the previous version may still be using the program's volumes, names the key to add. */
+export function lockAdvice(line: string, { manifest, volumes = {} }: ServiceSpec): string | undefined {
+  const isShared = Object.keys(volumes).length > 0 && manifest.web && manifest.update?.order !== 'stop-first'
+  return isShared && !manifest.singleton && LOCKED.test(line)
+    ? 'Two versions share a volume during an update. If the program locks it, add "update: { order: stop-first }" to p2p.yaml'
+    : undefined
+}

@@ -85,6 +85,7 @@ export { closeGracefully } from './host/local-connection.ts'
 export { requireLeader, requireService, requireUser } from './calls/internal-caller.ts'
 export { contextOfNode } from './calls/node-call.ts'
 export {
+  EMPTY_FOLDER_MARK,
   HOME_PATH,
   isInside,
   keepsOwnHome,

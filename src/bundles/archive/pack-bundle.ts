@@ -32,7 +32,7 @@ import { dependenciesOf, readPackageJson, SDK_PACKAGE } from './installed-packag
 import { nativePackages } from './native-code.ts'
 import { protectPrivateFiles, protectServedFolder } from './private-files.ts'
 import { applyReserved, type ReservedFile } from './reserved-files.ts'
-import { checkWritableFolders } from './program-folders.ts'
+import { checkWritableFolders, markEmptyFolders } from './program-folders.ts'
 import { completeSettings, detectCommand, type ProjectSettings, withSettings } from './project-settings.ts'
 import { releaseFiles, releasePackages } from './release-files.ts'
 import { onlyExcludes, type Selection, selectFiles, type SelectOptions } from './service-folder.ts'
@@ -142,6 +142,7 @@ export async function packBundle(folder: string, output: string, options: PackOp
     ...checkWritableFolders(manifest, selection),
     ...manifestNotes(manifest),
   )
+  markEmptyFolders(real, manifest, selection)
   const { files, leftOut } = selection
   const isStatic =
     isWholeSite(manifest) || (manifest.web?.files !== undefined && !MAIN_FILES.some((name) => files.has(name)))

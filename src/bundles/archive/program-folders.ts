@@ -1,5 +1,19 @@
-import { HOME_PATH, isInside, type Manifest, nestingProblem, scratchOf, subfolderOf } from '../../service/index.ts'
+import { readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import {
+  EMPTY_FOLDER_MARK,
+  HOME_PATH,
+  isInside,
+  type Manifest,
+  nestingProblem,
+  scratchOf,
+  subfolderOf,
+} from '../../service/index.ts'
+import { statsOf } from '../detect/project.ts'
 import { bundleError } from './bundle-error.ts'
+import { nameFault } from './entry-name.ts'
+import { exclusionOf } from './exclusions.ts'
+import { generatedFile } from './packed-file.ts'
 import type { ProjectSettings } from './project-settings.ts'
 import type { Selection } from './service-folder.ts'
 
@@ -49,6 +63,29 @@ export function checkWritableFolders(manifest: Manifest, { files }: Selection): 
       ([path, name]) =>
         `The files in ${path} are copied into the volume ${name} when it is created. Later deploys do not update them`,
     )
+}
+
+/**
+ * Marks the subfolders of volumes and scratch folders that would be lost because a bundle has only files. Programs expect them to exist.
+ * @param folder a real path
+ */
+export function markEmptyFolders(
+  folder: string,
+  { exec, scratch, files: listed }: Manifest,
+  { files, leftOut }: Selection,
+): void {
+  const excluded = Array.isArray(listed) ? listed.map((each) => String(each).replace(/\/$/, '')) : []
+  const mark = (path: string): void => {
+    if (leftOut.has(path) || excluded.includes(`!${path}`) || exclusionOf(path, 'usual') || nameFault(path)) return
+    const entries = readdirSync(join(folder, path), { withFileTypes: true })
+    const below = entries.filter((entry) => entry.isDirectory()).map(({ name }) => `${path}/${name}`)
+    for (const each of below) mark(each)
+    const place = `${path}/${EMPTY_FOLDER_MARK}`
+    if (!tops.includes(path) && !entries.some(({ name }) => files.has(`${path}/${name}`)) && !nameFault(place))
+      files.set(place, generatedFile(place, new Uint8Array()))
+  }
+  const tops = [...Object.keys(exec?.volumes ?? {}), ...scratchOf({ scratch })]
+  for (const path of tops) if (statsOf(folder, path)?.isDirectory()) mark(path)
 }
 
 function invalid(key: string, sentence: string): Error {

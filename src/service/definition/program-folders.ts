@@ -4,6 +4,9 @@ import type { Manifest } from './manifest.ts'
 /** Stands for the home folder in `exec.volumes`. */
 export const HOME_PATH = '~'
 
+/** A file in a bundle that only stands for its folder, and is not copied into a volume or scratch folder. */
+export const EMPTY_FOLDER_MARK = '.p2p-folder'
+
 export const FOLDER_PATH_RULE = "must be a subfolder of the program's folder, such as public/uploads"
 
 /** Returns a subfolder of the program's folder in its shortest form, or undefined if the text names anything else. */

@@ -138,7 +138,7 @@ class ExecRun implements InstanceRun {
     const folderAdvice = (line: string): string | undefined => readOnlyAdvice(line, program.confinement.folder)
     serviceLog.adviseWith((line) => (this.#process?.adviceFor(line) ? undefined : folderAdvice(line)))
     if (this.#setting.ownFile !== undefined)
-      serviceLog.write('WARNING', `${OWN_FILE}: ${this.#setting.ownFile}. ${ELSEWHERE_ADVICE}`, {})
+      serviceLog.write('WARNING', `${OWN_FILE}. ${ELSEWHERE_ADVICE}: ${this.#setting.ownFile}`, {})
     const child = await spawnProcess(needs, {
       ...program,
       log: serviceLog,

@@ -11,7 +11,7 @@ const LOCKED =
   /\b(f?lock(ed|file)?|unable to lock)\b|resource temporarily unavailable|already running|another (process|instance)/i
 
 export const ELSEWHERE_ADVICE =
-  'Give the program a writable folder: add "volumes: [files]" to p2p.yaml and pass {volume:files} in "command" or "env", or pass {data}'
+  'Use {data} in the command or in "env" to give the program a persistent directory, or add "volumes: [files]" to p2p.yaml and use {volume:files}'
 
 /**
  * If the line is an error about a read-only path, returns advice that names the key to add.
@@ -29,7 +29,7 @@ export function readOnlyAdvice(line: string, folder: string): string | undefined
   if (directory === undefined || directory === '.')
     return `The program's folder and the system's folders are read-only. ${ELSEWHERE_ADVICE}`
   const name = /[A-Za-z][\w-]*$/.exec(directory)?.[0] ?? 'files'
-  return `The program's folder is read-only. In p2p.yaml, add "volumes: [${name}:${directory}]" to keep its files there, or "scratch: [${directory}]" if they are temporary. Elsewhere, use {data}`
+  return `The program's folder is read-only. In p2p.yaml, add "volumes: [${name}:${directory}]" to keep its files there, or "scratch: [${directory}]" if they are temporary. Use {data} if there is no p2p.yaml`
 }
 
 /** If the line says that something is locked, and the previous version may still be using the program's volumes, names the key to add. */

@@ -14,6 +14,7 @@ import {
 import { dirname, join } from 'node:path'
 import { RpcError } from '../../base/errors.ts'
 import { ownValue } from '../../base/own-value.ts'
+import { EMPTY_FOLDER_MARK } from '../definition/program-folders.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
 import { dataDirectoryOf } from './service-directories.ts'
 
@@ -77,7 +78,7 @@ export async function copyFolder(from: string, to: string, modes: CopyModes): Pr
     const [source, target] = [join(from, entry.name), join(to, entry.name)]
     if (entry.isSymbolicLink()) await symlink(await readlink(source), target)
     else if (entry.isDirectory()) await mkdir(target).then(() => copyFolder(source, target, modes))
-    else if (entry.isFile()) {
+    else if (entry.isFile() && entry.name !== EMPTY_FOLDER_MARK) {
       await copyFile(source, target)
       await chmod(target, modes.file((await lstat(source)).mode, entry.name))
     }

@@ -14,7 +14,9 @@ export {
   isConnectionFailure,
 } from './backups/backup-task.ts'
 export { databaseOf, isDatabasePath, toolsOf, volumesBesideDatabase } from './backups/databases.ts'
-export type { DataItem, DataPosition } from './directories/data-stream.ts'
+export type { MoveItem } from './directories/copy-ahead.ts'
+export type { DataPosition } from './directories/data-stream.ts'
 export { installationId } from './directories/installation.ts'
 export { type DataSize, type ServiceData, createServiceData, notEnoughSpace } from './directories/service-data.ts'
 export type { StoredCopy } from './directories/stored-copies.ts'
+export type { OnProgress } from './directories/receive-data.ts'

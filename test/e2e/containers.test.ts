@@ -446,7 +446,25 @@ describe('containers', { skip: NO_ENGINE }, () => {
       const [source, target] = [dataOf(from), dataOf(to)]
       const { sizeBytes } = await source.measure('app')
       const move = { id: 'm1', sizeBytes, from: 'a', to: 'b', state: 'copying' } as DataMove
-      await source.setAside('app', move)
+      await run(from, 'mkdir /db/old; touch /db/old/row /db/sub/old')
+      await target.receiveAhead(
+        'app',
+        move,
+        async () => source.live.sendAhead('app', move.id),
+        () => {},
+      )
+      await using backup = await source.live.snapshot('app', new AbortController().signal)
+      await run(from, 'rm -r /db/old /db/sub/old')
+      await backup.complete()
+      const listing = async (chunks: AsyncIterable<Uint8Array>): Promise<string> => {
+        const copies: Buffer[] = []
+        for await (const chunk of chunks) copies.push(Buffer.from(chunk))
+        return execFileSync('tar', ['-tv', '--numeric-owner'], { input: Buffer.concat(copies) }).toString()
+      }
+      assert.equal(await listing(backup.archive(assert.fail)), await listing(source.archive('app', assert.fail)))
+      assert.match(await listing(source.live.archive('app', assert.fail)), /^-rw------- 999\/.* rows\/seed$/m)
+      await source.setAside('app', move, () => {}, true)
+      assert.ok(readdirSync(join(from.state, 'services/app')).some((name) => name.includes('changes')))
       await target.receive(
         'app',
         move,
@@ -457,6 +475,7 @@ describe('containers', { skip: NO_ENGINE }, () => {
       assert.deepEqual(readdirSync(join(from.state, 'services/app')), ['volumes'])
       const show = async () => (await run(to, 'cat /db/seed /db/soft; stat -c " %u %a" /db /db/sub/row')).stdout
       assert.equal(await show(), 'seed kept 999 700\n 999 644\n')
+      assert.equal((await run(to, 'cd /db; echo * sub/*')).stdout, 'hard seed soft sub sub/row\n')
 
       const archive = await buffer(target.archive('app', assert.fail))
       await run(to, 'echo changed >/db/hard')

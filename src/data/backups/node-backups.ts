@@ -186,7 +186,8 @@ export class NodeBackups {
         progress.bytes += chunk.length
         return store(chunk)
       }
-      if (format === 'files') await copyFiles(this.#needs, task, { write, notes })
+      const untilNoJobRuns = () => this.#untilNoJobRuns(directory, run).finally(() => (run.progress = progress))
+      if (format === 'files') await copyFiles(this.#needs, task, { write, notes, signal: gone, untilNoJobRuns })
       else await this.#dump(task, format, write, gone)
       if (progress.bytes === 0)
         throw new Error('The dump command printed nothing. It must write the data to standard output')

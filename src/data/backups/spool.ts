@@ -1,8 +1,6 @@
-import { randomUUID } from 'node:crypto'
 import { EventEmitter, once } from 'node:events'
-import { type FileHandle, open, stat, statfs, unlink } from 'node:fs/promises'
-import { dirname, join } from 'node:path'
-import { ARRIVING, INSIDE } from '../directories/data-names.ts'
+import type { FileHandle } from 'node:fs/promises'
+import { freeBytesOf, openTemporaryFile } from '../directories/data-disks.ts'
 import type { WriteChunk } from './repository.ts'
 
 const READ_BYTES = 1_024 * 1_024
@@ -22,25 +20,19 @@ export class Spool {
   }
 
   /**
-   * Uses the disk of the data directory, because another one may not be encrypted. The file stops growing when half of that disk's free space
-   * is gone, whoever has used it.
+   * Uses the disk of the data directory. The file stops growing when half of that disk's free space is gone, whoever has used it.
    * @returns undefined if the disk is almost full
    */
   static async open(data: string): Promise<Spool | undefined> {
-    const freeBytes = (): Promise<number> => statfs(data).then(({ bavail, bsize }) => bavail * bsize)
-    const [own, parent, atStart] = await Promise.all([stat(data), stat(dirname(data)), freeBytes()])
+    const atStart = await freeBytesOf(data)
     if (atStart / 2 < STEP_BYTES) return undefined
     let allowedBytes = STEP_BYTES
     const mayGrow = async (sizeBytes: number): Promise<boolean> => {
       if (sizeBytes < allowedBytes) return true
       allowedBytes = sizeBytes + STEP_BYTES
-      return (await freeBytes()) - STEP_BYTES > atStart / 2
+      return (await freeBytesOf(data)) - STEP_BYTES > atStart / 2
     }
-    const name = `${ARRIVING}-spool-${randomUUID()}`
-    const path = own.dev === parent.dev ? join(dirname(data), name) : join(data, INSIDE + name)
-    const file = await open(path, 'wx+', 0o600)
-    await unlink(path).catch((error: unknown) => file.close().then(() => Promise.reject(error)))
-    return new Spool(file, mayGrow)
+    return new Spool(await openTemporaryFile(data, 'wx+'), mayGrow)
   }
 
   /** Passes on all that `produce` writes, and closes the file. If either side fails, the other one fails too, and both have ended on return. */

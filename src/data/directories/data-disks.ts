@@ -1,7 +1,9 @@
-import { chmod, lstat, readFile, realpath, rmdir, unlink } from 'node:fs/promises'
+import { randomUUID } from 'node:crypto'
+import { chmod, type FileHandle, lstat, open, readFile, realpath, rmdir, stat, statfs, unlink } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { systemCode } from '../../base/system-errors.ts'
-import { type BytePath, bytePathOf, namesIn, pathIn } from './data-entries.ts'
+import { type BytePath, bytePathOf, namesIn, pathIn, type WalkOptions } from './data-entries.ts'
+import { ARRIVING, INSIDE, isOfDisk, LOST_AND_FOUND, PACKED_VOLUMES } from './data-names.ts'
 
 /** Describes the disks that are mounted at or inside a data directory. */
 export interface DataDisks {
@@ -83,4 +85,32 @@ export async function makeWritable(directory: Buffer, mode: number): Promise<boo
   if ((mode & 0o700) === 0o700) return false
   await chmod(directory, mode | 0o700)
   return true
+}
+
+/** Returns what a walk must skip, because it belongs to a file system or to a move. */
+export async function skipsIn(root: string): Promise<NonNullable<WalkOptions['skips']>> {
+  const { isAttached, mounts } = await disksOf(root)
+  const found = new Set(mounts.map((mount) => `${mount}/${LOST_AND_FOUND}`))
+  return (path) =>
+    (isAttached && isOfDisk(path)) || found.has(path) || path === PACKED_VOLUMES ? 'system directory' : undefined
+}
+
+export async function freeBytesOf(directory: string): Promise<number> {
+  const { bavail, bsize } = await statfs(directory)
+  return bavail * bsize
+}
+
+/** Names a temporary entry on the disk of a data directory, because another disk may not be encrypted. */
+export async function temporaryPathIn(data: string, purpose: string): Promise<string> {
+  const [own, parent] = await Promise.all([stat(data), stat(dirname(data))])
+  const name = `${ARRIVING}-${purpose}`
+  return own.dev === parent.dev ? join(dirname(data), name) : join(data, INSIDE + name)
+}
+
+/** Opens a new file without a name on the disk of a data directory. */
+export async function openTemporaryFile(data: string, flags: 'wx+' | 'ax+'): Promise<FileHandle> {
+  const path = await temporaryPathIn(data, `spool-${randomUUID()}`)
+  const file = await open(path, flags, 0o600)
+  await unlink(path).catch((error: unknown) => file.close().then(() => Promise.reject(error)))
+  return file
 }

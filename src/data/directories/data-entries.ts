@@ -22,6 +22,8 @@ export interface WalkOptions {
   isInUse?: boolean
   /** Lists each name of a hard-linked file as a separate file. */
   splitsHardLinks?: boolean
+  /** Limits the walk to these paths, which must include their directories. */
+  only?: ReadonlySet<BytePath> | undefined
   /** Decides whether to skip an entry and everything below it. Returns a description of the entry if it must be skipped. */
   skips?: (path: BytePath) => string | undefined
 }
@@ -47,6 +49,7 @@ export async function* dataEntries(
         yield { kind: 'skipped', path, what }
         continue
       }
+      if (options.only && !options.only.has(path)) continue
       const stats = await read(path, lstat(pathIn(root, path), { bigint: true }))
       if (!stats) continue
       if (stats.isDirectory()) {

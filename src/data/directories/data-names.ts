@@ -16,10 +16,17 @@ export const REPLACED = 'data-replaced'
  * data directory.
  */
 export const INSIDE = '.p2p-'
+/** Name of the tar file that holds container volumes during a move. Such a move transfers no other file. */
+export const PACKED_VOLUMES = `${INSIDE}volumes.tar`
 /** Every new ext4 file system has this directory, so it does not count as service data. */
 export const LOST_AND_FOUND = 'lost+found'
 
 /** Whether a top-level entry was created by the file system or by a move, rather than by the service. */
 export function isOfDisk(path: BytePath): boolean {
   return path === LOST_AND_FOUND || path.startsWith(INSIDE + ARRIVING) || path.startsWith(INSIDE + REPLACED)
+}
+
+/** Whether a top-level entry is a copy or a temporary file of this node. */
+export function isLeftOver(path: BytePath): boolean {
+  return path.startsWith(INSIDE) && isOfDisk(path)
 }

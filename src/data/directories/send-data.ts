@@ -17,17 +17,17 @@ import {
 import { type DataItem, type DataPosition, FORMAT, type SentEntry } from './data-stream.ts'
 
 /** Sparse files are scanned for holes in blocks of this size. */
-const BLOCK_BYTES = 4_096
+export const BLOCK_BYTES = 4_096
 /** Node.js cannot seek to the end of a hole, so holes are read in large chunks. */
 const SPARSE_READ_BYTES = 4 * CHUNK_BYTES_MAX
 const ZEROS = Buffer.alloc(SPARSE_READ_BYTES)
 /** Number of entries or reads after which a keepalive is sent if there was nothing else to send. This stops the stream from timing out. */
 const KEEPALIVE_STEPS = 256
-const SET_ID_BITS = 0o6000
+export const SET_ID_BITS = 0o6000
 const LEGACY_NOTE =
   'The new node runs an earlier release, so hard links, holes in sparse files and directory timestamps were not preserved'
 
-export interface SendOptions extends Pick<WalkOptions, 'skips'> {
+export interface SendOptions extends Pick<WalkOptions, 'skips' | 'only'> {
   /** Whether the receiver runs an earlier release, which requires UTF-8 names and does not support hard links, holes or directory times. */
   isLegacy?: boolean
   /** Called with a description of each item that is not copied. */
@@ -82,7 +82,7 @@ export async function* sentData(
 
 type CopiedEntry = Exclude<DataEntry, { kind: 'skipped' }>
 
-function sentEntry(entry: CopiedEntry): SentEntry {
+export function sentEntry(entry: CopiedEntry): SentEntry {
   if (entry.kind !== 'file') return entry
   const { storedBytes, ...file } = entry
   return { ...file, ...(storedBytes + BLOCK_BYTES <= file.sizeBytes && { isSparse: true }) }
@@ -152,6 +152,6 @@ async function* sparseContent(file: FileHandle): AsyncGenerator<DataItem> {
   yield { sha256: hash.digest('hex') }
 }
 
-function isZero(bytes: Buffer): boolean {
+export function isZero(bytes: Buffer): boolean {
   return bytes.equals(ZEROS.subarray(0, bytes.length))
 }

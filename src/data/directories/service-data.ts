@@ -1,5 +1,5 @@
 import { createReadStream } from 'node:fs'
-import { chmod, lstat, readFile, rename, stat, statfs, writeFile } from 'node:fs/promises'
+import { chmod, lstat, readFile, rename, stat, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { formatBytes } from '../../base/bytes.ts'
 import { DeployError } from '../../base/errors.ts'
@@ -7,26 +7,29 @@ import type { Files } from '../../base/files.ts'
 import { isServiceName } from '../../base/service-name.ts'
 import { type EngineFiles, volumesFileOf } from '../../service/index.ts'
 import type { DataMove } from '../../deploy/contract/deployment.ts'
-import { disksOf, emptyDirectory, makeWritable } from './data-disks.ts'
+import { type MoveItem, readPreamble, removedItems } from './copy-ahead.ts'
+import { disksOf, emptyDirectory, freeBytesOf, makeWritable, skipsIn } from './data-disks.ts'
+import { attributesOf, type BytePath, dataEntries, fileError, namesIn, pathIn, quote } from './data-entries.ts'
 import {
-  attributesOf,
-  type BytePath,
-  dataEntries,
-  fileError,
-  namesIn,
-  pathIn,
-  quote,
-  type WalkOptions,
-} from './data-entries.ts'
-import { ARRIVING, ASIDE, INSIDE, isOfDisk, LOST_AND_FOUND, PACKED, REPLACED } from './data-names.ts'
-import type { DataItem, DataPosition } from './data-stream.ts'
+  ARRIVING,
+  ASIDE,
+  INSIDE,
+  isLeftOver,
+  isOfDisk,
+  LOST_AND_FOUND,
+  PACKED,
+  PACKED_VOLUMES,
+  REPLACED,
+} from './data-names.ts'
+import type { DataPosition } from './data-stream.ts'
+import { LiveData, type MoveChanges } from './live-data.ts'
 import { readArchive } from './read-archive.ts'
 import { DataReceiver, type OnProgress, setDirectoryAttributes } from './receive-data.ts'
 import { type SendOptions, sentData } from './send-data.ts'
 import { measureCopy, namesIfAny, type StoredCopy, storedCopies } from './stored-copies.ts'
 import { invalidArchive } from './tar-format.ts'
 import { VolumeData } from './volume-data.ts'
-import { type ArchiveOptions, writeArchive } from './write-archive.ts'
+import { type ArchiveOptions, directoryItems, writeArchive } from './write-archive.ts'
 
 /** Names of the directory that an archive is unpacked into, and of the same directory while its entries are moved into place. */
 const UNPACKED = `${ARRIVING}-import`
@@ -40,9 +43,6 @@ const DELETED = `${ARRIVING}-deleted`
  * the data directory, where the service cannot create it.
  */
 const IMPORTING = 'data-importing'
-
-/** Name of the tar file that holds container volumes during a move. Such a move transfers no other file. */
-const PACKED_VOLUMES = `${INSIDE}volumes.tar`
 
 export interface DataSize {
   sizeBytes: number
@@ -77,10 +77,26 @@ export interface ServiceData {
   measure(directoryName: string): Promise<DataSize>
   /** Whether the service's data directory contains any data. */
   has(directoryName: string): Promise<boolean>
-  /** Stages the data for transfer. It stays staged until {@link drop} or {@link takeBack} is called. Only volumes take long enough to report progress. */
-  setAside(directoryName: string, move: DataMove, onProgress?: () => void): Promise<void>
+  readonly live: Pick<LiveData, 'archive' | 'snapshot' | 'sendAhead'>
+  /**
+   * Fetches the first pass of a move, after which {@link receive} needs only the changes. An interrupted pass is not resumed.
+   * @throws the same errors as `receive`
+   */
+  receiveAhead(
+    directoryName: string,
+    move: DataMove,
+    open: () => ReturnType<OpenData>,
+    onProgress: OnProgress,
+  ): Promise<void>
+  /** Whether the first pass of the move has arrived completely. */
+  hasAhead(directoryName: string, move: DataMove): Promise<boolean>
+  /**
+   * Stages the data for transfer. It stays staged until {@link drop} or {@link takeBack} is called. Only volumes take long enough to report progress.
+   * @param isAhead whether the target node has the first pass, so that only the changes need to be sent
+   */
+  setAside(directoryName: string, move: DataMove, onProgress?: () => void, isAhead?: boolean): Promise<void>
   /** Streams the staged data. */
-  send(directoryName: string, move: DataMove, position: DataPosition, options?: SendOptions): AsyncIterable<DataItem>
+  send(directoryName: string, move: DataMove, position: DataPosition, options?: SendOptions): AsyncIterable<MoveItem>
   takeBack(directoryName: string, move: DataMove): Promise<void>
   /** Deletes the staged data. */
   drop(directoryName: string, move: DataMove): Promise<void>
@@ -91,7 +107,7 @@ export interface ServiceData {
   receive(directoryName: string, move: DataMove, open: OpenData, onProgress: OnProgress): Promise<void>
   /** Deletes the data received for a cancelled move. */
   discard(directoryName: string): Promise<void>
-  /** Streams the data as a tar archive. With `isInUse`, files may change meanwhile. */
+  /** Streams the data as a tar archive. It must not change meanwhile. */
   archive(directoryName: string, onNote: (note: string) => void, options?: ArchiveOptions): AsyncIterable<Uint8Array>
   /**
    * @param copy becomes the new data at `commit`, in place of an archive
@@ -123,6 +139,11 @@ export function createServiceData(
   const remove = (path: string): Promise<void> => volumes.remove(path)
   const packedOf = (directoryName: string, { id }: DataMove): string => siblingPath(directoryName, PACKED + id)
   const hasVolumes = (directoryName: string): Promise<boolean> => exists(volumesFileOf(directoryOf(directoryName)))
+  const live = new LiveData({ volumes, hasVolumes, directoryOf })
+  /** The file with the {@link MoveChanges} of a staged move, if only they are sent. */
+  const changesOf = (directoryName: string, { id }: DataMove): string =>
+    siblingPath(directoryName, `${PACKED}changes-${id}`)
+  const aheadName = ({ id }: DataMove): string => `${ARRIVING}-ahead-${id}`
   const exists = async (path: string): Promise<boolean> => (await files.facts(path)) !== undefined
   /**
    * Whether the data was staged in place. If a data directory cannot be renamed, the data stays there and an empty marker file records that it
@@ -204,16 +225,16 @@ export function createServiceData(
   }
 
   /** Writes a service's volumes to a file that the node can read. */
-  const pack = async (directoryName: string, move: DataMove, onProgress: () => void): Promise<void> => {
-    const packed = packedOf(directoryName, move)
+  const pack = async (packed: string, archive: AsyncIterable<Uint8Array>): Promise<void> => {
     await files.makeDirectory(packed)
-    const archive = watched(
-      volumes.archive(directoryOf(directoryName), () => {}),
-      onProgress,
-    )
     await writeFile(join(packed, PACKED_VOLUMES), archive, { flush: true }).catch((error: unknown) => {
       throw fileError('write', PACKED_VOLUMES, error)
     })
+  }
+
+  const removePacked = async (directoryName: string, move: DataMove): Promise<void> => {
+    live.forget(directoryName)
+    for (const at of [packedOf, changesOf]) await remove(at(directoryName, move))
   }
 
   /** Unpacks received volumes, if there are any. @returns the directory with the data */
@@ -236,11 +257,11 @@ export function createServiceData(
     // Report a position beyond that of the transfer, so that the coordinator sees progress and keeps waiting.
     const onChunk = (): void => onProgress(facts.sizeBytes, 2 * facts.sizeBytes + stream.bytesRead)
     await volumes.unpack(watched(stream, onChunk), unpacked, () => {}).finally(() => stream.destroy())
-    await writeFile(volumesFileOf(directoryOf(directoryName)), (await namesIn(unpacked)).join('\n'), { flush: true })
     return unpacked
   }
 
-  const receive: ServiceData['receive'] = async (directoryName, move, open, onProgress) => {
+  /** @returns whether the data directory is attached, so that the data must arrive inside it */
+  const prepareArrival = async (directoryName: string, move: DataMove): Promise<boolean> => {
     const directory = directoryOf(directoryName)
     await files.makeDirectory(directory)
     const { isAttached, mounts } = await disksOf(directory)
@@ -249,22 +270,77 @@ export function createServiceData(
       throw new DeployError('P2P_DEPLOY_INVALID', message)
     }
     await discard(directoryName, move)
-    const incoming = (isAttached ? inside : siblingPath)(directoryName, `${ARRIVING}-${move.id}`)
+    return isAttached
+  }
+
+  const requireSpace = async (directoryName: string, neededBytes: number): Promise<void> => {
+    const freeBytes = await freeBytesOf(directoryOf(directoryName))
+    if (neededBytes > freeBytes) throw notEnoughSpace(directoryName, neededBytes, freeBytes)
+  }
+
+  const receiveAhead: ServiceData['receiveAhead'] = async (directoryName, move, open, onProgress) => {
+    const isAttached = await prepareArrival(directoryName, move)
+    const at = isAttached ? inside : siblingPath
+    const partial = at(directoryName, `${ARRIVING}-partial-${move.id}`)
+    await remove(partial)
+    await requireSpace(directoryName, move.sizeBytes)
+    const { isArchive, rest, close } = await readPreamble(await open())
+    try {
+      if (isArchive && isAttached) throw attachedVolumes(directoryOf(directoryName))
+      // Without that program, the second pass could not be applied.
+      await (await live.openParent(partial, isArchive))[Symbol.asyncDispose]()
+      if (isArchive) await volumes.unpack(bytesIn(rest, onProgress), partial, () => {})
+      else {
+        const receiver = new DataReceiver(partial, onProgress)
+        await receiver.position()
+        await receiver.write(rest)
+      }
+      await replace(partial, at(directoryName, aheadName(move)))
+    } finally {
+      await close()
+      await remove(partial)
+    }
+  }
+
+  const receive: ServiceData['receive'] = async (directoryName, move, open, onProgress) => {
+    const isAttached = await prepareArrival(directoryName, move)
+    const at = isAttached ? inside : siblingPath
+    const [incoming, ahead] = [at(directoryName, `${ARRIVING}-${move.id}`), at(directoryName, aheadName(move))]
+    let removed: BytePath[] | undefined
     const complete = inside(directoryName, `${ARRIVING}-complete-${move.id}`)
     if (!(await exists(complete))) {
       // Only the first attempt does this, because `install` may have filled the directory partly since.
       if (isAttached && !(await exists(incoming))) await renumber(directoryName, inside)
       const receiver = new DataReceiver(incoming, onProgress)
       const { storedBytes, ...position } = await receiver.position()
-      const freeBytes = await freeBytesOf(directory)
-      if (move.sizeBytes - storedBytes > freeBytes)
-        throw notEnoughSpace(directoryName, move.sizeBytes - storedBytes, freeBytes)
-      await receiver.write(await open(position))
+      const hasAhead = await exists(ahead)
+      if (!hasAhead) await requireSpace(directoryName, move.sizeBytes - storedBytes)
+      const stream = await readPreamble(await open(position))
+      try {
+        removed = stream.removed
+        if (removed && !hasAhead)
+          throw new DeployError(
+            'P2P_DEPLOY_INVALID',
+            'The data that was copied in advance is gone. Move the service again',
+          )
+        if (!removed) await remove(ahead)
+        await receiver.write(stream.rest)
+      } finally {
+        await stream.close()
+      }
     }
-    const received = await unpackReceived(directoryName, move, incoming, { isAttached, onProgress })
-    if (isAttached) return install(directoryName, incoming, complete)
-    await putInPlace(directoryName, received)
-    await remove(incoming)
+    let received = await unpackReceived(directoryName, move, incoming, { isAttached, onProgress })
+    const changes = received
+    const isVolumes = received !== incoming
+    if (removed) {
+      await using parent = await live.openParent(ahead, isVolumes)
+      await parent.merge(basename(changes), basename(ahead), removed)
+      received = ahead
+    }
+    if (isVolumes)
+      await writeFile(volumesFileOf(directoryOf(directoryName)), (await namesIn(received)).join('\n'), { flush: true })
+    await (isAttached ? install(directoryName, received, complete) : putInPlace(directoryName, received))
+    for (const path of new Set([changes, incoming])) await remove(path)
   }
 
   /** Moves the data of a committed import into place. Safe to repeat after a crash at any step. */
@@ -382,7 +458,14 @@ export function createServiceData(
       return { sizeBytes, freeBytes, hasData: await has(directoryName) }
     },
     has,
-    async setAside(directoryName, move, onProgress = () => {}) {
+    live,
+    receiveAhead: (...request) =>
+      receiveAhead(...request).catch((error: unknown) => {
+        throw fileError('write', '', error)
+      }),
+    hasAhead: async (directoryName, move) =>
+      (await exists(siblingPath(directoryName, aheadName(move)))) || exists(inside(directoryName, aheadName(move))),
+    async setAside(directoryName, move, onProgress = () => {}, isAhead = false) {
       const [aside, directory] = [asidePath(directoryName, move), directoryOf(directoryName)]
       if (await exists(aside)) return
       // The data that an unfinished move has staged is kept. Its marker file and its packed volumes are not needed.
@@ -391,7 +474,16 @@ export function createServiceData(
           await remove(siblingPath(directoryName, name))
       }
       await files.makeDirectory(directory)
-      if (await hasVolumes(directoryName)) await pack(directoryName, move, onProgress)
+      const packArchive = (archive: AsyncIterable<Uint8Array>): Promise<void> =>
+        pack(packedOf(directoryName, move), watched(archive, onProgress))
+      // If the changes cannot be found, everything is sent.
+      const changes = isAhead && (await live.changes(directoryName, move.id, packArchive).catch(() => undefined))
+      live.forget(directoryName)
+      if (changes) {
+        await writeFile(changesOf(directoryName, move), JSON.stringify(changes), { flush: true })
+        // Without this file, packed changes would pass for all of the data.
+        await files.syncDirectory(dirname(aside))
+      } else if (await hasVolumes(directoryName)) await packArchive(volumes.archive(directory, () => {}))
       const { isAttached, mounts } = await disksOf(directory)
       if (isAttached || mounts.length > 0) await writeFile(aside, '')
       else await replace(directory, aside)
@@ -403,21 +495,29 @@ export function createServiceData(
         const message = `Both nodes use the same data directory, so nothing needs copying. Run p2p move ${directoryName} ${move.to} --without-data`
         throw new DeployError('P2P_DEPLOY_INVALID', message)
       }
+      const changes = (await exists(changesOf(directoryName, move)))
+        ? (JSON.parse(await readFile(changesOf(directoryName, move), 'utf8')) as MoveChanges)
+        : undefined
+      if (changes) yield* removedItems(changes.removed)
       if (await exists(packedOf(directoryName, move)))
         return yield* sentData(packedOf(directoryName, move), position, options)
       for (const mount of (await disksOf(root)).mounts) {
         options?.onNote?.(`The files on the disk mounted at ${quote(mount)} were copied, and also remain on that disk`)
       }
-      yield* sentData(root, position, { ...options, skips: await skipsIn(root) })
+      yield* sentData(root, position, {
+        ...options,
+        skips: await skipsIn(root),
+        only: changes && new Set(changes.changed),
+      })
     },
     async takeBack(directoryName, move) {
       const aside = asidePath(directoryName, move)
       if (await exists(aside)) await ((await isInPlace(aside)) ? remove(aside) : putInPlace(directoryName, aside))
-      await remove(packedOf(directoryName, move))
+      await removePacked(directoryName, move)
     },
     async drop(directoryName, move) {
       const aside = asidePath(directoryName, move)
-      await remove(packedOf(directoryName, move))
+      await removePacked(directoryName, move)
       if ((await exists(aside)) && (await isInPlace(aside))) await empty(directoryName)
       await remove(aside)
     },
@@ -430,12 +530,11 @@ export function createServiceData(
       const root = directoryOf(directoryName)
       if (await hasVolumes(directoryName)) return yield* volumes.archive(root, onNote, options?.volumes)
       const skips = await skipsIn(root)
-      const isLeftOver = (path: BytePath): boolean => path.startsWith(INSIDE) && isOfDisk(path)
-      yield* writeArchive(root, {
+      const items = directoryItems(root, {
         ...options,
-        onNote,
         skips: (path) => (isLeftOver(path) ? 'system directory' : skips(path)),
       })
+      yield* writeArchive(root, items, { onNote })
     },
     beginImport,
     recoverImport,
@@ -462,13 +561,6 @@ export function createServiceData(
   }
 }
 
-async function skipsIn(root: string): Promise<NonNullable<WalkOptions['skips']>> {
-  const { isAttached, mounts } = await disksOf(root)
-  const found = new Set(mounts.map((mount) => `${mount}/${LOST_AND_FOUND}`))
-  return (path) =>
-    (isAttached && isOfDisk(path)) || found.has(path) || path === PACKED_VOLUMES ? 'system directory' : undefined
-}
-
 /** Moves the entries of one directory into another, adding a suffix to any name that already exists. */
 async function moveEntries(from: string, to: string): Promise<void> {
   const taken = new Set(await namesIn(to))
@@ -485,11 +577,6 @@ async function moveEntries(from: string, to: string): Promise<void> {
   }
 }
 
-async function freeBytesOf(directory: string): Promise<number> {
-  const { bavail, bsize } = await statfs(directory)
-  return bavail * bsize
-}
-
 /** Returns the disk space that a copy needs. Holes in sparse files and additional hard links take no space. */
 async function sizeOf(directory: string): Promise<number> {
   let sizeBytes = 0
@@ -503,6 +590,17 @@ async function* watched(chunks: AsyncIterable<Uint8Array>, onChunk: () => void):
   for await (const chunk of chunks) {
     onChunk()
     yield chunk
+  }
+}
+
+/** Drops the keepalives from a stream of bytes. */
+async function* bytesIn(items: AsyncIterable<unknown>, onProgress: OnProgress): AsyncGenerator<Uint8Array> {
+  let bytes = 0
+  for await (const item of items) {
+    if (!(item instanceof Uint8Array)) continue
+    bytes += item.length
+    onProgress(bytes, bytes)
+    yield item
   }
 }
 

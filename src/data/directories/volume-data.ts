@@ -28,7 +28,7 @@ export class VolumeData {
     this.#files = files
   }
 
-  get #engine(): EngineFiles {
+  get engine(): EngineFiles {
     if (this.#files) return this.#files
     throw new DeployError(
       'P2P_DEPLOY_INVALID',
@@ -39,7 +39,7 @@ export class VolumeData {
   async measure(directory: string): Promise<number> {
     let sizeBytes = 0
     try {
-      for await (const chunk of this.#engine.read(directory, AbortSignal.timeout(MEASURE_MS_MAX)))
+      for await (const chunk of this.engine.read(directory, AbortSignal.timeout(MEASURE_MS_MAX)))
         sizeBytes += chunk.length
     } catch (error) {
       // Files may also change or disappear while the service runs.
@@ -60,9 +60,9 @@ export class VolumeData {
       root ??= posix.resolve('/', path)
       return innerPath(posix.relative(root, posix.resolve('/', path)))
     }
-    const reader = new ByteReader(this.#engine.read(directory))
+    const reader = new ByteReader(this.engine.read(directory))
     try {
-      const ownerOf = (await this.#engine.keepsOwners()) ? undefined : visibleOwners(directory)
+      const ownerOf = (await this.engine.keepsOwners()) ? undefined : visibleOwners(directory)
       const missing = new Set(await namesIn(directory))
       for await (const entry of headers(reader)) {
         const path = inner(entry.path)
@@ -131,7 +131,7 @@ export class VolumeData {
     try {
       await this.remove(directory)
       await mkdir(directory, { mode: 0o700 })
-      await this.#engine.write(directory, verifiedChunks())
+      await this.engine.write(directory, verifiedChunks())
       await syncFileSystem(directory)
     } catch (error) {
       throw failure(archiveError(error))

@@ -41,17 +41,24 @@ export class AgentClient {
   async readData(
     service: string,
     from: NodeId,
-    { entries, offset }: DataPosition,
+    { entries, offset, ahead }: DataPosition & { ahead: string[] },
     signal: AbortSignal,
   ): Promise<AsyncIterable<unknown>> {
     const context = contextOfNode(this.#needs, this.#needs.identity, AGENT_SERVICE, DATA_IDLE_MS_MAX, signal)
-    const params = { service_name: service, entries, offset }
+    const params = { service_name: service, entries, offset, ...(ahead.length > 0 && { ahead }) }
     const read = (method: string) =>
       this.#needs.calls.call(method, params, context, from) as Promise<AsyncIterable<unknown>>
     return read('deploy_agent/read_files').catch((error: unknown) => {
       if (codeOf(error) !== 'P2P_RPC_METHOD_NOT_FOUND') throw error
       return read('deploy_agent/read_data')
     })
+  }
+
+  readAhead(service: string, from: NodeId, signal: AbortSignal): Promise<AsyncIterable<unknown>> {
+    const context = contextOfNode(this.#needs, this.#needs.identity, AGENT_SERVICE, DATA_IDLE_MS_MAX, signal)
+    return this.#needs.calls.call('deploy_agent/read_ahead', { service_name: service }, context, from) as Promise<
+      AsyncIterable<unknown>
+    >
   }
 
   async renewLease({ id }: Lease, witness: NodeId): Promise<boolean> {

@@ -12,7 +12,7 @@ import {
   requireUser,
 } from '../../service/index.ts'
 import { COPY_CHANGE_MS_MAX, COPY_ID, COPY_LIST_MS_MAX, DATA_COPY } from '../../data/contract/data-copies.ts'
-import type { DataItem, DataSize } from '../../data/index.ts'
+import type { MoveItem, DataSize } from '../../data/index.ts'
 import type { PlanReport } from '../model.ts'
 import type { SignedPlan } from '../signed-plan.ts'
 import {
@@ -50,7 +50,9 @@ export interface AgentServiceNeeds {
   copies: Pick<NodeCopies, 'list' | 'restore' | 'delete'>
   engineProblem(): Promise<string | undefined>
   /** Streams a service's data to the node that the service is moving to. */
-  send(request: DataRequest, signal: AbortSignal): AsyncIterable<DataItem>
+  send(request: DataRequest, signal: AbortSignal): AsyncIterable<MoveItem>
+  /** Streams a first pass of that data, while the service runs. */
+  sendAhead(request: Pick<DataRequest, 'directory' | 'to'>): AsyncIterable<MoveItem>
   run(service: string, command: ServiceCommand, signal: AbortSignal): AsyncIterable<CommandEvent>
   /** Exports or imports a service's data, as a command whose output or input is the archive. */
   transfer(service: string, direction: DataDirection, signal: AbortSignal, volume?: string): AsyncIterable<CommandEvent>
@@ -77,10 +79,15 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
       requiredRole: 'admin',
       stream: true,
       timeoutMs: CONTROL_TIMEOUT_MS,
-      params: z.strictObject({ ...NAMED.shape, entries: z.int().min(0), offset: z.int().min(0) }),
-      handler({ service_name: directory, entries, offset }, { caller, signal }) {
+      params: z.strictObject({
+        ...NAMED.shape,
+        entries: z.int().min(0),
+        offset: z.int().min(0),
+        ahead: z.array(NAMED.shape.service_name).max(256).optional(),
+      }),
+      handler({ service_name: directory, ...request }, { caller, signal }) {
         requireService(caller, `deploy_agent/${name}`, 'deploy_agent')
-        return needs.send({ directory, to: caller.nodeId, entries, offset, isLegacy: name === 'read_data' }, signal)
+        return needs.send({ ...request, directory, to: caller.nodeId, isLegacy: name === 'read_data' }, signal)
       },
     })
   const transferMethod = (direction: DataDirection) =>
@@ -181,6 +188,19 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
         },
       }),
       ...needs.backupMethods,
+      read_ahead: method({
+        description:
+          'Streams a first pass of the data of a service that is being moved and still runs; called by the target node',
+        public: true,
+        requiredRole: 'admin',
+        stream: true,
+        timeoutMs: CONTROL_TIMEOUT_MS,
+        params: NAMED,
+        handler({ service_name: directory }, { caller }) {
+          requireService(caller, 'deploy_agent/read_ahead', 'deploy_agent')
+          return needs.sendAhead({ directory, to: caller.nodeId })
+        },
+      }),
       read_files: readMethod('read_files'),
       read_data: readMethod('read_data'),
       export_data: transferMethod('export'),

@@ -1,9 +1,10 @@
 import { cutReason } from '../../base/cut-text.ts'
 import { codeOf, DeployError, messageOf } from '../../base/errors.ts'
 import type { NodeId } from '../../base/identity.ts'
+import type { Logger } from '../../base/log.ts'
 import type { Clock } from '../../base/time.ts'
 import type { DataMove } from '../contract/deployment.ts'
-import type { DataItem, DataPosition, ServiceData } from '../../data/index.ts'
+import type { DataPosition, MoveItem, OnProgress, ServiceData } from '../../data/index.ts'
 import type { Assignment, MoveProgress } from '../model.ts'
 import type { AgentState } from './agent-state.ts'
 
@@ -13,24 +14,41 @@ const PROGRESS_INTERVAL_MS = 1_000
 const KEEPALIVE_MS = 10_000
 /** Maximum number of skipped files that the notes on a move list by name. */
 const NOTES_MAX = 10
-/** The range of positions for each data directory of a move, so that the position keeps rising from one directory to the next. */
-const PART_POSITIONS = 2 ** 47
+/** The range of positions for each data directory and pass of a move, so that the position keeps rising from one to the next. */
+const PART_POSITIONS = 2 ** 46
+/** Less data is copied faster than a second pass is set up. */
+const AHEAD_BYTES_MIN = 4 * 1024 * 1024
+/** A first pass cannot be resumed. If the connection breaks this often, the data is copied in one pass, which can. */
+const AHEAD_ATTEMPTS_MAX = 2
 
 /** A request for a service's data. `isLegacy` is set if the requesting node runs an earlier release. */
 export interface DataRequest extends DataPosition {
   to: NodeId
   isLegacy: boolean
   directory: string
+  /** The service's directories whose first pass the requesting node has. */
+  ahead?: readonly string[] | undefined
 }
+
+type Part = NonNullable<DataMove['carries']>[number]
 
 export interface DataMovesNeeds {
   clock: Clock
+  log: Logger
   data: ServiceData
   state: Pick<AgentState, 'arrived' | 'saveArrived'>
   nodeId: NodeId
   assignment(service: string): Assignment | undefined
   /** Reads a data directory from the source node. */
-  read(directory: string, move: DataMove, position: DataPosition, signal: AbortSignal): Promise<AsyncIterable<unknown>>
+  read(
+    directory: string,
+    move: DataMove,
+    request: DataPosition & { ahead: string[] },
+    signal: AbortSignal,
+  ): Promise<AsyncIterable<unknown>>
+  /** Reads the first pass of a data directory from the source node. */
+  readAhead(directory: string, move: DataMove, signal: AbortSignal): Promise<AsyncIterable<unknown>>
+  isRunning(service: string): boolean
   /** Whether a `p2p exec` command is running for the service on this node. */
   hasCommands(service: string): boolean
   /** Called before a running service stops for its move. */
@@ -44,8 +62,8 @@ export interface DataMovesNeeds {
 /** The operations that a move performs on the service that runs on this node. */
 export interface MovingService {
   readonly isOnHost: boolean
-  /** Fetches everything the service needs except its data. */
-  prepare(): Promise<void>
+  /** Fetches everything the service needs except its data. @param isImminent whether calls should wait for the service from now on */
+  prepare(isImminent: boolean): Promise<void>
   end(): Promise<void>
   /** Called when data starts arriving, so that the error from an earlier attempt can be cleared. */
   onResumed(): void
@@ -67,6 +85,11 @@ export class DataMoves {
   readonly #requested = new Map<string, string>()
   /** For each service, the ID of the move for which it has been stopped. */
   readonly #stopped = new Map<string, string>()
+
+  /** For each service that leaves, the directories whose first pass the target node has. */
+  readonly #ahead = new Map<string, readonly string[]>()
+  /** For each service that arrives, how many more first passes may fail. */
+  readonly #aheadAttempts = new Map<string, { id: string; left: number }>()
 
   constructor(needs: DataMovesNeeds) {
     this.#needs = needs
@@ -97,7 +120,8 @@ export class DataMoves {
    */
   async follow({ service, move }: Assignment, local: MovingService, signal: AbortSignal): Promise<MoveOutcome> {
     const { data, nodeId } = this.#needs
-    if (move?.state !== 'copying') for (const map of [this.#requested, this.#stopped]) map.delete(service)
+    if (move?.state !== 'copying')
+      for (const map of [this.#requested, this.#stopped, this.#ahead, this.#aheadAttempts]) map.delete(service)
     if (!move) {
       this.#progress.delete(service)
       return 'may-run'
@@ -132,7 +156,7 @@ export class DataMoves {
   async #stage(service: string, move: DataMove, local: MovingService): Promise<MoveOutcome> {
     const isTrueOfAll = (map: ReadonlyMap<string, string>): boolean =>
       this.#members(service, move).every((member) => map.get(member) === move.id)
-    // Keep the service running until the target node requests the data, because that node may need minutes to fetch the artifact.
+    // Keep the service running until the target node requests the data, because that node first fetches the artifact and a first pass.
     if (local.isOnHost && !isTrueOfAll(this.#requested)) return 'stays'
     if (local.isOnHost) this.#needs.pause(service)
     await local.end()
@@ -142,10 +166,13 @@ export class DataMoves {
     }
     if (!isTrueOfAll(this.#stopped)) return 'has-left'
     for (const { directory } of partsOf(service, move)) {
-      await this.#needs.data.setAside(directory, move, this.#stagingReporter(service, move)).catch((error: unknown) => {
-        this.#failed(service, move, error)
-        throw error
-      })
+      const isAhead = this.#requested.get(service) === move.id && this.#ahead.get(service)?.includes(directory)
+      await this.#needs.data
+        .setAside(directory, move, this.#stagingReporter(service, move), isAhead)
+        .catch((error: unknown) => {
+          this.#failed(service, move, error)
+          throw error
+        })
     }
     return this.#reached(service, move, 'aside')
   }
@@ -154,14 +181,9 @@ export class DataMoves {
    * Streams the data of a service that is leaving this node. The service is stopped first, but only once the data is requested.
    * @throws {DeployError} P2P_DEPLOY_REFUSED if the plan does not move the data to the requesting node
    */
-  send(assignment: Assignment | undefined, request: DataRequest, signal: AbortSignal): AsyncIterable<DataItem> {
-    const { to } = request
-    const { nodeId } = this.#needs
-    const { service, move } = assignment ?? {}
-    const isPlanned = move?.state === 'copying' && move.to === to && move.from === nodeId
-    if (service === undefined || !isPlanned) {
-      throw new DeployError('P2P_DEPLOY_REFUSED', `${nodeId} has not yet received the plan to move the data to ${to}`)
-    }
+  send(assignment: Assignment | undefined, request: DataRequest, signal: AbortSignal): AsyncIterable<MoveItem> {
+    const { service, move } = this.#requireLeaving(assignment, request.to)
+    this.#ahead.set(service, request.ahead ?? [])
     if (this.#requested.get(service) !== move.id) {
       this.#requested.set(service, move.id)
       for (const member of this.#members(service, move)) this.#needs.wake(member)
@@ -169,7 +191,31 @@ export class DataMoves {
     return this.#sent(service, move, request, signal)
   }
 
-  async *#sent(service: string, move: DataMove, request: DataRequest, signal: AbortSignal): AsyncGenerator<DataItem> {
+  /**
+   * Streams a first pass of the data, while the service keeps running.
+   * @throws {DeployError} like {@link send}; P2P_DEPLOY_INVALID if the data must be copied in one pass
+   */
+  sendAhead(
+    assignment: Assignment | undefined,
+    { directory, to }: Pick<DataRequest, 'directory' | 'to'>,
+  ): AsyncIterable<MoveItem> {
+    const { service, move } = this.#requireLeaving(assignment, to)
+    if (!this.#members(service, move).some((member) => this.#needs.isRunning(member)))
+      throw new DeployError('P2P_DEPLOY_INVALID', 'The service is not running')
+    return withKeepalives(this.#needs.clock, this.#needs.data.live.sendAhead(directory, move.id))
+  }
+
+  #requireLeaving(assignment: Assignment | undefined, to: NodeId): { service: string; move: DataMove } {
+    const { nodeId } = this.#needs
+    const { service, move } = assignment ?? {}
+    const isPlanned = move?.state === 'copying' && move.to === to && move.from === nodeId
+    if (service === undefined || !isPlanned) {
+      throw new DeployError('P2P_DEPLOY_REFUSED', `${nodeId} has not yet received the plan to move the data to ${to}`)
+    }
+    return { service, move }
+  }
+
+  async *#sent(service: string, move: DataMove, request: DataRequest, signal: AbortSignal): AsyncGenerator<MoveItem> {
     const { isLegacy, directory, entries, offset } = request
     while (this.#stateOf(service, move) !== 'aside') {
       if (this.#requested.get(service) !== move.id)
@@ -211,32 +257,80 @@ export class DataMoves {
   async #fetch(service: string, move: DataMove, local: MovingService, signal: AbortSignal): Promise<MoveOutcome> {
     const { clock, data, state } = this.#needs
     const parts = partsOf(service, move)
-    if (parts.some(({ directory }) => state.arrived(directory) !== move.id)) {
-      await local.end()
-      await local.prepare()
-    }
-    let earlierBytes = 0
-    for (const [index, { directory, sizeBytes }] of parts.entries()) {
-      const startBytes = earlierBytes
-      earlierBytes += sizeBytes
-      if (state.arrived(directory) === move.id) continue
+    const missing = parts.filter(({ directory }) => state.arrived(directory) !== move.id)
+    const reporter = (part: Part, passesBefore: number): OnProgress => {
+      const index = parts.indexOf(part)
+      const startBytes = parts.slice(0, index).reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
       let reportedMs = clock.nowMs()
-      const onProgress = (bytes: number, steps: number): void => {
-        const position = index * PART_POSITIONS + steps
-        if (position > (this.#progressOf(service, move)?.position ?? 0)) {
-          this.#update(service, move, { copiedBytes: startBytes + bytes, position })
+      return (bytes, steps) => {
+        const position = (passesBefore * parts.length + index) * PART_POSITIONS + steps
+        const { position: before = 0, copiedBytes = 0 } = this.#progressOf(service, move) ?? {}
+        if (position > before) {
+          this.#update(service, move, { copiedBytes: Math.max(copiedBytes, startBytes + bytes), position })
           local.onResumed()
         }
         if (clock.nowMs() - reportedMs < PROGRESS_INTERVAL_MS) return
         reportedMs = clock.nowMs()
         this.#needs.onChange()
       }
-      const open = (position: DataPosition) => this.#needs.read(directory, move, position, signal)
-      await data.receive(directory, { ...move, sizeBytes }, open, onProgress)
+    }
+    const large = missing.filter(({ sizeBytes }) => sizeBytes >= AHEAD_BYTES_MIN)
+    const ahead: string[] = []
+    if (missing.length > 0) {
+      await local.end()
+      // Calls must not wait here while the service still runs on the source node.
+      await local.prepare(large.length === 0)
+      for (const part of large)
+        if (await this.#fetchAhead(service, move, part, (attempt) => reporter(part, attempt), signal))
+          ahead.push(part.directory)
+      if (large.length > 0) await local.prepare(true)
+    }
+    for (const part of missing) {
+      const { directory, sizeBytes } = part
+      const open = (position: DataPosition) => this.#needs.read(directory, move, { ...position, ahead }, signal)
+      await data.receive(
+        directory,
+        { ...move, sizeBytes },
+        open,
+        reporter(part, move.sizeBytes >= AHEAD_BYTES_MIN ? AHEAD_ATTEMPTS_MAX : 0),
+      )
       await state.saveArrived(directory, move.id)
       local.onResumed()
     }
     return this.#reached(service, move, 'here')
+  }
+
+  /** @returns whether this node has the first pass of the directory @throws if the connection broke, and another attempt is worthwhile */
+  async #fetchAhead(
+    service: string,
+    move: DataMove,
+    { directory, sizeBytes }: Part,
+    reporter: (attempt: number) => OnProgress,
+    signal: AbortSignal,
+  ): Promise<boolean> {
+    const { data, log } = this.#needs
+    if (await data.hasAhead(directory, move)) return true
+    const known = this.#aheadAttempts.get(service)
+    const attempts = known?.id === move.id ? known : { id: move.id, left: AHEAD_ATTEMPTS_MAX }
+    this.#aheadAttempts.set(service, attempts)
+    if (attempts.left === 0) return false
+    const onProgress = reporter(AHEAD_ATTEMPTS_MAX - attempts.left)
+    try {
+      await data.receiveAhead(
+        directory,
+        { ...move, sizeBytes },
+        () => this.#needs.readAhead(directory, move, signal),
+        onProgress,
+      )
+      return true
+    } catch (error) {
+      if (signal.aborted || codeOf(error) === 'P2P_DEPLOY_REFUSED') throw error
+      const isFinal = isPermanent(error) || codeOf(error) === 'P2P_RPC_METHOD_NOT_FOUND'
+      attempts.left = isFinal ? 0 : attempts.left - 1
+      if (attempts.left > 0) throw error
+      log.info('The service stays stopped until all of its data is copied', { service, reason: messageOf(error) })
+      return false
+    }
   }
 
   /** Returns a function that reports, at intervals, that staging is still making progress. */
@@ -282,11 +376,32 @@ export class DataMoves {
 }
 
 /** Lists the data directories that move with a service, beginning with its own. */
-function partsOf(service: string, { sizeBytes, carries = [] }: DataMove): NonNullable<DataMove['carries']> {
+function partsOf(service: string, { sizeBytes, carries = [] }: DataMove): Part[] {
   return [
     { directory: service, sizeBytes: carries.reduce((rest, part) => rest - part.sizeBytes, sizeBytes) },
     ...carries,
   ]
+}
+
+/** Keeps a stream from timing out while its source lists a large directory or flushes a disk. */
+async function* withKeepalives(clock: Clock, items: AsyncGenerator<MoveItem>): AsyncGenerator<MoveItem> {
+  let wake = (): void => {}
+  const timer = clock.every(KEEPALIVE_MS, () => wake())
+  try {
+    for (let next = items.next(); ; ) {
+      const pending = next
+      const result = await new Promise<IteratorResult<MoveItem> | void>((resolve, reject) => {
+        wake = resolve
+        pending.then(resolve, reject)
+      })
+      if (result?.done) return
+      yield result ? result.value : {}
+      if (result) next = items.next()
+    }
+  } finally {
+    timer.cancel()
+    await items.return(undefined)
+  }
 }
 
 /** Whether an error was caused by the data or the disk rather than the network. */

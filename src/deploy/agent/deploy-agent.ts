@@ -11,6 +11,7 @@ import { type BackupAgent, createBackupAgent, type ServiceData } from '../../dat
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import { type Assignment, deploymentsIn, type NodePlan, type PlanReport } from '../model.ts'
 import { lostData } from '../plan/data-problem.ts'
+import { isRunning } from '../plan/instance-health.ts'
 import { AgentClient, type AgentClientNeeds } from './agent-client.ts'
 import { type ControlAction, createAgentService } from './agent-service.ts'
 import { AgentState } from './agent-state.ts'
@@ -133,6 +134,8 @@ class VaultDeployAgent implements DeployAgent {
       pause: (service) => this.#pauses.add(this.#plan.assignment(service)?.deployment.job ? [] : [service]),
       assignment: (service) => this.#plan.assignment(service),
       read: (service, move, position, signal) => client.readData(service, move.from, position, signal),
+      readAhead: (service, move, signal) => client.readAhead(service, move.from, signal),
+      isRunning: (service) => needs.host.states().some((state) => state.name === service && isRunning(state)),
       hasCommands: (service) => this.#commands.count(service) !== undefined,
       onChange: () => this.#reports.request(),
       wake: (service) => this.#reconcilers.get(service)?.retryNow(),
@@ -182,6 +185,7 @@ class VaultDeployAgent implements DeployAgent {
         copies: this.#copies,
         engineProblem: async () => needs.engine?.problem(),
         send: (request, signal) => this.#moves.send(users.of(request.directory)[0], request, signal),
+        sendAhead: (request) => this.#moves.sendAhead(users.of(request.directory)[0], request),
         run: (service, command, signal) => commandOutput({ ...needs, host, running }, service, command, signal),
         transfer: (service, direction, signal, volume) => {
           const runCommand = (_service: string, command: HostCommand) =>

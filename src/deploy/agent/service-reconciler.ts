@@ -281,10 +281,10 @@ export class ServiceReconciler {
       if (this.#hostState()) await host.remove(this.service)
     }
     if (this.#isLeased && !this.#needs.lease().isHeld()) await this.#releaseLease()
-    const prepare = async (): Promise<void> => {
+    const prepare = async (isImminent: boolean): Promise<void> => {
       if (!target || target.deployment.isStopped || target.instances === 0) return
       await this.#specOf(target, signal)
-      this.#expect()
+      if (isImminent) this.#expect()
     }
     const onResumed = (): void => {
       this.#failure = undefined

@@ -26,11 +26,12 @@ export function moveProgress(status: Status, node: string): MoveProgress {
   if (hasArrived(status, node))
     return { state: 'succeeded', text: `Moved: ${group.join(', ')} ${group.length > 1 ? 'are' : 'is'} on ${node}` }
   if (move?.state === 'copying' && move.reason !== undefined) return running(`Waiting: ${move.reason}`)
-  if (move?.phase === 'preparing') return running(`Preparing ${node}`)
+  if (move?.phase === 'preparing' && move.copiedBytes === 0) return running(`Preparing ${node}`)
   if (move?.state === 'copying' && move.copiedBytes < move.sizeBytes) {
     const percent = Math.floor((move.copiedBytes / move.sizeBytes) * (100 / STEP)) * STEP
     return running(`Copying: ${percent} % of ${formatBytes(move.sizeBytes)}`)
   }
+  if (move?.phase === 'preparing') return running('Copying the latest changes')
   return running(`Starting on ${node}${problems.length === 0 ? '' : `: ${problems.join(' ')}`}`)
 }
 

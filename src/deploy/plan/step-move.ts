@@ -128,8 +128,8 @@ function stepCopying(plan: MovingPlan, facts: MoveFacts, elapsedMs: number): Cop
   const phase = movePhase(move, source, target)
   if (phase === 'starting' && isIdle(plan, target)) return { plan: rest, isReady: true }
   const { copiedBytes = 0, position: steps = copiedBytes } = progressOf(move, target) ?? {}
-  // While the target downloads the artifact, the position rises from -1 towards 0, where copying begins.
-  const preparing = -1 / (1 + (target?.fetchedBytes ?? 0))
+  // While the target downloads the artifact and a first pass of the data, the position rises from -1 towards 0, where copying begins.
+  const preparing = -1 / (1 + (target?.fetchedBytes ?? 0) + steps)
   const copying = steps + (progressOf(move, source)?.position ?? 0)
   const position = { preparing, copying, starting: Number.MAX_SAFE_INTEGER }[phase]
   const waitsForCommand = phase !== 'starting' && [source, target].some((report) => report?.commands)

@@ -1,8 +1,22 @@
+import { existsSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
+import type { Readable, Writable } from 'node:stream'
+import { type AttachedStreams, attachedStreams } from './attached-streams.ts'
 import type { ContainerEngine } from './container-engine.ts'
 import { STOP_LABEL } from './container-guard.ts'
 
 const MOUNT = '/data'
+/** Where the node's Node.js finds its shared libraries. */
+const LIBRARIES = ['/usr', '/lib', '/lib64', '/etc/ld.so.cache']
+
+/** A running program that works on files. */
+export interface FileProgram {
+  stdin: Writable
+  stdout: Readable
+  stderr: Readable
+  /** Kills the program. */
+  close(): Promise<void>
+}
 
 /** Reads and writes directories of this node with the engine's privileges, because the files of containers belong to other users. */
 export interface EngineFiles {
@@ -12,9 +26,11 @@ export interface EngineFiles {
   read(directory: string, signal?: AbortSignal): AsyncIterable<Uint8Array>
   /** Unpacks a tar archive, keeping its owners. A file replaces a directory of the same name. */
   write(directory: string, archive: AsyncIterable<Uint8Array>): Promise<void>
+  /** Runs this node's Node.js as root, in a container without a network. The directories are mounted, and appended to the arguments. */
+  runNode(args: readonly string[], directories: readonly string[]): Promise<FileProgram>
 }
 
-/** Uses a container that is never started. Every operation throws `EngineError`. */
+/** Every operation throws `EngineError`. */
 export function engineFiles(engine: ContainerEngine): EngineFiles {
   const { client } = engine
   /** A plain bind mount, because Podman archives a named volume as empty while its container is stopped. */
@@ -34,6 +50,40 @@ export function engineFiles(engine: ContainerEngine): EngineFiles {
         yield* await client.open('GET', `/containers/${name}/archive`, { query: { path: MOUNT }, signal })
       } finally {
         await engine.remove(name)
+      }
+    },
+    async runNode(args, directories) {
+      const Image = await engine.images.empty()
+      const name = await engine.reserve('files')
+      const targets = directories.map((_, at) => `${MOUNT}${at}`)
+      const HostConfig = {
+        Binds: [
+          `${process.execPath}:/node:ro`,
+          ...LIBRARIES.filter((path) => existsSync(path)).map((path) => `${path}:${path}:ro`),
+          ...directories.map((directory, at) => `${directory}:${targets[at]}`),
+        ],
+        NetworkMode: 'none',
+        LogConfig: { Type: 'none' },
+        CapDrop: ['ALL'],
+        CapAdd: ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'FSETID'],
+        SecurityOpt: ['label=disable', 'no-new-privileges'],
+      }
+      const Labels = { ...engine.labels, [STOP_LABEL]: '0' }
+      const body = { Image, Cmd: ['/node', ...args, ...targets], OpenStdin: true, StdinOnce: true, Labels, HostConfig }
+      let streams: AttachedStreams | undefined
+      const close = (): Promise<void> => {
+        streams?.close()
+        return engine.remove(name)
+      }
+      try {
+        await client.call('POST', '/containers/create', { query: { name }, body })
+        const query = { stream: true, stdin: true, stdout: true, stderr: true }
+        streams = attachedStreams(await client.attach(`/containers/${name}/attach`, { query }))
+        await client.call('POST', `/containers/${name}/start`)
+        return { ...streams, close }
+      } catch (error) {
+        await close()
+        throw error
       }
     },
     async write(directory, archive) {

@@ -395,6 +395,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       ['deploy_agent/grant_repository', { name: 'x', node: 'worker-1', access: 'read' }],
       ['deploy_agent/list_copies', { pinned: [] }],
       ['deploy_agent/measure_data', NAMED],
+      ['deploy_agent/read_ahead', NAMED],
       ['deploy_agent/read_data', { ...NAMED, entries: 0, offset: 0 }],
       ['deploy_agent/read_files', { ...NAMED, entries: 0, offset: 0 }],
       ['deploy_agent/read_upload', { upload: '00000000-0000-4000-8000-000000000000' }],

@@ -39,6 +39,7 @@ const WORKER_METHODS: ReadonlySet<string> = new Set([
   'artifacts/describe',
   'artifacts/read',
   'artifacts/segments',
+  'deploy_agent/read_ahead',
   'deploy_agent/read_data',
   'deploy_agent/read_files',
   'deploy_agent/read_upload',

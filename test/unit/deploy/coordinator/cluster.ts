@@ -55,6 +55,7 @@ export const VERSIONS_KEPT = 3
 
 /** A coordinator and workers on one simulated clock, each with its own vault. Calls between them are plain function calls. */
 export class Cluster {
+  readonly #otherProcesses = countOf(/^ProcessWrap/)
   readonly clock = new SimulatedClock()
   /** The coordinator's machine, with its own wall clock. */
   readonly machine = new SimulatedHost(this.clock)
@@ -262,7 +263,7 @@ export class Cluster {
     await this.clock.run(ms)
     await this.settled()
     // Real disk I/O must take no simulated time. Otherwise a slow disk would look like a stalled move.
-    while (process.getActiveResourcesInfo().some((name) => /^(FSReq|CloseReq|FileHandle)/.test(name)))
+    while (countOf(/^(FSReq|CloseReq|FileHandle)/) > 0 || countOf(/^ProcessWrap/) > this.#otherProcesses)
       await this.settled()
   }
 
@@ -376,4 +377,8 @@ export class Cluster {
     if (!worker) throw new Error(`no worker ${nodeId}`)
     return worker
   }
+}
+
+function countOf(kind: RegExp): number {
+  return process.getActiveResourcesInfo().filter((name) => kind.test(name)).length
 }

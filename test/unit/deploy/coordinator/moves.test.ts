@@ -137,6 +137,25 @@ test('leaves the service running on identical data for any tree and any fault at
   })
 })
 
+test('copies large data while the service runs, and in one pass if the connection keeps breaking', async () => {
+  for (const breaks of [1, 2]) {
+    const file = { kind: 'file', parent: 0, file: 0, target: '', mode: 0o600, isShared: false, seconds: 1 }
+    await using world = await start([{ ...file, name: 'large', sizeBytes: 5_000_000 }] as unknown as TreeSteps)
+    const { cluster, from } = world
+    const wasRunning: boolean[] = []
+    cluster.onStream = async function* (items) {
+      for await (const item of items) {
+        if (wasRunning.length < breaks || (!(item instanceof Uint8Array) && 'entries' in (item as object)))
+          if (wasRunning.push(from in cluster.running('db')) <= breaks) throw broken()
+        yield item
+      }
+    }
+    await world.move()
+    assert.equal(await world.outcome(), undefined)
+    assert.deepEqual(wasRunning, [true, true, false])
+  }
+})
+
 test('rolls back and names a target that cannot write, and allows the next move', async () => {
   await using world = await start()
   const { cluster, to } = world

@@ -24,7 +24,7 @@ const drainCommand = (command: Command) =>
     .option('-y, --yes', 'drain the only gateway without asking')
     .addHelpText(
       'after',
-      '\nServices with data are stopped while it is copied. Those that share a volume or a\ncontainer network move together. The drain continues if you interrupt the command.\n\nExamples:\n  p2p drain worker-2\n  p2p undrain worker-2\n',
+      '\nServices with data are stopped briefly to move it. Those that share a volume or a\ncontainer network move together. The drain continues if you interrupt the command.\n\nExamples:\n  p2p drain worker-2\n  p2p undrain worker-2\n',
     )
 
 /**

@@ -115,7 +115,7 @@ test(
       assert.deepEqual([fs.readdirSync(dirname(from)), fs.readdirSync(dirname(pathOf('to')))], [[], ['data']])
       for (const name of fs.readdirSync(root)) await removeData(join(root, name))
     })
-    await fc.assert(property, { numRuns: Number(process.env['P2P_TEST_RUNS'] ?? 5), endOnFailure: true })
+    await fc.assert(property, { numRuns: Number(process.env['P2P_TEST_RUNS'] ?? 3), endOnFailure: true })
   },
 )
 

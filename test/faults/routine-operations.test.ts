@@ -120,7 +120,9 @@ scenario('routine-operations', 'no order fails, is lost or is applied twice', as
   const report: string[] = []
   for (const [name, args] of sequence) {
     const { failed, gapMs } = await visitors.during(() => run(...args()))
-    report.push(`${name} (site on ${nodes['shop-web']}, database on ${nodes['shop-db']}): ${failed} failed orders, longest gap ${(gapMs / 1_000).toFixed(1)} s`)
+    report.push(
+      `${name} (site on ${nodes['shop-web']}, database on ${nodes['shop-db']}): ${failed} failed orders, longest gap ${(gapMs / 1_000).toFixed(1)} s`,
+    )
   }
   await visitors.leave()
   const summary = `Seed ${SEED}, ${MEGABYTES} MB\n${report.join('\n')}`

@@ -136,9 +136,9 @@ function DrainButton({ node: { node_id: nodeId, drain } }: { node: LiveNode }) {
         title={`Drain ${nodeId}`}
         perform={() => call('POST /api/nodes/{id}/drain', { params: { id: nodeId } })}
       >
-        Deployed services move to other nodes, and those with data are stopped briefly. Nothing is placed
-        here until you undrain the node. Tasks do not move, so keep the node running until it shows as drained. If it is
-        the only gateway, all sites are unreachable until you undrain it.
+        Deployed services move to other nodes, and those with data are stopped briefly. Nothing is placed here until you
+        undrain the node. Tasks do not move, so keep the node running until it shows as drained. If it is the only
+        gateway, all sites are unreachable until you undrain it.
       </ConfirmButton>
     )
   }

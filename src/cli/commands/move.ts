@@ -30,8 +30,8 @@ const moveCommand = (command: Command) =>
     .addHelpText(
       'after',
       `
-Stops the service, copies its data and starts it on the new node. The old copy is kept
-until the service is running there. A failed move is rolled back automatically.
+Copies the data, stops the service to copy what has changed, and starts it on the new
+node. The old copy is kept until it runs there. A failed move is rolled back automatically.
 To cancel a move, move the service back. Data that the new node already holds is set
 aside; see p2p data. Services that share a volume or a container network move together.
 A project's name moves all of its services, or none.

@@ -12,6 +12,7 @@ import { once } from 'node:events'
 import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
+import { DatabaseSync } from 'node:sqlite'
 import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { after, before, describe, type TestContext, test } from 'node:test'
@@ -459,10 +460,23 @@ describe('containers', { skip: NO_ENGINE }, () => {
       const listing = async (chunks: AsyncIterable<Uint8Array>): Promise<string> => {
         const copies: Buffer[] = []
         for await (const chunk of chunks) copies.push(Buffer.from(chunk))
-        return execFileSync('tar', ['-tv', '--numeric-owner'], { input: Buffer.concat(copies) }).toString()
+        const lines = execFileSync('tar', ['-tv', '--numeric-owner'], { input: Buffer.concat(copies) }).toString()
+        // Podman's own archives have no groups, and round the times.
+        return lines.replace(/\/\d+ +(\d+) \S+ \S+/g, ' $1')
       }
       assert.equal(await listing(backup.archive(assert.fail)), await listing(source.archive('app', assert.fail)))
-      assert.match(await listing(source.live.archive('app', assert.fail)), /^-rw------- 999\/.* rows\/seed$/m)
+      // A database whose writer has crashed has a -wal file, but may lack the -shm file that a reader needs.
+      const database = new DatabaseSync(join(from.state, 'db'))
+      database.exec('PRAGMA journal_mode = wal; CREATE TABLE orders (n)')
+      const copies = ['db', 'db-wal'].map(
+        (name) => `echo ${readFileSync(join(from.state, name), 'base64')} | base64 -d >/db/${name}`,
+      )
+      database.close()
+      await run(from, copies.join(';'))
+      const live = await listing(source.live.archive('app', assert.fail))
+      assert.deepEqual(live.match(/rows\/db.*/g), ['rows/db'])
+      assert.match(live, /^-rw-r--r-- 999 8192 rows\/db$/m)
+      assert.equal((await run(from, 'stat -c %u /db/db-shm; rm /db/db*')).stdout, '999\n')
       await source.setAside('app', move, () => {}, true)
       assert.ok(readdirSync(join(from.state, 'services/app')).some((name) => name.includes('changes')))
       await target.receive(

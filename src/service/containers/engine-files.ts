@@ -6,6 +6,7 @@ import type { ContainerEngine } from './container-engine.ts'
 import { STOP_LABEL } from './container-guard.ts'
 
 const MOUNT = '/data'
+const EXIT_MS_MAX = 10_000
 /** Where the node's Node.js finds its shared libraries. */
 const LIBRARIES = ['/usr', '/lib', '/lib64', '/etc/ld.so.cache']
 
@@ -71,9 +72,17 @@ export function engineFiles(engine: ContainerEngine): EngineFiles {
       const Labels = { ...engine.labels, [STOP_LABEL]: '0' }
       const body = { Image, Cmd: ['/node', ...args, ...targets], OpenStdin: true, StdinOnce: true, Labels, HostConfig }
       let streams: AttachedStreams | undefined
-      const close = (): Promise<void> => {
+      const close = async (): Promise<void> => {
         streams?.close()
-        return engine.remove(name)
+        // The program exits when its input closes, and Podman fails to remove a container at that moment. The node removes any leftover later.
+        await engine
+          .remove(name)
+          .catch(() =>
+            client
+              .call('POST', `/containers/${name}/wait`, { signal: AbortSignal.timeout(EXIT_MS_MAX) })
+              .then(() => engine.remove(name)),
+          )
+          .catch(() => {})
       }
       try {
         await client.call('POST', '/containers/create', { query: { name }, body })

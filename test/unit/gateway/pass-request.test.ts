@@ -46,6 +46,7 @@ async function startGateway(t: TestContext, files: readonly (readonly string[])[
     pickOtherNode: (_service: string, nodes: readonly string[]) =>
       nodes.length < clients.length ? { nodeId: String(nodes.length) } : undefined,
     open: async (_service: string, { nodeId }: ServiceNode) => tunnelTo(Number(nodeId)),
+    allowCut: () => {},
     abandonIfSilent: () => () => {},
     release() {},
   } as unknown as Tunnels

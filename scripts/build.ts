@@ -277,6 +277,8 @@ async function buildProgram(): Promise<void> {
       ...PROGRAM,
     }),
     build({ entryPoints: { gateway: join(root, 'bin/gateway.ts') }, ...PROGRAM }),
+    // One file, because a shim outlives the files of its release.
+    build({ entryPoints: { shim: join(root, 'bin/shim.ts') }, ...PROGRAM }),
     ...buildCommands(),
   ])
   const chunks = join(dist, 'chunks')

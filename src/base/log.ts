@@ -20,14 +20,14 @@ export interface LogEntry {
 
 /**
  * Writes a component's log lines. Keep each message short and constant, and put variable parts in `fields`, so that lines are searchable.
- * Never log secrets.
+ * Never log secrets. `timeMs` is for a line that was written earlier, and defaults to now.
  */
 export interface Logger {
-  debug(message: string, fields?: LogFields): void
-  info(message: string, fields?: LogFields): void
-  warning(message: string, fields?: LogFields): void
-  error(message: string, fields?: LogFields): void
-  critical(message: string, fields?: LogFields): void
+  debug(message: string, fields?: LogFields, timeMs?: number): void
+  info(message: string, fields?: LogFields, timeMs?: number): void
+  warning(message: string, fields?: LogFields, timeMs?: number): void
+  error(message: string, fields?: LogFields, timeMs?: number): void
+  critical(message: string, fields?: LogFields, timeMs?: number): void
   /** A logger whose lines carry `name` as their logger name, for example `Gossip`. */
   child(name: string): Logger
 }

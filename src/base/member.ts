@@ -102,6 +102,8 @@ export interface NodeRecord {
   services: ServiceRecord[]
   /** Services that the node has stopped for a while, as for a backup. Requests wait longer for them. */
   paused?: string[] | undefined
+  /** Set by a node that leaves only to restart its process. Its programs and containers keep running. */
+  isRestarting?: true
   /** Set if `services` was truncated because the record was full. */
   hasMoreServices?: true
   labels: Record<string, string>

@@ -5,7 +5,7 @@ export const PAUSE_WAIT_MS_MAX = 60_000
 /** Maximum number of paused services in a node's gossip record. */
 export const PAUSED_MAX = 64
 
-/** Returns the services that a member has paused, unless the member is offline. */
+/** Returns the services that a member has paused, unless the member is offline for another reason than a restart. */
 export function pausedOn({ status, record }: Member): readonly string[] {
-  return status === 'alive' || status === 'suspect' ? (record.paused ?? []) : []
+  return status === 'alive' || status === 'suspect' || record.isRestarting ? (record.paused ?? []) : []
 }

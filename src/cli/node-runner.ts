@@ -10,6 +10,8 @@ export interface NodeRunner {
    * @returns a message for the user if the selected release is not being used
    */
   runSelectedRelease(stateDirectory: string): string | undefined
+  /** Reloads the node that uses this state directory, and waits until it is ready again. @throws {CliError} */
+  requestReload(stateDirectory: string): Promise<void>
   createStorageTools(): StorageTools
   /** If the file is in a git repository, adds it to that repository's local exclude list. */
   keepOutOfRepository(file: string): Promise<void>

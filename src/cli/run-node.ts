@@ -9,6 +9,7 @@ import type { CliContext } from './context.ts'
 import { packageRoot } from './develop/package-root.ts'
 import { logFileIn } from './local/log-file.ts'
 import { styler } from './output/style.ts'
+import { needsShim, startShim } from './start-shim.ts'
 import { LAUNCHD_LOG_VARIABLE } from './system-service/launchd-job.ts'
 import { chooseUnlock, warnOfArgument } from './unlock.ts'
 
@@ -20,7 +21,7 @@ export async function run(cli: CliContext, flags: RunFlags): Promise<number> {
       'No command specified. Run "p2p --help" to list commands, "p2p --config FILE" to start a node, or "p2p local" to start a test cluster',
     )
   }
-  const config = loadConfig({
+  const sources = {
     file: flags.config,
     environment: cli.environment,
     workingDirectory: cli.workingDirectory,
@@ -34,7 +35,9 @@ export async function run(cli: CliContext, flags: RunFlags): Promise<number> {
       coordinator_addresses: flags.coord?.split(',').map((address) => address.trim()),
       redis_url: flags.redisUrl,
     },
-  })
+  }
+  const config = loadConfig(sources)
+  if (needsShim() && reasonAgainstRestart(flags) === undefined) startShim(cli.argv)
   if (needsSupervisor() && reasonAgainstRestart(flags) === undefined) {
     const args = [...process.execArgv, join(packageRoot(), 'bin', 'p2p.cjs'), ...cli.argv]
     return supervise(args, join(config.stateDirectory, `restart-${process.pid}.json`))
@@ -51,6 +54,7 @@ export async function run(cli: CliContext, flags: RunFlags): Promise<number> {
   try {
     return await context.runNode({
       config,
+      readConfig: () => loadConfig(sources),
       unlock,
       joinToken: flags.join ?? secretsFrom(cli.environment).joinToken,
       otlpHeaders: secretsFrom(cli.environment).otlpHeaders,

@@ -55,7 +55,7 @@ class GatewayAgent implements Component {
   #isOutdated = false
   #storeProblem: string | undefined
   #retry: Timer | undefined
-  #sent = ''
+  #sent: string | undefined
   #unsubscribe: (() => void)[] = []
 
   constructor(needs: GatewayAgentNeeds, options: { identity: NodeIdentity; softwareVersion: string }) {

@@ -1,12 +1,11 @@
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { createServer, type Server } from 'node:net'
 import { backoffMs } from '../base/backoff.ts'
-import { codeOf, messageOf, TransportError } from '../base/errors.ts'
+import { codeOf, messageOf } from '../base/errors.ts'
 import type { NodeId } from '../base/identity.ts'
 import type { Logger } from '../base/log.ts'
+import { ownValue } from '../base/own-value.ts'
 import type { Random } from '../base/random.ts'
 import { type Clock, delay, type Timer } from '../base/time.ts'
+import type { ShimClient } from '../service/index.ts'
 import type { Gateway } from './contract/gateway-admin.ts'
 import type { GatewayTraffic } from './contract/host-traffic.ts'
 import type {
@@ -17,11 +16,12 @@ import type {
   GatewayStart,
   SignInFacts,
 } from './contract/gateway-settings.ts'
+import { type GatewayChild, type GatewayLaunchCommand, type GatewayStarter, ownStarter } from './gateway-child.ts'
+import { shimStarter } from './shim-starter.ts'
 import { SHUTDOWN_MS_MAX } from './shutdown.ts'
 import { formatHost } from './host-name.ts'
 import { hostsOf } from './host-table.ts'
 import { TrafficTotals } from './traffic-totals.ts'
-import { portHolder } from './port-holder.ts'
 
 const RETRY = { minMs: 100, maxMs: 30_000 }
 /** The restart backoff resets after the process has run this long. */
@@ -30,25 +30,23 @@ const STABLE_MS = 60_000
 const CRASH_REPORTED_MS = 10 * 60_000
 /** Maximum time to wait for the process to start or fail. */
 const SETTLING_MS_MAX = 5_000
+/** Time for a restarted node to learn where the services are. Until then, an adopted gateway also uses what it knew before. */
+const REJOIN_MS = 15_000
 
 export interface GatewayProcessNeeds {
   clock: Clock
   random: Random
   log: Logger
+  /** If set, the process outlives the node process. */
+  shim?: ShimClient | undefined
 }
 
 /** Calls the coordinator on behalf of the gateway process. */
 export type CallHandler = (method: keyof GatewayCalls, params: object, coordinator: NodeId) => Promise<unknown>
 
-/** The command that starts the gateway process, including its permission flags. */
-export interface GatewayLaunchCommand {
-  command: string
-  args: readonly string[]
-}
-
 interface RunningProcess {
-  child: ChildProcess
-  ports: string
+  child: GatewayChild
+  ports: readonly number[]
   isEnding: boolean
   ended: Promise<void>
 }
@@ -59,12 +57,19 @@ interface RunningProcess {
  */
 export class GatewayProcess {
   readonly #needs: GatewayProcessNeeds
-  readonly #launchCommand: GatewayLaunchCommand
+  readonly #starter: GatewayStarter
   #settings: GatewaySettings | undefined
   #signIns: SignInFacts | undefined
-  #handleCall: CallHandler = async () => ({})
+  /** An adopted process may call before the node has set a handler. */
+  #handleCall: CallHandler = () => Promise.reject(new Error('the node is starting'))
   /** The process that holds the ports. */
   #running: RunningProcess | undefined
+  /** An adopted process of another release, until its successor is ready. */
+  #outdated: RunningProcess | undefined
+  /** Every process that has not exited. */
+  readonly #all = new Set<RunningProcess>()
+  #hasAdopted = false
+  #former: { services: GatewaySettings['services']; expiry: Timer } | undefined
   /** Processes that are finishing their in-flight requests. */
   readonly #stopping = new Set<Promise<void>>()
   #retry: Timer | undefined
@@ -77,7 +82,7 @@ export class GatewayProcess {
 
   constructor(needs: GatewayProcessNeeds, program: GatewayLaunchCommand) {
     this.#needs = needs
-    this.#launchCommand = program
+    this.#starter = needs.shim ? shimStarter(needs.shim, program) : ownStarter(program)
   }
 
   /** Maximum time that {@link stop} may take. */
@@ -98,10 +103,11 @@ export class GatewayProcess {
   applySettings(settings: GatewaySettings | undefined): void {
     this.#settings = settings
     this.#traffic.retainOnly(new Set(settings && hostsOf(settings.plan).map(formatHost)))
-    const running = this.#running
-    if (!running) this.#start()
-    else if (!settings || portsOf(settings.plan.gateway) !== running.ports) this.#stopProcess(running)
-    else this.#send(running, { type: 'settings', settings })
+    if (!this.#hasAdopted) this.#adopt()
+    if (this.#outdated && !hasPorts(this.#outdated, settings)) this.#retireOutdated()
+    if (this.#running && !hasPorts(this.#running, settings)) this.#stopProcess(this.#running, {})
+    this.#sendSettings()
+    this.#start()
   }
 
   /** Returns the traffic since the node started, or undefined if the gateway is disabled. */
@@ -117,12 +123,12 @@ export class GatewayProcess {
   /** Sends the session state to the process. */
   followSignIns(facts: SignInFacts): void {
     this.#signIns = facts
-    if (this.#running) this.#send(this.#running, { type: 'sign-ins', facts })
+    this.#sendToAll({ type: 'sign-ins', facts })
   }
 
   /** Makes the process reset its tunnels to a revoked node. */
   disconnect(nodeId: NodeId): void {
-    if (this.#running) this.#send(this.#running, { type: 'revoked', nodeId })
+    this.#sendToAll({ type: 'revoked', nodeId })
   }
 
   /** Sets the handler for calls from the process. */
@@ -130,27 +136,48 @@ export class GatewayProcess {
     this.#handleCall = handler
   }
 
+  /** Stops the process, unless it outlives the node process. */
   async stop(): Promise<void> {
     this.#retry?.cancel()
     this.#crashes?.expiry.cancel()
-    if (this.#running) this.#stopProcess(this.#running, true)
+    this.#former?.expiry.cancel()
+    if (this.#starter.isKeeping) return
+    if (this.#running) this.#stopProcess(this.#running, { isNodeStopping: true })
     this.applySettings(undefined)
     await this.ended
+  }
+
+  /** Takes over from the previous node process. A process of another release serves until its successor is ready. */
+  #adopt(): void {
+    this.#hasAdopted = true
+    const { survivors } = this.#starter
+    const current = survivors.findLast(({ isStopping }) => !isStopping)
+    for (const survivor of survivors) {
+      const running = this.#follow(survivor.child, survivor.ports)
+      if (survivor !== current) this.#stopProcess(running, survivor.isStopping ? undefined : { isReplaced: true })
+      else if (survivor.isOutdated) this.#outdated = running
+      else this.#running = running
+    }
+    if (this.#running) this.#settled.resolve()
+    if (!current) return this.#starter.closePorts()
+    const expiry = this.#needs.clock.after(REJOIN_MS, () => {
+      this.#former = undefined
+      this.#sendSettings()
+    })
+    this.#former = { services: current.services, expiry }
   }
 
   #start(): void {
     if (!this.#settings || this.#running || this.#isStarting) return
     this.#retry?.cancel()
     this.#isStarting = true
-    const { gateway } = this.#settings.plan
-    openPorts(gateway).then(
-      (servers) => {
+    const ports = portsOf(this.#settings.plan.gateway)
+    this.#starter.openPorts(ports).then(
+      () => {
         this.#isStarting = false
-        const isNeeded = this.#settings && portsOf(this.#settings.plan.gateway) === portsOf(gateway)
-        if (this.#settings && isNeeded) this.#spawn(this.#settings, servers)
-        // The child now owns the sockets, so this process must not accept connections on them.
-        for (const server of servers) server.close()
-        if (!isNeeded) this.#start()
+        if (hasPorts({ ports }, this.#settings)) return this.#spawn(ports)
+        this.#starter.closePorts()
+        this.#start()
       },
       (error: unknown) => {
         this.#isStarting = false
@@ -159,54 +186,72 @@ export class GatewayProcess {
     )
   }
 
-  #spawn(settings: GatewaySettings, servers: readonly Server[]): void {
+  #spawn(ports: readonly number[]): void {
+    this.#running = this.#follow(this.#starter.spawn(), ports)
+    if (this.#signIns) this.#running.child.send({ type: 'sign-ins', facts: this.#signIns })
+    this.#sendSettings()
+  }
+
+  #follow(child: GatewayChild, ports: readonly number[]): RunningProcess {
     const { clock, log } = this.#needs
-    const { gateway } = settings.plan
     const startedMs = clock.nowMs()
-    const { command, args } = this.#launchCommand
-    const child = spawn(command, args, {
-      // Do not inherit the node's environment, which may contain passwords.
-      env: {},
-      stdio: ['ignore', 'ignore', 'inherit', 'ipc', ...servers.map(descriptorOf)],
-      windowsHide: true,
-    })
-    const ended = new Promise<void>((resolve) => {
-      child.once('error', (error) => {
-        if (!running.isEnding) this.#scheduleRestart(messageOf(error))
-        resolve()
-      })
-      child.once('exit', (code, signal) => {
-        if (clock.nowMs() - startedMs > STABLE_MS) this.#failures = 0
-        if (!running.isEnding) {
-          const cause = signal ?? `exit code ${code}`
-          this.#recordCrash(cause)
-          this.#scheduleRestart(signal ? `killed by ${signal}` : `exited with code ${code}`)
-        }
-        resolve()
-      })
-    })
-    const running: RunningProcess = { child, ended, ports: portsOf(gateway), isEnding: false }
     const free = (): void => {
+      if (this.#outdated === running) this.#outdated = undefined
       if (this.#running !== running) return
       this.#running = undefined
       this.#traffic.onExit()
+      if (!this.#outdated) this.#starter.closePorts()
       if (running.isEnding) this.#start()
     }
-    child.prependOnceListener('exit', free)
-    child.prependOnceListener('error', free)
-    child.on('message', (report: GatewayReport) => {
+    const onExit = (reason: string, cause?: string): void => {
+      const hasFailed = this.#running === running && !running.isEnding
+      free()
+      this.#all.delete(running)
+      if (clock.nowMs() - startedMs > STABLE_MS) this.#failures = 0
+      if (hasFailed && cause !== undefined) this.#recordCrash(cause)
+      if (hasFailed) this.#scheduleRestart(reason)
+    }
+    const ended = child.exited.then(
+      ({ code, signal }) =>
+        onExit(signal ? `killed by ${signal}` : `exited with code ${code}`, signal ?? `exit code ${code}`),
+      (error: unknown) => onExit(messageOf(error)),
+    )
+    const running: RunningProcess = { child, ended, ports, isEnding: false }
+    this.#all.add(running)
+    child.onReport((report) => {
       if (report.type === 'question') void this.#reply(running, report)
       else if (report.type === 'ready') {
         this.#traffic.problem = undefined
         this.#settled.resolve()
-        log.info('Gateway is accepting external requests', { http: gateway.httpPort, https: gateway.httpsPort })
+        if (this.#running === running) this.#retireOutdated()
+        log.info('Gateway is accepting external requests', { http: ports[0], https: ports[1] })
       } else if (report.type === 'closed') free()
       else if (report.type === 'traffic') this.#traffic.add(report, this.#running === running)
       else log.child(report.logger)[LEVELS[report.level]](report.message, report.fields)
     })
-    this.#running = running
-    if (this.#signIns) this.#send(running, { type: 'sign-ins', facts: this.#signIns })
-    this.#send(running, { type: 'settings', settings })
+    return running
+  }
+
+  #retireOutdated(): void {
+    const outdated = this.#outdated
+    this.#outdated = undefined
+    if (!outdated) return
+    const isReplaced = hasPorts(outdated, this.#settings)
+    if (!isReplaced && !this.#running) this.#starter.closePorts()
+    this.#stopProcess(outdated, { isReplaced })
+  }
+
+  /** Requests also wait in a process that has been replaced, so it needs the settings too. */
+  #sendSettings(): void {
+    const settings = this.#settings
+    if (!settings) return
+    const sent = this.#former ? withFormerNodes(settings, this.#former.services) : settings
+    const command = { type: 'settings', settings: sent } as const
+    for (const each of this.#all) if (hasPorts(each, settings)) each.child.send(command)
+  }
+
+  #sendToAll(command: GatewayCommand): void {
+    for (const { child } of this.#all) child.send(command)
   }
 
   /** Handles a call from the gateway process and sends it the result. Never rejects. */
@@ -215,9 +260,9 @@ export class GatewayProcess {
     { id, method, params, coordinator }: Extract<GatewayReport, { type: 'question' }>,
   ): Promise<void> {
     try {
-      this.#send(running, { type: 'answer', id, answer: await this.#handleCall(method, params, coordinator) })
+      running.child.send({ type: 'answer', id, answer: await this.#handleCall(method, params, coordinator) })
     } catch (error) {
-      this.#send(running, { type: 'answer', id, error: { code: codeOf(error), message: messageOf(error) } })
+      running.child.send({ type: 'answer', id, error: { code: codeOf(error), message: messageOf(error) } })
     }
   }
 
@@ -244,75 +289,37 @@ export class GatewayProcess {
     this.#retry = clock.after(pauseMs, () => this.#start())
   }
 
-  /** Stops a process. It releases its ports before finishing its last requests, so that the next process can start. */
-  #stopProcess(running: RunningProcess, isNodeStopping = false): void {
+  /**
+   * Stops a process. It releases its ports before finishing its last requests, so that the next process can start.
+   * @param how undefined if an earlier node process has sent the command
+   */
+  #stopProcess(running: RunningProcess, how: { isNodeStopping?: boolean; isReplaced?: boolean } | undefined): void {
     if (running.isEnding) return
     running.isEnding = true
-    this.#settled = Promise.withResolvers()
-    this.#send(running, { type: 'stop', isNodeStopping })
-    const kill = this.#needs.clock.after(SHUTDOWN_MS_MAX, () => running.child.kill('SIGKILL'))
+    if (running === this.#running) this.#settled = Promise.withResolvers()
+    if (how) running.child.send({ type: 'stop', ...how })
+    const kill = this.#needs.clock.after(SHUTDOWN_MS_MAX, () => running.child.kill())
     const ending = running.ended.then(() => {
       kill.cancel()
       this.#stopping.delete(ending)
     })
     this.#stopping.add(ending)
   }
-
-  #send({ child }: RunningProcess, command: GatewayCommand): void {
-    // The process may be exiting.
-    if (child.connected) child.send(command, () => {})
-  }
 }
 
 const LEVELS = { DEBUG: 'debug', INFO: 'info', WARNING: 'warning', ERROR: 'error', CRITICAL: 'critical' } as const
 
-function portsOf({ httpPort, httpsPort }: Gateway): string {
-  return `${httpPort} ${httpsPort}`
+function portsOf({ httpPort, httpsPort }: Gateway): number[] {
+  return [httpPort, httpsPort]
 }
 
-function descriptorOf(server: Server): number {
-  return (server as unknown as { _handle: { fd: number } })._handle.fd
+function withFormerNodes(settings: GatewaySettings, former: GatewaySettings['services']): GatewaySettings {
+  const entries = Object.entries(settings.services).map(
+    ([target, nodes]) => [target, nodes.length > 0 ? nodes : (ownValue(former, target) ?? nodes)] as const,
+  )
+  return { ...settings, services: Object.fromEntries(entries) }
 }
 
-/** @throws {TransportError} P2P_TRANSPORT_PORT_TAKEN or P2P_TRANSPORT_LISTEN_FAILED with a suggested fix */
-async function openPorts({ httpPort, httpsPort }: Gateway): Promise<Server[]> {
-  if (process.platform === 'win32') {
-    // The gateway process inherits its listening sockets as file descriptors, which sockets on Windows do not have.
-    throw new TransportError(
-      'P2P_TRANSPORT_LISTEN_FAILED',
-      'A node on Windows cannot be a gateway. Choose a Linux or macOS node',
-    )
-  }
-  const open: Server[] = []
-  try {
-    for (const port of [httpPort, httpsPort]) open.push(await openPort(port))
-    return open
-  } catch (error) {
-    for (const server of open) server.close()
-    throw error
-  }
-}
-
-async function openPort(port: number): Promise<Server> {
-  // Listens on both IPv4 and IPv6 if the machine has IPv6.
-  const server = createServer({ pauseOnConnect: true }).listen(port)
-  try {
-    await once(server, 'listening')
-    return server
-  } catch (error) {
-    throw await listenError(port, error as NodeJS.ErrnoException)
-  }
-}
-
-async function listenError(port: number, error: NodeJS.ErrnoException): Promise<TransportError> {
-  if (error.code === 'EADDRINUSE') {
-    const holder = (await portHolder(port)) ?? 'another process'
-    const message = `Port ${port} is in use by ${holder}. Stop it, or put the gateway behind it: p2p gateways add NODE --http-port 8080 --https-port 8443 --trust-proxy 127.0.0.1`
-    return new TransportError('P2P_TRANSPORT_PORT_TAKEN', message, { port })
-  }
-  const remedy =
-    error.code === 'EACCES'
-      ? 'this user may not bind ports below 1024. Add AmbientCapabilities=CAP_NET_BIND_SERVICE to the systemd service, or run: sysctl -w net.ipv4.ip_unprivileged_port_start=80'
-      : messageOf(error)
-  return new TransportError('P2P_TRANSPORT_LISTEN_FAILED', `Cannot listen on port ${port}: ${remedy}`, { port })
+function hasPorts({ ports }: { ports: readonly number[] }, settings: GatewaySettings | undefined): boolean {
+  return settings !== undefined && ports.join() === portsOf(settings.plan.gateway).join()
 }

@@ -121,7 +121,7 @@ export interface Gossip extends Membership {
    * Announces that this node is leaving. Resolves once the announcement has been broadcast, or after one second. Nothing is announced
    * afterwards.
    */
-  leave(): Promise<void>
+  leave(last?: RecordPatch): Promise<void>
   timeoutFactor(nodeId: NodeId): number
   stats(): GossipStats
   /** Returns 16 hex digits that are identical on nodes with equal views. Suspicions are transient and are excluded. */
@@ -314,9 +314,9 @@ class SwimGossip implements Gossip, Acquaintable, Component {
     this.#notify({ member: this.get(nodeId) as Member, previous })
   }
 
-  async leave(): Promise<void> {
+  async leave(last?: RecordPatch): Promise<void> {
     if (!this.#isRunning) return
-    this.#own.stop()
+    this.#own.stop(last)
     const drained = new Promise<void>((resolve) => {
       this.#onDrained = resolve
     })

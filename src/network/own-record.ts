@@ -17,6 +17,7 @@ export type RecordPatch = Partial<
     | 'role'
     | 'term'
     | 'paused'
+    | 'isRestarting'
     | 'addresses'
     | 'publicAddresses'
     | 'seeds'
@@ -94,8 +95,9 @@ export class OwnRecord {
     return signed
   }
 
-  /** Stops all announcements. Idempotent. */
-  stop(): void {
+  /** Stops all announcements. Idempotent. @param last a change to publish first */
+  stop(last?: RecordPatch): void {
+    if (last && this.#isRunning && this.update(last)) this.#needs.publish(this.#seal())
     this.#isRunning = false
     this.#timer?.cancel()
     this.#omitted.stop()

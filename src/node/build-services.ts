@@ -9,6 +9,7 @@ import {
   method,
   type ServiceDefinition,
   type ServiceManager,
+  ShimListeners,
   type UseListeners,
 } from '../service/index.ts'
 import {
@@ -55,7 +56,7 @@ export async function buildServices(
   access: ClusterAccess,
   options: NodeOptions,
 ): Promise<BuiltNode> {
-  const { config, log, otlp, development } = options
+  const { config, log, otlp, development, shim } = options
   const { vault, audit, identity, trust, gossip, peers, control } = access
   const { nodeId } = identity
   const { stateDirectory } = config
@@ -74,6 +75,7 @@ export async function buildServices(
       // Another node may open a tunnel before the services exist. It is refused, because there are no permits yet.
       services: () => services.host,
       permits: () => permits(),
+      shim: shim && new ShimListeners(shim),
     }),
   )
   const services = createServiceManager(
@@ -90,6 +92,7 @@ export async function buildServices(
       visitors: tunnels,
       uses,
       engine: access.engine,
+      shim,
       settingsOf:
         development &&
         ((spec) => developmentSettings(spec, development, (name) => control.plane?.deployments.secretValue(name))),
@@ -120,7 +123,7 @@ export async function buildServices(
     { identity, configuredRole: config.role, stateDirectory, artifactStoreBytesMax: config.artifactStoreBytesMax },
   )
   permits = deployments.permits
-  const gatewayParts = createGatewayParts(access, { services, tunnels, log }, stateDirectory)
+  const gatewayParts = createGatewayParts(access, { services, tunnels, log, shim }, stateDirectory)
   const tasks = createTasks({ log, store: vault.store, calls: services }, { identity, stateDirectory })
   const metrics = createMetrics(
     {

@@ -39,8 +39,9 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
       services: node.services.host,
       stopMsMax: () => node.services.host.stopMsMax() + node.gatewayParts.stopMsMax(),
       async stop() {
+        if (options.shim?.isKeeping) await node.services.prepareRestart()
         await node.coordination.loaded?.withdraw()
-        await node.gossip.leave()
+        await node.gossip.leave(options.shim?.isKeeping ? { isRestarting: true } : undefined)
         await stack.stop()
       },
     }

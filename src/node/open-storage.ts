@@ -41,7 +41,9 @@ export async function openStorage(stack: ComponentStack, options: NodeOptions): 
   const { config, log, logSpool } = options
   const { vault, joinKey, unlock } = await openVault(stack, options)
   // Start the log spool only after the vault is open, because the vault's lock guarantees that no other node writes to this directory.
-  await logSpool.start()
+  // The shim then sends exactly the output whose lines the previous process did not store.
+  await logSpool.start((position) => options.shim?.send('commit', { position }))
+  await options.shim?.load()
   const storedRole = await loadStoredRole(vault.store, identityOptions(config).entries)
   const role = storedRole?.role ?? config.role
   const hasEtcdMembership = (await vault.store.get(ETCD_MEMBERSHIP_KEY)) !== undefined

@@ -1,6 +1,7 @@
 import type { Logger } from '../base/log.ts'
 import type { NodeConfig } from '../config/index.ts'
 import type { ReleaseControl } from '../deploy/index.ts'
+import type { ShimClient } from '../service/index.ts'
 import type { LogMemory, LogSpool, OtlpExporter } from '../telemetry/index.ts'
 import type { Development } from './development.ts'
 import type { NodeEvent } from './node-event.ts'
@@ -18,6 +19,8 @@ export interface NodeOptions {
   otlp?: OtlpExporter | undefined
   /** Controls which release this process runs. */
   program: ReleaseControl
+  /** Set if a shim runs this process. */
+  shim?: ShimClient | undefined
   /** Set only under `p2p dev`. Supplies settings for the services in the services directory. */
   development?: Development | undefined
   /** Cancels the start when aborted. */

@@ -4,9 +4,8 @@ import { messageOf, P2PError } from '../base/errors.ts'
 import type { LogEntry, Logger } from '../base/log.ts'
 import { explainSystemError } from '../base/system-errors.ts'
 import { VERSION } from '../base/version.ts'
-import { createLogSpool, LogMemory, type LogSpool, type OtlpExporter } from '../telemetry/index.ts'
+import { createLogSpool, LogMemory, type LogSpool } from '../telemetry/index.ts'
 import type { NodeConfig } from '../config/index.ts'
-import type { ReleaseControl } from '../deploy/index.ts'
 import {
   boundLogFile,
   createLogger,
@@ -17,16 +16,20 @@ import {
   systemRandom,
   trustSystemAuthorities,
 } from '../platform/index.ts'
-import { currentTraceId, type ServiceHost } from '../service/index.ts'
+import { currentTraceId, hasShim, type ServiceHost, ShimClient } from '../service/index.ts'
 import type { Development } from './development.ts'
 import { type RunningNode, startNode } from './node.ts'
 import type { NodeEvent } from './node-event.ts'
+import type { NodeOptions } from './options.ts'
 import { otlpExporterOf } from './telemetry/otlp.ts'
 import { restartWithSelectedRelease, createReleaseControl } from './upgrade/release-control.ts'
+import { acceptReloads, fixedSettings } from './upgrade/reload.ts'
 import type { Unlock } from './unlock.ts'
 
 export interface RunNodeOptions {
   config: NodeConfig
+  /** Reads the configuration again, for a reload. @throws {ConfigError} */
+  readConfig?: () => NodeConfig
   unlock: Unlock
   /** Join token (`P2P1-…`) for a worker that has no certificate yet. */
   joinToken: string | undefined
@@ -88,17 +91,36 @@ async function runLogged(options: RunNodeOptions): Promise<number> {
   const strays = catchUnhandledErrors(log)
   const logFile = options.logFile === undefined ? undefined : boundLogFile(systemClock, options.logFile)
   const restart = new AbortController()
+  const shim = hasShim() ? await connectToShim(config, logSpool) : undefined
+  let canAdopt = true
+  const decideOnServices = (): void => shim?.setKeeping(canAdopt && !options.signal.aborted)
+  options.signal.addEventListener('abort', decideOnServices)
   const program = createReleaseControl({
     stateDirectory: config.stateDirectory,
     cannotRestart: options.cannotRestart,
     onRestart: (reason) => restart.abort(new Error(reason)),
+    onSelection: (isAble) => {
+      canAdopt = isAble
+      decideOnServices()
+    },
   })
+  const onStarted = (services: ServiceHost): void => {
+    const { readConfig, cannotRestart = NO_SHIM } = options
+    const obstacle = (): string | undefined => {
+      if (!shim) return cannotRestart
+      return program.pointer()?.isConfirmed === false ? 'an upgrade is in progress' : undefined
+    }
+    const reload = (): void => restart.abort(new Error('reloading'))
+    shim?.send('ready', {})
+    if (readConfig) void acceptReloads({ log, config, hasShim: !!shim, obstacle, readConfig, restart: reload })
+    options.onStarted?.(services)
+  }
   let exitCode: number
   try {
     exitCode = await runUntilStopped(
-      options,
+      { ...options, onStarted },
       log,
-      { logMemory, logSpool, otlp, program },
+      { logMemory, logSpool, otlp, program, shim },
       { crashed: strays.signal, restart: restart.signal },
     )
   } finally {
@@ -109,8 +131,21 @@ async function runLogged(options: RunNodeOptions): Promise<number> {
     await logSpool.stop()
   }
   // Restart even if a component did not stop cleanly, because restarting closes any file descriptors that the component left open.
-  if (restart.signal.aborted && !options.signal.aborted && !strays.signal.aborted) restartWithSelectedRelease()
-  return exitCode
+  const isRestarting = restart.signal.aborted && !options.signal.aborted && !strays.signal.aborted
+  if (!shim) return isRestarting ? restartWithSelectedRelease() : exitCode
+  await shim.finish()
+  if (isRestarting) await shim.request('restart', {})
+  // What supervises the kept services is still active, and would keep this process alive.
+  return process.exit(isRestarting ? 0 : exitCode)
+}
+
+const NO_SHIM = 'another program, such as p2p local, supervises this node. Restart it there'
+
+function connectToShim(config: NodeConfig, spool: LogSpool): Promise<ShimClient> {
+  // The shim is the process that others know as the node, so its death must look like that of the node.
+  const onLost = (): void => void process.kill(process.pid, 'SIGKILL')
+  const needs = { clock: systemClock, logPositions: () => spool.positions(), onLost }
+  return ShimClient.connect(needs, JSON.stringify(fixedSettings(config)))
 }
 
 /**
@@ -127,7 +162,7 @@ function usesExternalTls({ alerts, oidc, acme, otlp, redisUrl, etcd }: NodeConfi
 async function runUntilStopped(
   options: RunNodeOptions,
   log: Logger,
-  retained: { logMemory: LogMemory; logSpool: LogSpool; otlp: OtlpExporter | undefined; program: ReleaseControl },
+  retained: Pick<NodeOptions, 'logMemory' | 'logSpool' | 'otlp' | 'program' | 'shim'>,
   { crashed, restart }: { crashed: AbortSignal; restart: AbortSignal },
 ): Promise<number> {
   const { signal, onEvent } = options

@@ -36,7 +36,7 @@ export function createLogger(options: LoggerOptions): Logger {
       customLevels: LEVELS,
       useOnlyCustomLevels: true,
       base: null,
-      timestamp: pino.stdTimeFunctions.isoTime,
+      timestamp: false,
       formatters: { level: (label) => ({ level: label.toUpperCase() }) },
     },
     new LogOutput(options),
@@ -53,33 +53,34 @@ class PinoLogger implements Logger {
     this.#name = name
   }
 
-  debug(message: string, fields?: LogFields): void {
-    this.#write('debug', message, fields)
+  debug(message: string, fields?: LogFields, timeMs?: number): void {
+    this.#write('debug', message, fields, timeMs)
   }
 
-  info(message: string, fields?: LogFields): void {
-    this.#write('info', message, fields)
+  info(message: string, fields?: LogFields, timeMs?: number): void {
+    this.#write('info', message, fields, timeMs)
   }
 
-  warning(message: string, fields?: LogFields): void {
-    this.#write('warning', message, fields)
+  warning(message: string, fields?: LogFields, timeMs?: number): void {
+    this.#write('warning', message, fields, timeMs)
   }
 
-  error(message: string, fields?: LogFields): void {
-    this.#write('error', message, fields)
+  error(message: string, fields?: LogFields, timeMs?: number): void {
+    this.#write('error', message, fields, timeMs)
   }
 
-  critical(message: string, fields?: LogFields): void {
-    this.#write('critical', message, fields)
+  critical(message: string, fields?: LogFields, timeMs?: number): void {
+    this.#write('critical', message, fields, timeMs)
   }
 
   child(name: string): Logger {
     return new PinoLogger(this.#pino, redactMessage(name))
   }
 
-  #write(level: Level, message: string, fields?: LogFields): void {
+  #write(level: Level, message: string, fields?: LogFields, timeMs?: number): void {
     if (!this.#pino.isLevelEnabled(level)) return
-    const record = { logger: this.#name, ...(fields && { fields: redactFields(fields) }) }
+    const time = new Date(timeMs ?? Date.now()).toISOString()
+    const record = { time, logger: this.#name, ...(fields && { fields: redactFields(fields) }) }
     // The message is passed as the argument of `%s`, because pino would otherwise expand any format characters in it.
     this.#pino[level](record, '%s', redactMessage(message))
   }

@@ -94,3 +94,11 @@ export {
   subfolderOf,
 } from './definition/program-folders.ts'
 export { recordSharedHomes } from './processes/program-home.ts'
+export { listenOnFirstFree } from './processes/listen-on-first-free.ts'
+export { reset, spliceTcp } from './processes/splice-tcp.ts'
+export { hasShim, ShimClient } from './shim/shim-client.ts'
+export { ShimListeners, type WaitingConnection } from './shim/shim-listeners.ts'
+export { isRestartPaused } from './shim/restart-pause.ts'
+export { statOf } from './processes/linux-processes.ts'
+export type { ShimRun } from './shim/shim-run.ts'
+export { signalTo } from './processes/process-group.ts'

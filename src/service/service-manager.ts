@@ -13,6 +13,7 @@ import type { Peers } from '../base/peer.ts'
 import type { Random } from '../base/random.ts'
 import type { Clock } from '../base/time.ts'
 import { INDISPENSABLE } from '../network/index.ts'
+import type { ShimClient } from './shim/shim-client.ts'
 import type { ContainerEngine } from './containers/container-engine.ts'
 import { createServiceProxy } from './calls/create-proxy.ts'
 import type {
@@ -70,6 +71,8 @@ export interface ServiceManagerNeeds {
   uses?: UseListeners
   /** If absent, containers cannot start. */
   engine?: ContainerEngine | undefined
+  /** If absent, all services stop with the node process. */
+  shim?: ShimClient | undefined
   /** Provides extra settings for service folders. If undefined, a service folder gets its settings only from its manifest. */
   settingsOf?: FolderSettings | undefined
 }
@@ -132,6 +135,8 @@ export interface ServiceManager extends ServiceDirectory, Caller, RpcEndpoint, S
   callsByNode(): ReadonlyMap<NodeId, number>
   /** Returns the event counts since start-up. */
   eventCounts(): EventCounts
+  /** Call this before the node process restarts while services continue. Makes new requests wait, and lets the others finish. */
+  prepareRestart(): Promise<void>
   /** Looks for new and removed service folders. */
   rescan(): Promise<void>
 }
@@ -205,6 +210,7 @@ class NodeServiceManager implements ServiceManager, Component {
         visitors,
         uses: needs.uses,
         engine: needs.engine,
+        shim: needs.shim,
         settingsOf: needs.settingsOf,
         isBuiltin: (name) => this.#builtins.has(name),
         onChange: () => this.#changed(),
@@ -285,6 +291,10 @@ class NodeServiceManager implements ServiceManager, Component {
 
   settled(): Promise<void> {
     return this.#settled()
+  }
+
+  prepareRestart(): Promise<void> {
+    return this.#host.prepareRestart()
   }
 
   rescan(): Promise<void> {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { mkdirSync, statSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { isLeftOut } from './support/left-out.ts'
@@ -54,6 +54,36 @@ async function nextCount(machine: Machine): Promise<number> {
   return (JSON.parse(stdout) as { count: number }).count
 }
 
+/** A program keeps running through a reload, and through the scripts that a Debian package runs around an upgrade. */
+async function checkReloads(machine: Machine): Promise<void> {
+  write(
+    machine,
+    '/srv/idle/manifest.json',
+    JSON.stringify({ version: '1.0.0', exec: { command: 'sleep', args: ['4321'] } }),
+  )
+  const deployed = await machine.p2p(['deploy', '/srv/idle', '--healthy-for', '1s'])
+  assert.equal(deployed.code, 0, deployed.stderr)
+  const programs = (): Promise<string> => machine.must(['pgrep', '-xf', '[^ ]*sleep 4321'])
+  const before = await programs()
+  const valid = readFileSync(join(machine.root, CONFIGURATION), 'utf8')
+  write(machine, CONFIGURATION, `${valid}prot: 1\n`)
+  assert.notEqual((await machine.run(['systemctl', 'reload', 'p2p'])).code, 0)
+  assert.match((await machine.p2p(['service', 'reload'])).stderr, /coordinator\.yaml:3:/)
+  write(machine, CONFIGURATION, valid)
+  await machine.must(['systemctl', 'reload', 'p2p'])
+
+  const script = (name: string): string =>
+    readFileSync(new URL(`../../scripts/package/debian/${name}`, import.meta.url), 'utf8')
+  await machine.must(['sh', '-c', script('prerm'), 'prerm', 'upgrade', '99.0.0'])
+  assert.notEqual((await machine.run(['pgrep', '-f', '^[^ ]*node [^ ]*p2p.cjs'])).code, 0, 'the node process waits')
+  await machine.must(['sh', '-c', script('postinst'), 'postinst', 'abort-upgrade'])
+  await eventually(
+    () => machine.p2p(['exec', 'idle', '--', 'true']),
+    ({ code }) => code === 0,
+  )
+  assert.equal(await programs(), before)
+}
+
 test('a node installed as a systemd service survives a crash and a reboot with its services and data', {
   skip,
 }, async (t) => {
@@ -82,6 +112,7 @@ test('a node installed as a systemd service survives a crash and a reboot with i
   assert.equal(deployed.code, 0, deployed.stderr)
   assert.equal(await nextCount(machine), 1)
   await checkLimits(machine)
+  await checkReloads(machine)
 
   await machine.must(['kill', '-KILL', String(first.pid)])
   assert.equal(await nextCount(machine), 2)

@@ -36,12 +36,14 @@ const RESPONSE_MS_MAX = 5_000
 export function register(command: Command, wrap: ActionWrapper): void {
   installServiceCommand(command).action(wrap(installService))
   showServiceCommand(command).action(wrap(showService))
+  reloadServiceCommand(command).action(wrap(reloadService))
   uninstallServiceCommand(command).action(wrap(uninstallService))
   command.addHelpText(
     'after',
     `
 Examples:
   sudo p2p service install --config config/worker.yaml
+  sudo p2p service reload                                 apply a changed config file
   sudo systemctl stop p2p                                 stop the node until the next boot
   journalctl -fu p2p                                      follow its logs
 `,
@@ -262,6 +264,28 @@ async function showService(cli: CliContext, flags: FlagsOf<typeof showServiceCom
     ])
   })
   return data.running ? 0 : 1
+}
+
+const reloadServiceCommand = (command: Command) =>
+  command
+    .command('reload')
+    .description(
+      'Apply a changed config file by restarting the node process, while programs and containers keep running',
+    )
+    .option('--config <file>', 'config file of the node (default: that of the system service)')
+
+/** `p2p service reload` */
+async function reloadService(cli: CliContext, flags: FlagsOf<typeof reloadServiceCommand>): Promise<void> {
+  const { workingDirectory, environment, platform } = cli
+  if (platform !== 'linux')
+    throw new CliError('P2P_CLI_USAGE', 'Only a node on Linux can reload. Restart the node, which stops its services')
+  const file = flags.config ?? managerOf(cli).state()?.configurationFile
+  if (file === undefined)
+    throw new CliError('P2P_CLI_USAGE', "No system service is installed. Name the node's config file with --config")
+  if (flags.config === undefined) requireRoot(cli, ['reload'])
+  const { stateDirectory } = loadConfig({ file, workingDirectory, environment })
+  await (await cli.loadNodeRunner()).requestReload(stateDirectory)
+  cli.stderr.write('Reloaded\n')
 }
 
 const uninstallServiceCommand = (command: Command) =>

@@ -78,7 +78,7 @@ async function upgrade(cli: CliContext, file: string, flags: FlagsOf<typeof upgr
     cli.stderr.write(planText(plan))
     if (plan.refusals.length > 0) return false
     const nodeIds = plan.waves.flat()
-    if (!flags.dryRun) await confirmDowntime(cli, await dataOn(session, nodeIds), flags)
+    if (!flags.dryRun) await confirmDowntime(cli, await dataOn(session, nodeIds, version), flags)
     const action = flags.interrupt ? 'interrupt' : plan.waits_for_jobs || flags.dryRun ? 'name' : 'wait'
     return (await announceWork(cli, session, nodeIds, action)) && !flags.dryRun
   })

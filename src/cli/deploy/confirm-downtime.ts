@@ -1,16 +1,31 @@
+import { satisfies } from 'semver'
 import { confirm } from '../confirm.ts'
 import type { CliContext } from '../context.ts'
 import { plain } from '../output/style.ts'
+import { callMethod } from '../session/call-method.ts'
 import type { Session } from '../session/connect.ts'
 
-/** Lists the services with data on these nodes: `wiki on worker-1`. */
-export async function dataOn(session: Session, nodeIds: readonly string[]): Promise<string[]> {
+/** The first release that adopts running services. */
+const ADOPTING_RELEASES = '>=3.5.0-0'
+
+/** Lists the services with data that stop while these nodes switch to a version: `wiki on worker-1`. */
+export async function dataOn(session: Session, nodeIds: readonly string[], version: string): Promise<string[]> {
   const { deployments } = await session.call('GET /api/deployments')
-  return deployments.flatMap(({ deployment: { service }, data }) =>
-    (data?.node_ids ?? [])
-      .filter((nodeId) => nodeIds.includes(nodeId))
-      .map((nodeId) => `${plain(service)} on ${plain(nodeId)}`),
+  const places = deployments.flatMap(({ deployment: { service }, data }) =>
+    (data?.node_ids ?? []).filter((nodeId) => nodeIds.includes(nodeId)).map((nodeId) => ({ service, nodeId })),
   )
+  const kept = new Map<string, readonly string[]>()
+  if (satisfies(version, ADOPTING_RELEASES, { includePrerelease: true }))
+    for (const node of new Set(places.map(({ nodeId }) => nodeId))) kept.set(node, await keptOn(session, node))
+  return places
+    .filter(({ service, nodeId }) => !kept.get(nodeId)?.includes(service))
+    .map(({ service, nodeId }) => `${plain(service)} on ${plain(nodeId)}`)
+}
+
+/** Returns none if the node does not say. */
+async function keptOn(session: Session, node: string): Promise<readonly string[]> {
+  const program = await callMethod(session, { method: 'program/get_program', params: {}, node }).catch(() => undefined)
+  return (program as { kept_services?: string[] } | undefined)?.kept_services ?? []
 }
 
 /**

@@ -50,6 +50,7 @@ StartLimitIntervalSec=0
 [Service]
 Type=exec
 ExecStart=${[...command, '--config', configurationFile].map(commandWord).join(' ')}
+ExecReload=${[...command, 'service', 'reload', '--config', configurationFile].map(commandWord).join(' ')}
 WorkingDirectory=${specifierFree(workingDirectory)}
 User=${user}
 ${group === undefined ? '' : `Group=${group}\n`}${secrets}

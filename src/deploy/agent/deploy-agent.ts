@@ -212,7 +212,7 @@ class VaultDeployAgent implements DeployAgent {
     this.#callerTimer = clock.every(CALLERS_MS, () => this.#checkCallers(), { coalesce: true })
     this.#leases.start(this.#plan.value?.leases ?? [])
     this.#membersChanged()
-    this.#applyPlan()
+    this.#applyPlan(true)
   }
 
   async stop(): Promise<void> {
@@ -311,17 +311,21 @@ class VaultDeployAgent implements DeployAgent {
   }
 
   /** Applies the current plan to every service. */
-  #applyPlan(): void {
+  #applyPlan(isFirst = false): void {
     // A report must never combine this plan's revision with an earlier plan's leases, even while the node is stopping.
     this.#leases.setPlanned(this.#plan.value?.leases ?? [])
     if (!this.#isRunning) return
     const desired = new Map(this.#plan.value?.assignments.map((assignment) => [assignment.service, assignment]))
     const { held = [] } = this.#plan.value ?? {}
     this.#pauses.add(held)
-    for (const service of new Set([...desired.keys(), ...this.#reconcilers.keys()])) {
+    // The host may have adopted a service that the plan no longer names.
+    const states = isFirst ? this.#needs.host.states() : []
+    const adopted = states.filter(({ origin }) => origin === 'deployed').map(({ name }) => name)
+    for (const service of new Set([...desired.keys(), ...this.#reconcilers.keys(), ...adopted])) {
       const assignment = desired.get(service)
       // The reconciler does not see the release command, so starting one does not disturb the running version.
       this.#reconciler(service).setTarget(assignment && { ...assignment, release: undefined })
+      if (!assignment && adopted.includes(service)) this.#reconciler(service).retryNow()
       const runner = assignment?.release ? this.#releaseRunner(service) : this.#releases.get(service)
       runner?.setTarget(assignment?.release)
     }

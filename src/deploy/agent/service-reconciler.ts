@@ -358,7 +358,7 @@ export class ServiceReconciler {
   }
 
   /**
-   * Starts each job run exactly once, and stops a run that the plan no longer names. A run interrupted by a node shutdown has an unknown result,
+   * Starts each job run exactly once, and stops a run that the plan no longer names. A run that stops with the node has an unknown result,
    * so it counts as failed.
    */
   async #convergeJob(target: Assignment, signal: AbortSignal): Promise<void> {
@@ -398,6 +398,8 @@ export class ServiceReconciler {
     } catch (error) {
       // The job may have succeeded or failed before startup completed.
       if (this.#runResult()?.state === 'succeeded') return
+      // The next node process follows the run.
+      if (this.#hasStopped && this.#hostState()?.isKept) return
       await this.#saveRun({ id: run.id, state: 'failed', exit: cutReason(messageOf(error)) })
     }
   }

@@ -433,6 +433,7 @@ export class Reconciler {
         ...node,
         ...listeningAt(addresses),
         ...(paths && { paths }),
+        ...(record.isRestarting && { isRestarting: true }),
         ...(planFailure !== undefined && { planFailure }),
       }
     })

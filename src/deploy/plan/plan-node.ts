@@ -16,6 +16,8 @@ export interface PlanNode {
   /** The features that the node's release supports. */
   features?: readonly string[] | undefined
   status: MemberStatus
+  /** Set if the node has left only to restart its process, so its services still run. */
+  isRestarting?: true
   /** How long the node has been offline; 0 while it is online. */
   awayForMs: number
   /** Set if the node only counts as `dead` because it has not been seen since the coordinator started. */

@@ -163,6 +163,7 @@ export class UpgradeAgent implements Component {
               previous_version: previous?.version,
               is_confirmed: isConfirmed ?? true,
               upgrade: this.#report().upgrade,
+              kept_services: this.#needs.services().states.flatMap(({ name, isKept }) => (isKept ? name : [])),
             }
           },
         }),

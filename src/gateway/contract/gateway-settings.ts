@@ -63,8 +63,8 @@ export type GatewayCommand =
   | { type: 'sign-ins'; facts: SignInFacts }
   | { type: 'answer'; id: number; answer?: unknown; error?: { code: string | undefined; message: string } }
   | { type: 'revoked'; nodeId: NodeId }
-  /** `isNodeStopping`: no successor needs the ports until this process has exited. */
-  | { type: 'stop'; isNodeStopping?: boolean }
+  /** `isNodeStopping`: no successor needs the ports until this process has exited. `isReplaced`: a successor already listens on them. */
+  | { type: 'stop'; isNodeStopping?: boolean; isReplaced?: boolean }
 
 /**
  * A message from the gateway process to its node. A `closed` message means that the process has released its ports and is finishing in-flight

@@ -71,11 +71,11 @@ export function runGateway(
     link.send({ type: 'traffic', connections, hosts: [...traffic.take()] })
   }
 
-  async function end(isNodeStopping = false): Promise<void> {
+  async function end({ isNodeStopping = false, isReplaced = false }): Promise<void> {
     proxy.beginShutdown()
     // Give load balancers time to notice the shutdown, unless nothing has ever polled the readiness endpoint.
     const { isWatched } = readiness
-    if (isWatched) await delay(needs.clock, NOTICE_MS)
+    if (isWatched && !isReplaced) await delay(needs.clock, NOTICE_MS)
     // Without a load balancer, closed ports turn clients away, so they stay open while a slow response delays the restart.
     const staysOpen = isNodeStopping && !isWatched
     if (staysOpen) await listeners.untilNoneIsSlow(DRAIN_MS_MAX)
@@ -89,7 +89,7 @@ export function runGateway(
 
   link.onCommand((command) => {
     if (command.type === 'stop') {
-      void end(command.isNodeStopping)
+      void end(command)
       return
     }
     if (command.type === 'answer') {

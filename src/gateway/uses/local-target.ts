@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 import { parseUse } from '../../base/uses.ts'
-import type { ServiceHost } from '../../service/index.ts'
+import type { InstanceFacts, ServiceHost } from '../../service/index.ts'
 
 export type LocalServices = Pick<ServiceHost, 'states' | 'openWeb'>
 
@@ -14,7 +14,7 @@ export class LocalTargets {
   }
 
   /** Returns the running instances that have the target's port. */
-  instances(target: string): { id: string; health: string }[] {
+  instances(target: string): InstanceFacts[] {
     const { service, port } = parseUse(target)
     const all = this.#services()
       .states()
@@ -23,19 +23,28 @@ export class LocalTargets {
   }
 
   /** @returns undefined if no instance accepts the connection */
-  async connect(target: string): Promise<Socket | undefined> {
+  connect(target: string): Promise<Socket | undefined> {
+    return this.#tryEach(target, async ({ id }) => {
+      const socket = await this.#services().openWeb(id, undefined, parseUse(target).port)
+      socket.allowHalfOpen = true
+      // The connection to a named port is always a socket.
+      return socket as Socket
+    })
+  }
+
+  /** Like {@link connect}, for a connection that another process opens to the instance's port. */
+  join(target: string, open: (port: number) => Promise<void>): Promise<'joined' | undefined> {
+    return this.#tryEach(target, ({ ports }) => open(ports?.[parseUse(target).port] ?? 0).then(() => 'joined' as const))
+  }
+
+  async #tryEach<T>(target: string, open: (instance: InstanceFacts) => Promise<T>): Promise<T | undefined> {
     const running = this.instances(target)
     const healthy = running.filter(({ health }) => health === 'healthy')
     const choices = healthy.length > 0 ? healthy : running
     const first = this.#turn++ % choices.length
-    for (const { id } of [...choices.slice(first), ...choices.slice(0, first)]) {
-      const socket = await this.#services()
-        .openWeb(id, undefined, parseUse(target).port)
-        .catch(() => undefined)
-      if (!socket) continue
-      socket.allowHalfOpen = true
-      // The connection to a named port is always a socket.
-      return socket as Socket
+    for (const instance of [...choices.slice(first), ...choices.slice(0, first)]) {
+      const opened = await open(instance).catch(() => undefined)
+      if (opened) return opened
     }
     return undefined
   }

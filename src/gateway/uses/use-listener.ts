@@ -1,15 +1,20 @@
 import { hash } from 'node:crypto'
-import { once } from 'node:events'
 import type { Http2Stream } from 'node:http2'
 import { createServer, type Server, Socket } from 'node:net'
 import { messageOf, RpcError } from '../../base/errors.ts'
 import type { Logger } from '../../base/log.ts'
 import { PAUSE_WAIT_MS_MAX } from '../../base/planned-stop.ts'
-import { systemCode } from '../../base/system-errors.ts'
 import { type Clock, delay, type Timer } from '../../base/time.ts'
-import { closeGracefully, type ListenerOptions } from '../../service/index.ts'
+import {
+  closeGracefully,
+  type ListenerOptions,
+  listenOnFirstFree,
+  type ShimListeners,
+  type WaitingConnection,
+  reset,
+  spliceTcp,
+} from '../../service/index.ts'
 import { plainAddress } from '../../transport/index.ts'
-import { reset, spliceTcp } from './splice-tcp.ts'
 
 /** Above the ports that Linux assigns to outgoing connections, and above the usual ports of servers. */
 const PORTS = { first: 61_000, count: 4_000 }
@@ -21,11 +26,18 @@ const RETRY_MS = 250
 const UNREACHABLE_MS = 5_000
 const CONNECTIONS_MAX = 4_096
 
+type UseClient = Omit<WaitingConnection, 'join'> & { join?: (port: number) => Promise<void> }
+
 export interface UseListenerNeeds {
   clock: Clock
   log: Logger
-  /** @throws {Error} with the reason */
-  connect(method: 'POST' | 'HEAD'): Promise<Socket | Http2Stream>
+  /** If set, the shim listens, and carries the connections to instances on this node. */
+  shim?: ShimListeners | undefined
+  /**
+   * @param join connects the client to a local port; the result is then `joined`
+   * @throws {Error} with the reason
+   */
+  connect(method: 'POST' | 'HEAD', join?: UseClient['join']): Promise<Socket | Http2Stream | 'joined'>
   isPaused(): boolean
   /** Called when {@link UseListener.problem} has changed. */
   onChange(): void
@@ -41,6 +53,8 @@ export class UseListener {
   readonly #server: Server
   readonly #sockets = new Set<Socket>()
   #port: Promise<number> | undefined
+  /** Names the listener in the shim. */
+  #key: string | undefined
   #problem: string | undefined
   /** Set from the first failure until the next success. */
   #check: Timer | undefined
@@ -69,52 +83,81 @@ export class UseListener {
     return this.#port
   }
 
-  /** Stops listening. Open connections may still deliver what an exited program has written, unless `isAbrupt` is set. */
+  /**
+   * Stops listening. Open connections may still deliver what an exited program has written.
+   * @param isAbrupt whether the node is stopping. That resets the connections through it, and leaves the shim's listener open.
+   */
   close(isAbrupt = false): void {
     this.#isClosed = true
     this.#check?.cancel()
     this.#server.close()
+    if (!isAbrupt && this.#key !== undefined) this.#needs.shim?.close(this.#key)
     if (isAbrupt) for (const socket of this.#sockets) reset(socket)
   }
 
   async #bind(host: string): Promise<number> {
     const offset = hash('sha256', `${this.service} ${this.target}`, 'buffer').readUInt32BE()
-    for (let attempt = 1; ; attempt++) {
-      const port = attempt < BIND_ATTEMPTS_MAX ? PORTS.first + ((offset + attempt) % PORTS.count) : 0
-      try {
-        await once(this.#server.listen(port, host), 'listening')
-        this.#server.on('error', (error) => this.#setProblem(messageOf(error)))
-        return (this.#server.address() as { port: number }).port
-      } catch (error) {
-        if (port !== 0 && (systemCode(error) === 'EADDRINUSE' || systemCode(error) === 'EACCES')) continue
-        throw new RpcError('P2P_SERVICE_START_FAILED', `uses: cannot listen on ${host}: ${messageOf(error)}`)
-      }
+    const ports = Array.from(
+      { length: BIND_ATTEMPTS_MAX - 1 },
+      (_, i) => PORTS.first + ((offset + i + 1) % PORTS.count),
+    )
+    const { shim } = this.#needs
+    try {
+      this.#key = `${this.service} ${this.target} ${host}`
+      if (shim) return await shim.listen(this.#key, { host, ports }, (client) => void this.#forward(client))
+      const port = await listenOnFirstFree(this.#server, host, ports)
+      this.#server.on('error', (error) => this.#setProblem(messageOf(error)))
+      return port
+    } catch (error) {
+      throw new RpcError('P2P_SERVICE_START_FAILED', `uses: cannot listen on ${host}: ${messageOf(error)}`)
     }
   }
 
   /** Never rejects. */
   async #onConnection(socket: Socket): Promise<void> {
-    const { clock } = this.#needs
     socket.on('error', () => {})
-    const from = plainAddress(socket.remoteAddress)
-    if (!(await this.#accepts(from))) return reset(socket)
-    if (socket.destroyed) return
     this.#sockets.add(socket)
     socket.once('close', () => this.#sockets.delete(socket))
-    let limit = clock.after(WAIT_MS_MAX, () => {
-      if (this.#needs.isPaused()) limit = clock.after(PAUSE_WAIT_MS_MAX - WAIT_MS_MAX, () => reset(socket))
-      else reset(socket)
+    await this.#forward({
+      from: socket.remoteAddress,
+      get isClosed() {
+        return socket.destroyed
+      },
+      refuse: () => reset(socket),
+      take: async () => socket,
     })
-    while (!socket.destroyed) {
-      const connection = await this.#needs.connect('POST').catch(() => this.#checkLater())
+  }
+
+  /** Never rejects. */
+  async #forward(client: UseClient): Promise<void> {
+    const { clock } = this.#needs
+    if (!(await this.#accepts(plainAddress(client.from)))) return client.refuse()
+    let limit = clock.after(WAIT_MS_MAX, () => {
+      if (this.#needs.isPaused()) limit = clock.after(PAUSE_WAIT_MS_MAX - WAIT_MS_MAX, () => client.refuse())
+      else client.refuse()
+    })
+    while (!client.isClosed) {
+      const connection = await this.#needs.connect('POST', client.join).catch(() => this.#checkLater())
       if (connection) {
         this.#setProblem(undefined)
-        spliceTcp(socket, connection)
+        if (connection !== 'joined') await this.#splice(client, connection)
         break
       }
       await delay(clock, RETRY_MS)
     }
     limit.cancel()
+  }
+
+  async #splice(client: UseClient, connection: Socket | Http2Stream): Promise<void> {
+    // The connection may fail while the shim is passing the client on.
+    connection.on('error', () => {})
+    const socket = await client.take().catch(() => client.refuse())
+    if (!socket) return reset(connection)
+    if (this.#needs.shim) {
+      this.#sockets.add(socket)
+      socket.once('close', () => this.#sockets.delete(socket))
+    }
+    spliceTcp(socket, connection)
   }
 
   /** Checks the oldest run first, so that a run which is still starting does not delay the others. */
@@ -129,7 +172,7 @@ export class UseListener {
       this.#needs.connect('HEAD').then(
         (connection) => {
           if (connection instanceof Socket) closeGracefully(connection)
-          else connection.destroy()
+          else if (connection !== 'joined') connection.destroy()
           this.#setProblem(undefined)
         },
         (error: unknown) => this.#check && this.#setProblem(messageOf(error)),

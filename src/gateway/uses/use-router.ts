@@ -1,5 +1,4 @@
 import type { Http2Stream } from 'node:http2'
-import type { Socket } from 'node:net'
 import { messageOf } from '../../base/errors.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { Membership } from '../../base/member.ts'
@@ -21,11 +20,13 @@ export interface UseRouterNeeds {
  * the permit are tried, so a node cannot attract connections by claiming in its record that it runs the service.
  * @throws {Error} with the reasons
  */
-export async function connectToTarget(
-  needs: UseRouterNeeds,
+export async function connectToTarget<Local>(
+  needs: Omit<UseRouterNeeds, 'local'> & {
+    local: Pick<LocalTargets, 'instances'> & { connect(target: string): Promise<Local | undefined> }
+  },
   target: string,
   method: 'POST' | 'HEAD',
-): Promise<Socket | Http2Stream> {
+): Promise<Local | Http2Stream> {
   const { membership, local, remote, random } = needs
   const { service } = parseUse(target)
   const self = membership.self().record.nodeId

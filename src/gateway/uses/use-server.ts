@@ -2,12 +2,11 @@ import type { IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 
 import type { NodeIdentity } from '../../base/identity.ts'
 import type { Clock } from '../../base/time.ts'
 import type { UsePermit } from '../../base/uses.ts'
-import { closeGracefully } from '../../service/index.ts'
+import { closeGracefully, spliceTcp } from '../../service/index.ts'
 import type { Transport, UpgradeHandler } from '../../transport/index.ts'
 import { SERVICE_HEADER } from '../tunnel/tunnel-protocol.ts'
 import { acceptTunnels, serveTunnels } from '../tunnel/upgrade-to-tunnels.ts'
 import type { LocalTargets } from './local-target.ts'
-import { spliceTcp } from './splice-tcp.ts'
 import { USE_STATUS, USES_PROTOCOL } from './use-protocol.ts'
 
 export interface UseServerNeeds {

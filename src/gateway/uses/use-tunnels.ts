@@ -6,10 +6,10 @@ import { Listeners } from '../../base/listeners.ts'
 import type { Logger } from '../../base/log.ts'
 import { pausedOn } from '../../base/planned-stop.ts'
 import { parseUse, unreachableUse, type UsePermit, type Uses } from '../../base/uses.ts'
-import type { ListenerOptions, UseListeners } from '../../service/index.ts'
+import type { ListenerOptions, ShimListeners, UseListeners } from '../../service/index.ts'
 import { type LocalServices, LocalTargets } from './local-target.ts'
 import { UseConnections, type UseConnectionsNeeds } from './use-connections.ts'
-import { UseListener } from './use-listener.ts'
+import { UseListener, type UseListenerNeeds } from './use-listener.ts'
 import { connectToTarget, type UseRouterNeeds } from './use-router.ts'
 import { UseServer, type UseServerNeeds } from './use-server.ts'
 
@@ -20,6 +20,7 @@ export interface UseTunnelsNeeds
     Pick<UseServerNeeds, 'transport'>,
     Pick<UseRouterNeeds, 'random' | 'membership'> {
   log: Logger
+  shim?: ShimListeners | undefined
   /** A function, because the service runner is created after this component. */
   services: () => LocalServices
   /** Returns the permits in this node's current plan. */
@@ -58,6 +59,7 @@ class UseTunnels implements UseListeners, Component {
   }
 
   async stop(): Promise<void> {
+    this.#needs.shim?.leave()
     for (const listener of this.#listeners.values()) listener.close(true)
     this.#needs.remote.stop()
     this.#server.stop()
@@ -113,7 +115,12 @@ class UseTunnels implements UseListeners, Component {
   }
 
   #createListener(service: string, target: string): UseListener {
-    const connect = (method: 'POST' | 'HEAD') => connectToTarget(this.#needs, target, method)
+    const { local } = this.#needs
+    const connect: UseListenerNeeds['connect'] = (method, join) => {
+      if (!join) return connectToTarget(this.#needs, target, method)
+      const joining = { instances: () => local.instances(target), connect: () => local.join(target, join) }
+      return connectToTarget({ ...this.#needs, local: joining }, target, method)
+    }
     const isPaused = () => this.#needs.membership.members().flatMap(pausedOn).includes(parseUse(target).service)
     return new UseListener({ ...this.#needs, connect, isPaused, onChange: () => this.#changes.emit() }, service, target)
   }

@@ -3,7 +3,7 @@ import type { GatewayCommand, GatewayReport } from '../../gateway/contract/gatew
 import { runGateway } from '../../gateway/process/index.ts'
 import { createLogger, systemClock as clock, systemRandom as random } from '../../platform/index.ts'
 
-/** Entry point of the gateway process. The node controls this process over IPC. The process exits when the node exits. */
+/** Entry point of the gateway process. The node controls this process over IPC, directly or through its shim. The process exits with its parent. */
 export function runGatewayProcess(): void {
   const send = (report: GatewayReport): void => void process.send?.(report)
   const log = createLogger({

@@ -1,6 +1,5 @@
 import { join } from 'node:path'
 import type { Component } from '../../base/component.ts'
-import type { Logger } from '../../base/log.ts'
 import { VERSION } from '../../base/version.ts'
 import type { GatewayTraffic } from '../../gateway/contract/host-traffic.ts'
 import {
@@ -14,6 +13,7 @@ import {
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
 import type { ServiceDefinition, ServiceManager } from '../../service/index.ts'
 import type { ClusterAccess } from '../join-cluster.ts'
+import type { NodeOptions } from '../options.ts'
 import { gatewayLaunchCommand } from '../release-files.ts'
 
 /** The components of a node that route HTTP requests to services. */
@@ -37,13 +37,18 @@ export interface GatewayParts {
 
 export function createGatewayParts(
   access: ClusterAccess,
-  { services, tunnels, log }: { services: ServiceManager; tunnels: OpenTunnels; log: Logger },
+  {
+    services,
+    tunnels,
+    log,
+    shim,
+  }: { services: ServiceManager; tunnels: OpenTunnels } & Pick<NodeOptions, 'log' | 'shim'>,
   stateDirectory: string,
 ): GatewayParts {
   const { identity, vault, gossip, transport, verifier, trust, control } = access
   const { cluster } = identity
   const common = { clock, random, log, store: vault.store, membership: gossip }
-  const gatewayProcess = new GatewayProcess({ clock, random, log }, gatewayLaunchCommand())
+  const gatewayProcess = new GatewayProcess({ clock, random, log, shim }, gatewayLaunchCommand())
   const tunnelServer = createTunnelServer(
     { transport, services: services.host, verifier, open: tunnels, trust, clock, log },
     { cluster },

@@ -13,7 +13,7 @@ const IMAGE_ARCHITECTURES: Readonly<Record<string, string>> = { x64: 'amd64', ia
 /** @returns undefined if `container_engine` is not set */
 export async function startEngine(
   stack: ComponentStack,
-  { config, log }: NodeOptions,
+  { config, log, shim }: NodeOptions,
 ): Promise<ContainerEngine | undefined> {
   const { containerEngineSocket: socketPath, stateDirectory } = config
   if (socketPath === undefined) return undefined
@@ -22,7 +22,7 @@ export async function startEngine(
   const runtime = process.env['RUNTIME_DIRECTORY']?.split(':')[0]
   const stopFile = runtime ? join(runtime, 'stop-containers') : undefined
   return stack.start(
-    new ContainerEngine({ clock, random, log }, { socketPath, stateDirectory, installation, stopFile }),
+    new ContainerEngine({ clock, random, log, shim }, { socketPath, stateDirectory, installation, stopFile }),
   )
 }
 

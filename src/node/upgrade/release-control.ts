@@ -72,15 +72,22 @@ export interface ReleaseControlOptions {
   cannotRestart: string | undefined
   /** Requests that the node be stopped and {@link restartWithSelectedRelease} then be called. */
   onRestart: (reason: string) => void
+  /** Receives whether every release that may run next can adopt running services: at once, and whenever the selection changes. */
+  onSelection?: (canAdopt: boolean) => void
 }
 
 /** Creates the control that reports which release this process runs and switches to another. */
 export function createReleaseControl(options: ReleaseControlOptions): ReleaseControl {
-  const { stateDirectory, cannotRestart, onRestart } = options
+  const { stateDirectory, cannotRestart, onRestart, onSelection } = options
   const path = pointerPath(stateDirectory)
   let pointer = existsSync(path) ? readPointer(path) : undefined
   const digest = runningDigest(stateDirectory)
   const running: ReleaseVersion | null = digest === undefined ? null : { digest, version: VERSION }
+  const reportSelection = (): void => {
+    const next = pointer ? [pointer.current, ...(pointer.isConfirmed ? [] : [pointer.previous])] : []
+    onSelection?.(next.every((release) => release?.digest === digest || canAdopt(stateDirectory, release)))
+  }
+  reportSelection()
   return {
     running,
     // After an upgrade, the installed release launches the new release and records the installed version in the pointer file.
@@ -89,6 +96,7 @@ export function createReleaseControl(options: ReleaseControlOptions): ReleaseCon
     save(next) {
       writePointer(path, next)
       pointer = next
+      reportSelection()
     },
     requireReplaceable() {
       const why = cannotRestart ?? reasonAgainstReplacing()
@@ -102,6 +110,19 @@ export function createReleaseControl(options: ReleaseControlOptions): ReleaseCon
 /** Restarts the process with the release named by the pointer. Call it after the node has stopped. Never returns. */
 export function restartWithSelectedRelease(): never {
   return restartProcess({})
+}
+
+/** Whether a release knows the shim. An earlier one would kill the services that it finds running. */
+function canAdopt(stateDirectory: string, release: ReleaseVersion | null): boolean {
+  try {
+    const folder = release
+      ? join(releasesDirectory(stateDirectory), release.digest)
+      : dirname(dirname(realpathSync(launcherPath())))
+    const { p2p } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as PackageJson
+    return p2p?.features?.includes('shim') === true
+  } catch {
+    return false
+  }
 }
 
 function reasonAgainstReplacing(): string | undefined {

@@ -7,18 +7,23 @@ import type { Logger } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import { ExecFiles } from '../processes/exec-files.ts'
+import { filesOf, survivorsOf } from '../shim/run-record.ts'
+import type { ShimClient } from '../shim/shim-client.ts'
 import { type GuardedContainer, guardContainers, STOP_LABEL, stopScript } from './container-guard.ts'
 import { EngineClient, ignoreStatuses } from './engine-client.ts'
 import { EngineImages } from './engine-images.ts'
 import { EngineNetworks, INSTALLATION_LABEL } from './engine-networks.ts'
 
 const PROCESS_LABEL = 'p2p.process'
+/** Label with the container's name, because engines match names only by regular expression. */
+export const NAME_LABEL = 'p2p.container'
 const RETRY_MS = 5_000
 
 export interface ContainerEngineNeeds {
   clock: Clock
   random: Random
   log: Logger
+  shim?: ShimClient | undefined
 }
 
 export interface ContainerEngineOptions {
@@ -42,8 +47,10 @@ export class ContainerEngine implements Component {
   readonly #needs: ContainerEngineNeeds
   readonly #installation: string
   readonly #stopFile: string | undefined
-  /** Names of the containers that may exist. */
+  /** Names of the containers that may exist, and that must stop with this process. */
   readonly #containers = new Set<string>()
+  /** The same for the containers that the shim guards. */
+  readonly #kept = new Set<string>()
   #swept: Promise<void> | undefined
   #retry: Timer | undefined
   #removeGuard: (() => void) | undefined
@@ -61,6 +68,11 @@ export class ContainerEngine implements Component {
     this.images = new EngineImages(needs.clock, this.client, installation)
     this.networks = new EngineNetworks(this.client, installation)
     this.labels = { [INSTALLATION_LABEL]: installation, [PROCESS_LABEL]: toHex(needs.random.bytes(8)) }
+    for (const { record } of survivorsOf(needs.shim)) {
+      if (!record.container) continue
+      this.#kept.add(record.container.name)
+      this.networks.adopt(record.container.name, record.spec.name, record.slot, record.container.networks)
+    }
   }
 
   /** Whether the node is stopping, so that nothing should wait for an unreachable engine. */
@@ -90,10 +102,10 @@ export class ContainerEngine implements Component {
     await this.#swept?.catch(() => {})
     if (this.#containers.size > 0) return
     this.#removeGuard?.()
-    if (this.#stopFile !== undefined) await rm(this.#stopFile, { force: true })
+    if (this.#stopFile !== undefined && this.#kept.size === 0) await rm(this.#stopFile, { force: true })
   }
 
-  /** Resolves once no container of an earlier process is left. @throws {EngineError} */
+  /** Resolves once no container of an earlier process is left, except those that the shim holds. @throws {EngineError} */
   ready(): Promise<void> {
     this.#swept ??= this.#sweep().catch((error: unknown) => {
       this.#swept = undefined
@@ -118,9 +130,24 @@ export class ContainerEngine implements Component {
       })
     }
     if (!this.#removeGuard) guard()
-    const name = `p2p-${purpose.replace(/[^\w.-]/g, '-')}-${toHex(this.#needs.random.bytes(4))}`
+    const name = this.#nameFor(purpose)
     this.#containers.add(name)
     return name
+  }
+
+  /** Like {@link reserve}, for a container that outlives the node process. */
+  async reserveKept(purpose: string, shim: ShimClient): Promise<string> {
+    await this.ready()
+    await shim.request('guard', await this.guarded(PROCESS_LABEL, shim.label))
+    const name = this.#nameFor(purpose)
+    this.#kept.add(name)
+    return name
+  }
+
+  /** Returns the labels of a container or its volume. They name the process whose guard removes the container. */
+  labelsOf(container: string): Readonly<Record<string, string>> {
+    const { shim } = this.#needs
+    return shim && this.#kept.has(container) ? { ...this.labels, [PROCESS_LABEL]: shim.label } : this.labels
   }
 
   async guarded(label: string, value: string): Promise<GuardedContainer> {
@@ -134,6 +161,7 @@ export class ContainerEngine implements Component {
       .call('DELETE', `/containers/${container}`, { query: { force: true, v: true } })
       .catch(ignoreStatuses(404))
     this.#containers.delete(container)
+    this.#kept.delete(container)
     this.networks.leave(container)
   }
 
@@ -154,6 +182,10 @@ export class ContainerEngine implements Component {
     return `${this.stateDirectory}\0containers`
   }
 
+  #nameFor(purpose: string): string {
+    return `p2p-${purpose.replace(/[^\w.-]/g, '-')}-${toHex(this.#needs.random.bytes(4))}`
+  }
+
   #list<T>(path: string): Promise<T> {
     return this.client.call('GET', path, {
       query: { all: true, filters: { label: [`${INSTALLATION_LABEL}=${this.#installation}`] } },
@@ -161,7 +193,12 @@ export class ContainerEngine implements Component {
   }
 
   async #sweep(): Promise<void> {
-    const list = () => this.#list<{ Id: string; Labels: Record<string, string> }[]>('/containers/json')
+    const survivors = survivorsOf(this.#needs.shim)
+    const kept = new Set(survivors.map(({ record }) => record.container?.name).filter((name) => name !== undefined))
+    const list = async () =>
+      (await this.#list<{ Id: string; State: string; Labels: Record<string, string> }[]>('/containers/json')).filter(
+        ({ Labels }) => !kept.has(Labels[NAME_LABEL] ?? ''),
+      )
     const found = await list()
     if (found.length > 0)
       this.#needs.log.warning('Removing containers left by an earlier run', { containers: found.length })
@@ -175,20 +212,16 @@ export class ContainerEngine implements Component {
       }),
     )
     const failure = results.find((result) => result.status === 'rejected')
-    if (
-      failure &&
-      (await this.#list<{ State: string }[]>('/containers/json')).some(({ State }) =>
-        /running|paused|stopping/.test(State),
-      )
-    ) {
+    if (failure && (await list()).some(({ State }) => /running|paused|stopping/.test(State))) {
       throw new RpcError(
         'P2P_SERVICE_START_FAILED',
         `Cannot stop a container left by an earlier run. ${messageOf(failure.reason)}`,
       )
     }
     const { Volumes } = await this.#list<{ Volumes: { Name: string }[] | null }>('/volumes')
+    // The engine refuses to delete the volumes of the containers that are kept.
     await Promise.allSettled((Volumes ?? []).map(({ Name }) => this.client.call('DELETE', `/volumes/${Name}`)))
-    await ExecFiles.sweep(this.#filesKey)
+    await ExecFiles.sweep(this.#filesKey, filesOf(survivors))
     if (this.#stopFile === undefined) return
     await writeFile(this.#stopFile, stopScript(await this.guarded(INSTALLATION_LABEL, this.#installation)), {
       mode: 0o600,

@@ -26,6 +26,12 @@ export interface EngineNetwork {
   endpoint: object
 }
 
+/** A container's place in a network. */
+export interface NetworkPlace {
+  name: string
+  stable?: { subnet: string; address: string }
+}
+
 type DesiredNetwork = NetworkSegment & { name: string; isNamed: boolean; prefixLength: number }
 
 interface NetworkFacts extends Pick<EngineNetwork, 'nodeAddress'> {
@@ -52,7 +58,7 @@ export class EngineNetworks {
   readonly #installation: string
   readonly #labels: Record<string, string>
   /** The networks of each container that may exist. */
-  readonly #used = new Map<string, string[]>()
+  readonly #used = new Map<string, NetworkPlace[]>()
   readonly #addresses = new Map<string, StableAddresses>()
   readonly #changes = new SerialQueue()
   /** Networks that were found in Docker while containers have been waiting to join. A busy engine takes long to describe one. */
@@ -85,22 +91,19 @@ export class EngineNetworks {
         return { ...segment, name: segment.external ?? `${own}-${this.#installation.slice(0, 8)}` }
       })
       .sort((a, b) => Number(a.internal ?? false) - Number(b.internal ?? false))
-    this.#used.set(
-      container,
-      segments.map(({ name }) => name),
-    )
+    const places = segments.map(({ name }): NetworkPlace => ({ name }))
+    this.#used.set(container, places)
     this.#joiningCount++
     return this.#changes
       .run(async () => {
         const joined: EngineNetwork[] = []
-        for (const segment of segments) {
+        for (const [index, segment] of segments.entries()) {
           const { name, aliases = named?.aliases } = segment
           const { nodeAddress, subnet } = await this.#ensure({ ...segment, isNamed: !!named, prefixLength })
           let address = slot === undefined ? undefined : segment.address
           if (compose && named && slot !== undefined && subnet !== undefined) {
-            const addresses = this.#addresses.get(name) ?? new StableAddresses(subnet)
-            this.#addresses.set(name, addresses)
-            address = addresses.take(container, `${spec.name}#${slot}`, address)
+            address = this.#addressesOf(name, subnet).take(container, `${spec.name}#${slot}`, address)
+            if (address !== undefined) places[index] = { name, stable: { subnet, address } }
           }
           const endpoint = {
             ...(slot !== undefined && aliases && { Aliases: aliases }),
@@ -116,8 +119,19 @@ export class EngineNetworks {
       })
   }
 
+  placesOf(container: string): NetworkPlace[] {
+    return this.#used.get(container) ?? []
+  }
+
+  /** Registers a container that an earlier node process has started. */
+  adopt(container: string, service: string, slot: number, places: NetworkPlace[]): void {
+    this.#used.set(container, places)
+    for (const { name, stable } of places)
+      if (stable) this.#addressesOf(name, stable.subnet).take(container, `${service}#${slot}`, stable.address)
+  }
+
   leave(container: string): void {
-    for (const name of this.#used.get(container) ?? []) this.#addresses.get(name)?.release(container)
+    for (const { name } of this.#used.get(container) ?? []) this.#addresses.get(name)?.release(container)
     this.#used.delete(container)
   }
 
@@ -128,13 +142,19 @@ export class EngineNetworks {
       : (await this.#client.call<DockerNetwork[]>('GET', '/networks', { query })).map(({ Name }) => Name)
     for (const name of names) {
       await this.#changes.run(async () => {
-        if (this.#used.values().some((used) => used.includes(name))) return
+        if (this.#used.values().some((used) => used.some((place) => place.name === name))) return
         this.#addresses.delete(name)
         this.#found.delete(name)
         // The engine refuses if a user has connected another container.
         await this.#client.call('DELETE', `/networks/${name}`).catch(ignoreStatuses(403, 404, 409, 500))
       })
     }
+  }
+
+  #addressesOf(network: string, subnet: string): StableAddresses {
+    const addresses = this.#addresses.get(network) ?? new StableAddresses(subnet)
+    this.#addresses.set(network, addresses)
+    return addresses
   }
 
   async #ensure(network: DesiredNetwork): Promise<NetworkFacts> {

@@ -1,8 +1,8 @@
 import { addressText, rangeOf } from './free-subnets.ts'
 
 /**
- * Gives a container the address that its predecessor had, because programs such as nginx resolve a name only when they start. Nothing is
- * stored: all containers stop with their node, and none remembers an address after that.
+ * Gives a container the address that its predecessor had, because programs such as nginx resolve a name only when they start. Only the
+ * addresses of running containers outlive the node process.
  */
 export class StableAddresses {
   readonly #subnet: string

@@ -120,6 +120,8 @@ export interface ServiceState {
   hasData?: true
   /** An entry of the program's home that holds more than caches. */
   homeEntry?: string
+  /** Set if the instances continue while the node process restarts. */
+  isKept?: true
   /** Describes each use whose target is currently unreachable. */
   unreachableUses?: string[]
   instances: InstanceFacts[]

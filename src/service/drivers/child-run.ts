@@ -25,7 +25,8 @@ import { type DriverNeeds, serviceLogOf } from './driver-needs.ts'
 import { SilenceLimit } from './silence-limit.ts'
 import { keepReading } from '../../transport/index.ts'
 import { WebLink } from '../web/web-link.ts'
-import { exitOf, type RunExit, type RunEvents, type RunSpec, type InstanceRun } from './instance-run.ts'
+import { exitOf, type RunEvents, type RunSpec, type InstanceRun } from './instance-run.ts'
+import type { RunExit } from '../supervision/run-exit.ts'
 import type { ServiceLog } from '../processes/output/service-log.ts'
 
 /** A child process or thread that has been started and accepts commands over its channel. */

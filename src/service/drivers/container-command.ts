@@ -36,42 +36,26 @@ interface ExecFacts {
 
 /**
  * Runs a command in a running container.
+ * @param onCreated receives the command's path in the engine's API before it starts
  * @throws {EngineError}; the abort reason
  */
 export async function runInContainer(
   needs: CommandNeeds,
   container: string,
   request: ExecRequest,
+  onCreated?: (path: string) => void,
 ): Promise<ExecResult> {
   const { client } = needs.engine
   const { words, env, isTerminal } = commandOf(request)
   const Env = Object.entries(env).map(([name, value]) => `${name}=${value}`)
+  const settings = { Cmd: words, Env, Tty: isTerminal, AttachStdin: request.takeInput !== undefined }
   request.signal.throwIfAborted()
-  const { path, socket } = await exec(client, container, {
-    Cmd: words,
-    Env,
-    Tty: isTerminal,
-    AttachStdin: request.takeInput !== undefined,
-  })
+  const { path, socket } = await exec(client, container, settings, onCreated)
   const inspect = () => client.call<ExecFacts>('GET', `${path}/json`)
   return follow(needs, container, request, {
     socket,
     path,
-    // The API cannot signal a command, and the node may not signal the processes of other users.
-    async signal(name) {
-      let facts = await inspect()
-      for (let tries = 0; facts.Pid === 0 && !socket.destroyed && tries < 20; tries++)
-        facts = await delay(needs.clock, POLL_MS).then(inspect)
-      const family = facts.Running && facts.Pid > 0 ? await familyOf(facts.Pid) : []
-      const pids = (await Promise.all(family.map(innerPidOf))).filter((pid) => pid !== undefined)
-      if (pids.length === 0) return
-      const killer = await exec(client, container, {
-        Cmd: ['sh', '-c', `kill -s ${name.slice(3)} ${pids.join(' ')}`],
-        Tty: false,
-      })
-      await new Promise((resolve) => killer.socket.resume().once('end', resolve).once('close', resolve))
-      killer.socket.destroy()
-    },
+    signal: (name) => signalCommand(needs, container, path, name, () => !socket.destroyed),
     async exitCode(firstOutput) {
       for (;;) {
         const facts = await inspect().catch(ignoreStatuses(404))
@@ -84,6 +68,33 @@ export async function runInContainer(
       }
     },
   })
+}
+
+/**
+ * Signals a command and its descendants from inside the container. The API cannot signal a command, and the node may not signal the processes
+ * of other users.
+ * @throws {EngineError}
+ */
+export async function signalCommand(
+  { engine: { client }, clock }: CommandNeeds,
+  container: string,
+  path: string,
+  name: NodeJS.Signals,
+  mayBeStarting = (): boolean => false,
+): Promise<void> {
+  const inspect = () => client.call<ExecFacts>('GET', `${path}/json`)
+  let facts = await inspect()
+  for (let tries = 0; facts.Pid === 0 && mayBeStarting() && tries < 20; tries++)
+    facts = await delay(clock, POLL_MS).then(inspect)
+  const family = facts.Running && facts.Pid > 0 ? await familyOf(facts.Pid) : []
+  const pids = (await Promise.all(family.map(innerPidOf))).filter((pid) => pid !== undefined)
+  if (pids.length === 0) return
+  const killer = await exec(client, container, {
+    Cmd: ['sh', '-c', `kill -s ${name.slice(3)} ${pids.join(' ')}`],
+    Tty: false,
+  })
+  await new Promise((resolve) => killer.socket.resume().once('end', resolve).once('close', resolve))
+  killer.socket.destroy()
 }
 
 /**
@@ -130,10 +141,16 @@ function commandOf({ command, args, env = {}, terminal }: ExecRequest) {
   return { words: terminal.command, env: { TERM: terminal.type }, isTerminal: true }
 }
 
-async function exec(client: EngineClient, container: string, settings: { Tty: boolean } & Record<string, unknown>) {
+async function exec(
+  client: EngineClient,
+  container: string,
+  settings: { Tty: boolean } & Record<string, unknown>,
+  onCreated?: (path: string) => void,
+) {
   const body = { AttachStdout: true, AttachStderr: true, ...settings }
   const { Id } = await client.call<{ Id: string }>('POST', `/containers/${container}/exec`, { body })
   const path = `/exec/${Id}`
+  onCreated?.(path)
   return { path, socket: await client.attach(`${path}/start`, { body: { Detach: false, Tty: settings.Tty } }) }
 }
 

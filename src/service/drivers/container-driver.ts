@@ -2,6 +2,7 @@ import { messageOf, RpcError } from '../../base/errors.ts'
 import { delay } from '../../base/time.ts'
 import type { Settings } from '../child/child-message.ts'
 import { type AttachedStreams, attachedStreams } from '../containers/attached-streams.ts'
+import { NAME_LABEL } from '../containers/container-engine.ts'
 import { guardContainers } from '../containers/container-guard.ts'
 import type { MountNeeds } from '../containers/container-mounts.ts'
 import { EngineError, ignoreStatuses } from '../containers/engine-client.ts'
@@ -12,8 +13,9 @@ import { listenersInside } from '../processes/listening-ports.ts'
 import { readLines } from '../processes/output/output-lines.ts'
 import type { ServiceLog } from '../processes/output/service-log.ts'
 import type { RunUsage } from '../processes/spawn-process.ts'
-import { Container, type ContainerFacts, innerPorts, NAME_LABEL } from './container.ts'
-import { runInContainer } from './container-command.ts'
+import type { KeptRun } from '../shim/run-record.ts'
+import { Container, type ContainerFacts, innerPorts } from './container.ts'
+import { runInContainer, signalCommand } from './container-command.ts'
 import { type DriverNeeds, serviceLogOf } from './driver-needs.ts'
 import { chosenPorts } from './chosen-ports.ts'
 import {
@@ -24,15 +26,16 @@ import {
   type InstanceRun,
   type RunContainer,
   type RunEvents,
-  type RunExit,
   type RunSpec,
 } from './instance-run.ts'
+import type { RunExit } from '../supervision/run-exit.ts'
 
 const RETRY_MS = 1_000
 /** Time limit for the remaining output after a container has exited. */
 const OUTPUT_WAIT_MS_MAX = 2_000
 const SIGKILL_CODE = 137
 const NO_HANDLER = 'Container ignored its stop signal and was killed. Handle the signal in the program'
+const REMOVED: RunExit = { cause: 'killed', reason: 'the container was removed from the engine' }
 const POLL_MS = 100
 /** How long a Compose service without a health check may take to open a port before it counts as started anyway. */
 const PORT_WAIT_MS = 15_000
@@ -134,14 +137,20 @@ class ContainerRun implements InstanceRun, RunContainer {
   }
 
   run(request: ExecRequest): Promise<ExecResult> {
-    return runInContainer(this.#needs, (this.#container as Container).name, request)
+    const { kept } = this.#runSpec
+    let own: string | undefined
+    return runInContainer(this.#needs, (this.#container as Container).name, request, (path) => {
+      own = path
+      kept?.note({ commands: [...(kept.record.commands ?? []), path] })
+    }).finally(() => kept?.note({ commands: (kept.record.commands ?? []).filter((path) => path !== own) }))
   }
 
   async runCheck(check: ExecRequest): Promise<ExecResult> {
     const { web } = this.#runSpec.spec.manifest
     // A script reaches a program on the container's loopback, but a gateway does not.
     if (web && !this.#isCompose) await this.requireListening(web.port, true)
-    return this.run({ ...check, args: (this.#container as Container).expand(check.args, 'health.args') })
+    const container = this.#container as Container
+    return runInContainer(this.#needs, container.name, { ...check, args: container.expand(check.args, 'health.args') })
   }
 
   async requireListening(portName: string | undefined, mayBeClosed = false): Promise<void> {
@@ -244,29 +253,34 @@ class ContainerRun implements InstanceRun, RunContainer {
     this.#isOver = true
     this.#running.delete(this)
     this.#output?.close()
+    // The exit code is lost with the container.
+    this.#runSpec.kept?.note({ exit: end })
     // Podman does not remove a container while others use its network.
     await Promise.all([...this.#guests].map((guest) => guest.#evict()))
     const container = this.#container
     // No replacement may start until the engine confirms that this container is gone. If the node stops first, its guard takes over.
     if (container) await this.#persist(() => this.#remove(container)).then(this.#removeGuard, () => {})
     if (this.#owner) this.#owner.#guests.delete(this)
+    await this.#runSpec.kept?.finishOutput()
     this.#events.ended(
       this.#hasLostNetwork ? { cause: 'killed', reason: 'the container whose network it shares has stopped' } : end,
     )
   }
 
-  async #runUntilExit(): Promise<RunExit> {
-    const { engine, clock } = this.#needs
-    const { spec, id } = this.#runSpec
+  /** Creates and starts the container. */
+  async #start(): Promise<Container> {
+    const { engine, shim } = this.#needs
+    const { spec, id, kept } = this.#runSpec
     const { signal } = this.#stopping
-    this.#events.loaded(spec.name)
     this.ports = await chosenPorts(spec.manifest.ports)
     // Fails without a reserved name if the engine is down, so that the run does not wait to remove a container that never existed.
     await engine.client.call('HEAD', '/_ping', { signal })
     const owner = await this.#joinOwner(signal)
-    const container = new Container(this.#needs, this.#runSpec, await engine.reserve(id))
+    const name = await (kept && shim ? engine.reserveKept(id, shim) : engine.reserve(id))
+    const container = new Container(this.#needs, this.#runSpec, name)
     this.#container = container
     await container.create(this.ports, signal, undefined, owner)
+    kept?.note({ ports: this.ports, ...container.record(owner) })
     await this.#attach(container)
     if (spec.lease) {
       this.#removeGuard = guardContainers(
@@ -278,27 +292,70 @@ class ContainerRun implements InstanceRun, RunContainer {
     }
     signal.throwIfAborted()
     this.#facts = await container.start()
+    return container
+  }
+
+  /** Takes over a container from an earlier node process. @returns how the run has ended, if it has */
+  async #adopt(kept: KeptRun): Promise<Container | RunExit> {
+    const { record } = kept
+    const { name = '', owner } = record.container ?? {}
+    const container = new Container(this.#needs, this.#runSpec, name)
+    this.#container = container
+    this.ports = record.ports
+    // All adopted runs are created in one turn, so each finds its owner afterwards.
+    if (!record.exit) this.#running.add(this)
+    await container.adopt(record)
+    if (record.exit) return record.exit
+    this.#owner = [...this.#running].find((run) => owner !== undefined && run.#container?.name === owner)
+    if (this.#owner) this.#owner.#guests.add(this)
+    else if (owner !== undefined) void this.#evict()
+    const facts = await this.#persist(() => container.inspectStarted().catch(ignoreStatuses(404)))
+    if (!facts) return REMOVED
+    // Starting it now could run it a second time, if the earlier request is still on its way.
+    if (/^(created|configured|initialized)$/.test(facts.State.Status))
+      return { cause: 'killed', reason: 'the node restarted while the container was starting' }
+    // Nobody receives the output or the result of these commands any more.
+    await Promise.allSettled((record.commands ?? []).map((path) => signalCommand(this.#needs, name, path, 'SIGKILL')))
+    kept.note({ commands: [] })
+    this.#facts = facts
+    this.#events.health('healthy', undefined)
+    return container
+  }
+
+  async #runUntilExit(): Promise<RunExit> {
+    const { clock } = this.#needs
+    const { spec, kept, mask } = this.#runSpec
+    kept?.logTo(this.#log, mask)
+    this.#events.loaded(spec.name)
+    const container = await (kept?.isAdopted ? this.#adopt(kept) : this.#start())
+    if (!(container instanceof Container)) return container
     if (this.#request) void this.#signal(this.#request)
     this.#running.add(this)
     const ready = (): void => {
       if (!this.#isOver)
         this.#events.ready({ version: spec.version, description: spec.manifest.description ?? '', methods: [] })
     }
-    if (this.#isCompose && spec.manifest.web && !spec.manifest.health) void this.#portOpened().then(ready, ready)
+    if (this.#isCompose && spec.manifest.web && !spec.manifest.health && !kept?.record.wasReady)
+      void this.#portOpened().then(ready, ready)
     else ready()
     const state = await this.#persist(async (isRetry) => {
-      if (isRetry && (await container.inspect().catch(ignoreStatuses(404)))?.State.Running) {
+      // The engine may also have restarted while there was no node.
+      if (
+        (isRetry || (kept?.isAdopted && kept.isDrained)) &&
+        (await container.inspect().catch(ignoreStatuses(404)))?.State.Running
+      ) {
         await this.#attach(container)
         this.#events.health('healthy', undefined)
       }
       return container.wait().catch(ignoreStatuses(404))
     })
     this.#isOver = true
+    await kept?.finishOutput()
     const waited = new AbortController()
     await Promise.race([this.#output?.ended, delay(clock, OUTPUT_WAIT_MS_MAX, waited.signal)]).finally(() =>
       waited.abort(),
     )
-    return state ? this.#exitOf(state) : { cause: 'killed', reason: 'the container was removed from the engine' }
+    return state ? this.#exitOf(state) : REMOVED
   }
 
   /** A container that has exited is harmless, so it does not hold up the instance if the engine cannot remove it. */
@@ -316,6 +373,7 @@ class ContainerRun implements InstanceRun, RunContainer {
 
   async #attach(container: Container): Promise<void> {
     const { clock } = this.#needs
+    if (this.#runSpec.kept) return container.attachShim(this.#runSpec.kept)
     this.#output?.close()
     this.#output = attachedStreams(await container.attach(), this.#runSpec.spec.manifest.container?.tty)
     const onLine: Parameters<typeof readLines>[1]['onLine'] = ({ level, message, fields }) =>

@@ -2,9 +2,9 @@ import { chmod, mkdir } from 'node:fs/promises'
 import type { Socket } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { isDeepStrictEqual } from 'node:util'
-import { RpcError } from '../../base/errors.ts'
+import { messageOf, RpcError } from '../../base/errors.ts'
 import type { Settings } from '../child/child-message.ts'
-import type { ContainerEngine } from '../containers/container-engine.ts'
+import { type ContainerEngine, NAME_LABEL } from '../containers/container-engine.ts'
 import { STOP_LABEL } from '../containers/container-guard.ts'
 import { type MountNeeds, mountBinds, volumeFolders } from '../containers/container-mounts.ts'
 import { EngineError, ignoreStatuses } from '../containers/engine-client.ts'
@@ -12,6 +12,7 @@ import { hostConfigOf, requirePrivileges } from '../containers/host-config.ts'
 import { type ContainerImage, type ContainerProgram, hostnameOf } from '../definition/container.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
 import { ExecFiles } from '../processes/exec-files.ts'
+import type { ContainerRecord, KeptRun, RunRecord } from '../shim/run-record.ts'
 import { expandPlaceholders, expandUses, type Placeholders, portOf } from './placeholders.ts'
 import type { RunSpec } from './instance-run.ts'
 import { serviceVariables } from './service-variables.ts'
@@ -21,12 +22,10 @@ const LOOPBACK = '127.0.0.1'
 const FILES_DIRECTORY = '/run/secrets'
 /** The first minor version of the Engine API with subpaths. An older engine would mount the whole volume. */
 const SUBPATH_API_MINOR = 45
-/** Label with the container's name, because engines match names only by regular expression. */
-export const NAME_LABEL = 'p2p.container'
 
 /** The part of the engine's description of a container that the driver uses. */
 export interface ContainerFacts {
-  State: { Pid: number; Running: boolean; ExitCode: number; OOMKilled: boolean }
+  State: { Pid: number; Status: string; Running: boolean; ExitCode: number; OOMKilled: boolean }
   Config: { StopSignal?: string }
   NetworkSettings: { Networks?: Record<string, { IPAddress: string }> | null }
 }
@@ -75,6 +74,7 @@ export class Container {
   #mounts: string[] = []
   #files: ExecFiles | undefined
   #values: Placeholders
+  #usesAt: ContainerRecord['usesAt']
 
   constructor(needs: MountNeeds, runSpec: RunSpec, name: string) {
     const { spec, id } = runSpec
@@ -120,7 +120,8 @@ export class Container {
         : []
     if (usesHost) this.#addresses.resolve([LOOPBACK])
     const nodeAddress = usesHost ? LOOPBACK : network?.nodeAddress
-    this.#values = { ...this.#values, uses: await this.#openUses(nodeAddress, isPodman) }
+    this.#usesAt = usesPlaceOf(nodeAddress, isPodman)
+    await this.#openUses(this.#usesAt)
     const port = portVariables && web && portOf(this.#values.ports, web.port)
     const variables = {
       ...(port && { PORT: port, HOST: '0.0.0.0' }),
@@ -148,7 +149,7 @@ export class Container {
       Labels: {
         // A proxy that reads labels must not send requests to a command.
         ...(!oneOff && labels),
-        ...this.#engine.labels,
+        ...this.#engine.labelsOf(this.name),
         [NAME_LABEL]: this.name,
         // Another node may take over a singleton soon after this node has died.
         [STOP_LABEL]: String(spec.lease || oneOff ? 0 : stopSeconds),
@@ -186,6 +187,35 @@ export class Container {
     }
   }
 
+  /** Returns what the next node process needs for {@link adopt}. */
+  record(owner: string | undefined): Pick<RunRecord, 'container' | 'files'> {
+    const { name } = this
+    const networks = this.#engine.networks.placesOf(name)
+    return {
+      container: { name, owner, networks, volumes: this.#volumes, usesAt: this.#usesAt },
+      files: this.#files?.directory,
+    }
+  }
+
+  /** Replaces {@link create} for a container that an earlier node process has created. It does not need the engine. */
+  async adopt({ container, files, exit }: RunRecord): Promise<void> {
+    this.#volumes.push(...(container?.volumes ?? []))
+    if (files !== undefined) this.#files = new ExecFiles(files, undefined)
+    if (this.#program.hostNamespaces?.includes('network')) this.#addresses.resolve([LOOPBACK])
+    if (container?.usesAt && !exit) await this.#openUses(container.usesAt)
+  }
+
+  /** Makes the shim read the container's output. @throws {EngineError} */
+  async attachShim(kept: KeptRun): Promise<void> {
+    const { client } = this.#engine
+    const { prefix } = await client.version()
+    const path = `${prefix}/containers/${this.name}/attach?stream=true&stdout=true&stderr=true`
+    const target = { socketPath: client.socketPath, path, isTerminal: this.#program.tty === true }
+    await kept.attach(target).catch((error: unknown) => {
+      throw new EngineError(`Cannot read the container's output from ${client.socketPath}: ${messageOf(error)}`)
+    })
+  }
+
   attach(hasInput = false): Promise<Socket> {
     return this.#engine.client.attach(`/containers/${this.name}/attach`, {
       query: { stream: true, stdin: hasInput, stdout: true, stderr: true },
@@ -198,6 +228,11 @@ export class Container {
     if (!isDeepStrictEqual(await mountBinds(this.#needs, this.#runSpec.spec), this.#mounts))
       throw new EngineError('container.mounts: a path was replaced while the container was being created')
     await this.#engine.client.call('POST', `/containers/${this.name}/start`)
+    return this.inspectStarted()
+  }
+
+  /** Inspects a container that has been started, and lets it connect to its `uses`. */
+  async inspectStarted(): Promise<ContainerFacts> {
     const facts = await this.inspect()
     this.#addresses.resolve(Object.values(facts.NetworkSettings.Networks ?? {}).map(({ IPAddress }) => IPAddress))
     return facts
@@ -288,17 +323,14 @@ export class Container {
   }
 
   /** Opens the listeners of `uses` at the address where the container reaches the node. They accept only this container. */
-  async #openUses(gateway: string | undefined, isPodman: boolean): Promise<UseAddresses> {
-    if (this.#runSpec.spec.isIsolated) return (await this.#runSpec.uses?.open()) ?? {}
-    const isUp = Object.values(networkInterfaces()).some((all) => all?.some(({ address }) => address === gateway))
-    // Podman creates a network's interface only when its first container starts.
-    const host = gateway !== undefined && (isUp || !isPodman) ? gateway : '0.0.0.0'
+  async #openUses({ host, gateway }: UsesPlace): Promise<void> {
+    const { spec, uses } = this.#runSpec
     const accepts = async (from: string): Promise<boolean> => (await this.#addresses.promise).includes(from)
-    const opened = Object.entries((await this.#runSpec.uses?.open({ host, accepts })) ?? {})
-    if (gateway !== undefined)
-      return Object.fromEntries(opened.map(([name, { port }]) => [name, { host: gateway, port }]))
-    if (opened.length === 0) return {}
-    throw new EngineError("uses: the container's network has no IPv4 gateway. Enable IPv4 in the engine's networks")
+    const opened = Object.entries((await uses?.open({ host, accepts })) ?? {})
+    if (gateway === undefined && opened.length > 0 && !spec.isIsolated)
+      throw new EngineError("uses: the container's network has no IPv4 gateway. Enable IPv4 in the engine's networks")
+    const reached = opened.map(([name, at]) => [name, spec.isIsolated ? at : { ...at, host: gateway }])
+    this.#values = { ...this.#values, uses: Object.fromEntries(reached) as UseAddresses }
   }
 
   /** The files are readable by any user in the container. Their parent directory hides them from the machine's other users. */
@@ -347,10 +379,18 @@ export class Container {
         Name: volume,
         Driver: 'local',
         DriverOpts: { type: 'none', o: 'bind', device: path },
-        Labels: this.#engine.labels,
+        Labels: this.#engine.labelsOf(this.name),
       }
       await this.#engine.client.call('POST', '/volumes/create', { body })
     }
     return binds
   }
+}
+
+type UsesPlace = NonNullable<ContainerRecord['usesAt']>
+
+function usesPlaceOf(gateway: string | undefined, isPodman: boolean): UsesPlace {
+  const isUp = Object.values(networkInterfaces()).some((all) => all?.some(({ address }) => address === gateway))
+  // Podman creates a network's interface only when its first container starts.
+  return { host: gateway !== undefined && (isUp || !isPodman) ? gateway : '0.0.0.0', gateway }
 }

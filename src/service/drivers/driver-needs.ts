@@ -8,6 +8,7 @@ import type { Clock } from '../../base/time.ts'
 import type { Caller } from '../definition/descriptor.ts'
 import type { LogBudget } from '../processes/output/log-budget.ts'
 import { ServiceLog } from '../processes/output/service-log.ts'
+import type { ShimClient } from '../shim/shim-client.ts'
 
 /** How to start the process or thread that loads a service. */
 export interface RunnerEntry {
@@ -48,6 +49,8 @@ export interface DriverNeeds {
   logBudget: LogBudget
   /** Absent if no HTTP requests are routed to services. */
   visitors?: WebClients | undefined
+  /** Absent if all services stop with the node process. */
+  shim?: ShimClient | undefined
 }
 
 export interface DriverOptions {

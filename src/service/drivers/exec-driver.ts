@@ -2,12 +2,16 @@ import { messageOf, RpcError } from '../../base/errors.ts'
 import type { ServiceMetricsSnapshot } from '../definition/descriptor.ts'
 import { chosenPorts } from './chosen-ports.ts'
 import { type DriverNeeds, type DriverOptions, serviceLogOf } from './driver-needs.ts'
-import { causeOf, exitText, isOutOfMemory } from '../processes/exit-text.ts'
+import { causeOf, exitText, isOutOfMemory, type ProcessExit } from '../processes/exit-text.ts'
 import { ELSEWHERE_ADVICE, lockAdvice, readOnlyAdvice } from '../processes/folder-advice.ts'
 import type { Settings } from '../child/child-message.ts'
 import type { ProcessTable } from '../processes/process-table.ts'
+import type { ServiceLog } from '../processes/output/service-log.ts'
+import { KeptProgram } from '../shim/kept-program.ts'
+import type { KeptRun } from '../shim/run-record.ts'
 import { ProgramEnvironment } from './program-environment.ts'
-import { type Driver, exitOf, type RunExit, type RunEvents, type RunSpec, type InstanceRun } from './instance-run.ts'
+import { type Driver, exitOf, type RunEvents, type RunSpec, type InstanceRun } from './instance-run.ts'
+import type { RunExit } from '../supervision/run-exit.ts'
 import { type RunUsage, type SpawnedProcess, spawnProcess } from '../processes/spawn-process.ts'
 
 /** Runs an arbitrary program. A program has no methods, and is ready once its health check passes. */
@@ -35,7 +39,7 @@ class ExecRun implements InstanceRun {
   readonly #options: DriverOptions
   readonly #runSpec: RunSpec
   readonly #events: RunEvents
-  #process: SpawnedProcess | undefined
+  #process: SpawnedProcess | KeptProgram | undefined
   #setting: ProgramEnvironment | undefined
   #isStopRequested = false
   /** Whether the program has been sent its stop signal and has not been killed. */
@@ -114,6 +118,7 @@ class ExecRun implements InstanceRun {
     } catch (error) {
       end = exitOf(error)
     }
+    await this.#runSpec.kept?.finishOutput()
     await this.#setting?.remove().catch((error: unknown) => {
       this.#needs.log.warning('Failed to remove the temporary files of a program', {
         instance: this.#runSpec.id,
@@ -124,38 +129,80 @@ class ExecRun implements InstanceRun {
   }
 
   async #runUntilExit(): Promise<RunExit> {
-    const { files, processes } = this.#needs
-    const { spec, id } = this.#runSpec
-    const { limits, ports } = spec.manifest
+    const { spec, mask, kept } = this.#runSpec
+    const serviceLog = serviceLogOf(this.#needs, spec.name)
+    serviceLog.adviseWith((line) => (this.#process?.adviceFor(line) ? undefined : this.#folderAdvice(line)))
+    kept?.logTo(serviceLog, mask)
+    if (kept?.record.exit) return kept.record.exit
     this.#events.loaded(spec.name)
-    this.ports = await chosenPorts(ports)
+    const exit = await (kept?.isAdopted ? this.#adopt(kept) : this.#spawn(serviceLog))
+    if (!exit) return { cause: 'killed', reason: 'stopped before it started' }
+    await this.#needs.processes.killEscaped(this.#runSpec.id)
+    return this.#exitOf(exit, serviceLog, (await this.#needs.processes.needs()).tools.bwrap !== undefined)
+  }
+
+  /** @returns undefined if the run was stopped first */
+  async #spawn(log: ServiceLog): Promise<ProcessExit | undefined> {
+    const { files, processes } = this.#needs
+    const { spec, mask, kept, stopTimeoutMs } = this.#runSpec
+    this.ports = await chosenPorts(spec.manifest.ports)
     const needs = await processes.needs()
     this.#setting = await ProgramEnvironment.prepare(files, this.#options.stateDirectory, this.#runSpec, this.ports)
     await this.#setting.fillScratch()
-    const program = this.#setting.program()
-    if (this.#isStopRequested) return { cause: 'killed', reason: 'stopped before it started' }
-    const serviceLog = serviceLogOf(this.#needs, spec.name)
-    const folderAdvice = (line: string): string | undefined => readOnlyAdvice(line, program.confinement.folder)
-    serviceLog.adviseWith((line) => (this.#process?.adviceFor(line) ? undefined : folderAdvice(line)))
+    const request = { ...this.#setting.program(), log, mask, lease: spec.lease }
+    if (this.#isStopRequested) return undefined
     if (this.#setting.ownFile !== undefined)
-      serviceLog.write('WARNING', `${OWN_FILE}. ${ELSEWHERE_ADVICE}: ${this.#setting.ownFile}`, {})
-    const child = await spawnProcess(needs, {
-      ...program,
-      log: serviceLog,
-      mask: this.#runSpec.mask,
-      lease: spec.lease,
-    })
+      log.write('WARNING', `${OWN_FILE}. ${ELSEWHERE_ADVICE}: ${this.#setting.ownFile}`, {})
+    kept?.note({ ports: this.ports, files: this.#setting.filesDirectory })
+    const stop = { signal: spec.manifest.stopSignal ?? 'SIGTERM', timeoutMs: stopTimeoutMs }
+    const child = await (kept ? KeptProgram.spawn(needs, request, kept, stop) : spawnProcess(needs, request))
     this.#process = child
     if (this.#isStopRequested) child.kill()
+    this.#reportReady()
+    return child instanceof KeptProgram ? child.follow(needs) : child.exited
+  }
+
+  /** Takes over a program from an earlier node process. Whatever fails, the run lasts until the program has exited. */
+  async #adopt(kept: KeptRun): Promise<ProcessExit> {
+    const { files, processes, log } = this.#needs
+    const child = new KeptProgram(kept)
+    this.#process = child
+    this.ports = kept.record.ports
+    const needs = await processes.needs()
+    const { stateDirectory } = this.#options
+    try {
+      this.#setting = await ProgramEnvironment.prepare(files, stateDirectory, this.#runSpec, this.ports, {
+        adopted: kept.record,
+      })
+      this.#reportReady()
+    } catch (error) {
+      log.warning('Failed to adopt a running program; stopping it', {
+        instance: this.#runSpec.id,
+        reason: messageOf(error),
+      })
+      this.end()
+    }
+    return child.follow(needs)
+  }
+
+  #folderAdvice(line: string): string | undefined {
+    return this.#setting && readOnlyAdvice(line, this.#setting.folder)
+  }
+
+  #reportReady(): void {
+    const { spec } = this.#runSpec
     this.#events.ready({ version: spec.version, description: spec.manifest.description ?? '', methods: [] })
-    const exit = await child.exited
-    await processes.killEscaped(id)
-    const hint = needs.tools.bwrap !== undefined && NOT_FOUND_CODES.has(exit.code ?? 0) ? HIDDEN : ''
+  }
+
+  #exitOf(exit: ProcessExit, serviceLog: ServiceLog, isSandboxed: boolean): RunExit {
+    const { spec } = this.#runSpec
+    const { limits } = spec.manifest
+    const hint = isSandboxed && NOT_FOUND_CODES.has(exit.code ?? 0) ? HIDDEN : ''
     const { tail } = serviceLog
     const reason = exitText(exit, tail, limits?.memoryMb)
     const lines = causeOf(exit) === 'fault' ? tail.toReversed() : []
     const advice = lines
-      .map(({ text }) => child.adviceFor(text) ?? folderAdvice(text) ?? lockAdvice(text, spec))
+      .map(({ text }) => this.#process?.adviceFor(text) ?? this.#folderAdvice(text) ?? lockAdvice(text, spec))
       .find(Boolean)
     return {
       cause: causeOf(exit),

@@ -20,7 +20,8 @@ import { withinLimit } from '../within-limit.ts'
 import type { DriverNeeds } from './driver-needs.ts'
 import type { Settings } from '../child/child-message.ts'
 import { findMain } from './main-file.ts'
-import type { Driver, RunExit, RunEvents, RunSpec, InstanceRun } from './instance-run.ts'
+import type { Driver, RunEvents, RunSpec, InstanceRun } from './instance-run.ts'
+import type { RunExit } from '../supervision/run-exit.ts'
 import { dataDirectoryOf } from '../processes/service-directories.ts'
 
 export interface InlineDriverNeeds extends DriverNeeds {

@@ -6,7 +6,8 @@ import type { HostCommand, InstanceFacts, ServiceSpec } from '../definition/serv
 import type { ProcessExit } from '../processes/exit-text.ts'
 import type { LastLine } from '../processes/output/service-log.ts'
 import type { RunUsage } from '../processes/spawn-process.ts'
-import type { ExitCause } from '../supervision/restart-policy.ts'
+import type { KeptRun } from '../shim/run-record.ts'
+import type { RunExit } from '../supervision/run-exit.ts'
 import type { Reply } from '../../rpc/index.ts'
 import type { MethodCall } from '../sdk/method.ts'
 import type { LocalMethod } from '../calls/dispatch/local-method.ts'
@@ -48,15 +49,6 @@ export interface ReadyInfo extends ServiceContract {
   isWeb?: boolean | undefined
   /** Methods of an `inline` service, which are called directly instead of through `forward`. */
   direct?: readonly LocalMethod[]
-}
-
-export interface RunExit {
-  cause: ExitCause
-  /** Human-readable reason, with file and line if known. */
-  reason: string
-  isOutOfMemory?: boolean
-  /** Exit code of a program, unless it was killed by a signal. */
-  exitCode?: number
 }
 
 /** Converts an error to the result of a run. If the code cannot be loaded, the run is not retried. */
@@ -154,6 +146,8 @@ export interface RunSpec {
   mask?: SecretMask
   /** Opens the local addresses of the service's `uses`. They are released when the run ends. */
   uses?: Pick<RunUses, 'open'>
+  /** Set if the run outlives the node process. If an earlier node process started it, the driver adopts it. */
+  kept?: KeptRun | undefined
   /** Time limit for the process itself to start on a busy machine. */
   processStartMs: number
   startTimeoutMs: number

@@ -13,14 +13,8 @@ import { type ChildHandlers, type ChildLauncher, ChildRun, type LaunchedChild } 
 import type { LoadRequest } from '../child/child-message.ts'
 import { packageFolders } from './package-folders.ts'
 import { prepareLoad } from './prepare-load.ts'
-import {
-  type Driver,
-  type RunExit,
-  type RunEvents,
-  type RunSpec,
-  type InstanceRun,
-  usesNeighbours,
-} from './instance-run.ts'
+import { type Driver, type RunEvents, type RunSpec, type InstanceRun, usesNeighbours } from './instance-run.ts'
+import type { RunExit } from '../supervision/run-exit.ts'
 import type { ServiceLog } from '../processes/output/service-log.ts'
 import { closeWithSocket, socketPipe } from '../child/socket-pipe.ts'
 import { spawnProcess } from '../processes/spawn-process.ts'

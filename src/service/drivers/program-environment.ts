@@ -61,6 +61,7 @@ export class ProgramEnvironment {
    * Creates the writable folders and the files of `exec.files`.
    * @param ports ports of the running instance
    * @param command the ID of a command other than the main program
+   * @param adopted set for a program that is already running, with its directory of `exec.files`
    * @throws {RpcError} P2P_SERVICE_LOAD_FAILED if a placeholder has no value; P2P_SERVICE_START_FAILED if the user does not exist
    */
   static async prepare(
@@ -68,7 +69,7 @@ export class ProgramEnvironment {
     stateDirectory: string,
     runSpec: RunSpec,
     ports: Readonly<Record<string, number>>,
-    { command }: { command?: string } = {},
+    { command, adopted }: { command?: string; adopted?: { files?: string | undefined } } = {},
   ): Promise<ProgramEnvironment> {
     const { spec, id } = runSpec
     const state = realpathSync(stateDirectory)
@@ -79,10 +80,12 @@ export class ProgramEnvironment {
     const tools = await systemTools()
     const layout = await openLayout({ stateDirectory: state, folder, spec, user, tools, instance: id, command })
     const writable = [data, ...layout.kept]
-    if (user) await Promise.all([...writable.map((path) => chownTree(user, path)), makeWorldReadable(folder)])
+    if (user && !adopted)
+      await Promise.all([...writable.map((path) => chownTree(user, path)), makeWorldReadable(folder)])
     const uses = (await runSpec.uses?.open()) ?? {}
     const names = Object.keys(spec.manifest.exec?.files ?? {})
-    const created = names.length > 0 ? await ExecFiles.create(state, user) : undefined
+    const existing = adopted?.files === undefined ? undefined : new ExecFiles(adopted.files, user)
+    const created = existing ?? (names.length > 0 ? await ExecFiles.create(state, user) : undefined)
     const values: Required<Placeholders> = {
       ports,
       folder,
@@ -156,6 +159,14 @@ export class ProgramEnvironment {
   /** Resets the scratch folders. Call it before starting a process. */
   fillScratch(): Promise<void> {
     return this.#layout.fillScratch()
+  }
+
+  get folder(): string {
+    return this.#values.folder
+  }
+
+  get filesDirectory(): string | undefined {
+    return this.#files?.directory
   }
 
   async remove(): Promise<void> {

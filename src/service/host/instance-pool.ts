@@ -21,7 +21,8 @@ import type { InstanceOwner, InstanceSupervisor } from './instance-supervisor.ts
 import { CallGap } from './call-gap.ts'
 import { LeastBusy } from './least-busy.ts'
 import { PublishedMethods } from './published-methods.ts'
-import { hasSameContent, takesSettings } from './spec-changes.ts'
+import type { KeptRun } from '../shim/run-record.ts'
+import { hasSameContent, isSameDeployment, takesSettings } from './spec-changes.ts'
 
 // Length limits for strings in the node record, which is sent to every other node.
 const RECORD_DESCRIPTION_LENGTH_MAX = 200
@@ -34,7 +35,7 @@ export interface PoolNeeds {
   /** See `PlannedStops`. */
   stops: { begin(service: string): () => void; drained(service: string): Promise<unknown> | undefined }
   /** @throws {RpcError} P2P_SERVICE_LOAD_FAILED if this node cannot run that kind */
-  createInstance(spec: ServiceSpec, owner: InstanceOwner, slot: number): InstanceSupervisor
+  createInstance(spec: ServiceSpec, owner: InstanceOwner, slot: number, survivor?: KeptRun): InstanceSupervisor
   /** Returns undefined if services have no data directory. */
   dataFolder(onChange: () => void): DataFolder | undefined
   homeFolder?(onChange: () => void): HomeFolder | undefined
@@ -86,6 +87,8 @@ export class InstancePool implements InstanceOwner {
   readonly #operations = new SerialQueue()
   /** Why the service must not run, such as a name conflict. */
   #refusal: string | undefined
+  /** The spec that an earlier node process has recorded, if the instances were adopted. */
+  #adoptedSpec: ServiceSpec | undefined
 
   /** @param options for a service folder, `name` is provisional until its code has been loaded */
   constructor(needs: PoolNeeds, spec: ServiceSpec, options: { name: string; origin: 'folder' | 'deployed' }) {
@@ -149,10 +152,32 @@ export class InstancePool implements InstanceOwner {
     this.#isStopped = true
   }
 
+  /** Notes a local service folder that this deployed service replaces. */
+  replaceFolder(folder: string): void {
+    this.#folder = folder
+  }
+
   /** Sets the origin of the service. */
   setOrigin(origin: 'folder' | 'deployed'): void {
     this.#origin = origin
     this.#isNameKnown = true
+  }
+
+  /**
+   * Takes over runs from an earlier node process. Operations wait until the `outdated` ones have stopped.
+   * @param current the runs of this pool's spec
+   */
+  adopt(current: readonly KeptRun[], outdated: readonly KeptRun[]): void {
+    const create = (run: KeptRun) => this.#needs.createInstance(run.record.spec, this, run.record.slot, run)
+    const leaving = outdated.map(create)
+    this.#adoptedSpec = this.#spec
+    this.#instances = current.map(create)
+    for (const instance of [...leaving, ...this.#instances]) instance.start()
+    const retired = this.#retireInBackground(leaving)
+    void this.#operations.run(async () => {
+      await Promise.all([retired, this.#data?.check()])
+    })
+    this.changed()
   }
 
   /**
@@ -164,6 +189,7 @@ export class InstancePool implements InstanceOwner {
     return this.#operations.run(async () => {
       // Any earlier reason for refusing to run the service applied only to its previous code.
       this.#refusal = undefined
+      if (this.#spec === this.#adoptedSpec && isSameDeployment(spec, this.#spec)) this.#spec = spec
       if (this.#isStopped) this.#spec = spec
       else if (options.isForced || this.#instances.length === 0) await this.#replace(spec, options)
       else if (hasSameContent(spec, this.#spec) && spec.generation === this.#spec.generation) {
@@ -212,8 +238,8 @@ export class InstancePool implements InstanceOwner {
       return this.start()
     }
     return this.#operations.run(async () => {
-      for (const [slot, old] of this.#instances.entries()) {
-        const fresh = this.#needs.createInstance(spec, this, slot)
+      for (const old of this.#instances) {
+        const fresh = this.#needs.createInstance(spec, this, old.slot)
         await this.#startReplacements([old], [fresh], spec, {})
         this.#instances = this.#instances.map((instance) => (instance === old ? fresh : instance))
         this.#others.delete(fresh)
@@ -385,7 +411,11 @@ export class InstancePool implements InstanceOwner {
       wanted: this.#spec.instances - this.#completeCount,
       ...(this.#data?.isUsed && this.#spec.manifest.data !== 'ephemeral' && { hasData: true }),
       ...(this.#home?.keptEntry !== undefined && { homeEntry: this.#home.keptEntry }),
-      instances: [...this.#instances, ...this.#others].map((instance) => instance.facts()),
+      instances: [
+        ...this.#instances.map((instance) => instance.facts()),
+        // One that the node has stopped would look like a job that has succeeded.
+        ...[...this.#others].map((instance) => instance.facts()).filter(({ state }) => state !== 'stopped'),
+      ],
     }
   }
 
@@ -411,7 +441,7 @@ export class InstancePool implements InstanceOwner {
     // Reapplying a deployment does not restart an exited instance. Only the instance's restart policy does that.
     for (const instance of this.#instances) instance.relabel(spec)
     const tooMany = this.#instances.slice(spec.instances)
-    const fresh = this.#create(spec, Math.max(0, spec.instances - this.#instances.length), this.#instances.length)
+    const fresh = this.#create(spec, Math.max(0, spec.instances - this.#instances.length), this.#instances)
     this.#instances = [...this.#instances.slice(0, spec.instances), ...fresh]
     for (const instance of fresh) instance.start()
     this.changed()
@@ -525,8 +555,11 @@ export class InstancePool implements InstanceOwner {
     if (failure !== undefined) throw this.#startFailed(failure)
   }
 
-  #create(spec: ServiceSpec, count: number, firstSlot = 0): InstanceSupervisor[] {
-    return Array.from({ length: count }, (_, i) => this.#needs.createInstance(spec, this, firstSlot + i))
+  #create(spec: ServiceSpec, count: number, beside: readonly InstanceSupervisor[] = []): InstanceSupervisor[] {
+    return Array.from({ length: count + beside.length }, (_, slot) => slot)
+      .filter((slot) => !beside.some((instance) => instance.slot === slot))
+      .slice(0, count)
+      .map((slot) => this.#needs.createInstance(spec, this, slot))
   }
 
   /** Stops instances that are not in `#instances`. */

@@ -25,6 +25,8 @@ import {
 } from '../supervision/instance-machine.ts'
 import type { RestartRule } from '../supervision/restart-policy.ts'
 import type { ServiceExitFields, ServiceExitOutcome } from '../supervision/service-exit-report.ts'
+import { type KeptRun, outlivesNode, type RunRecord } from '../shim/run-record.ts'
+import type { ShimClient } from '../shim/shim-client.ts'
 import { HealthLoop } from './health-loop.ts'
 import type { HealthProbe } from './health-probe.ts'
 import { connectLocally } from './local-connection.ts'
@@ -53,6 +55,8 @@ export interface SupervisedNeeds {
   probe(check: HealthCheck, run: InstanceRun, runSpec: RunSpec): HealthProbe
   /** Absent if no HTTP requests are routed to services. */
   visitors?: WebClients | undefined
+  /** Absent if all services stop with the node process. */
+  shim?: Pick<ShimClient, 'createRun'> | undefined
 }
 
 /** The pool that an instance belongs to. */
@@ -101,8 +105,11 @@ export class InstanceSupervisor {
   #exitCode: number | undefined
   #isComplete = false
   #portRetries = 0
+  /** The current or last run, if the shim holds it. A run that has exited stays there, so that the next node process knows its result. */
+  #kept: KeptRun | undefined
   readonly #stateWaiters = new Set<() => void>()
 
+  /** @param runSpec if it has a `kept` run, the first start adopts that */
   constructor(needs: SupervisedNeeds, runSpec: RunSpec, owner: InstanceOwner) {
     this.id = runSpec.id
     this.#needs = needs
@@ -120,6 +127,10 @@ export class InstanceSupervisor {
       endTimeoutMs: runsProgram(runSpec.spec.kind) ? stopTimeoutMs : stopTimeoutMs + EXIT_MARGIN_MS,
     }
     this.#machine = new InstanceMachine(ruleOf(runSpec.spec), this.#times)
+  }
+
+  get slot(): number {
+    return this.#order.slot ?? 0
   }
 
   /** Whether the instance accepts calls. */
@@ -229,6 +240,7 @@ export class InstanceSupervisor {
     if (spec.generation !== this.#spec.generation) this.#restartsBefore = this.#machine.restarts
     this.#spec = spec
     this.#order = { ...this.#order, spec }
+    this.#kept?.note({ spec })
   }
 
   /**
@@ -239,6 +251,7 @@ export class InstanceSupervisor {
     if (this.#machine.state === 'starting') await this.settled()
     const mask = this.#mask
     mask.add(Object.values(spec.secrets))
+    this.#kept?.note({ secrets: [...new Set([...this.#kept.record.secrets, ...Object.values(spec.secrets)])] })
     if (this.isReady) {
       await this.#run?.reconfigure({ config: spec.config, secrets: spec.secrets }).catch((error: unknown) => {
         throw mask.error(error)
@@ -253,8 +266,11 @@ export class InstanceSupervisor {
 
   /** Drains in-flight calls, then stops the instance. Resolves when all its processes have exited. */
   async stop(): Promise<void> {
+    const kept = this.#kept
+    kept?.note({ isStopping: true })
     this.#step({ type: 'stop', hasVisitors: this.#hasWebClients })
     await this.#until(() => this.#machine.state === 'stopped')
+    kept?.release()
   }
 
   /**
@@ -337,35 +353,59 @@ export class InstanceSupervisor {
     this.#fault = undefined
     this.#isCutOff = false
     this.#isComplete = false
-    this.#startedAtMs = clock.wallMs()
-    const beganMs = clock.nowMs()
-    const mask = new SecretMask(Object.values(this.#spec.secrets))
+    const kept = this.#nextKeptRun()
+    this.#startedAtMs = kept?.record.startedAtMs ?? clock.wallMs()
+    const beganMs = clock.nowMs() - (kept?.isAdopted ? clock.wallMs() - this.#startedAtMs : 0)
+    const mask = new SecretMask(kept?.record.secrets ?? Object.values(this.#spec.secrets))
     this.#mask = mask
-    this.#order = { ...this.#order, mask }
-    const run = driver.start(this.#order, {
-      loaded: (name) => this.#owner.claim(name),
-      ready: (facts) => this.#onReady(run, facts),
-      health: (health, reason) => {
-        this.#reported = health === 'failing' ? mask.text(reason ?? 'reported by the service') : undefined
-        this.#owner.changed()
+    this.#order = { ...this.#order, mask, kept: undefined }
+    const run = driver.start(
+      { ...this.#order, kept },
+      {
+        loaded: (name) => this.#owner.claim(name),
+        ready: (facts) => this.#onReady(run, facts),
+        health: (health, reason) => {
+          this.#reported = health === 'failing' ? mask.text(reason ?? 'reported by the service') : undefined
+          this.#owner.changed()
+        },
+        forgetResults: () => this.#owner.forgetResults(),
+        cutOff: () => {
+          this.#isCutOff = true
+          this.#owner.changed()
+        },
+        ended: (exit) => {
+          const { cause, reason, isOutOfMemory, exitCode } = exit
+          kept?.note({ exit })
+          if (cause === 'fault' && this.#retryWithOtherPorts(reason, clock.nowMs() - beganMs)) return
+          this.#exitCode = exitCode
+          this.#isComplete = cause === 'done' && this.#machine.state !== 'stopping' && mayComplete(this.#spec)
+          this.#isCutOff = false
+          this.#exitCause = this.#fault ?? (isOutOfMemory ? 'out-of-memory' : (causeOfOutput(reason) ?? 'exit'))
+          const isDoneAtOnce = cause === 'done' && clock.nowMs() - beganMs < WORK_MS_MAX
+          const message = isDoneAtOnce ? withJobHint(reason, this.#spec) : withPortHint(reason, this.#spec.manifest)
+          this.#step({ type: 'ended', cause, reason: mask.text(message), jitter: random.float() })
+          kept?.note({ isReported: true })
+        },
       },
-      forgetResults: () => this.#owner.forgetResults(),
-      cutOff: () => {
-        this.#isCutOff = true
-        this.#owner.changed()
-      },
-      ended: ({ cause, reason, isOutOfMemory, exitCode }) => {
-        if (cause === 'fault' && this.#retryWithOtherPorts(reason, clock.nowMs() - beganMs)) return
-        this.#exitCode = exitCode
-        this.#isComplete = cause === 'done' && this.#machine.state !== 'stopping' && mayComplete(this.#spec)
-        this.#isCutOff = false
-        this.#exitCause = this.#fault ?? (isOutOfMemory ? 'out-of-memory' : (causeOfOutput(reason) ?? 'exit'))
-        const isDoneAtOnce = cause === 'done' && clock.nowMs() - beganMs < WORK_MS_MAX
-        const message = isDoneAtOnce ? withJobHint(reason, this.#spec) : withPortHint(reason, this.#spec.manifest)
-        this.#step({ type: 'ended', cause, reason: mask.text(message), jitter: random.float() })
-      },
-    })
+    )
     this.#run = run
+  }
+
+  #nextKeptRun(): KeptRun | undefined {
+    const spec = this.#spec
+    this.#kept?.note({ isStopping: true })
+    this.#kept?.release()
+    const record: RunRecord = {
+      kind: 'service',
+      instance: this.id,
+      slot: this.slot,
+      spec,
+      secrets: Object.values(spec.secrets),
+      startedAtMs: this.#needs.clock.wallMs(),
+      ports: {},
+    }
+    this.#kept = this.#order.kept ?? (outlivesNode(spec) ? this.#needs.shim?.createRun(record) : undefined)
+    return this.#kept
   }
 
   /** A chosen port is free until the program binds it, so another process may be faster. That must not fail a rollout. */
@@ -431,7 +471,9 @@ export class InstanceSupervisor {
       const cause = outcome === 'stopping' ? (this.#fault ?? 'exit') : this.#exitCause
       return { event: 'service-ended', outcome, cause, instance: this.id, reason }
     }
+    if (state === 'stopping') this.#kept?.note({ isStopping: true })
     if (state === 'running') {
+      this.#kept?.note({ wasReady: true })
       this.#sampling = clock.every(SAMPLE_MS, () => void this.#sample(), { coalesce: true })
       void this.#sample()
       return
@@ -440,6 +482,7 @@ export class InstanceSupervisor {
     if (state === 'stopping' && reason !== undefined && this.#waitsBecause()) this.#fault ??= 'health-check'
     for (const loop of this.#loops.splice(0)) loop.stop()
     this.#sampling?.cancel()
+    if (this.#kept?.record.isReported && state !== 'starting') return
     if (this.#machine.isKnownLoop) log.debug('Service is still in a crash loop', { instance: this.id, state, reason })
     else if (state === 'backoff') log.warning('Service exited and is restarting', { ...end('restarting') })
     else if (state === 'failed') log.error('Service failed and will not be restarted', { ...end('given-up') })

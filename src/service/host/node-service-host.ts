@@ -12,13 +12,15 @@ import type { NodeIdentity } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Membership } from '../../base/member.ts'
 import type { Random } from '../../base/random.ts'
-import type { Clock } from '../../base/time.ts'
+import { type Clock, delay } from '../../base/time.ts'
 import { SecretMask } from '../../base/secret-mask.ts'
 import type { ContainerEngine } from '../containers/container-engine.ts'
 import type { Caller, ServiceContract } from '../definition/descriptor.ts'
 import type { MethodDispatcher } from '../calls/dispatch/method-dispatcher.ts'
 import type { HostCommand, MethodCallers, ServiceHost, ServiceSpec, ServiceState } from '../definition/service-spec.ts'
 import { dataDirectoryOf, homeDirectoryOf } from '../processes/service-directories.ts'
+import { type KeptRun, outlivesNode, survivorsOf } from '../shim/run-record.ts'
+import type { ShimClient } from '../shim/shim-client.ts'
 import { checkSpec } from './check-spec.ts'
 import { DataFolder } from './data-folder.ts'
 import { HomeFolder } from './home-folder.ts'
@@ -32,7 +34,11 @@ import { findServiceFolders, specOfFolder } from './service-folders.ts'
 import { InstancePool } from './instance-pool.ts'
 import { PlannedStops } from './planned-stops.ts'
 import { PoolOrder } from './pool-order.ts'
+import { sortSurvivors } from './sort-survivors.ts'
 import { type InstanceOwner, InstanceSupervisor } from './instance-supervisor.ts'
+
+/** Time for in-flight HTTP requests when the node process restarts and its services continue. */
+const HANDOVER_MS_MAX = 8_000
 
 /** Persists the names of services that a user stopped, so that they stay stopped when the node restarts. */
 export interface StoppedServices {
@@ -59,6 +65,8 @@ export interface NodeServiceHostNeeds {
   visitors?: WebClients | undefined
   uses?: UseListeners | undefined
   engine?: ContainerEngine | undefined
+  /** Absent if all services stop with the node process. */
+  shim?: ShimClient | undefined
   /**
    * Provides a service folder with settings beyond those in its manifest. If undefined, the service gets no extra settings and no secrets.
    * @throws {RpcError} P2P_SERVICE_LOAD_FAILED if a setting is missing
@@ -100,6 +108,7 @@ export class NodeServiceHost implements ServiceHost {
   readonly #loggedUnusable = new Map<string, string>()
   #stoppedNames = new Set<string>()
   #isStopping = false
+  #isRestarting = false
 
   constructor(needs: NodeServiceHostNeeds, options: NodeServiceHostOptions) {
     this.#needs = needs
@@ -129,12 +138,17 @@ export class NodeServiceHost implements ServiceHost {
   }
 
   /**
-   * Finds the service folders and starts their services.
+   * Adopts the services that have outlived the previous node process. Then finds the service folders and starts their services.
    * @returns a function that resolves when every service is running or has failed
    */
   async begin(): Promise<() => Promise<void>> {
     this.#stops.start()
     this.#stoppedNames = new Set(await this.#needs.stopped?.load())
+    this.#adopt()
+    for (const folder of this.#pools.size > 0 ? await this.#folders() : []) {
+      const spec = await this.#specOf(folder).catch(() => undefined)
+      if (spec) this.#pools.get(spec.name)?.replaceFolder(folder)
+    }
     const pools = await this.#addFolders()
     const settled = this.#startInOrder(pools)
     return () => settled
@@ -154,7 +168,8 @@ export class NodeServiceHost implements ServiceHost {
   states(): ServiceState[] {
     return this.pools().map((pool) => {
       const unreachableUses = this.#needs.uses?.problems(pool.spec.name) ?? []
-      return { ...pool.state(), ...(unreachableUses.length > 0 && { unreachableUses }) }
+      const isKept = this.#needs.shim?.isKeeping && outlivesNode(pool.spec)
+      return { ...pool.state(), ...(isKept && { isKept }), ...(unreachableUses.length > 0 && { unreachableUses }) }
     })
   }
 
@@ -178,7 +193,8 @@ export class NodeServiceHost implements ServiceHost {
   }
 
   stopMsMax(): number {
-    return Math.max(2 * this.#options.stopTimeoutMs, this.#order.stopMsMax())
+    const handoverMs = this.#needs.shim?.isKeeping ? HANDOVER_MS_MAX : 0
+    return handoverMs + Math.max(2 * this.#options.stopTimeoutMs, this.#order.stopMsMax())
   }
 
   onChange(listener: () => void): () => void {
@@ -223,7 +239,7 @@ export class NodeServiceHost implements ServiceHost {
   }
 
   isBlocked(name: string): boolean {
-    return this.#stops.isBlocked(name)
+    return this.#stops.isBlocked(name) || (this.#isRestarting && this.#keptPools().some((pool) => pool.name === name))
   }
 
   async remove(name: string): Promise<void> {
@@ -290,13 +306,55 @@ export class NodeServiceHost implements ServiceHost {
     return done
   }
 
-  /** Stops all services, clients first. */
+  /**
+   * Pauses the services that the shim keeps, because their requests pass through this process. Resolves when the requests in flight have
+   * finished, or after a short time.
+   */
+  async prepareRestart(): Promise<void> {
+    const { clock, visitors } = this.#needs
+    this.#isRestarting = true
+    const finished = this.#keptPools().flatMap(({ name, readyIds }) => {
+      this.#stops.begin(name)
+      return [this.#stops.drained(name), ...readyIds.map((id) => visitors?.idle(id))].map(async (each) => each)
+    })
+    const waited = new AbortController()
+    await Promise.race([Promise.all(finished), delay(clock, HANDOVER_MS_MAX, waited.signal)]).finally(() =>
+      waited.abort(),
+    )
+  }
+
+  /** Stops all services, clients first, except those that the shim keeps for the next node process. */
   async end(): Promise<void> {
     this.#isStopping = true
     this.#needs.engine?.beginClosing()
-    await this.#order.end([...this.#pools.values()])
+    const kept = this.#keptPools()
+    await this.#order.end([...this.#pools.values()].filter((pool) => !kept.includes(pool)))
+    // A stop signal may have arrived in the meantime.
+    if (!this.#needs.shim?.isKeeping) await this.#order.end(kept)
     await this.#drivers.stop()
     this.#stops.stop()
+  }
+
+  #keptPools(): InstancePool[] {
+    return this.#needs.shim?.isKeeping ? this.pools().filter(({ spec }) => outlivesNode(spec)) : []
+  }
+
+  /**
+   * Recreates the pools as they were, before any plan is applied. The plan then updates, moves or removes them in the usual way, and
+   * nothing takes a running service for a stopped one.
+   */
+  #adopt(): void {
+    for (const [name, runs] of Map.groupBy(survivorsOf(this.#needs.shim), ({ record }) => record.spec.name)) {
+      const isStopped = this.#stoppedNames.has(name)
+      const { spec, current, outdated } = sortSurvivors(runs, isStopped)
+      const numbers = runs.map(({ record }) => Number(record.instance.split('#').at(-1)))
+      this.#numbers.set(name, Math.max(...numbers))
+      const pool = this.#add(spec, 'deployed')
+      if (isStopped) pool.holdBack()
+      pool.adopt(current, outdated)
+      const instances = current.filter(({ record }) => !record.exit).map(({ record }) => record.instance)
+      if (instances.length > 0) this.#needs.log.child('Services').info('Adopted running service', { instances })
+    }
   }
 
   /** Creates a pool for each folder that has no pool yet, in name order. Does not start the pools. */
@@ -356,7 +414,7 @@ export class NodeServiceHost implements ServiceHost {
         clock,
         dispatch,
         stops: this.#stops,
-        createInstance: (desired, owner, slot) => this.#createInstance(desired, owner, slot),
+        createInstance: (...instance) => this.#createInstance(...instance),
         dataFolder: (onChange) =>
           outside && new DataFolder(files, dataDirectoryOf(outside.stateDirectory, spec.name), onChange),
         homeFolder: (onChange) =>
@@ -450,9 +508,9 @@ export class NodeServiceHost implements ServiceHost {
     this.#pools.set(name, pool)
   }
 
-  #createInstance(spec: ServiceSpec, owner: InstanceOwner, slot: number): InstanceSupervisor {
+  #createInstance(spec: ServiceSpec, owner: InstanceOwner, slot: number, kept?: KeptRun): InstanceSupervisor {
     const { clock, random, log, identity } = this.#needs
-    const number = (this.#numbers.get(spec.name) ?? 0) + 1
+    const number = (this.#numbers.get(spec.name) ?? 0) + (kept ? 0 : 1)
     this.#numbers.set(spec.name, number)
     return new InstanceSupervisor(
       {
@@ -461,6 +519,7 @@ export class NodeServiceHost implements ServiceHost {
         log: log.child('Services'),
         driver: this.#drivers.of(spec),
         visitors: this.#needs.visitors,
+        shim: this.#needs.shim,
         probe: (check, run, runSpec) =>
           healthProbe(
             {
@@ -477,7 +536,7 @@ export class NodeServiceHost implements ServiceHost {
             run,
           ),
       },
-      { ...this.#runSpecOf(spec, `${spec.name}#${number}`), slot },
+      { ...this.#runSpecOf(spec, kept?.record.instance ?? `${spec.name}#${number}`), slot, kept },
       owner,
     )
   }

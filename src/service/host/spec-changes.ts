@@ -14,6 +14,16 @@ export function takesSettings(next: ServiceSpec, now: ServiceSpec): boolean {
   return isOtherwiseSame && !hasSameContent(next, now)
 }
 
+/**
+ * Whether a spec describes the same runs as one that an earlier node process has recorded. The folder identifies the bundle, whose manifest
+ * another release may parse with other defaults.
+ */
+export function isSameDeployment(spec: ServiceSpec, recorded: ServiceSpec): boolean {
+  const essenceOf = (each: ServiceSpec): unknown =>
+    JSON.parse(JSON.stringify({ ...contentOf(each), manifest: undefined, generation: each.generation }))
+  return isDeepStrictEqual(essenceOf(spec), essenceOf(recorded))
+}
+
 function contentOf(spec: ServiceSpec): object {
   // The folder identifies the bundle, and thus the image.
   const { image: _image, instances: _instances, generation: _generation, earlierFolder: _earlier, ...content } = spec

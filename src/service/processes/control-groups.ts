@@ -16,6 +16,7 @@ export interface ResourceLimits {
 
 /** Control group of one instance. */
 export interface ControlGroup {
+  readonly directory: string
   /** Command prefix that moves the process into the group before the command starts, so that no child process can escape the group. */
   readonly entry: readonly string[]
   /** Whether the kernel killed a process in the group for exceeding its memory limit. */
@@ -72,11 +73,6 @@ export class ControlGroups {
   /** @throws a system error when the limits cannot be set */
   async create(instance: string, { memoryMb, cpus, processes }: ResourceLimits): Promise<ControlGroup> {
     const group = join(this.#directory, `service-${instance.replace('#', '-')}-${process.pid}-${++this.#count}`)
-    const remove = async (): Promise<void> => {
-      await writeFile(join(group, 'cgroup.kill'), '1').catch(() => {})
-      // Recently killed processes may still keep the group busy. A leftover empty group is harmless.
-      await rmdir(group).catch(() => {})
-    }
     await mkdir(group)
     try {
       if (memoryMb !== undefined) await writeFile(join(group, 'memory.max'), String(memoryMb * MIB))
@@ -85,18 +81,27 @@ export class ControlGroups {
       }
       if (processes !== undefined && this.#canCount) await writeFile(join(group, 'pids.max'), String(processes))
     } catch (error) {
-      await remove()
+      await controlGroupAt(group).remove()
       throw error
     }
-    return {
-      // Writing 0 moves the writing process itself (cgroups(7)).
-      entry: ['/bin/sh', '-c', 'echo 0 >"$0"; exec "$@"', join(group, 'cgroup.procs')],
-      async ranOutOfMemory() {
-        const events = await readFile(join(group, 'memory.events'), 'utf8').catch(() => '')
-        return /^oom_kill [1-9]/m.test(events)
-      },
-      remove,
-    }
+    return controlGroupAt(group)
+  }
+}
+
+export function controlGroupAt(directory: string): ControlGroup {
+  return {
+    directory,
+    // Writing 0 moves the writing process itself (cgroups(7)).
+    entry: ['/bin/sh', '-c', 'echo 0 >"$0"; exec "$@"', join(directory, 'cgroup.procs')],
+    async ranOutOfMemory() {
+      const events = await readFile(join(directory, 'memory.events'), 'utf8').catch(() => '')
+      return /^oom_kill [1-9]/m.test(events)
+    },
+    async remove() {
+      await writeFile(join(directory, 'cgroup.kill'), '1').catch(() => {})
+      // Recently killed processes may still keep the group busy. A leftover empty group is harmless.
+      await rmdir(directory).catch(() => {})
+    },
   }
 }
 

@@ -64,11 +64,13 @@ export class ExecFiles {
     return new ExecFiles(directory, user)
   }
 
-  /** Removes the files that an earlier process of this node left behind. */
-  static async sweep(stateDirectory: string): Promise<void> {
+  /** Removes the files that an earlier process of this node left behind, except the directories in `kept`. */
+  static async sweep(stateDirectory: string, kept: readonly string[] = []): Promise<void> {
     for (const memory of memoryDirectories().filter(isUsable)) {
       const names = await readdir(memory).catch(() => [])
-      const left = names.filter((name) => name.startsWith(prefixOf(stateDirectory)))
+      const left = names.filter(
+        (name) => name.startsWith(prefixOf(stateDirectory)) && !kept.includes(join(memory, name)),
+      )
       // A matching directory that belongs to another user cannot be removed, and is left alone.
       await Promise.allSettled(left.map((name) => rm(join(memory, name), { recursive: true, force: true })))
     }

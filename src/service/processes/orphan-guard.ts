@@ -18,7 +18,7 @@ while read -r action group; do
     leave) exit 0 ;;
   esac
 done
-for each in $groups; do kill -s KILL -- "-$each" 2>/dev/null; done
+for each in $groups; do kill -s KILL -- "$each" 2>/dev/null; done
 `
 
 /**
@@ -26,19 +26,28 @@ for each in $groups; do kill -s KILL -- "-$each" 2>/dev/null; done
  * Windows, where child processes die with their parent.
  */
 export class OrphanGuard {
+  /** As for kill(1), a negative number names a process group. */
   readonly #groups = new Set<number>()
   #shell: ChildProcess | undefined
   #hasStopped = false
 
   add(group: number): void {
-    if (process.platform === 'win32') return
-    this.#groups.add(group)
-    if (this.#shell) this.#send(`add ${group}`)
-    else this.#start()
+    this.addProcess(-group)
   }
 
   remove(group: number): void {
-    if (this.#groups.delete(group)) this.#send(`remove ${group}`)
+    this.removeProcess(-group)
+  }
+
+  addProcess(pid: number): void {
+    if (process.platform === 'win32') return
+    this.#groups.add(pid)
+    if (this.#shell) this.#send(`add ${pid}`)
+    else this.#start()
+  }
+
+  removeProcess(pid: number): void {
+    if (this.#groups.delete(pid)) this.#send(`remove ${pid}`)
   }
 
   /** Resolves when the shell has exited. */

@@ -47,14 +47,18 @@ export class OrphanReaper {
     return `${this.#directory}#${instance}`
   }
 
-  /** Kills the processes that an earlier process of this node left running. */
-  async killAll(): Promise<void> {
-    const noted = await this.#read()
+  /**
+   * Kills the processes that an earlier process of this node left running.
+   * @param kept the instances that the shim holds
+   */
+  async killAll(kept: readonly string[] = []): Promise<void> {
+    const noted = (await this.#read()).filter(({ service }) => !kept.includes(service))
     const alive = await Promise.all(noted.map(async (process) => (await startTimeOf(process.pid)) === process.began))
     for (const { pid, service } of noted.filter((_, i) => alive[i])) this.#kill(-pid, service)
     // A daemon that has left its process group can still be found by the environment variable.
     if (process.platform === 'linux') {
-      const isOurs = (mark: string): boolean => mark.startsWith(this.markOf(''))
+      const spared = new Set(kept.map((instance) => this.markOf(instance)))
+      const isOurs = (mark: string): boolean => mark.startsWith(this.markOf('')) && !spared.has(mark)
       for (const pid of await processesWith(MARK_VARIABLE, isOurs)) this.#kill(pid, undefined)
     }
     await this.#write()

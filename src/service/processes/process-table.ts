@@ -3,6 +3,8 @@ import type { Files } from '../../base/files.ts'
 import type { Logger } from '../../base/log.ts'
 import type { NodePaths } from '../../base/node-paths.ts'
 import type { Clock } from '../../base/time.ts'
+import { filesOf, survivorsOf } from '../shim/run-record.ts'
+import type { ShimClient } from '../shim/shim-client.ts'
 import { OrphanReaper } from './orphan-reaper.ts'
 import { ExecFiles, memoryDirectories } from './exec-files.ts'
 import { GrantedFolders } from './granted-folders.ts'
@@ -13,7 +15,7 @@ import type { ForeignPaths } from './sandbox-view.ts'
 import type { SpawnNeeds } from './spawn-process.ts'
 import { systemTools } from './system-tools.ts'
 
-/** Ensures that no service process outlives the node, and kills any processes left over from the node's previous run. */
+/** Ensures that only the shim's processes outlive the node process, and kills any others that are left over from the previous one. */
 export class ProcessTable {
   readonly grants: GrantedFolders
   readonly #nodePaths: NodePaths
@@ -21,13 +23,17 @@ export class ProcessTable {
   readonly #guard = new OrphanGuard()
   readonly #reaper: OrphanReaper
   readonly #stateDirectory: string
+  readonly #kept: { instances: string[]; files: string[] }
   #ready: Promise<SpawnNeeds> | undefined
 
   constructor(
-    { clock, files, log }: { clock: Clock; files: Files; log: Logger },
+    { clock, files, log, shim }: { clock: Clock; files: Files; log: Logger; shim?: ShimClient | undefined },
     stateDirectory: string,
     { own, nearby }: NodePaths = { own: [], nearby: [] },
   ) {
+    const survivors = survivorsOf(shim)
+    const running = survivors.filter(({ pid }) => pid !== undefined)
+    this.#kept = { instances: running.map(({ record }) => record.instance), files: filesOf(survivors) }
     this.grants = new GrantedFolders(log, stateDirectory)
     this.#nodePaths = { own: [stateDirectory, ...memoryDirectories(), ...own], nearby }
     this.#clock = clock
@@ -56,10 +62,10 @@ export class ProcessTable {
     const [tools, groups] = await Promise.all([
       systemTools(),
       ControlGroups.open(process.getuid?.()),
-      this.#reaper.killAll(),
+      this.#reaper.killAll(this.#kept.instances),
     ])
     // Remove leftover files only after killing the orphaned processes, which may have been using them.
-    await ExecFiles.sweep(realpathSync(this.#stateDirectory))
+    await ExecFiles.sweep(realpathSync(this.#stateDirectory), this.#kept.files)
     const { foreignPaths } = this
     return { clock: this.#clock, tools, groups, foreignPaths, guard: this.#guard, reaper: this.#reaper }
   }

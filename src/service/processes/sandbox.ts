@@ -1,7 +1,8 @@
-import { closeSync, openSync, readlinkSync } from 'node:fs'
+import { closeSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { RpcError } from '../../base/errors.ts'
+import { messageOf, RpcError } from '../../base/errors.ts'
 import { GATE_FD } from './lease-watchdog.ts'
+import { openRealPath } from './open-real-path.ts'
 import {
   type Confinement,
   type ForeignPaths,
@@ -16,8 +17,6 @@ import type { SystemTools } from './system-tools.ts'
 
 /** The descriptor under which bubblewrap receives the first of {@link Sandbox.descriptors}. */
 export const FIRST_MOUNT_FD = GATE_FD + 1
-/** Opens a file of any type without reading it (open(2)). Node.js has no constant for it. */
-const O_PATH = 0o10000000
 
 /** The file system for one run of bubblewrap. */
 export interface Sandbox {
@@ -25,6 +24,8 @@ export interface Sandbox {
   args: readonly string[]
   /** The granted paths, which are mounted by descriptor so that no service can swap them after the check. Close them after spawning. */
   descriptors: readonly number[]
+  /** The path of each descriptor. */
+  paths: readonly string[]
 }
 
 /** @throws {RpcError} P2P_SERVICE_LOAD_FAILED if a path leaves its grant; P2P_SERVICE_START_FAILED */
@@ -37,10 +38,12 @@ export async function openSandbox(
   const view = sandboxView(confinement, foreign, await restrictedSystemPaths(user !== undefined && user.uid !== 0))
   const { mounts, links } = view
   const descriptors: number[] = []
+  const paths: string[] = []
   const bind = (option: string, { path, source, isGranted }: Mount): string[] => {
     if (source !== undefined) return [option, source, path]
     if (!isGranted || !tools.canMountDescriptors) return [`${option}-try`, path, path]
     descriptors.push(openRealPath(path))
+    paths.push(path)
     return [`${option}-fd`, String(FIRST_MOUNT_FD + descriptors.length - 1), path]
   }
   const isDirectory = (path: string): boolean => statsOf(path)?.isDirectory() === true
@@ -69,16 +72,9 @@ export async function openSandbox(
       ...[...links].flatMap(([path, target]) => [...parentsOf(path), '--symlink', target, path]),
       ...locked.flatMap((path) => ['--remount-ro', path]),
     ]
-    return { view, args, descriptors }
+    return { view, args, descriptors, paths }
   } catch (error) {
     for (const descriptor of descriptors) closeSync(descriptor)
-    throw error
+    throw new RpcError('P2P_SERVICE_START_FAILED', messageOf(error))
   }
-}
-
-function openRealPath(path: string): number {
-  const descriptor = openSync(path, O_PATH)
-  if (readlinkSync(`/proc/self/fd/${descriptor}`) === path) return descriptor
-  closeSync(descriptor)
-  throw new RpcError('P2P_SERVICE_START_FAILED', `${path} was moved or replaced while the service was starting`)
 }

@@ -19,6 +19,7 @@ import type { RunLease } from '../definition/service-spec.ts'
 import { openLink } from './link-socket.ts'
 import { familyOf, isGroupAlive, memoryOf, statOf } from './linux-processes.ts'
 import type { OrphanGuard } from './orphan-guard.ts'
+import { hangUpProgram, signalProgram, signalTo } from './process-group.ts'
 import { type SystemTools } from './system-tools.ts'
 import { hiddenPathAdvice } from './hidden-paths.ts'
 import { FIRST_MOUNT_FD, openSandbox, type Sandbox } from './sandbox.ts'
@@ -80,19 +81,53 @@ export interface SpawnRequest {
  * sandboxing.
  */
 export async function spawnProcess(needs: SpawnNeeds, request: SpawnRequest): Promise<SpawnedProcess> {
-  const { tools } = needs
-  const foreign = needs.foreignPaths()
-  if (tools.bwrap === undefined) {
-    // The Node.js permission model follows links too, so a path that leaves its grant is refused here as well.
-    grantedPaths(request.confinement, foreign)
-    return spawnConfined(needs, request, undefined)
-  }
-  const sandbox = await openSandbox(request.confinement, foreign, tools)
+  const sandbox = await sandboxOf(needs, request)
   try {
     return await spawnConfined(needs, request, sandbox)
   } finally {
-    for (const descriptor of sandbox.descriptors) closeSync(descriptor)
+    for (const descriptor of sandbox?.descriptors ?? []) closeSync(descriptor)
   }
+}
+
+/** @returns undefined if the machine has no sandbox */
+export async function sandboxOf(needs: SpawnNeeds, { confinement }: SpawnRequest): Promise<Sandbox | undefined> {
+  const foreign = needs.foreignPaths()
+  if (needs.tools.bwrap !== undefined) return openSandbox(confinement, foreign, needs.tools)
+  // The Node.js permission model follows links too, so a path that leaves its grant is refused here as well.
+  grantedPaths(confinement, foreign)
+  return undefined
+}
+
+/** Returns the command that runs the request within its permissions and limits, and the variables that this command needs. */
+export async function confine(
+  { tools, groups }: SpawnNeeds,
+  request: SpawnRequest,
+  sandbox: Sandbox | undefined,
+): Promise<{ words: string[]; first: string; variables: Variables; group: ControlGroup | undefined }> {
+  const { cwd } = request
+  const { user, folder, dataDirectory } = request.confinement
+  const closed = user && (closedDirectoryAbove(dataDirectory) ?? closedDirectoryAbove(folder))
+  const program = deferVariables(request)
+  const confined = confinedCommand(program.command, request.confinement, { tools, sandbox, cwd, closed })
+  const group = await limitingGroup(groups, request)
+  return { words: [...(group?.entry ?? []), ...confined], first: confined[0] as string, variables: program.env, group }
+}
+
+type Variables = Readonly<Record<string, string>>
+
+export function environmentOf(
+  { reaper }: SpawnNeeds,
+  { instance }: SpawnRequest,
+  layers: readonly (Variables | undefined)[],
+): Record<string, string> {
+  return mergeVariables([
+    // Otherwise Python buffers its output until it has 8 KiB.
+    { PYTHONUNBUFFERED: '1' },
+    childEnvironment(process.env),
+    { PATH: servicePath() },
+    ...layers,
+    { [MARK_VARIABLE]: reaper.markOf(instance) },
+  ])
 }
 
 async function spawnConfined(
@@ -100,24 +135,16 @@ async function spawnConfined(
   request: SpawnRequest,
   sandbox: Sandbox | undefined,
 ): Promise<SpawnedProcess> {
-  const { tools } = needs
   const { lease, cwd } = request
   if (lease && !lease.isHeld()) throw new Error('this node does not hold the singleton lease')
   const gate = lease ? GATE : []
-  const { user, folder, dataDirectory } = request.confinement
-  const closed = user && (closedDirectoryAbove(dataDirectory) ?? closedDirectoryAbove(folder))
-  const program = deferVariables(request)
-  const confined = confinedCommand(program.command, request.confinement, { tools, sandbox, cwd, closed })
-  const group = await limitingGroup(needs.groups, request)
-  const { command, args, env, windowsVerbatimArguments } = invocationOf([...gate, ...(group?.entry ?? []), ...confined])
+  const { user } = request.confinement
+  const { words, first, variables, group } = await confine(needs, request, sandbox)
+  const { command, args, env, windowsVerbatimArguments } = invocationOf([...gate, ...words])
   const output = await openOutputPipes(user)
   const input = request.takeInput && (await openInputPipe(user))
   const link = request.takeLink && (await openLink(request.takeLink))
-  const windows = await openWindowsGroup(
-    confined[0] as string,
-    request.env['NODE_OPTIONS'],
-    request.takeLink !== undefined,
-  )
+  const windows = await openWindowsGroup(first, request.env['NODE_OPTIONS'], request.takeLink !== undefined)
   const stdio: StdioOptions = [
     request.takeInput ? (input?.readFd ?? 'pipe') : 'ignore',
     ...(output?.writeFds ?? (['pipe', 'pipe'] as const)),
@@ -130,16 +157,7 @@ async function spawnConfined(
   try {
     const child = spawn(command, args, {
       cwd,
-      env: mergeVariables([
-        // Otherwise Python buffers its output until it has 8 KiB.
-        { PYTHONUNBUFFERED: '1' },
-        childEnvironment(process.env),
-        { PATH: servicePath() },
-        program.env,
-        env,
-        windows?.env,
-        { [MARK_VARIABLE]: needs.reaper.markOf(request.instance) },
-      ]),
+      env: environmentOf(needs, request, [variables, env, windows?.env]),
       stdio,
       // `detached` creates a process group. It is not set on Windows, where it would remove the process from the node's job object. That job
       // object kills the process when the node exits.
@@ -239,19 +257,8 @@ export class SpawnedProcess {
     return this.#sandbox && hiddenPathAdvice(this.#sandbox.view, line)
   }
 
-  async usage(): Promise<RunUsage | undefined> {
-    const { pid } = this.#child
-    if (pid === undefined || process.platform !== 'linux') return undefined
-    const family = await familyOf(pid)
-    const [memoryBytes, stats] = await Promise.all([memoryOf(family), Promise.all(family.map(statOf))])
-    const known = stats.filter((stat) => stat !== undefined)
-    if (known.length === 0) return undefined
-    return {
-      memoryBytes,
-      isMemoryLimited: this.#group !== undefined,
-      cpuMs: known.reduce((sum, { cpuMs }) => sum + cpuMs, 0),
-      processes: known.length,
-    }
+  usage(): Promise<RunUsage | undefined> {
+    return usageOf(this.#child.pid, this.#group !== undefined)
   }
 
   /** Sends the signal to the whole process group. The processes then have until `kill` is called to shut down gracefully. */
@@ -260,16 +267,12 @@ export class SpawnedProcess {
     if (pid === undefined) return
     this.#isTerminated = true
     if (this.#windows) return this.#windows.terminate(this.#child, signal)
-    // If bubblewrap received this signal, it would exit immediately and kill everything in the sandbox.
-    if (this.#isWrapped) void this.#signalInside(pid, signal)
-    else signalTo(-pid, signal)
+    void signalProgram(pid, signal, this.#isWrapped)
   }
 
-  /** Sends SIGHUP to the program itself rather than to the whole group, because the signal would kill the program's child processes. */
   async hangUp(): Promise<void> {
     const { pid } = this.#child
-    const program = this.#isWrapped && pid !== undefined ? (await familyOf(pid))[2] : pid
-    if (program !== undefined) signalTo(program, 'SIGHUP')
+    if (pid !== undefined) await hangUpProgram(pid, this.#isWrapped)
   }
 
   /** Sends SIGKILL to the whole group. */
@@ -339,23 +342,24 @@ export class SpawnedProcess {
       await new Promise<void>((resolve) => this.#needs.clock.after(GROUP_CHECK_MS, resolve))
     }
   }
+}
 
-  /** The process tree is: bwrap → first process of the sandbox → the program. */
-  async #signalInside(pid: number, signal: NodeJS.Signals): Promise<void> {
-    const [, init, ...inside] = await familyOf(pid)
-    for (const each of inside.length > 0 ? inside : [init ?? pid]) signalTo(each, signal)
+/** Measures a process with its descendants. */
+export async function usageOf(pid: number | undefined, isMemoryLimited: boolean): Promise<RunUsage | undefined> {
+  if (pid === undefined || process.platform !== 'linux') return undefined
+  const family = await familyOf(pid)
+  const [memoryBytes, stats] = await Promise.all([memoryOf(family), Promise.all(family.map(statOf))])
+  const known = stats.filter((stat) => stat !== undefined)
+  if (known.length === 0) return undefined
+  return {
+    memoryBytes,
+    isMemoryLimited,
+    cpuMs: known.reduce((sum, { cpuMs }) => sum + cpuMs, 0),
+    processes: known.length,
   }
 }
 
-function signalTo(pid: number, signal: NodeJS.Signals): void {
-  try {
-    process.kill(pid, signal)
-  } catch {
-    // The process has already exited.
-  }
-}
-
-function lowerPriority(pid: number): void {
+export function lowerPriority(pid: number): void {
   try {
     setPriority(pid, constants.priority.PRIORITY_LOW)
   } catch {

@@ -54,8 +54,13 @@ export interface SpoolStats {
 export interface LogSpool {
   /** Sink for `createLogger`. Lines are held in memory until `start` is called. */
   readonly sink: (entry: LogEntry) => void
-  /** Loads the lines left on disk before the restart. Never rejects: if the disk fails, lines are held in memory. */
-  start(): Promise<void>
+  /**
+   * Loads the lines left on disk before the restart. Never rejects: if the disk fails, lines are held in memory.
+   * @param onLoaded receives the sequence number of the last of those lines, before any further line is written
+   */
+  start(onLoaded?: (last: number) => void): Promise<void>
+  /** Returns the sequence numbers of the last line, and of the last line that a crash of this process would not lose. */
+  positions(): { last: number; stored: number }
   /** Resolves when all lines are written and synced. Idempotent. */
   stop(): Promise<void>
   /** Returns the oldest unacknowledged lines, or undefined if there are none. Must not be called concurrently for one cursor. */
@@ -145,7 +150,14 @@ class NumberedSpool implements LogSpool {
     this.#listeners.emit()
   }
 
-  async start(): Promise<void> {
+  positions(): { last: number; stored: number } {
+    const last = this.#memory.next - 1
+    // Without a working disk, waiting for it would gain nothing.
+    const isWriting = this.#segments !== undefined && !this.#hasFailed
+    return { last, stored: isWriting ? Math.max(this.#unwritten - 1, this.#acknowledged) : last }
+  }
+
+  async start(onLoaded?: (last: number) => void): Promise<void> {
     const { directory } = this.#options
     if (directory === undefined) return
     const segments = new SpoolSegments(this.#needs.files, directory, this.#epoch)
@@ -158,6 +170,7 @@ class NumberedSpool implements LogSpool {
       const last = Math.max(lastOnDisk, this.#acknowledged, ...this.#cursors.positions.values())
       // Lines logged before `start` was called are renumbered here to follow the lines on disk.
       this.#memory.renumberAfter(last)
+      onLoaded?.(last)
       this.#unwritten = this.#memory.first
       this.#segments = segments
       this.#mark = mark

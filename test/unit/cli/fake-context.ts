@@ -98,6 +98,7 @@ function hostOf(user: FakeUser, argv: string[], said: { output: string; stderr: 
       keepOutOfRepository: async () => {},
       runNode: () => Promise.reject(new Error('no node expected')),
       runSelectedRelease: () => undefined,
+      requestReload: () => Promise.reject(new Error('no reload expected')),
       createStorageTools: () => {
         throw new Error('no storage tools expected')
       },

@@ -16,7 +16,7 @@ test('only the leader can remove the plan of a gateway', async () => {
     log: silentLogger,
     membership,
     recovery: { backupNumber: 0 },
-    process: { ended: Promise.resolve() },
+    process: { ended: Promise.resolve(), applySettings: () => {} },
   }
   const { service } = createGatewayAgent(needs as unknown as GatewayAgentNeeds, {
     identity: { cluster: 'test', role: 'worker', nodeId: 'w' },

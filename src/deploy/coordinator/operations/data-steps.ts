@@ -106,7 +106,8 @@ async function hold(needs: DataStepNeeds, step: Step<'hold'>, context: StepConte
     if (busy !== undefined && !isOnline(needs, busy)) context.report(offlineText(busy))
     return busy === undefined
   })
-  const unreachable = planned.filter((nodeId) => !isOnline(needs, nodeId) && nodeOf(needs, nodeId)?.status !== 'left')
+  const hasStopped = (node: PlanNode | undefined): boolean => node?.status === 'left' && !node.isRestarting
+  const unreachable = planned.filter((nodeId) => !isOnline(needs, nodeId) && !hasStopped(nodeOf(needs, nodeId)))
   for (const nodeId of unreachable) await mover.noteStray(service, nodeId)
   const notes = (state.plan(service)?.strays ?? [])
     .filter(({ nodeId }) => unreachable.includes(nodeId))

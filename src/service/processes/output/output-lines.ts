@@ -27,6 +27,7 @@ const LATE_MS = 50
  * line.
  */
 const BUFFER_BYTES = 4_096
+const NEWLINE = 0x0a
 
 /** One log entry from a program's output: a single line or a stack trace. */
 export type OutputLine = Pick<LogEntry, 'level' | 'message' | 'fields'>
@@ -40,13 +41,16 @@ interface ReadLinesOptions {
   mask?: SecretMask | undefined
   /** While this returns true, reading also pauses when the node is slow. The last output of a program that has exited must not wait. */
   isRunning?: () => boolean
+  /** Receives the number of bytes whose lines have all been passed to `onLine`. */
+  onLogged?: (bytes: number) => void
 }
 
 /**
  * Splits a program's stdout or stderr into lines, and joins the lines of a stack trace. Throttles a program that writes continuously, and
  * truncates long lines.
  */
-export function readLines(stream: Readable, { clock, level, onLine, mask, isRunning }: ReadLinesOptions): void {
+export function readLines(stream: Readable, options: ReadLinesOptions): void {
+  const { clock, level, onLine, mask, isRunning, onLogged } = options
   const decoder = new OutputText()
   let line = ''
   let pause: Timer | undefined
@@ -64,6 +68,10 @@ export function readLines(stream: Readable, { clock, level, onLine, mask, isRunn
   /** Level specified by the record's first line. */
   let recordLevel: LogLevel | undefined
   let recordEnd: Timer | undefined
+  /** Byte offsets: of the end of what has been read, and of the starts of the current line and record. */
+  const offsets = { end: 0, line: 0, record: 0 }
+  const reportLogged = (): void =>
+    onLogged?.(record.length > 0 ? offsets.record : line === '' ? offsets.end : offsets.line)
   const add = (text: string): void => {
     line += text
     if (line.length > LINE_CHARACTERS_MAX) line = visibleText(line).slice(0, LINE_CHARACTERS_MAX)
@@ -79,19 +87,29 @@ export function readLines(stream: Readable, { clock, level, onLine, mask, isRunn
     line = ''
     if (complete.trim() === '') return
     if (!continuesTrace(record, complete, SERIOUS.has(recordLevel))) endRecord()
-    if (record.length === 0) recordLevel = complete.startsWith('{') ? undefined : levelOfText(complete)
+    if (record.length === 0) {
+      recordLevel = complete.startsWith('{') ? undefined : levelOfText(complete)
+      offsets.record = offsets.line
+    }
     record.push(complete)
     if (record.length === 1 && !SERIOUS.has(recordLevel) && !mayStartTrace(complete)) endRecord()
   }
-  const take = (text: string): void => {
+  const take = (chunk: Buffer): void => {
+    const text = decoder.read(chunk)
     let from = 0
+    let fromByte = 0
     for (let to = text.indexOf('\n'); to !== -1; to = text.indexOf('\n', from)) {
       add(text.slice(from, to))
       end()
       hasStarted = false
       from = to + 1
+      if (!onLogged) continue
+      fromByte = chunk.indexOf(NEWLINE, fromByte) + 1
+      offsets.line = offsets.end + fromByte
     }
     add(text.slice(from))
+    offsets.end += chunk.length
+    reportLogged()
   }
   const flushPartialLine = (): void => {
     // A line with a carriage return is probably a progress bar, so wait until it is complete.
@@ -100,17 +118,22 @@ export function readLines(stream: Readable, { clock, level, onLine, mask, isRunn
     if (mask?.endsInsideValue(line)) return
     hasStarted = true
     end()
+    offsets.line = offsets.end
+    flushRecord()
+  }
+  const flushRecord = (): void => {
     endRecord()
+    reportLogged()
   }
   stream.on('data', (chunk: Buffer) => {
     const startedMs = clock.nowMs()
-    take(decoder.read(chunk))
+    take(chunk)
     busyMs += clock.nowMs() - startedMs
     pause?.cancel()
     const isNoPause = line === '' || hasStarted || chunk.length % BUFFER_BYTES === 0
     pause = isNoPause ? undefined : afterSilence(clock, PAUSE_MS, flushPartialLine)
     recordEnd?.cancel()
-    recordEnd = record.length === 0 ? undefined : afterSilence(clock, TRACE_WAIT_MS, endRecord)
+    recordEnd = record.length === 0 ? undefined : afterSilence(clock, TRACE_WAIT_MS, flushRecord)
     windowBytes += chunk.length
     window ??= clock.after(WINDOW_MS, () => {
       window = undefined
@@ -126,7 +149,7 @@ export function readLines(stream: Readable, { clock, level, onLine, mask, isRunn
     pause?.cancel()
     add(decoder.end())
     end()
-    endRecord()
+    flushRecord()
   })
   // The pipe may break when the program exits.
   stream.on('error', () => {})

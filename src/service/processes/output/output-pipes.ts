@@ -24,7 +24,7 @@ export interface OutputPipes {
  * @param user owner of the pipes; defaults to the node's user
  * @returns undefined if real pipes are not needed or cannot be created
  */
-export async function openOutputPipes(user?: ProgramUser): Promise<OutputPipes | undefined> {
+export async function openOutputPipes(user?: Pick<ProgramUser, 'uid' | 'gid'>): Promise<OutputPipes | undefined> {
   return withPipes(['stdout', 'stderr'], (paths) => {
     const [stdout, stderr] = paths.map(openPipe) as [OpenPipe, OpenPipe]
     if (user) for (const { writeFd } of [stdout, stderr]) fchownSync(writeFd, user.uid, user.gid)

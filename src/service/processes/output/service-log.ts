@@ -65,7 +65,13 @@ export class ServiceLog {
     return [...this.#information, ...this.#warnings].filter(({ atMs }) => atMs >= sinceMs)
   }
 
-  write(level: LogLevel, message: string, fields: Record<string, unknown>): void {
+  /** @param held set for output that the shim has buffered. A backlog is limited by that buffer, so it does not count against the budget. */
+  write(
+    level: LogLevel,
+    message: string,
+    fields: Record<string, unknown>,
+    held?: { atMs: number; isBacklog: boolean },
+  ): void {
     const retained = level === 'DEBUG' || level === 'INFO' ? this.#information : this.#warnings
     retained.push({
       level,
@@ -75,7 +81,8 @@ export class ServiceLog {
     })
     if (retained.length > TAIL_LINES) retained.shift()
     const isError = level === 'ERROR' || level === 'CRITICAL'
-    if (this.#share.take(lengthOf(message, fields), isError)) this.#log[WRITE[level]](message, fields)
+    if (held?.isBacklog || this.#share.take(lengthOf(message, fields), isError))
+      this.#log[WRITE[level]](message, fields, held?.atMs)
     else this.#count()
     if (retained === this.#warnings) this.#advise(retained.at(-1)?.text ?? '')
   }

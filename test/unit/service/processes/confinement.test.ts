@@ -21,6 +21,7 @@ const SANDBOXED = {
   sandbox: {
     args: [],
     descriptors: [],
+    paths: [],
     view: {
       mounts: [
         { path: '/tmp', kind: 'scratch' },

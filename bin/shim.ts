@@ -1,0 +1,3 @@
+import { runShim } from '../src/service/shim/process/main.ts'
+
+await runShim()

@@ -1,0 +1,128 @@
+import { readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { z } from 'zod'
+import { CliError, messageOf } from '../../base/errors.ts'
+import type { Logger } from '../../base/log.ts'
+import { tryParseJson } from '../../base/parse-json.ts'
+import type { NodeConfig } from '../../config/index.ts'
+import { isRestartPaused, statOf } from '../../service/index.ts'
+
+/*
+ * A reload restarts the node process while its services continue. A signal requests it, and a file in the state directory names the process
+ * and carries its response.
+ */
+
+const RELOAD_SIGNAL = 'SIGUSR2'
+const POLL_MS = 100
+const RELOAD_MS_MAX = 85_000
+
+const PROCESS = z.object({ pid: z.int().min(1), startTicks: z.number() })
+const STATUS = z.object({
+  node: PROCESS,
+  shim: PROCESS.optional(),
+  /** Why the last request was refused. `count` tells one refusal from the next. */
+  refusal: z.object({ count: z.int(), reason: z.string() }).optional(),
+})
+type Status = z.output<typeof STATUS>
+
+export interface ReloadNeeds {
+  log: Logger
+  config: NodeConfig
+  hasShim: boolean
+  /** Returns why the node cannot restart now, if it cannot. */
+  obstacle(): string | undefined
+  /** @throws {ConfigError} */
+  readConfig: () => NodeConfig
+  restart(): void
+}
+
+/** Returns the settings that running services depend on, by their keys. A reload cannot change them. */
+export function fixedSettings(config: NodeConfig): Record<string, string | undefined> {
+  return {
+    node_id: config.nodeId,
+    state_directory: config.stateDirectory,
+    container_engine: config.containerEngineSocket,
+  }
+}
+
+/** Makes a running node respond to {@link requestReload}. Never rejects. */
+export async function acceptReloads(needs: ReloadNeeds): Promise<void> {
+  if (process.platform !== 'linux') return
+  const { log, config } = needs
+  const identify = async (pid: number) => ({ pid, startTicks: (await statOf(pid))?.startTicks ?? 0 })
+  const status: Status = {
+    node: await identify(process.pid),
+    ...(needs.hasShim && { shim: await identify(process.ppid) }),
+  }
+  const save = (): void => {
+    const path = statusPath(config.stateDirectory)
+    try {
+      writeFileSync(`${path}.new`, JSON.stringify(status), { mode: 0o600 })
+      renameSync(`${path}.new`, path)
+    } catch (error) {
+      log.warning('Failed to record the node process; p2p service reload will not find it', {
+        reason: messageOf(error),
+      })
+    }
+  }
+  process.on(RELOAD_SIGNAL, () => {
+    const reason = needs.obstacle() ?? problemOfConfig(needs)
+    if (reason === undefined) return needs.restart()
+    log.error('Reload refused; nothing was changed', { reason })
+    status.refusal = { count: (status.refusal?.count ?? 0) + 1, reason }
+    save()
+  })
+  save()
+}
+
+/**
+ * Reloads the node that uses this state directory, and waits until it is ready again. While restarts are paused, it waits until the process has
+ * exited.
+ * @throws {CliError} P2P_CLI_UNREACHABLE if no node is running or it does not come back; P2P_CLI_USAGE if the node refuses
+ */
+export async function requestReload(stateDirectory: string): Promise<void> {
+  const before = readStatus(stateDirectory)
+  if (!before || !(await isAlive(before.node))) {
+    const message = `No running node was found in ${stateDirectory}. It may still be starting, run a release before 3.5, or use another state_directory. Try again, or restart it`
+    throw new CliError('P2P_CLI_UNREACHABLE', message)
+  }
+  process.kill(before.node.pid, RELOAD_SIGNAL)
+  for (const untilMs = performance.now() + RELOAD_MS_MAX; performance.now() < untilMs; await sleep(POLL_MS)) {
+    const { node, refusal } = readStatus(stateDirectory) ?? before
+    if (node.pid !== before.node.pid) return
+    if (refusal && refusal.count !== before.refusal?.count)
+      throw new CliError('P2P_CLI_USAGE', `The node refused to reload, and nothing was changed: ${refusal.reason}`)
+    if (before.shim && !(await isAlive(before.shim))) break
+    if (isRestartPaused() && !(await isAlive(before.node))) return
+  }
+  throw new CliError('P2P_CLI_UNREACHABLE', 'The node did not become ready after the reload. See its log for the cause')
+}
+
+function problemOfConfig({ config, readConfig }: ReloadNeeds): string | undefined {
+  try {
+    const next = fixedSettings(readConfig())
+    const [key] = Object.entries(fixedSettings(config)).find(([each, value]) => next[each] !== value) ?? []
+    return key && `${key} has changed, which needs a restart that stops the node's services`
+  } catch (error) {
+    return messageOf(error)
+  }
+}
+
+async function isAlive({ pid, startTicks }: Status['node']): Promise<boolean> {
+  return (await statOf(pid))?.startTicks === startTicks
+}
+
+function statusPath(stateDirectory: string): string {
+  return join(stateDirectory, 'process.json')
+}
+
+/** @throws a system error if this user may not read the state directory */
+function readStatus(stateDirectory: string): Status | undefined {
+  try {
+    return STATUS.safeParse(tryParseJson(readFileSync(statusPath(stateDirectory), 'utf8'))).data
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
+    throw error
+  }
+}

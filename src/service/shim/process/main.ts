@@ -1,0 +1,104 @@
+import { type ChildProcess, spawn } from 'node:child_process'
+import { writeSync } from 'node:fs'
+import { constants } from 'node:os'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { OrphanGuard } from '../../processes/orphan-guard.ts'
+import { type ChildExit, SHIM_VARIABLE } from '../protocol.ts'
+import { isRestartPaused } from '../restart-pause.ts'
+import { ShimServer } from './shim-server.ts'
+
+const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
+const EXIT_INTERRUPTED = 130
+/** As in the node, a second signal within this time belongs to the same Ctrl-C. */
+const ECHO_MS_MAX = 500
+const RESTART_MS = { min: 100, max: 5_000 }
+/** The restart backoff resets after a node has run this long. */
+const STABLE_MS = 10_000
+const PAUSE_CHECK_MS = 100
+
+/**
+ * Entry point of the shim. It runs Node.js with its own arguments, and again whenever that process asks for it, or crashes while services are
+ * running. Otherwise it exits as that process did.
+ */
+export async function runShim(): Promise<never> {
+  const guard = new OrphanGuard()
+  const stopping = new AbortController()
+  let node: ChildProcess | undefined
+  let hasGivenUp = false
+  const server = new ShimServer(guard, (reason) => {
+    report(`stopping all services, because ${reason}`)
+    hasGivenUp = true
+    stopping.abort()
+    node?.kill('SIGKILL')
+  })
+  let signalledMs: number | undefined
+  for (const signal of STOP_SIGNALS) {
+    process.on(signal, () => {
+      signalledMs ??= performance.now()
+      stopping.abort()
+      if (node) node.kill(signal)
+      else if (performance.now() - signalledMs > ECHO_MS_MAX) process.exit(EXIT_INTERRUPTED)
+    })
+  }
+  process.on('SIGUSR2', () => server.isReady && node?.kill('SIGUSR2'))
+  const pause = (durationMs: number) => sleep(durationMs, undefined, { signal: stopping.signal }).catch(() => {})
+  const env: NodeJS.ProcessEnv = { ...process.env, [SHIM_VARIABLE]: await server.listen() }
+
+  let exit: ChildExit = { code: 0, signal: null }
+  for (let delayMs = RESTART_MS.min; !stopping.signal.aborted; ) {
+    const startedMs = performance.now()
+    server.isRestartRequested = false
+    node = spawn(process.execPath, process.argv.slice(2), { stdio: 'inherit', env })
+    // Only the first node is told its release. Later ones select it themselves, and so notice an upgrade or a failed one.
+    delete env['P2P_PROGRAM']
+    exit = await exitOf(node, guard)
+    node = undefined
+    await server.disconnected
+    if (stopping.signal.aborted) break
+    if (server.isRestartRequested) {
+      while (isRestartPaused() && !stopping.signal.aborted) await pause(PAUSE_CHECK_MS)
+      continue
+    }
+    if (exit.code === 0 || exit.code === EXIT_INTERRUPTED || !server.hasRuns) break
+    delayMs = performance.now() - startedMs > STABLE_MS ? RESTART_MS.min : Math.min(2 * delayMs, RESTART_MS.max)
+    const how = exit.signal ? `was killed by ${exit.signal}` : `exited with code ${exit.code}`
+    report(`the node process ${how}. Restarting it; its services keep running`)
+    exit = { code: 0, signal: null }
+    await pause(delayMs)
+  }
+  // After a second signal, the guards kill what is left.
+  if (exit.code !== EXIT_INTERRUPTED) await server.stopRuns()
+  return exitLike(hasGivenUp ? { code: 1, signal: null } : exit)
+}
+
+function exitOf(node: ChildProcess, guard: OrphanGuard): Promise<ChildExit> {
+  const { pid } = node
+  if (pid !== undefined) guard.addProcess(pid)
+  return new Promise((resolve) => {
+    node.on('error', (error) => {
+      if (pid !== undefined) return
+      report(`cannot start the node process: ${error.message}`)
+      resolve({ code: 1, signal: null })
+    })
+    node.once('exit', (code, signal) => {
+      if (pid !== undefined) guard.removeProcess(pid)
+      resolve({ code, signal })
+    })
+  })
+}
+
+function exitLike({ code, signal }: ChildExit): never {
+  if (!signal) process.exit(code ?? 1)
+  // Any other signal would write a second core dump.
+  if (signal === 'SIGKILL' || STOP_SIGNALS.some((each) => each === signal))
+    process.removeAllListeners(signal).kill(process.pid, signal)
+  process.exit(128 + constants.signals[signal])
+}
+
+function report(text: string): void {
+  try {
+    writeSync(2, `p2p: ${text}\n`)
+  } catch {
+    // A closed terminal or a full disk must not stop the services.
+  }
+}

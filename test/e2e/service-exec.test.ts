@@ -236,6 +236,28 @@ describe('a program run as a service', { skip: !isPosix }, () => {
     assert.ok(node.log.some(({ message }) => /replaced on every deployment\. .*: .*notes\/kept$/.test(message)))
   })
 
+  test('writes to a volume and a scratch folder beside its code, and to a home that survives', {
+    skip: !canLock && 'this machine allows no mounts of one’s own',
+  }, async (t) => {
+    const node = await startServices(t, {})
+    const paths = '"$HOME/count" media/count tmp/count'
+    const script = `for each in ${paths}; do printf x >>"$each"; done; echo $(cat media/logo; wc -c ${paths} | head -n 3 | awk '{print $1}'); exec sleep 77777`
+    const exec = { command: 'sh', args: ['-c', script], volumes: { media: 'files' } }
+    node.write({
+      '../state/album/manifest.json': manifest({ exec, scratch: ['tmp'], user: 'nobody' }),
+      '../state/album/media/logo': 'logo\n',
+    })
+    const volumes = { files: { name: 'files', directory: 'album_volumes', folder: 'files' } }
+    for (const generation of [1, 2]) {
+      const spec = node.spec('../state/album', { name: 'album', generation, volumes })
+      for (const file of ['manifest.json', 'media/logo']) chmodSync(join(spec.folder, file), 0o400)
+      await node.manager.host.deploy(spec)
+      await node.until(() => node.log.some(({ message }) => message === `logo ${generation} ${generation} 1`))
+    }
+    assert.equal(existsSync(join(node.state, 'services/album_volumes/data/files/count')), true)
+    await node.until(() => node.log.some(({ message }) => message.includes('keeps files such as ~/count')))
+  })
+
   test('shares its configuration, directory and permissions with a command that a user runs in its context', async (t) => {
     const node = await startServices(t, { 'web/server.cjs': WEB_SERVER, 'web/manifest.json': webManifest() })
     const { host } = node.manager

@@ -14,14 +14,20 @@ import { bundleError } from './bundle-error.ts'
 import { nameFault } from './entry-name.ts'
 import { exclusionOf } from './exclusions.ts'
 import { generatedFile } from './packed-file.ts'
-import type { ProjectSettings } from './project-settings.ts'
 import type { Selection } from './service-folder.ts'
+
+/** An entry of `volumes` in `p2p.yaml`. */
+export interface ListedVolume {
+  name: string
+  path?: string | undefined
+  isReadOnly: boolean
+}
 
 /**
  * Records where a program's volumes are mounted.
  * @throws {DeployError} P2P_BUNDLE_FOLDER_INVALID, whose reason is the key of `p2p.yaml`
  */
-export function placeVolumes(manifest: Manifest, volumes: ProjectSettings['volumes']): void {
+export function placeVolumes(manifest: Manifest, volumes: readonly ListedVolume[]): void {
   const placed = volumes.flatMap(({ name, path: written, isReadOnly }) => {
     if (written === undefined) return []
     const elsewhere = `list only "${name}", and use {volume:${name}}`

@@ -1,7 +1,7 @@
 import { escapePlaceholders, type Manifest } from '../../service/index.ts'
 import type { Permissions } from '../../deploy/contract/deployment.ts'
 import { bundleError } from './bundle-error.ts'
-import { placeVolumes } from './program-folders.ts'
+import { type ListedVolume, placeVolumes } from './program-folders.ts'
 import { type Detection, DOCKERFILES } from '../detect/detect-service.ts'
 import { programOfLine } from '../detect/procfile.ts'
 import { has, isRunnable, parseCommand } from '../detect/project.ts'
@@ -17,7 +17,7 @@ export interface ProjectSettings {
   hasHosts: boolean
   /** Added to those that the manifest requests. */
   permissions: Permissions
-  volumes: readonly { name: string; path?: string | undefined; isReadOnly: boolean }[]
+  volumes: readonly ListedVolume[]
 }
 
 type RawManifest = Record<string, unknown>

@@ -1,5 +1,15 @@
 import { posix } from 'node:path'
-import type { Manifest } from './manifest.ts'
+
+type Variables = Readonly<Record<string, string>> | undefined
+
+/** The fields of a manifest that concern a program's folders. */
+interface FolderSettings {
+  exec?: { volumes?: Variables; env?: Variables } | undefined
+  env?: Variables
+  data?: string | undefined
+  scratch?: readonly string[] | undefined
+  detectedScratch?: readonly string[] | undefined
+}
 
 /** Stands for the home folder in `exec.volumes`. */
 export const HOME_PATH = '~'
@@ -22,7 +32,7 @@ export function isInside(path: string, folder: string): boolean {
 }
 
 /** Returns the scratch folders that the user or detection has chosen. */
-export function scratchOf({ scratch, detectedScratch }: Pick<Manifest, 'scratch' | 'detectedScratch'>): string[] {
+export function scratchOf({ scratch, detectedScratch }: FolderSettings): string[] {
   return (scratch ?? detectedScratch ?? []).flatMap((path) => subfolderOf(path) ?? [])
 }
 
@@ -38,7 +48,7 @@ export function nestingProblem(volumePaths: readonly string[], scratch: readonly
 }
 
 /** Whether a program's files may be in the home that its node gives it, and are not declared disposable. @param env its deployment's variables */
-export function keepsOwnHome({ exec, env: own, data }: Manifest, env?: Readonly<Record<string, string>>): boolean {
+export function keepsOwnHome({ exec, env: own, data }: FolderSettings, env?: Variables): boolean {
   const isElsewhere = (exec?.volumes?.[HOME_PATH] ?? { ...exec?.env, ...own, ...env }['HOME']) !== undefined
   return exec !== undefined && data !== 'ephemeral' && !isElsewhere
 }

@@ -1,11 +1,15 @@
 /*
  * The fault scenarios in test/faults/, which put three coordinators and a worker through one fault each. Together they take over an hour, so
- * each commit runs a sample. Tests in test/faults/ whose files are not listed here always run.
+ * each commit runs a sample, which includes two applications of the gallery.
+ * Tests in test/faults/ whose files are not listed here always run.
  */
 import { createHash } from 'node:crypto'
+import { APPS, type AppName } from './gallery.ts'
 
 /** The sum of the chosen scenarios' durations. Three run at once, so they add about 7 minutes. */
 export const BUDGET_SECONDS = 20 * 60
+
+const APPS_PER_COMMIT = 2
 
 /** Scenarios that are split into NAME-1, NAME-2 and so on. */
 export const PART_COUNTS = {
@@ -46,7 +50,7 @@ const WHOLE = {
   'service-backups': ['service-backups', 170, ['restic 0.14', 'nginx, mosquitto, gunicorn, postgres']],
 } satisfies Record<string, [file: string, seconds: number, needs?: string | string[]]>
 
-export type ScenarioName = keyof typeof WHOLE | `${keyof typeof PART_COUNTS}-${number}`
+export type ScenarioName = keyof typeof WHOLE | AppName | `${keyof typeof PART_COUNTS}-${number}`
 
 export interface Scenario {
   name: string
@@ -64,6 +68,12 @@ export const SCENARIOS: readonly Scenario[] = [
   ...(Object.keys(PART_COUNTS) as (keyof typeof PART_COUNTS)[])
     .flatMap(partsOf)
     .map((name) => ({ name, file: 'changes', seconds: PART_SECONDS })),
+  ...APPS.map(([name, { seconds }]) => ({
+    name,
+    file: 'gallery',
+    seconds,
+    needs: [name, 'bubblewrap', 'restic 0.14', 'curl'],
+  })),
 ].map((scenario) => ({ ...scenario, file: `test/faults/${scenario.file}.test.ts` }))
 
 /** Returns the names of the parts that a scenario needs. */
@@ -72,12 +82,16 @@ export function needsOf(name: string): string[] {
   return ['etcd, etcdctl', 'network namespaces'].concat(own)
 }
 
-/** Shuffles the scenarios by the commit's hash, and takes each one that still fits the budget. */
+/** Shuffles the scenarios by the commit's hash, and takes the first applications and each fault that still fits the budget. */
 export function chooseScenarios(commit: string): Scenario[] {
   const rank = ({ name }: Scenario): number =>
     createHash('sha256').update(`${commit} ${name}`).digest().readUIntBE(0, 6)
   let leftSeconds = BUDGET_SECONDS
-  return SCENARIOS.toSorted((a, b) => rank(a) - rank(b)).filter(({ seconds }) => {
+  const { apps = [], faults = [] } = Object.groupBy(
+    SCENARIOS.toSorted((a, b) => rank(a) - rank(b)),
+    ({ name }) => (APPS.some(([app]) => app === name) ? 'apps' : 'faults'),
+  )
+  return [...apps.slice(0, APPS_PER_COMMIT), ...faults].filter(({ seconds }) => {
     if (seconds > leftSeconds) return false
     leftSeconds -= seconds
     return true

@@ -1,6 +1,7 @@
 import { execFileSync, spawnSync } from 'node:child_process'
-import { existsSync, globSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, globSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
+import { APPS, type AppName, exampleOf } from './gallery.ts'
 
 /** An external program that the tests need, and how to install it. */
 export interface Part {
@@ -8,8 +9,8 @@ export interface Part {
   /** The tests that are skipped without it. */
   usedBy: string
   isThere(): boolean
-  /** `quick` if `npm test` needs it too, `platforms` if only the platform tests do. */
-  tier?: 'quick' | 'platforms'
+  /** `quick` if `npm test` needs it too, `platforms` if only the platform tests do, `gallery` if only the scenario of that name does. */
+  tier?: 'quick' | 'platforms' | 'gallery'
   debianPackages: readonly string[]
   /** Debian packages that are unpacked into one directory under {@link PARTS_DIRECTORY}, named after the first, instead of being installed. */
   unpackedPackages?: readonly string[]
@@ -21,7 +22,9 @@ export interface Part {
    * A conda-forge package that is installed with its libraries in a separate directory, if micromamba is available. It is optional, so CI may
    * skip it.
    */
-  condaPackage?: string
+  condaPackage?: string | undefined
+  /** An application of the gallery, whose own fetch.sh runs in a copy of its folder. */
+  app?: AppName | undefined
 }
 
 export const PARTS_DIRECTORY = resolve(import.meta.dirname, '../node_modules/.cache/parts')
@@ -46,6 +49,14 @@ export const RESTIC = { oldest: join(PARTS_DIRECTORY, 'restic/usr/bin'), current
 
 /** A server that speaks S3. */
 export const SEAWEEDFS = join(condaFolder('seaweedfs'), 'bin/weed')
+
+/** Directory of `gitea`. */
+export const GITEA = join(condaFolder('gitea'), 'bin')
+
+/** Returns the copy of an example that has its application's code. */
+export function fetchedApp(name: AppName): string {
+  return join(PARTS_DIRECTORY, 'gallery', name)
+}
 
 /** Root of MariaDB's unpacked packages. */
 export const MARIADB = join(PARTS_DIRECTORY, 'mariadb-server-core')
@@ -84,6 +95,15 @@ function condaFolder(name: string): string {
 function hasCommand(command: string): boolean {
   const finder = process.platform === 'win32' ? 'where' : 'which'
   return spawnSync(finder, [command], { stdio: 'ignore' }).status === 0
+}
+
+function hasPackages(names: readonly string[]): boolean {
+  return names.every((name) => {
+    const { stdout } = spawnSync('dpkg-query', ['--show', '--showformat=${db:Status-Status}', name], {
+      encoding: 'utf8',
+    })
+    return stdout === 'installed'
+  })
 }
 
 /** Whether this user can boot containers with systemd, which needs a writable cgroup v2 hierarchy. */
@@ -354,10 +374,43 @@ export const PARTS: readonly Part[] = [
     isThere: canBootMachines,
     debianPackages: ['systemd-container', 'systemd', 'dbus'],
   },
+  ...APPS.map(([name, { debianPackages = [], condaPackage }]): Part => {
+    const hasScript = existsSync(join(exampleOf(name), 'fetch.sh'))
+    return {
+      name,
+      tier: 'gallery',
+      usedBy: `the example of ${name}`,
+      isThere: () =>
+        hasPackages(debianPackages) &&
+        (condaPackage === undefined || existsSync(join(condaFolder(condaPackage), 'bin', name))) &&
+        (!hasScript || existsSync(fetchedApp(name))),
+      debianPackages,
+      condaPackage,
+      app: hasScript ? name : undefined,
+    }
+  }),
 ]
 
 /** Tries to install missing programs with npm, micromamba and, if this user is allowed to, the system package manager. */
 export function installMissing(parts: readonly Part[]): void {
+  installPackages(parts)
+  for (const { app } of parts) if (app !== undefined && process.platform === 'linux') fetchApp(app)
+}
+
+/** The directory appears only when it is complete. */
+function fetchApp(name: AppName): void {
+  const partial = `${fetchedApp(name)}.partial`
+  for (const path of [partial, fetchedApp(name)]) rmSync(path, { recursive: true, force: true })
+  cpSync(exampleOf(name), partial, { recursive: true })
+  // `npm run` passes on its own settings, such as the folder to install into.
+  const env = Object.fromEntries(
+    Object.entries(process.env).filter(([key]) => !/^npm_config_(local_)?prefix$/.test(key)),
+  )
+  const { status } = spawnSync('sh', ['fetch.sh'], { cwd: partial, env, stdio: ['ignore', 'ignore', 'inherit'] })
+  if (status === 0) renameSync(partial, fetchedApp(name))
+}
+
+function installPackages(parts: readonly Part[]): void {
   const fromNpm = parts.flatMap(({ npmPackage }) => npmPackage ?? [])
   if (fromNpm.length > 0 && process.platform === 'linux') {
     const args = [

@@ -144,8 +144,14 @@ const scenarios = hasScenarios ? selectScenarios(positionals, commit) : []
 const hasPlatforms = tier === 'full' || tier === 'platforms'
 const quick = quickFiles()
 const isQuick = (tier === 'quick' || tier === 'explore') && files.every((file) => quick.includes(file))
+const isRun = (name: string): boolean =>
+  scenarios.some((each) => each.name === name) ||
+  SCENARIOS.some((each) => each.name === name && files.some((file) => resolve(root, file) === resolve(root, each.file)))
 const leftOut = install(
-  PARTS.filter((part) => (isQuick ? part.tier === 'quick' : hasPlatforms || part.tier !== 'platforms')),
+  PARTS.filter((part) => {
+    if (part.tier === 'gallery') return isRun(part.name)
+    return isQuick ? part.tier === 'quick' : hasPlatforms || part.tier !== 'platforms'
+  }),
 )
 function reportLeftOut(): void {
   for (const part of leftOut) console.error(`SKIPPED: ${part.usedBy} (${part.name} is not available here)`)

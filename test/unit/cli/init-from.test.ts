@@ -43,6 +43,11 @@ test('describes a site, an image, an unbuilt app and a folder with only a worker
       { web: APP, job: { ...APP, command: 'python a.py' } },
     ],
     [{ 'pom.xml': '' }, { web: APP }],
+    [{ 'index.php': '', 'wp-includes/version.php': '' }, { web: { ...APP, volumes: ['uploads:wp-content/uploads'] } }],
+    [
+      { 'package.json': '{"name":"my-app","dependencies":{"node-red":"5"}}', Procfile: 'web: node-red' },
+      { web: { ...APP, volumes: ['home:~'] } },
+    ],
     [{ Procfile: 'worker: ./a\nrelease: ./b' }, { worker: { ...APP, command: './a', release: './b' } }],
   ]
   for (const [files, services] of cases) {

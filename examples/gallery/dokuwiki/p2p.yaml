@@ -1,0 +1,10 @@
+name: wiki
+services:
+  web:
+    path: site
+    hosts: [wiki.example]
+    volumes: [data:data, conf:conf]
+environments:
+  staging:
+    services:
+      web: { hosts: [staging.wiki.example] }

@@ -1,0 +1,2 @@
+#!/bin/sh
+exec npm install --no-audit --no-fund --loglevel=error

@@ -1,0 +1,29 @@
+/* The applications in examples/gallery, and what their tests need. */
+import { resolve } from 'node:path'
+
+interface GalleryApp {
+  /** The approximate duration of its test. */
+  seconds: number
+  /** What the example's fetch.sh and the nodes need. */
+  debianPackages?: readonly string[]
+  condaPackage?: string
+}
+
+const GALLERY = {
+  'node-red': { seconds: 150 },
+  verdaccio: { seconds: 130 },
+  tiddlywiki: { seconds: 80 },
+  gitea: { seconds: 70, condaPackage: 'gitea=1.25' },
+  wordpress: { seconds: 110, debianPackages: ['php-cli', 'php-mysql', 'mariadb-server-core', 'mariadb-client'] },
+  dokuwiki: { seconds: 100, debianPackages: ['php-cli', 'php-xml', 'php-phpseclib'] },
+  rails: { seconds: 90, debianPackages: ['ruby-rails', 'ruby-bundler', 'ruby-sqlite3', 'puma'] },
+  radicale: { seconds: 30, debianPackages: ['python3-radicale'] },
+} satisfies Record<string, GalleryApp>
+
+export type AppName = keyof typeof GALLERY
+
+export const APPS = Object.entries(GALLERY) as [AppName, GalleryApp][]
+
+export function exampleOf(name: AppName): string {
+  return resolve(import.meta.dirname, '../examples/gallery', name)
+}

@@ -6,8 +6,8 @@
 import { createHash } from 'node:crypto'
 import { APPS, type AppName } from './gallery.ts'
 
-/** The sum of the chosen scenarios' durations. Three run at once, so they add about 7 minutes. */
-export const BUDGET_SECONDS = 20 * 60
+/** The sum of the chosen scenarios' durations. Three run at once, so they add about 8 minutes. */
+export const BUDGET_SECONDS = 22 * 60
 
 const APPS_PER_COMMIT = 2
 

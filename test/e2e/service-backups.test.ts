@@ -312,9 +312,9 @@ test('service backups', { timeout: 900_000, ...lacks('restic 0.14') }, async (t)
     {
       name: 'mariadb',
       parts: ['mariadb'],
-      fill: `mariadb -uroot -e "create database shop; create table shop.orders (n int); insert into shop.orders values (42); create user app; grant all on shop.* to app"`,
-      spoil: 'mariadb -uroot -e "drop database shop; drop user app"',
-      read: 'mariadb -uapp -Ne "select n from shop.orders"',
+      fill: `mariadb --no-defaults -uroot -e "create database shop; create table shop.orders (n int); insert into shop.orders values (42); create user app; grant all on shop.* to app"`,
+      spoil: 'mariadb --no-defaults -uroot -e "drop database shop; drop user app"',
+      read: 'mariadb --no-defaults -uapp -Ne "select n from shop.orders"',
     },
     {
       name: 'mongodb',

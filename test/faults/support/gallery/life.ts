@@ -73,14 +73,20 @@ export async function liveThrough(cleanup: Cleanup, name: AppName, visit: Visit)
     await run('gateways', 'add', 'c1', '--http-port', String(await freePort()), '--https-port', String(port))
     for (const each of [project, `${project}-staging`])
       assert.equal((await p2p(['secrets', 'set', `${each}/password`], { cwd, input: password })).code, 0)
-    await step('first deploy', deploy().then((output) => assert.doesNotMatch(output, /Warning: /)))
+    await step(
+      'first deploy',
+      deploy().then((output) => assert.doesNotMatch(output, /Warning: /)),
+    )
     await reach(site)
     await visit.install?.(browserFor(site), password)
     await visit.save(browserFor(site), password, text, cwd)
     await find(site)
 
     writeFileSync(join(folder, file.getIn(['services', 'web', 'path']) as string, 'update.txt'), '')
-    await step('update', deploy().then((output) => assert.doesNotMatch(output, /Nothing to change|home folder/)))
+    await step(
+      'update',
+      deploy().then((output) => assert.doesNotMatch(output, /Nothing to change|home folder/)),
+    )
     await find(site)
 
     const other = (await nodeOf()) === 'c1' ? 'w1' : 'c1'

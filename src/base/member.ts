@@ -45,6 +45,7 @@ export const NODE_FEATURES = {
   env: 'environment variables',
   hostname: "a container's hostname or domainname",
   name: '--name',
+  physicalBackups: 'physical and continuous backups of PostgreSQL',
   portVariables: 'container.portVariables (used by Compose files)',
   programFolders: "volumes and scratch folders in a program's folder or home",
   proxyProtocol: 'the PROXY protocol',

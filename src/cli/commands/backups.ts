@@ -3,6 +3,7 @@ import { formatBytes } from '../../base/bytes.ts'
 import type { ApiResult } from '../../api/types.ts'
 import { CliError, DeployError } from '../../base/errors.ts'
 import type { BackupOperation, BackupSettings, ServiceBackupStatus } from '../../data/contract/service-backups.ts'
+import { periodsText } from '../../data/contract/backup-progress.ts'
 import type { CliContext } from '../context.ts'
 import { unlessMissing } from '../older-coordinators/unless-missing.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
@@ -36,6 +37,7 @@ Examples:
   p2p backups set shop --to s3:https://s3.example.com/backups --credentials backups/s3
   p2p backups run postgres
   p2p backups restore postgres --node worker-2
+  p2p backups restore postgres --at 10m
 `,
   )
 }
@@ -58,7 +60,9 @@ const setCommand = (command: Command) =>
     .option('--keep <policy>', 'a number of backups, or periods (default: 7d,4w,6m)')
     .option('--dump <command>', 'shell command that prints the data')
     .option('--load <command>', 'shell command that reads what --dump printed')
-    .option('--files', 'stop a database and copy its files instead of dumping it')
+    .option('--continuous', "also store PostgreSQL's write-ahead log, for restores to any time")
+    .option('--logical', 'dump PostgreSQL instead of making a physical copy')
+    .option('--files', 'stop a database and copy its files instead of using its own tools')
     .option('--live', 'copy the files without stopping the service')
     .addOption(
       new Option('--verify <depth>', 'whether test restores start a copy of the service (default: start)').choices([
@@ -95,7 +99,7 @@ async function list(cli: CliContext, name: string | undefined, flags: FlagsOf<ty
       ],
       'No service has data',
     )
-    for (const text of rows.flatMap((row) => row.left_out ?? [])) cli.stderr.write(`Warning: ${plain(text)}\n`)
+    for (const row of rows) printNotes(cli, row)
     return 0
   }
   const rows = []
@@ -105,13 +109,9 @@ async function list(cli: CliContext, name: string | undefined, flags: FlagsOf<ty
       const scan = await session.call('POST /api/backups/{name}/scan', { params, body: {} })
       if ((await followBackup(cli, session, each, scan)).state === 'failed') return 1
     }
-    const {
-      backups,
-      failure,
-      warning,
-      left_out: leftOut = [],
-    } = await session.call('GET /api/backups/{name}', { params })
-    for (const text of leftOut) cli.stderr.write(`Warning: ${plain(text)}\n`)
+    const details = await session.call('GET /api/backups/{name}', { params })
+    const { backups, failure, warning } = details
+    printNotes(cli, details)
     rows.push(...backups.map((backup) => ({ ...backup, name: each })))
     if (failure)
       cli.stderr.write(`The last backup of ${plain(each)} failed ${ago(failure.time)}. ${plain(failure.reason)}\n`)
@@ -135,18 +135,30 @@ async function list(cli: CliContext, name: string | undefined, flags: FlagsOf<ty
   return 0
 }
 
+function printNotes(cli: CliContext, status: ServiceBackupStatus): void {
+  const { name, left_out: leftOut = [], log_problem: problem, advice, recoverable } = status
+  const lines = [
+    ...leftOut.map((text) => `Warning: ${text}`),
+    problem && `Warning: the continuous backup of ${name} is incomplete. ${problem}`,
+    advice,
+    recoverable && `${name} can be restored to any time from ${periodsText(recoverable)}`,
+  ]
+  for (const line of lines) if (line) cli.stderr.write(`${plain(line)}\n`)
+}
+
 function stateText({
   services,
   settings,
   failure,
   late_since: late,
   warning,
+  log_problem: problem,
   operations,
 }: ServiceBackupStatus): string {
   if (operations.some(({ state }) => state === 'running')) return 'busy'
   if (services.length === 0) return 'removed'
   if (!settings) return 'not scheduled'
-  return failure ? 'failed' : late ? 'late' : warning ? 'warning' : 'scheduled'
+  return failure ? 'failed' : late ? 'late' : (warning ?? problem) ? 'warning' : 'scheduled'
 }
 
 /** `p2p backups set NAME` */
@@ -166,6 +178,8 @@ async function set(cli: CliContext, name: string, flags: FlagsOf<typeof setComma
     load,
     files,
     live,
+    logical: flags.logical,
+    continuous: flags.continuous,
     verify,
     credentials,
   }
@@ -256,13 +270,14 @@ async function key(cli: CliContext, name: string, flags: FlagsOf<typeof keyComma
     keys
       .flatMap((one) => [
         one,
-        ...(one.earlier ?? []).map((old) => ({ ...old, name: `${one.name} (earlier destination)` })),
+        ...(one.earlier ?? []).map((old) => ({ ...old, name: `${one.name} (earlier destination)`, log_repository: undefined })),
       ])
       .map((one) =>
         facts(cli, [
           ['Name', plain(one.name)],
           ['Node', one.node],
           ['Repository', plain(one.repository)],
+          ['Log repository', one.log_repository],
           ['Password', plain(one.password)],
         ]),
       )

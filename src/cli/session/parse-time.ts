@@ -19,6 +19,20 @@ export function parseTime(flag: string, text: string, nowMs: number, sign: -1 | 
   )
 }
 
+/** Like {@link parseTime}, but refuses a day without a time, and a time without a zone unless the local one is UTC. */
+export function parseExactTime(flag: string, text: string, nowMs: number): string {
+  const moment = parseTime(flag, text, nowMs)
+  const [, day, time, zone] = TIME.exec(text.trim()) ?? []
+  const local = new Date(moment).getTimezoneOffset()
+  if (day === undefined || zone !== undefined || (time !== undefined && local === 0)) return moment
+  const offset = `${local > 0 ? '-' : '+'}${new Date(Math.abs(local) * 60_000).toISOString().slice(11, 16)}`
+  const example = `${day}T${time ?? '12:00'}`
+  throw new CliError(
+    'P2P_CLI_USAGE',
+    `${flag} "${text}" is ambiguous. Write ${example}Z for UTC, or ${example}${offset} for the time of this machine`,
+  )
+}
+
 /**
  * Parses `--since` and `--until`.
  * @throws {CliError} P2P_CLI_USAGE if either is invalid or the range is empty

@@ -1,18 +1,21 @@
 import { hash } from 'node:crypto'
-import { mkdir, rm, writeFile } from 'node:fs/promises'
+import { mkdir, readdir, rm, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { messageOf } from '../../base/errors.ts'
 import { runsProgram } from '../../base/service-name.ts'
 import { dataDirectoryOf, type ServiceSpec, systemTools, volumesFileOf } from '../../service/index.ts'
-import type { RestoreEffect } from '../contract/service-backups.ts'
+import { databaseFor, type RestoreEffect } from '../contract/service-backups.ts'
+import { isOfDisk } from '../directories/data-names.ts'
 import type { DataImport, ServiceData } from '../directories/service-data.ts'
-import type { TaskOf } from './backup-task.ts'
 import { databaseOf, toolsOf, volumesBesideDatabase } from './databases.ts'
 import { isolated, isolationGap, NO_PRIVATE_NETWORK } from './isolation.ts'
+import { type CopySource, recoverCopy } from './postgres-copy.ts'
 import { openPrivateNetwork } from './private-network.ts'
+import { COMMON, factsOf } from './service-script.ts'
 import { TemporaryCopy, type TemporaryCopyNeeds } from './temporary-copy.ts'
 
 const COPY_PREFIX = 'p2p-restore-'
+const INIT_SCRIPTS = '/docker-entrypoint-initdb.d'
 const WITHOUT_ISOLATION = 'restore with --without-isolation'
 const COPY_NAME = /^p2p-restore-[\da-f]{12}(?:-data|-rest)?$/
 
@@ -24,15 +27,12 @@ export interface BackupRestorerNeeds extends TemporaryCopyNeeds {
 }
 
 /** A backup, and the service that it is restored for. */
-export interface Restore {
-  task: TaskOf<'stage' | 'restore' | 'verify'>
+export interface Restore extends CopySource {
   spec: ServiceSpec
   /** Whether the service can run without other services. */
   isSelfContained: boolean
   /** Rejects if the backup is unavailable. */
   requireBackup(): Promise<void>
-  read(): AsyncIterable<Uint8Array>
-  signal: AbortSignal
 }
 
 /** A temporary copy, and its counterpart of the data directory that is being restored. */
@@ -119,16 +119,18 @@ export class BackupRestorer {
     incoming: DataImport,
     use: (unpack: () => Promise<void>, needsStop: boolean) => Promise<T>,
   ): Promise<T> {
-    const { clock, data } = this.#needs
+    const { clock, data, stateDirectory } = this.#needs
     const { task, spec } = restore
     const { directory, format } = task
     if (format === 'files') return use(() => incoming.unpack(restore.read(), clock.wallMs()), incoming.needsStop)
-    const volumes = foldersIn(directory, spec, volumesBesideDatabase(spec.manifest))
+    const volumes = spec.manifest.container
+      ? foldersIn(directory, spec, volumesBesideDatabase(spec.manifest))
+      : await entriesBeside(dataDirectoryOf(stateDirectory, directory), task.server?.path)
     const keepsFiles = (format === 'dump' || volumes.length > 0) && (await data.has(directory))
     return this.#withWorkspace(restore, async (workspace) => {
       if (workspace.gap !== undefined)
         throw new Error(
-          `The dump must be loaded into a temporary copy of the service, which cannot be isolated: ${workspace.gap}. Fix that, or ${WITHOUT_ISOLATION}`,
+          `The backup must be loaded into a temporary copy of the service, which cannot be isolated: ${workspace.gap}. Fix that, or ${WITHOUT_ISOLATION}`,
         )
       const load = async (): Promise<void> => {
         // A dump may cover only a part of the directory, such as a database next to uploads.
@@ -138,6 +140,8 @@ export class BackupRestorer {
             data.archive(directory, () => {}, format === 'dump' ? {} : { volumes }),
           )
         await this.#load(restore, workspace).finally(() => workspace.copy.stop())
+        // The user's command may have made links to the temporary directory, which an archive leaves out.
+        if (format !== 'dump' && (await incoming.take(workspace.directory))) return
         await incoming.unpack(
           data.archive(workspace.directory, () => {}),
           clock.wallMs(),
@@ -166,21 +170,24 @@ export class BackupRestorer {
       }
       await workspace.copy.stop()
       await workspace.copy.start(databaseOf(spec.manifest) !== undefined, signal)
-      return 'Restored into a temporary copy, which became healthy'
+      return `Restored into a temporary copy, which became healthy${await checkedContents(restore, workspace)}`
     })
   }
 
   async #load(restore: Restore, { copy, directory, hasOwnNetwork }: Workspace): Promise<void> {
     const { task, spec, signal, isSelfContained } = restore
-    const tools = task.format === 'files' || task.format === 'dump' ? undefined : toolsOf(task.format)
+    const database = databaseFor(task.format)
+    const tools = database && toolsOf(database)
     const isDatabase = databaseOf(spec.manifest) !== undefined
     const hasPorts = Object.keys(spec.manifest.ports ?? {}).length > 0
     // The user's command may talk to the service's own server.
     const needsServer = tools ? !tools.loadsOffline : isDatabase || (hasPorts && hasOwnNetwork && isSelfContained)
     try {
+      if (task.format === 'postgres-copy')
+        return await recoverCopy(copy, restore, { isOtherService: isOtherService(task), isApart: hasOwnNetwork })
       if (needsServer && runsProgram(spec.kind)) await copy.start(isDatabase, signal)
       const line = tools?.load ?? task.load ?? ''
-      const env = { P2P_IS_OTHER_SERVICE: task.repository.name === task.directory ? '' : '1' }
+      const env = { P2P_IS_OTHER_SERVICE: isOtherService(task) ? '1' : '' }
       await copy.run({ title: 'The load command', line, env, input: restore.read(), signal })
     } catch (error) {
       const { write, privileges = [] } = spec.permissions
@@ -216,7 +223,7 @@ export class BackupRestorer {
     const changesUser = spec.manifest.user !== undefined && process.getuid?.() === 0
     const hasSandbox = (await systemTools()).bwrap !== undefined
     const network = isContainer ? undefined : await openPrivateNetwork(changesUser)
-    const moved = { ...spec, volumes: Object.fromEntries(volumes) }
+    const moved = { ...spec, manifest: manifestFor(task, spec), volumes: Object.fromEntries(volumes) }
     const copy = new TemporaryCopy(this.#needs, name, isIsolated(task) ? isolated(moved) : moved, network)
     const gap = isIsolated(task)
       ? isolationGap(spec, { hasPrivateNetwork: network !== undefined, hasSandbox })
@@ -260,6 +267,37 @@ function foldersIn(
   return Object.values(mounted)
     .map((local) => volumes[local] ?? { directory: name, folder: local })
     .flatMap((volume) => (volume.directory === directory ? volume.folder : []))
+}
+
+/** Lists what a program keeps in its data directory outside PGDATA. @param path of PGDATA within it */
+export async function entriesBeside(directory: string, path = ''): Promise<string[]> {
+  const names = path === '' ? [] : await readdir(directory).catch(() => [])
+  return names.filter((name) => name !== path.split('/', 1)[0] && !isOfDisk(name))
+}
+
+function isOtherService({ repository, directory }: Restore['task']): boolean {
+  return repository.name !== directory
+}
+
+/** MongoDB's dump can replace what init scripts insert only if it leaves the users alone, as it does for another service. */
+function manifestFor(task: Restore['task'], { manifest }: ServiceSpec): ServiceSpec['manifest'] {
+  const { container } = manifest
+  if (task.format !== 'mongodb' || isOtherService(task) || !container?.mounts) return manifest
+  const mounts = Object.entries(container.mounts).filter(([path]) => !path.startsWith(INIT_SCRIPTS))
+  return { ...manifest, container: { ...container, mounts: Object.fromEntries(mounts) } }
+}
+
+/** An empty database passes a health check too. The log may have dropped tables, but not the server's identity, which the recovery checks. */
+async function checkedContents({ task, signal }: Restore, { copy }: Workspace): Promise<string> {
+  const database = databaseFor(task.format)
+  if (database === undefined || task.tables === undefined) return ''
+  const line = `${COMMON}await sh -c "$P2P_BACKUP_FACTS"; exec sh -c "$P2P_BACKUP_FACTS"`
+  const env = { P2P_BACKUP_FACTS: toolsOf(database).facts }
+  const facts = await factsOf((script) => copy.run(script), { title: 'Counting the tables', line, env, signal })
+  const tables = Number(facts['tables'])
+  if (!task.replay && !(tables >= task.tables))
+    throw new Error(`The restored database has ${tables} tables, but had ${task.tables} when its backup began`)
+  return `, and has ${tables} ${tables === 1 ? 'table' : 'tables'}${task.replay ? ` as of ${task.replay.until}` : ''}`
 }
 
 function isIsolated(task: Restore['task']): boolean {

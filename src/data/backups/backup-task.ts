@@ -6,6 +6,8 @@ import {
   BACKUP_ID,
   BACKUP_PHASE,
   BACKUP_SETTINGS,
+  COPIED_SERVER,
+  LOG_CHAIN,
   RESTORE_EFFECT,
   SERVICE_BACKUP,
 } from '../contract/service-backups.ts'
@@ -38,7 +40,18 @@ export type RepositoryAccess = z.infer<typeof REPOSITORY>
 
 /** A data directory, and the service in whose environment its commands run. */
 const SUBJECT = { repository: REPOSITORY, directory: DIRECTORY_NAME, service: DIRECTORY_NAME }
-const SOURCE = { ...SUBJECT, id: BACKUP_ID, format: BACKUP_FORMAT, load: z.string().optional() }
+const TIME = z.iso.datetime()
+const SOURCE = {
+  ...SUBJECT,
+  id: BACKUP_ID,
+  format: BACKUP_FORMAT,
+  load: z.string().optional(),
+  server: COPIED_SERVER.optional(),
+  tables: z.int().optional(),
+  /** Replays the log after a physical copy that was complete at `from`. The log's last change is known to be at `changed` or later. */
+  replay: z.strictObject({ repository: REPOSITORY, from: TIME, until: TIME, changed: TIME.optional() }).optional(),
+}
+const LOG = { repository: REPOSITORY, service: DIRECTORY_NAME }
 
 /** Keeps restic's command line short enough. */
 export const PRUNED_MAX = 1_000
@@ -59,6 +72,17 @@ export const BACKUP_TASK = z.discriminatedUnion('action', [
     dump: z.string().optional(),
     is_live: z.boolean(),
     restore_point: BACKUP_ID.optional(),
+    /** Keeps the log after a physical copy. It continues `chain` if the server still has its slot, and otherwise begins `next`. */
+    log: z.strictObject({ chain: LOG_CHAIN.optional(), next: LOG_CHAIN }).optional(),
+  }),
+  z.strictObject({ action: z.literal('try'), service: DIRECTORY_NAME }),
+  z.strictObject({ action: z.literal('store_log'), ...LOG, chain: LOG_CHAIN, token: z.string().max(64).optional() }),
+  z.strictObject({ action: z.literal('end_log'), service: DIRECTORY_NAME, resets_limit: z.boolean() }),
+  /** With `keep`, it also removes every other chain, and the log before the given positions. */
+  z.strictObject({
+    action: z.literal('scan_log'),
+    repository: REPOSITORY,
+    keep: z.record(LOG_CHAIN, z.number()).optional(),
   }),
   z.strictObject({ action: z.literal('forget'), repository: REPOSITORY, id: BACKUP_ID }),
   z.strictObject({
@@ -94,6 +118,18 @@ const TASK_RESULT = z.object({
   copy: BACKUP_ID.optional(),
   /** Why the new snapshot could not be read back. */
   unreadable: TEXT.optional(),
+  /** Why the database cannot be dumped, or not copied physically. `is_unknown` is set if it did not respond. */
+  trial: z
+    .object({ no_dump: TEXT.optional(), no_copy: TEXT.optional(), is_unknown: z.boolean().optional() })
+    .optional(),
+  /** Set if the backup has limited how much log the server keeps for its slots. */
+  has_set_limit: z.boolean().optional(),
+  /** The log is stored up to `time`. The next task needs to store nothing while `token` describes the server. */
+  log: z.object({ time: TIME, is_changed: z.boolean(), token: z.string().max(64).optional() }).optional(),
+  /** Why the chain has ended. */
+  log_gap: TEXT.optional(),
+  /** The time of each chain's last stored change. */
+  log_ends: z.record(LOG_CHAIN, TIME).optional(),
   check_ms: z.number().optional(),
   warning: TEXT.optional(),
   notes: z.array(TEXT).max(32).optional(),

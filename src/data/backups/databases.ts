@@ -1,7 +1,8 @@
 import { posix } from 'node:path'
 import { type Manifest, programOf } from '../../service/index.ts'
 import type { Database } from '../contract/service-backups.ts'
-import { POSTGRES_DUMP, POSTGRES_LOAD } from './postgres-tools.ts'
+import { POSTGRES_DUMP, POSTGRES_FACTS, POSTGRES_LOAD } from './postgres-tools.ts'
+import { COMMON } from './service-script.ts'
 
 /*
  * The scripts run in the service's environment, and take passwords from its variables so that none appears in an argument. $P2P_DATA is set
@@ -16,16 +17,13 @@ interface DatabaseTools {
   command: RegExp
   /** Where the official image keeps its files. */
   paths: RegExp
+  /** Fails if the dump could not sign in. Prints NAME=VALUE lines, with the number of `tables` if the database has any. */
+  facts: string
   dump: string
   load: string
   /** Set if `load` writes files, so the server must not run meanwhile. */
   loadsOffline?: true
 }
-
-const COMMON = String.raw`set -e
-secret() { for file; do if [ -f "$file" ]; then cat "$file"; return; fi; done; }
-await() { tries=0; until "$@" >/dev/null 2>&1 </dev/null; do tries=$((tries + 1)); if [ $tries -ge 120 ]; then "$@" </dev/null >/dev/null; return; fi; sleep 1; done; }
-`
 
 const MYSQL = String.raw`${COMMON}
 [ -z "$MYSQL_ROOT_PASSWORD" ] || MYSQL_PWD=$MYSQL_ROOT_PASSWORD
@@ -87,12 +85,22 @@ directory=$P2P_DATA
 [ -n "$directory" ] || directory=/data
 `
 
+/** Images that ignore REDIS_PASSWORD are often given it nevertheless. */
+const REDIS_CLIENT = String.raw`${REDIS}set -- "$(command -v redis-cli || echo valkey-cli)"
+[ -z "$P2P_PORT" ] || set -- "$@" -p "$P2P_PORT"
+[ -z "$REDIS_PASSWORD" ] || [ "$("$@" ping 2>&1)" = PONG ] || export REDISCLI_AUTH="$REDIS_PASSWORD"
+found=$("$@" config get dir | tail -n 1)/$("$@" config get dbfilename | tail -n 1)
+[ "$found" = "$(cd "$directory" && pwd -P)/dump.rdb" ] ||
+  { echo "Redis did not name $directory/dump.rdb as its file: $("$@" ping 2>&1 | head -n 1), $found" >&2; exit 1; }
+`
+
 const TOOLS: Readonly<Record<Database, DatabaseTools>> = {
   postgres: {
     title: 'PostgreSQL (pg_dumpall)',
     image: /^(?:postgres|postgis|pgvector|timescaledb)$/,
     command: /^(?:postgres|postmaster)$/,
     paths: /^\/var\/lib\/postgresql(?:\/|$)/,
+    facts: COMMON + POSTGRES_FACTS,
     dump: COMMON + POSTGRES_DUMP,
     load: COMMON + POSTGRES_LOAD,
   },
@@ -101,6 +109,9 @@ const TOOLS: Readonly<Record<Database, DatabaseTools>> = {
     image: /^(?:mariadb|mysql)$/,
     command: /^(?:mariadbd|mysqld)(?:[-_]safe)?$/,
     paths: /^\/var\/lib\/mysql$/,
+    facts: `${MYSQL}"$(command -v mariadb-dump || echo mysqldump)" --version >/dev/null
+"$(command -v mariadb || echo mysql)" "$@" -N -e "SELECT concat('tables=', count(*)) FROM information_schema.tables
+  WHERE table_type = 'BASE TABLE' AND table_schema NOT IN ('mysql', 'sys', 'performance_schema')"`,
     dump: `${MYSQL}tool=$(command -v mariadb-dump || echo mysqldump)
 "$tool" --version | grep -qi mariadb || set -- "$@" --set-gtid-purged=OFF
 exec "$tool" "$@" --all-databases --single-transaction --routines --events --hex-blob --max-allowed-packet=1G`,
@@ -111,9 +122,10 @@ exec "$tool" "$@" --all-databases --single-transaction --routines --events --hex
     image: /^mongo$/,
     command: /^mongod$/,
     paths: /^\/data(?:\/(?:db|configdb))?$/,
+    facts: `${MONGODB}run mongodump "$@" --db=admin --collection=system.version >/dev/null`,
     dump: `${MONGODB}run mongodump "$@"`,
-    // Users are restored before indexes, and --drop would replace the one who is signed in.
-    load: `${MONGODB}[ -n "$user" ] || set -- "$@" --drop
+    // Another service keeps its own users. Otherwise they are restored before indexes, and --drop would replace the one who is signed in.
+    load: `${MONGODB}if [ -n "$P2P_IS_OTHER_SERVICE" ]; then set -- "$@" --drop '--nsExclude=admin.*'; elif [ -z "$user" ]; then set -- "$@" --drop; fi
 run mongorestore "$@" --stopOnError`,
   },
   redis: {
@@ -121,14 +133,9 @@ run mongorestore "$@" --stopOnError`,
     image: /^(?:redis|valkey)$/,
     command: /^(?:redis|valkey)-server$/,
     paths: /^\/data$/,
+    facts: REDIS_CLIENT,
     // Before version 7, redis-cli can write only to a file.
-    dump: String.raw`${REDIS}set -- "$(command -v redis-cli || echo valkey-cli)"
-[ -z "$P2P_PORT" ] || set -- "$@" -p "$P2P_PORT"
-[ -z "$REDIS_PASSWORD" ] || export REDISCLI_AUTH="$REDIS_PASSWORD"
-found=$("$@" config get dir | tail -n 1)/$("$@" config get dbfilename | tail -n 1)
-[ "$found" = "$(cd "$directory" && pwd -P)/dump.rdb" ] ||
-  { echo "Redis did not name $directory/dump.rdb as its file: $("$@" ping 2>&1 | head -n 1), $found" >&2; exit 1; }
-file=$(mktemp)
+    dump: String.raw`${REDIS_CLIENT}file=$(mktemp)
 exec 3<"$file"
 trap 'rm -f "$file"' EXIT
 "$@" --rdb "$file" >&2

@@ -5,7 +5,7 @@ import { cutReason } from '../../base/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
 import { isWithin } from '../../base/is-within.ts'
 import type { Logger } from '../../base/log.ts'
-import { delay, HOUR_MS, idleTimer } from '../../base/time.ts'
+import { delay, HOUR_MS, isoTime } from '../../base/time.ts'
 import {
   dataDirectoryOf,
   type HostCommand,
@@ -30,22 +30,18 @@ import {
   type TaskProgress,
   type TaskResult,
 } from './backup-task.ts'
-import { toolsOf, toolVariables } from './databases.ts'
+import { DatabaseBackups } from './database-backups.ts'
 import { BackupRestorer, type BackupRestorerNeeds, type Restore } from './backup-restorer.ts'
 import { copyFiles, type CopyFilesNeeds } from './copy-files.ts'
 import type { Destinations, OpenRepository } from './destinations.ts'
 import type { WriteChunk } from './repository.ts'
 import { startRestic } from './restic-process.ts'
 import { RunningTask } from './running-task.ts'
-import { runScript } from './service-script.ts'
+import { endLog, openLog, scanLog, storeLog } from './postgres-log.ts'
 
 const OPENING: TaskProgress = { phase: 'opening', bytes: 0 }
-/** A dump that hangs would hold up every later operation, including a restore. Some dumps write a file first, and print nothing meanwhile. */
-const DUMP_SILENCE_MS_MAX = HOUR_MS
 /** A backup that stops the services lets a job finish first, because both are often scheduled for the same hour. */
 const JOB_WAIT = { pollMs: 1_000, msMax: 2 * HOUR_MS }
-/** sqlite3 ends a dump like this if the database is locked, and still exits with 0. */
-const FAILED_SQLITE_DUMP = 'ROLLBACK; -- due to errors\n'
 
 export interface NodeBackupsNeeds extends BackupRestorerNeeds, CopyFilesNeeds {
   log: Logger
@@ -89,7 +85,7 @@ export class NodeBackups {
 
   /** @param id lets the leader resume the task */
   async *run(task: BackupTask, id: string | undefined, gone: AbortSignal): AsyncGenerator<TaskEvent> {
-    const key = 'directory' in task ? task.directory : Symbol()
+    const key = 'directory' in task ? task.directory : task.action === 'store_log' ? task.repository.name : Symbol()
     const previous = this.#running.get(key)
     previous?.forbidResume()
     let run: Run | undefined
@@ -123,6 +119,11 @@ export class NodeBackups {
 
   async #perform(task: BackupTask, run: Run): Promise<TaskResult> {
     if (task.action === 'probe') return this.#probe(run.signal)
+    if (task.action === 'try') return { trial: await (await this.#database(task.service, run.signal)).try(run.signal) }
+    if (task.action === 'end_log')
+      return endLog((await this.#database(task.service, run.signal)).run, task.resets_limit, run.signal).then(
+        () => ({}),
+      )
     return this.#needs.destinations.use(task.repository, run.signal, async (open): Promise<TaskResult> => {
       const { repository } = open
       switch (task.action) {
@@ -138,10 +139,18 @@ export class NodeBackups {
           return repository.prune(task.ids).then(() => ({}))
         case 'backup':
           return this.#backUp(task, open, run)
+        case 'store_log':
+          return storeLog((await this.#database(task.service, run.signal)).run, repository, task, run.signal)
+        case 'scan_log':
+          return scanLog(repository, task.keep)
         case 'stage':
         case 'restore':
         case 'verify':
-          return this.#restore(task, open, run)
+          return task.replay
+            ? this.#needs.destinations.use(task.replay.repository, run.signal, (log) =>
+                this.#restore(task, open, run, log),
+              )
+            : this.#restore(task, open, run)
       }
     })
   }
@@ -179,25 +188,30 @@ export class NodeBackups {
     if (format === 'files' && !task.is_live) await this.#untilNoJobRuns(directory, run)
     // This fails before the service is stopped if the destination is unavailable.
     await open.repository.unlock()
-    const notes: string[] = []
+    const database = format === 'files' ? undefined : await this.#database(task.service, run.signal, true)
+    const dump = await database?.prepare(task, run.signal)
+    const notes = dump?.notes ?? []
     const progress = enter(run, 'storing')
-    const backup = await open.repository.store({ ...task, name: directory }, async (store, gone) => {
+    let endedMs = 0
+    const stored = await open.repository.store({ ...task, ...dump, name: directory }, async (store, gone) => {
       const write: WriteChunk = (chunk) => {
         progress.bytes += chunk.length
         return store(chunk)
       }
       const untilNoJobRuns = () => this.#untilNoJobRuns(directory, run).finally(() => (run.progress = progress))
-      if (format === 'files') await copyFiles(this.#needs, task, { write, notes, signal: gone, untilNoJobRuns })
-      else await this.#dump(task, format, write, gone)
+      await (dump ? dump.produce(write, gone) : copyFiles(this.#needs, task, { write, notes, signal: gone, untilNoJobRuns }))
+      endedMs = this.#needs.clock.wallMs()
       if (progress.bytes === 0)
         throw new Error('The dump command printed nothing. It must write the data to standard output')
     })
+    const backup = stored.server ? { ...stored, ended: isoTime(endedMs) } : stored
     try {
       const beganMs = this.#needs.clock.nowMs()
       const warning = await this.#readBack(open, backup, progress.bytes, run)
       return {
         backup,
         notes,
+        ...(dump?.hasSetLimit && { has_set_limit: true }),
         check_ms: Math.round(this.#needs.clock.nowMs() - beganMs),
         ...(warning !== undefined && { warning }),
       }
@@ -216,50 +230,11 @@ export class NodeBackups {
     }
   }
 
-  async #dump(
-    { service, dump = '' }: TaskOf<'backup'>,
-    format: Exclude<ServiceBackup['format'], 'files'>,
-    output: WriteChunk,
-    signal: AbortSignal,
-  ): Promise<void> {
+  /** @param isCounted whether its commands delay a move, as those of `p2p exec` do */
+  async #database(service: string, signal: AbortSignal, isCounted = false): Promise<DatabaseBackups> {
     const { spec } = await this.#needs.planned(service, signal)
-    const instances = this.#needs.host.states().find(({ name }) => name === service)?.instances ?? []
-    const running = instances.find(({ state }) => state === 'running')
-    const env = toolVariables(spec.manifest, running?.ports ?? spec.manifest.ports ?? {})
-    const line = format === 'dump' ? dump : toolsOf(format).dump
-    const silent = new AbortController()
-    const timer = idleTimer(this.#needs.clock, DUMP_SILENCE_MS_MAX, () =>
-      silent.abort(new Error('The dump command was stopped, because it printed nothing for an hour')),
-    )
-    let end = ''
-    const watched: WriteChunk = (chunk) => {
-      timer.restart()
-      const { length } = FAILED_SQLITE_DUMP
-      end = (end + Buffer.from(chunk.subarray(-length)).toString('latin1')).slice(-length)
-      return output(chunk)
-    }
-    const script = {
-      title: 'The dump command',
-      line,
-      env,
-      output: watched,
-      signal: AbortSignal.any([signal, silent.signal]),
-    }
-    const dumped = runScript((command) => this.#needs.runCommand(service, command), spec, script)
-    await dumped
-      .finally(() => timer.cancel())
-      .catch((error: unknown) => {
-        silent.signal.throwIfAborted()
-        if (format === 'dump' || signal.aborted) throw error
-        const fix = running
-          ? 'To use other commands, run p2p backups set with --dump and --load, or with --files'
-          : `The service is not running: p2p why ${service}`
-        throw new Error(`${messageOf(error)}. ${fix}`)
-      })
-    if (end === FAILED_SQLITE_DUMP)
-      throw new Error(
-        'The SQLite dump is incomplete. To copy the files instead, run p2p backups set without --dump and --load',
-      )
+    const counted = (command: HostCommand) => this.#needs.runCommand(service, command)
+    return new DatabaseBackups(this.#needs, spec, isCounted ? counted : undefined)
   }
 
   /**
@@ -295,7 +270,12 @@ export class NodeBackups {
     return damage && cutReason(`Older backups may be unreadable: ${damage}`)
   }
 
-  async #restore(task: Restore['task'], { repository }: OpenRepository, run: Run): Promise<TaskResult> {
+  async #restore(
+    task: Restore['task'],
+    { repository }: OpenRepository,
+    run: Run,
+    log?: OpenRepository,
+  ): Promise<TaskResult> {
     const { signal } = run
     const { deployment, spec } = await this.#needs.planned(task.service, signal)
     const requireBackup = async (): Promise<void> => {
@@ -317,7 +297,8 @@ export class NodeBackups {
       enter(run, 'starting')
     }
     const isSelfContained = !deployment.job && !deployment.uses && deployment.dependsOn.length === 0
-    const restore = { task, spec, isSelfContained, requireBackup, read, signal }
+    const openOwnLog = async () => log && openLog(log.repository, task)
+    const restore = { task, spec, isSelfContained, requireBackup, read, openLog: openOwnLog, signal }
     try {
       if (task.action === 'verify') return { notes: [await this.#restorer.verify(restore, task.may_start)] }
       return await this.#needs.exclusively(task, async () =>

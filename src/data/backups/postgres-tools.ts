@@ -1,6 +1,6 @@
-/* The scripts for PostgreSQL. See databases.ts for the environment in which they run. */
+/* The scripts that dump PostgreSQL and load the dump. See databases.ts for the environment in which they run. */
 
-const CONNECTION = String.raw`
+export const CONNECTION = String.raw`
 [ -n "$PGDATA" ] || PGDATA=$(dirname "$(find "$P2P_DATA/" -maxdepth 3 -name postmaster.pid | head -n 1)")
 [ -f "$PGDATA/postmaster.pid" ] || { echo 'PostgreSQL is not running' >&2; exit 1; }
 PATH=/usr/lib/postgresql/$(cat "$PGDATA/PG_VERSION")/bin:$PATH
@@ -13,6 +13,38 @@ PGPORT=$(sed -n 4p "$PGDATA/postmaster.pid") PGHOST=$(sed -n 5p "$PGDATA/postmas
 [ -n "$PGPASSWORD" ] || PGPASSWORD=$(secret "$POSTGRES_PASSWORD_FILE" "$PASSWORD")
 export PATH PGHOST PGPORT PGUSER PGPASSWORD
 `
+
+/** A physical copy fits only the platform that it was made on. */
+export const PLATFORM = `platform=$(uname -m)-$(if ls /lib/ld-musl-* >/dev/null 2>&1; then echo musl; else echo gnu; fi)`
+
+/** Prints the number of tables, the fields of a `CopiedServer`, and as `no_copy` why the server cannot be copied physically. */
+export const POSTGRES_FACTS = String.raw`${CONNECTION}${PLATFORM}
+names=$(psql -XAtw -d postgres -c 'SELECT datname FROM pg_database WHERE datallowconn AND NOT datistemplate')
+command -v pg_dumpall >/dev/null || { echo 'pg_dumpall: not found' >&2; exit 1; }
+printf '%s\n' "$names" | {
+  sum=0
+  while IFS= read -r name; do
+    sum=$((sum + $(PGDATABASE=$name psql -XAtw -c "SELECT count(*) FROM pg_class WHERE relkind = 'r' AND relpersistence = 'p' AND oid >= 16384" </dev/null)))
+  done
+  echo "tables=$sum"
+}
+refuse() { echo "no_copy=$*"; exit 0; }
+for tool in pg_basebackup tar; do command -v $tool >/dev/null || refuse "the service has no $tool"; done
+[ "$(cat "$PGDATA/PG_VERSION")" -ge 13 ] 2>/dev/null || refuse 'the server is older than version 13'
+echo "platform=$platform"
+echo "pgdata=$PGDATA"
+echo "data=$P2P_DATA"
+psql -XAtw -v ON_ERROR_STOP=1 -d postgres <<'END'
+SELECT 'no_copy=' || CASE
+  WHEN pg_is_in_recovery() THEN 'the server is a standby'
+  WHEN current_setting('wal_level') = 'minimal' THEN 'wal_level is minimal instead of replica'
+  WHEN current_setting('max_replication_slots')::int - (SELECT count(*) FROM pg_replication_slots) < 1 THEN 'the server has no free replication slot'
+  WHEN (SELECT count(*) FROM pg_tablespace) > 2 THEN 'the server has extra tablespaces' END;
+SELECT 'major_version=' || current_setting('server_version_num')::int / 10000;
+SELECT 'superuser=' || current_user;
+SELECT 'system_id=' || system_identifier FROM pg_control_system();
+END
+said=$(psql -XAtw -d 'replication=true' -c IDENTIFY_SYSTEM 2>&1) || refuse "the server refuses replication connections:" $said`
 
 /**
  * pg_dumpall omits the server's settings, so they precede its output as comments, with the certificates that they may name. Nothing that a
@@ -62,22 +94,22 @@ const SETTINGS = String.raw`part() { LC_ALL=C sed -n "s/^-- p2p-file $1 //p" "$s
 done
 rm "$saved"`
 
-/** Another service keeps the passwords that its own init scripts set, and must find the database that its variables name. */
-const OTHER_SERVICE = {
-  before: `passwords=$(psql -XAtw -d postgres -c "SELECT format('ALTER ROLE %I PASSWORD %L;', rolname, rolpassword) FROM pg_authid WHERE oid >= 16384")`,
-  after: String.raw`if [ -n "$P2P_IS_OTHER_SERVICE" ]; then
-  printf '%s\n' "$passwords" | psql -Xqw -v ON_ERROR_STOP=1 -d postgres
-  [ -n "$POSTGRES_DB" ] || POSTGRES_DB=$POSTGRES_USER
-  found=$(psql -XAtw -d postgres -c 'SELECT datname FROM pg_database WHERE NOT datistemplate')
-  [ -z "$POSTGRES_DB" ] || printf '%s\n' "$found" | grep -qxF -e "$POSTGRES_DB" ||
-    { echo "ERROR: the backup has no database $POSTGRES_DB. Set POSTGRES_DB to one of:" $found >&2; exit 1; }
-fi`,
-}
+/** Another service keeps the passwords that its own init scripts have set. This prints the statements that set them again. */
+export const PASSWORDS = `psql -XAtw -d postgres -c "SELECT format('ALTER ROLE %I PASSWORD %L;', rolname, rolpassword) FROM pg_authid WHERE oid >= 16384"`
+
+/** Another service must find the database that its variables name. */
+export const REQUIRE_DATABASE = String.raw`[ -n "$POSTGRES_DB" ] || POSTGRES_DB=$POSTGRES_USER
+found=$(psql -XAtw -d postgres -c 'SELECT datname FROM pg_database WHERE NOT datistemplate')
+[ -z "$POSTGRES_DB" ] || printf '%s\n' "$found" | grep -qxF -e "$POSTGRES_DB" ||
+  { echo "ERROR: the backup has no database $POSTGRES_DB. Set POSTGRES_DB to one of:" $found >&2; exit 1; }`
 
 export const POSTGRES_LOAD = `${CONNECTION}await psql -Xw -d postgres -c 'SELECT 1'
 saved=$PGDATA/p2p-settings
-${OTHER_SERVICE.before}
+passwords=$(${PASSWORDS})
 ${CLEAR}
 ${LOAD}
-${OTHER_SERVICE.after}
+if [ -n "$P2P_IS_OTHER_SERVICE" ]; then
+  printf '%s\\n' "$passwords" | psql -Xqw -v ON_ERROR_STOP=1 -d postgres
+  ${REQUIRE_DATABASE}
+fi
 ${SETTINGS}`

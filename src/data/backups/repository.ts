@@ -1,9 +1,16 @@
 import { posix } from 'node:path'
+import { escape, unescape } from 'node:querystring'
 import { Readable } from 'node:stream'
 import { z } from 'zod'
 import { cutText } from '../../base/cut-text.ts'
 import { abortAfter, type Clock, HOUR_MS, isoTime, MINUTE_MS, untilAborted } from '../../base/time.ts'
-import { BACKUP_ID, type BackupFormat, type BackupSettings, type ServiceBackup } from '../contract/service-backups.ts'
+import {
+  BACKUP_ID,
+  COPIED_SERVER,
+  type BackupFormat,
+  type BackupSettings,
+  type ServiceBackup,
+} from '../contract/service-backups.ts'
 import { BACKUPS_MAX, MISSING_REMEDY } from './backup-task.ts'
 import { ResticError, type ResticProcess, startRestic } from './restic-process.ts'
 
@@ -12,6 +19,7 @@ const FILE_NAMES: Readonly<Record<BackupFormat, string>> = {
   files: 'data.tar',
   dump: 'dump',
   postgres: 'postgres.sql',
+  'postgres-copy': 'base.tar',
   mysql: 'mysql.sql',
   mongodb: 'mongodb.archive',
   redis: 'dump.rdb',
@@ -19,8 +27,6 @@ const FILE_NAMES: Readonly<Record<BackupFormat, string>> = {
 
 /** Snapshots without this tag belong to other programs, and are neither listed nor removed. */
 const TAG = '--tag=p2p'
-
-const POINT_TAG = 'restore-point='
 
 const KEEP_FLAGS: Readonly<Record<string, string>> = { h: 'hourly', d: 'daily', w: 'weekly', m: 'monthly', y: 'yearly' }
 const OPEN_MS_MAX = 2 * MINUTE_MS
@@ -110,6 +116,18 @@ class RepositoryError extends Error {
 /** Takes one chunk of a backup, and resolves when it no longer needs the chunk's memory. */
 export type WriteChunk = (chunk: Uint8Array) => Promise<void>
 
+/** Written as tags of the form NAME=VALUE. */
+type Tags = Readonly<Record<string, string | number | undefined>>
+
+interface Snapshot {
+  id: string
+  time: string
+  file: string
+  tags: Partial<Record<string, string>>
+}
+
+type Produce = (write: WriteChunk, signal: AbortSignal) => Promise<void>
+
 /** One restic repository, for the duration of one task. */
 export class Repository {
   readonly #clock: Clock
@@ -127,12 +145,16 @@ export class Repository {
 
   /** Lists the backups, newest first. */
   async list(ifMissing: 'fail' | 'create' | 'ignore' = 'fail'): Promise<ServiceBackup[]> {
+    return backupsOf(await this.snapshots(ifMissing))
+  }
+
+  async snapshots(ifMissing: 'fail' | 'create' | 'ignore'): Promise<Snapshot[]> {
     const text = await this.#run(['snapshots', '--no-lock', '--json', TAG]).catch(async (error: unknown) => {
       if (ifMissing === 'fail' || !(error instanceof RepositoryError) || error.kind !== 'missing') throw error
       if (ifMissing === 'create') await this.#run(['init'])
       return '[]'
     })
-    return backupsOf(SNAPSHOTS.parse(JSON.parse(text)))
+    return snapshotsOf(SNAPSHOTS.parse(JSON.parse(text)))
   }
 
   /**
@@ -147,8 +169,11 @@ export class Repository {
     const policy = typeof keep === 'number' ? [`--keep-last=${keep}`] : ['--keep-within=1d', ...periods(keep)]
     const args = ['forget', '--dry-run', '--no-lock', '--json', '--quiet', '--group-by=', TAG, ...policy]
     const [group] = POLICY_RESULT.parse(JSON.parse((await this.#run(args)).trim() || '[]')) ?? []
-    const removed = group?.remove ?? []
-    return { backups: backupsOf([...(group?.keep ?? []), ...removed]), expired: backupsOf(removed).map(({ id }) => id) }
+    const removed = snapshotsOf(group?.remove ?? [])
+    return {
+      backups: backupsOf([...snapshotsOf(group?.keep ?? []), ...removed]),
+      expired: backupsOf(removed).map(({ id }) => id),
+    }
   }
 
   /** Removes the locks of processes that are gone, which also proves that the repository can be opened. */
@@ -156,19 +181,27 @@ export class Repository {
     await this.#run(['unlock'])
   }
 
-  /** Stores a stream. If `produce` fails, no snapshot is made. */
   async store(
-    {
-      name,
-      time,
-      format,
-      restore_point: point,
-    }: { name: string } & Pick<ServiceBackup, 'time' | 'format' | 'restore_point'>,
-    produce: (write: WriteChunk, signal: AbortSignal) => Promise<void>,
+    backup: { name: string } & Pick<ServiceBackup, 'time' | 'format' | 'restore_point' | 'server' | 'tables'>,
+    produce: Produce,
   ): Promise<ServiceBackup> {
-    const second = time.slice(0, 19)
-    const args = ['--stdin', '--stdin-filename', FILE_NAMES[format], '--host', name, '--time', second.replace('T', ' ')]
-    if (point !== undefined) args.push(`--tag=${POINT_TAG}${point}`)
+    const { name, format, restore_point: point, server, tables } = backup
+    const time = isoTime(Date.parse(`${backup.time.slice(0, 19)}Z`))
+    const tags = { 'restore-point': point, tables, ...server }
+    const stored = await this.storeFile({ host: name, file: FILE_NAMES[format], time, tags }, produce)
+    return { ...stored, time, format, ...(server && { server }), ...(tables !== undefined && { tables }) }
+  }
+
+  /** Stores a stream as a snapshot with one file. If `produce` fails, no snapshot is made. */
+  async storeFile(
+    { host, file, time, tags }: { host: string; file: string; time?: string; tags: Tags },
+    produce: Produce,
+  ): Promise<Pick<ServiceBackup, 'id' | 'size_bytes' | 'added_bytes'>> {
+    const args = ['--stdin', '--stdin-filename', file, '--host', host]
+    if (time !== undefined) args.push('--time', time.slice(0, 19).replace('T', ' '))
+    // A comma would separate two tags.
+    for (const [name, value] of Object.entries(tags))
+      if (value !== undefined) args.push(`--tag=${name}=${escape(String(value)).replaceAll('%3A', ':')}`)
     const restic = this.#start(['backup', '--json', '--quiet', TAG, ...args], RETRIES_MAX.transfer)
     const output = textOf(restic)
     const gone = new AbortController()
@@ -188,15 +221,19 @@ export class Repository {
       const last = (await this.#unlessStalled(output, this.#signal)).trim().split('\n').at(-1) ?? ''
       const summary = SUMMARY.parse(JSON.parse(last))
       const sizes = { size_bytes: summary.total_bytes_processed, added_bytes: summary.data_added }
-      return { id: summary.snapshot_id.slice(0, 8), time: isoTime(Date.parse(`${second}Z`)), format, ...sizes }
+      return { id: summary.snapshot_id.slice(0, 8), ...sizes }
     } finally {
       await restic.stop()
     }
   }
 
-  /** Streams a backup. restic authenticates every part. It takes no lock, so a full or read-only destination can be restored from. */
-  async *read({ id, format }: Pick<ServiceBackup, 'id' | 'format'>): AsyncGenerator<Uint8Array> {
-    const restic = this.#start(['dump', '--no-lock', id, `/${FILE_NAMES[format]}`], RETRIES_MAX.transfer)
+  read({ id, format }: Pick<ServiceBackup, 'id' | 'format'>): AsyncGenerator<Uint8Array> {
+    return this.readFile(id, FILE_NAMES[format])
+  }
+
+  /** restic authenticates every part. It takes no lock, so a full or read-only destination can be restored from. */
+  async *readFile(id: string, file: string): AsyncGenerator<Uint8Array> {
+    const restic = this.#start(['dump', '--no-lock', id, `/${file}`], RETRIES_MAX.transfer)
     const ahead = Readable.from(restic.stdout, { highWaterMark: READ_AHEAD_CHUNKS })
     const chunks = ahead[Symbol.asyncIterator]()
     try {
@@ -258,13 +295,33 @@ export class Repository {
   }
 }
 
-function backupsOf(snapshots: z.infer<typeof SNAPSHOTS>): ServiceBackup[] {
-  const backups = (snapshots ?? []).map(({ id, time, paths, tags }) => {
-    const name = posix.basename((paths[0] ?? '').replaceAll('\\', '/'))
+function snapshotsOf(listed: z.infer<typeof SNAPSHOTS>): Snapshot[] {
+  return (listed ?? []).map(({ id, time, paths, tags }) => ({
+    id: id.slice(0, 8),
+    time: isoTime(Date.parse(time)),
+    file: posix.basename((paths[0] ?? '').replaceAll('\\', '/')),
+    tags: Object.fromEntries(
+      (tags ?? []).map((tag) => tag.split('=')).map(([name = '', value = '']) => [name, unescape(value)]),
+    ),
+  }))
+}
+
+function backupsOf(snapshots: readonly Snapshot[]): ServiceBackup[] {
+  const backups = snapshots.map(({ id, time, file, tags }): ServiceBackup => {
     // A snapshot with another name is listed too, because the retention policy counts it.
-    const format = (Object.keys(FILE_NAMES) as BackupFormat[]).find((each) => FILE_NAMES[each] === name) ?? 'dump'
-    const point = BACKUP_ID.safeParse(tags?.find((tag) => tag.startsWith(POINT_TAG))?.slice(POINT_TAG.length)).data
-    return { id: id.slice(0, 8), time: isoTime(Date.parse(time)), format, ...(point && { restore_point: point }) }
+    const format = (Object.keys(FILE_NAMES) as BackupFormat[]).find((each) => FILE_NAMES[each] === file) ?? 'dump'
+    const point = BACKUP_ID.safeParse(tags['restore-point']).data
+    const numbers = { major_version: Number(tags['major_version']), lsn: Number(tags['lsn']) }
+    const server = COPIED_SERVER.safeParse({ ...tags, ...numbers }).data
+    const tables = z.int().safeParse(Number(tags['tables'])).data
+    return {
+      id,
+      time,
+      format,
+      ...(point && { restore_point: point }),
+      ...(server && { server }),
+      ...(tables !== undefined && { tables }),
+    }
   })
   return backups.sort((a, b) => b.time.localeCompare(a.time)).slice(0, BACKUPS_MAX)
 }

@@ -9,6 +9,14 @@ import type { WriteChunk } from './repository.ts'
 const ERROR_CHARACTERS_MAX = 64 * 1_024
 const SHOWN = { linesMax: 3, charactersMax: 1_000 }
 
+const FACTS_BYTES_MAX = 4 * 1_024 * 1_024
+
+/** Begins every script for a database. */
+export const COMMON = String.raw`set -e
+secret() { for file; do if [ -f "$file" ]; then cat "$file"; return; fi; done; }
+await() { tries=0; until "$@" >/dev/null 2>&1 </dev/null; do tries=$((tries + 1)); if [ $tries -ge 120 ]; then "$@" </dev/null >/dev/null; return; fi; sleep 1; done; }
+`
+
 export interface ServiceScript {
   /** Begins the error message, as in `The dump command`. */
   title: string
@@ -17,6 +25,31 @@ export interface ServiceScript {
   input?: AsyncIterable<Uint8Array>
   output?: WriteChunk
   signal: AbortSignal
+}
+
+/** Runs a script in the environment of one service, or of its temporary copy. */
+export type ScriptRunner = (script: Omit<ServiceScript, 'env'> & Partial<Pick<ServiceScript, 'env'>>) => Promise<void>
+
+/** Returns what a script prints. */
+export async function outputOf(run: ScriptRunner, script: Parameters<ScriptRunner>[0]): Promise<string> {
+  const chunks: Uint8Array[] = []
+  let bytes = 0
+  const output: WriteChunk = async (chunk) => {
+    bytes += chunk.length
+    if (bytes > FACTS_BYTES_MAX) throw new Error(`${script.title} printed too much`)
+    chunks.push(chunk)
+  }
+  await run({ ...script, output })
+  return Buffer.concat(chunks).toString()
+}
+
+/** Returns the NAME=VALUE lines that a script prints. The first line with a name counts. */
+export async function factsOf(
+  run: ScriptRunner,
+  script: Parameters<ScriptRunner>[0],
+): Promise<Partial<Record<string, string>>> {
+  const lines = (await outputOf(run, script)).matchAll(/^(\w+)=(.*)$/gm)
+  return Object.fromEntries([...lines].map(([, name = '', value]) => [name, value] as const).toReversed())
 }
 
 /** Runs a dump or load command. Resolves only if the command succeeded, and all of its input and output was passed on. */

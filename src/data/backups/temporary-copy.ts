@@ -9,16 +9,16 @@ import {
   type ServiceHost,
   type ServiceSpec,
 } from '../../service/index.ts'
-import { databaseOf, toolVariables } from './databases.ts'
+import { toolVariables } from './databases.ts'
 import type { PrivateNetwork } from './private-network.ts'
-import { runScript, type ServiceScript } from './service-script.ts'
+import { runScript, type ScriptRunner } from './service-script.ts'
 
 /** A database may have to create its data directory or replay its log first. */
 const START_MS_MAX = 10 * MINUTE_MS
 const POLL_MS = 200
 /** A program without a health check counts as healthy once it has run this long. */
 const SETTLE_MS = 1_000
-const INIT_SCRIPTS = '/docker-entrypoint-initdb.d'
+const NO_CHECK = { kind: 'none' } as const
 const PORTS = { min: 20_000, max: 30_000 }
 
 /** The node is not in the copy's network, so a script makes the request of an `http` health check. */
@@ -52,27 +52,38 @@ export class TemporaryCopy {
   /**
    * Starts the copy, and waits for its health check and its port.
    * @param mustListen whether it is a server even if it declares no port
+   * @param options.skipsHealthCheck for a server that first replays its log, which may take any time
    */
-  async start(mustListen: boolean, signal: AbortSignal): Promise<void> {
+  async start(mustListen: boolean, signal: AbortSignal, { skipsHealthCheck = false } = {}): Promise<void> {
     const { clock, host } = this.#needs
-    const { name, manifest } = this.#spec
-    await host.deploy(this.#spec, { signal, readyTimeoutMs: START_MS_MAX }).catch((error: unknown) => {
+    const { manifest } = this.#spec
+    const spec = skipsHealthCheck ? { ...this.#spec, manifest: { ...manifest, health: NO_CHECK } } : this.#spec
+    await host.deploy(spec, { signal, readyTimeoutMs: START_MS_MAX }).catch((error: unknown) => {
       signal.throwIfAborted()
       throw notHealthy(messageOf(error))
     })
     const beganMs = clock.nowMs()
     for (;;) {
       await delay(clock, POLL_MS, signal)
-      const [instance] = host.states().find((state) => state.name === name)?.instances ?? []
+      const instance = this.#instance()
       if (instance?.state !== 'running') throw notHealthy(instance?.reason ?? 'it exited')
       const pid = manifest.container ? instance.pid : this.#network?.pid
       const needsPort = pid !== undefined && (mustListen || this.#hasPorts)
-      if (needsPort ? await this.#listens(pid) : clock.nowMs() - beganMs >= SETTLE_MS) return
+      if (needsPort ? await listens(pid, manifest) : clock.nowMs() - beganMs >= SETTLE_MS) return
       if (clock.nowMs() - beganMs > START_MS_MAX) throw notHealthy('it does not listen on any port')
     }
   }
 
-  run(script: Omit<ServiceScript, 'env'> & Partial<Pick<ServiceScript, 'env'>>): Promise<void> {
+  /** Waits for work that needs the copy. If the copy has exited, its reason says more than the work's error. */
+  async whileRunning(work: Promise<void>): Promise<void> {
+    await work.catch(async (error: unknown) => {
+      await delay(this.#needs.clock, SETTLE_MS)
+      const instance = this.#instance()
+      throw instance?.state === 'running' || !instance?.reason ? error : notHealthy(instance.reason)
+    })
+  }
+
+  run(script: Parameters<ScriptRunner>[0]): Promise<void> {
     const { host } = this.#needs
     const spec = this.#spec
     const idle = host.states().some(({ name }) => name === spec.name) ? undefined : spec
@@ -84,12 +95,15 @@ export class TemporaryCopy {
     return this.#needs.host.remove(this.#spec.name)
   }
 
-  /** While an image initialises its database, it runs a server that listens on loopback only, or not at all. */
-  async #listens(pid: number): Promise<boolean> {
-    const sockets = await Promise.all([listenersInside(pid, 'tcp'), listenersInside(pid, 'udp')])
-    const isContainer = this.#spec.manifest.container !== undefined
-    return sockets.some((open) => !open || open.reachable.length > 0 || (!isContainer && open.loopback.length > 0))
+  #instance() {
+    return this.#needs.host.states().find(({ name }) => name === this.#spec.name)?.instances[0]
   }
+}
+
+/** While an image initialises its database, it runs a server that listens on loopback only, or not at all. */
+export async function listens(pid: number, { container }: Manifest): Promise<boolean> {
+  const sockets = await Promise.all([listenersInside(pid, 'tcp'), listenersInside(pid, 'udp')])
+  return sockets.some((open) => !open || open.reachable.length > 0 || (!container && open.loopback.length > 0))
 }
 
 function notHealthy(reason: string): Error {
@@ -99,11 +113,6 @@ function notHealthy(reason: string): Error {
 function containerCopy(spec: ServiceSpec, service: string): ServiceSpec {
   const { ports: _ports, health, permissions, container = {}, ...rest } = spec.manifest
   const { network: _network, ...program } = container
-  // MongoDB's dump cannot replace the documents that init scripts insert.
-  if (program.mounts && databaseOf(spec.manifest) === 'mongodb')
-    program.mounts = Object.fromEntries(
-      Object.entries(program.mounts).filter(([path]) => !path.startsWith(INIT_SCRIPTS)),
-    )
   // The listeners of `uses` need a network, but the copy does not need its project's.
   const net = spec.permissions.net && Object.keys(spec.uses ?? rest.uses ?? {}).length > 0
   const manifest: Manifest = {

@@ -16,3 +16,9 @@ export const BACKUP_PHASES: Readonly<Record<BackupPhase, string>> = {
 export function hasKnownTotal({ phase, bytes, total_bytes: totalBytes = 0 }: BackupOperation): boolean {
   return bytes > 0 && bytes <= totalBytes && phase !== 'checking' && phase !== 'pruning'
 }
+
+/** Rounds inwards to seconds, so that both ends can be given to `--at`. */
+export function periodsText(periods: readonly { from: string; to: string }[]): string {
+  const second = (ms: number): string => `${new Date(ms).toISOString().slice(0, 19)}Z`
+  return periods.map(({ from, to }) => `${second(Date.parse(from) + 999)} to ${second(Date.parse(to))}`).join(', and ')
+}

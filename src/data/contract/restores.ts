@@ -26,6 +26,10 @@ export const RESTORE_REQUEST = z.strictObject({
     BACKUP_ID.optional(),
     'A restore point, or any one of its backups. Default: the newest backup of each directory',
   ),
+  at: describe(
+    z.iso.datetime().optional(),
+    'The time to which a continuous backup returns the database. Without it and `id`, as late as possible',
+  ),
   into: describe(NAME.optional(), 'Another service or project that receives the data'),
   backups: describe(
     z.record(NAME, BACKUP_ID).optional(),

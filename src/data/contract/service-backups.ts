@@ -39,7 +39,12 @@ export const BACKUP_SETTINGS = z.strictObject({
   load: describe(COMMAND.optional(), 'Shell command that reads what `dump` printed'),
   files: describe(
     z.boolean().optional(),
-    'Copies the files of a database, with the service stopped, instead of dumping it',
+    'Copies the files of a database with the service stopped, instead of using its own tools',
+  ),
+  logical: describe(z.boolean().optional(), 'Dumps PostgreSQL with pg_dumpall, instead of making a physical copy'),
+  continuous: describe(
+    z.boolean().optional(),
+    "Also stores PostgreSQL's write-ahead log, so that the database can be restored to any time",
   ),
   live: describe(z.boolean().optional(), 'Copies the files without stopping the service'),
   verify: describe(
@@ -53,14 +58,11 @@ export type BackupSettings = z.infer<typeof BACKUP_SETTINGS>
 export const BACKUP_DEFAULTS = { cron: '0 3 * * *', 'time-zone': 'UTC', keep: '7d,4w,6m' } as const
 
 /** Returns why the settings contradict each other, if they do. */
-export function backupSettingsProblem({
-  to,
-  dump,
-  load,
-  live,
-  files,
-  credentials,
-}: BackupSettings): string | undefined {
+export function backupSettingsProblem(settings: BackupSettings): string | undefined {
+  const { to, dump, load, live, files, logical, continuous, credentials } = settings
+  const other = (['dump', 'files', 'live', 'logical'] as const).find((key) => settings[key])
+  if (continuous && other) return `continuous needs physical copies, so it cannot be used with ${other}`
+  if (logical && other !== 'logical') return `logical chooses a dump, so it cannot be used with ${other}`
   if (dump !== undefined && load === undefined) return 'dump needs load, the command that restores its output'
   if (load !== undefined && dump === undefined) return 'load needs dump, the command whose output it reads'
   if (dump !== undefined && (live || files))
@@ -92,9 +94,30 @@ export function resticProblem(version: string): string | undefined {
 const DATABASES = ['postgres', 'mysql', 'mongodb', 'redis'] as const
 export type Database = (typeof DATABASES)[number]
 
-/** What a backup holds: the files of a data directory, the output of the user's `dump`, or a database's own dump. */
-export const BACKUP_FORMAT = z.enum(['files', 'dump', ...DATABASES])
+/** What a backup holds: the files of a data directory, the output of the user's `dump`, a database's own dump, or that of pg_basebackup. */
+export const BACKUP_FORMAT = z.enum(['files', 'dump', ...DATABASES, 'postgres-copy'])
 export type BackupFormat = z.infer<typeof BACKUP_FORMAT>
+
+/** Returns the kind of server whose own tools make and restore a format. */
+export function databaseFor(format: BackupFormat): Database | undefined {
+  if (format === 'files' || format === 'dump') return undefined
+  return format === 'postgres-copy' ? 'postgres' : format
+}
+
+/** Names one unbroken history of a server's write-ahead log. A restore or a gap begins a new one. */
+export const LOG_CHAIN = z.string().regex(/^[\da-f]{8}$/)
+
+/** What a restore has to know about the server of a physical copy. */
+export const COPIED_SERVER = z.object({
+  major_version: z.int(),
+  platform: describe(z.string().max(64), 'Processor and C library, such as `x86_64-gnu`'),
+  system_id: z.string().regex(/^-?\d{1,20}$/),
+  superuser: z.string().max(63),
+  path: describe(z.string().max(256), "Of PGDATA within a program's data directory"),
+  lsn: describe(z.number(), 'Position in the write-ahead log just before the copy began'),
+  chain: describe(LOG_CHAIN.optional(), 'Set if the log that follows the copy is stored too'),
+})
+export type CopiedServer = z.infer<typeof COPIED_SERVER>
 
 export const BACKUP_ID = describe(
   z.string().regex(/^[\da-f]{8}$/, 'is not an ID from p2p backups'),
@@ -107,6 +130,9 @@ export const SERVICE_BACKUP = z
     time: describe(TIME, 'When the backup began'),
     format: BACKUP_FORMAT,
     restore_point: describe(BACKUP_ID.optional(), 'Shared by the backups of a project that were started together'),
+    ended: describe(TIME.optional(), 'When a physical copy was complete'),
+    server: describe(COPIED_SERVER.optional(), 'Set for a physical copy'),
+    tables: describe(z.int().optional(), 'How many tables the database had'),
     size_bytes: describe(z.number().optional(), 'Size before deduplication and compression'),
     added_bytes: describe(z.number().optional(), 'Size of the data that the repository did not have yet'),
   })
@@ -149,7 +175,13 @@ export const SERVICE_BACKUP_STATUS = z
     settings: describe(BACKUP_SETTINGS.optional(), 'Absent if no backups are scheduled'),
     is_from_file: describe(z.literal(true).optional(), "Set if the settings come from a project's file"),
     left_out: describe(z.array(z.string()).optional(), 'What the services can write but the backups do not hold'),
+    advice: describe(z.string().optional(), 'Why the backups are not made in the best way, and how to change that'),
     last_good: SERVICE_BACKUP.optional(),
+    recoverable: describe(
+      z.array(z.object({ from: TIME, to: TIME })).optional(),
+      'The periods to which continuous backups can return the database, newest first',
+    ),
+    log_problem: describe(z.string().optional(), 'Set if the continuous backup lags, or has had a gap in the last day'),
     next_run: TIME.optional(),
     late_since: describe(TIME.optional(), 'When the backup that is overdue should have begun'),
     failure: describe(z.object({ time: TIME, reason: z.string() }).optional(), 'Set if the last backup failed'),
@@ -221,6 +253,10 @@ const KEY = z.object({
   node: describe(z.string().optional(), 'The node on whose disk the repository is'),
 })
 export const BACKUP_KEY = KEY.extend({
+  log_repository: describe(
+    z.string().optional(),
+    'Holds the write-ahead log of continuous backups. It has the same key',
+  ),
   earlier: describe(z.array(KEY).optional(), 'Repositories at earlier destinations'),
 })
 export type BackupKey = z.infer<typeof KEY>

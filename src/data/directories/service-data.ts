@@ -24,7 +24,7 @@ import {
 import type { DataPosition } from './data-stream.ts'
 import { LiveData, type MoveChanges } from './live-data.ts'
 import { readArchive } from './read-archive.ts'
-import { DataReceiver, type OnProgress, setDirectoryAttributes } from './receive-data.ts'
+import { DataReceiver, type OnProgress, setDirectoryAttributes, syncFileSystem } from './receive-data.ts'
 import { type SendOptions, sentData } from './send-data.ts'
 import { measureCopy, namesIfAny, type StoredCopy, storedCopies } from './stored-copies.ts'
 import { invalidArchive } from './tar-format.ts'
@@ -60,6 +60,8 @@ export interface DataImport {
   readonly needsStop: boolean
   /** @throws {DeployError} P2P_DEPLOY_INVALID, P2P_ARTIFACT_NO_ROOM; the service's data is untouched */
   unpack(archive: AsyncIterable<Uint8Array>, nowMs: number): Promise<void>
+  /** Takes another data directory in place of an archive. @returns false if that is on another disk */
+  take(directoryName: string): Promise<boolean>
   /** Makes the unpacked data a copy, in place of one that an earlier call has left. @returns the copy's key */
   keep(): Promise<string>
   /** Replaces the data. @returns the directory that keeps the previous data, if there was any */
@@ -423,6 +425,12 @@ export function createServiceData(
         const reserved = (await namesIn(unpacked)).find((name) => name.startsWith(INSIDE) && isOfDisk(name))
         if (reserved !== undefined) throw invalidArchive(`the name ${quote(reserved)} is reserved. Remove that entry`)
       },
+      async take(other) {
+        if (isAttached || (await stat(directoryOf(other))).dev !== (await stat(dirname(unpacked))).dev) return false
+        if (process.platform === 'linux') await syncFileSystem(directoryOf(other))
+        await replace(directoryOf(other), unpacked)
+        return true
+      },
       async keep() {
         const path = join(dirname(unpacked), basename(unpacked).replace(UNPACKED, STAGED))
         await replace(unpacked, path)
@@ -530,9 +538,10 @@ export function createServiceData(
       const root = directoryOf(directoryName)
       if (await hasVolumes(directoryName)) return yield* volumes.archive(root, onNote, options?.volumes)
       const skips = await skipsIn(root)
+      const isWanted = (path: BytePath): boolean => options?.volumes?.includes(path.split('/', 1)[0] as string) ?? true
       const items = directoryItems(root, {
         ...options,
-        skips: (path) => (isLeftOver(path) ? 'system directory' : skips(path)),
+        skips: (path) => (isLeftOver(path) || !isWanted(path) ? 'system directory' : skips(path)),
       })
       yield* writeArchive(root, items, { onNote })
     },

@@ -19,7 +19,7 @@ import { encodeHeaders, paddingOf, TAR_TYPES, type TarEntry } from './tar-format
 export interface ArchiveOptions {
   /** Receives the content of all files in turn, so that reading makes no garbage. Each chunk is then valid only until the next is requested. */
   buffer?: Buffer
-  /** Limits an archive of container volumes to these folders. */
+  /** Limits the archive to these entries of the directory, such as some of its volumes. */
   volumes?: readonly string[] | undefined
 }
 

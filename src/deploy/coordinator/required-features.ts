@@ -14,6 +14,8 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     hostname: (manifest.container?.hostname ?? manifest.container?.domainname) !== undefined,
     // A program does not know its own service name.
     name: manifest.renamedFrom !== undefined && !programOf(manifest),
+    // The leader checks this for each backup.
+    physicalBackups: false,
     portVariables: manifest.container?.portVariables !== undefined,
     programFolders: manifest.exec?.volumes !== undefined || Boolean(manifest.scratch?.length),
     // This is a setting of gateways.

@@ -41,6 +41,16 @@ export function backupProblems(status: ServiceBackupStatus, nowMs: number): Find
       detail: sentence(warning),
     })
   }
+  if (status.log_problem !== undefined) {
+    found.push({
+      ...about,
+      id: `${id}/log`,
+      title: `The continuous backup of ${name} is incomplete`,
+      brief: 'has an incomplete continuous backup',
+      detail: sentence(status.log_problem),
+      causedBy: [`node/${status.node_id}`],
+    })
+  }
   if (verification && !verification.is_good) {
     found.push({
       ...about,
@@ -74,7 +84,7 @@ export function withRestoreRemedy(
   const waiting = { nodeId, text: `${service} is waiting for ${nodeId}, which has its data and is offline` }
   const problem = deployed.data?.problem ?? (isDead && waiting)
   if (!problem) return deployed
-  const age = spanText(nowMs - Date.parse(good.time))
+  const age = spanText(nowMs - Math.max(Date.parse(good.time), Date.parse(status.recoverable?.[0]?.to ?? good.time)))
   const first = node === nodeId ? 'mount its disk, or' : `start ${nodeId} again, or make sure that it is off and`
   const remedy = `${first} restore the last backup, which loses the changes of the last ${age}: p2p backups restore ${name} --node ${node}`
   return { ...deployed, data: { ...deployed.data, problem: { ...problem, remedy } } }

@@ -13,10 +13,12 @@ export function resolveBackup(
   own: z.infer<typeof SERVICE_BACKUP_KEYS> | undefined,
 ): BackupSettings | string | undefined {
   if (own === false || (!shared && !own)) return undefined
-  const { live, files, credentials, ...rest } = shared ?? {}
+  const { live, files, logical, continuous, credentials, ...rest } = shared ?? {}
+  const choosesMethod = own?.dump !== undefined || own?.logical === true || own?.continuous === true
   const inherited = {
     ...rest,
-    ...(own?.dump === undefined && { live, files }),
+    ...(!choosesMethod && { live, files }),
+    ...(!choosesMethod && !own?.live && !own?.files && { logical, continuous }),
     ...(own?.to === undefined && { credentials }),
   }
   const { to, credentials: secret, ...merged } = { ...inherited, ...own }

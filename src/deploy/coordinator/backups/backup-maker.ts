@@ -8,6 +8,7 @@ import {
   BACKUP_DEFAULTS,
   type BackupFormat,
   type BackupSettings,
+  databaseFor,
   destinationOf,
   repositoryAt,
   type ServiceBackup,
@@ -20,15 +21,18 @@ import {
   PRUNED_MAX,
   type RepositoryAccess,
   type TaskOf,
+  type TaskResult,
   toolsOf,
 } from '../../../data/index.ts'
 import type { Operation } from './backup-operations.ts'
 import { type BackupRecord, type BackupRecords, withFailedAttempt } from './backup-records.ts'
 import type { BackupTasks } from './backup-tasks.ts'
 import { type DataDirectory, databaseIn, formatOf } from './data-directories.ts'
-import { databaseFolderOf, databaseFolderText, leftOutOf } from './left-out.ts'
+import { isContinuous, logRepository } from './log-periods.ts'
+import { databaseFolderOf, databaseFolderText, fallbackText, leftOutOf } from './left-out.ts'
 
 const KEY_BYTES = 32
+const CHAIN_BYTES = 4
 
 export interface BackupMakerNeeds {
   clock: Clock
@@ -90,6 +94,7 @@ export class BackupMaker {
     const isKnown = [before.location ?? [], before.earlierKeys ?? []].flat().some((place) => isAt(place, access))
     const mustExist = (isKnown || keySecret !== undefined) && !mayStartAgain
     const ifMissing = mustExist ? 'fail' : isDryRun ? 'ignore' : 'create'
+    const method = await this.#chooseMethod(directory, settings, operation)
     const opened = isDeferred ? undefined : await this.#open(nodeId, access, ifMissing, before, operation)
     if (isDryRun) return `${name} can be backed up to ${settings.to}`
     if (isDeferred)
@@ -105,6 +110,7 @@ export class BackupMaker {
       ...opened,
       password,
       settings,
+      method,
       isScheduled: true,
       pausedFor: undefined,
       isFromFile,
@@ -115,6 +121,7 @@ export class BackupMaker {
       ...(hasMoved &&
         before.backups.length > 0 && { earlierKeys: [{ ...old, password: before.password }, ...earlierKeys] }),
     })
+    if (hasMoved && before.log) await records.updateLog(name, { chain: undefined })
     if (hasMoved && before.backups.length > 0)
       notes.push(`The backups at ${before.settings?.to} stay there, but are no longer listed or pruned`)
     if (opened?.inherited?.length)
@@ -122,17 +129,49 @@ export class BackupMaker {
         `The repository has backups of an earlier ${name}. They are not pruned until you restore one: p2p backups restore ${name}`,
       )
     const { manifest } = artifacts.get(deployment.artifact) ?? {}
-    const format = formatOf(directory, settings, artifacts)
+    const format = formatOf(directory, { settings, method }, artifacts)
     const folder = format === 'dump' ? undefined : databaseFolderOf(manifest)
     if (folder !== undefined) return `Warning: ${databaseFolderText(name, folder)}`
     notes.push(...sameNodeNotes(directory, settings))
     notes.push(...leftOutOf(directory, manifest, format, settings).map((text) => `Warning: ${text}`))
+    if (method.reason !== undefined) notes.push(`Warning: ${fallbackText(name, method)}`)
+    if (settings.continuous && hasData && databaseIn(directory, artifacts) !== 'postgres')
+      notes.push(`${name} is not PostgreSQL, so it is backed up on the schedule only, not continuously`)
     if (settings.live && databaseIn(directory, artifacts))
-      notes.push('Warning: a live copy of the files of a database may not be usable. Omit --live to dump it')
+      notes.push('Warning: a live copy of the files of a database may not be usable. Omit --live')
     if (opened && !old && keySecret === undefined)
       notes.push(`Without its key, no backup can be restored. Save it outside the cluster: p2p backups key ${name}`)
     if (isDeferred) return `${name} will be backed up to ${settings.to} once it has data`
     return `${name} is backed up to ${settings.to} ${methodText(format, settings)}`
+  }
+
+  /** Tries the database's own tools, so that they do not fail for the first time at night. */
+  async #chooseMethod(
+    directory: DataDirectory,
+    settings: BackupSettings,
+    operation: Operation,
+  ): Promise<NonNullable<BackupRecord['method']>> {
+    const { tasks, artifacts } = this.#needs
+    const { name, deployment, nodes } = directory
+    const wanted = { kind: settings.logical ? 'logical' : 'physical' } as const
+    const format = formatOf(directory, { settings, method: wanted }, artifacts)
+    const nodeId = this.#needs.reachableNode(directory)
+    if (databaseFor(format) === undefined || !nodes.includes(nodeId)) return wanted
+    const { trial = {} } = tasks.supports(nodeId, 'physicalBackups')
+      ? await this.#needs.withService(nodeId, deployment.service, operation.signal, () =>
+          tasks.run(nodeId, { action: 'try', service: deployment.service }, operation),
+        )
+      : { trial: { no_copy: `${nodeId} runs an earlier release. Run p2p upgrade` } as NonNullable<TaskResult['trial']> }
+    const { no_dump: noDump, no_copy: noCopy, is_unknown: isUnknown } = trial
+    if (isUnknown) {
+      operation.status.notes.push(`Warning: ${name} did not respond, so its backups may fail. ${noDump}`)
+      return wanted
+    }
+    const reason = noDump ?? (format === 'postgres-copy' ? noCopy : undefined)
+    if (reason === undefined) return wanted
+    if (settings.continuous && format === 'postgres-copy')
+      throw new Error(`${name} cannot be backed up continuously: ${reason}. Fix that, or omit --continuous`)
+    return { kind: noDump === undefined ? 'logical' : 'files', reason }
   }
 
   /** Reads the list of backups from the repository. */
@@ -181,7 +220,8 @@ export class BackupMaker {
     if (nodeId === undefined || (other !== undefined && !directory.plan.data)) return skip()
     if (other !== undefined) throw new Error(separateDataText(directory))
     const repository = tasks.access(name, settings, password)
-    const format = formatOf(directory, settings, artifacts)
+    const wanted = formatOf(directory, current(), artifacts)
+    const format = wanted === 'postgres-copy' && !tasks.supports(nodeId, 'physicalBackups') ? 'postgres' : wanted
     const folder = format === 'dump' ? undefined : databaseFolderOf(artifacts.get(deployment.artifact)?.manifest)
     if (folder !== undefined) throw new Error(databaseFolderText(name, folder))
     if (!current().location) {
@@ -199,6 +239,15 @@ export class BackupMaker {
     await records.update(name, { unfinished: unfinished + 1 })
     status.total_bytes = known[0]?.size_bytes
     const { service } = deployment
+    const hasLog = format === 'postgres-copy' && isContinuous(current())
+    if (hasLog) {
+      await tasks.run(
+        nodeId,
+        { action: 'open', repository: logRepository(repository), if_missing: 'create' },
+        operation,
+      )
+      await records.updateLog(name, { hasSlot: true })
+    }
     const what = {
       directory: name,
       service,
@@ -206,12 +255,14 @@ export class BackupMaker {
       dump: settings.dump,
       is_live: settings.live === true,
       ...(tasks.supports(nodeId, 'stagedRestore') && { restore_point: point }),
+      ...(hasLog && { log: { chain: current().log?.chain, next: toHex(this.#needs.random.bytes(CHAIN_BYTES)) } }),
     }
     const {
       backup,
       unreadable,
       warning,
       check_ms: checkMs,
+      has_set_limit: hasSetLimit,
       notes = [],
     } = await this.#needs.withService(nodeId, service, signal, () =>
       tasks.run(nodeId, { action: 'backup', repository, time: isoTime(clock.wallMs()), ...what }, operation),
@@ -229,6 +280,7 @@ export class BackupMaker {
     // The service may have been removed meanwhile, which makes this its last backup.
     const left = current().inherited !== inherited && { inherited: backups.map(({ id }) => id) }
     await records.update(name, { backups, ...left, failure: undefined, warning, isEmpty: false })
+    if (hasLog) await records.updateLog(name, { chain: backup.server?.chain, ...(hasSetLimit && { hasSetLimit }) })
     const problem =
       warning ??
       (await this.#prune(pruner, repository, current(), operation).catch((error: unknown) =>
@@ -351,10 +403,12 @@ function withSizes(found: readonly ServiceBackup[], known: readonly ServiceBacku
   return found.map((backup) => byId.get(backup.id) ?? backup)
 }
 
-function methodText(format: BackupFormat, { live }: BackupSettings): string {
+function methodText(format: BackupFormat, { live, continuous }: BackupSettings): string {
+  if (format === 'postgres-copy')
+    return `as a physical copy of PostgreSQL (pg_basebackup)${continuous ? ' and its write-ahead log' : ''}, without downtime`
   if (format === 'dump') return 'with your dump command'
   if (format !== 'files') return `as a dump of ${toolsOf(format).title}, without downtime`
   return live
     ? 'as files, while it runs'
-    : 'as files. It is stopped while they are read; to avoid that, use --dump or --live'
+    : 'as files. It is stopped while they are read; to avoid that, use --live or --dump'
 }

@@ -19,6 +19,11 @@ export interface Operation {
   isSkipped?: true
 }
 
+export function newOperation(kind: BackupOperation['kind'], id: string, signal: AbortSignal): Operation {
+  const status: BackupOperation = { id, kind, state: 'running', phase: 'waiting', bytes: 0, notes: [] }
+  return { status, signal, delaysRestore: () => false }
+}
+
 /** Runs the operations on each data directory one after another, and remembers their results. */
 export class BackupOperations {
   readonly #needs: { random: Random; log: Logger }
@@ -55,20 +60,13 @@ export class BackupOperations {
       const message = `${RUNNING_MAX} backup operations of ${name} are in progress or waiting. Try again when they have finished`
       throw new DeployError('P2P_DEPLOY_BUSY', message, { service: name })
     }
-    const status: BackupOperation = {
-      id: toHex(random.bytes(8)),
-      kind,
-      state: 'running',
-      phase: 'waiting',
-      bytes: 0,
-      notes: [],
-    }
+    const { signal } = this.#stopping
+    const { status } = newOperation(kind, toHex(random.bytes(8)), signal)
     const { queue = new SerialQueue(), recent = [] } = this.#byName.get(name) ?? {}
     this.#byName.set(name, {
       queue,
       recent: [status, ...recent].filter(({ state }, i) => state === 'running' || i < REMEMBERED_MAX),
     })
-    const { signal } = this.#stopping
     void queue.run(async () => {
       const fields = { service: name, operation: kind, by }
       try {

@@ -51,6 +51,26 @@ export interface BackupRecord extends Pick<ServiceBackupStatus, 'failure' | 'war
   unfinished?: number
   /** Set while the directory has always been empty. */
   isEmpty?: boolean
+  /** How a database is read, and why if that is not the best way. Absent for schedules from before 3.5, which keep their dumps. */
+  method?: { kind: 'physical' | 'logical' | 'files'; reason?: string | undefined } | undefined
+  log?: LogRecord | undefined
+}
+
+/** The state of continuous backups. */
+export interface LogRecord {
+  /** The chain that is being stored. */
+  chain?: string | undefined
+  /** Set while the server may have a replication slot. */
+  hasSlot?: boolean
+  hasSetLimit?: boolean
+  /** For each chain, the last change that is stored, and until when there was no later one. The leader knows more recent values. */
+  ends: Record<string, LogEnd>
+  gap?: { time: string; reason: string }
+}
+
+export interface LogEnd {
+  changed?: string | undefined
+  checked: string
 }
 
 /** Holds the records in memory and in the cluster's store. A record is never changed in place. */
@@ -74,8 +94,18 @@ export class BackupRecords {
 
   /** @param change must be a complete record if there is none yet */
   update(name: string, change: Partial<BackupRecord>): Promise<void> {
+    return this.#change(name, () => change)
+  }
+
+  /** Its `ends` are added to those of the other chains. */
+  updateLog(name: string, change: Partial<LogRecord>): Promise<void> {
+    return this.#change(name, ({ log }) => ({ log: { ...log, ...change, ends: { ...log?.ends, ...change.ends } } }))
+  }
+
+  #change(name: string, change: (before: Partial<BackupRecord>) => Partial<BackupRecord>): Promise<void> {
     return this.#changes.run(async () => {
-      const record = { ...this.#records.get(name), ...change } as BackupRecord
+      const before = this.#records.get(name) ?? {}
+      const record = { ...before, ...change(before) } as BackupRecord
       await put(this.#store, PREFIX + name, jsonValue(record))
       this.#records.set(name, record)
     })

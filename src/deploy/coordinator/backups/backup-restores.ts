@@ -4,6 +4,8 @@ import { isoTime } from '../../../base/time.ts'
 import type { BackupMakerNeeds, ConfiguredRecord } from './backup-maker.ts'
 import type { Operation } from './backup-operations.ts'
 import type { TaskOf } from '../../../data/index.ts'
+import { databaseFor } from '../../../data/contract/service-backups.ts'
+import { completedAt, logRepository } from './log-periods.ts'
 import { databaseIn, refusal } from './data-directories.ts'
 import type { RestorePart } from './plan-restore.ts'
 
@@ -57,16 +59,30 @@ export class BackupRestores {
   }
 
   /** @throws {DeployError} if the directory cannot receive such a backup */
-  source({ name, record, backup: { id, format }, target }: BackupToRead) {
+  source({ name, record, backup, target, nodeId, replay }: BackupToRead) {
     const { artifacts, tasks } = this.#needs
+    const { id, format, server, tables } = backup
+    const database = databaseFor(format)
     if (format === 'dump' && record.load === undefined)
       throw refusal(
         name,
         `Backup ${id} is the output of a dump command. Run p2p backups set with --dump and --load first`,
       )
-    if (format !== 'dump' && format !== 'files' && databaseIn(target, artifacts) !== format)
-      throw refusal(name, `Backup ${id} is a ${format} dump, but ${target.name} is not recognised as that database`)
+    if (database && databaseIn(target, artifacts) !== database)
+      throw refusal(name, `Backup ${id} is of ${database}, but ${target.name} is not recognised as that database`)
+    const isCurrent = tasks.supports(nodeId, 'physicalBackups')
+    if (format === 'postgres-copy' && !isCurrent)
+      throw refusal(name, `Node ${nodeId} runs an earlier release, which cannot read backup ${id}. Run p2p upgrade`)
     const repository = tasks.access(name, record.settings, record.password)
-    return { repository, directory: target.name, service: target.deployment.service, id, format, load: record.load }
+    return {
+      repository,
+      directory: target.name,
+      service: target.deployment.service,
+      id,
+      format,
+      load: record.load,
+      ...(isCurrent && { server, tables }),
+      ...(replay && { replay: { ...replay, repository: logRepository(repository), from: completedAt(backup) } }),
+    }
   }
 }

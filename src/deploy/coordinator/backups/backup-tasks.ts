@@ -67,13 +67,24 @@ export class BackupTasks {
   }
 
   /** @returns the node's result, with the repository's path if it is on a node */
-  async run(nodeId: NodeId, task: BackupTask, operation: Operation): Promise<TaskResult & { path?: string }> {
-    const destination = task.action === 'probe' ? undefined : destinationOf(task.repository.to)
-    if (task.action === 'probe' || destination?.kind !== 'node') return this.#follow(nodeId, task, operation)
+  run(nodeId: NodeId, task: BackupTask, operation: Operation): Promise<TaskResult & { path?: string }> {
+    const own = 'repository' in task ? [task.repository] : []
+    return this.#run(nodeId, task, operation, 'replay' in task && task.replay ? [...own, task.replay.repository] : own)
+  }
+
+  /** @param repositories those that the node has not been granted yet */
+  async #run(
+    nodeId: NodeId,
+    task: BackupTask,
+    operation: Operation,
+    [repository, ...others]: readonly RepositoryAccess[],
+  ): ReturnType<BackupTasks['run']> {
+    const destination = repository && destinationOf(repository.to)
+    if (!repository || destination?.kind !== 'node') return this.#follow(nodeId, task, operation)
     this.#requireOnline(destination.nodeId)
     const ended = new AbortController()
     const signal = AbortSignal.any([operation.signal, ended.signal])
-    const grant = { name: task.repository.name, node: nodeId, access: accessFor(task) }
+    const grant = { name: repository.name, node: nodeId, access: accessFor(task) }
     const call: AgentCall = ['grant_repository', grant]
     const granted = { ...operation, signal }
     const heartbeats = this.#stream(
@@ -88,7 +99,7 @@ export class BackupTasks {
         for await (const _ of heartbeats) signal.throwIfAborted()
       }
       hold().catch((error: unknown) => ended.abort(error))
-      return { ...(await this.#follow(nodeId, task, granted)), path }
+      return { ...(await this.#run(nodeId, task, granted, others)), path }
     } finally {
       ended.abort()
     }
@@ -166,6 +177,7 @@ function callError(nodeId: NodeId, cause: unknown): Error {
 }
 
 function accessFor(task: BackupTask): StoreAccess {
-  if (task.action === 'prune' || task.action === 'forget') return 'full'
-  return task.action === 'backup' || (task.action === 'open' && task.if_missing === 'create') ? 'append' : 'read'
+  if (task.action === 'prune' || task.action === 'forget' || (task.action === 'scan_log' && task.keep)) return 'full'
+  const adds = task.action === 'backup' || task.action === 'store_log'
+  return adds || (task.action === 'open' && task.if_missing === 'create') ? 'append' : 'read'
 }

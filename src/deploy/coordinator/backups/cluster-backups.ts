@@ -5,10 +5,12 @@ import { DeployError } from '../../../base/errors.ts'
 import type { NodeId } from '../../../base/identity.ts'
 import type { Logger } from '../../../base/log.ts'
 import { type Recovery, requireConfirmed } from '../../../base/recovery.ts'
+import { isServiceName } from '../../../base/service-name.ts'
 import { delay, isoTime, type Timer } from '../../../base/time.ts'
 import {
   BACKUP_DEFAULTS,
   type BackupOperation,
+  type BackupSettings,
   backupSettingsProblem,
   type ServiceBackups,
   type ServiceBackupStatus,
@@ -21,16 +23,33 @@ import { deploymentOf } from '../../plan/index.ts'
 import { beginGroupMove, groupPlans } from '../../plan/move-group.ts'
 import { BackupMaker, type BackupMakerNeeds, type ConfiguredRecord, separateDataText } from './backup-maker.ts'
 import { BackupOperations } from './backup-operations.ts'
-import { type Step, type StepContext, type StepResult, stepsOf, type StoredOperation } from '../operations/operation.ts'
+import {
+  type BackupSource,
+  type Step,
+  type StepContext,
+  type StepResult,
+  stepsOf,
+  type StoredOperation,
+} from '../operations/operation.ts'
 import { busyText } from '../operations/operation-runner.ts'
 import type { OperationStore } from '../operations/operation-store.ts'
 import { type BackupRecord, BackupRecords, lateSinceMs, scheduleOf } from './backup-records.ts'
 import { BackupRestores, type BackupToRead } from './backup-restores.ts'
 import { BackupTasks, type BackupTasksNeeds } from './backup-tasks.ts'
-import { type DataDirectory, dataDirectories, formatOf, noBackups, refusal } from './data-directories.ts'
 import { homeWarnings } from '../home-warnings.ts'
-import { leftOutOf } from './left-out.ts'
-import type { RestoreFacts, RestorePart } from './plan-restore.ts'
+import {
+  type DataDirectory,
+  databaseIn,
+  dataDirectories,
+  differingAccounts,
+  formatOf,
+  noBackups,
+  refusal,
+} from './data-directories.ts'
+import { ContinuousBackups, LOG_EVERY_MS } from './continuous-backups.ts'
+import { adviceFor, leftOutOf } from './left-out.ts'
+import { LOG_SUFFIX, type LogPeriod } from './log-periods.ts'
+import { outsidePeriods, type RestoreFacts, type RestorePart } from './plan-restore.ts'
 import { scheduledPointId } from './restore-points.ts'
 import { restoreStatus } from './restore-status.ts'
 
@@ -63,7 +82,8 @@ export class ClusterBackups implements ServiceBackups {
   readonly #tasks: BackupTasks
   readonly #maker: BackupMaker
   readonly #restores: BackupRestores
-  #timer: Timer | undefined
+  readonly #continuous: ContinuousBackups
+  #timers: Timer[] = []
 
   constructor(needs: ClusterBackupsNeeds) {
     this.#needs = needs
@@ -80,6 +100,12 @@ export class ClusterBackups implements ServiceBackups {
     }
     this.#maker = new BackupMaker(shared)
     this.#restores = new BackupRestores(shared)
+    this.#continuous = new ContinuousBackups({
+      ...shared,
+      serverNode: this.#serverNode.bind(this),
+      isBusy: (name) => this.#operations.running(name) > 0 || this.#isRestoring(name),
+      startBackup: (name) => void this.run(name, 'continuous backup'),
+    })
   }
 
   load(): Promise<void> {
@@ -103,12 +129,16 @@ export class ClusterBackups implements ServiceBackups {
   }
 
   start(): void {
-    this.#timer = this.#needs.clock.every(CHECK_MS, () => this.#startDue())
+    const { clock } = this.#needs
+    this.#timers = [
+      clock.every(CHECK_MS, () => this.#startDue()),
+      clock.every(LOG_EVERY_MS, () => this.#continuous.tick(() => this.#directories())),
+    ]
   }
 
-  stop(): Promise<void> {
-    this.#timer?.cancel()
-    return this.#operations.stop()
+  async stop(): Promise<void> {
+    for (const timer of this.#timers) timer.cancel()
+    await Promise.all([this.#operations.stop(), this.#continuous.stop()])
   }
 
   list(): ServiceBackupStatus[] {
@@ -133,6 +163,9 @@ export class ClusterBackups implements ServiceBackups {
     if (problem !== undefined) throw new DeployError('P2P_DEPLOY_INVALID', `Invalid backup settings: ${problem}`)
     const directory = this.#directory(name)
     if (directory.hasData && directory.nodes.length > 1) throw refusal(name, separateDataText(directory))
+    const { project } = directory.deployment
+    const ofProject = [...this.#directories().values()].filter((each) => project && each.deployment.project === project)
+    this.#requireLog(settings, [directory, ...ofProject])
     return this.#start(name, 'set', by, (operation) =>
       this.#maker.configure(() => this.#directory(name), request, operation),
     )
@@ -142,18 +175,21 @@ export class ClusterBackups implements ServiceBackups {
     this.#configured(name)
     requireConfirmed(this.#needs.recovery, 'Backups cannot be changed')
     await this.#records.update(name, { isScheduled: false, isFromFile: false, pausedFor: undefined })
+    await this.#continuous.end(this.#directories().get(name))
     this.#needs.log.info('Service backups are no longer scheduled', { service: name, by })
   }
 
   /** Ends the schedules of the directories that only this service uses. Call it before the service is removed, so that none can outlive it. */
   async release(service: string, isPruned: boolean): Promise<void> {
-    for (const { name, services, deployment } of this.#directories().values()) {
+    for (const directory of this.#directories().values()) {
+      const { name, services, deployment } = directory
       const record = this.#records.all.get(name)
       if (!record || services.some((user) => user !== service)) continue
       const inherited = record.backups.map(({ id }) => id)
       const isPaused = isPruned && (record.isScheduled || record.pausedFor === deployment.project)
       const rest = isPaused ? { pausedFor: deployment.project } : { pausedFor: undefined, isFromFile: false }
       await this.#records.update(name, { isScheduled: false, inherited, ...rest })
+      await this.#continuous.end(directory)
     }
   }
 
@@ -203,6 +239,11 @@ export class ClusterBackups implements ServiceBackups {
 
   async changeAll({ names, set }: Parameters<ServiceBackups['changeAll']>[0], by: string): Promise<Started> {
     for (const name of names) void (set ? this.#directory(name) : this.#configured(name))
+    if (set)
+      this.#requireLog(
+        set.settings,
+        names.map((name) => this.#directory(name)),
+      )
     if (set) return { operations: names.map((name) => ({ ...this.set(name, set, by), name })) }
     for (const name of names) await this.unset(name, by)
     return { operations: [] }
@@ -212,9 +253,12 @@ export class ClusterBackups implements ServiceBackups {
     const { location } = this.#configured(name)
     if (!location) throw noBackups(name)
     const nodeId = node ?? this.#reachableNode(this.#directories().get(name))
-    return this.#start(name, 'scan', by, (operation) =>
-      this.#maker.scan(name, this.#configured(name), nodeId, operation),
-    )
+    return this.#start(name, 'scan', by, async (operation) => {
+      const message = await this.#maker.scan(name, this.#configured(name), nodeId, operation)
+      await this.#continuous.flush(this.#directories().get(name))
+      await this.#continuous.scan(name, nodeId, operation)
+      return message
+    })
   }
 
   restoreFacts(): RestoreFacts {
@@ -227,6 +271,8 @@ export class ClusterBackups implements ServiceBackups {
       onlineNode: (directory) => this.#onlineNode(directory),
       isOnline: (nodeId) => this.#isOnline(nodeId),
       groupOf: (directory) => this.#groupOf(directory),
+      periods: (name) => this.#openPeriods(name),
+      differingAccounts: (source, target) => differingAccounts(source, target, this.#needs),
     }
   }
 
@@ -241,20 +287,25 @@ export class ClusterBackups implements ServiceBackups {
 
   /** Has a node build a copy from a backup, after the directory's earlier backup operations. */
   async stage(
-    {
-      directory,
-      nodeId,
-      backup: { name, id, withoutIsolation },
-    }: Pick<Step<'stage'>, 'directory' | 'nodeId' | 'backup'>,
+    { directory, nodeId, backup: source }: Pick<Step<'stage'>, 'directory' | 'nodeId' | 'backup'>,
     isHeld: boolean,
     context: Pick<StepContext, 'operation' | 'report' | 'signal' | 'waitFor'>,
-  ): Promise<{ copy: string | undefined } | StepResult> {
+  ): Promise<{ copy: string | undefined; backup: BackupSource } | StepResult> {
+    const { name, id, withoutIsolation, isLatest } = source
+    let { until } = source
     let copy: string | undefined
     const status = this.#start(name, 'restore', context.operation().by, async (operation) => {
       const record = this.#configured(name)
       const backup = record.backups.find((each) => each.id === id)
       if (!backup) throw new Error(`Backup ${id} of ${name} has been pruned`)
-      const part = { name, record, backup, target: this.#directory(directory), nodeId }
+      if (until !== undefined) await this.#continuous.flush(this.#directories().get(name))
+      const periods = this.#continuous.periods(name)
+      const period = periods.find(({ chain }) => chain === backup.server?.chain)
+      if (until !== undefined && isLatest) until = period?.to ?? until
+      if (until !== undefined && !(Date.parse(until) <= Date.parse(period?.to ?? '')))
+        throw outsidePeriods(name, until, periods)
+      const replay = until === undefined ? until : { until, changed: period?.changed }
+      const part = { name, record, backup, target: this.#directory(directory), nodeId, replay }
       const cancellable = { ...operation, signal: AbortSignal.any([operation.signal, context.signal]) }
       copy = await this.#restores.stage(part, { is_held: isHeld, without_isolation: withoutIsolation }, cancellable)
       return `Backup ${id} ${copy === undefined ? 'waits for its services to stop' : 'is staged'}`
@@ -263,12 +314,16 @@ export class ClusterBackups implements ServiceBackups {
       context.report(`${directory}: ${BACKUP_PHASES[status.phase]}, ${formatBytes(status.bytes)}`),
     )
     await context.waitFor(this.#operations.settled(name)).finally(() => timer.cancel())
-    return status.state === 'failed' ? { state: 'failed', message: status.message } : { copy }
+    return status.state === 'failed'
+      ? { state: 'failed', message: status.message }
+      : { copy, backup: { ...source, until } }
   }
 
-  /** Lets the backups of an earlier service be pruned, now that the directory has the data of one of them. */
-  async adopt(name: string, id: string): Promise<void> {
-    if (this.record(name)?.inherited?.includes(id)) await this.#records.update(name, { inherited: undefined })
+  /** Call it when a directory has got other data. If that is from a backup of an earlier service, those may now be pruned. */
+  async replaced(name: string, backup: BackupSource | undefined): Promise<void> {
+    await this.#continuous.replaced(name)
+    if (backup?.name === name && this.record(name)?.inherited?.includes(backup.id))
+      await this.#records.update(name, { inherited: undefined })
   }
 
   restoreStatus(id: number): BackupOperation {
@@ -278,7 +333,9 @@ export class ClusterBackups implements ServiceBackups {
   key(name: string): ReturnType<ServiceBackups['key']> {
     const { location, password, earlierKeys: earlier } = this.#configured(name)
     if (!location) throw noBackups(name)
-    return { ...location, password, ...(earlier && { earlier }) }
+    const hasLog = this.#continuous.periods(name).length > 0
+    const log = hasLog && { log_repository: location.repository + LOG_SUFFIX }
+    return { ...location, password, ...log, ...(earlier && { earlier }) }
   }
 
   #start(...request: Parameters<BackupOperations['start']>): BackupOperation {
@@ -303,7 +360,7 @@ export class ClusterBackups implements ServiceBackups {
     for (const { name, backupMs, verifyMs, isRetry } of due) {
       const directory = directories.get(name)
       if ([...all.keys()].filter((each) => this.#operations.running(each) > 0).length >= BUSY_MAX) return
-      if (!directory || this.#restoresOf(name).some(({ state }) => state === 'running')) continue
+      if (!directory || this.#isRestoring(name)) continue
       const { project = directory.deployment.service } = directory.deployment
       const point = isRetry ? all.get(name)?.attemptedPoint : scheduledPointId(project, backupMs)
       const mayVerify = verifyMs <= nowMs && directory.nodes.length === 1 && !this.#isUnavailable(directory)
@@ -316,6 +373,7 @@ export class ClusterBackups implements ServiceBackups {
     const { clock, artifacts } = this.#needs
     const record = this.#records.all.get(name)
     const lastGood = record?.backups[0]
+    const periods = this.#continuous.periods(name)
     const hasData = lastGood !== undefined || (directory?.hasData === true && !record?.isEmpty)
     const status: ServiceBackupStatus = {
       name,
@@ -323,8 +381,9 @@ export class ClusterBackups implements ServiceBackups {
       project: directory?.deployment.project,
       node_id: directory?.nodes[0],
       has_data: hasData,
-      format: formatOf(directory, record?.settings, artifacts),
+      format: formatOf(directory, record ?? {}, artifacts),
       last_good: lastGood,
+      ...(periods.length > 0 && { recoverable: periods.map(({ from, to }) => ({ from, to })) }),
       verification: record?.verification,
       restore_node: directory && lastGood && this.#isUnavailable(directory) ? this.#nodeFor(directory) : undefined,
       operations: this.#operationsOf(name),
@@ -346,6 +405,8 @@ export class ClusterBackups implements ServiceBackups {
       ...(lateMs !== undefined && { late_since: isoTime(lateMs) }),
       failure: record.failure,
       warning: record.warning,
+      advice: adviceFor(name, status.format, record),
+      log_problem: this.#continuous.problem(name),
     }
   }
 
@@ -381,7 +442,41 @@ export class ClusterBackups implements ServiceBackups {
     const [target, record] = [this.#directory(name), this.#configured(name)]
     const [backup] = record.backups
     if (!backup) throw noBackups(name)
-    return { name, record, backup, target, nodeId: this.#onlineNode(target) }
+    const period = this.#continuous.periods(name).find(({ bases }) => bases.includes(backup))
+    const replay = period && { until: period.to, changed: period.changed }
+    return { name, record, backup, target, nodeId: this.#onlineNode(target), replay }
+  }
+
+  /** A restore first stores the rest of a running server's log, so its period reaches the present. */
+  #openPeriods(name: string): LogPeriod[] {
+    const directory = this.#directories().get(name)
+    const open = directory && this.#serverNode(directory) !== undefined ? this.record(name)?.log?.chain : undefined
+    const to = isoTime(this.#needs.clock.wallMs())
+    return this.#continuous.periods(name).map((period) => (period.chain === open ? { ...period, to } : period))
+  }
+
+  #serverNode(directory: DataDirectory): NodeId | undefined {
+    const { recovery, artifacts } = this.#needs
+    const { plan, deployment, nodes } = directory
+    const isDown = deployment.isStopped || deployment.count === 0 || plan.hold || plan.move?.state === 'copying'
+    if (isDown || recovery.pendingSinceMs !== undefined || this.#isUnavailable(directory)) return undefined
+    return nodes.length === 1 && databaseIn(directory, artifacts) === 'postgres' ? nodes[0] : undefined
+  }
+
+  /** @throws {DeployError} if the settings are continuous, but none of the directories can have a log */
+  #requireLog({ continuous }: BackupSettings, directories: readonly DataDirectory[]): void {
+    const fits = (directory: DataDirectory): boolean =>
+      databaseIn(directory, this.#needs.artifacts) === 'postgres' && isServiceName(directory.name + LOG_SUFFIX)
+    if (!continuous || directories.some(fits)) return
+    const { name } = directories[0] as DataDirectory
+    throw refusal(
+      name,
+      `Only PostgreSQL can be backed up continuously, and ${name} is not recognised as that. Omit --continuous, and use --cron for frequent backups`,
+    )
+  }
+
+  #isRestoring(name: string): boolean {
+    return this.#restoresOf(name).some(({ state }) => state === 'running')
   }
 
   #requireRunnable(name: string): void {

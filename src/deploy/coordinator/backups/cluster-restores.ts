@@ -15,10 +15,10 @@ export function createRestores(backups: ClusterBackups, replacements: DataReplac
     const { parts, consequences } = planRestore(facts, request, named(name), into === undefined ? into : named(into))
     for (const part of parts) backups.requireRestorable(part)
     const replaced = parts.map(
-      ({ name: source, backup: { id }, target, nodeId }): Replacement => ({
+      ({ name: source, backup: { id }, target, nodeId, replay }): Replacement => ({
         directory: target.name,
         nodeId,
-        backup: { name: source, id, withoutIsolation },
+        backup: { name: source, id, withoutIsolation, until: replay?.until, isLatest: request.at === undefined },
       }),
     )
     return { replaced, consequences, ids: Object.fromEntries(parts.map((part) => [part.name, part.backup.id])) }

@@ -1,11 +1,14 @@
 import { DeployError } from '../../../base/errors.ts'
 import type { NodeId } from '../../../base/identity.ts'
 import type { Deployment } from '../../contract/deployment.ts'
-import type { BackupFormat, BackupSettings, Database } from '../../../data/contract/service-backups.ts'
+import type { BackupFormat, Database } from '../../../data/contract/service-backups.ts'
 import { directoriesOf } from '../../contract/volumes.ts'
 import type { OrchestratorArtifacts } from '../orchestrator-artifacts.ts'
 import { deploymentOf, type ServicePlan } from '../../plan/index.ts'
+import type { BackupRecord } from './backup-records.ts'
 import { databaseOf } from '../../../data/index.ts'
+
+const ACCOUNT = /^(?:POSTGRES|MYSQL|MARIADB|MONGO_INITDB)_(?:ROOT_)?(?:PASSWORD|USER|USERNAME|DB|DATABASE)$/
 
 /** A data directory that deployed services use. */
 export interface DataDirectory {
@@ -58,13 +61,34 @@ export function databaseIn(
 /** A stopped database cannot be dumped, but its files are consistent. */
 export function formatOf(
   directory: DataDirectory | undefined,
-  settings: BackupSettings | undefined,
+  { settings, method }: Pick<BackupRecord, 'settings' | 'method'>,
   artifacts: Pick<OrchestratorArtifacts, 'get'>,
 ): BackupFormat {
   if (settings?.dump !== undefined) return 'dump'
-  if (!directory || settings?.files || settings?.live) return 'files'
+  if (!directory || settings?.files || settings?.live || method?.kind === 'files') return 'files'
   const { isStopped, count } = directory.deployment
-  return isStopped || count === 0 ? 'files' : (databaseIn(directory, artifacts) ?? 'files')
+  const database = isStopped || count === 0 ? undefined : databaseIn(directory, artifacts)
+  return database === 'postgres' && (method?.kind === 'physical' || !settings) ? 'postgres-copy' : (database ?? 'files')
+}
+
+/** Lists the variables with a database's accounts whose values differ between two services. */
+export function differingAccounts(
+  source: DataDirectory,
+  target: DataDirectory,
+  needs: { artifacts: Pick<OrchestratorArtifacts, 'get'>; secretValue(name: string): string | undefined },
+): string[] {
+  const variablesOf = ({ deployment }: DataDirectory): Record<string, string | undefined> => {
+    const { env, container } = needs.artifacts.get(deployment.artifact)?.manifest ?? {}
+    const secrets = Object.entries(deployment.secrets).map(
+      ([name, secret]) => [name, needs.secretValue(secret)] as const,
+    )
+    return { ...container?.env, ...env, ...deployment.env, ...Object.fromEntries(secrets) }
+  }
+  const database = databaseIn(target, needs.artifacts)
+  // Redis has its password in its configuration only.
+  if (database === undefined || database === 'redis') return []
+  const [own, other] = [variablesOf(source), variablesOf(target)]
+  return Object.keys({ ...own, ...other }).filter((name) => ACCOUNT.test(name) && own[name] !== other[name])
 }
 
 export function refusal(name: string, message: string): DeployError {

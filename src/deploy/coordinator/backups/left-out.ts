@@ -1,6 +1,7 @@
 import type { BackupFormat, BackupSettings } from '../../../data/contract/service-backups.ts'
 import { databaseOf, isDatabasePath, volumesBesideDatabase } from '../../../data/index.ts'
 import type { Manifest } from '../../../service/index.ts'
+import type { BackupRecord } from './backup-records.ts'
 import type { DataDirectory } from './data-directories.ts'
 
 /** Returns the folder of the node in which a database's container keeps its files. No backup can restore those. */
@@ -12,6 +13,24 @@ export function databaseFolderOf(manifest: Manifest | undefined): string | undef
 
 export function databaseFolderText(name: string, folder: string): string {
   return `${name} keeps its database in ${folder}, a folder of the node, which is not backed up. Move the files into a volume, or back that folder up by other means`
+}
+
+/** Says how a directory could be backed up in a better way. */
+export function adviceFor(
+  name: string,
+  format: BackupFormat,
+  { method, isFromFile }: BackupRecord,
+): string | undefined {
+  if (method?.reason !== undefined) return fallbackText(name, method)
+  if (method || format !== 'postgres') return undefined
+  const how = isFromFile ? 'add "logical: false" to its backup keys' : 'run p2p backups set again'
+  return `${name} is backed up as a dump. A physical copy restores faster and more reliably: ${how}`
+}
+
+export function fallbackText(name: string, { kind, reason }: NonNullable<BackupRecord['method']>): string {
+  return kind === 'files'
+    ? `${name} is stopped for each backup, because its database could not be dumped. ${reason}. Fix that, and run p2p backups set again`
+    : `${name} is backed up as a dump instead of a physical copy, because ${reason}`
 }
 
 /** Says what a directory's service can write but its backups do not hold, or may hold only in part. */
@@ -27,7 +46,7 @@ export function leftOutOf(
     ...deployment.granted.write.map((path) => `${path} is a folder of the node, and is not in the backups of ${name}`),
     ...volumes.map(
       (path) =>
-        `The volume at ${path} is not in the dump of ${name}, and a restore leaves it as it is. To include it, use --files`,
+        `The volume at ${path} is not in the backups of ${name}, and a restore leaves it as it is. To include it, use --files`,
     ),
     ...(/\bsqlite3\b.*\.dump\b/.test(dump)
       ? [

@@ -1,10 +1,12 @@
 import { DeployError } from '../../../base/errors.ts'
 import type { NodeId } from '../../../base/identity.ts'
 import { spanText } from '../../../base/relative-time.ts'
+import { periodsText } from '../../../data/contract/backup-progress.ts'
 import type { RestoreRequest } from '../../../data/contract/restores.ts'
 import type { ServiceBackup } from '../../../data/contract/service-backups.ts'
 import { separateDataText } from './backup-maker.ts'
 import { type DataDirectory, noBackups, refusal } from './data-directories.ts'
+import { baseFor, type LogPeriod } from './log-periods.ts'
 import { type BackupsByName, chooseBackups } from './restore-points.ts'
 
 /** What the planner needs to know about the cluster. */
@@ -18,6 +20,10 @@ export interface RestoreFacts {
   /** @throws {DeployError} with another node to use, if the directory's own is offline */
   onlineNode(directory: DataDirectory): NodeId
   isOnline(nodeId: NodeId): boolean
+  /** The periods of a directory's continuous backups, newest first. That of a running server reaches the present. */
+  periods(name: string): LogPeriod[]
+  /** Lists the variables that hold a database's accounts, if they differ between two directories' services. */
+  differingAccounts(source: DataDirectory, target: DataDirectory): string[]
   /** Lists the other directories with data that have to be on the same node. */
   groupOf(directory: DataDirectory): DataDirectory[]
 }
@@ -28,6 +34,8 @@ export interface RestorePart {
   backup: ServiceBackup
   target: DataDirectory
   nodeId: NodeId
+  /** Set if the log is replayed after the backup. */
+  replay?: { until: string; changed?: string | undefined } | undefined
 }
 
 /** Returns the data directories of a service or, if no service has that name, of a project. */
@@ -55,10 +63,11 @@ export function planRestore(
   names: readonly string[],
   into: readonly string[] | undefined,
 ): { parts: RestorePart[]; consequences: string[] } {
-  const { name, id, node } = request
+  const { name, id, node, at } = request
+  if (id !== undefined && at !== undefined) throw refusal(name, 'Give either the ID of a backup or --at, not both')
   const available = new Map([...facts.backups].filter(([each]) => names.includes(each)))
   if (available.size === 0) throw noBackups(name)
-  const chosen = chooseBackups(available, id)
+  const chosen = at === undefined ? chooseBackups(available, id) : chooseAt(facts, name, available, at)
   if (!chosen) throw unknownBackup(name, id)
   const consequences = id !== undefined && chosen.size > 1 ? [`The backups of ${id} have IDs of their own`] : []
   const parts: RestorePart[] = []
@@ -66,19 +75,27 @@ export function planRestore(
     const confirmed = request.backups?.[source] ?? preferred.id
     const backup = facts.backups.get(source)?.find((each) => each.id === confirmed)
     if (!backup) throw unknownBackup(source, confirmed)
-    const age = spanText(facts.wallMs - Date.parse(backup.time))
-    parts.push({ name: source, backup, target, nodeId })
+    requireSameAccounts(facts, source, backup, target)
+    const period = facts.periods(source).find(({ bases }) => bases.includes(backup))
+    const until = id === undefined && period ? (at ?? period.to) : undefined
+    const age = spanText(Math.max(0, facts.wallMs - Date.parse(until ?? backup.time)))
+    const what = `backup ${backup.id}${until === undefined ? '' : ` and its log up to ${until}`}`
+    parts.push({ name: source, backup, target, nodeId, replay: until === undefined ? until : { until } })
     consequences.push(
       source === target.name
-        ? `${source} goes back to backup ${backup.id}, and loses the changes of the last ${age}`
-        : `All data of ${target.name} is replaced with backup ${backup.id} of ${source}, which is ${age} old`,
+        ? `${source} goes back to ${what}, and loses the changes of the last ${age}`
+        : `All data of ${target.name} is replaced with ${what} of ${source}, which is ${age} old`,
     )
   }
   for (const [source, { backup, isGuess }] of [...chosen].sort(([a], [b]) => a.localeCompare(b))) {
     const target = facts.directory(into ? counterpart(facts, source, into, available.size) : source)
     if (target.nodes.length > 1) throw refusal(target.name, separateDataText(target))
     if (isGuess)
-      consequences.push(`Warning: ${source} was not backed up together with ${id}, so it gets its nearest backup`)
+      consequences.push(
+        at === undefined
+          ? `Warning: ${source} was not backed up together with ${id}, so it gets its nearest backup`
+          : `Warning: ${source} has no continuous backup, so it gets its backup of ${backup.time}`,
+      )
     add(source, backup, target, node ?? facts.onlineNode(target))
   }
   const mentioned = new Set(parts.map(({ target }) => target.name))
@@ -109,6 +126,51 @@ export function planRestore(
       `Make sure that ${nodeId} is switched off. If it is only cut off, it keeps accepting writes, which are not merged`,
     )
   return { parts, consequences }
+}
+
+/** A directory without continuous backups gets its last backup before the time, or else its first. */
+function chooseAt(
+  facts: RestoreFacts,
+  name: string,
+  available: BackupsByName,
+  at: string,
+): ReturnType<typeof chooseBackups> {
+  if ([...available.keys()].every((each) => facts.periods(each).length === 0))
+    throw refusal(
+      name,
+      `${name} has no continuous backup, which --at needs and only PostgreSQL can have. Choose a backup from: p2p backups ${name}`,
+    )
+  const chosen = [...available].map(([each, backups]) => {
+    const periods = facts.periods(each)
+    const earlier = backups.find(({ time }) => Date.parse(time) <= Date.parse(at)) ?? backups.at(-1)
+    const backup = periods.length > 0 ? baseFor(periods, at) : earlier
+    if (!backup) throw outsidePeriods(each, at, periods)
+    return [each, { backup, isGuess: periods.length === 0 }] as const
+  })
+  return new Map(chosen)
+}
+
+export function outsidePeriods(name: string, at: string, periods: readonly LogPeriod[]): DeployError {
+  return refusal(
+    name,
+    `${name} cannot be restored to ${at}. Its log covers ${periodsText(periods)}. Choose a time from that, or a backup from: p2p backups ${name}`,
+  )
+}
+
+/** The files of a database hold its accounts, which would lock the other service out. */
+function requireSameAccounts(
+  facts: RestoreFacts,
+  source: string,
+  { id, format }: ServiceBackup,
+  target: DataDirectory,
+): void {
+  const original = facts.directories.get(source)
+  const differing = format === 'files' && original ? facts.differingAccounts(original, target) : []
+  if (differing.length === 0) return
+  throw refusal(
+    source,
+    `Backup ${id} holds the files of a database with its accounts, but ${target.name} has other values for ${differing.join(', ')}. Give it the same values, or back up the running database without --files`,
+  )
 }
 
 /** A service with volumes usually keeps nothing in its own directory. Any other may only be empty because the cluster is new. */

@@ -169,11 +169,13 @@ export function restoreRules(state: DesiredState): OperationRules {
       const failed = steps.filter((step) => step.state === 'failed')
       const [cause] = failed.map(failureText)
       if (operation.state === 'succeeded') {
-        const parts = swaps.flatMap(({ backup, directory, nodeId }) =>
-          backup
-            ? `backup ${backup.id} of ${backup.name}${backup.name === directory ? '' : ` into ${directory}`} on ${nodeId}`
-            : [],
-        )
+        const parts = swaps.flatMap(({ backup, directory, nodeId }) => {
+          if (!backup) return []
+          const staged = stepsOf(operation, 'stage').find((step) => step.directory === directory && step.copy)
+          const { until } = staged?.backup ?? backup
+          const log = until === undefined ? '' : ` and its log up to ${until}`
+          return `backup ${backup.id} of ${backup.name}${log}${backup.name === directory ? '' : ` into ${directory}`} on ${nodeId}`
+        })
         const stopped = stepsOf(operation, 'resume').flatMap(({ service }) => {
           const plan = state.plan(service)
           return plan && deploymentOf(plan).isStopped ? service : []

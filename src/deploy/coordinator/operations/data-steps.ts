@@ -161,7 +161,7 @@ async function swap(needs: DataStepNeeds, step: Step<'swap'>, context: StepConte
     mayHaveSwapped = true
     await copies.swapOn(nodeId, directory, id)
   })
-  if (backup?.name === directory) await backups.adopt(directory, backup.id)
+  await backups.replaced(directory, backup)
   return { ...DONE, notes: [`Any previous data is kept. To restore or delete it, see: p2p data ${directory}`] }
 }
 

@@ -69,6 +69,9 @@ export interface BackupSource {
   name: string
   id: string
   withoutIsolation?: boolean | undefined
+  /** The time up to which its log is replayed. With `isLatest`, staging replaces it with the time that the log reaches then. */
+  until?: string | undefined
+  isLatest?: boolean
 }
 
 type StepStatus = Pick<OperationStatus['steps'][number], 'title' | 'state' | 'message' | 'notes'>

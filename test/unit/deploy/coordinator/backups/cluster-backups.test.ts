@@ -46,7 +46,7 @@ function leader({ project = undefined as string | undefined, hasData = true } = 
   }
   const perform = (task: BackupTask): TaskEvent => {
     if (!node.hasRestic) return { failure: 'restic is not installed' }
-    if (task.action === 'probe') return { result: {} }
+    if (!('repository' in task)) return { result: {} }
     if (task.action === 'prune' && node.isLocked) return { failure: 'It is locked' }
     const to = task.repository.to.replace(/\/$/, '')
     const ifMissing = task.action === 'open' ? task.if_missing : 'fail'
@@ -109,7 +109,7 @@ function leader({ project = undefined as string | undefined, hasData = true } = 
       ended(backups.set('db', { settings: NAS, ...more }, 'ada')),
     run: () => ended(backups.run('db', 'ada')),
     scan: () => ended(backups.scan('db', {}, 'ada')),
-    restore: (digit: string) => backups.adopt('db', digit.repeat(8)),
+    restore: (digit: string) => backups.replaced('db', { name: 'db', id: digit.repeat(8) }),
     /** The first digits of the listed backups. */
     listed: () =>
       backups

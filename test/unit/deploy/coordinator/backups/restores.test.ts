@@ -36,7 +36,7 @@ async function start() {
     }
   }
   const perform = async (nodeId: string, task: BackupTask): Promise<TaskEvent> => {
-    if (task.action === 'probe') return { result: {} }
+    if (!('repository' in task)) return { result: {} }
     const backups = stored.get(task.repository.name) ?? []
     if (task.action === 'backup') {
       const id = String([...stored.values()].flat().length).padStart(8, '0')

@@ -1,0 +1,52 @@
+import type { CopiedServer } from '../contract/service-backups.ts'
+
+/* Pure questions about the stored pieces of a write-ahead log. */
+
+/** A snapshot with the log between two positions. It holds every commit up to `time`, and one after it. */
+export interface LogPiece {
+  id: string
+  chain: string
+  start: number
+  end: number
+  time: string
+}
+
+/** Returns the pieces of a chain that no later one contains, in order. */
+function essential(pieces: readonly LogPiece[], chain: string | undefined): LogPiece[] {
+  const kept: LogPiece[] = []
+  for (const piece of pieces.filter((each) => each.chain === chain).sort((a, b) => b.end - a.end || a.start - b.start))
+    if (piece.start < (kept.at(-1)?.start ?? Infinity)) kept.push(piece)
+  return kept.reverse()
+}
+
+/** @param keep the position from which each chain is needed. Other chains are not needed at all */
+export function expiredPieces(pieces: readonly LogPiece[], keep: Readonly<Record<string, number>>): LogPiece[] {
+  const needed = new Set(
+    Object.entries(keep).flatMap(([chain, lsn]) => essential(pieces, chain).filter(({ end }) => end >= lsn)),
+  )
+  return pieces.filter((piece) => !needed.has(piece))
+}
+
+/**
+ * Chooses the pieces that bring a physical copy forward. After the last piece, the database has not changed.
+ * @returns undefined if nothing was committed after the copy
+ * @throws if a piece is missing
+ */
+export function piecesToReplay(
+  all: readonly LogPiece[],
+  { chain, lsn }: Pick<CopiedServer, 'chain' | 'lsn'>,
+  { from, until, changed = from }: { from: string; until: string; changed?: string | undefined },
+): { pieces: LogPiece[]; target: string } | undefined {
+  const isAfter = (a: string, b: string): boolean => Date.parse(a) > Date.parse(b)
+  const pieces: LogPiece[] = []
+  for (const piece of essential(all, chain).filter(({ end }) => end >= lsn)) {
+    if (piece.start > (pieces.at(-1)?.end ?? lsn)) break
+    pieces.push(piece)
+    if (!isAfter(until, piece.time)) return { pieces, target: until }
+  }
+  const { time = from } = pieces.at(-1) ?? {}
+  const reached = isAfter(time, from) ? time : from
+  if (isAfter(changed, reached))
+    throw new Error(`The repository lacks a part of the log. The latest time that --at can reach is ${reached}`)
+  return isAfter(time, from) ? { pieces, target: time } : undefined
+}

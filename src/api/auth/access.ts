@@ -156,6 +156,7 @@ export const ACCESS = {
   'GET /api/backups': VIEWERS,
   'PUT /api/backups': ADMINS,
   'POST /api/backups': OPERATORS,
+  'POST /api/data/upgrades': ADMINS,
   'POST /api/restores': ADMINS,
   'POST /api/restores/plan': ADMINS,
   'GET /api/backups/{name}': VIEWERS,

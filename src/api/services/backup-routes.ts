@@ -15,7 +15,7 @@ import {
   STARTED_BACKUPS,
 } from '../../data/contract/service-backups.ts'
 import { toSnakeCase } from '../../base/field-names.ts'
-import { RESTORE_PLAN, RESTORE_POINTS, RESTORE_REQUEST } from '../../data/contract/restores.ts'
+import { DATA_UPGRADE, RESTORE_PLAN, RESTORE_POINTS, RESTORE_REQUEST } from '../../data/contract/restores.ts'
 import { OPERATION } from '../../deploy/contract/operation-schemas.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
@@ -185,6 +185,23 @@ export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
       const { body, caller } = request
       request.actNote = `${body.id ?? 'the newest backup'} of ${body.name} into ${body.into ?? body.name}`
       return reply.code(202).send(toSnakeCase(await restores().restore(body, principalLabel(caller))))
+    },
+  })
+  app.route({
+    method: 'POST',
+    url: '/api/data/upgrades',
+    schema: {
+      operationId: 'upgradeData',
+      summary: 'Deploy another major version of PostgreSQL, and convert its data',
+      tags: ONE.tags,
+      body: DATA_UPGRADE,
+      response: responses({ 202: OPERATION }),
+    },
+    handler: async (request, reply) => {
+      const { body, caller } = request
+      request.actNote = `${body.service} to ${body.artifact}`
+      const operation = await restores().upgradeData(body.service, body.artifact, principalLabel(caller))
+      return reply.code(202).send(toSnakeCase(operation))
     },
   })
   app.route({

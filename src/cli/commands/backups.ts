@@ -270,7 +270,11 @@ async function key(cli: CliContext, name: string, flags: FlagsOf<typeof keyComma
     keys
       .flatMap((one) => [
         one,
-        ...(one.earlier ?? []).map((old) => ({ ...old, name: `${one.name} (earlier destination)`, log_repository: undefined })),
+        ...(one.earlier ?? []).map((old) => ({
+          ...old,
+          name: `${one.name} (earlier destination)`,
+          log_repository: undefined,
+        })),
       ])
       .map((one) =>
         facts(cli, [

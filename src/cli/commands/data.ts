@@ -11,6 +11,7 @@ import { connect, type Session } from '../session/connect.ts'
 import { INTERRUPTED } from '../session/follow/follow-rollout.ts'
 import { sendInput } from './command-input.ts'
 import { registerCopies } from './data-copies.ts'
+import { registerUpgrade } from './data-upgrade.ts'
 
 /** Idle timeout. The node sends a heartbeat every few seconds. */
 const IDLE_MS_MAX = 60_000
@@ -21,6 +22,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
   exportCommand(command).action(wrap(exportData))
   importCommand(command).action(wrap(importData))
   registerCopies(command, wrap)
+  registerUpgrade(command, wrap)
   command.addHelpText(
     'after',
     `

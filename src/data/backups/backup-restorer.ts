@@ -17,7 +17,7 @@ import { TemporaryCopy, type TemporaryCopyNeeds } from './temporary-copy.ts'
 const COPY_PREFIX = 'p2p-restore-'
 const INIT_SCRIPTS = '/docker-entrypoint-initdb.d'
 const WITHOUT_ISOLATION = 'restore with --without-isolation'
-const COPY_NAME = /^p2p-restore-[\da-f]{12}(?:-data|-rest)?$/
+const COPY_NAME = /^p2p-restore-[\da-f]{12}(?:-data|-rest|-dump|-old)?$/
 
 export interface BackupRestorerNeeds extends TemporaryCopyNeeds {
   data: ServiceData
@@ -29,6 +29,9 @@ export interface BackupRestorerNeeds extends TemporaryCopyNeeds {
 /** A backup, and the service that it is restored for. */
 export interface Restore extends CopySource {
   spec: ServiceSpec
+  isIsolated: boolean
+  /** Runs in the temporary copy after the load. */
+  check?: (copy: TemporaryCopy) => Promise<void>
   /** Whether the service can run without other services. */
   isSelfContained: boolean
   /** Rejects if the backup is unavailable. */
@@ -148,7 +151,7 @@ export class BackupRestorer {
         )
       }
       // Otherwise the copy may need the service's ports, sockets or lock files.
-      const isApart = workspace.hasOwnNetwork && isIsolated(task) && spec.permissions.write.length === 0
+      const isApart = workspace.hasOwnNetwork && restore.isIsolated && spec.permissions.write.length === 0
       const needsStop = incoming.needsStop || format === 'dump' || keepsFiles || !isApart
       if (needsStop) await restore.requireBackup()
       return use(load, needsStop)
@@ -183,15 +186,15 @@ export class BackupRestorer {
     // The user's command may talk to the service's own server.
     const needsServer = tools ? !tools.loadsOffline : isDatabase || (hasPorts && hasOwnNetwork && isSelfContained)
     try {
-      if (task.format === 'postgres-copy')
-        return await recoverCopy(copy, restore, { isOtherService: isOtherService(task), isApart: hasOwnNetwork })
+      if (task.format === 'postgres-copy') return await recoverCopy(copy, restore, hasOwnNetwork)
       if (needsServer && runsProgram(spec.kind)) await copy.start(isDatabase, signal)
       const line = tools?.load ?? task.load ?? ''
-      const env = { P2P_IS_OTHER_SERVICE: isOtherService(task) ? '1' : '' }
+      const env = { P2P_IS_OTHER_SERVICE: restore.isOtherService ? '1' : '' }
       await copy.run({ title: 'The load command', line, env, input: restore.read(), signal })
+      await restore.check?.(copy)
     } catch (error) {
       const { write, privileges = [] } = spec.permissions
-      if (!isIsolated(task) || (write.length === 0 && privileges.length === 0 && !spec.uses)) throw error
+      if (!restore.isIsolated || (write.length === 0 && privileges.length === 0 && !spec.uses)) throw error
       throw new Error(
         `${messageOf(error)}. The temporary copy has no write grants, privileges or uses. If it needs them, ${WITHOUT_ISOLATION}`,
         { cause: error },
@@ -207,8 +210,9 @@ export class BackupRestorer {
     await incoming.commit()
   }
 
-  async #withWorkspace<T>({ task, spec }: Restore, work: (workspace: Workspace) => Promise<T>): Promise<T> {
-    const name = COPY_PREFIX + hash('sha256', task.directory).slice(0, 12)
+  async #withWorkspace<T>(restore: Restore, work: (workspace: Workspace) => Promise<T>): Promise<T> {
+    const { task, spec, isIsolated } = restore
+    const name = copyNameOf(task.directory)
     const directory = task.directory === spec.name ? name : `${name}-data`
     const directoryFor = (real: string): string =>
       real === task.directory ? directory : real === spec.name ? name : `${name}-rest`
@@ -223,11 +227,9 @@ export class BackupRestorer {
     const changesUser = spec.manifest.user !== undefined && process.getuid?.() === 0
     const hasSandbox = (await systemTools()).bwrap !== undefined
     const network = isContainer ? undefined : await openPrivateNetwork(changesUser)
-    const moved = { ...spec, manifest: manifestFor(task, spec), volumes: Object.fromEntries(volumes) }
-    const copy = new TemporaryCopy(this.#needs, name, isIsolated(task) ? isolated(moved) : moved, network)
-    const gap = isIsolated(task)
-      ? isolationGap(spec, { hasPrivateNetwork: network !== undefined, hasSandbox })
-      : undefined
+    const moved = { ...spec, manifest: manifestFor(restore), volumes: Object.fromEntries(volumes) }
+    const copy = new TemporaryCopy(this.#needs, name, isIsolated ? isolated(moved) : moved, network)
+    const gap = isIsolated ? isolationGap(spec, { hasPrivateNetwork: network !== undefined, hasSandbox }) : undefined
     try {
       await this.#declareVolumes(spec, task.directory, directory)
       return await work({ copy, directory, hasOwnNetwork: isContainer || network !== undefined, gap })
@@ -258,6 +260,11 @@ export class BackupRestorer {
   }
 }
 
+/** Names the temporary copy for a data directory. A node deletes whatever begins like this when it starts. */
+export function copyNameOf(directory: string): string {
+  return COPY_PREFIX + hash('sha256', directory).slice(0, 12)
+}
+
 /** Returns the folders that a data directory has for some of a container's volumes. */
 function foldersIn(
   directory: string,
@@ -275,14 +282,10 @@ export async function entriesBeside(directory: string, path = ''): Promise<strin
   return names.filter((name) => name !== path.split('/', 1)[0] && !isOfDisk(name))
 }
 
-function isOtherService({ repository, directory }: Restore['task']): boolean {
-  return repository.name !== directory
-}
-
 /** MongoDB's dump can replace what init scripts insert only if it leaves the users alone, as it does for another service. */
-function manifestFor(task: Restore['task'], { manifest }: ServiceSpec): ServiceSpec['manifest'] {
+function manifestFor({ task, spec: { manifest }, isOtherService }: Restore): ServiceSpec['manifest'] {
   const { container } = manifest
-  if (task.format !== 'mongodb' || isOtherService(task) || !container?.mounts) return manifest
+  if (task.format !== 'mongodb' || isOtherService || !container?.mounts) return manifest
   const mounts = Object.entries(container.mounts).filter(([path]) => !path.startsWith(INIT_SCRIPTS))
   return { ...manifest, container: { ...container, mounts: Object.fromEntries(mounts) } }
 }
@@ -298,10 +301,6 @@ async function checkedContents({ task, signal }: Restore, { copy }: Workspace): 
   if (!task.replay && !(tables >= task.tables))
     throw new Error(`The restored database has ${tables} tables, but had ${task.tables} when its backup began`)
   return `, and has ${tables} ${tables === 1 ? 'table' : 'tables'}${task.replay ? ` as of ${task.replay.until}` : ''}`
-}
-
-function isIsolated(task: Restore['task']): boolean {
-  return task.action === 'verify' || !task.without_isolation
 }
 
 /** A test restore runs unattended beside the real service, so nothing is started that could reach that service's data or the outside world. */

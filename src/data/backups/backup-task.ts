@@ -75,6 +75,9 @@ export const BACKUP_TASK = z.discriminatedUnion('action', [
     /** Keeps the log after a physical copy. It continues `chain` if the server still has its slot, and otherwise begins `next`. */
     log: z.strictObject({ chain: LOG_CHAIN.optional(), next: LOG_CHAIN }).optional(),
   }),
+  /** The halves of a major upgrade. The service is held, and has its old image for the first and its new one for the second. */
+  z.strictObject({ action: z.literal('dump_old'), service: DIRECTORY_NAME }),
+  z.strictObject({ action: z.literal('load_new'), service: DIRECTORY_NAME }),
   z.strictObject({ action: z.literal('try'), service: DIRECTORY_NAME }),
   z.strictObject({ action: z.literal('store_log'), ...LOG, chain: LOG_CHAIN, token: z.string().max(64).optional() }),
   z.strictObject({ action: z.literal('end_log'), service: DIRECTORY_NAME, resets_limit: z.boolean() }),

@@ -168,6 +168,16 @@ export function databaseOf(manifest: Manifest): Database | undefined {
   return env['MYSQL_UNIX_PORT']?.startsWith('{data}') ? 'mysql' : undefined
 }
 
+/** Returns the major version of a PostgreSQL image, as far as its variables or its tag tell. */
+export function postgresMajorOf(manifest: Manifest): number | undefined {
+  const { env = {}, image = '' } = manifest.container ?? {}
+  if (!manifest.container || databaseOf(manifest) !== 'postgres') return undefined
+  const [, inPath] = /\/postgresql\/(\d+)\/bin/.exec(env['PATH'] ?? '') ?? []
+  const [, inTag] = /:(?:.*pg)?(\d\d)(?:[-.@]|$)/.exec(image) ?? []
+  const major = Number.parseInt(env['PG_MAJOR'] ?? inPath ?? inTag ?? '', 10)
+  return Number.isNaN(major) ? undefined : major
+}
+
 /** Whether a database's container keeps its files at a path inside it. */
 export function isDatabasePath(manifest: Manifest, written: string): boolean {
   const database = databaseOf(manifest)

@@ -31,10 +31,11 @@ import {
   type TaskResult,
 } from './backup-task.ts'
 import { DatabaseBackups } from './database-backups.ts'
-import { BackupRestorer, type BackupRestorerNeeds, type Restore } from './backup-restorer.ts'
+import { BackupRestorer, type BackupRestorerNeeds } from './backup-restorer.ts'
 import { copyFiles, type CopyFilesNeeds } from './copy-files.ts'
 import type { Destinations, OpenRepository } from './destinations.ts'
 import type { WriteChunk } from './repository.ts'
+import { dumpOld, loadNew } from './postgres-upgrade.ts'
 import { startRestic } from './restic-process.ts'
 import { RunningTask } from './running-task.ts'
 import { endLog, openLog, scanLog, storeLog } from './postgres-log.ts'
@@ -85,7 +86,7 @@ export class NodeBackups {
 
   /** @param id lets the leader resume the task */
   async *run(task: BackupTask, id: string | undefined, gone: AbortSignal): AsyncGenerator<TaskEvent> {
-    const key = 'directory' in task ? task.directory : task.action === 'store_log' ? task.repository.name : Symbol()
+    const key = queueOf(task)
     const previous = this.#running.get(key)
     previous?.forbidResume()
     let run: Run | undefined
@@ -120,6 +121,18 @@ export class NodeBackups {
   async #perform(task: BackupTask, run: Run): Promise<TaskResult> {
     if (task.action === 'probe') return this.#probe(run.signal)
     if (task.action === 'try') return { trial: await (await this.#database(task.service, run.signal)).try(run.signal) }
+    if (task.action === 'dump_old' || task.action === 'load_new') {
+      const { service } = task
+      const { spec } = await this.#needs.planned(service, run.signal)
+      const upgrade = {
+        spec,
+        progress: enter(run, task.action === 'dump_old' ? 'storing' : 'restoring'),
+        signal: run.signal,
+      }
+      return this.#needs.exclusively({ service, directory: service }, () =>
+        task.action === 'dump_old' ? dumpOld(this.#needs, upgrade) : loadNew(this.#needs, this.#restorer, upgrade),
+      )
+    }
     if (task.action === 'end_log')
       return endLog((await this.#database(task.service, run.signal)).run, task.resets_limit, run.signal).then(
         () => ({}),
@@ -199,7 +212,9 @@ export class NodeBackups {
         return store(chunk)
       }
       const untilNoJobRuns = () => this.#untilNoJobRuns(directory, run).finally(() => (run.progress = progress))
-      await (dump ? dump.produce(write, gone) : copyFiles(this.#needs, task, { write, notes, signal: gone, untilNoJobRuns }))
+      await (dump
+        ? dump.produce(write, gone)
+        : copyFiles(this.#needs, task, { write, notes, signal: gone, untilNoJobRuns }))
       endedMs = this.#needs.clock.wallMs()
       if (progress.bytes === 0)
         throw new Error('The dump command printed nothing. It must write the data to standard output')
@@ -271,7 +286,7 @@ export class NodeBackups {
   }
 
   async #restore(
-    task: Restore['task'],
+    task: TaskOf<'stage' | 'restore' | 'verify'>,
     { repository }: OpenRepository,
     run: Run,
     log?: OpenRepository,
@@ -298,7 +313,19 @@ export class NodeBackups {
     }
     const isSelfContained = !deployment.job && !deployment.uses && deployment.dependsOn.length === 0
     const openOwnLog = async () => log && openLog(log.repository, task)
-    const restore = { task, spec, isSelfContained, requireBackup, read, openLog: openOwnLog, signal }
+    const isOtherService = task.repository.name !== task.directory
+    const isIsolated = task.action === 'verify' || !task.without_isolation
+    const restore = {
+      task,
+      spec,
+      isOtherService,
+      isIsolated,
+      isSelfContained,
+      requireBackup,
+      read,
+      openLog: openOwnLog,
+      signal,
+    }
     try {
       if (task.action === 'verify') return { notes: [await this.#restorer.verify(restore, task.may_start)] }
       return await this.#needs.exclusively(task, async () =>
@@ -311,6 +338,12 @@ export class NodeBackups {
       throw failure ?? error
     }
   }
+}
+
+function queueOf(task: BackupTask): string | symbol {
+  if (task.action === 'store_log') return task.repository.name
+  if (task.action === 'dump_old' || task.action === 'load_new') return task.service
+  return 'directory' in task ? task.directory : Symbol()
 }
 
 function enter(run: Run, phase: BackupPhase): TaskProgress {

@@ -96,20 +96,20 @@ for file in "$PGDATA"/p2p-own/*; do mv -f "$file" "$PGDATA"; done
 rmdir "$PGDATA/p2p-own"`
 
 export interface CopySource {
-  task: TaskOf<'stage' | 'restore' | 'verify'>
+  task: Pick<TaskOf<'stage'>, 'directory' | 'id' | 'format' | 'load' | 'server' | 'tables' | 'replay'>
+  isOtherService: boolean
   read(): AsyncIterable<Uint8Array>
   /** Returns the segments to replay, as a tar archive, and when to stop. Returns undefined if the copy is all that is needed. */
   openLog(): Promise<{ segments: AsyncIterable<Uint8Array>; target: string } | undefined>
   signal: AbortSignal
 }
 
-/** Unpacks a physical copy into a temporary copy of a service, and lets that recover. It is left running. */
-export async function recoverCopy(
-  copy: TemporaryCopy,
-  source: CopySource,
-  { isOtherService, isApart }: { isOtherService: boolean; isApart: boolean },
-): Promise<void> {
-  const { task, signal } = source
+/**
+ * Unpacks a physical copy into a temporary copy of a service, and lets that recover. It is left running.
+ * @param isApart whether the copy has a network of its own
+ */
+export async function recoverCopy(copy: TemporaryCopy, source: CopySource, isApart: boolean): Promise<void> {
+  const { task, isOtherService, signal } = source
   const { server } = task
   if (!server) throw new Error(`Snapshot ${task.id} has lost the tags that describe its server. Restore it with restic`)
   const env = {

@@ -44,3 +44,11 @@ export const RESTORE_PLAN = z.object({
   consequences: describe(z.array(z.string()), 'Show these before asking for confirmation'),
 })
 export type RestorePlan = z.infer<typeof RESTORE_PLAN>
+
+export const DATA_UPGRADE = z.strictObject({
+  service: NAME,
+  artifact: describe(
+    z.string().regex(/^[\da-f]{64}$/, 'is not the digest that p2p deploy has printed'),
+    'The bundle with the new image',
+  ),
+})

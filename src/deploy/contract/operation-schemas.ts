@@ -12,7 +12,7 @@ export const STEP_STATE = describe(
 export const OPERATION = z
   .object({
     id: z.int(),
-    kind: z.enum(['deploy', 'rollback', 'stop', 'start', 'restart', 'move', 'remove', 'drain', 'restore']),
+    kind: z.enum(['deploy', 'rollback', 'stop', 'start', 'restart', 'move', 'remove', 'drain', 'restore', 'upgrade']),
     scope: describe(z.enum(['project', 'service', 'node']), 'What `subject` names'),
     subject: z.string(),
     revision: describe(z.int().optional(), 'The revision of the project that it deploys'),

@@ -8,6 +8,8 @@ export interface Restores {
   planRestore(request: RestoreRequest): RestorePlan
   /** Replaces the data of all the directories, or of none. */
   restore(request: RestoreRequest, by: string): Promise<OperationStatus>
+  /** Deploys another major version of PostgreSQL together with the converted data, or changes nothing. */
+  upgradeData(service: string, artifact: string, by: string): Promise<OperationStatus>
   /** Restores one directory, and reports that as the directory's other backup operations are. */
   restoreDirectory(name: string, request: RestoreBackup, by: string): Promise<BackupOperation>
 }

@@ -27,6 +27,7 @@ import {
   interruptedStartWarnings,
   withEngineLabel,
 } from './container-checks.ts'
+import { majorVersionProblem } from './backups/major-upgrade.ts'
 import { limitRefusals } from './limited-deploy.ts'
 import { applyChanges, keptFrom, nextDeployment } from './next-deployment.ts'
 import { releaseRefusals, releaseRemarks, releaseSettings } from './release-command.ts'
@@ -118,7 +119,10 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
     (volume) =>
       `the new version would not use the data of ${volume}: mount a volume of that name ("container.volumes" in manifest.json, or "volumes" in p2p.yaml or a Compose file)`,
   )
-  const broken = [...brokenUses(deployment, input), ...unused]
+  const unreadable = majorVersionProblem(plan, before, next)
+  // The data of a stopped service may be about to be replaced.
+  const refusesData = unreadable !== undefined && !force && !base?.isStopped
+  const broken = [...brokenUses(deployment, input), ...(refusesData ? [] : unused)]
   const contradiction = singletonRefusal(deployment)
   const refusals = [
     ...(contradiction === undefined ? [] : [{ code: 'P2P_DEPLOY_INVALID', message: contradiction }]),
@@ -146,6 +150,7 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
       message,
     })),
     ...group.refusals,
+    ...(refusesData ? [{ code: 'INCOMPATIBLE', message: unreadable }] : []),
     ...outdatedRefusals(deployment, group.place ? { data: [group.place] } : plan, nodes),
     ...(force ? [] : broken.map((message) => ({ code: 'INCOMPATIBLE', message: `${message}, or use --force` }))),
     ...(force ? [] : busyRefusal(plan)),
@@ -165,6 +170,7 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
     ...variableWarnings(request, base, next),
     ...release.warnings,
     ...(force ? broken : []),
+    ...(unreadable === undefined || refusesData ? [] : [unreadable]),
     ...(force && unused.length > 0 ? [UNMOUNTED_VOLUME_NOTE] : []),
     ...useWarnings(deployment, request, input),
     ...relayWarnings({

@@ -145,7 +145,8 @@ export class StoredOrchestrator implements Orchestrator {
     if (!(await retained.all()).kept.has(artifact)) await artifacts.discard(artifact)
   }
 
-  async deploy(request: DeployRequest, by: string): Promise<RolloutStatus> {
+  /** @param operation may change a service that it holds */
+  async deploy(request: DeployRequest, by: string, operation?: number): Promise<RolloutStatus> {
     // Load the contracts before taking the lock, so that other commands do not wait for the code to load.
     const contracts = await this.#preview.contractsFor(request)
     const { artifacts, state } = this.#needs
@@ -155,7 +156,7 @@ export class StoredOrchestrator implements Orchestrator {
       refuse((await this.#checked(request, contracts)).preview)
     if (request.artifact !== undefined && artifacts.get(request.artifact)) await artifacts.replicate?.(request.artifact)
     return this.#serialise(async () => {
-      this.#refuseHeld(request.service)
+      if (state.plan(request.service)?.hold?.operation !== operation) this.#refuseHeld(request.service)
       const { preview, deployment } = this.#preview.prepare(request, by, contracts)
       refuse(preview)
       const isNew = startsRelease(this.#needs.state.plan(request.service), deployment)

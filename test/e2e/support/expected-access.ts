@@ -278,6 +278,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
     ADMINS,
     [
       'PUT /api/backups',
+      'POST /api/data/upgrades',
       'POST /api/restores',
       'POST /api/restores/plan',
       'PUT /api/backups/{name}',

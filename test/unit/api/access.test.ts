@@ -237,6 +237,11 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
     init: jsonBody({ names: ['shop'], action: 'run' }),
     status: 202,
   }),
+  'POST /api/data/upgrades': () => ({
+    path: '/api/data/upgrades',
+    init: jsonBody({ service: 'shop', artifact: 'a'.repeat(64) }),
+    status: 202,
+  }),
   'POST /api/restores': () => ({ path: '/api/restores', init: jsonBody({ name: 'shop' }), status: 202 }),
   'POST /api/restores/plan': () => ({ path: '/api/restores/plan', init: jsonBody({ name: 'shop' }) }),
   'GET /api/backups/{name}/restore-points': () => ({ path: '/api/backups/shop/restore-points' }),

@@ -132,7 +132,9 @@ export class BackupTasks {
 
   /** The other tasks are short. */
   #isResumable(nodeId: NodeId, { action }: BackupTask): boolean {
-    return (action === 'backup' || action === 'verify' || action === 'stage') && this.supports(nodeId, 'backupResume')
+    return (
+      ['backup', 'verify', 'stage', 'dump_old', 'load_new'].includes(action) && this.supports(nodeId, 'backupResume')
+    )
   }
 
   /** @param resume continues the stream if its connection is lost */

@@ -22,7 +22,10 @@ import type { Reconciler } from '../reconciler.ts'
 import { deploymentOf } from '../../plan/index.ts'
 import { beginGroupMove, groupPlans } from '../../plan/move-group.ts'
 import { BackupMaker, type BackupMakerNeeds, type ConfiguredRecord, separateDataText } from './backup-maker.ts'
-import { BackupOperations } from './backup-operations.ts'
+import type { TaskResult } from '../../../data/index.ts'
+import type { Replacement } from '../operations/data-replacements.ts'
+import { planUpgrade } from './major-upgrade.ts'
+import { BackupOperations, type Operation } from './backup-operations.ts'
 import {
   type BackupSource,
   type Step,
@@ -72,6 +75,7 @@ export interface ClusterBackupsNeeds extends BackupTasksNeeds, Pick<BackupMakerN
 }
 
 type Request<Method extends 'set' | 'scan'> = Parameters<ServiceBackups[Method]>[1]
+type TaskContext = Pick<StepContext, 'operation' | 'report' | 'signal' | 'waitFor'>
 type Started = ReturnType<ServiceBackups['startAll']>
 
 /** Checks the users' requests, follows the schedules, and reports the state of every directory's backups. */
@@ -289,12 +293,12 @@ export class ClusterBackups implements ServiceBackups {
   async stage(
     { directory, nodeId, backup: source }: Pick<Step<'stage'>, 'directory' | 'nodeId' | 'backup'>,
     isHeld: boolean,
-    context: Pick<StepContext, 'operation' | 'report' | 'signal' | 'waitFor'>,
+    context: TaskContext,
   ): Promise<{ copy: string | undefined; backup: BackupSource } | StepResult> {
     const { name, id, withoutIsolation, isLatest } = source
     let { until } = source
     let copy: string | undefined
-    const status = this.#start(name, 'restore', context.operation().by, async (operation) => {
+    const failure = await this.#runStep(name, directory, context, async (operation) => {
       const record = this.#configured(name)
       const backup = record.backups.find((each) => each.id === id)
       if (!backup) throw new Error(`Backup ${id} of ${name} has been pruned`)
@@ -306,17 +310,52 @@ export class ClusterBackups implements ServiceBackups {
         throw outsidePeriods(name, until, periods)
       const replay = until === undefined ? until : { until, changed: period?.changed }
       const part = { name, record, backup, target: this.#directory(directory), nodeId, replay }
-      const cancellable = { ...operation, signal: AbortSignal.any([operation.signal, context.signal]) }
-      copy = await this.#restores.stage(part, { is_held: isHeld, without_isolation: withoutIsolation }, cancellable)
+      copy = await this.#restores.stage(part, { is_held: isHeld, without_isolation: withoutIsolation }, operation)
       return `Backup ${id} ${copy === undefined ? 'waits for its services to stop' : 'is staged'}`
     })
+    return failure ?? { copy, backup: { ...source, until } }
+  }
+
+  /** @throws {DeployError} P2P_DEPLOY_REFUSED */
+  planUpgrade(service: string, artifact: string): Replacement {
+    const directory = this.#directory(service)
+    if (directory.nodes.length > 1) throw refusal(service, separateDataText(directory))
+    const nodeId = this.#onlineNode(directory)
+    if (!this.#tasks.supports(nodeId, 'physicalBackups'))
+      throw refusal(service, `Node ${nodeId} runs an earlier release. Run p2p upgrade first`)
+    return planUpgrade(directory, nodeId, artifact, (digest) => this.#needs.artifacts.get(digest)?.manifest)
+  }
+
+  /** Has a node do one half of a major upgrade. */
+  async convert(
+    { half: action, directory: service, nodeId }: Step<'convert'>,
+    context: TaskContext,
+  ): Promise<StepResult & { copy?: string | undefined }> {
+    let result: TaskResult = {}
+    const failure = await this.#runStep(service, service, context, async (operation) => {
+      result = await this.#withService(nodeId, service, operation.signal, () =>
+        this.#tasks.run(nodeId, { action, service }, operation),
+      )
+      return `The data was ${action === 'dump_old' ? 'dumped' : 'loaded'} for an upgrade`
+    })
+    return failure ?? { state: 'succeeded', copy: result.copy && `${nodeId}-${result.copy}`, notes: result.notes }
+  }
+
+  /** Runs the work of a step after the earlier backup operations of a directory. @returns its failure */
+  async #runStep(
+    name: string,
+    target: string,
+    context: TaskContext,
+    work: (operation: Operation) => Promise<string>,
+  ): Promise<StepResult | undefined> {
+    const status = this.#start(name, 'restore', context.operation().by, (operation) =>
+      work({ ...operation, signal: AbortSignal.any([operation.signal, context.signal]) }),
+    )
     const timer = this.#needs.clock.every(PROGRESS_MS, () =>
-      context.report(`${directory}: ${BACKUP_PHASES[status.phase]}, ${formatBytes(status.bytes)}`),
+      context.report(`${target}: ${BACKUP_PHASES[status.phase]}, ${formatBytes(status.bytes)}`),
     )
     await context.waitFor(this.#operations.settled(name)).finally(() => timer.cancel())
-    return status.state === 'failed'
-      ? { state: 'failed', message: status.message }
-      : { copy, backup: { ...source, until } }
+    return status.state === 'failed' ? { state: 'failed', message: status.message } : undefined
   }
 
   /** Call it when a directory has got other data. If that is from a backup of an earlier service, those may now be pruned. */

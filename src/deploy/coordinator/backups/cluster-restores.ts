@@ -35,6 +35,7 @@ export function createRestores(backups: ClusterBackups, replacements: DataReplac
       return { backups: ids, services, consequences: [...consequences, ...warnings] }
     },
     restore: (request, by) => replacements.begin(() => plan(request).replaced, by),
+    upgradeData: (service, artifact, by) => replacements.begin(() => [backups.planUpgrade(service, artifact)], by),
     async restoreDirectory(name, request, by) {
       const { id } = await replacements.begin(() => plan({ ...request, name }, true).replaced, by)
       return backups.restoreStatus(id)

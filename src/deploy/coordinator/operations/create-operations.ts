@@ -6,7 +6,7 @@ import type { ProjectStore } from '../projects/project-store.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
 import type { Restores } from '../../contract/restores.ts'
 import { createRestores } from '../backups/cluster-restores.ts'
-import { DataReplacements, restoreRules } from './data-replacements.ts'
+import { DataReplacements, restoreRules, upgradeRules } from './data-replacements.ts'
 import { type DataStepNeeds, dataSteps } from './data-steps.ts'
 import { createDrains, drainRules } from './drains.ts'
 import { Holds } from './holds.ts'
@@ -43,7 +43,12 @@ export function createOperations(needs: OperationsNeeds): {
       ...hostSteps(router, records),
       schedule: { run: (step, context) => backups.schedule(step, context) },
     },
-    rules: { ...projectRules(needs), drain: drainRules(orchestrator), restore: restoreRules(needs.state) },
+    rules: {
+      ...projectRules(needs),
+      drain: drainRules(orchestrator),
+      restore: restoreRules(needs.state),
+      upgrade: upgradeRules,
+    },
   })
   const replacements = new DataReplacements({ ...needs, runner })
   const operations = {

@@ -1,5 +1,6 @@
 import { DeployError } from '../../../base/errors.ts'
 import type { NodeId } from '../../../base/identity.ts'
+import type { DeployRequest } from '../../contract/deployment.ts'
 import { type OperationStatus, targetOf } from '../../contract/operation.ts'
 import { deploymentOf, type ServicePlan, stopOrderOf } from '../../plan/index.ts'
 import { directoriesIn, groupPlans } from '../../plan/move-group.ts'
@@ -33,6 +34,8 @@ export interface Replacement {
   copy?: string | undefined
   /** The node to leave, if the services are on several. */
   from?: NodeId | undefined
+  /** Converts the directory's own data for the deployment `next`. */
+  upgrade?: { next: DeployRequest; back: DeployRequest }
 }
 
 export interface DataReplacementsNeeds {
@@ -65,7 +68,8 @@ export class DataReplacements {
       const { plans, target, obsolete } = this.#check(replacements)
       const steps = this.#steps(replacements, plans)
       if (obsolete) await runner.cancel(obsolete.id, 'A restore of its lost data replaced it')
-      return runner.begin({ ...target, kind: 'restore', by, steps })
+      const kind = replacements.some(({ upgrade }) => upgrade) ? 'upgrade' : 'restore'
+      return runner.begin({ ...target, kind, by, steps })
     })
   }
 
@@ -126,10 +130,19 @@ export class DataReplacements {
       const needs = [...staged, ...indexesOf(steps, first)]
       steps.push({ action: 'hold', title: `Stop ${service}`, service, waitsFor, swapsOn, needs })
     }
+    for (const { directory, nodeId, upgrade } of replacements) {
+      if (!upgrade) continue
+      const add = (step: PlannedStep): void => void steps.push({ ...step, needs: allOf(steps) })
+      const { next: request, back } = upgrade
+      add({ action: 'convert', title: 'Dump the data with the old version', half: 'dump_old', directory, nodeId })
+      add({ action: 'deploy', title: 'Change the image', service: directory, request, back, replaces: [] })
+      add({ action: 'convert', title: 'Load and check it with the new version', half: 'load_new', directory, nodeId })
+    }
     const stopped = allOf(steps)
-    for (const { directory, nodeId, backup, copy } of replacements) {
+    for (const { directory, nodeId, backup, copy, upgrade } of replacements) {
       const title = `Replace the data of ${directory}`
-      if (backup ?? copy) steps.push({ action: 'swap', title, directory, nodeId, backup, copy, needs: stopped })
+      if (backup ?? copy ?? upgrade)
+        steps.push({ action: 'swap', title, directory, nodeId, backup, copy, needs: stopped })
     }
     for (const { directory, nodeId: to, from } of replacements) {
       const [user] = plans.filter((plan) => directoriesIn(plan).includes(directory))
@@ -197,6 +210,20 @@ export function restoreRules(state: DesiredState): OperationRules {
   }
 }
 
+export const upgradeRules: OperationRules = {
+  undo: undoSteps,
+  finish(operation) {
+    const [cause, ...others] = operation.steps.filter(({ state }) => state === 'failed').map(failureText)
+    const service = stepsOf(operation, 'swap')[0]?.directory
+    if (cause === undefined)
+      return `${service} has the new version. Its ALTER SYSTEM settings were not carried over. Deploy again for any other changes`
+    if (keepsRestoredData(operation)) return `The data was converted, but a later step failed. ${cause}`
+    const rest =
+      others.length > 0 ? `Going back failed too: ${others[0]}` : `${service} has its previous version and data`
+    return `Not upgraded: ${cause}. ${rest}`
+  },
+}
+
 function failureText(step: Step): string {
   return `${'service' in step ? `${step.service}: ` : ''}${step.message}`
 }
@@ -232,6 +259,9 @@ function undoSteps(operation: StoredOperation): PlannedStep[] {
         swapped: copy as string,
         needs,
       })
+  for (const { service, back: request, generation } of stepsOf(operation, 'deploy'))
+    if (generation !== undefined)
+      add({ action: 'deploy', title: 'Change the image back', service, request, replaces: [] })
   for (const { service, wasHealthy } of stepsOf(operation, 'resume'))
     if (holds.some((hold) => hold.service === service))
       add({ action: 'resume', title: `Start ${service} again`, service, wasHealthy, isUnchecked: !wasHealthy })

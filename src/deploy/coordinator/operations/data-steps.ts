@@ -33,7 +33,7 @@ export interface DataStepNeeds {
 /** The steps that replace data. Staged and previous data are ordinary copies, so `p2p data` lists whatever an operation leaves. */
 export function dataSteps(
   needs: DataStepNeeds,
-): Pick<StepRunners, 'stage' | 'hold' | 'swap' | 'place' | 'resume' | 'unswap' | 'discard'> {
+): Pick<StepRunners, 'stage' | 'convert' | 'hold' | 'swap' | 'place' | 'resume' | 'unswap' | 'discard'> {
   const { backups, mover, copies } = needs
   return {
     stage: {
@@ -43,6 +43,14 @@ export function dataSteps(
         if ('state' in staged) return staged
         await context.save(staged)
         return DONE
+      },
+    },
+    convert: {
+      async run(step, context) {
+        if (step.copy !== undefined) return DONE
+        const { copy, ...result } = await backups.convert(step, context)
+        await context.save({ copy })
+        return result
       },
     },
     hold: { run: (step, context) => hold(needs, step, context) },
@@ -146,7 +154,8 @@ async function onNode<T>(
 async function swap(needs: DataStepNeeds, step: Step<'swap'>, context: StepContext<'swap'>): Promise<StepResult> {
   const { backups, copies } = needs
   const { directory, nodeId, backup } = step
-  let copy = step.copy ?? stepsOf(context.operation(), 'stage').find((each) => each.directory === directory)?.copy
+  let copy =
+    step.copy ?? stepsOf(context.operation(), 'stage', 'convert').findLast((each) => each.directory === directory)?.copy
   if (copy === undefined && backup) {
     const staged = await backups.stage({ directory, nodeId, backup }, true, context)
     if ('state' in staged) return staged

@@ -23,6 +23,7 @@ const VERBS: Readonly<Record<OperationKind, string>> = {
   remove: 'removing',
   drain: 'draining',
   restore: 'restoring',
+  upgrade: 'upgrading',
 }
 
 export interface OperationRunnerNeeds extends Pick<OperationRunNeeds, 'clock' | 'log' | 'store' | 'holds' | 'runners'> {

@@ -19,6 +19,8 @@ export type Action =
       watchedWith?: readonly string[]
       /** Services that are being pruned and must stop first, because they hold one of this service's volumes or ports. */
       replaces: readonly string[]
+      /** Undoes the step, in a major upgrade. */
+      back?: DeployRequest
       /** The nodes that will probably run it. Set if it waits for other steps and has a new bundle. */
       prefetchOn?: readonly NodeId[]
     }
@@ -40,6 +42,8 @@ export type Action =
   | { action: 'evacuate'; nodeId: NodeId; isLast: boolean }
   /** `copy` is the ID of the result. It stays absent if the node can stage the backup only while the services are held. */
   | { action: 'stage'; directory: string; nodeId: NodeId; backup: BackupSource; copy?: string | undefined }
+  /** The halves of a major upgrade, before and after its deploy. */
+  | { action: 'convert'; half: 'dump_old' | 'load_new'; directory: string; nodeId: NodeId; copy?: string | undefined }
   | {
       action: 'hold'
       service: string

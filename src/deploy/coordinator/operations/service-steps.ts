@@ -106,7 +106,7 @@ async function startRollout(
   }
   await context.save({ generation: state.lastGeneration(service) + 1 })
   try {
-    const rollout = await orchestrator.deploy(request, by)
+    const rollout = await orchestrator.deploy(request, by, id)
     await context.save({ generation: rollout.generation, request: undefined })
     return rollout.generation
   } catch (error) {

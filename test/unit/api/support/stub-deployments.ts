@@ -393,6 +393,7 @@ export function stubOperations(
     restorePoints: () => [],
     planRestore: () => ({ backups: {}, services: [], consequences: [] }),
     restore: async () => OPERATION,
+    upgradeData: async () => OPERATION,
     restoreDirectory: async () => ({
       id: '1',
       kind: 'restore',

@@ -1,0 +1,68 @@
+import type { NodeId } from '../../../base/identity.ts'
+import { databaseOf, postgresMajorOf } from '../../../data/index.ts'
+import type { Manifest } from '../../../service/index.ts'
+import type { Deployment, DeployRequest } from '../../contract/deployment.ts'
+import type { ServicePlan } from '../../plan/index.ts'
+import type { DescribedDeployment } from '../check-variables.ts'
+import type { Replacement } from '../operations/data-replacements.ts'
+import { type DataDirectory, refusal } from './data-directories.ts'
+
+/** Says why a new image of PostgreSQL cannot read the service's data, if it cannot. */
+export function majorVersionProblem(
+  plan: ServicePlan | undefined,
+  before: DescribedDeployment | undefined,
+  { deployment: { service, artifact }, manifest }: DescribedDeployment,
+): string | undefined {
+  const [from, to] = [before && postgresMajorOf(before.manifest), postgresMajorOf(manifest)]
+  if (!plan?.data?.length || from === undefined || to === undefined || from === to) return undefined
+  return `its data is of PostgreSQL ${from}, which version ${to} cannot read. To convert it and keep the old data, run: p2p data upgrade ${service} ${artifact}`
+}
+
+/** @throws {DeployError} P2P_DEPLOY_REFUSED */
+export function planUpgrade(
+  { name, services, deployment }: DataDirectory,
+  nodeId: NodeId,
+  artifact: string,
+  manifestOf: (artifact: string) => Manifest | undefined,
+): Replacement {
+  const [before, next] = [manifestOf(deployment.artifact), manifestOf(artifact)]
+  if (!next)
+    throw refusal(
+      name,
+      `The bundle ${artifact} is unknown or has expired. Deploy again, and use the command that it prints`,
+    )
+  if (![before, next].every((manifest) => manifest?.container && databaseOf(manifest) === 'postgres'))
+    throw refusal(
+      name,
+      `Only PostgreSQL in a container can be converted. Otherwise, back ${name} up with --logical, and restore that into the new version`,
+    )
+  if (artifact === deployment.artifact) throw refusal(name, `${name} already runs that bundle`)
+  if (services.length > 1 || Object.values(deployment.volumes ?? {}).some(({ directory }) => directory !== name))
+    throw refusal(name, `${name} shares a volume with another service. Deploy it without that volume first`)
+  const upgrade = {
+    next: requestFor(deployment, artifact, next),
+    back: requestFor(deployment, deployment.artifact, before),
+  }
+  return { directory: name, nodeId, upgrade }
+}
+
+/** The image may keep its data in another volume than before, which `force` allows. */
+function requestFor(
+  { service, project, volumes }: Deployment,
+  artifact: string,
+  manifest: Manifest | undefined,
+): DeployRequest {
+  const mounted = Object.values(manifest?.container?.volumes ?? {})
+  const kept = Object.entries(volumes ?? {}).flatMap(([local, { name }]) =>
+    mounted.includes(local) ? [[local, name] as const] : [],
+  )
+  return {
+    service,
+    artifact,
+    force: true,
+    isAdmin: true,
+    reason: 'major upgrade of PostgreSQL',
+    ...(project !== undefined && { project }),
+    ...(volumes && { volumes: Object.fromEntries(kept) }),
+  }
+}

@@ -38,6 +38,9 @@ export const LINKED_NODE = join(condaFolder('nodejs'), 'bin/node')
 /** Directory of `mongod`, which Debian does not package. */
 export const MONGODB = join(condaFolder('mongodb'), 'bin')
 
+/** Prefix of the newest PostgreSQL. */
+export const NEW_POSTGRES = condaFolder('postgresql')
+
 /** An etcd that is too old for a coordinator. */
 export const OLD_ETCD = join(condaFolder('etcd'), 'bin/etcd')
 
@@ -165,6 +168,13 @@ export const PARTS: readonly Part[] = [
     isThere: () => existsSync(join(RESTIC.current, 'restic')),
     debianPackages: [],
     condaPackage: 'restic',
+  },
+  {
+    name: 'postgresql 18',
+    usedBy: 'major upgrades and physical copies of the newest PostgreSQL',
+    isThere: () => existsSync(join(NEW_POSTGRES, 'bin/postgres')),
+    debianPackages: [],
+    condaPackage: 'postgresql=18',
   },
   {
     name: 'seaweedfs',

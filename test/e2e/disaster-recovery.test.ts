@@ -99,7 +99,7 @@ async function newMachines(t: TestContext, safe: string, to = join(safe, 'nas'))
           .replace('/mnt/nas', join(safe, 'nas'))
           .replace('P2PR-…', recoveryKey)
           .replace('…', () => passwordOf(name ?? ''))
-          .replace('sudo -u postgres', AS_POSTGRES)
+          .replaceAll('sudo -u postgres', AS_POSTGRES)
         if (/^(?:export|unset) /.test(typed))
           for (const [, key = '', value = ''] of typed.matchAll(/ (\w+)=?(\S*)/g)) env[key] = value
         else if (typed === START) await startCoordinator()
@@ -180,10 +180,10 @@ test('the guide to losing every machine', { timeout: 900_000, skip: missing && `
     const server = temporaryDirectory(own)
     fs.chmodSync(server, 0o777)
     Object.assign(machines.env, { PGDATA: join(server, 'main'), PGHOST: server, PGUSER: 'postgres' })
-    await machines.shell(`${AS_POSTGRES} initdb --no-sync --username=postgres --auth=trust`)
+    await machines.follow(blocksOf(page, 'With restic alone')[0])
+    await machines.shell(`echo 'local all all trust' >"$PGDATA/pg_hba.conf"`)
     await machines.shell(`${AS_POSTGRES} pg_ctl start -l ${server}/log -o "-h '' -k ${server}"`)
     try {
-      await machines.follow(blocksOf(page, 'With restic alone')[0])
       const contents = await machines.shell(`psql -XAt -d shop -c 'table orders' && cat shop-files/uploads/a`)
       assert.equal(contents, '42\npicture\n')
     } finally {

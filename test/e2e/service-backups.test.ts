@@ -338,7 +338,7 @@ test('service backups', { timeout: 900_000, ...lacks('restic 0.14') }, async (t)
   }
 
   await t.test(
-    'dumps PostgreSQL with its roles, and fills a staging copy',
+    'dumps and copies PostgreSQL with its roles, and fills a staging copy',
     lacks('nginx, mosquitto, gunicorn, postgres'),
     async () => {
       for (const name of ['postgres', 'staging']) {
@@ -359,21 +359,19 @@ test('service backups', { timeout: 900_000, ...lacks('restic 0.14') }, async (t)
           `-d shop -c 'create extension unaccent' -c "${searchable}" -c "create table names as select 'é' n" -c 'create index on names (plain(n))' -c 'alter system set work_mem = 7000'`,
         ),
       )
-      assert.match(await run('backups', 'set', 'postgres', '--to', 'node:w2'), /PostgreSQL \(pg_dumpall\)/)
-      await run('backups', 'run', 'postgres')
-      assert.match(await run('backups', 'verify', 'postgres'), /became healthy/)
-      await run('backups', 'restore', 'postgres', '--into', 'staging', '--yes')
-      assert.equal(
-        await inside(
-          'staging',
-          psql(`-d shop -c 'table orders' -c "select rolname from pg_roles where rolname = 'app'"`),
-        ),
-        '42\napp',
-      )
-      await inside('postgres', psql(`-c 'alter system reset all'`))
-      await run('backups', 'restore', 'postgres', '--yes')
-      const setting = (name: string) => inside(name, psql(`-c 'show work_mem'`))
-      assert.deepEqual([await setting('postgres'), await setting('staging')], ['7000kB', '4MB'])
+      const methods = { pg_dumpall: ['--logical'], pg_basebackup: [] }
+      for (const [tool, flags] of Object.entries(methods)) {
+        assert.match(await run('backups', 'set', 'postgres', '--to', 'node:w2', ...flags), new RegExp(tool))
+        await run('backups', 'run', 'postgres')
+        assert.match(await run('backups', 'verify', 'postgres'), /became healthy, and has 2 tables/)
+        await run('backups', 'restore', 'postgres', '--into', 'staging', '--yes')
+        const query = `-d shop -c 'table orders' -c "select rolname from pg_roles where rolname = 'app'" -c 'drop table orders'`
+        assert.equal(await inside('staging', psql(query)), '42\napp')
+        await inside('postgres', psql(`-c 'alter system reset all'`))
+        await run('backups', 'restore', 'postgres', '--yes')
+        const setting = (name: string) => inside(name, psql(`-c 'show work_mem'`))
+        assert.deepEqual([await setting('postgres'), await setting('staging')], ['7000kB', '4MB'])
+      }
       for (const name of ['postgres', 'staging']) await run('remove', name, '--yes')
     },
   )

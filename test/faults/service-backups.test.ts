@@ -61,7 +61,18 @@ async function runRounds(cluster: DatabaseCluster, report: string[]): Promise<vo
     (results) => results.includes(''),
   )
   let { nodeId, rows } = await settle(cluster)
-  await cluster.run('backups', 'set', 'db', '--to', `node:${otherThan(nodeId)}`, '--keep', '2', '--cron', '0 0 29 2 *')
+  await cluster.run(
+    'backups',
+    'set',
+    'db',
+    '--to',
+    `node:${otherThan(nodeId)}`,
+    '--logical',
+    '--keep',
+    '2',
+    '--cron',
+    '0 0 29 2 *',
+  )
   await cluster.run('backups', 'run', 'db')
   const backups = await readBackups(cluster)
   /** What the table held after each round. */

@@ -82,6 +82,12 @@ export async function startWithDatabase(cleanup: Cleanup) {
   const url = `https://${machineOf('c1').controlAddress}:${cluster.port}`
   const api = { url, ...(await signIn(url, cluster.operatorFile)) }
 
+  const whilePartitioned = async (nodeId: string, end: Promise<void>): Promise<void> => {
+    machineOf(nodeId).filter('drop')
+    await end
+    machineOf(nodeId).filter(...(WORKERS.includes(nodeId) ? [BEHIND_NAT] : []))
+  }
+
   /** Each fault lasts for the given time, and is then repaired. */
   const faults = {
     async kill(nodeId: string, durationMs: number): Promise<void> {
@@ -89,11 +95,7 @@ export async function startWithDatabase(cleanup: Cleanup) {
       await Promise.all([nodeOf(nodeId).exited, pause(durationMs)])
       await cluster.launch(nodeId).ready()
     },
-    async partition(nodeId: string, durationMs: number): Promise<void> {
-      machineOf(nodeId).filter('drop')
-      await pause(durationMs)
-      machineOf(nodeId).filter(...(WORKERS.includes(nodeId) ? [BEHIND_NAT] : []))
-    },
+    partition: (nodeId: string, durationMs: number) => whilePartitioned(nodeId, pause(durationMs)),
     async 'full disk'(nodeId: string, durationMs: number): Promise<void> {
       const disk = disks.get(nodeId) as string
       const { blocks, bfree, bsize } = statfsSync(disk)
@@ -107,6 +109,7 @@ export async function startWithDatabase(cleanup: Cleanup) {
 
   return {
     faults,
+    whilePartitioned,
     run,
     get: <T>(path: string) => getJson<T>(api, path),
     /** Runs a command that may fail. */

@@ -88,7 +88,7 @@ function leader({ project = undefined as string | undefined, hasData = true } = 
     operations: { all: () => [] },
     state: { plans: () => [plan] },
     artifacts: { get: () => undefined },
-    reconciler: { lend: () => () => {}, inTurn: async () => {}, isCurrent: () => true },
+    reconciler: { lend: () => () => {}, inTurn: async () => {}, isCurrent: () => true, reports: () => new Map() },
     secretValue: () => 'old key',
     calls: {
       call: async (_method: string, { task }: { task?: BackupTask }) =>

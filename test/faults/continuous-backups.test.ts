@@ -1,0 +1,152 @@
+/*
+ * A client notes when each numbered row was sent and acknowledged, through faults, a move and earlier restores. A restore to a time must give
+ * the rows that were committed by then. P2P_TEST_SEED and P2P_TEST_ROUNDS choose other and more rounds.
+ */
+import '../e2e/support/own-network.ts'
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { chmodSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { setTimeout as pause } from 'node:timers/promises'
+import { RESTIC } from '../../scripts/parts.ts'
+import { randomInt, shuffle } from '../../src/base/random.ts'
+import type { ServiceBackup, ServiceBackupStatus } from '../../src/data/contract/service-backups.ts'
+import { SimulatedRandom } from '../../src/testing/simulated-random.ts'
+import { isLeftOut } from '../e2e/support/left-out.ts'
+import { eventually } from '../e2e/support/node-process.ts'
+import { SEED } from '../support/seed.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { startWithDatabase, WORKERS } from './support/database-cluster.ts'
+
+const ROUNDS = Number(process.env['P2P_TEST_ROUNDS'] ?? 2)
+const EVENTS = ['kill', 'partition', 'full disk', 'move'] as const
+const missing = ['restic 0.14', 'nginx, mosquitto, gunicorn, postgres', 'network namespaces'].find(isLeftOut)
+
+/** The table's rows, as they were from one acknowledgement until the next row was sent. */
+interface Moment {
+  at: string
+  rows: string
+}
+
+test('a restore to any time gives the rows that were committed by then', {
+  skip: missing && `needs ${missing}`,
+}, async (t) => {
+  const cluster = await startWithDatabase(t)
+  const random = new SimulatedRandom(SEED)
+  const status = () => cluster.get<ServiceBackupStatus>('/api/backups/db')
+  const until = (holds: (status: ServiceBackupStatus) => unknown) =>
+    eventually(
+      () => status().catch(() => undefined),
+      (now) => now !== undefined && now.operations.every(({ state }) => state !== 'running') && Boolean(holds(now)),
+    )
+  const place = async () => (await until(({ node_id: nodeId }) => nodeId))?.node_id as string
+  const other = async () => {
+    const nodeId = await place()
+    return WORKERS.find((each) => each !== nodeId) as string
+  }
+  const sql = async (query: string) =>
+    (await eventually(
+      async () => cluster.sql(await place(), query),
+      (result) => result !== undefined,
+    )) as string
+  const ROWS = "SELECT coalesce(string_agg(n::text, ' ' ORDER BY n), '') FROM rows"
+  const moments: Moment[] = []
+  let last = 0
+  /** The filler makes the log span several segments, so that the slot advances. */
+  const write = async (count: number) => {
+    for (let i = 0; i < count; i++) {
+      const filler = `(SELECT string_agg(md5(random()::text), '') FROM generate_series(1, ${1 + randomInt(random, 30_000)}))`
+      await sql(`INSERT INTO rows VALUES (${++last}, ${filler}) ON CONFLICT DO NOTHING`)
+      await pause(2)
+      moments.push({ at: new Date().toISOString(), rows: await sql(ROWS) })
+    }
+  }
+  /** Waits until the present is in the period, which needs a new physical copy after a restore. */
+  const untilCovered = async () => {
+    const now = new Date().toISOString()
+    await until(({ recoverable: [period] = [] }) => period && Date.parse(period.to) >= Date.parse(now))
+  }
+  const restore = async ({ at, rows }: Moment) => {
+    const { code, stderr, stdout } = await cluster.attempt('backups', 'restore', 'db', '--at', at, '--yes')
+    assert.equal(code, 0, stderr)
+    assert.ok((stdout + stderr).includes(`its log up to ${at}`))
+    assert.equal(await sql(ROWS), rows, `at ${at}`)
+    await untilCovered()
+  }
+
+  await sql('CREATE TABLE IF NOT EXISTS rows (n int PRIMARY KEY, filler text)')
+  await cluster.run('backups', 'set', 'db', '--to', 'node:c1', '--continuous', '--cron', '0 0 29 2 *')
+  await cluster.run('backups', 'run', 'db')
+  const events = shuffle(random, [...EVENTS])
+  for (let round = 0; round < ROUNDS; round++) {
+    await write(6)
+    const [event, victim] = [
+      events[round % events.length] ?? 'move',
+      ['c1', await place()][randomInt(random, 2)] as string,
+    ]
+    t.diagnostic(`${event} of ${victim}`)
+    if (event === 'move') await cluster.run('move', 'db', await other(), '--yes')
+    else await cluster.faults[event](victim, randomInt(random, 8_000))
+    await write(6)
+    await untilCovered()
+    // From the second round on, this may be before an earlier restore.
+    await restore(moments[randomInt(random, round === 0 ? moments.length : 12)] as Moment)
+  }
+  await write(2)
+  await restore(moments.at(-4) as Moment)
+  await write(2)
+  assert.match(await cluster.run('backups', 'db', '--scan'), /postgres-copy/)
+  assert.match((await cluster.attempt('backups', 'verify', 'db')).stderr, /has 1 table as of/)
+
+  await t.test('refuses a time outside the periods, and leaves the data alone', async () => {
+    const { code, stderr } = await cluster.attempt('backups', 'restore', 'db', '--at', '1d', '--yes')
+    assert.notEqual(code, 0)
+    assert.match(stderr, /cannot be restored to .* Its log covers \d{4}/)
+    assert.equal(await sql(ROWS), moments.at(-1)?.rows)
+  })
+
+  await t.test('restic and PostgreSQL alone can do the same, as the guide says', async (own) => {
+    const guide = readFileSync(join(import.meta.dirname, '../../docs/guides/disaster-recovery.md'), 'utf8')
+    const [, block] = /### To a point in time[^]*?```sh\n([^]*?)```/.exec(guide) ?? []
+    const { repository, password } = JSON.parse(await cluster.run('backups', 'key', 'db', '-o', 'json'))
+    const [base] = JSON.parse(await cluster.run('backups', 'db', '-o', 'json')) as ServiceBackup[]
+    const { at, rows } = moments.at(-2) as Moment
+    const directory = temporaryDirectory(own)
+    chmodSync(directory, 0o777)
+    const script = `mkdir -m 700 "$PGDATA"; restic --no-lock dump ${base?.id} /base.tar | tar -xf - -C "$PGDATA"
+${block}
+echo "${ROWS}" | runuser -u postgres -- postgres --single postgres`
+    const env = {
+      PATH: `${RESTIC.oldest}:${process.env['PATH']}:/usr/lib/postgresql/15/bin`,
+      RESTIC_REPOSITORY: repository,
+      RESTIC_PASSWORD: password,
+      RESTIC_CACHE_DIR: join(directory, 'cache'),
+      PGDATA: join(directory, 'main'),
+      CHAIN: base?.server?.chain,
+      TARGET: at.replace('Z', '+00'),
+    }
+    assert.ok(execFileSync('sh', ['-ec', script], { env, cwd: directory, stdio: 'pipe' }).includes(`= "${rows}"`))
+  })
+
+  await t.test('recovers what a lost machine had stored, and unset leaves no slot', async () => {
+    await write(2)
+    await untilCovered()
+    const [lost, spare] = [await place(), await other()]
+    const expected = await sql(ROWS)
+    const back = Promise.withResolvers<void>()
+    const outage = cluster.whilePartitioned(lost, back.promise)
+    await until(({ restore_node: node }) => node)
+    await cluster.sql(lost, 'INSERT INTO rows VALUES (-1)')
+    await cluster.run('backups', 'restore', 'db', '--node', spare, '--yes').finally(() => back.resolve())
+    await outage
+    assert.equal(await sql(ROWS), expected)
+    await untilCovered()
+    assert.equal(await sql('SELECT count(*) FROM pg_replication_slots'), '1')
+    await cluster.run('backups', 'unset', 'db')
+    assert.equal(
+      await sql("SELECT count(*), current_setting('max_slot_wal_keep_size') FROM pg_replication_slots"),
+      '0|-1',
+    )
+  })
+})

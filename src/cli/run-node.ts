@@ -37,7 +37,7 @@ export async function run(cli: CliContext, flags: RunFlags): Promise<number> {
     },
   }
   const config = loadConfig(sources)
-  if (needsShim() && reasonAgainstRestart(flags) === undefined) startShim(cli.argv)
+  if (needsShim(cli.argv) && reasonAgainstRestart(flags) === undefined) startShim(cli.argv)
   if (needsSupervisor() && reasonAgainstRestart(flags) === undefined) {
     const args = [...process.execArgv, join(packageRoot(), 'bin', 'p2p.cjs'), ...cli.argv]
     return supervise(args, join(config.stateDirectory, `restart-${process.pid}.json`))

@@ -1,5 +1,6 @@
 import { existsSync, realpathSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import { canReplaceProcess, replaceProcess } from '../platform/os/index.ts'
 import { hasShim } from '../service/index.ts'
 import { packageRoot } from './develop/package-root.ts'
@@ -7,9 +8,13 @@ import { packageRoot } from './develop/package-root.ts'
 /** They keep the shim's memory small: it has few threads, and frees the buffers of its connections early. */
 const SHIM_OPTIONS = ['--max-semi-space-size=1', '--v8-pool-size=1', '--no-opt', '--no-maglev']
 
-/** Whether this process should become a shim. A parent with an IPC channel, such as `p2p local`, supervises the node itself. */
-export function needsShim(): boolean {
-  return process.platform === 'linux' && canReplaceProcess() && process.send === undefined && !hasShim()
+/**
+ * Whether this process should become a shim. A parent with an IPC channel, such as `p2p local`, supervises the node itself, and a program
+ * that calls the CLI with other arguments than its own must not be replaced.
+ */
+export function needsShim(args: readonly string[]): boolean {
+  const isOwnCommand = isDeepStrictEqual(args, process.argv.slice(2))
+  return isOwnCommand && process.platform === 'linux' && canReplaceProcess() && process.send === undefined && !hasShim()
 }
 
 /** Replaces this process with the shim, which runs the same command as its child. */

@@ -79,8 +79,8 @@ test('PostgreSQL in containers', { skip: NO_ENGINE || (missing && `needs ${missi
     )
   const untilUp = (name: string) =>
     eventually(
-      () => inside(name, 'psql -c ""').catch(() => undefined),
-      (output) => output !== undefined,
+      () => inside(name, 'psql -c ""').catch(String),
+      (output) => output === '',
     )
   const contents = async (name: string) => {
     await untilUp(name)

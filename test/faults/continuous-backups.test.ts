@@ -7,14 +7,15 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { chmodSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { test } from 'node:test'
+import { test, type TestContext } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import { RESTIC } from '../../scripts/parts.ts'
 import { randomInt, shuffle } from '../../src/base/random.ts'
 import type { ServiceBackup, ServiceBackupStatus } from '../../src/data/contract/service-backups.ts'
 import { SimulatedRandom } from '../../src/testing/simulated-random.ts'
 import { isLeftOut } from '../e2e/support/left-out.ts'
-import { eventually } from '../e2e/support/node-process.ts'
+import { type Cleanup, eventually } from '../e2e/support/node-process.ts'
+import { withCleanup } from '../support/cleanup.ts'
 import { SEED } from '../support/seed.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { startWithDatabase, WORKERS } from './support/database-cluster.ts'
@@ -29,10 +30,12 @@ interface Moment {
   rows: string
 }
 
-test('a restore to any time gives the rows that were committed by then', {
-  skip: missing && `needs ${missing}`,
-}, async (t) => {
-  const cluster = await startWithDatabase(t)
+test('a restore to any time gives the rows that were committed by then', { skip: missing && `needs ${missing}` }, (t) =>
+  withCleanup((cleanup) => run(t, cleanup)),
+)
+
+async function run(t: TestContext, cleanup: Cleanup): Promise<void> {
+  const cluster = await startWithDatabase(cleanup)
   const random = new SimulatedRandom(SEED)
   const status = () => cluster.get<ServiceBackupStatus>('/api/backups/db')
   const until = (holds: (status: ServiceBackupStatus) => unknown) =>
@@ -149,4 +152,4 @@ echo "${ROWS}" | runuser -u postgres -- postgres --single postgres`
       '0|-1',
     )
   })
-})
+}

@@ -68,7 +68,7 @@ function readingsOf(text: string): (() => unknown)[] {
 }
 
 /** Reads a file as `p2p deploy` does, among stand-ins for the folders and files that it names. */
-async function readWholeProject(text: string): Promise<void> {
+export async function readWholeProject(text: string): Promise<void> {
   const root = mkdtempSync(join(tmpdir(), 'p2p-docs-'))
   // Paths may lead to the parent folder.
   const folder = join(root, 'project')

@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import type { CommandUnknownOpts as Command } from '@commander-js/extra-typings'
 import { createFullProgram } from '../../src/cli/program.ts'
 import { commandProblem, commandsIn, type DocumentedCommand } from '../support/documented-commands.ts'
-import { readProjectIn, yamlIn, yamlProblem } from '../support/documented-yaml.ts'
+import { readProjectIn, readWholeProject, yamlIn, yamlProblem } from '../support/documented-yaml.ts'
 import { linksIn } from '../support/markdown-links.ts'
 
 const root = resolve(import.meta.dirname, '../..')
@@ -145,8 +145,11 @@ test('every documented p2p.yaml and node configuration is valid', async () => {
 })
 
 test('every p2p.yaml of an example is valid', async () => {
-  for (const file of globSync('{docs,examples,templates}/**/p2p*.{yaml,yml}', { cwd: root }))
-    await readProjectIn(root, file, readFileSync(join(root, file), 'utf8'))
+  for (const file of globSync('{docs,examples,templates}/**/p2p*.{yaml,yml}', { cwd: root })) {
+    const text = readFileSync(join(root, file), 'utf8')
+    // Such an example's folders exist only once its script has fetched the application.
+    await (existsSync(join(root, file, '../fetch.sh')) ? readWholeProject(text) : readProjectIn(root, file, text))
+  }
 })
 
 test('wrong YAML is found wherever a page shows it', async () => {

@@ -187,11 +187,16 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
     },
     handler: async ({ params: { project }, query, caller }) => {
       const request = rollbackOf(project, { revision: query.revision, force: query.force === 'true' }, caller)
-      const revision = projects()
-        .revisions(project)
-        .find(({ number }) => number === request.rollback?.to)
+      const revisions = projects().revisions(project)
+      const revision = revisions.find(({ number }) => number === request.rollback?.to)
       assert(revision, 'a rollback names a revision')
-      return toSnakeCase({ revision, plan: (await planned(request, caller)).plan, prunes: request.prune === true })
+      const withdrawnRelease = revisions.findLast(({ number, undoRelease }) => number > revision.number && undoRelease)
+      return toSnakeCase({
+        revision,
+        withdrawnRelease,
+        plan: (await planned(request, caller)).plan,
+        prunes: request.prune === true,
+      })
     },
   })
 

@@ -12,6 +12,7 @@ import { relativeTime } from '../../base/relative-time.ts'
 import { ROLLOUT_STYLES } from '../output/rollout-text.ts'
 import { showRows } from '../output/show.ts'
 import { plain } from '../output/style.ts'
+import { offerUndoRelease } from '../output/undo-release.ts'
 import { TEXT_WIDTH_MIN } from '../output/table.ts'
 import { connect, type Session } from '../session/connect.ts'
 import { forServiceOrProject } from '../session/find-project.ts'
@@ -93,6 +94,10 @@ async function showRevisions(
       { title: 'REASON', value: ({ reason }) => reason, widthMin: TEXT_WIDTH_MIN },
     ],
     `${name} has no revisions`,
+  )
+  offerUndoRelease(
+    cli,
+    listed.revisions.find((revision) => revision.undo_release),
   )
   return 0
 }

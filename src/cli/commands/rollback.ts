@@ -8,6 +8,7 @@ import { rollBackEach } from '../older-coordinators/project-commands.ts'
 import { unlessMissing } from '../older-coordinators/unless-missing.ts'
 import { type ActionWrapper, type FlagsOf, wholeNumber, withChange } from '../options.ts'
 import { changesAnything, planText, remarkLines, rollbackText } from '../output/plan-text.ts'
+import { offerUndoRelease } from '../output/undo-release.ts'
 import { plain, styler } from '../output/style.ts'
 import { connect, type Session } from '../session/connect.ts'
 import { PREPARATION_MS_MAX } from '../session/deployment-path.ts'
@@ -96,6 +97,7 @@ async function rollBackProject(
     cli.stderr.write(`Roll back ${plain(`${project.name} to ${revisionText(revision)}`)}\n`)
     for (const each of services.filter(changesAnything)) cli.stderr.write(planText(each, style))
     for (const line of remarks) cli.stderr.write(`${line}\n`)
+    offerUndoRelease(cli, preview.withdrawn_release)
     await confirmPlans(cli, session, services, flags)
     if (restored.length > 0 || (prunes && unlisted.length > 0)) await ask(cli, flags)
   }

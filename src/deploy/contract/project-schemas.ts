@@ -103,6 +103,10 @@ export const REVISION = z
     file: z.string().optional(),
     source: SOURCE.optional(),
     reason: z.string().optional(),
+    undo_release: describe(
+      z.array(z.string()).optional(),
+      'Commands that return its continuously backed up databases to just before its release command',
+    ),
     by: z.string(),
     at_ms: z.number(),
   })
@@ -112,6 +116,7 @@ export const REVISIONS = z.object({ revisions: describe(z.array(REVISION), 'Newe
 
 export const PROJECT_ROLLBACK = z.object({
   revision: describe(REVISION, 'The revision to return to'),
+  withdrawn_release: describe(REVISION.optional(), 'The first later revision with `undo_release`'),
   plan: PROJECT_PLAN,
   prunes: describe(
     z.boolean(),

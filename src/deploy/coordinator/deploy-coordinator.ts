@@ -187,6 +187,7 @@ export function createDeployCoordinator(
     artifacts,
     operations: runner,
     backupRecord: (directory) => serviceBackups.record(directory),
+    restoreCommands: (project, atMs) => serviceBackups.restoreCommands(project, atMs),
   })
   let removal: Timer | undefined
   return {

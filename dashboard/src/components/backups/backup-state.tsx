@@ -12,7 +12,7 @@ const STATES: readonly [word: string, tone: Tone, applies: (status: ServiceBacku
   ['failed', 'bad', ({ failure }) => failure],
   ['test restore failed', 'bad', ({ verification }) => verification?.is_good === false],
   ['late', 'warn', ({ late_since: since }) => since],
-  ['needs attention', 'warn', ({ warning }) => warning],
+  ['needs attention', 'warn', ({ warning, log_problem: problem }) => warning ?? problem],
   ['in progress', 'busy', isBusy],
   ['not backed up', 'warn', ({ settings, last_good: good }) => !settings && !good],
   ['not scheduled', 'warn', ({ settings }) => !settings],

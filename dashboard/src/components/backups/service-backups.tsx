@@ -1,6 +1,7 @@
 import { useQueryClient } from '@tanstack/react-query'
 import type { ReactNode } from 'react'
 import type { ServiceBackup, ServiceBackupStatus } from '../../../../src/data/contract/service-backups.ts'
+import { periodsText } from '../../../../src/data/contract/backup-progress.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { hasRole } from '../../api/session.ts'
 import { isBusy, useBackupDetails, useBackups } from '../../live/use-backups.ts'
@@ -17,6 +18,7 @@ import { escapeInvisible } from '../visible-text.ts'
 import { BackupProgress } from './backup-progress.tsx'
 import { BackupState, LastGood, LastVerified, ScheduleHint } from './backup-state.tsx'
 import { RestoreButton } from './restore-button.tsx'
+import { RestoreToTimeButton } from './restore-to-time-button.tsx'
 
 /** The backups of each data directory that a service uses. */
 export function ServiceBackups({ service }: { service: string }) {
@@ -75,6 +77,7 @@ function factsOf(status: ServiceBackupStatus): [string, ReactNode][] {
     ['Last good backup', <LastGood status={status} />],
     ['Last verified restore', <LastVerified status={status} />],
   ]
+  if (status.recoverable) facts.push(['Can be restored to', periodsText(status.recoverable)])
   if (next !== undefined) facts.push(['Next backup', <Ago at={next} />])
   if (settings) facts.push(['Destination', escapeInvisible(settings.to)])
   if (services.length > 1) facts.push(['Used by', escapeInvisible(services.join(', '))])
@@ -103,7 +106,7 @@ function Problems({ status }: { status: ServiceBackupStatus }) {
           A backup was due <Ago at={lateSince} />.
         </p>
       )}
-      {status.left_out?.map((text) => (
+      {[...(status.left_out ?? []), status.log_problem ?? [], status.advice ?? []].flat().map((text) => (
         <p key={text} className="note note-warn">
           {escapeInvisible(text)}.
         </p>
@@ -115,6 +118,7 @@ function Problems({ status }: { status: ServiceBackupStatus }) {
 
 function Actions({ status }: { status: ServiceBackupStatus }) {
   const { name, services, settings, format, last_good: good } = status
+  const { me } = useLive().session
   const queries = useQueryClient()
   const start = (action: 'run' | 'verify') => ({
     isDisabled: isBusy(status),
@@ -137,6 +141,7 @@ function Actions({ status }: { status: ServiceBackupStatus }) {
           data is not changed.
         </ConfirmButton>
       )}
+      {status.recoverable && hasRole(me, 'admin') && <RestoreToTimeButton status={status} />}
     </span>
   )
 }

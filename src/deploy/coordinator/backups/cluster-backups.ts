@@ -23,8 +23,7 @@ import { deploymentOf } from '../../plan/index.ts'
 import { beginGroupMove, groupPlans } from '../../plan/move-group.ts'
 import { BackupMaker, type BackupMakerNeeds, type ConfiguredRecord, separateDataText } from './backup-maker.ts'
 import type { TaskResult } from '../../../data/index.ts'
-import type { Replacement } from '../operations/data-replacements.ts'
-import { planUpgrade } from './major-upgrade.ts'
+import { type PlannedUpgrade, planUpgrade } from './major-upgrade.ts'
 import { BackupOperations, type Operation } from './backup-operations.ts'
 import {
   type BackupSource,
@@ -51,7 +50,7 @@ import {
 } from './data-directories.ts'
 import { ContinuousBackups, LOG_EVERY_MS } from './continuous-backups.ts'
 import { adviceFor, leftOutOf } from './left-out.ts'
-import { LOG_SUFFIX, type LogPeriod } from './log-periods.ts'
+import { baseFor, LOG_SUFFIX, type LogPeriod } from './log-periods.ts'
 import { outsidePeriods, type RestoreFacts, type RestorePart } from './plan-restore.ts'
 import { scheduledPointId } from './restore-points.ts'
 import { restoreStatus } from './restore-status.ts'
@@ -130,6 +129,14 @@ export class ClusterBackups implements ServiceBackups {
         (each) =>
           `${service} cannot start without its data on ${each.nodes[0]}. If that is lost, restore a backup: p2p backups restore ${each.name} --node ${this.#nodeFor(each)}`,
       )
+  }
+
+  /** Returns the commands that return a project's databases to a time, as far as their logs reach it. */
+  restoreCommands(project: string, atMs: number): string[] {
+    const at = isoTime(atMs)
+    return [...this.#directories().values()]
+      .filter(({ name, deployment }) => deployment.project === project && baseFor(this.#openPeriods(name), at))
+      .map(({ name }) => `p2p backups restore ${name} --at ${at}`)
   }
 
   start(): void {
@@ -317,7 +324,7 @@ export class ClusterBackups implements ServiceBackups {
   }
 
   /** @throws {DeployError} P2P_DEPLOY_REFUSED */
-  planUpgrade(service: string, artifact: string): Replacement {
+  planUpgrade(service: string, artifact: string): PlannedUpgrade {
     const directory = this.#directory(service)
     if (directory.nodes.length > 1) throw refusal(service, separateDataText(directory))
     const nodeId = this.#onlineNode(directory)

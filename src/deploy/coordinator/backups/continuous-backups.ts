@@ -31,7 +31,7 @@ export interface ContinuousBackupsNeeds {
   /** Returns the node on which a directory's PostgreSQL should be running now, if there is one. */
   serverNode(directory: DataDirectory): NodeId | undefined
   /** Whether another operation may be reading the directory's log, or adding a chain to it. */
-  isBusy(name: string): boolean
+  isBusy: (name: string) => boolean
   startBackup(name: string): void
 }
 

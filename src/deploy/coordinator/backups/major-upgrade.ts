@@ -4,8 +4,13 @@ import type { Manifest } from '../../../service/index.ts'
 import type { Deployment, DeployRequest } from '../../contract/deployment.ts'
 import type { ServicePlan } from '../../plan/index.ts'
 import type { DescribedDeployment } from '../check-variables.ts'
-import type { Replacement } from '../operations/data-replacements.ts'
 import { type DataDirectory, refusal } from './data-directories.ts'
+
+export interface PlannedUpgrade {
+  directory: string
+  nodeId: NodeId
+  upgrade: { next: DeployRequest; back: DeployRequest }
+}
 
 /** Says why a new image of PostgreSQL cannot read the service's data, if it cannot. */
 export function majorVersionProblem(
@@ -24,7 +29,7 @@ export function planUpgrade(
   nodeId: NodeId,
   artifact: string,
   manifestOf: (artifact: string) => Manifest | undefined,
-): Replacement {
+): PlannedUpgrade {
   const [before, next] = [manifestOf(deployment.artifact), manifestOf(artifact)]
   if (!next)
     throw refusal(

@@ -73,7 +73,12 @@ async function finishDeploy(needs: ResultNeeds, operation: StoredOperation): Pro
     const deployments = revision.isProvisional
       ? plansOf(subject, state.plans()).map((plan) => deploymentOf(plan))
       : revision.deployments
-    await records.saveRevision(subject, { ...revision, deployments, state: deploy.state })
+    await records.saveRevision(subject, {
+      ...revision,
+      deployments,
+      state: deploy.state,
+      ...(await releaseOf(needs, operation)),
+    })
     await records.update(subject, () => ({ deploy }))
   }
   if (scope === 'service') return firstFailure(steps) ?? `${subject} is deployed`
@@ -81,6 +86,20 @@ async function finishDeploy(needs: ResultNeeds, operation: StoredOperation): Pro
   const [left, again] = [servicesLeft(rollouts), kind === 'deploy' ? 'deploy' : 'roll back']
   const problem = left === '' ? firstFailure(steps) : `Not ${kind === 'deploy' ? 'deployed' : 'rolled back'}: ${left}`
   return `${problem}. Fix the cause and ${again} again to continue. ${runningText(needs, subject)}`
+}
+
+/** A release command runs right after its generation has been created. */
+async function releaseOf({ state }: ResultNeeds, operation: StoredOperation): Promise<{ releasedAtMs?: number }> {
+  const times: number[] = []
+  for (const { service, generation } of operation.kind === 'deploy' ? stepsOf(operation, 'deploy') : []) {
+    const known = [
+      ...(state.plan(service)?.deployments ?? []),
+      ...(await state.history(service)).map((entry) => entry.deployment),
+    ]
+    const deployment = known.find((each) => each.generation === generation)
+    if (deployment?.release && deployment.processGeneration === generation) times.push(deployment.atMs)
+  }
+  return times.length > 0 ? { releasedAtMs: Math.min(...times) } : {}
 }
 
 /** Returns the progress of a deploy in the form of the project's status. Its backups do not decide whether the revision succeeded. */

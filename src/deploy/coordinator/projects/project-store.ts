@@ -35,9 +35,11 @@ export interface ProjectRecord extends Pick<ProjectStatus, 'name' | 'hosts' | 'f
 }
 
 /** The whole project as one deploy specified it. */
-export interface Revision extends Omit<RevisionStatus, 'services' | 'isRunning'> {
+export interface Revision extends Omit<RevisionStatus, 'services' | 'isRunning' | 'undoRelease'> {
   /** Includes the services in `unlisted`. */
   deployments: readonly Deployment[]
+  /** Just before its first release command began. */
+  releasedAtMs?: number
   /** Set if `deployments` is only known once the deploy has ended. */
   isProvisional?: boolean
   /** Services that the file no longer listed, and that stayed or were about to be pruned. */

@@ -32,6 +32,8 @@ export interface StoredProjectsNeeds extends ProjectNeeds {
   reconciler: Reconciler
   recovery: Pick<Recovery, 'number'>
   router: () => HostRouter
+  /** Returns the commands that return a project's databases to a time. */
+  restoreCommands: (project: string, atMs: number) => string[]
 }
 
 /** Checks the requests for projects, and turns each into an operation. */
@@ -79,7 +81,10 @@ export class StoredProjects implements Projects {
     const running = revisionOf(this.#needs, project)?.number
     return this.#needs.records.revisions(project).map((revision) => {
       const { number, state, by, atMs, file, source, reason, rollbackTo, changedServices, deployments } = revision
+      const undoRelease =
+        revision.releasedAtMs === undefined ? [] : this.#needs.restoreCommands(project, revision.releasedAtMs)
       return {
+        ...(undoRelease.length > 0 && { undoRelease }),
         number,
         state,
         by,

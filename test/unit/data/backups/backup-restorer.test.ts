@@ -32,14 +32,8 @@ function service(t: TestContext, afterSwap: (undo: () => Promise<void>) => Promi
   const manifest = parseManifest({ container: { image: 'app' }, permissions: { write: ['/srv'] } })
   return async (withoutIsolation: boolean) => {
     const restore = {
-      task: {
-        action: 'restore',
-        repository: { name: 'db' },
-        directory: 'db',
-        format: 'dump',
-        load: 'cat',
-        without_isolation: withoutIsolation,
-      },
+      task: { directory: 'db', format: 'dump', load: 'cat' },
+      isIsolated: !withoutIsolation,
       spec: { name: 'db', kind: 'container', manifest, permissions: manifest.permissions, secrets: {} },
       requireBackup: async () => {},
       read: () => Readable.from([]),

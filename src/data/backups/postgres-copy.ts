@@ -73,7 +73,7 @@ own`
 
 /** Its input sets the passwords of another service. The superuser gets the service's password, as after a dump. */
 const FINISH = String.raw`${COMMON}${CONNECTION}
-own=$PGUSER PGUSER=$P2P_BACKUP_SUPERUSER
+own=$PGUSER usual=$PGHOST PGUSER=$P2P_BACKUP_SUPERUSER
 [ ! -f "$PGDATA/p2p-own/pg_hba.conf" ] || PGHOST=127.0.0.1
 until [ "$(psql -XAtw -d postgres -c 'SELECT pg_is_in_recovery()' 2>&1 </dev/null)" = f ]; do
   grep -q '^ready' "$PGDATA/postmaster.pid" && { psql -Xw -d postgres -c '' </dev/null; }
@@ -89,9 +89,10 @@ tick=$(printf '\140')
   cat
   echo "SELECT format('CREATE ROLE %I', :'own') WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = :'own')" '\gexec'
   echo 'ALTER ROLE :"own" SUPERUSER LOGIN;'
-  [ -z "$PGPASSWORD" ] || printf '%s\n' '\set password '"$tick"'printenv PGPASSWORD'"$tick" "ALTER ROLE :\"own\" PASSWORD :'password';"
+  [ -z "$PGPASSWORD" ] || printf '%s\n' '\set password '"$tick"'printf %s "$PGPASSWORD"'"$tick" "ALTER ROLE :\"own\" PASSWORD :'password';"
   echo 'CHECKPOINT;'
 } | psql -Xqw -v ON_ERROR_STOP=1 -v own="$own" -d postgres
+PGUSER=$own PGHOST=$usual psql -Xw -d postgres -c '' </dev/null
 for file in "$PGDATA"/p2p-own/*; do mv -f "$file" "$PGDATA"; done
 rmdir "$PGDATA/p2p-own"`
 

@@ -93,7 +93,8 @@ export class ContinuousBackups {
     if (!record || !isContinuous(record)) return undefined
     const { goodMs = Infinity, failure } = this.#progress.get(name) ?? {}
     const { chain, gap } = record.log ?? {}
-    const reason = chain === undefined ? (record.failure?.reason ?? 'It has no physical copy yet') : failure
+    const reason =
+      chain === undefined ? (record.failure?.reason ?? `It needs a physical copy: p2p backups run ${name}`) : failure
     if (clock.nowMs() - goodMs > LAG_MS_MAX)
       return `The log has not been stored for ${spanText(clock.nowMs() - goodMs)}${reason ? `. ${reason}` : ''}`
     if (!gap || clock.wallMs() - Date.parse(gap.time) > DAY_MS) return undefined
@@ -145,7 +146,9 @@ export class ContinuousBackups {
     const [record, progress] = [records.all.get(name) as ConfiguredRecord, this.#progressOf(name)]
     if (!isContinuous(record)) return isBusy(name) ? undefined : this.#end(directory, nodeId, operation)
     if (record.log?.chain === undefined) {
-      if (isBusy(name) || clock.nowMs() - progress.attemptedMs < FIRST_COPY_RETRY_MS) return
+      // A copy of a new, empty database would become the newest backup, just before the user restores the real one.
+      const awaitsRestore = record.inherited?.includes(record.backups[0]?.id ?? '')
+      if (awaitsRestore || isBusy(name) || clock.nowMs() - progress.attemptedMs < FIRST_COPY_RETRY_MS) return
       progress.attemptedMs = clock.nowMs()
       return this.#needs.startBackup(name)
     }

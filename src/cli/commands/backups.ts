@@ -211,6 +211,9 @@ async function set(cli: CliContext, name: string, flags: FlagsOf<typeof setComma
   const [next] = await findDirectories(session, directories[0]?.name ?? name)
   const when =
     next?.next_run === undefined ? '' : `The next backup is ${relativeTime(Date.parse(next.next_run), cli.wallMs())}. `
+  if (next?.project === name)
+    cli.stderr.write('Run this again after you add a volume or a service, or set "backup" in the project\'s file\n')
+  if (flags.continuous) cli.stderr.write('The log is stored from the first physical copy on, which starts by itself\n')
   cli.stderr.write(`${when}To make one now: p2p backups run ${plain(name)}\n`)
   return 0
 }

@@ -34,6 +34,9 @@ const historyCommand = (command: Command) =>
     )
     .addHelpText('after', '\nExamples:\n  p2p history shop\n  p2p history shop --follow\n')
 
+/** The newest release command may have changed nothing. */
+const RELEASES_SHOWN = 3
+
 const COMMIT_COLUMN = {
   title: 'COMMIT',
   value: ({ deployment }: DeploymentHistoryEntry) => commitText(deployment.source),
@@ -95,10 +98,8 @@ async function showRevisions(
     ],
     `${name} has no revisions`,
   )
-  offerUndoRelease(
-    cli,
-    listed.revisions.find((revision) => revision.undo_release),
-  )
+  const released = listed.revisions.filter((revision) => revision.undo_release)
+  for (const revision of released.slice(0, RELEASES_SHOWN)) offerUndoRelease(cli, revision)
   return 0
 }
 

@@ -427,7 +427,7 @@ export class ClusterBackups implements ServiceBackups {
       project: directory?.deployment.project,
       node_id: directory?.nodes[0],
       has_data: hasData,
-      format: formatOf(directory, record ?? {}, artifacts),
+      format: directory || !lastGood ? formatOf(directory, record ?? {}, artifacts) : lastGood.format,
       last_good: lastGood,
       ...(periods.length > 0 && { recoverable: periods.map(({ from, to }) => ({ from, to })) }),
       verification: record?.verification,

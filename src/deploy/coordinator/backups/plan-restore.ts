@@ -189,7 +189,7 @@ function counterpart({ directories }: RestoreFacts, source: string, into: readon
   if (target !== undefined) return target
   throw refusal(
     source,
-    `Nothing corresponds to ${source}. Restore ${source} by itself, into one of: ${into.join(', ')}`,
+    `Nothing corresponds to ${source}. Deploy its service or volume there too, or restore one directory at a time. The receiver has: ${into.join(', ')}`,
   )
 }
 

@@ -136,9 +136,9 @@ scenario('radicale', 'a calendar in a volume', (cleanup) =>
       const user = ['--user', `admin:${password}`]
       const event = ['BEGIN:VEVENT', 'UID:1', 'DTSTART:20300101T120000Z', `SUMMARY:${text}`, 'END:VEVENT']
       const calendar = ['BEGIN:VCALENDAR', 'VERSION:2.0', ...event, 'END:VCALENDAR', ''].join('\r\n')
-      await browser.open('/admin/work/', '--request', 'MKCALENDAR', ...user)
-      await browser.open('/admin/work/1.ics', '--request', 'PUT', '--data-raw', calendar, ...user)
+      await browser.open('/admin/meetings/', '--request', 'MKCALENDAR', ...user)
+      await browser.open('/admin/meetings/1.ics', '--request', 'PUT', '--data-raw', calendar, ...user)
     },
-    read: async (browser, password) => [await browser.open('/admin/work/1.ics', '--user', `admin:${password}`)],
+    read: async (browser, password) => [await browser.open('/admin/meetings/1.ics', '--user', `admin:${password}`)],
   }),
 )

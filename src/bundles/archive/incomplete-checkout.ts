@@ -1,4 +1,4 @@
-/* Finds what a git checkout leaves out by default. CI systems fetch neither submodules nor Git LFS files unless they are told to. */
+/* Finds missing submodules and Git LFS files, which CI systems do not fetch by default. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, posix, relative, sep } from 'node:path'
 import type { Manifest } from '../../service/index.ts'

@@ -9,7 +9,7 @@ import {
 import { lacksProfile } from '../system-service/apparmor-profile.ts'
 import type { ServiceState } from '../system-service/service-manager.ts'
 
-/** AppArmor treats all users but root alike, so `nobody` stands in for the node's. */
+/** AppArmor treats all users but root alike, so the check runs as `nobody` instead of the node's user. */
 const AS_NOBODY = ['setpriv', '--reuid=65534', '--regid=65534', '--clear-groups', '--']
 
 export interface NodeTools extends SystemTools {

@@ -17,7 +17,7 @@ import { copyFolder, ensureVolumeFolder, programVolumes, seedVolume, volumePathO
 
 /** The writable folders of one process of a program. */
 export interface ProgramLayout {
-  /** The paths that the program is told. It has no `home` if it keeps that of its Unix user. */
+  /** The paths as the program sees them. `home` is absent if the program uses its Unix user's home directory. */
   shown: { data: string; volumes: Record<string, string>; home: string | undefined }
   /** The real paths of its volumes and home. */
   kept: string[]

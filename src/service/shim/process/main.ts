@@ -49,7 +49,7 @@ export async function runShim(): Promise<never> {
     const startedMs = performance.now()
     server.isRestartRequested = false
     node = spawn(process.execPath, process.argv.slice(2), { stdio: 'inherit', env })
-    // Only the first node is told its release. Later ones select it themselves, and so notice an upgrade or a failed one.
+    // Only the first node process inherits the release. Later ones select it themselves, which picks up an upgrade or a rollback.
     delete env['P2P_PROGRAM']
     exit = await exitOf(node, guard)
     node = undefined

@@ -7,7 +7,7 @@ import { install, lockedPackages } from './install-program.ts'
 
 const root = resolve(import.meta.dirname, '..')
 
-/** Update this after each release (docs/checklists/release.md). */
+/** Update this after each release (docs/internals/checklists/release.md). */
 export const PREVIOUS_RELEASE = { version: '3.4.0', commit: 'a50d66d806c68a33d7ed3143d410353634cc3bb7' }
 
 /** Builds and installs the previous release, unless an earlier run has. @returns the path of its `p2p` command */

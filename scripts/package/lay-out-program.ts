@@ -49,7 +49,7 @@ function downloadNode(processor: Processor, directory: string): void {
     .digest('hex')
   if (digest !== brought.sha256[`linux-${processor}`]) {
     throw new Error(
-      `The binary in ${packageSpec} does not match the checksum in scripts/brought-node.json. See docs/checklists/release.md`,
+      `The binary in ${packageSpec} does not match the checksum in scripts/brought-node.json. See docs/internals/checklists/release.md`,
     )
   }
   renameSync(join(fetched, 'package/bin/node'), join(directory, 'lib/node'))

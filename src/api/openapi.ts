@@ -156,7 +156,7 @@ function registerFastRoutes(app: App): void {
       operationId: 'openChannel',
       summary: 'Open the frame stream that carries gossip and calls between two nodes',
       description:
-        'This route is for nodes that run earlier releases, not for clients. It requires HTTP/2, TLS 1.3 and certificates on both sides (docs/reference/protocol).',
+        'This route is for nodes that run earlier releases, not for clients. It requires HTTP/2, TLS 1.3 and certificates on both sides (docs/internals/transport.md).',
       tags: ['cluster'],
       response: responses({
         200: bodyOf('application/octet-stream', 'Frame stream, open until either side closes it'),

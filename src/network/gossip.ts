@@ -138,7 +138,7 @@ export interface Acquaintable {
 
 const LEAVE_TIMEOUT_MS = 1_000
 
-/** Creates the membership component, which runs SWIM with the Lifeguard extensions over the peer channels (docs/reference/protocol/gossip.md). */
+/** Creates the membership component, which runs SWIM with the Lifeguard extensions over the peer channels (docs/internals/gossip.md). */
 export function createGossip(needs: GossipNeeds, options: GossipOptions): Gossip & Acquaintable & Component {
   return new SwimGossip(needs, options)
 }

@@ -49,7 +49,7 @@ const pbkdf2Async = promisify(pbkdf2)
  * Derives the 100-character password from a key file, using seven hash layers followed by PBKDF2-HMAC-SHA512. Takes about 0.3 s on the
  * thread pool.
  * @throws {StorageError} P2P_STORAGE_PLOT_INVALID
- * @see docs/reference/protocol/plot.md for the construction and test vectors
+ * @see docs/internals/plot.md for the construction and test vectors
  */
 export async function plotPassword(text: string): Promise<string> {
   const { material, salt } = plotKeyMaterial(text, patternOf(text))

@@ -75,7 +75,7 @@ export interface VaultKeys extends Pick<VaultHeader, 'storageId' | 'slots'> {
   masterKey: Uint8Array
 }
 
-/** The encrypted storage of a node: see docs/reference/protocol/vault.md. */
+/** The encrypted storage of a node: see docs/internals/vault.md. */
 export interface Vault {
   /** Usable after `start` resolves and until `stop` is called. */
   readonly store: ControlStore

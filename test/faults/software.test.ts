@@ -77,7 +77,7 @@ scenario('etcd-snapshot', 'only a restored etcd needs confirmation', async (clea
   for (const [when, perform] of Object.entries(restores)) {
     const restore = await snapshot()
     await cluster.setSecret('lost')
-    // A change is counted shortly after its commit (docs/reference/protocol/etcd.md).
+    // A change is counted shortly after its commit (docs/internals/etcd.md).
     await pause(ROUNDS_MS / 2)
     await perform(restore)
     await eventually(

@@ -15,7 +15,7 @@ export interface FolderFile {
   file: File
 }
 
-/** A service folder packed into a bundle (docs/reference/protocol/bundle.md). */
+/** A service folder packed into a bundle (docs/internals/bundle.md). */
 export interface PackedFolder {
   service: string
   version: string

@@ -74,17 +74,17 @@ export const ACCESS = {
   'DELETE /api/users/{name}': ADMINS,
 
   // Enrolment routes are open because a joining node sends its proof of identity in the request. The responses are useless to anyone without
-  // that proof (docs/reference/protocol/enrolment.md).
+  // that proof (docs/internals/enrolment.md).
   'GET /internal/ca-cert': 'open',
   'GET /internal/crl': 'open',
   'POST /internal/cert-nonce': 'open',
   'POST /internal/cert-request': 'open',
 
-  // Installation on a new machine (docs/reference/protocol/install.md).
+  // Installation on a new machine (docs/internals/install.md).
   'GET /install': 'open',
   'POST /install/program': 'open', // the credential is in the body
 
-  // ACME: each request is signed by its account, and creating an account requires a credential (docs/reference/protocol/acme.md).
+  // ACME: each request is signed by its account, and creating an account requires a credential (docs/reference/acme.md).
   'GET /acme/directory': 'open',
   'GET /acme/new-nonce': 'open',
   'GET /acme/renewal-info/{certificate}': 'open',

@@ -58,7 +58,7 @@ export interface Subscription {
 
 export type ClientMessage = { type: 'ping' } | ({ type: 'subscribe' } & Subscription)
 
-/** @returns undefined if the text is not one of the messages in docs/reference/protocol/http.md */
+/** @returns undefined if the text is not one of the messages in docs/reference/http.md */
 export function parseClientMessage(text: string): ClientMessage | undefined {
   if (text === 'ping') return { type: 'ping' }
   const value = tryParseJson(text)

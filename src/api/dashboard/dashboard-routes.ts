@@ -151,7 +151,7 @@ export function registerDashboardRoutes(app: App, { dashboard, membership }: Rou
       operationId: 'watchDashboard',
       summary: 'Stream live dashboard data over a WebSocket (RFC 6455, HTTP/1.1); coordinator only',
       description:
-        'Messages are JSON, as described in docs/reference/protocol/http.md. A request that does not ask for a WebSocket upgrade gets status 426.',
+        'Messages are JSON, as described in docs/reference/http.md. A request that does not ask for a WebSocket upgrade gets status 426.',
       tags,
       response: responses({}),
     },

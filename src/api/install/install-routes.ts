@@ -10,7 +10,7 @@ import { ARCHITECTURES } from './machine-installer.ts'
 /** Matches a hostname or IP address with an optional port. No other characters are allowed, because the value is embedded in a shell script. */
 const ADDRESS = /^([A-Za-z0-9.-]+|\[[0-9A-Fa-f:.]+\])(:\d{1,5})?$/
 
-/** Routes that install P2P Core on a new machine (docs/reference/protocol/install.md). Coordinator only. */
+/** Routes that install P2P Core on a new machine (docs/internals/install.md). Coordinator only. */
 export function registerInstallRoutes(app: App, { machineInstaller, membership }: RouteNeeds): void {
   const installer = coordinatorPart(machineInstaller, membership, 'distribute P2P Core to new machines')
   const tags = ['joining']

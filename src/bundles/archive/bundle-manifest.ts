@@ -12,7 +12,7 @@ import { BUNDLE_LIMITS } from './bundle-limits.ts'
 import { checkNames, FILES_PER_TURN } from './entry-name.ts'
 import { BUNDLE_MANIFEST_NAME } from './exclusions.ts'
 
-/** Version of the bundle format in docs/reference/protocol/bundle.md. */
+/** Version of the bundle format in docs/internals/bundle.md. */
 export const BUNDLE_FORMAT = 1
 
 export type BundleFile = z.infer<typeof FILE>

@@ -1,6 +1,6 @@
 /*
  * A large bundle is a series of gzip members, called segments, so that two versions share most of their bytes. A patch is a bundle in which
- * ranges of a stored bundle are replaced by references. See docs/reference/protocol/bundle.md.
+ * ranges of a stored bundle are replaced by references. See docs/internals/bundle.md.
  */
 import { createHash, hash } from 'node:crypto'
 import type { BundleSegment } from '../contract/artifact-uploads.ts'

@@ -12,7 +12,7 @@ import {
   SERVICE_BACKUP,
 } from '../contract/service-backups.ts'
 
-/* What the leader asks of a node, and what the node responds. See docs/reference/protocol/service-backups.md. */
+/* What the leader asks of a node, and what the node responds. See docs/internals/service-backups.md. */
 
 /** The streams of a task send an item every second, so a longer silence means that the other node is gone. */
 export const TASK_IDLE_MS_MAX = 60_000

@@ -1,6 +1,6 @@
 /*
  * The first pass of a move, which copies the data while the service runs. The second pass is the ordinary stream, limited to what has changed
- * since; see docs/reference/protocol/deployment.md.
+ * since; see docs/internals/deployment.md.
  */
 import { createHash } from 'node:crypto'
 import { z } from 'zod'

@@ -28,7 +28,7 @@ const ENTRY = z.discriminatedUnion('kind', [
   z.object({ kind: z.literal('hardlink'), path: PATH, target: PATH }),
 ])
 
-/** Schema of the items in a data transfer, other than file contents; see docs/reference/protocol/deployment.md. An empty item is a keepalive. */
+/** Schema of the items in a data transfer, other than file contents; see docs/internals/deployment.md. An empty item is a keepalive. */
 export const DATA_ITEM = z.union([
   z.object({ entry: ENTRY }),
   z.object({ sha256: z.string() }),

@@ -65,7 +65,7 @@ const LIMIT = { perMinute: 12_000, burst: 1_000 } as const
 const PORT_ATTEMPTS_MAX = 10
 
 /**
- * Answers DNS queries from the cluster's member list, for applications that are unaware of P2P Core (docs/reference/protocol/dns.md).
+ * Answers DNS queries from the cluster's member list, for applications that are unaware of P2P Core (docs/reference/dns.md).
  * `start` throws NetworkError P2P_NETWORK_DNS_UNAVAILABLE if the port is in use or not permitted.
  */
 export class DnsServer implements Component {

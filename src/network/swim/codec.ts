@@ -11,7 +11,7 @@ export const PROTOCOL_VERSION = 1
 const PLAIN = 0
 const COMPRESSED = 1
 
-/** These codes are part of the protocol and must never be reused (docs/reference/protocol/gossip.md). */
+/** These codes are part of the protocol and must never be reused (docs/internals/gossip.md). */
 const TYPE_CODES = {
   ping: 1,
   'ping-req': 2,

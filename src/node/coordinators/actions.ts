@@ -41,7 +41,7 @@ export interface MemberStatus {
   problems: Problem[]
 }
 
-/** The actions of `system/coordinate`, with their parameters and results (docs/reference/protocol/coordinators.md). */
+/** The actions of `system/coordinate`, with their parameters and results (docs/internals/coordinators.md). */
 export interface Actions {
   /** Checks that the node can become a member. Holds its peer port open until `release` or `join`. */
   inspect: [{ store: SharedStore }, Readiness]

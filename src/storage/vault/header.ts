@@ -58,7 +58,7 @@ export const HEADER_BYTES_MAX = FIXED_BYTES + SLOT_KINDS.length * SLOT_BYTES + M
 /** A constant nonce is safe here, because every slot has its own random salt and therefore its own key, which is used for only one encryption. */
 const WRAP_NONCE = new Uint8Array(12)
 
-/** `magic | version | slot count | generation | storage id | slots | HMAC | CRC`, see docs/reference/protocol/vault.md. */
+/** `magic | version | slot count | generation | storage id | slots | HMAC | CRC`, see docs/internals/vault.md. */
 export function encodeHeader(header: VaultHeader, masterKey: Uint8Array): Uint8Array {
   const writer = new ByteWriter().raw(new TextEncoder().encode(MAGIC)).u16(VERSION).u8(header.slots.length)
   writer.u64(header.generation).raw(header.storageId)

@@ -14,7 +14,7 @@ export interface PlotKeyMaterial {
 }
 
 /**
- * Computes the seven hash layers described in docs/reference/protocol/plot.md. They depend only on the contents of the key file, not on
+ * Computes the seven hash layers described in docs/internals/plot.md. They depend only on the contents of the key file, not on
  * metadata that changes when the file is copied (name, path, times, mode). The layers add no cryptographic strength. Their output must be
  * identical on every platform and release, so each part is length-prefixed and the result is labelled with a version.
  */

@@ -95,7 +95,7 @@ const PROTOCOLS = [CHANNEL_PROTOCOL, 'h2']
 
 /**
  * Creates the channel registry, which dials, accepts and mutually verifies peers and keeps at most one active channel per peer
- * (docs/reference/protocol/transport.md).
+ * (docs/internals/transport.md).
  */
 export function createPeers(needs: PeersNeeds, options: PeersOptions): MovablePeers & Component {
   return new ChannelRegistry(needs, options)

@@ -8,7 +8,7 @@ import {
   WINDOW_BYTES_MIN,
 } from './stream-limits.ts'
 
-/** The first byte of a stream frame (docs/reference/protocol/transport.md#streams-and-relays). */
+/** The first byte of a stream frame (docs/internals/transport.md#streams-and-relays). */
 export const STREAM_FRAMES = { open: 1, accept: 2, data: 3, ack: 4, end: 5, reset: 6 } as const
 
 /** Smaller amounts are acknowledged together with later data. */

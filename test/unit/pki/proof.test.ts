@@ -12,7 +12,7 @@ const facts: JoinFacts = {
   nonce: 'nonce',
 }
 
-test('computes the join proof HMAC as specified in docs/reference/protocol/enrolment.md', () => {
+test('computes the join proof HMAC as specified in docs/internals/enrolment.md', () => {
   const parts = [
     'p2p-core join proof v1',
     facts.exporter,

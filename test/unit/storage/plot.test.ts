@@ -25,7 +25,7 @@ const PATH = '/node/dist/services/plot'
 /** The key file of version 2's test vector: a linear congruential generator. */
 const VECTOR_PLOT = vectorPlot()
 const VECTOR_PATTERN = '!M(XmBgaR%f=?ZH7e]5'
-/** docs/reference/protocol/plot.md publishes these. */
+/** docs/internals/plot.md publishes these. */
 const VECTOR_PASSWORD =
   'wx#-v5cvQ6tD+%w`tvL9I>fKX85>69H*fDsk}H[4V}[T(os=`Q-IUKu1NP}7{UI8*-PQ*m-qd%.s>5/2U({h)q7RHin)WIyI+YcX'
 

@@ -7,7 +7,7 @@ import type { TlsMaterial } from '../../../src/base/credentials.ts'
 import type { PeersNeeds } from '../../../src/transport/index.ts'
 import { openHttp2, openTls } from './nodes.ts'
 
-/* A scripted peer that follows docs/reference/protocol/transport.md. It reads only when the test asks it to. */
+/* A scripted peer that follows docs/internals/transport.md. It reads only when the test asks it to. */
 
 export const VERSION_1_PATH = '/p2p/v1/channel'
 

@@ -29,7 +29,7 @@ export const WORDS_VERSION = 2
 
 /**
  * Full-text index of the words and trace IDs in log lines. The index stores no text and can be rebuilt at any time, so it is never synced to
- * disk. Text is split into words according to Unicode 6.1, and case is ignored; see docs/reference/protocol/logs.md.
+ * disk. Text is split into words according to Unicode 6.1, and case is ignored; see docs/internals/logs.md.
  */
 export const WORDS_SCHEMA = `
 DROP TABLE IF EXISTS words;

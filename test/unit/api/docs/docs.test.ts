@@ -149,8 +149,8 @@ test('every response in the document has a description', async () => {
   }
 })
 
-test('docs/reference/protocol/http.md lists exactly the routes in the access table', async () => {
-  const page = await readFile(new URL('../../../../docs/reference/protocol/http.md', import.meta.url), 'utf8')
+test('docs/reference/http.md lists exactly the routes in the access table', async () => {
+  const page = await readFile(new URL('../../../../docs/reference/http.md', import.meta.url), 'utf8')
   const [, table = ''] = /\| Route \| Who \|\n([\s\S]*?)\n\n/.exec(page) ?? []
   const listed = [...table.matchAll(/`((?:GET|POST|PUT|DELETE) [^`]+)`/g)].map((match) => match[1] as string)
   assert.deepEqual(listed.sort(), Object.keys(ACCESS).sort())

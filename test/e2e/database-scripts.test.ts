@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { chmodSync } from 'node:fs'
+import { chmodSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { promisify } from 'node:util'
@@ -25,8 +25,9 @@ async function server(t: TestContext, variables: Variables, scripts: { start: st
   chmodSync(directory, 0o777)
   const PATH = [process.env['PATH'], join(MARIADB, 'usr/bin'), join(MARIADB, 'usr/sbin')].join(':')
   const LD_LIBRARY_PATH = join(MARIADB, 'usr/lib/x86_64-linux-gnu')
-  const env = { PATH, LD_LIBRARY_PATH, D: directory, P2P_DATA: directory, ...variables }
-  const child = spawn('sh', ['-ec', scripts.start], { env, cwd: directory, stdio: 'ignore' })
+  // When MariaDB starts, it deletes the temporary tables in TMPDIR, including those of other servers.
+  const env = { PATH, LD_LIBRARY_PATH, D: directory, P2P_DATA: directory, TMPDIR: directory, ...variables }
+  const child = spawn('sh', ['-ec', `exec >log 2>&1\n${scripts.start}`], { env, cwd: directory, stdio: 'ignore' })
   const exited = once(child, 'exit')
   stopping.resolve(() => (child.kill(), exited))
   const run = async (script: string, input = '', more: Variables = {}): Promise<string> => {
@@ -41,8 +42,9 @@ async function server(t: TestContext, variables: Variables, scripts: { start: st
         () => true,
         () => false,
       ),
-    Boolean,
+    (isReady) => isReady || child.exitCode !== null,
   )
+  assert.equal(child.exitCode, null, readFileSync(join(directory, 'log'), 'utf8'))
   return run
 }
 

@@ -68,6 +68,7 @@ createServer((_, response) => response.end()).listen(Number(process.argv[2]), '1
   ),
   'mariadb/start.sh': `#!/bin/sh
 set -- --no-defaults --basedir=${MARIADB}/usr --datadir="$1" --port="$2" --user="$(id -un)" --innodb-log-file-size=4M
+export TMPDIR="$HOME"
 [ -d "\${3#*=}/mysql" ] || mariadb-install-db "$@" --skip-test-db --auth-root-authentication-method=normal >/dev/null
 exec mariadbd "$@" --bind-address=127.0.0.1 --socket="$MYSQL_UNIX_PORT"`,
   'shop/p2p.yaml': `name: shop

@@ -1,14 +1,11 @@
 /*
  * The fault scenarios in test/faults/, which put three coordinators and a worker through one fault each. Together they take over an hour, so
  * each commit runs a sample, which includes two applications of the gallery.
- * Tests in test/faults/ whose files are not listed here always run.
  */
-import { createHash } from 'node:crypto'
 import { APPS, type AppName } from './gallery.ts'
+import { sample } from './sample.ts'
 
-/** The sum of the chosen scenarios' durations. Three run at once, so they add about 8 minutes. */
-export const BUDGET_SECONDS = 22 * 60
-
+const FAULTS_ONE_IN = 7
 const APPS_PER_COMMIT = 2
 
 /** Scenarios that are split into NAME-1, NAME-2 and so on. */
@@ -82,18 +79,9 @@ export function needsOf(name: string): string[] {
   return ['etcd, etcdctl', 'network namespaces'].concat(own)
 }
 
-/** Shuffles the scenarios by the commit's hash, and takes the first applications and each fault that still fits the budget. */
 export function chooseScenarios(commit: string): Scenario[] {
-  const rank = ({ name }: Scenario): number =>
-    createHash('sha256').update(`${commit} ${name}`).digest().readUIntBE(0, 6)
-  let leftSeconds = BUDGET_SECONDS
-  const { apps = [], faults = [] } = Object.groupBy(
-    SCENARIOS.toSorted((a, b) => rank(a) - rank(b)),
-    ({ name }) => (APPS.some(([app]) => app === name) ? 'apps' : 'faults'),
+  const { apps = [], faults = [] } = Object.groupBy(SCENARIOS, ({ name }) =>
+    APPS.some(([app]) => app === name) ? 'apps' : 'faults',
   )
-  return [...apps.slice(0, APPS_PER_COMMIT), ...faults].filter(({ seconds }) => {
-    if (seconds > leftSeconds) return false
-    leftSeconds -= seconds
-    return true
-  })
+  return [...sample(apps, Math.floor(APPS.length / APPS_PER_COMMIT), commit), ...sample(faults, FAULTS_ONE_IN, commit)]
 }

@@ -2,6 +2,7 @@
 import { globSync, readFileSync, statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { SCENARIOS, type Scenario } from './fault-scenarios.ts'
+import { sample } from './sample.ts'
 import { type Job, TEST_TIMEOUT_MS } from './test-jobs.ts'
 
 const root = resolve(import.meta.dirname, '..')
@@ -31,6 +32,31 @@ const FEW_SEEDS: Record<string, number> = {
   'test/unit/deploy/plan/simulation.test.ts': 100,
 }
 
+/** Files of the full tier that run for every second commit, and their approximate durations in seconds. */
+const SLOW_FILES = {
+  'test/e2e/access-walk.test.ts': 170,
+  'test/e2e/acme.test.ts': 85,
+  'test/e2e/api-pages.test.ts': 80,
+  'test/e2e/bench-membership.test.ts': 60,
+  'test/e2e/bench-tables.test.ts': 75,
+  'test/e2e/ca-backup.test.ts': 85,
+  'test/e2e/compose-differential.test.ts': 85,
+  'test/e2e/coordinators.test.ts': 130,
+  'test/e2e/dashboard.test.ts': 620,
+  'test/e2e/database-containers.test.ts': 95,
+  'test/e2e/disaster-recovery.test.ts': 160,
+  'test/e2e/gateway-restart.test.ts': 80,
+  'test/e2e/link-differential.test.ts': 110,
+  'test/e2e/membership-networks.test.ts': 75,
+  'test/e2e/node-restarts.test.ts': 170,
+  'test/e2e/packages.test.ts': 230,
+  'test/e2e/reinstalled-machine.test.ts': 80,
+  'test/e2e/service-backups.test.ts': 390,
+  'test/e2e/systemd-service.test.ts': 100,
+  'test/faults/continuous-backups.test.ts': 180,
+  'test/faults/problems.test.ts': 230,
+}
+
 /** Marks of a unit test that changes or measures its whole process, and therefore gets its own. */
 const NEEDS_OWN_PROCESS =
   /process\.(env\b[^\n]*[^=!]=[^=>]|argv|chdir|on\(|once\(|exitCode|getActiveResources|memoryUsage|umask|std)|delete process|createRequire|defineProperty\(process|globalThis|\bgc\b|WeakRef|node:v8|async_hooks|monitorEventLoop|mock\.(module|timers)|syncBuiltin|registerHooks|setDefault|contract\/peers|e2e\/support/
@@ -49,10 +75,14 @@ export function quickFiles(): string[] {
   return filesOf(QUICK).filter((file) => !excluded.includes(file))
 }
 
-/** Returns every file that `npm test` does not run in full, except for the fault scenarios. */
-export function fullFiles(): string[] {
-  const covered = new Set([...quickFiles(), ...SCENARIOS.map(({ file }) => file)])
-  return filesOf(['test/**/*.test.ts']).filter((file) => !covered.has(file) || file in FEW_SEEDS)
+/** Returns every file that `npm test` does not run in full, except for the fault scenarios. @param commit keeps only its sample of the slow files */
+export function fullFiles(commit?: string): string[] {
+  const covered = new Set([...quickFiles(), ...SCENARIOS.map(({ file }) => file), ...Object.keys(SLOW_FILES)])
+  const slow = Object.entries(SLOW_FILES).map(([file, seconds]) => ({ file, seconds }))
+  return [
+    ...(commit === undefined ? slow : sample(slow, 2, commit)).map(({ file }) => file),
+    ...filesOf(['test/**/*.test.ts']).filter((file) => !covered.has(file) || file in FEW_SEEDS),
+  ]
 }
 
 export function quickJobs(env: NodeJS.ProcessEnv): Job[] {

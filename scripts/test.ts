@@ -2,7 +2,7 @@
  * Installs the external programs that a tier of tests needs, and runs it. With CI=true, skipping a test is an error.
  *   npm test                  static checks, unit and simulation tests, and one end-to-end test
  *   npm test -- FILE…         those files, from any tier
- *   npm run test:full         everything else, including the platform tests and this commit's sample of the fault scenarios
+ *   npm run test:full [-- all | --commit HASH]    everything else; by default, only this commit's sample of the slow files, platforms and fault scenarios
  *   npm run test:platforms    repeats some tests in a sandbox, on other container engines and on other Node.js versions, and runs workers under Wine and QEMU
  *   npm run test:faults [-- all | NAME… | --commit HASH]    only fault scenarios; by default, this commit's sample
  *   npm run test:explore [-- --minutes N] [PATH…]           the generated tests with fresh seeds; by default, all of them for 10 minutes
@@ -15,6 +15,7 @@ import { chooseScenarios, type Scenario, SCENARIOS } from './fault-scenarios.ts'
 import { installedProgram, PROGRAM_VARIABLE } from './install-program.ts'
 import { installNewestNodes } from './newest-nodes.ts'
 import { ENGINES, installMissing, LINKED_NODE, MONGODB, OLDEST_NODE, type Part, PARTS, SANDBOX } from './parts.ts'
+import { sample } from './sample.ts'
 import { explore, generatedFiles } from './test-explore.ts'
 import { CONCURRENCY, type Job, type JobResult, neverRun, printSummary, runJobs } from './test-jobs.ts'
 import { fileJobs, filesOf, fullFiles, quickFiles, quickJobs, scenarioJobs, TEST_FLAGS } from './test-tiers.ts'
@@ -63,9 +64,15 @@ function install(parts: readonly Part[]): Part[] {
   return missing.filter((part) => !part.isThere())
 }
 
+function headCommit(): string {
+  const hash = spawnSync('git', ['rev-parse', 'HEAD'], { cwd: root, encoding: 'utf8' }).stdout?.trim()
+  return hash || fail('Cannot choose a sample of tests, because this is not a git checkout. Add: -- --commit HASH', 2)
+}
+
+/** @param commit chooses the scenarios if there are no names */
 function selectScenarios(names: string[], commit: string | undefined): readonly Scenario[] {
   if (names.includes('all')) return SCENARIOS
-  if (names.length > 0) {
+  if (commit === undefined) {
     const available = SCENARIOS.map(({ name }) => name).join(', ')
     return names.map(
       (name) =>
@@ -73,11 +80,9 @@ function selectScenarios(names: string[], commit: string | undefined): readonly 
         fail(`Unknown scenario "${name}". Available: all, ${available}`, 2),
     )
   }
-  const hash = commit ?? spawnSync('git', ['rev-parse', 'HEAD'], { cwd: root, encoding: 'utf8' }).stdout?.trim()
-  if (!hash) fail('Cannot choose fault scenarios, because this is not a git checkout. Add: -- --commit HASH', 2)
-  const chosen = chooseScenarios(hash)
+  const chosen = chooseScenarios(commit)
   console.log(`${chosen.length} of ${SCENARIOS.length} fault scenarios: ${chosen.map(({ name }) => name).join(', ')}`)
-  console.log(`To repeat this choice: npm run test:faults -- --commit ${hash}`)
+  console.log(`To repeat this choice: npm run test:${tier} -- --commit ${commit}`)
   return chosen
 }
 
@@ -93,31 +98,47 @@ function selectGenerated(paths: readonly string[]): string[] {
   return all.filter((file) => paths.length === 0 || paths.some((path) => isIn(file, path)))
 }
 
-/** Returns one list of jobs for each environment. The lists run in turn, because they repeat the same files. */
-function platformJobs(env: NodeJS.ProcessEnv): Job[][] {
-  const newestNodes = installNewestNodes()
-  if (newestNodes.length === 0) {
+function repeat(where: string, patterns: readonly string[], env: NodeJS.ProcessEnv, node = process.execPath): Job[] {
+  return fileJobs(filesOf(patterns), env).map((job) => ({ ...job, label: `${job.label} ${where}`, node }))
+}
+
+function onNewestNodes(env: NodeJS.ProcessEnv): Job[][] {
+  const nodes = installNewestNodes()
+  if (nodes.length === 0) {
     console.error('SKIPPED: tests on the newest Node.js releases (download failed)')
     if (isCi) process.exit(1)
   }
-  const canEmulate = process.platform === 'linux' && process.arch === 'x64' && process.getuid?.() === 0
-  if (!canEmulate) console.error('SKIPPED: Windows and arm64 workers (emulating them needs root on Debian for x64)')
+  return nodes.map(({ version, path }) => repeat(`on Node.js ${version}`, ON_NEWEST_NODES, env, path))
+}
+
+function underEmulation(env: NodeJS.ProcessEnv): Job[][] {
+  if (process.platform === 'linux' && process.arch === 'x64' && process.getuid?.() === 0)
+    return [fileJobs(UNDER_EMULATION, env)]
+  console.error('SKIPPED: Windows and arm64 workers (emulating them needs root on Debian for x64)')
+  return []
+}
+
+/**
+ * Returns one list of jobs for each environment. The lists run in turn, because they repeat the same files.
+ * @param commit keeps only its sample. The sandbox is always included, because some tests run nowhere else.
+ */
+function platformJobs(env: NodeJS.ProcessEnv, commit: string | undefined): Job[][] {
   const sandboxed = { ...env, PATH: [env['PATH'], SANDBOX].join(delimiter) }
-  const repeats = [
-    ['in a sandbox', SANDBOX, IN_SANDBOX, sandboxed, process.execPath],
-    ['on Podman', ENGINES, ON_OTHER_ENGINES, { ...env, P2P_TEST_ENGINE: 'podman' }, process.execPath],
-    ['on Docker 20.10', ENGINES, ON_OTHER_ENGINES, { ...env, P2P_TEST_ENGINE: 'docker-20' }, process.execPath],
-    ['on the oldest supported Node.js', OLDEST_NODE, ON_OLDEST_NODE, env, OLDEST_NODE],
-    ...newestNodes.map(({ version, path }) => [`on Node.js ${version}`, path, ON_NEWEST_NODES, env, path] as const),
-    ['on a Node.js that needs shared libraries', LINKED_NODE, ON_LINKED_NODE, sandboxed, LINKED_NODE],
-  ] as const
+  const onEngine = (name: string, engine: string) => (): Job[][] =>
+    existsSync(ENGINES) ? [repeat(`on ${name}`, ON_OTHER_ENGINES, { ...env, P2P_TEST_ENGINE: engine })] : []
+  const onNode = (name: string, node: string, patterns: string[], environment: NodeJS.ProcessEnv) => (): Job[][] =>
+    existsSync(node) ? [repeat(`on ${name}`, patterns, environment, node)] : []
+  const platforms = [
+    { seconds: 100, jobs: onEngine('Podman', 'podman') },
+    { seconds: 135, jobs: onEngine('Docker 20.10', 'docker-20') },
+    { seconds: 300, jobs: onNode('the oldest supported Node.js', OLDEST_NODE, ON_OLDEST_NODE, env) },
+    { seconds: 190, jobs: () => onNewestNodes(env) },
+    { seconds: 90, jobs: onNode('a Node.js that needs shared libraries', LINKED_NODE, ON_LINKED_NODE, sandboxed) },
+    { seconds: 250, jobs: () => underEmulation(env) },
+  ]
   return [
-    ...repeats
-      .filter(([, needed]) => existsSync(needed))
-      .map(([where, , patterns, environment, node]) =>
-        fileJobs(filesOf(patterns), environment).map((job) => ({ ...job, label: `${job.label} ${where}`, node })),
-      ),
-    fileJobs(canEmulate ? UNDER_EMULATION : [], env),
+    existsSync(SANDBOX) ? repeat('in a sandbox', IN_SANDBOX, sandboxed) : [],
+    ...(commit === undefined ? platforms : sample(platforms, 3, commit)).flatMap(({ jobs }) => jobs()),
   ]
 }
 
@@ -125,13 +146,14 @@ const { values, positionals } = parseArgs({
   options: { tier: { type: 'string', default: 'quick' }, commit: { type: 'string' }, minutes: { type: 'string' } },
   allowPositionals: true,
 })
-const { tier, commit } = values
+const { tier } = values
 if (!['quick', 'full', 'platforms', 'faults', 'explore'].includes(tier)) fail(`Unknown tier "${tier}".`, 2)
-if (positionals.length > 0 && (tier === 'full' || tier === 'platforms'))
+if (positionals.length > 0 && (tier === 'platforms' || (tier === 'full' && positionals.join() !== 'all')))
   fail(`npm run test:${tier} takes no files. To run selected files, use npm test -- FILE.`, 2)
 const hasScenarios = tier === 'full' || tier === 'faults'
-if (commit !== undefined && (!hasScenarios || positionals.length > 0))
-  fail('--commit chooses fault scenarios. Use it with npm run test:full or test:faults, and without names.', 2)
+const isSampled = hasScenarios && positionals.length === 0
+if (values.commit !== undefined && !isSampled)
+  fail('--commit chooses a sample of tests. Use it with npm run test:full or test:faults, and without names.', 2)
 if (values.minutes !== undefined && tier !== 'explore') fail('--minutes applies only to npm run test:explore.', 2)
 const minutes = Number(values.minutes ?? 10)
 if (!Number.isFinite(minutes) || minutes <= 0)
@@ -140,6 +162,7 @@ if (tier === 'explore' && process.env['P2P_TEST_SEED'] !== undefined)
   fail('npm run test:explore chooses its own seeds. Unset P2P_TEST_SEED, or use npm test -- FILE.', 2)
 
 const files = tier === 'explore' ? selectGenerated(positionals) : positionals
+const commit = isSampled ? (values.commit ?? headCommit()) : undefined
 const scenarios = hasScenarios ? selectScenarios(positionals, commit) : []
 const hasPlatforms = tier === 'full' || tier === 'platforms'
 const quick = quickFiles()
@@ -187,8 +210,8 @@ if (tier === 'quick' && positionals.length > 0) {
 const stages = [
   tier === 'quick'
     ? quickJobs(env)
-    : [...scenarioJobs(scenarios, env), ...fileJobs(tier === 'full' ? fullFiles() : [], env)],
-  ...(hasPlatforms ? platformJobs(env) : []),
+    : [...scenarioJobs(scenarios, env), ...fileJobs(tier === 'full' ? fullFiles(commit) : [], env)],
+  ...(hasPlatforms ? platformJobs(env, commit) : []),
 ]
 const results: JobResult[] = []
 for (const jobs of stages) results.push(...(await runJobs(jobs)))

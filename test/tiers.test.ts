@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
-import { BUDGET_SECONDS, chooseScenarios, needsOf, SCENARIOS } from '../scripts/fault-scenarios.ts'
+import { chooseScenarios, needsOf, SCENARIOS } from '../scripts/fault-scenarios.ts'
 import { PARTS } from '../scripts/parts.ts'
 import { neverRun } from '../scripts/test-jobs.ts'
 import { filesOf, fullFiles, quickJobs } from '../scripts/test-tiers.ts'
@@ -40,13 +40,15 @@ test('the list of fault scenarios matches their files, which contain no other te
     )
 })
 
-test('a commit always gets the same fault scenarios within the budget, and each runs for at least one commit in seven', () => {
+test('a commit always gets the same sample, and every slow file and fault scenario is in some', () => {
+  const commits = Array.from({ length: 60 }, (_, index) => `commit ${index}`)
   assert.deepEqual(chooseScenarios('0e237dc5'), chooseScenarios('0e237dc5'))
-  const samples = Array.from({ length: 300 }, (_, index) => chooseScenarios(`commit ${index}`))
-  for (const sample of samples) assert.ok(sample.reduce((sum, { seconds }) => sum + seconds, 0) <= BUDGET_SECONDS)
-  for (const scenario of SCENARIOS) {
-    const count = samples.filter((sample) => sample.includes(scenario)).length
-    assert.ok(count >= samples.length / 7, `${scenario.name}: ${count} of ${samples.length}`)
+  assert.deepEqual(new Set(commits.flatMap(chooseScenarios)), new Set(SCENARIOS))
+  assert.deepEqual(new Set(commits.slice(0, 8).flatMap((commit) => fullFiles(commit))), new Set(filesOf(fullFiles())))
+  for (const commit of commits) {
+    const chosen = chooseScenarios(commit)
+    assert.equal(chosen.filter(({ file }) => file.includes('gallery')).length, 2)
+    assert.ok(chosen.reduce((sum, { seconds }) => sum + seconds, 0) <= 22 * 60)
   }
 })
 

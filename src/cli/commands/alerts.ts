@@ -85,7 +85,10 @@ async function acknowledgeAlert(
 
 const silenceAlertsCommand = (command: Command) =>
   withConnection(command.command('silence [id]').description('Temporarily suppress notifications for matching alerts'))
-    .option('--rule <rule>', 'node, service, gateway, host, disk, certificate, clock, tasks, backlog, logs or target')
+    .option(
+      '--rule <rule>',
+      'node, copy, service, deploy, job, data, host, gateway, disk, certificate, backup, service-backup, coordinators, tasks, backlog, path, sandbox, clock, logs or target',
+    )
     .option('--node <id>', 'match alerts for this node')
     .option('--service <name>', 'match alerts for this service')
     .option('--for <time>', 'duration such as 30m or 2h, or an end time such as 2026-01-02T03:04:05Z', '1h')

@@ -13,7 +13,7 @@ const ALERT = z
     id: describe(z.string(), 'Stable for as long as the problem lasts'),
     rule: describe(
       z.string(),
-      '`node`, `path`, `service`, `job`, `gateway`, `host`, `disk`, `certificate`, `clock`, `logs`, `backup`, `service-backup`, `coordinators`',
+      'The rule that raised the alert, such as `node`, `service` or `disk`. It is the part of `id` before the first `/`',
     ),
     cause: describe(PROBLEM_CAUSE.optional(), 'Absent in alerts that an older release stored'),
     state: z.enum(ALERT_STATES),

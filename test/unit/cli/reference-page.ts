@@ -12,6 +12,8 @@ const SHARED_FLAGS = {
   restart: ['--detach'],
   'storage verify': ['--config', '--storage', '--password', '--password-fd', '--manual-password', '--use-plot-auth'],
 }
+/** Nearly every command has these flags, so the page does not name them for each. */
+const CONNECTION_FLAGS = ['--url', '--profile']
 /** A command that takes most flags of another, by its path. */
 const LIKE: Readonly<Record<string, string>> = { 'p2p plan': 'p2p deploy' }
 
@@ -19,7 +21,7 @@ const LIKE: Readonly<Record<string, string>> = { 'p2p plan': 'p2p deploy' }
 export async function referencePage(): Promise<{ written: string; expected: string }> {
   const program = await createFullProgram()
   const written = readFileSync(PAGE, 'utf8')
-  const expected = withBlock(withBlock(written, 'commands', commandTables(program)), 'flags', flagTables(program))
+  const expected = withBlock(withBlock(written, 'commands', commandTables(program)), 'flags', flagSections(program))
   return { written, expected }
 }
 
@@ -36,7 +38,7 @@ function linkTo(command: Command, text: string): string {
   return `[\`${text}\`](#${pathOf(command).replaceAll(' ', '-')})`
 }
 
-function flagTables(program: Command): string {
+function flagSections(program: Command): string {
   const below = (command: Command): Command[] => [command, ...command.commands.flatMap(below)]
   const all = below(program)
   const find = (path: string | undefined) => all.find((command) => pathOf(command) === path)
@@ -52,26 +54,31 @@ function flagTables(program: Command): string {
     const model = find(LIKE[pathOf(command)])
     const common = model?.options ?? shared
     const own = options.filter((option) => !isIn(common, option))
-    const others = options.filter((option) => isIn(common, option))
+    const others = options.filter((option) => isIn(common, option) && !CONNECTION_FLAGS.includes(option.long ?? ''))
+    const hasHeading = !command.parent?.parent
     const usages = command
       .usage()
       .split('\n')
       .map((line, index) => (index === 0 ? `${pathOf(command)} ${line}` : line.trim()).replace(' [options]', ''))
-      .filter((usage) => usage.replace(' [command]', '') !== pathOf(command))
+      .filter((usage) => !hasHeading || usage.replace(' [command]', '') !== pathOf(command))
     const sentences = [
       usages.length > 0 && `${usages.map((usage) => `\`${usage}\``).join(' or ')}:`,
       prose(command.description()).replace(/\.?$/, '.'),
       model
         ? `Takes the flags of ${linkTo(model, pathOf(model))}, except ${names(common.filter((option) => !isIn(options, option)))}.`
-        : others.length > 0 && `[Shared](#shared-flags): ${names(others)}.`,
+        : others.length > 0 && `Takes ${names(others)}.`,
     ]
-    return [`### ${pathOf(command)}\n`, `${sentences.filter(Boolean).join(' ')}\n`, flagTable(command, own)]
+    return [
+      hasHeading ? `### ${pathOf(command)}\n` : '',
+      `${sentences.filter(Boolean).join(' ')}\n`,
+      flagList(command, own),
+    ]
   }
-  const sections = ['### Shared flags\n', flagTable(program.createCommand(), shared), ...all.flatMap(sectionOf)]
+  const sections = ['### Shared flags\n', flagList(program.createCommand(), shared), ...all.flatMap(sectionOf)]
   return sections.filter((section) => section !== '').join('\n')
 }
 
-function flagTable(command: Command, options: readonly Option[]): string {
+function flagList(command: Command, options: readonly Option[]): string {
   const help = command.createHelp()
   const rows = [
     ...command.registeredArguments
@@ -82,7 +89,7 @@ function flagTable(command: Command, options: readonly Option[]): string {
       prose(help.optionDescription(option)),
     ]),
   ]
-  return rows.length === 0 ? '' : tableOf(['Flag', 'Description'], rows)
+  return rows.map(([flag, description]) => `- ${flag}: ${description}\n`).join('')
 }
 
 function pathOf(command: Command): string {

@@ -2,6 +2,7 @@ export { type BackupAgent, createBackupAgent } from './backups/backup-agent.ts'
 export {
   BACKUPS_MAX,
   type BackupTask,
+  type LogCursor,
   MISSING_REMEDY,
   PRUNED_MAX,
   RESUME_MS_MAX,

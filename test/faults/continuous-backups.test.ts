@@ -5,7 +5,7 @@
 import '../e2e/support/own-network.ts'
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { chmodSync, readFileSync } from 'node:fs'
+import { chmodSync, globSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -23,6 +23,10 @@ import { startWithDatabase, WORKERS } from './support/database-cluster.ts'
 const ROUNDS = Number(process.env['P2P_TEST_ROUNDS'] ?? 2)
 const EVENTS = ['kill', 'partition', 'full disk', 'move'] as const
 const missing = ['restic 0.14', 'nginx, mosquitto, gunicorn, postgres', 'network namespaces'].find(isLeftOut)
+
+/** Writes about this many segments to the log, and changes nothing. */
+const segments = (count: number) =>
+  `SELECT FROM pg_logical_emit_message(true, '', repeat(md5(random()::text), ${count} * 32768))`
 
 /** The table's rows, as they were from one acknowledgement until the next row was sent. */
 interface Moment {
@@ -130,6 +134,56 @@ echo "${ROWS}" | runuser -u postgres -- postgres --single postgres`
       TARGET: at.replace('Z', '+00'),
     }
     assert.ok(execFileSync('sh', ['-ec', script], { env, cwd: directory, stdio: 'pipe' }).includes(`= "${rows}"`))
+  })
+
+  await t.test('has pruned the pieces that later ones contain', async () => {
+    const key = JSON.parse(await cluster.run('backups', 'key', 'db', '-o', 'json'))
+    const pieces = async () =>
+      (await cluster.restic({ ...key, repository: key.log_repository }, 'list', 'snapshots')).trim().split('\n')
+    await write(1)
+    await cluster.run('backups', 'db', '--scan')
+    const before = await pieces()
+    await sql(segments(18))
+    await cluster.run('backups', 'run', 'db')
+    await eventually(pieces, (after) => before.some((id) => !after.includes(id)))
+  })
+
+  await t.test('refuses a damaged piece, and leaves the data alone', async () => {
+    const packs = () => globSync(join(cluster.repository('db_wal'), 'data/*/*'))
+    await untilCovered()
+    const before = packs()
+    await sql(segments(4))
+    await cluster.run('backups', 'db', '--scan')
+    const added = new Map(packs().flatMap((path) => (before.includes(path) ? [] : [[path, readFileSync(path)]])))
+    for (const [path, bytes] of added) writeFileSync(path, bytes.toReversed())
+    const { code, stderr } = await cluster.attempt('backups', 'restore', 'db', '--yes')
+    for (const [path, bytes] of added) writeFileSync(path, bytes)
+    assert.notEqual(code, 0)
+    assert.match(stderr, /The log cannot be read after \d{4}-\S+Z\. Restore to an earlier time with --at/)
+    assert.equal(await sql(ROWS), moments.at(-1)?.rows)
+  })
+
+  await t.test('gives up the period when the log exceeds its limit, and begins again', async () => {
+    const nodeId = await place()
+    const limit = await sql('SHOW max_slot_wal_keep_size')
+    const setLimit = async (size: string) => {
+      await sql(`ALTER SYSTEM SET max_slot_wal_keep_size = '${size}'`)
+      await sql('SELECT pg_reload_conf()')
+    }
+    await setLimit('4MB')
+    let gap = ''
+    const flood = async () => {
+      for (const query of [segments(18), 'CHECKPOINT']) assert.equal(await cluster.sql(nodeId, query), '')
+      assert.equal(await cluster.sql(nodeId, 'SELECT wal_status FROM pg_replication_slots'), 'lost')
+      gap = new Date().toISOString()
+    }
+    await cluster.whilePartitioned(nodeId, pause(1_000).then(flood))
+    await setLimit(limit)
+    await write(1)
+    await until(({ log_problem: problem }) => /has a gap .* exceeded max_slot_wal_keep_size/.test(problem ?? ''))
+    await untilCovered()
+    const { stderr } = await cluster.attempt('backups', 'restore', 'db', '--at', gap, '--yes')
+    assert.match(stderr, /cannot be restored to .* Its log covers/)
   })
 
   await t.test('recovers what a lost machine had stored, and unset leaves no slot', async () => {

@@ -14,7 +14,7 @@ import { SEED } from '../support/seed.ts'
 const ROUNDS = Number(process.env['P2P_TEST_ROUNDS'] ?? 5)
 const WRITE_PAUSE_MS = 150
 const FAULT_MS_MAX = 12_000
-const OUTAGE_MS = 20_000
+const OUTAGE_MS = 25_000
 const FAULTS = ['kill', 'partition', 'full disk'] as const
 
 /** Each operation's command, given the worker that does not run the database, and about how long it takes. */
@@ -127,24 +127,35 @@ async function runRounds(cluster: DatabaseCluster, report: string[]): Promise<vo
   }
   // The faults have left no lock or damage behind.
   await cluster.run('backups', 'run', 'db')
-  await backUpDuringOutage(cluster)
+  await transferDuringOutages(cluster)
 }
 
-/** The node is cut off from the leader and the destination for long enough to be declared dead, while restic uploads. */
-async function backUpDuringOutage(cluster: DatabaseCluster): Promise<void> {
-  const { nodeId } = await settle(cluster)
-  const dump = 'for i in 1 2 3 4 5 6; do head -c 8000000 /dev/urandom; sleep 1; done'
-  await cluster.run('backups', 'set', 'db', '--to', `node:${otherThan(nodeId)}`, '--dump', dump, '--load', 'cat')
-  const backup = cluster.attempt('backups', 'run', 'db')
-  await eventually(
-    () => cluster.get<ServiceBackupStatus>('/api/backups/db'),
-    ({ operations }) => operations.some(({ state, bytes }) => state === 'running' && bytes > 0),
-  )
-  await cluster.faults.partition(nodeId, OUTAGE_MS)
-  const { code, stderr } = await backup
-  assert.equal(code, 0, stderr)
-  assert.match(stderr, /was stored and read back \(45\.8 MiB/)
-  assert.doesNotMatch(stderr, /Warning/)
+/** The node is cut off from the leader and the destination for long enough to be declared dead, while restic uploads and downloads. */
+async function transferDuringOutages(cluster: DatabaseCluster): Promise<void> {
+  const { nodeId, rows } = await settle(cluster)
+  const slowly = (command: string) => `for i in 1 2 3 4 5 6; do ${command}; sleep 1; done`
+  const commands = [
+    ['--dump', slowly('head -c 8000000 /dev/urandom')],
+    ['--load', `${slowly('head -c 8000000')} | wc -c >"$PGDATA/loaded"`],
+  ]
+  await cluster.run('backups', 'set', 'db', '--to', `node:${otherThan(nodeId)}`, ...commands.flat())
+  const duringOutage = async (...args: string[]): Promise<string> => {
+    const result = cluster.attempt('backups', ...args)
+    await eventually(
+      () => cluster.get<ServiceBackupStatus>('/api/backups/db'),
+      ({ operations }) => operations.some(({ state, bytes }) => state === 'running' && bytes > 0),
+    )
+    await cluster.faults.partition(nodeId, OUTAGE_MS)
+    const { code, stderr } = await result
+    assert.equal(code, 0, stderr)
+    assert.doesNotMatch(stderr, /Warning/)
+    return stderr
+  }
+  assert.match(await duringOutage('run', 'db'), /was stored and read back \(45\.8 MiB/)
+  await settle(cluster)
+  await duringOutage('restore', 'db', '--yes')
+  assert.deepEqual(await settle(cluster), { nodeId, rows })
+  assert.equal(await cluster.sql(nodeId, "SELECT pg_read_file('loaded')"), '48000000')
 }
 
 function otherThan(nodeId: string): string {

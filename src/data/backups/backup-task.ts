@@ -51,7 +51,9 @@ const SOURCE = {
   /** Replays the log after a physical copy that was complete at `from`. The log's last change is known to be at `changed` or later. */
   replay: z.strictObject({ repository: REPOSITORY, from: TIME, until: TIME, changed: TIME.optional() }).optional(),
 }
-const LOG = { repository: REPOSITORY, service: DIRECTORY_NAME }
+/** What one `store_log` hands to the next: it needs to store nothing while `token` describes the server, and may continue at `stored`. */
+const LOG_CURSOR = z.object({ token: z.string().max(64).optional(), stored: z.number().optional() })
+export type LogCursor = z.infer<typeof LOG_CURSOR>
 
 /** Keeps restic's command line short enough. */
 export const PRUNED_MAX = 1_000
@@ -79,7 +81,13 @@ export const BACKUP_TASK = z.discriminatedUnion('action', [
   z.strictObject({ action: z.literal('dump_old'), service: DIRECTORY_NAME }),
   z.strictObject({ action: z.literal('load_new'), service: DIRECTORY_NAME }),
   z.strictObject({ action: z.literal('try'), service: DIRECTORY_NAME }),
-  z.strictObject({ action: z.literal('store_log'), ...LOG, chain: LOG_CHAIN, token: z.string().max(64).optional() }),
+  z.strictObject({
+    action: z.literal('store_log'),
+    repository: REPOSITORY,
+    service: DIRECTORY_NAME,
+    chain: LOG_CHAIN,
+    ...LOG_CURSOR.shape,
+  }),
   z.strictObject({ action: z.literal('end_log'), service: DIRECTORY_NAME, resets_limit: z.boolean() }),
   /** With `keep`, it also removes every other chain, and the log before the given positions. */
   z.strictObject({
@@ -127,8 +135,8 @@ const TASK_RESULT = z.object({
     .optional(),
   /** Set if the backup has limited how much log the server keeps for its slots. */
   has_set_limit: z.boolean().optional(),
-  /** The log is stored up to `time`. The next task needs to store nothing while `token` describes the server. */
-  log: z.object({ time: TIME, is_changed: z.boolean(), token: z.string().max(64).optional() }).optional(),
+  /** The log is stored up to `time`. */
+  log: LOG_CURSOR.extend({ time: TIME, is_changed: z.boolean() }).optional(),
   /** Why the chain has ended. */
   log_gap: TEXT.optional(),
   /** The time of each chain's last stored change. */

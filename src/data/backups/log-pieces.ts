@@ -11,6 +11,30 @@ export interface LogPiece {
   time: string
 }
 
+/** The log of a server, as positions in bytes. */
+export interface ServerLog {
+  /** From where the replication slot keeps it. */
+  slot: number
+  end: number
+  segmentBytes: number
+  /** How much of it makes a long piece. */
+  longBytes: number
+}
+
+/**
+ * A short piece continues the last one. A long one repeats everything since the slot's position, which advances after it. The short ones are then
+ * pruned, so the number of snapshots follows the amount of log, and not the time.
+ * @param stored the end of the last piece, if it is known
+ */
+export function nextPiece(
+  { slot, end, segmentBytes, longBytes }: ServerLog,
+  stored = 0,
+): { start: number; isLong: boolean } {
+  const isLong = end - slot >= longBytes
+  const first = isLong || stored > end ? slot : Math.max(slot, stored)
+  return { start: first - (first % segmentBytes), isLong }
+}
+
 /** Returns the pieces of a chain that no later one contains, in order. */
 function essential(pieces: readonly LogPiece[], chain: string | undefined): LogPiece[] {
   const kept: LogPiece[] = []

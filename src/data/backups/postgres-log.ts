@@ -1,22 +1,23 @@
 import { z } from 'zod'
+import { messageOf } from '../../base/errors.ts'
 import { TAR_BLOCK_BYTES } from '../../bundles/index.ts'
 import { LOG_CHAIN } from '../contract/service-backups.ts'
 import { encodeHeaders, TAR_TYPES } from '../directories/tar-format.ts'
 import { PRUNED_MAX, type TaskOf, type TaskResult } from './backup-task.ts'
-import { expiredPieces, type LogPiece, piecesToReplay } from './log-pieces.ts'
+import { expiredPieces, type LogPiece, nextPiece, piecesToReplay } from './log-pieces.ts'
 import type { CopySource } from './postgres-copy.ts'
 import { CONNECTION } from './postgres-tools.ts'
 import type { Repository, WriteChunk } from './repository.ts'
 import { COMMON, factsOf, type ScriptRunner } from './service-script.ts'
 
 /*
- * Stores PostgreSQL's write-ahead log. A replication slot keeps the segments in pg_wal, and each piece holds all of them from the slot's position
- * on. The slot advances only after a piece with several segments has been stored, so the node needs no state and no second copy. See ADR 42.
+ * Stores PostgreSQL's write-ahead log in pieces of whole segments. A replication slot keeps them in pg_wal until a long piece holds them, so the
+ * node needs no state and no second copy. See ADR 42.
  */
 
 const FILE = 'wal.tar'
-/** Fewer would make more snapshots, and more would have each piece read more again. */
-const SEGMENTS_PER_PIECE = 3
+/** A long piece has this many segments, or a quarter of what the slot may keep. More would delay the next piece. */
+const LONG_SEGMENTS = 16
 /** Bounds of the log that the server keeps while it cannot be stored, which is otherwise a quarter of the free space. */
 const LIMIT_MB = { min: 128, max: 16_384 }
 
@@ -58,7 +59,9 @@ SELECT ${NOW} AS time, setting AS size, EXISTS (SELECT FROM ${SLOT}) AS is_kept,
   \echo has_slot=:has_slot
   \quit
 \endif
-SELECT pg_current_snapshot()::text = :'token' AND pg_current_wal_lsn() - restart_lsn < ${SEGMENTS_PER_PIECE} * :size::bigint AS is_idle FROM ${SLOT} \gset
+SELECT greatest(:size, least(${LONG_SEGMENTS} * :size::bigint, nullif(setting::bigint, -1) * 1024 * 1024 / 4)) AS long
+  FROM pg_settings WHERE name = 'max_slot_wal_keep_size' \gset
+SELECT pg_current_snapshot()::text = :'token' AND pg_current_wal_lsn() - restart_lsn < :long AS is_idle FROM ${SLOT} \gset
 \if :is_idle
   \echo time=:time
   \quit
@@ -70,8 +73,8 @@ SELECT FROM pg_logical_emit_message(true, 'p2p', '');
 COMMIT;
 SELECT format('token=%1$s:%1$s:', :xid + 1) WHERE :'before' = format('%1$s:%1$s:', :xid);
 SELECT restart_lsn AS first, pg_current_wal_flush_lsn() AS last FROM ${SLOT} \gset
-SELECT format(E'time=%s\nsize=%s\nlsn=%s\nstart=%s\nend=%s\nfiles=%s', :'time', :size, :'last', :'first'::pg_lsn - '0/0', :'last'::pg_lsn - '0/0',
-  string_agg(name, ' ' ORDER BY name)) FROM pg_ls_waldir()
+SELECT format(E'time=%s\nsegmentBytes=%s\nlongBytes=%s\nlsn=%s\nslot=%s\nend=%s\nfiles=%s', :'time', :size, :long, :'last',
+  :'first'::pg_lsn - '0/0', :'last'::pg_lsn - '0/0', string_agg(name, ' ' ORDER BY name)) FROM pg_ls_waldir()
   WHERE name ~ '^[0-9A-F]{24}$' AND name COLLATE "C" BETWEEN pg_walfile_name(:'first'::pg_lsn + 1) AND pg_walfile_name(:'last'::pg_lsn - 1);
 END`
 
@@ -92,7 +95,14 @@ const PIECE = z.object({
   end: z.coerce.number(),
   time: z.iso.datetime(),
 })
-const CHANGE = PIECE.extend({ lsn: z.string(), size: z.coerce.number().positive(), files: z.string().min(1) })
+const CHANGE = PIECE.pick({ end: true, time: true }).extend({
+  lsn: z.string(),
+  slot: z.coerce.number(),
+  segmentBytes: z.coerce.number().positive(),
+  longBytes: z.coerce.number(),
+  /** The names of the segments from the slot's position on. */
+  files: z.string().min(1),
+})
 
 /** Makes sure that the server keeps its log from now on. */
 export async function beginLog(
@@ -114,7 +124,7 @@ export function endLog(run: ScriptRunner, resetsLimit: boolean, signal: AbortSig
 export async function storeLog(
   run: ScriptRunner,
   repository: Repository,
-  { chain, token = '', service }: Pick<TaskOf<'store_log'>, 'chain' | 'token' | 'service'>,
+  { chain, token = '', stored, service }: TaskOf<'store_log'>,
   signal: AbortSignal,
 ): Promise<TaskResult> {
   const env = { P2P_BACKUP_CHAIN: chain, P2P_BACKUP_TOKEN: token }
@@ -123,20 +133,22 @@ export async function storeLog(
     return { log_gap: 'the log could not be stored before it exceeded max_slot_wal_keep_size' }
   if (facts['has_slot'] === 'f') return { log_gap: 'its data was replaced, or its replication slot was dropped' }
   if (facts['files'] === undefined)
-    return { log: { time: PIECE.shape.time.parse(facts['time']), is_changed: false, token } }
-  const { lsn, size, files, ...piece } = CHANGE.parse({ ...facts, chain })
-  const names = files.split(' ')
+    return { log: { time: PIECE.shape.time.parse(facts['time']), is_changed: false, token, stored } }
+  const { lsn, files, time, ...log } = CHANGE.parse(facts)
+  const { end, segmentBytes } = log
+  const { start, isLong } = nextPiece(log, stored)
+  const names = files.split(' ').slice(start / segmentBytes - Math.floor(log.slot / segmentBytes))
   async function* input(): AsyncGenerator<Uint8Array> {
-    yield Buffer.from(files)
+    yield Buffer.from(names.join(' '))
   }
-  await repository.storeFile({ host: service, file: FILE, tags: piece }, async (write, gone) => {
-    const archive = segmentArchive(names, size, Date.parse(piece.time), write)
+  await repository.storeFile({ host: service, file: FILE, tags: { chain, start, end, time } }, async (write, gone) => {
+    const archive = segmentArchive(names, segmentBytes, Date.parse(time), write)
     await run({ title: 'Reading the log', line: READ, env, input: input(), output: archive.write, signal: gone })
     if (!archive.isComplete()) throw new Error('A segment of the log has an unexpected size')
   })
-  if (names.length >= SEGMENTS_PER_PIECE)
+  if (isLong)
     await run({ title: 'Advancing the replication slot', line: ADVANCE, env: { ...env, P2P_BACKUP_LSN: lsn }, signal })
-  return { log: { time: piece.time, is_changed: true, token: facts['token'] } }
+  return { log: { time, is_changed: true, token: facts['token'], stored: end } }
 }
 
 /** Puts a tar header before each segment. The archive gets no end marker, so that several can be joined. */
@@ -182,12 +194,22 @@ export async function scanLog(repository: Repository, keep: TaskOf<'scan_log'>['
 /** @throws if the log does not reach from the copy to the task's time */
 export async function openLog(
   repository: Repository,
-  { server, replay }: CopySource['task'],
+  { id: base, server, replay }: CopySource['task'],
 ): ReturnType<CopySource['openLog']> {
   if (!server || !replay) return undefined
+  const { from } = replay
   const plan = piecesToReplay(await listPieces(repository), server, replay)
   async function* segments(pieces: readonly LogPiece[]): AsyncGenerator<Uint8Array> {
-    for (const { id } of pieces) yield* repository.readFile(id, FILE)
+    let reached = from
+    for (const { id, time } of pieces) {
+      try {
+        yield* repository.readFile(id, FILE)
+      } catch (cause) {
+        const others = `Restore to an earlier time with --at, or backup ${base} alone by its ID`
+        throw new Error(`The log cannot be read after ${reached}. ${others}. ${messageOf(cause)}`, { cause })
+      }
+      if (Date.parse(time) > Date.parse(reached)) reached = time
+    }
     yield Buffer.alloc(2 * TAR_BLOCK_BYTES)
   }
   return plan && { segments: segments(plan.pieces), target: plan.target }

@@ -12,7 +12,7 @@ import { mount } from './scenario.ts'
 
 export const WORKERS = ['w1', 'w2']
 const NODES = ['c1', ...WORKERS]
-const POSTGRES = '/usr/lib/postgresql/15/bin'
+export const POSTGRES = '/usr/lib/postgresql/15/bin'
 /** The workers accept no connections, so all traffic between them goes through the coordinator. */
 const BEHIND_NAT = 'ct state new drop'
 /** A tmpfs uses only as much memory as it holds. */
@@ -30,11 +30,11 @@ const MANIFEST = {
   stopSignal: 'SIGINT',
 }
 /** The server is reachable only inside the test's own networks. */
-const START = `#!/bin/sh
+const startScript = (segmentMb: number): string => `#!/bin/sh
 PATH=$PATH:${POSTGRES}
 if [ ! -s "$PGDATA/PG_VERSION" ]; then
-  initdb --username=postgres --auth=trust --no-sync --wal-segsize=1 || exit
-  echo 'host all all all trust' >> "$PGDATA/pg_hba.conf"
+  initdb --username=postgres --auth=trust --no-sync --wal-segsize=${segmentMb} || exit
+  printf '%s\\n' 'host all all all trust' 'host replication all all trust' >> "$PGDATA/pg_hba.conf"
 fi
 exec postgres -h 0.0.0.0 -k ''`
 
@@ -43,7 +43,7 @@ const execute = promisify(execFile)
 export type DatabaseCluster = Awaited<ReturnType<typeof startWithDatabase>>
 
 /** Starts a coordinator and two workers, each with its own network and disk, and PostgreSQL as the service `db`. */
-export async function startWithDatabase(cleanup: Cleanup) {
+export async function startWithDatabase(cleanup: Cleanup, { segmentMb = 1 } = {}) {
   const home = makeHome(cleanup)
   const cwd = home.directory
   const machines = Object.fromEntries(makeMachines(cleanup, NODES.length).map((machine, i) => [NODES[i], machine]))
@@ -63,7 +63,7 @@ export async function startWithDatabase(cleanup: Cleanup) {
   const run = p2pRunner(cli)
   mkdirSync(join(cwd, 'db'))
   writeFileSync(join(cwd, 'db/manifest.json'), JSON.stringify(MANIFEST))
-  writeFileSync(join(cwd, 'db/start.sh'), START, { mode: 0o755 })
+  writeFileSync(join(cwd, 'db/start.sh'), startScript(segmentMb), { mode: 0o755 })
   await run('login', '--credential-file', cluster.operatorFile)
   await run(
     'deploy',
@@ -111,6 +111,9 @@ export async function startWithDatabase(cleanup: Cleanup) {
     faults,
     whilePartitioned,
     run,
+    machineOf,
+    /** Returns the directory of a repository that the coordinator stores. */
+    repository: (name: string) => join(disks.get('c1') as string, 'service-backups', name),
     get: <T>(path: string) => getJson<T>(api, path),
     /** Runs a command that may fail. */
     attempt: (...args: string[]) => p2p(args, cli),

@@ -6,7 +6,7 @@ import { spanText } from '../../../base/relative-time.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import { type Clock, DAY_MS, isoTime, MINUTE_MS } from '../../../base/time.ts'
 import { destinationOf } from '../../../data/contract/service-backups.ts'
-import type { RepositoryAccess } from '../../../data/index.ts'
+import type { LogCursor, RepositoryAccess } from '../../../data/index.ts'
 import type { ConfiguredRecord } from './backup-maker.ts'
 import { newOperation, type Operation } from './backup-operations.ts'
 import type { BackupRecords, LogEnd } from './backup-records.ts'
@@ -18,7 +18,7 @@ import { isContinuous, latest, type LogPeriod, logRepository, periodsOf } from '
 export const LOG_EVERY_MS = 15_000
 const LAG_MS_MAX = 5 * MINUTE_MS
 const FIRST_COPY_RETRY_MS = 2 * MINUTE_MS
-/** Most pieces are contained in the next one, and every snapshot slows restic down. */
+/** Most pieces are contained in a later one, and every snapshot slows restic down. */
 const PIECES_PER_PRUNE = 40
 const SAVE_EVERY_MS = 10 * MINUTE_MS
 
@@ -40,8 +40,10 @@ interface Progress {
   queue: SerialQueue
   isWorking: boolean
   ends: Record<string, LogEnd>
-  token?: string | undefined
+  last?: { chain: string; cursor: LogCursor }
   unpruned: number
+  /** The newest backup at the last pruning. Each one may end the retention of an older one, and of its log. */
+  prunedAt?: string | undefined
   /** When the log was last stored, or had no reason to be. */
   goodMs: number
   savedMs: number
@@ -85,6 +87,15 @@ export class ContinuousBackups {
     const record = this.#needs.records.all.get(name)
     const ends = { ...record?.log?.ends, ...this.#progress.get(name)?.ends }
     return record ? periodsOf(record, ends, this.#needs.clock.wallMs()) : []
+  }
+
+  /** Whether a running database has no open period until it gets a physical copy. */
+  needsCopy(directory: DataDirectory): boolean {
+    const record = this.#needs.records.all.get(directory.name)
+    if (!record || !isContinuous(record) || record.log?.chain !== undefined) return false
+    // A copy of a new, empty database would become the newest backup, just before the user restores the real one.
+    const awaitsRestore = record.inherited?.includes(record.backups[0]?.id ?? '')
+    return !awaitsRestore && this.#needs.serverNode(directory) !== undefined
   }
 
   problem(name: string): string | undefined {
@@ -146,15 +157,17 @@ export class ContinuousBackups {
     const [record, progress] = [records.all.get(name) as ConfiguredRecord, this.#progressOf(name)]
     if (!isContinuous(record)) return isBusy(name) ? undefined : this.#end(directory, nodeId, operation)
     if (record.log?.chain === undefined) {
-      // A copy of a new, empty database would become the newest backup, just before the user restores the real one.
-      const awaitsRestore = record.inherited?.includes(record.backups[0]?.id ?? '')
-      if (awaitsRestore || isBusy(name) || clock.nowMs() - progress.attemptedMs < FIRST_COPY_RETRY_MS) return
+      if (!this.needsCopy(directory) || isBusy(name) || clock.nowMs() - progress.attemptedMs < FIRST_COPY_RETRY_MS)
+        return
       progress.attemptedMs = clock.nowMs()
       return this.#needs.startBackup(name)
     }
     // A full destination may have room again afterwards, so pruning does not depend on storing.
     await this.#store(directory, nodeId, operation).finally(async () => {
-      if (progress.unpruned >= PIECES_PER_PRUNE && !isBusy(name)) await this.#prune(name, nodeId, operation)
+      const newest = record.backups[0]?.id
+      if ((progress.unpruned < PIECES_PER_PRUNE && progress.prunedAt === newest) || isBusy(name)) return
+      Object.assign(progress, { unpruned: 0, prunedAt: newest })
+      await this.#prune(name, nodeId, operation)
     })
     if (clock.nowMs() - progress.savedMs > SAVE_EVERY_MS) await this.#save(name)
   }
@@ -167,7 +180,7 @@ export class ContinuousBackups {
     const end = progress.ends[chain]
     const task = { action: 'store_log', repository: this.#repository(name), service, chain } as const
     const { log, log_gap: reason } = await tasks
-      .run(nodeId, { ...task, token: end && progress.token }, operation)
+      .run(nodeId, { ...task, ...(progress.last?.chain === chain && progress.last.cursor) }, operation)
       .catch((error: unknown) => {
         progress.unpruned++
         throw error
@@ -177,9 +190,10 @@ export class ContinuousBackups {
       await this.#save(name, { chain: undefined, gap: { time: isoTime(clock.wallMs()), reason } })
     }
     if (!log) return
-    progress.ends[chain] = { changed: log.is_changed ? log.time : end?.changed, checked: log.time }
-    if (log.is_changed) progress.unpruned++
-    Object.assign(progress, { token: log.token, goodMs: clock.nowMs(), failure: undefined })
+    const { time, is_changed: isChanged, ...cursor } = log
+    progress.ends[chain] = { changed: isChanged ? time : end?.changed, checked: time }
+    if (isChanged) progress.unpruned++
+    Object.assign(progress, { last: { chain, cursor }, goodMs: clock.nowMs(), failure: undefined })
   }
 
   async #prune(name: string, nodeId: NodeId, operation: Operation): Promise<void> {
@@ -188,7 +202,6 @@ export class ContinuousBackups {
     const keep = Object.fromEntries(
       this.periods(name).map(({ chain, bases }) => [chain, bases.at(-1)?.server?.lsn ?? 0]),
     )
-    this.#progressOf(name).unpruned = 0
     // Only the leader may delete from a repository on a node.
     const pruner = destinationOf(repository.to).kind === 'node' ? leader : nodeId
     await tasks.run(pruner, { action: 'scan_log', repository, keep }, operation).catch((error: unknown) => {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { expiredPieces, piecesToReplay } from '../../../../src/data/backups/log-pieces.ts'
+import { expiredPieces, type LogPiece, nextPiece, piecesToReplay } from '../../../../src/data/backups/log-pieces.ts'
+import { fc } from '../../../support/fast-check.ts'
 
 const at = (second: number): string => new Date(second * 1_000).toISOString()
 /** A piece is stored at the second that equals its end. */
@@ -28,4 +29,41 @@ test('a missing piece refuses every later time, and names the latest one', () =>
   assert.equal(replay(damaged, 12)?.target, at(12))
   for (const until of [13, 22, 29]) assert.throws(() => replay(damaged, until), new RegExp(`can reach is ${at(12)}`))
   assert.throws(() => replay(PIECES.slice(0, 4), 29), /lacks a part of the log/)
+})
+
+test('through lost responses and new leaders, every position can be reached, with a number of pieces that follows the amount of log', () => {
+  const sizes = { segmentBytes: 16, longBytes: 256 }
+  const step = fc.record({
+    bytes: fc.oneof(fc.integer({ min: 1, max: 20 }), fc.integer({ min: 1, max: 3 }), fc.integer({ min: 1, max: 400 })),
+    outcome: fc.constantFrom('stored', 'stored', 'stored', 'failed', 'unanswered', 'new leader'),
+    prunes: fc.boolean(),
+  })
+  fc.assert(
+    fc.property(fc.array(step, { minLength: 50, maxLength: 200 }), (steps) => {
+      const log = { ...sizes, slot: 1, end: 2 }
+      let pieces: LogPiece[] = []
+      let stored: number | undefined
+      const prune = () => {
+        const expired = expiredPieces(pieces, { a: 2 })
+        pieces = pieces.filter((each) => !expired.includes(each))
+      }
+      for (const { bytes, outcome, prunes } of steps) {
+        log.end += bytes
+        if (outcome === 'failed') continue
+        const { start, isLong } = nextPiece(log, outcome === 'new leader' ? undefined : stored)
+        assert.ok(start > log.slot - sizes.segmentBytes, 'the server may have removed the segment')
+        pieces.push(piece(start, log.end))
+        if (outcome !== 'unanswered') stored = log.end
+        if (isLong && (outcome !== 'unanswered' || prunes)) log.slot = log.end
+        if (prunes) prune()
+      }
+      prune()
+      const end = pieces.at(-1)?.end ?? 0
+      assert.ok(pieces.length <= end / sizes.longBytes + sizes.longBytes / sizes.segmentBytes + 2)
+      for (let until = 3; until <= end; until += 37) {
+        const plan = piecesToReplay(pieces, { chain: 'a', lsn: 2 }, { from: at(2), until: at(until), changed: at(end) })
+        assert.equal(plan?.target, at(until))
+      }
+    }),
+  )
 })

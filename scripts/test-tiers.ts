@@ -53,7 +53,8 @@ const SLOW_FILES = {
   'test/e2e/reinstalled-machine.test.ts': 80,
   'test/e2e/service-backups.test.ts': 390,
   'test/e2e/systemd-service.test.ts': 100,
-  'test/faults/continuous-backups.test.ts': 180,
+  'test/e2e/undo-migration.test.ts': 120,
+  'test/faults/continuous-backups.test.ts': 380,
   'test/faults/problems.test.ts': 230,
 }
 

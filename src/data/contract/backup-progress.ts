@@ -20,5 +20,9 @@ export function hasKnownTotal({ phase, bytes, total_bytes: totalBytes = 0 }: Bac
 /** Rounds inwards to seconds, so that both ends can be given to `--at`. */
 export function periodsText(periods: readonly { from: string; to: string }[]): string {
   const second = (ms: number): string => `${new Date(ms).toISOString().slice(0, 19)}Z`
-  return periods.map(({ from, to }) => `${second(Date.parse(from) + 999)} to ${second(Date.parse(to))}`).join(', and ')
+  const texts = periods.map(({ from, to }) => {
+    const [first, last] = [second(Date.parse(from) + 999), second(Date.parse(to))]
+    return first <= last ? `${first} to ${last}` : `${from} to ${to}`
+  })
+  return texts.join(', and ')
 }

@@ -178,6 +178,7 @@ export function createDeployCoordinator(
     ...shared,
     mover,
     copies,
+    artifacts,
     store: operationStore,
     backups: serviceBackups,
   })

@@ -139,6 +139,23 @@ export class ClusterBackups implements ServiceBackups {
       .map(({ name }) => `p2p backups restore ${name} --at ${at}`)
   }
 
+  /** Makes the physical copies without which a project's next release command could not be undone. @returns warnings */
+  async beginPeriods(project: string, context: TaskContext): Promise<string[]> {
+    const warnings: string[] = []
+    for (const directory of this.#directories().values()) {
+      const { name, deployment } = directory
+      if (deployment.project !== project || !this.#continuous.needsCopy(directory)) continue
+      context.report(`waiting for a backup of ${name}, so that the release command can be undone`)
+      if (this.#operations.running(name) === 0) this.run(name, context.operation().by)
+      await context.waitFor(this.#operations.settled(name))
+      if (this.#continuous.needsCopy(directory))
+        warnings.push(
+          `Warning: the release command cannot be undone, because ${name} could not be copied. See: p2p backups ${name}`,
+        )
+    }
+    return warnings
+  }
+
   start(): void {
     const { clock } = this.#needs
     this.#timers = [
@@ -310,6 +327,7 @@ export class ClusterBackups implements ServiceBackups {
       const backup = record.backups.find((each) => each.id === id)
       if (!backup) throw new Error(`Backup ${id} of ${name} has been pruned`)
       if (until !== undefined) await this.#continuous.flush(this.#directories().get(name))
+      if (isLatest) await this.#continuous.scan(name, nodeId, operation)
       const periods = this.#continuous.periods(name)
       const period = periods.find(({ chain }) => chain === backup.server?.chain)
       if (until !== undefined && isLatest) until = period?.to ?? until
@@ -359,7 +377,9 @@ export class ClusterBackups implements ServiceBackups {
       work({ ...operation, signal: AbortSignal.any([operation.signal, context.signal]) }),
     )
     const timer = this.#needs.clock.every(PROGRESS_MS, () =>
-      context.report(`${target}: ${BACKUP_PHASES[status.phase]}, ${formatBytes(status.bytes)}`),
+      context.report(
+        `${target}: ${BACKUP_PHASES[status.phase]}${status.bytes > 0 ? `, ${formatBytes(status.bytes)}` : ''}`,
+      ),
     )
     await context.waitFor(this.#operations.settled(name)).finally(() => timer.cancel())
     return status.state === 'failed' ? { state: 'failed', message: status.message } : undefined

@@ -14,11 +14,12 @@ import { hostSteps } from './host-steps.ts'
 import { moveSteps } from './move-steps.ts'
 import { OperationRunner, type OperationRunnerNeeds } from './operation-runner.ts'
 import { createServiceRoutes } from './service-routes.ts'
-import { serviceSteps } from './service-steps.ts'
+import { type ServiceStepNeeds, serviceSteps } from './service-steps.ts'
 
 export interface OperationsNeeds
   extends Omit<OperationRunnerNeeds, 'holds' | 'runners' | 'rules'>,
-    Pick<DataStepNeeds, 'mover' | 'copies'> {
+    Pick<DataStepNeeds, 'mover' | 'copies'>,
+    Pick<ServiceStepNeeds, 'artifacts'> {
   orchestrator: StoredOrchestrator
   records: ProjectStore
   backups: ClusterBackups

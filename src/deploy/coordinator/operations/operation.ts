@@ -19,6 +19,8 @@ export type Action =
       watchedWith?: readonly string[]
       /** Services that are being pruned and must stop first, because they hold one of this service's volumes or ports. */
       replaces: readonly string[]
+      /** Set if its rollout has a release command, which cannot have changed anything before this time. */
+      releasedAtMs?: number | undefined
       /** Undoes the step, in a major upgrade. */
       back?: DeployRequest
       /** The nodes that will probably run it. Set if it waits for other steps and has a new bundle. */

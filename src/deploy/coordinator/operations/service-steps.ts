@@ -1,7 +1,10 @@
 import { DeployError } from '../../../base/errors.ts'
-import type { DeploymentStatus } from '../../contract/deployment.ts'
+import type { ArtifactStore } from '../../../bundles/index.ts'
+import type { DeploymentStatus, DeployRequest } from '../../contract/deployment.ts'
 import { deploymentOf, jobProgress, type ServicePlan } from '../../plan/index.ts'
+import type { ClusterBackups } from '../backups/cluster-backups.ts'
 import type { DesiredState } from '../desired-state.ts'
+import { releaseSettings } from '../release-command.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
 import type { Holds } from './holds.ts'
 import {
@@ -17,6 +20,8 @@ export interface ServiceStepNeeds {
   state: DesiredState
   orchestrator: StoredOrchestrator
   holds: Holds
+  artifacts: Pick<ArtifactStore, 'get'>
+  backups: Pick<ClusterBackups, 'beginPeriods'>
 }
 
 /** The steps that change one service through the orchestrator, and wait for the result. */
@@ -77,7 +82,11 @@ async function deploy(
   context: StepContext<'deploy'>,
 ): Promise<StepResult> {
   const { orchestrator, holds } = needs
-  const { service, replaces } = step
+  const { service, replaces, request } = step
+  const notes =
+    request && mayRelease(needs, service, request)
+      ? await needs.backups.beginPeriods(context.operation().subject, context)
+      : []
   const generation = await startRollout(needs, step, context)
   const result =
     typeof generation === 'number' ? await watchRollout(needs, { ...step, generation }, context) : generation
@@ -85,7 +94,13 @@ async function deploy(
     await context.until(() => !orchestrator.list([service]).some(isActive))
     await holds.release((_, held) => replaces.includes(held))
   }
-  return result
+  return notes.length > 0 ? { ...result, notes } : result
+}
+
+function mayRelease({ state, artifacts }: ServiceStepNeeds, service: string, request: DeployRequest): boolean {
+  const plan = state.plan(service)
+  const { manifest } = artifacts.get(request.artifact ?? '') ?? {}
+  return !request.rollback && releaseSettings(request, plan && deploymentOf(plan), manifest).release !== undefined
 }
 
 /** @returns the rollout's generation, or why it did not start */
@@ -96,19 +111,26 @@ async function startRollout(
 ): Promise<number | StepResult> {
   const { id, by } = context.operation()
   if (!request) return generation as number
+  const record = async (started: number, isNew: boolean): Promise<number> => {
+    const plan = state.plan(service)
+    const hasRelease = isNew && plan?.rollout.to === started && plan.rollout.release !== undefined
+    const releasedAtMs = hasRelease ? deploymentOf(plan).atMs : undefined
+    await context.save({ generation: started, request: undefined, releasedAtMs })
+    return started
+  }
   // The previous leader may have started the rollout just before it stopped.
   const started = state.plan(service)?.deployments.find((deployment) => deployment.generation === generation)
-  if (started && started.artifact === request.artifact && started.by === by) return started.generation
+  if (started && started.artifact === request.artifact && started.by === by) return record(started.generation, true)
   if (replaces.length > 0) {
     await context.until(() => replaces.every((old) => state.plan(old)?.rollout.state !== 'running'))
     await holds.place(replaces, { operation: id, by, reason: `it is being replaced by ${service}` })
     await context.until(() => !orchestrator.list(replaces).some(isActive))
   }
-  await context.save({ generation: state.lastGeneration(service) + 1 })
+  const next = state.lastGeneration(service) + 1
+  await context.save({ generation: next })
   try {
     const rollout = await orchestrator.deploy(request, by, id)
-    await context.save({ generation: rollout.generation, request: undefined })
-    return rollout.generation
+    return await record(rollout.generation, rollout.generation === next)
   } catch (error) {
     if (!(error instanceof DeployError)) throw error
     await context.save({ generation: undefined })

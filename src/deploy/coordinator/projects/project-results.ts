@@ -3,6 +3,7 @@ import { placesOf } from '../../contract/move-progress.ts'
 import type { ProjectDeploy, ProjectStatus } from '../../contract/project.ts'
 import { revisionText } from '../../contract/source.ts'
 import { deploymentOf } from '../../plan/index.ts'
+import type { ClusterBackups } from '../backups/cluster-backups.ts'
 import { type OperationRules, type Step, stepsOf, type StoredOperation } from '../operations/operation.ts'
 import { hasTakenOver } from '../operations/service-steps.ts'
 import { plansOf, type ProjectNeeds } from './plan-project.ts'
@@ -11,10 +12,11 @@ import type { StoredDeploy } from './project-store.ts'
 import { runningRevision } from './revisions.ts'
 
 type ResultNeeds = Pick<ProjectNeeds, 'state' | 'records' | 'orchestrator'>
+type RuleNeeds = ResultNeeds & { backups: Pick<ClusterBackups, 'restoreCommands'> }
 type ProjectKind = 'deploy' | 'rollback' | 'stop' | 'start' | 'restart' | 'move' | 'remove'
 
 /** Records and words the results of a project's operations. */
-export function projectRules(needs: ResultNeeds): Record<ProjectKind, OperationRules> {
+export function projectRules(needs: RuleNeeds): Record<ProjectKind, OperationRules> {
   const { records, orchestrator } = needs
   const deploy: OperationRules = { finish: (operation) => finishDeploy(needs, operation) }
   const start: OperationRules = {
@@ -56,7 +58,7 @@ export function projectRules(needs: ResultNeeds): Record<ProjectKind, OperationR
   }
 }
 
-async function finishDeploy(needs: ResultNeeds, operation: StoredOperation): Promise<string> {
+async function finishDeploy(needs: RuleNeeds, operation: StoredOperation): Promise<string> {
   const { state, records, orchestrator } = needs
   const { kind, scope, subject, by, steps } = operation
   const rollouts = stepsOf(operation, 'deploy')
@@ -66,6 +68,7 @@ async function finishDeploy(needs: ResultNeeds, operation: StoredOperation): Pro
     for (const plan of replaces.flatMap((old) => state.plan(old) ?? []))
       if (!deploymentOf(plan).isStopped) await orchestrator.stop(plan.service, by)
   }
+  const [releasedAtMs] = rollouts.flatMap((step) => step.releasedAtMs ?? []).sort((a, b) => a - b)
   const revision = records.revisions(subject).find(({ number }) => number === operation.revision)
   if (revision) {
     const deploy = storedDeployOf(operation)
@@ -77,7 +80,7 @@ async function finishDeploy(needs: ResultNeeds, operation: StoredOperation): Pro
       ...revision,
       deployments,
       state: deploy.state,
-      ...(await releaseOf(needs, operation)),
+      ...(releasedAtMs !== undefined && { releasedAtMs }),
     })
     await records.update(subject, () => ({ deploy }))
   }
@@ -85,21 +88,12 @@ async function finishDeploy(needs: ResultNeeds, operation: StoredOperation): Pro
   if (operation.state === 'succeeded') return runningText(needs, subject)
   const [left, again] = [servicesLeft(rollouts), kind === 'deploy' ? 'deploy' : 'roll back']
   const problem = left === '' ? firstFailure(steps) : `Not ${kind === 'deploy' ? 'deployed' : 'rolled back'}: ${left}`
-  return `${problem}. Fix the cause and ${again} again to continue. ${runningText(needs, subject)}`
-}
-
-/** A release command runs right after its generation has been created. */
-async function releaseOf({ state }: ResultNeeds, operation: StoredOperation): Promise<{ releasedAtMs?: number }> {
-  const times: number[] = []
-  for (const { service, generation } of operation.kind === 'deploy' ? stepsOf(operation, 'deploy') : []) {
-    const known = [
-      ...(state.plan(service)?.deployments ?? []),
-      ...(await state.history(service)).map((entry) => entry.deployment),
-    ]
-    const deployment = known.find((each) => each.generation === generation)
-    if (deployment?.release && deployment.processGeneration === generation) times.push(deployment.atMs)
-  }
-  return times.length > 0 ? { releasedAtMs: Math.min(...times) } : {}
+  const commands = releasedAtMs === undefined ? [] : needs.backups.restoreCommands(subject, releasedAtMs)
+  const undo =
+    commands.length === 0
+      ? ''
+      : `. A release command may have changed the database. To undo that, and lose every later change: ${commands.join('; ')}`
+  return `${problem}. Fix the cause and ${again} again to continue. ${runningText(needs, subject)}${undo}`
 }
 
 /** Returns the progress of a deploy in the form of the project's status. Its backups do not decide whether the revision succeeded. */

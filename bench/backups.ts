@@ -1,8 +1,8 @@
 /*
  * Compares `p2p backups run` and `restore` with plain restic on the same incompressible files. Each round has new repositories, and the
  * sides take turns to go first.
- * Then measures the traffic to another node after 1 % of the files have changed, and runs pgbench during a backup of PostgreSQL. Needs Linux,
- * root, a build, and the restic that `npm run test:full` installs.
+ * Then measures the traffic to another node after 1 % of the files have changed, and runs pgbench during a backup of PostgreSQL. Finally,
+ * compares the restore of that database with loading its dump. Needs Linux, root, a build, and the restic that `npm run test:full` installs.
  *   node --conditions=source bench/backups.ts [--rounds 3] [--megabytes 2048] [--live]
  */
 import '../test/e2e/support/own-network.ts'
@@ -18,6 +18,7 @@ import { withCleanup } from '../test/support/cleanup.ts'
 import { spread } from './support/spread.ts'
 
 const MIB = 1_024 * 1_024
+const PGBENCH_SCALE_MB = 15
 const NEVER = ['--cron', '0 0 29 2 *']
 const { values } = parseArgs({
   options: {
@@ -45,6 +46,19 @@ function cpuSeconds(pids: readonly number[]): number {
   return ticks.reduce((sum, each) => sum + Number(each), 0) / 100
 }
 
+async function inTurn<A, B>(round: number, a: () => Promise<A>, b: () => Promise<B>): Promise<[A, B]> {
+  const early = round % 2 === 0 ? undefined : await b()
+  return [await a(), early ?? (await b())]
+}
+
+function report(name: string, peer: string, pairs: readonly (readonly [number, number])[]): void {
+  const of = (value: (pair: readonly [number, number]) => number, digits: number): string =>
+    spread(pairs.map(value), digits)
+  console.log(
+    `${name}: ${of(([own]) => own, 1)}, ${peer} ${of(([, plain]) => plain, 1)}, ratio ${of(([own, plain]) => own / plain, 2)}`,
+  )
+}
+
 await withCleanup(async (cleanup) => {
   const home = makeHome(cleanup)
   const cwd = home.directory
@@ -65,6 +79,10 @@ await withCleanup(async (cleanup) => {
     const [startMs, cpu] = [performance.now(), cpuSeconds(pids)]
     const result = await work()
     return { result, seconds: (performance.now() - startMs) / 1_000, cpu: cpuSeconds(pids) - cpu }
+  }
+  const deleteCopies = async (name: string): Promise<void> => {
+    const { copies } = JSON.parse(await p2p('data', name, '-o', 'json')) as { copies: { id: string }[] }
+    for (const { id } of copies) await p2p('data', 'delete', name, id, '--yes')
   }
   await p2p('login', '--credential-file', operatorFile)
   const exec = { command: 'sh', args: ['-c', 'touch "$DATA/started"; exec sleep 86400'], env: { DATA: '{data}' } }
@@ -91,27 +109,24 @@ await withCleanup(async (cleanup) => {
       RESTIC_CACHE_DIR: join(place, 'cache'),
     }
     const plain = (command: string) => timed(() => promisify(execFile)('sh', ['-c', command], { env }))
-    const inTurn = async <A, B>(a: () => Promise<A>, b: () => Promise<B>): Promise<[A, B]> => {
-      const early = round % 2 === 0 ? undefined : await b()
-      return [await a(), early ?? (await b())]
-    }
     mkdirSync(place)
     await plain('restic -q init')
     await p2p('backups', 'set', 'files', '--to', place, ...NEVER, ...(values.live ? ['--live'] : []))
     const [plainBackup, backup] = await inTurn(
+      round,
       () => plain(`restic -q backup ${data}`),
       () => ours('run', 'files', '-o', 'json'),
     )
     const plainCheck = await plain('restic -q check --read-data')
     const [plainRestore, restore] = await inTurn(
+      round,
       // Ours is on disk when it ends.
       () => plain(`restic -q restore latest --target ${place}/restored && sync -f ${place}`),
       () => ours('restore', 'files', '--yes'),
     )
     const [{ check_ms: checkMs }] = JSON.parse(backup.result) as [{ check_ms: number }]
     rounds.push({ plainBackup, backup, checkSeconds: checkMs / 1_000, plainCheck, plainRestore, restore })
-    const { copies } = JSON.parse(await p2p('data', 'files', '-o', 'json')) as { copies: { id: string }[] }
-    for (const { id } of copies) await p2p('data', 'delete', 'files', id, '--yes')
+    await deleteCopies('files')
     rmSync(place, { recursive: true })
   }
   for (const unit of ['seconds', 'cpu'] as const) {
@@ -130,13 +145,7 @@ await withCleanup(async (cleanup) => {
       ),
       restore: rounds.map((round) => [round.restore[unit], round.plainRestore[unit]] as const),
     }
-    for (const [name, pairs] of Object.entries(rows)) {
-      const of = (value: (pair: readonly [number, number]) => number, digits: number): string =>
-        spread(pairs.map(value), digits)
-      console.log(
-        `${name}, ${unit}: ${of(([own]) => own, 1)}, restic ${of(([, plain]) => plain, 1)}, ratio ${of(([own, plain]) => own / plain, 2)}`,
-      )
-    }
+    for (const [name, pairs] of Object.entries(rows)) report(`${name}, ${unit}`, 'restic', pairs)
   }
   console.log(`peak growth of the node's memory: ${spread(growthMb, 0)} MB`)
 
@@ -161,12 +170,34 @@ await withCleanup(async (cleanup) => {
   await deploy('db', { 'manifest.json': JSON.stringify(manifest) }, '--grant', 'net', '--deadline', '2m')
   const pgbench = (...args: string[]) =>
     p2p('exec', 'db', '--', 'pgbench', '-h', '127.0.0.1', '-U', 'postgres', ...args)
-  await pgbench('-i', '-s', '5')
+  await pgbench('-i', '-s', String(Math.ceil(megabytes / PGBENCH_SCALE_MB)))
   await p2p('backups', 'set', 'db', '--to', 'node:coordinator-1', ...NEVER)
-  const [report, backup] = await Promise.all([
+  const [summary, backup] = await Promise.all([
     pgbench('-n', '-c', '4', '-T', '30'),
     timed(() => p2p('backups', 'run', 'db')),
   ])
-  const counts = report.match(/number of (transactions actually processed|failed transactions): \d+/g)?.join(', ')
+  const counts = summary.match(/number of (transactions actually processed|failed transactions): \d+/g)?.join(', ')
   console.log(`pgbench for 30 s, during a backup of ${backup.seconds.toFixed(1)} s: ${counts}`)
+
+  const client = async (script: string) => {
+    const PGPORT = (await p2p('exec', 'db', '--', 'printenv', 'PGPORT')).trim()
+    const env = { PATH, PGHOST: '127.0.0.1', PGPORT, PGUSER: 'postgres' }
+    return timed(() => promisify(execFile)('sh', ['-ec', script], { env }))
+  }
+  await p2p('backups', 'set', 'db', '--to', join(cwd, 'postgres'), ...NEVER)
+  await client('psql -c CHECKPOINT')
+  await p2p('backups', 'run', 'db')
+  const dump = join(cwd, 'postgres.sql')
+  await client(`pg_dump -f ${dump}`)
+  const pairs: [number, number][] = []
+  for (let round = 0; round < Number(values.rounds); round++) {
+    const [restore, load] = await inTurn(
+      round,
+      () => timed(() => p2p('backups', 'restore', 'db', '--yes')).finally(() => deleteCopies('db')),
+      () =>
+        client(`createdb loaded; psql -qv ON_ERROR_STOP=1 -f ${dump} loaded`).finally(() => client('dropdb loaded')),
+    )
+    pairs.push([restore.seconds, load.seconds])
+  }
+  report('restore of PostgreSQL, seconds', 'psql with its dump', pairs)
 })

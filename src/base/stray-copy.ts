@@ -18,5 +18,6 @@ export function strayCopyText(service: string, { nodeId, sinceMs, untilMs }: Str
     return `A second copy of ${service} may still be running on ${nodeId}, which is not responding. To rule that out, set "singleton": true`
   }
   if (untilMs === sinceMs) return `${nodeId} has returned, and was no longer running ${service}`
-  return `An extra copy of ${service} kept running on ${nodeId} while that node was unreachable, between ${isoSecond(sinceMs)} and ${isoSecond(untilMs)}`
+  // A node that has restarted reports its old services too, until it gets the new plan.
+  return `An extra copy of ${service} may have kept running on ${nodeId} while that node was unreachable, between ${isoSecond(sinceMs)} and ${isoSecond(untilMs)}`
 }

@@ -184,6 +184,7 @@ await withCleanup(async (cleanup) => {
     const env = { PATH, PGHOST: '127.0.0.1', PGPORT, PGUSER: 'postgres' }
     return timed(() => promisify(execFile)('sh', ['-ec', script], { env }))
   }
+  mkdirSync(join(cwd, 'postgres'))
   await p2p('backups', 'set', 'db', '--to', join(cwd, 'postgres'), ...NEVER)
   await client('psql -c CHECKPOINT')
   await p2p('backups', 'run', 'db')

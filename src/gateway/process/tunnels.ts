@@ -16,7 +16,10 @@ import { WaitingRequests } from './waiting-requests.ts'
 
 /** Maximum time that a request waits for a service that is not paused, for example while its instance or node restarts. */
 const INSTANCE_WAIT_MS_MAX = 15_000
-/** Downloads and streams from a draining instance can keep its successor from starting. They are cut once a request has waited this long. */
+/**
+ * Downloads and streams from a draining instance can keep its successor from starting, so they get this long to finish. During a pause, the
+ * time counts from their start. Otherwise it counts from when a request began to wait, because another instance may be about to take it.
+ */
 export const STREAM_GRACE_MS = 2_000
 /** Delay before retrying after every node has refused to open a tunnel. A settings update ends the delay early. */
 const RETRY_MS = 250
@@ -127,7 +130,7 @@ export class Tunnels {
         }
         if (!leave) onWait?.()
         leave ??= this.#waiting.enter(service, bodyBytes)
-        if (waitedMs >= STREAM_GRACE_MS) this.#cutDraining(service, waitedMs)
+        if (isPaused || waitedMs >= STREAM_GRACE_MS) this.#cutDraining(service, waitedMs)
         await this.#waiting.sleep(Math.min(RETRY_MS, leftMs), signal)
       }
     } finally {
@@ -149,7 +152,7 @@ export class Tunnels {
     })
   }
 
-  /** Allows cutting a tunnel's request if its instance is draining and others have waited for {@link STREAM_GRACE_MS}. */
+  /** Allows cutting a tunnel's request if its instance is draining and others are waiting ({@link STREAM_GRACE_MS}). */
   allowCut(service: string, tunnel: Tunnel, mayCut: MayCut = () => true): void {
     const name = parseTarget(service).service
     this.#cuttable.set(name, (this.#cuttable.get(name) ?? new Map<Tunnel, MayCut>()).set(tunnel, mayCut))

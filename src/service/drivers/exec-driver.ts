@@ -168,7 +168,6 @@ class ExecRun implements InstanceRun {
     const child = new KeptProgram(kept)
     this.#process = child
     this.ports = kept.record.ports
-    const needs = await processes.needs()
     const { stateDirectory } = this.#options
     try {
       this.#setting = await ProgramEnvironment.prepare(files, stateDirectory, this.#runSpec, this.ports, {
@@ -182,7 +181,8 @@ class ExecRun implements InstanceRun {
       })
       this.end()
     }
-    return child.follow(needs)
+    // This scans all of the machine's processes, which requests to a running program must not wait for.
+    return child.follow(await processes.needs())
   }
 
   #folderAdvice(line: string): string | undefined {

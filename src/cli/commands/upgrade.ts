@@ -123,7 +123,11 @@ function planText({
     ...leftOut.map(({ node_id: id, why }) => `Skipped: ${plain(id)} ${plain(why)}`),
     ...(waves.length > 0 ? [`From ${plain(from)} to ${plain(to)}, in this order:`] : []),
     ...waves.map((ids, index) => `  ${index + 1}. ${names(ids)}`),
-    ...(waves.length > 0 ? ["Each node's services restart with it"] : []),
+    ...(waves.length > 0
+      ? [
+          'On Linux, programs and containers keep running if both releases are 3.5 or later. Other services restart with their node',
+        ]
+      : []),
   ]
   return lines.map((line) => `${line}\n`).join('')
 }

@@ -51,6 +51,14 @@ export interface NodeBackupsNeeds extends BackupRestorerNeeds, CopyFilesNeeds {
   planned(service: string, signal: AbortSignal): Promise<{ deployment: Deployment; spec: ServiceSpec }>
   runCommand(service: string, command: HostCommand): ReturnType<ServiceHost['runCommand']>
   isJobRunning(directory: string): boolean
+  /** Lists the services on this node that use a data directory. */
+  usersOf(directory: string): string[]
+}
+
+/** The services whose data a task uses. It is exclusive if the task may stop them. */
+interface Claim {
+  services: ReadonlySet<string>
+  isExclusive: boolean
 }
 
 interface Run {
@@ -66,6 +74,8 @@ export class NodeBackups {
   readonly #stopping = new AbortController()
   /** The last task of each directory. A new leader's task waits until the previous leader's has been undone. */
   readonly #running = new Map<string | symbol, RunningTask>()
+  /** The running tasks that use a service or its data. */
+  readonly #claims = new Map<RunningTask, Claim>()
   readonly #resumable = new Map<string, RunningTask>()
 
   constructor(needs: NodeBackupsNeeds) {
@@ -89,10 +99,13 @@ export class NodeBackups {
     const key = queueOf(task)
     const previous = this.#running.get(key)
     previous?.forbidResume()
+    const claim = this.#claimOf(task)
+    const earlier = [...this.#claims].flatMap(([other, its]) => (claim && conflicts(claim, its) ? other : []))
     let run: Run | undefined
     const perform = async (cancelled: AbortSignal): Promise<TaskEvent> => {
       const signal = AbortSignal.any([cancelled, this.#stopping.signal])
       await previous?.outcome
+      for (const other of earlier) await other.outcome
       run = { signal, progress: OPENING }
       try {
         return { result: await this.#perform(task, run) }
@@ -100,11 +113,13 @@ export class NodeBackups {
         const failure = cutReason(messageOf(signal.aborted ? signal.reason : error))
         return { failure, ...(run.data && { data: run.data }) }
       } finally {
+        this.#claims.delete(running)
         if (this.#running.get(key) === running) this.#running.delete(key)
       }
     }
     const running: RunningTask = new RunningTask(this.#needs.clock, () => run?.progress ?? OPENING, perform)
     this.#running.set(key, running)
+    if (claim) this.#claims.set(running, claim)
     if (id !== undefined) {
       this.#resumable.set(id, running)
       running.allowResume(() => this.#resumable.delete(id))
@@ -116,6 +131,15 @@ export class NodeBackups {
     const running = this.#resumable.get(id)
     if (running) yield* running.follow(gone)
     else yield { failure: 'The task was interrupted, because the node restarted or was cut off for too long' }
+  }
+
+  /** A service may have both a directory of its own and volumes, whose tasks begin together and would refuse or interrupt each other. */
+  #claimOf(task: BackupTask): Claim | undefined {
+    if (task.action !== 'backup' && task.action !== 'stage' && task.action !== 'restore') return undefined
+    return {
+      services: new Set([task.service, ...this.#needs.usersOf(task.directory)]),
+      isExclusive: task.action !== 'backup' || (task.format === 'files' && !task.is_live),
+    }
   }
 
   async #perform(task: BackupTask, run: Run): Promise<TaskResult> {
@@ -344,6 +368,10 @@ function queueOf(task: BackupTask): string | symbol {
   if (task.action === 'store_log') return task.repository.name
   if (task.action === 'dump_old' || task.action === 'load_new') return task.service
   return 'directory' in task ? task.directory : Symbol()
+}
+
+function conflicts(a: Claim, b: Claim): boolean {
+  return (a.isExclusive || b.isExclusive) && !a.services.isDisjointFrom(b.services)
 }
 
 function enter(run: Run, phase: BackupPhase): TaskProgress {

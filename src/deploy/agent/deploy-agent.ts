@@ -271,6 +271,7 @@ class VaultDeployAgent implements DeployAgent {
       },
       runCommand: (service, command) => this.#commands.run(service, command),
       whileStopped: (...request) => users.whileStopped(...request),
+      usersOf: (directory) => users.of(directory).map(({ service }) => service),
       isJobRunning: (directory) =>
         users.of(directory).some(({ service }) => this.#state.run(service)?.state === 'running'),
       exclusively: ({ service, directory, is_live: isLive }, work) =>

@@ -141,8 +141,16 @@ export class DataReplacements {
     const stopped = allOf(steps)
     for (const { directory, nodeId, backup, copy, upgrade } of replacements) {
       const title = `Replace the data of ${directory}`
+      // A node changes only one of a service's directories at a time.
+      const related = plans
+        .map((plan) => directoriesIn(plan))
+        .filter((own) => own.includes(directory))
+        .flat()
+      const after = steps.flatMap((step, index) =>
+        step.action === 'swap' && related.includes(step.directory) ? index : [],
+      )
       if (backup ?? copy ?? upgrade)
-        steps.push({ action: 'swap', title, directory, nodeId, backup, copy, needs: stopped })
+        steps.push({ action: 'swap', title, directory, nodeId, backup, copy, after, needs: stopped })
     }
     for (const { directory, nodeId: to, from } of replacements) {
       const [user] = plans.filter((plan) => directoriesIn(plan).includes(directory))

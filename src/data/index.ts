@@ -14,7 +14,14 @@ export {
   type TaskResult,
   isConnectionFailure,
 } from './backups/backup-task.ts'
-export { databaseOf, isDatabasePath, postgresMajorOf, toolsOf, volumesBesideDatabase } from './backups/databases.ts'
+export {
+  databaseOf,
+  holdsDatabase,
+  isDatabasePath,
+  postgresMajorOf,
+  toolsOf,
+  volumesBesideDatabase,
+} from './backups/databases.ts'
 export type { MoveItem } from './directories/copy-ahead.ts'
 export type { DataPosition } from './directories/data-stream.ts'
 export { installationId } from './directories/installation.ts'

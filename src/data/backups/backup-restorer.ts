@@ -7,7 +7,7 @@ import { dataDirectoryOf, type ServiceSpec, systemTools, volumesFileOf } from '.
 import { databaseFor, type RestoreEffect } from '../contract/service-backups.ts'
 import { isOfDisk } from '../directories/data-names.ts'
 import type { DataImport, ServiceData } from '../directories/service-data.ts'
-import { databaseOf, toolsOf, volumesBesideDatabase } from './databases.ts'
+import { databaseOf, holdsDatabase, toolsOf, volumesBesideDatabase } from './databases.ts'
 import { isolated, isolationGap, NO_PRIVATE_NETWORK } from './isolation.ts'
 import { type CopySource, recoverCopy } from './postgres-copy.ts'
 import { openPrivateNetwork } from './private-network.ts'
@@ -129,7 +129,9 @@ export class BackupRestorer {
     const volumes = spec.manifest.container
       ? foldersIn(directory, spec, volumesBesideDatabase(spec.manifest))
       : await entriesBeside(dataDirectoryOf(stateDirectory, directory), task.server?.path)
-    const keepsFiles = (format === 'dump' || volumes.length > 0) && (await data.has(directory))
+    // Before 3.5, a database was also dumped for a directory that has only its other volumes.
+    const keepsAll = format === 'dump' || !holdsDatabase(directory, spec.manifest, spec)
+    const keepsFiles = (keepsAll || volumes.length > 0) && (await data.has(directory))
     return this.#withWorkspace(restore, async (workspace) => {
       if (workspace.gap !== undefined)
         throw new Error(
@@ -140,7 +142,7 @@ export class BackupRestorer {
         if (keepsFiles)
           await this.#fill(
             workspace.directory,
-            data.archive(directory, () => {}, format === 'dump' ? {} : { volumes }),
+            data.archive(directory, () => {}, keepsAll ? {} : { volumes }),
           )
         await this.#load(restore, workspace).finally(() => workspace.copy.stop())
         // The user's command may have made links to the temporary directory, which an archive leaves out.
@@ -282,12 +284,15 @@ export async function entriesBeside(directory: string, path = ''): Promise<strin
   return names.filter((name) => name !== path.split('/', 1)[0] && !isOfDisk(name))
 }
 
-/** MongoDB's dump can replace what init scripts insert only if it leaves the users alone, as it does for another service. */
+/** MongoDB's tools cannot drop what init scripts create, so those are hidden. Another service needs them for its own users. */
 function manifestFor({ task, spec: { manifest }, isOtherService }: Restore): ServiceSpec['manifest'] {
   const { container } = manifest
-  if (task.format !== 'mongodb' || isOtherService || !container?.mounts) return manifest
-  const mounts = Object.entries(container.mounts).filter(([path]) => !path.startsWith(INIT_SCRIPTS))
-  return { ...manifest, container: { ...container, mounts: Object.fromEntries(mounts) } }
+  if (task.format !== 'mongodb' || isOtherService || !container) return manifest
+  const others = <T>(byPath: Readonly<Record<string, T>> = {}): Record<string, T> =>
+    Object.fromEntries(Object.entries(byPath).filter(([path]) => !path.startsWith(INIT_SCRIPTS)))
+  const { mounts, fileMounts, volumes, tmpfs } = container
+  const rest = { mounts: others(mounts), fileMounts: others(fileMounts), volumes: others(volumes) }
+  return { ...manifest, container: { ...container, ...rest, tmpfs: { ...others(tmpfs), [INIT_SCRIPTS]: '' } } }
 }
 
 /** An empty database passes a health check too. The log may have dropped tables, but not the server's identity, which the recovery checks. */

@@ -1,5 +1,5 @@
 import { posix } from 'node:path'
-import { type Manifest, programOf } from '../../service/index.ts'
+import { type Manifest, programOf, type ServiceSpec } from '../../service/index.ts'
 import type { Database } from '../contract/service-backups.ts'
 import { POSTGRES_DUMP, POSTGRES_FACTS, POSTGRES_LOAD } from './postgres-tools.ts'
 import { COMMON } from './service-script.ts'
@@ -23,47 +23,58 @@ interface DatabaseTools {
   load: string
   /** Set if `load` writes files, so the server must not run meanwhile. */
   loadsOffline?: true
+  /** What the dump lacks, apart from other files. */
+  omits?: string
+  /** What another service does not get from the backup. */
+  keeps?: string
 }
 
+const SYSTEM_SCHEMAS = "'mysql', 'sys', 'performance_schema', 'information_schema'"
+
+/** A machine may have the clients of both servers, and MariaDB's cannot dump MySQL. Only MySQL has mysql.ibd. */
 const MYSQL = String.raw`${COMMON}
 [ -z "$MYSQL_ROOT_PASSWORD" ] || MYSQL_PWD=$MYSQL_ROOT_PASSWORD
 [ -z "$MARIADB_ROOT_PASSWORD" ] || MYSQL_PWD=$MARIADB_ROOT_PASSWORD
 [ -n "$MYSQL_PWD" ] || MYSQL_PWD=$(secret "$MARIADB_ROOT_PASSWORD_FILE" "$MYSQL_ROOT_PASSWORD_FILE" "$PASSWORD")
 export MYSQL_PWD
 set -- --user=root
+client=$(command -v mariadb || echo mysql) dumper=$(command -v mariadb-dump || echo mysqldump)
 if [ -n "$P2P_DATA" ]; then
+  if [ -n "$(find "$P2P_DATA/" -maxdepth 3 -name mysql.ibd)" ] && command -v mysqldump >/dev/null; then client=mysql dumper=mysqldump; fi
   socket=$(find "$P2P_DATA/" -maxdepth 3 -type s ! -name 'mysqlx*' | head -n 1)
   if [ -n "$socket" ]; then set -- "$@" --socket="$socket"; else set -- "$@" --host=127.0.0.1 --port="$P2P_PORT"; fi
 fi
 `
 
 /**
- * The dump replaces all users. MariaDB's image creates one for its health check, whose password is in the new data directory. Another service
- * also keeps the passwords in its variables, and must find the database that they name.
+ * The databases of init scripts are dropped first, and the dump replaces all users. MariaDB's image creates one for its health check, whose
+ * password is in the new data directory. Another service also keeps the passwords in its variables, and must find the database that they name.
  */
-const MYSQL_LOAD = String.raw`${MYSQL}tool=$(command -v mariadb || echo mysql)
-await "$tool" "$@" -e 'SET GLOBAL max_allowed_packet = 1073741824'
+const MYSQL_LOAD = String.raw`${MYSQL}await "$client" "$@" -e 'SET GLOBAL max_allowed_packet = 1073741824'
 check=$(sed -n 's/^password=//p' /var/lib/mysql/.my-healthcheck.cnf 2>/dev/null || true)
-own() { [ -z "$P2P_IS_OTHER_SERVICE" ] || printenv "MARIADB_$1" || printenv "MYSQL_$1" || secret "$(printenv "MARIADB_$1_FILE")" "$(printenv "MYSQL_$1_FILE")"; }
+first() { if [ -n "$1" ]; then printf %s "$1"; elif [ -n "$2" ]; then printf %s "$2"; else secret "$3" "$4"; fi; }
+own() { [ -z "$P2P_IS_OTHER_SERVICE" ] || eval "first \"\$MARIADB_$1\" \"\$MYSQL_$1\" \"\$MARIADB_$1_FILE\" \"\$MYSQL_$1_FILE\""; }
 text() { printf "'%s'" "$(printf %s "$1" | sed "s/[\\\\']/\\\\&/g")"; }
 database=$(own DATABASE) user=$(own USER) tick=$(printf '\140')
 name=$tick$(printf %s "$database" | sed "s/$tick/&&/g")$tick
+drops=$("$client" "$@" --default-character-set=utf8mb4 -Nr -e "SELECT concat('DROP DATABASE $tick', replace(schema_name, '$tick', '$tick$tick'), '$tick;')
+  FROM information_schema.schemata WHERE schema_name NOT IN (${SYSTEM_SCHEMAS}) AND schema_name NOT LIKE '#mysql50#%'" </dev/null)
 {
-  [ -z "$database" ] || printf 'DROP DATABASE IF EXISTS %s;\n' "$name"
+  printf '%s\n' 'SET NAMES utf8mb4; SET foreign_key_checks = 0;' "$drops"
   cat
   echo "FLUSH PRIVILEGES; SET sql_mode = '';"
   [ -z "$check" ] || for host in localhost 127.0.0.1 ::1; do
     printf "ALTER USER IF EXISTS healthcheck@'%s' IDENTIFIED BY '%s';\n" "$host" "$check"
   done
-  [ -z "$P2P_IS_OTHER_SERVICE" ] || [ -z "$MYSQL_PWD" ] || for host in localhost 127.0.0.1 %; do
-    printf "ALTER USER IF EXISTS root@'%s' IDENTIFIED BY %s;\n" "$host" "$(text "$MYSQL_PWD")"
+  [ -z "$P2P_IS_OTHER_SERVICE" ] || [ -z "$MYSQL_PWD" ] || for host in localhost 127.0.0.1 % "$(own ROOT_HOST)"; do
+    [ -z "$host" ] || printf 'ALTER USER IF EXISTS root@%s IDENTIFIED BY %s;\n' "$(text "$host")" "$(text "$MYSQL_PWD")"
   done
   if [ -n "$user" ]; then
     printf 'CREATE USER IF NOT EXISTS %s; ALTER USER %s IDENTIFIED BY %s;\n' "$(text "$user")" "$(text "$user")" "$(text "$(own PASSWORD)")"
     [ -z "$database" ] || printf 'GRANT ALL ON %s.* TO %s;\n' "$name" "$(text "$user")"
   fi
-} | "$tool" "$@" --binary-mode --max-allowed-packet=1G
-[ -z "$database" ] || "$tool" "$@" --database="$database" -e 'SELECT 1' >/dev/null ||
+} | "$client" "$@" --binary-mode --max-allowed-packet=1G
+[ -z "$database" ] || "$client" "$@" --database="$database" -e 'SELECT 1' >/dev/null ||
   { echo "ERROR: the backup has no database $database. Give both services the same MYSQL_DATABASE or MARIADB_DATABASE" >&2; exit 1; }`
 
 const MONGODB = String.raw`${COMMON}
@@ -74,11 +85,21 @@ set -- --host=127.0.0.1 --archive
 [ -z "$P2P_PORT" ] || set -- "$@" --port="$P2P_PORT"
 [ -z "$user" ] || set -- "$@" --username="$user" --authenticationDatabase=admin --config=/dev/fd/3
 run() { "$@" 3<<END
-password: |-
+password: |2-
   $password
 END
 }
 `
+
+/**
+ * --drop replaces what init scripts have inserted, but would also replace the user who is signed in. A second process therefore adds the
+ * users, unless they are for another service.
+ */
+const MONGODB_LOAD = `${MONGODB}load() { run mongorestore "$@" --stopOnError; }
+if [ -n "$P2P_IS_OTHER_SERVICE" ]; then load "$@" --drop '--nsExclude=admin.*'; exit; fi
+if [ -z "$user" ]; then load "$@" --drop; exit; fi
+failed=$({ { tee /dev/fd/4 | load "$@" --drop '--nsExclude=admin.*' >&2 || echo data >&5; } 4>&1 | load "$@" '--nsInclude=admin.*' >&2; } 5>&1)
+[ -z "$failed" ]`
 
 const REDIS = String.raw`${COMMON}
 directory=$P2P_DATA
@@ -103,19 +124,22 @@ const TOOLS: Readonly<Record<Database, DatabaseTools>> = {
     facts: COMMON + POSTGRES_FACTS,
     dump: COMMON + POSTGRES_DUMP,
     load: COMMON + POSTGRES_LOAD,
+    omits: 'changes to postgresql.conf',
+    keeps: 'its own settings and passwords',
   },
   mysql: {
     title: 'MariaDB or MySQL (mariadb-dump or mysqldump)',
     image: /^(?:mariadb|mysql)$/,
     command: /^(?:mariadbd|mysqld)(?:[-_]safe)?$/,
     paths: /^\/var\/lib\/mysql$/,
-    facts: `${MYSQL}"$(command -v mariadb-dump || echo mysqldump)" --version >/dev/null
-"$(command -v mariadb || echo mysql)" "$@" -N -e "SELECT concat('tables=', count(*)) FROM information_schema.tables
-  WHERE table_type = 'BASE TABLE' AND table_schema NOT IN ('mysql', 'sys', 'performance_schema')"`,
-    dump: `${MYSQL}tool=$(command -v mariadb-dump || echo mysqldump)
-"$tool" --version | grep -qi mariadb || set -- "$@" --set-gtid-purged=OFF
-exec "$tool" "$@" --all-databases --single-transaction --routines --events --hex-blob --max-allowed-packet=1G`,
+    facts: `${MYSQL}"$dumper" --version >/dev/null
+"$client" "$@" -N -e "SELECT concat('tables=', count(*)) FROM information_schema.tables
+  WHERE table_type = 'BASE TABLE' AND table_schema NOT IN (${SYSTEM_SCHEMAS})"`,
+    dump: `${MYSQL}"$dumper" --version | grep -qi mariadb || set -- "$@" --set-gtid-purged=OFF
+exec "$dumper" "$@" --all-databases --single-transaction --routines --events --hex-blob --max-allowed-packet=1G`,
     load: MYSQL_LOAD,
+    omits: "MySQL's SET PERSIST settings, the history of MariaDB's system-versioned tables",
+    keeps: 'the passwords in its variables',
   },
   mongodb: {
     title: 'MongoDB (mongodump)',
@@ -124,9 +148,8 @@ exec "$tool" "$@" --all-databases --single-transaction --routines --events --hex
     paths: /^\/data(?:\/(?:db|configdb))?$/,
     facts: `${MONGODB}run mongodump "$@" --db=admin --collection=system.version >/dev/null`,
     dump: `${MONGODB}run mongodump "$@"`,
-    // Another service keeps its own users. Otherwise they are restored before indexes, and --drop would replace the one who is signed in.
-    load: `${MONGODB}if [ -n "$P2P_IS_OTHER_SERVICE" ]; then set -- "$@" --drop '--nsExclude=admin.*'; elif [ -z "$user" ]; then set -- "$@" --drop; fi
-run mongorestore "$@" --stopOnError`,
+    load: MONGODB_LOAD,
+    keeps: 'its own users',
   },
   redis: {
     title: 'Redis (redis-cli --rdb)',
@@ -191,6 +214,21 @@ export function volumesBesideDatabase(manifest: Manifest): Record<string, string
   const all = Object.entries(manifest.container?.volumes ?? {})
   const others = all.filter(([path]) => !isDatabasePath(manifest, path))
   return others.length < all.length ? Object.fromEntries(others) : {}
+}
+
+/** Whether a database keeps its files in this one of its service's data directories. Any of a container's may hold an unknown path. */
+export function holdsDatabase(
+  directory: string,
+  manifest: Manifest,
+  { name, volumes = {}, env }: Pick<ServiceSpec, 'name' | 'volumes' | 'env'>,
+): boolean {
+  const holds = (volume = ''): boolean => (volumes[volume]?.directory ?? name) === directory
+  if (manifest.container) {
+    const own = Object.entries(manifest.container.volumes ?? {}).filter(([path]) => isDatabasePath(manifest, path))
+    return own.length === 0 || own.some(([, volume]) => holds(volume))
+  }
+  const settings = JSON.stringify([env, manifest.env, manifest.exec])
+  return holds(/(?:PGDATA|-D|--datadir|--dbpath|--dir)\W{0,3}\{volume:([\w.-]+)\}/.exec(settings)?.[1])
 }
 
 /** Returns the variables that the scripts need in addition to the service's own. */

@@ -29,7 +29,7 @@ import { type BackupRecord, type BackupRecords, withFailedAttempt } from './back
 import type { BackupTasks } from './backup-tasks.ts'
 import { type DataDirectory, databaseIn, formatOf } from './data-directories.ts'
 import { isContinuous, logRepository } from './log-periods.ts'
-import { databaseFolderOf, databaseFolderText, fallbackText, leftOutOf } from './left-out.ts'
+import { databaseFolderOf, databaseFolderText, fallbackText, leftOutOf, omissionsOf } from './left-out.ts'
 
 const KEY_BYTES = 32
 const CHAIN_BYTES = 4
@@ -134,6 +134,7 @@ export class BackupMaker {
     if (folder !== undefined) return `Warning: ${databaseFolderText(name, folder)}`
     notes.push(...sameNodeNotes(directory, settings))
     notes.push(...leftOutOf(directory, manifest, format, settings).map((text) => `Warning: ${text}`))
+    notes.push(...omissionsOf(name, manifest, format))
     if (method.reason !== undefined) notes.push(`Warning: ${fallbackText(name, method)}`)
     if (settings.continuous && hasData && databaseIn(directory, artifacts) !== 'postgres')
       notes.push(`${name} is not PostgreSQL, so it is backed up on the schedule only, not continuously`)

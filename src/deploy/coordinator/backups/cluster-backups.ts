@@ -49,7 +49,7 @@ import {
   refusal,
 } from './data-directories.ts'
 import { ContinuousBackups, LOG_EVERY_MS } from './continuous-backups.ts'
-import { adviceFor, leftOutOf } from './left-out.ts'
+import { adviceFor, differencesOf, leftOutOf } from './left-out.ts'
 import { baseFor, LOG_SUFFIX, type LogPeriod } from './log-periods.ts'
 import { outsidePeriods, type RestoreFacts, type RestorePart } from './plan-restore.ts'
 import { scheduledPointId } from './restore-points.ts'
@@ -301,6 +301,8 @@ export class ClusterBackups implements ServiceBackups {
       groupOf: (directory) => this.#groupOf(directory),
       periods: (name) => this.#openPeriods(name),
       differingAccounts: (source, target) => differingAccounts(source, target, this.#needs),
+      differences: ({ name, deployment }, format, isOtherService) =>
+        differencesOf(name, this.#needs.artifacts.get(deployment.artifact)?.manifest, format, isOtherService),
     }
   }
 

@@ -1,3 +1,4 @@
+import { z } from 'zod'
 import { DeployError } from '../../../base/errors.ts'
 import type { NodeId } from '../../../base/identity.ts'
 import type { Deployment } from '../../contract/deployment.ts'
@@ -6,9 +7,14 @@ import { directoriesOf } from '../../contract/volumes.ts'
 import type { OrchestratorArtifacts } from '../orchestrator-artifacts.ts'
 import { deploymentOf, type ServicePlan } from '../../plan/index.ts'
 import type { BackupRecord } from './backup-records.ts'
-import { databaseOf } from '../../../data/index.ts'
+import { databaseOf, holdsDatabase } from '../../../data/index.ts'
 
 const ACCOUNT = /^(?:POSTGRES|MYSQL|MARIADB|MONGO_INITDB)_(?:ROOT_)?(?:PASSWORD|USER|USERNAME|DB|DATABASE)$/
+
+interface AccountNeeds {
+  artifacts: Pick<OrchestratorArtifacts, 'get'>
+  secretValue(name: string): string | undefined
+}
 
 /** A data directory that deployed services use. */
 export interface DataDirectory {
@@ -42,15 +48,26 @@ export function dataDirectories(plans: readonly ServicePlan[]): Map<string, Data
       plan,
       deployment,
       nodes: [...new Set(places.map(({ nodeId }) => nodeId))],
-      hasData: data.length > 0 && !isBesideVolumes,
+      hasData: data.some(({ hasOwnData }) => hasOwnData ?? !isBesideVolumes),
       isLost: data.some(({ isLost }) => isLost),
     }
   })
   return new Map(directories.map((directory) => [directory.name, directory]))
 }
 
-/** A dump would leave out what other services keep in a shared directory. */
+/** A database's other directories have ordinary files. */
 export function databaseIn(
+  directory: DataDirectory,
+  artifacts: Pick<OrchestratorArtifacts, 'get'>,
+): Database | undefined {
+  const { name, deployment } = directory
+  const { manifest } = artifacts.get(deployment.artifact) ?? {}
+  const isHere = manifest && holdsDatabase(name, manifest, { ...deployment, name: deployment.service })
+  return isHere ? databaseUsing(directory, artifacts) : undefined
+}
+
+/** A dump would leave out what other services keep in a shared directory. */
+export function databaseUsing(
   directory: DataDirectory,
   artifacts: Pick<OrchestratorArtifacts, 'get'>,
 ): Database | undefined {
@@ -72,23 +89,43 @@ export function formatOf(
 }
 
 /** Lists the variables with a database's accounts whose values differ between two services. */
-export function differingAccounts(
-  source: DataDirectory,
-  target: DataDirectory,
-  needs: { artifacts: Pick<OrchestratorArtifacts, 'get'>; secretValue(name: string): string | undefined },
-): string[] {
-  const variablesOf = ({ deployment }: DataDirectory): Record<string, string | undefined> => {
-    const { env, container } = needs.artifacts.get(deployment.artifact)?.manifest ?? {}
-    const secrets = Object.entries(deployment.secrets).map(
-      ([name, secret]) => [name, needs.secretValue(secret)] as const,
-    )
-    return { ...container?.env, ...env, ...deployment.env, ...Object.fromEntries(secrets) }
-  }
+export function differingAccounts(source: DataDirectory, target: DataDirectory, needs: AccountNeeds): string[] {
   const database = databaseIn(target, needs.artifacts)
   // Redis has its password in its configuration only.
   if (database === undefined || database === 'redis') return []
-  const [own, other] = [variablesOf(source), variablesOf(target)]
-  return Object.keys({ ...own, ...other }).filter((name) => ACCOUNT.test(name) && own[name] !== other[name])
+  const [own, other] = [accountsOf(source, needs), accountsOf(target, needs)]
+  return Object.keys({ ...own, ...other }).filter((name) => own[name] !== other[name])
+}
+
+/** A variable that ends in _FILE stands for the one without, and has its file's content if the manifest defines that. */
+function accountsOf({ deployment }: DataDirectory, needs: AccountNeeds): Record<string, string> {
+  const { env, exec, container } = needs.artifacts.get(deployment.artifact)?.manifest ?? {}
+  const { files = {}, env: ofProgram } = container ?? exec ?? {}
+  const secret = (name: string): string => needs.secretValue(deployment.secrets[name] ?? name) ?? ''
+  const expand = (text: string): string => text.replace(/\{secret:([\w.-]+)\}/g, (_, name: string) => secret(name))
+  const contentOf = (path: string): string => {
+    const [, name = container?.fileMounts?.[path] ?? ''] = /^(?:\/run\/secrets\/|\{file:)([\w.-]+)\}?$/.exec(path) ?? []
+    return expand(files[name] ?? path).replace(/\n+$/, '')
+  }
+  const variables = {
+    ...(container?.envSecret !== undefined && variablesIn(secret(container.envSecret))),
+    ...Object.fromEntries(Object.entries({ ...ofProgram, ...env }).map(([name, text]) => [name, expand(text)])),
+    ...deployment.env,
+    ...Object.fromEntries(Object.keys(deployment.secrets).map((name) => [name, secret(name)])),
+  }
+  const resolved = Object.entries(variables).map(([name, value]) =>
+    name.endsWith('_FILE') ? ([name.replace(/_FILE$/, ''), contentOf(value)] as const) : ([name, value] as const),
+  )
+  return Object.fromEntries(resolved.filter(([name]) => ACCOUNT.test(name)))
+}
+
+/** The service reports a secret that is not valid when it starts. */
+function variablesIn(json: string): Record<string, string> {
+  try {
+    return z.record(z.string(), z.string()).parse(JSON.parse(json))
+  } catch {
+    return {}
+  }
 }
 
 export function refusal(name: string, message: string): DeployError {

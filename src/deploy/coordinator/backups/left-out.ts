@@ -1,5 +1,5 @@
-import type { BackupFormat, BackupSettings } from '../../../data/contract/service-backups.ts'
-import { databaseOf, isDatabasePath, volumesBesideDatabase } from '../../../data/index.ts'
+import { type BackupFormat, type BackupSettings, databaseFor } from '../../../data/contract/service-backups.ts'
+import { databaseOf, isDatabasePath, toolsOf, volumesBesideDatabase } from '../../../data/index.ts'
 import type { Manifest } from '../../../service/index.ts'
 import type { BackupRecord } from './backup-records.ts'
 import type { DataDirectory } from './data-directories.ts'
@@ -41,7 +41,9 @@ export function leftOutOf(
   { dump = '' }: BackupSettings,
 ): string[] {
   const isDatabaseDump = format !== 'files' && format !== 'dump' && manifest && databaseOf(manifest)
-  const volumes = isDatabaseDump ? Object.keys(volumesBesideDatabase(manifest)) : []
+  const volumes = Object.entries(isDatabaseDump ? volumesBesideDatabase(manifest) : {}).flatMap(([path, volume]) =>
+    (deployment.volumes?.[volume]?.directory ?? deployment.service) === name ? path : [],
+  )
   return [
     ...deployment.granted.write.map((path) => `${path} is a folder of the node, and is not in the backups of ${name}`),
     ...volumes.map(
@@ -53,5 +55,34 @@ export function leftOutOf(
           `The SQLite dump of ${name} lacks user_version, and fails while the app writes. Omit --dump and --load to copy its files`,
         ]
       : []),
+  ]
+}
+
+/** Says what a database's own tools never read, and a restore therefore takes away. A program's files beside PGDATA outlast a physical copy. */
+export function omissionsOf(name: string, manifest: Manifest | undefined, format: BackupFormat): string[] {
+  const database = databaseFor(format)
+  const isCopy = format === 'postgres-copy'
+  if (database === undefined || !manifest || (isCopy && !manifest.container)) return []
+  const paths = Object.keys(manifest.container?.volumes ?? {}).filter((path) => isDatabasePath(manifest, path))
+  const place = paths.join(' and ') || 'its data directory'
+  const { omits } = toolsOf(database)
+  const lacking = isCopy ? `files in ${place} outside PGDATA` : `${omits ? `${omits} and ` : ''}other files in ${place}`
+  return [`A backup leaves out ${lacking}. After a restore of ${name}, those are only in the previous data`]
+}
+
+/** Says how a restored database differs from the original. */
+export function differencesOf(
+  name: string,
+  manifest: Manifest | undefined,
+  format: BackupFormat,
+  isOtherService: boolean,
+): string[] {
+  const database = databaseFor(format)
+  const keeps = database && isOtherService ? toolsOf(database).keeps : undefined
+  const hasSeeds = database === 'mongodb' && (isOtherService || !manifest?.container)
+  return [
+    ...(keeps === undefined ? [] : [`${name} keeps ${keeps}`]),
+    ...(hasSeeds ? [`Collections that the init scripts of ${name} create exist even if the backup lacks them`] : []),
+    ...omissionsOf(name, manifest, format),
   ]
 }

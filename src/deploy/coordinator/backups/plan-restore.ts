@@ -3,7 +3,7 @@ import type { NodeId } from '../../../base/identity.ts'
 import { spanText } from '../../../base/relative-time.ts'
 import { periodsText } from '../../../data/contract/backup-progress.ts'
 import type { RestoreRequest } from '../../../data/contract/restores.ts'
-import type { ServiceBackup } from '../../../data/contract/service-backups.ts'
+import type { BackupFormat, ServiceBackup } from '../../../data/contract/service-backups.ts'
 import { separateDataText } from './backup-maker.ts'
 import { type DataDirectory, noBackups, refusal } from './data-directories.ts'
 import { baseFor, type LogPeriod } from './log-periods.ts'
@@ -24,6 +24,8 @@ export interface RestoreFacts {
   periods(name: string): LogPeriod[]
   /** Lists the variables that hold a database's accounts, if they differ between two directories' services. */
   differingAccounts(source: DataDirectory, target: DataDirectory): string[]
+  /** Says how a database that is restored from a backup of this format differs from the original. */
+  differences(target: DataDirectory, format: BackupFormat, isOtherService: boolean): string[]
   /** Lists the other directories with data that have to be on the same node. */
   groupOf(directory: DataDirectory): DataDirectory[]
 }
@@ -85,6 +87,7 @@ export function planRestore(
       source === target.name
         ? `${source} goes back to ${what}, and loses the changes of the last ${age}`
         : `All data of ${target.name} is replaced with ${what} of ${source}, which is ${age} old`,
+      ...facts.differences(target, backup.format, source !== target.name),
     )
   }
   for (const [source, { backup, isGuess }] of [...chosen].sort(([a], [b]) => a.localeCompare(b))) {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { withImageDefaults } from '../../../../src/bundles/image/image-defaults.ts'
-import { databaseOf, volumesBesideDatabase } from '../../../../src/data/backups/databases.ts'
+import { databaseOf, holdsDatabase, volumesBesideDatabase } from '../../../../src/data/backups/databases.ts'
 import { repositoryAt } from '../../../../src/data/contract/service-backups.ts'
 
 test('recognises a database by its image, but not the tools around it', () => {
@@ -27,6 +27,20 @@ test("tells a database's own volume from the others", () => {
   assert.deepEqual(beside({ '/var/lib/postgresql': 'pg', '/ledgers': 'ledgers' }), ['/ledgers'])
   assert.deepEqual(beside({ '/pg': 'pg', '/pg2': 'other' }, { PGDATA: '/pg/data' }), ['/pg2'])
   assert.deepEqual(beside({ '/elsewhere': 'pg' }), [])
+})
+
+test("tells which of a service's directories holds its database", () => {
+  const service = { name: 'db', volumes: { files: { name: 'files', directory: 'shop_volumes', folder: 'files' } } }
+  const holders = (manifest: Parameters<typeof holdsDatabase>[1]) =>
+    ['db', 'shop_volumes'].filter((directory) => holdsDatabase(directory, manifest, service)).join()
+  const program = (env: Record<string, string>, ...args: string[]) => ({ exec: { command: 'postgres', args, env } })
+  assert.equal(holders(program({ PGDATA: '{data}/pg', EXPORTS: '{volume:files}' })), 'db')
+  assert.equal(holders(program({ PGDATA: '{volume:files}/pg' })), 'shop_volumes')
+  assert.equal(holders(program({}, '-D', '{volume:files}')), 'shop_volumes')
+  const container = (volumes: Record<string, string>) => ({ container: { image: 'mysql', volumes } })
+  assert.equal(holders(container({ '/var/lib/mysql': 'own', '/exports': 'files' })), 'db')
+  assert.equal(holders(container({ '/var/lib/mysql': 'files' })), 'shop_volumes')
+  assert.equal(holders(container({ '/elsewhere': 'files' })), 'db,shop_volumes')
 })
 
 test('separates a bucket from the repository as restic does', () => {

@@ -46,6 +46,7 @@ async function withDatabase(cleanup: Cleanup): Promise<void> {
   const client = (name: string, args: string[], signal?: AbortSignal) =>
     execute(join(POSTGRES, name), ['-h', cluster.machineOf(nodeId).controlAddress, '-U', 'postgres', ...args], {
       signal,
+      env: { PGDATABASE: 'postgres' },
     })
   const sql = async (query: string) =>
     (await eventually(

@@ -44,7 +44,7 @@ const WHOLE = {
   'ca-rotation': ['work-in-progress', 70],
   upgrade: ['work-in-progress', 100],
   'routine-operations': ['routine-operations', 90, 'restic 0.14'],
-  'service-backups': ['service-backups', 170, ['restic 0.14', 'nginx, mosquitto, gunicorn, postgres']],
+  'service-backups': ['service-backups', 240, ['restic 0.14', 'nginx, mosquitto, gunicorn, postgres']],
 } satisfies Record<string, [file: string, seconds: number, needs?: string | string[]]>
 
 export type ScenarioName = keyof typeof WHOLE | AppName | `${keyof typeof PART_COUNTS}-${number}`

@@ -111,6 +111,14 @@ test('a bad migration is undone with the command from the history, and a deletio
     () => p2p(['backups', 'unset', 'shop-db'], { cwd }),
     ({ code }) => code === 0,
   )
+  // The data from before the restore still has its replication slot.
+  const { copies } = JSON.parse(await run('data', 'shop-db', '-o', 'json'))
+  await run('data', 'restore', 'shop-db', copies[0].id, '--yes')
+  await eventually(
+    () => sql('SELECT count(*) FROM pg_replication_slots'),
+    (count) => count === '0',
+  )
+
   writeFileSync(join(cwd, 'p2p.yaml'), project('SELECT 1', 'LEVEL: minimal, SENDERS: 0'))
   const { stdout, stderr } = await eventually(
     () => p2p(['deploy'], { cwd }),

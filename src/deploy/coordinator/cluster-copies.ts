@@ -25,6 +25,8 @@ export interface ClusterCopiesNeeds extends ServiceMoverNeeds, Pick<VolumeListNe
   mover: ServiceMover
   /** Runs the operation that replaces a directory's data to its end. */
   replace(replacement: Replacement, by: string): Promise<OperationStatus>
+  /** Called when a node has swapped a copy in without such an operation. */
+  onReplaced(directory: string): Promise<void>
 }
 
 /** Manages the unused copies of service data on all nodes. Only the coordinator knows where a stopped service has its data. */
@@ -73,9 +75,10 @@ export class ClusterCopies implements DataCopies {
     const nodeId = nodeOf(id)
     mover.checkPlace(directory, { to: nodeId, from })
     // A node that runs all the services swaps, checks and swaps back by itself, and their instances on other nodes keep running.
-    if (state.plans().some((plan) => directoriesIn(plan).includes(directory) && usesDataOn(plan, nodeId)))
+    if (state.plans().some((plan) => directoriesIn(plan).includes(directory) && usesDataOn(plan, nodeId))) {
       await this.#change('restore_copy', directory, id)
-    else {
+      await this.#needs.onReplaced(directory)
+    } else {
       const copy = (await this.#listOn(nodeId, directory)).find((each) => each.id === id)
       if (!copy) {
         const message = `${nodeId} has no copy ${id} of the data of ${directory}. List the copies with: p2p data ${directory}`

@@ -137,7 +137,8 @@ export function createDeployCoordinator(
   const lastBackupOf = (directory: string): string | undefined => serviceBackups.record(directory)?.backups[0]?.time
   const replace: ClusterCopiesNeeds['replace'] = async (replacement, by): Promise<OperationStatus> =>
     runner.ended((await replacements.begin(() => [replacement], by)).id)
-  const copies = new ClusterCopies({ ...moverNeeds, mover, lastBackupOf, replace }, identity)
+  const onReplaced = (directory: string): Promise<void> => serviceBackups.replaced(directory, undefined)
+  const copies = new ClusterCopies({ ...moverNeeds, mover, lastBackupOf, replace, onReplaced }, identity)
   const orchestrator = new StoredOrchestrator({
     clock,
     log,

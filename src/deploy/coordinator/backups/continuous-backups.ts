@@ -20,7 +20,8 @@ const LAG_MS_MAX = 5 * MINUTE_MS
 const FIRST_COPY_RETRY_MS = 2 * MINUTE_MS
 /** Most pieces are contained in a later one, and every snapshot slows restic down. */
 const PIECES_PER_PRUNE = 40
-const SAVE_EVERY_MS = 10 * MINUTE_MS
+/** A new leader shows the period as it was last saved. */
+const SAVE_EVERY_MS = MINUTE_MS
 
 export interface ContinuousBackupsNeeds {
   clock: Clock
@@ -132,11 +133,11 @@ export class ContinuousBackups {
     await this.#save(name)
   }
 
-  /** Ends the chain, because the directory now has another history. */
+  /** Ends the chain, because the directory now has another history. Data that was set aside may bring the slot of an ended chain back. */
   async replaced(name: string): Promise<void> {
-    if (this.#needs.records.all.get(name)?.log?.chain === undefined) return
+    if (this.#needs.records.all.get(name)?.log === undefined) return
     this.#progressOf(name).attemptedMs = -Infinity
-    await this.#save(name, { chain: undefined })
+    await this.#save(name, { chain: undefined, hasSlot: true })
   }
 
   /** Stores the rest of the log, and drops the slot. If the server is unavailable, that is done once it is back. */

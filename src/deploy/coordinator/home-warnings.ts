@@ -11,3 +11,13 @@ export function homeWarnings(reports: ReturnType<Reconciler['reports']>, service
     return []
   })
 }
+
+/** Warns about the files that a drain leaves in the home folders of a node's services. */
+export function homesLeftOn(reports: ReturnType<Reconciler['reports']>, nodeId: string): string[] {
+  const own = reports.get(nodeId)?.assignments ?? []
+  return own.flatMap(({ service, homeEntry }) =>
+    homeEntry === undefined
+      ? []
+      : `Warning: ${homeFilesText(service, homeEntry, nodeId)}. Elsewhere it starts without them, so move it back before you add the volume or erase ${nodeId}`,
+  )
+}

@@ -55,13 +55,14 @@ function orderNotes({ before, next, placed, plans }: Change): string[] {
   // A service with volumes has a place for its data even while its own data directory is empty.
   const places = plans.find((plan) => plan.service === service)?.data ?? []
   const hasFiles = places.some(({ hasOwnData }) => hasOwnData ?? !before?.deployment.volumes)
-  const reason = stopFirstReason(next.manifest, {
-    hasFiles,
-    write,
-    volumes: Object.keys(next.deployment.volumes ?? {}),
-  })
+  const volumes = Object.keys(next.deployment.volumes ?? {})
+  const reason = stopFirstReason(next.manifest, { hasFiles, write, volumes })
   if (reason !== undefined)
     return [`Update order: stop-first, because ${reason}. The old instances stop before the new ones start`]
+  if (volumes.length > 0 && next.manifest.update?.order === undefined)
+    return [
+      `Update order: start-first, so both versions can write to the volume ${volumes.join(', ')} during the update. If it holds a database, set "update: {order: stop-first}"`,
+    ]
   if (write.length === 0) return []
   return [`Update order: start-first, so both versions can write to ${write.join(', ')} during the update`]
 }

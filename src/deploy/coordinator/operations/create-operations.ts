@@ -57,7 +57,7 @@ export function createOperations(needs: OperationsNeeds): {
     get: (id) => runner.get(id),
     ended: (id) => runner.ended(id),
     requireIdle: (target) => runner.requireIdle(target),
-    ...createDrains(orchestrator, runner),
+    ...createDrains(needs, runner),
     ...createServiceRoutes(runner),
     ...createRestores(backups, replacements),
   } satisfies Operations

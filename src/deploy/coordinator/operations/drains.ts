@@ -2,10 +2,15 @@ import type { NodeId } from '../../../base/identity.ts'
 import type { DeploymentStatus } from '../../contract/deployment.ts'
 import type { Drains, OperationStatus } from '../../contract/operation.ts'
 import type { Orchestrator } from '../../contract/orchestrator.ts'
+import { homesLeftOn } from '../home-warnings.ts'
+import type { Reconciler } from '../reconciler.ts'
 import type { OperationRunner } from './operation-runner.ts'
 import type { OperationRules, PlannedStep } from './operation.ts'
 
-export function createDrains(orchestrator: Orchestrator, operations: OperationRunner): Drains {
+export function createDrains(
+  { orchestrator, reconciler }: { orchestrator: Orchestrator; reconciler: Reconciler },
+  operations: OperationRunner,
+): Drains {
   return {
     drain: (nodeId, by, keepsData = false) =>
       operations.exclusively(async () => {
@@ -14,8 +19,9 @@ export function createDrains(orchestrator: Orchestrator, operations: OperationRu
         if (running && running.steps.some(({ action }) => action === 'move') !== keepsData)
           return operations.get(running.id) as OperationStatus
         if (running) await operations.cancel(running.id, 'Another drain of the node replaced this one')
+        const warnings = homesLeftOn(reconciler.reports(), nodeId)
         await orchestrator.drain(nodeId, by)
-        const steps = planDrain(nodeId, keepsData ? [] : orchestrator.list())
+        const steps = planDrain(nodeId, keepsData ? [] : orchestrator.list(), warnings)
         return operations.begin({ ...target, kind: 'drain', by, steps })
       }),
     undrain: (nodeId, by) =>
@@ -28,7 +34,7 @@ export function createDrains(orchestrator: Orchestrator, operations: OperationRu
 }
 
 /** Services without data leave by themselves. Those with data move one group at a time, so that they do not compete for the disk and the link. */
-function planDrain(nodeId: NodeId, statuses: readonly DeploymentStatus[]): PlannedStep[] {
+function planDrain(nodeId: NodeId, statuses: readonly DeploymentStatus[], warnings: string[]): PlannedStep[] {
   const tied = statuses.filter(({ data }) => data?.nodeIds.includes(nodeId))
   const groups = Map.groupBy(tied, ({ deployment, group }) => group?.join(', ') ?? deployment.service)
   const moves = [...groups].map(
@@ -41,12 +47,9 @@ function planDrain(nodeId: NodeId, statuses: readonly DeploymentStatus[]): Plann
     }),
   )
   const last = { action: 'evacuate', title: `Empty ${nodeId}`, nodeId, isLast: true } as const
-  if (moves.length === 0) return [last]
-  return [
-    { ...last, title: 'Move the services without data', isLast: false },
-    ...moves,
-    { ...last, after: [moves.length] },
-  ]
+  const first = { ...last, title: 'Move the services without data', isLast: false }
+  const end = { ...last, ...(warnings.length > 0 && { warnings }) }
+  return moves.length === 0 ? [end] : [first, ...moves, { ...end, after: [moves.length] }]
 }
 
 export function drainRules(orchestrator: Orchestrator): OperationRules {

@@ -84,7 +84,7 @@ function obstacleTo({ state }: MoveStepNeeds, service: string, withoutData = fal
 /** Waits until only the services that cannot simply start elsewhere are left on a drained node. */
 async function evacuate(
   { orchestrator }: MoveStepNeeds,
-  { nodeId, isLast }: Step<'evacuate'>,
+  { nodeId, isLast, warnings: notes }: Step<'evacuate'>,
   context: StepContext<'evacuate'>,
 ): Promise<StepResult> {
   const left = await context.until(() => {
@@ -93,9 +93,10 @@ async function evacuate(
     if (running.length > 0) context.report(`Still running: ${names.join(', ')}`)
     return running.every(({ stays }) => stays?.includes(nodeId)) && running
   })
-  if (!isLast || left.length === 0) return { state: 'succeeded' }
+  if (!isLast || left.length === 0) return { state: 'succeeded', notes }
   return {
     state: 'failed',
+    notes,
     message: `Still running: ${left.map((each) => withProblems(each, nodeId, true)).join(', ')}`,
   }
 }

@@ -41,7 +41,8 @@ export type Action =
       /** The ID of the service's previous move, or an empty string. Set just before this move begins. */
       previousMove?: string
     }
-  | { action: 'evacuate'; nodeId: NodeId; isLast: boolean }
+  /** `warnings` are known only while the services are still on the node, and are shown at the end. */
+  | { action: 'evacuate'; nodeId: NodeId; isLast: boolean; warnings?: string[] }
   /** `copy` is the ID of the result. It stays absent if the node can stage the backup only while the services are held. */
   | { action: 'stage'; directory: string; nodeId: NodeId; backup: BackupSource; copy?: string | undefined }
   /** The halves of a major upgrade, before and after its deploy. */

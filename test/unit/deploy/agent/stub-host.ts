@@ -25,6 +25,8 @@ export class StubHost implements ServiceHost {
   readonly folders = new Set<string>()
   /** Deployed services that have written data. */
   readonly data = new Set<string>()
+  /** A file that each of these services keeps in its home folder. */
+  readonly homes = new Map<string, string>()
   /** Callers recorded since they were last collected. */
   readonly callers = new Map<string, MethodCallers>()
   /** Stopped services. As on a real node, this survives a restart. */
@@ -70,7 +72,12 @@ export class StubHost implements ServiceHost {
       const instances = Array.from({ length: spec.instances }, (_, i) => instance(spec, i + 1, is, reason))
       const { version, generation, kind } = spec
       const state = { name, version, generation, kind, isStopped, wanted: spec.instances, instances }
-      return { ...state, origin: 'deployed', ...(this.data.has(name) && { hasData: true }) }
+      return {
+        ...state,
+        origin: 'deployed',
+        ...(this.data.has(name) && { hasData: true }),
+        ...(this.homes.has(name) && { homeEntry: this.homes.get(name) }),
+      }
     })
     const folders = [...this.folders].map((name): ServiceState => {
       const { isStopped } = this.#states.get(name) ?? { isStopped: false }

@@ -181,6 +181,15 @@ test('a drain moves a service with its data although the leader restarts', async
   assert.equal(readFileSync(join(cluster.dataOf(to, 'shop-db'), 'rows'), 'utf8'), 'order 41')
 })
 
+test('a drain names the files that stay in a home folder', async (t) => {
+  const cluster = await started(t)
+  for (const nodeId of WORKERS) cluster.host(nodeId).homes.set('shop-web', 'wiki.db')
+  await ended(cluster, deploy(cluster, { web: 1 }))
+  const [from = ''] = Object.keys(cluster.running('shop-web'))
+  const drain = await ended(cluster, leaderOf(cluster).operations.drain(from, 'ada'))
+  assert.match(String(drain?.steps.at(-1)?.notes), new RegExp(`~/wiki.db in its home folder on ${from}.* move it back`))
+})
+
 test('a drain ends if a service cannot start on another node', async (t) => {
   const cluster = await started(t)
   await ended(cluster, deploy(cluster, { web: 1 }))

@@ -186,10 +186,11 @@ export class BackupRestorer {
     const isDatabase = databaseOf(spec.manifest) !== undefined
     const hasPorts = Object.keys(spec.manifest.ports ?? {}).length > 0
     // The user's command may talk to the service's own server.
-    const needsServer = tools ? !tools.loadsOffline : isDatabase || (hasPorts && hasOwnNetwork && isSelfContained)
+    const needsServer = tools !== undefined || isDatabase || (hasPorts && hasOwnNetwork && isSelfContained)
     try {
       if (task.format === 'postgres-copy') return await recoverCopy(copy, restore, hasOwnNetwork)
       if (needsServer && runsProgram(spec.kind)) await copy.start(isDatabase, signal)
+      if (tools?.loadsOffline) await copy.stop()
       const line = tools?.load ?? task.load ?? ''
       const env = { P2P_IS_OTHER_SERVICE: restore.isOtherService ? '1' : '' }
       await copy.run({ title: 'The load command', line, env, input: restore.read(), signal })

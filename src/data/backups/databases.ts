@@ -21,7 +21,7 @@ interface DatabaseTools {
   facts: string
   dump: string
   load: string
-  /** Set if `load` writes files, so the server must not run meanwhile. */
+  /** Set if `load` replaces the files that the server has created, so the server must stop first. */
   loadsOffline?: true
   /** What the dump lacks, apart from other files. */
   omits?: string
@@ -164,8 +164,9 @@ trap 'rm -f "$file"' EXIT
 "$@" --rdb "$file" >&2
 rm "$file"
 cat <&3`,
-    // With appendonly, Redis ignores dump.rdb, but accepts the same content as its append-only file.
-    load: `${REDIS}cat >"$directory/dump.rdb"; cp "$directory/dump.rdb" "$directory/appendonly.aof"`,
+    // With appendonly, Redis ignores dump.rdb, but accepts the same content as its append-only file, whose name is a setting.
+    load: `${REDIS}cd "$directory"; cat >dump.rdb
+for file in *.aof */*.base.rdb */*.base.aof; do [ ! -f "$file" ] || cat dump.rdb >"$file"; done`,
     loadsOffline: true,
   },
 }

@@ -17,6 +17,9 @@ export const PART_COUNTS = {
 }
 const PART_SECONDS = 180
 
+const ROUND_TRIP = ['container engines', 'current Docker', 'restic 0.14']
+const WITH_DJANGO = [...ROUND_TRIP, 'django, psycopg2, tcpdump']
+
 /** The file of each other scenario, its approximate duration in seconds, and any parts that only it needs (scripts/parts.ts). */
 const WHOLE = {
   'frozen-leader': ['absent-leader', 110],
@@ -45,6 +48,14 @@ const WHOLE = {
   upgrade: ['work-in-progress', 100],
   'routine-operations': ['routine-operations', 90, 'restic 0.14'],
   'service-backups': ['service-backups', 240, ['restic 0.14', 'nginx, mosquitto, gunicorn, postgres']],
+  postgres15: ['round-trip', 85, [...WITH_DJANGO, 'nginx, mosquitto, gunicorn, postgres']],
+  postgres18: ['round-trip', 85, [...WITH_DJANGO, 'postgis, pgvector']],
+  mariadb: ['round-trip', 140, [...WITH_DJANGO, 'mariadb', 'python3-mysqldb']],
+  mysql: ['round-trip', 125, [...WITH_DJANGO, 'mariadb', 'mysql server', 'python3-mysqldb']],
+  mongodb: ['round-trip', 110, [...ROUND_TRIP, 'mongod', 'mongodump', 'python3-gridfs']],
+  redis: ['round-trip', 65, [...ROUND_TRIP, 'redis-server']],
+  valkey: ['round-trip', 45, [...ROUND_TRIP, 'valkey server']],
+  sqlite: ['round-trip', 55, WITH_DJANGO],
 } satisfies Record<string, [file: string, seconds: number, needs?: string | string[]]>
 
 export type ScenarioName = keyof typeof WHOLE | AppName | `${keyof typeof PART_COUNTS}-${number}`

@@ -9,8 +9,8 @@ export interface Part {
   /** The tests that are skipped without it. */
   usedBy: string
   isThere(): boolean
-  /** `quick` if `npm test` needs it too, `platforms` if only the platform tests do, `gallery` if only the scenario of that name does. */
-  tier?: 'quick' | 'platforms' | 'gallery'
+  /** `quick` if `npm test` needs it too, `platforms` if only the platform tests do, `scenarios` if only the scenarios that list it do. */
+  tier?: 'quick' | 'platforms' | 'scenarios'
   debianPackages: readonly string[]
   /** Debian packages that are unpacked into one directory under {@link PARTS_DIRECTORY}, named after the first, instead of being installed. */
   unpackedPackages?: readonly string[]
@@ -19,8 +19,8 @@ export interface Part {
   /** An npm package that is installed under {@link PARTS_DIRECTORY}. */
   npmPackage?: string
   /**
-   * A conda-forge package that is installed with its libraries in a separate directory, if micromamba is available. It is optional, so CI may
-   * skip it.
+   * Packages of conda-forge, separated by spaces, that are installed with their libraries in a directory named after the first, if micromamba
+   * is available. They are optional, so CI may skip them.
    */
   condaPackage?: string | undefined
   /** An application of the gallery, whose own fetch.sh runs in a copy of its folder. */
@@ -40,6 +40,15 @@ export const MONGODB = join(condaFolder('mongodb'), 'bin')
 
 /** Prefix of the newest PostgreSQL. */
 export const NEW_POSTGRES = condaFolder('postgresql')
+
+/** Prefix of the newest PostgreSQL with PostGIS and pgvector. */
+export const POSTGIS = condaFolder('postgis')
+
+/** Prefix of MySQL's server and clients. */
+export const MYSQL = condaFolder('mysql-server')
+
+/** Prefix of Valkey. */
+export const VALKEY = condaFolder('valkey-server')
 
 /** An etcd that is too old for a coordinator. */
 export const OLD_ETCD = join(condaFolder('etcd'), 'bin/etcd')
@@ -92,7 +101,7 @@ export const CURRENT_DOCKER = join(PARTS_DIRECTORY, 'sid')
 
 /** @param name the package name, optionally with a version, such as `nodejs=26` */
 function condaFolder(name: string): string {
-  return join(PARTS_DIRECTORY, 'conda', name.replace(/=.*/, ''))
+  return join(PARTS_DIRECTORY, 'conda', name.replace(/[= ].*/, ''))
 }
 
 function hasCommand(command: string): boolean {
@@ -176,6 +185,39 @@ export const PARTS: readonly Part[] = [
     debianPackages: [],
     condaPackage: 'postgresql=18',
   },
+  {
+    name: 'postgis, pgvector',
+    tier: 'scenarios',
+    usedBy: 'backups of PostgreSQL with extensions',
+    isThere: () => existsSync(join(POSTGIS, 'bin/postgres')),
+    debianPackages: [],
+    condaPackage: 'postgis pgvector postgresql=18',
+  },
+  {
+    name: 'mysql server',
+    tier: 'scenarios',
+    usedBy: 'backups of MySQL',
+    isThere: () => existsSync(join(MYSQL, 'bin/mysqld')),
+    debianPackages: [],
+    condaPackage: 'mysql-server=9 mysql-client=9',
+  },
+  {
+    name: 'valkey server',
+    tier: 'scenarios',
+    usedBy: 'backups of Valkey',
+    isThere: () => existsSync(join(VALKEY, 'bin/valkey-server')),
+    debianPackages: [],
+    condaPackage: 'valkey-server',
+  },
+  ...['python3-mysqldb', 'python3-gridfs'].map(
+    (name): Part => ({
+      name,
+      tier: 'scenarios',
+      usedBy: `backups of databases that ${name} fills`,
+      isThere: () => hasPackages([name]),
+      debianPackages: [name],
+    }),
+  ),
   {
     name: 'seaweedfs',
     usedBy: 'service backups to S3',
@@ -388,7 +430,7 @@ export const PARTS: readonly Part[] = [
     const hasScript = existsSync(join(exampleOf(name), 'fetch.sh'))
     return {
       name,
-      tier: 'gallery',
+      tier: 'scenarios',
       usedBy: `the example of ${name}`,
       isThere: () =>
         hasPackages(debianPackages) &&
@@ -437,8 +479,8 @@ function installPackages(parts: readonly Part[]): void {
   const fromConda = parts.flatMap(({ condaPackage }) => condaPackage ?? [])
   if (fromConda.length > 0 && process.platform === 'linux' && hasCommand('micromamba')) {
     for (const name of fromConda) {
-      const args = ['create', '--yes', '--quiet', '--prefix', condaFolder(name), '--channel', 'conda-forge', name]
-      spawnSync('micromamba', args, { stdio: ['ignore', 'ignore', 'inherit'] })
+      const args = ['create', '--yes', '--quiet', '--prefix', condaFolder(name), '--channel', 'conda-forge']
+      spawnSync('micromamba', [...args, ...name.split(' ')], { stdio: ['ignore', 'ignore', 'inherit'] })
     }
   }
   const packages = parts.flatMap((part) => part.debianPackages)

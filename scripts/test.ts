@@ -11,7 +11,7 @@ import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { delimiter, resolve, sep } from 'node:path'
 import { parseArgs } from 'node:util'
-import { chooseScenarios, type Scenario, SCENARIOS } from './fault-scenarios.ts'
+import { chooseScenarios, needsOf, type Scenario, SCENARIOS } from './fault-scenarios.ts'
 import { installedProgram, PROGRAM_VARIABLE } from './install-program.ts'
 import { installNewestNodes } from './newest-nodes.ts'
 import { ENGINES, installMissing, LINKED_NODE, MONGODB, OLDEST_NODE, type Part, PARTS, SANDBOX } from './parts.ts'
@@ -167,12 +167,11 @@ const scenarios = hasScenarios ? selectScenarios(positionals, commit) : []
 const hasPlatforms = tier === 'full' || tier === 'platforms'
 const quick = quickFiles()
 const isQuick = (tier === 'quick' || tier === 'explore') && files.every((file) => quick.includes(file))
-const isRun = (name: string): boolean =>
-  scenarios.some((each) => each.name === name) ||
-  SCENARIOS.some((each) => each.name === name && files.some((file) => resolve(root, file) === resolve(root, each.file)))
+const named = SCENARIOS.filter((each) => files.some((file) => resolve(root, file) === resolve(root, each.file)))
+const needed = [...scenarios, ...named].flatMap(({ name }) => needsOf(name))
 const leftOut = install(
   PARTS.filter((part) => {
-    if (part.tier === 'gallery') return isRun(part.name)
+    if (part.tier === 'scenarios') return needed.includes(part.name)
     return isQuick ? part.tier === 'quick' : hasPlatforms || part.tier !== 'platforms'
   }),
 )

@@ -1,0 +1,183 @@
+import { startEngine, type TestEngine } from '../../../e2e/support/engine.ts'
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { hash } from 'node:crypto'
+import { mkdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
+import { RESTIC } from '../../../../scripts/parts.ts'
+import { startCluster } from '../../../e2e/support/cluster.ts'
+import { type Cleanup, eventually, freePort, makeHome, p2p, p2pRunner } from '../../../e2e/support/node-process.ts'
+import { SEED } from '../../../support/seed.ts'
+import { type Access, type Database, type Form, type Pick, SERVERS, type Variant } from './database.ts'
+import { container, program, type Project } from './deployment.ts'
+
+const AWKWARD = ["'", '"', '\\', '$HOME', '`id`', ' ', '#', '%s', 'é', ';', '-', ':@/', '&', '*', '{data}'] as const
+const DIFFERENCES_MAX = 20
+const NEVER = '0 0 29 2 *'
+const WRITE_PAUSE_MS = 250
+
+/** Lines of a description that may differ, and what the commands must have said for that. */
+const EXCUSES: [line: RegExp, said: RegExp][] = [
+  [/^(?:setting|postgresql\.conf) /, /keeps its own settings/],
+  [/^postgresql\.conf /, /leaves out changes to postgresql\.conf/],
+  [/^persisted\b/, /leaves out .*SET PERSIST/],
+  [/^history\b/, /leaves out .*history of .*system-versioned tables/],
+  [/^account /, /keeps its own users/],
+  [/^(?:table|index) shop\.obsolete /, /Collections that the init scripts .* create exist/],
+]
+
+interface Place {
+  engine: TestEngine
+  cli: { cwd: string; env: Record<string, string> }
+}
+
+interface Status {
+  name: string
+  node_id: string
+  has_data: boolean
+}
+
+interface Deployed extends Access, Project {
+  name: string
+}
+
+/** Takes a database through a backup and two restores in each of its forms, and compares what arrives with the original. */
+export async function roundTrip(cleanup: Cleanup, database: Database): Promise<string> {
+  const engine = await startEngine('docker')
+  for (const [key, folder] of Object.entries(database.image.folders)) {
+    mkdirSync(join(SERVERS, key), { recursive: true })
+    execFileSync('mount', ['--bind', folder, join(SERVERS, key)])
+  }
+  const home = makeHome(cleanup)
+  const host = `unix://${engine.socketPath}`
+  const { operatorFile } = await startCluster(cleanup, home, {
+    coordinatorId: 'c1',
+    workers: { w1: {} },
+    config: { container_engine: host, rate_limit_enabled: false },
+    start: { env: { PATH: `${RESTIC.oldest}:${process.env['PATH']}` } },
+  })
+  const cli = { cwd: home.directory, env: { DOCKER_HOST: host } }
+  await p2pRunner(cli)('login', '--credential-file', operatorFile)
+  const outcomes = await Promise.allSettled(
+    database.forms.map(async (form) => {
+      const choices: unknown[] = []
+      const pick: Pick = (...all) => {
+        const number = hash(
+          'sha256',
+          `${SEED} ${database.image.name} ${form} ${choices.length}`,
+          'buffer',
+        ).readUInt32BE()
+        choices.push(all[number % all.length])
+        return choices.at(-1) as (typeof all)[0]
+      }
+      await travel({ engine, cli }, database, form, pick).catch((error: Error) => {
+        throw new Error(`Seed ${SEED}, ${form} with ${JSON.stringify(choices)}: ${error.stack}`)
+      })
+    }),
+  )
+  const failures = outcomes.flatMap((outcome) => (outcome.status === 'rejected' ? String(outcome.reason) : []))
+  if (failures.length > 0) assert.fail(failures.join('\n\n'))
+  return `seed ${SEED}: ${database.forms.join(', ')}`
+}
+
+async function travel({ engine, cli }: Place, { image, vary }: Database, form: Form, pick: Pick): Promise<void> {
+  const run = p2pRunner({ ...cli, includesStderr: true })
+  const variant = vary(form, pick)
+  const writeProject =
+    form === 'program' ? program(image, variant, pick) : container(engine, image, variant, pick, form)
+  const password = (word: string): string => `${pick(...AWKWARD)}${word}${pick(...AWKWARD)}${pick(...AWKWARD)}`
+  const inside = (project: Deployed, script: string) =>
+    p2pRunner(cli)('exec', `${project.name}-db`, '--', 'sh', '-ec', script)
+  const files = async (project: Deployed): Promise<string[]> => {
+    const script = project.writable.map((path) => `cat "${path}/note.txt" 2>/dev/null || echo missing`)
+    return (await inside(project, script.join('\n'))).trim().split('\n')
+  }
+  const deploy = async (name: string): Promise<Deployed> => {
+    const passwords = { root: password(`root of ${name}`), app: password(`app of ${name}`) }
+    const access = { passwords, port: await freePort() }
+    const project = { name, ...access, ...(await writeProject(join(cli.cwd, name), access)) }
+    for (const [secret, input] of Object.entries(project.secrets))
+      await p2p(['secrets', 'set', secret], { ...cli, input })
+    await run('deploy', ...project.deploy, '--healthy-for', '1s', '--deadline', '10m')
+    await answer(() => variant.ping(project))
+    await inside(project, project.writable.map((path) => `echo ${name} >"${path}/note.txt"`).join('\n'))
+    return project
+  }
+  const [production, staging] = await Promise.all([deploy(form), deploy(`${form}-staging`)])
+  await variant.fill(production)
+  await variant.write(production)
+  const original = await variant.describe(production)
+
+  const status = async () =>
+    (JSON.parse(await p2pRunner(cli)('backups', '-o', 'json')) as Status[]).find(({ name }) => name === `${form}-db`)
+  const place = await eventually(status, (found) => found?.has_data === true)
+  const settings = await run('backups', 'set', form, '--to', 'node:w1', '--cron', NEVER, ...variant.flags)
+  assert.match(settings, variant.method)
+  const [written = 0] = await numbers(variant, production)
+  const backup = await whileWriting(variant, production, run('backups', 'run', form))
+
+  /** @param said by the restore. @param own what a file has if it was left as it is */
+  const compare = async (project: Deployed, said: string, own: string): Promise<void> => {
+    const [length = 0, last, otherLength = 0, otherLast] = await answer(() => numbers(variant, project))
+    assert.ok(Math.min(length, otherLength) >= written, `${length} and ${otherLength} of ${written} numbers`)
+    assert.deepEqual([last, otherLast], [length, variant.isTransactional ? length : otherLength])
+    const [before, after] = [new Set(original), new Set(await variant.describe(project))]
+    const listed = settings + backup + said
+    const isUnlisted = (line: string): boolean =>
+      !EXCUSES.some(([kind, excuse]) => kind.test(line) && excuse.test(listed))
+    const lost = [...before.difference(after)].filter(isUnlisted)
+    const added = [...after.difference(before)].filter(isUnlisted)
+    for (const [index, content] of (await files(project)).entries()) {
+      const path = project.writable[index] as string
+      if (content !== form && !isListed(listed, path, content === own)) lost.push(`${path}/note.txt is ${content}`)
+    }
+    const differences = [...lost.map((line) => `- ${line}`), ...added.map((line) => `+ ${line}`)]
+    assert.ok(differences.length === 0, [project.name, ...differences.slice(0, DIFFERENCES_MAX), listed].join('\n'))
+    await variant.write(project)
+  }
+
+  const intoStaging = async (): Promise<void> => {
+    const restore = run('backups', 'restore', form, '--into', staging.name, '--yes')
+    if (variant.refusal) return assert.rejects(restore, variant.refusal)
+    await compare(staging, await restore, staging.name)
+    if (variant.hasPassword) await assert.rejects(variant.lists({ ...staging, passwords: production.passwords }))
+  }
+  await intoStaging()
+  const other = place?.node_id === 'w1' ? 'c1' : 'w1'
+  await compare(production, await run('backups', 'restore', form, '--node', other, '--yes'), 'missing')
+  assert.equal((await status())?.node_id, other)
+}
+
+/** A file may only vanish if the user was told so. Otherwise it must stay as it is. */
+function isListed(said: string, path: string, isAsItWas: boolean): boolean {
+  const place = path === '$P2P_DATA' ? '(?:note\\.txt|its data directory)' : path === '/exports' ? '[/-]exports' : path
+  return said
+    .split('\n')
+    .some(
+      (line) =>
+        new RegExp(place).test(line) &&
+        (isAsItWas ? /not in the backups|leaves/ : /only in the previous data/).test(line),
+    )
+}
+
+/** Waits until the server answers. */
+async function answer<T>(ask: () => Promise<T>): Promise<T> {
+  const attempt = () => ask().then((value) => ({ value }), String)
+  return ((await eventually(attempt, (result) => typeof result !== 'string')) as { value: T }).value
+}
+
+async function numbers(variant: Variant, access: Access): Promise<number[]> {
+  return ((await variant.lists(access)).match(/\d+/g) ?? []).map(Number)
+}
+
+/** A write fails while the service is stopped for a backup of its files. */
+async function whileWriting<T>(variant: Variant, access: Access, work: Promise<T>): Promise<T> {
+  const ended = work.then(
+    () => true,
+    () => true,
+  )
+  do await variant.write(access).catch(() => {})
+  while (!(await Promise.race([ended, pause(WRITE_PAUSE_MS, false)])))
+  return work
+}

@@ -20,6 +20,9 @@ const PART_SECONDS = 180
 const ROUND_TRIP = ['container engines', 'current Docker', 'restic 0.14']
 const WITH_DJANGO = [...ROUND_TRIP, 'django, psycopg2, tcpdump']
 
+const SHOP = ['restic 0.14', 'bubblewrap']
+const COMPOSE_SHOP = [...SHOP, 'container engines', 'current Docker', 'nginx, mosquitto, gunicorn, postgres']
+
 /** The file of each other scenario, its approximate duration in seconds, and any parts that only it needs (scripts/parts.ts). */
 const WHOLE = {
   'frozen-leader': ['absent-leader', 110],
@@ -46,7 +49,11 @@ const WHOLE = {
   rollout: ['work-in-progress', 70],
   'ca-rotation': ['work-in-progress', 70],
   upgrade: ['work-in-progress', 100],
-  'routine-operations': ['routine-operations', 90, 'restic 0.14'],
+  'routine-operations': ['routine-operations', 130, SHOP],
+  'routine-remote-database': ['routine-operations', 140, SHOP],
+  'routine-kills': ['routine-operations', 90, SHOP],
+  'routine-compose': ['routine-compose', 180, COMPOSE_SHOP],
+  'routine-compose-kills': ['routine-compose', 130, COMPOSE_SHOP],
   'service-backups': ['service-backups', 240, ['restic 0.14', 'nginx, mosquitto, gunicorn, postgres']],
   postgres15: ['round-trip', 85, [...WITH_DJANGO, 'nginx, mosquitto, gunicorn, postgres']],
   postgres18: ['round-trip', 85, [...WITH_DJANGO, 'postgis, pgvector']],

@@ -2,13 +2,13 @@ import { once } from 'node:events'
 import { type ClientRequest, type IncomingMessage, request } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { text } from 'node:stream/consumers'
-import { eventually } from '../../e2e/support/node-process.ts'
+import { eventually } from '../../../e2e/support/node-process.ts'
 
 const ORDER_MS = 200
 
-/** Visitors of shop.example. They place five numbered orders a second, and each operation finds a download and a WebSocket open. */
+/** Visitors of shop.example. From the first operation on, they place five numbered orders a second. Each operation finds a download and a WebSocket open. */
 export class Visitors {
-  readonly failures: string[] = []
+  readonly failures: { number: number; reason: string; sentMs: number; failedMs: number }[] = []
   placed = 0
   readonly #port: number
   readonly #orders: Promise<void>[] = []
@@ -20,10 +20,6 @@ export class Visitors {
     this.#port = port
   }
 
-  arrive(): void {
-    this.#timer = setInterval(() => this.#orders.push(this.#order(++this.placed)), ORDER_MS)
-  }
-
   async leave(): Promise<void> {
     clearInterval(this.#timer)
     await Promise.all(this.#orders)
@@ -31,6 +27,7 @@ export class Visitors {
 
   /** Runs an operation. @returns the number of failed orders, and the longest time without a successful one */
   async during(operation: () => Promise<unknown>): Promise<{ failed: number; gapMs: number }> {
+    this.#timer ??= setInterval(() => this.#orders.push(this.#order(++this.placed)), ORDER_MS)
     const download = this.#request('/download')
     const chat = this.#request('/chat', { headers: { connection: 'Upgrade', upgrade: 'websocket' } })
     const [[response], [, socket]] = (await Promise.all([once(download, 'response'), once(chat, 'upgrade')])) as [
@@ -66,10 +63,11 @@ export class Visitors {
   }
 
   async #order(number: number): Promise<void> {
+    const sentMs = performance.now()
     const { status, body } = await this.ask(`/${number}`, 'POST')
     this.#gapMs = Math.max(this.#gapMs, performance.now() - this.#servedMs)
     if (body === 'stored') this.#servedMs = performance.now()
-    else this.failures.push(`order ${number}: ${status} ${body.slice(0, 60)}`)
+    else this.failures.push({ number, reason: `${status} ${body.slice(0, 60)}`, sentMs, failedMs: performance.now() })
   }
 
   #request(path: string, { method = 'GET', headers = {} } = {}): ClientRequest {

@@ -180,6 +180,10 @@ export class InstancePool implements InstanceOwner {
     this.changed()
   }
 
+  noteAwaited(services: readonly string[]): void {
+    for (const instance of this.#instances) instance.noteAwaited(services)
+  }
+
   /**
    * Replaces the running instances with instances of `spec`.
    * @throws {RpcError} P2P_SERVICE_START_FAILED or P2P_SERVICE_LOAD_FAILED. The old instances then keep running. If there were no old

@@ -344,6 +344,10 @@ export class InstanceSupervisor {
     }
   }
 
+  noteAwaited(awaited: readonly string[]): void {
+    if ((this.#kept?.record.awaited ?? []).join() !== awaited.join()) this.#kept?.note({ awaited })
+  }
+
   #spawn(): void {
     const { driver, clock, random } = this.#needs
     this.#reported = undefined

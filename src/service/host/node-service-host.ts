@@ -124,6 +124,8 @@ export class NodeServiceHost implements ServiceHost {
       pools: () => this.pools(),
       isUsedRemotely: (name) => needs.uses?.isUsedRemotely(name) ?? false,
       onChange: () => this.#changed(),
+      // A planned restart pauses every service, including those that will not become ready.
+      onAwaited: (name, services) => void (this.#isRestarting || this.#pools.get(name)?.noteAwaited(services)),
     })
     needs.uses?.onChange(() => this.#changed())
   }
@@ -344,7 +346,9 @@ export class NodeServiceHost implements ServiceHost {
    * nothing takes a running service for a stopped one.
    */
   #adopt(): void {
-    for (const [name, runs] of Map.groupBy(survivorsOf(this.#needs.shim), ({ record }) => record.spec.name)) {
+    const survivors = survivorsOf(this.#needs.shim)
+    this.#stops.inherit(survivors.flatMap(({ record }) => record.awaited ?? []))
+    for (const [name, runs] of Map.groupBy(survivors, ({ record }) => record.spec.name)) {
       const isStopped = this.#stoppedNames.has(name)
       const { spec, current, outdated } = sortSurvivors(runs, isStopped)
       const numbers = runs.map(({ record }) => Number(record.instance.split('#').at(-1)))

@@ -22,6 +22,8 @@ export interface PlannedStopsNeeds {
   isUsedRemotely(service: string): boolean
   /** Called when {@link PlannedStops.names} has changed. */
   onChange(): void
+  /** Receives the paused services that a pool's requests wait for, to pass to {@link PlannedStops.inherit} after a crash. */
+  onAwaited(pool: string, services: readonly string[]): void
 }
 
 /**
@@ -31,6 +33,8 @@ export interface PlannedStopsNeeds {
 export class PlannedStops {
   readonly #needs: PlannedStopsNeeds
   readonly #own = new Set<{ service: string; drained: Promise<unknown> | undefined }>()
+  /** Services that were paused when the previous node process crashed, until they are back. */
+  readonly #inherited = new Set<string>()
   /** The other nodes that have paused a service. */
   readonly #pausing = new Map<NodeId, Member>()
   /** Paused services with no instance left. Once the timer has fired, their clients take requests again. */
@@ -82,6 +86,11 @@ export class PlannedStops {
     }
   }
 
+  /** Continues the pauses of the previous node process, from the next {@link update}. */
+  inherit(services: readonly string[]): void {
+    for (const service of services) this.#inherited.add(service)
+  }
+
   /** Returns what a paused service must wait for before it stops, if anything. */
   drained(service: string): Promise<unknown> | undefined {
     return [...this.#own].findLast((pause) => pause.service === service)?.drained
@@ -89,9 +98,11 @@ export class PlannedStops {
 
   /** Call this when a pool has changed. */
   update(): void {
-    if (this.#own.size + this.#pausing.size + this.#down.size === 0) return
+    if (this.#own.size + this.#inherited.size + this.#pausing.size + this.#down.size === 0) return
     const { clock, visitors } = this.#needs
-    const paused = new Set([...this.names(), ...[...this.#pausing.values()].flatMap(pausedOn)])
+    for (const service of this.#inherited)
+      if (this.#isServed(service) || this.#down.get(service)?.isOverdue) this.#inherited.delete(service)
+    const paused = new Set([...this.names(), ...this.#inherited, ...[...this.#pausing.values()].flatMap(pausedOn)])
     const down = [...paused].filter((service) => !this.#isServed(service))
     for (const [service, { limit }] of this.#down) {
       if (down.includes(service)) continue
@@ -105,8 +116,14 @@ export class PlannedStops {
       })
       this.#down.set(service, { limit, isOverdue: false })
     }
-    const clients = this.#clientsOf(down.filter((service) => !this.#down.get(service)?.isOverdue))
-    for (const name of this.#blocked.keys()) if (!clients.some((pool) => pool.name === name)) this.#blocked.delete(name)
+    const awaited = down.filter((service) => !this.#down.get(service)?.isOverdue)
+    const clients = this.#clientsOf(awaited)
+    for (const name of this.#blocked.keys()) {
+      if (clients.some((pool) => pool.name === name)) continue
+      this.#blocked.delete(name)
+      this.#needs.onAwaited(name, [])
+    }
+    for (const { name } of clients) this.#needs.onAwaited(name, awaited)
     for (const { name, readyIds } of clients.filter((pool) => !this.#blocked.has(pool.name)))
       this.#blocked.set(name, Promise.all(readyIds.map(async (id) => visitors?.idle(id))))
   }

@@ -19,6 +19,8 @@ export interface RunRecord {
   wasReady?: true
   /** Set once the node has begun to stop the run. The next node finishes that. */
   isStopping?: true
+  /** The paused services that the run's requests are waiting for. */
+  awaited?: readonly string[]
   /** Set once the run has exited. */
   exit?: RunExit
   /** Set once a node has logged the exit. */

@@ -25,14 +25,17 @@ function world(specs: Record<string, object> = SHOP) {
     },
   }
   const needs = { clock, nodeId: 'n1', membership, visitors, pools: () => pools }
-  const stops = new PlannedStops({ ...needs, isUsedRemotely: () => false, onChange: () => {} })
+  const awaited = new Map<string, readonly string[]>()
+  const onAwaited = (pool: string, services: readonly string[]): void => void awaited.set(pool, services)
+  const stops = new PlannedStops({ ...needs, isUsedRemotely: () => false, onChange: () => {}, onAwaited })
   stops.start()
   const gossip = (nodeId: string, record: object, status = 'alive'): void => {
     const member = { status, record: { nodeId, services: [], ...record } } as unknown as Member
     members.set(nodeId, member)
     listener({ member, previous: undefined })
   }
-  return { clock, visitors, stops, gossip, blocked: () => Object.keys(specs).filter((name) => stops.isBlocked(name)) }
+  const blocked = (): string[] => Object.keys(specs).filter((name) => stops.isBlocked(name))
+  return { clock, visitors, stops, gossip, pools, awaited, blocked }
 }
 
 test('a pause blocks the services in front, for a limited time', () => {
@@ -45,6 +48,25 @@ test('a pause blocks the services in front, for a limited time', () => {
   assert.deepEqual(blocked(), ['proxy'])
   clock.advance(PAUSE_WAIT_MS_MAX)
   assert.deepEqual([stops.names(), blocked()], [['web'], []])
+})
+
+test('a pause outlasts a crash of the node process, until the service is ready or the time is up', () => {
+  const crashed = world()
+  crashed.stops.begin('web')
+  for (const end of ['ready', 'overdue']) {
+    const { clock, stops, pools, awaited, blocked } = world()
+    const setReady = (readyIds: string[]): void => {
+      Object.assign(pools.find(({ name }) => name === 'web') as PausablePool, { readyIds })
+      stops.update()
+    }
+    stops.inherit([...crashed.awaited.values()].flat())
+    setReady([])
+    assert.deepEqual([blocked(), awaited.get('proxy')], [['proxy'], ['web']])
+    if (end === 'ready') setReady(['web#2'])
+    else clock.advance(PAUSE_WAIT_MS_MAX)
+    setReady([])
+    assert.deepEqual([blocked(), awaited.get('proxy')], [[], []])
+  }
 })
 
 test("a paused service waits for its clients' requests, but not forever", async () => {

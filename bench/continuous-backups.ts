@@ -71,6 +71,8 @@ async function withDatabase(cleanup: Cleanup): Promise<void> {
     }
     await sql('VACUUM ANALYZE')
     await begin()
+    // The first piece after a copy, and the first pruning, come with the next ticks.
+    await pause(60_000)
     const before = await megabytes()
     await pause(minutes * 60_000)
     const sizes = [await megabytes()]

@@ -6,7 +6,7 @@
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
-import { existsSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, openSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
@@ -167,7 +167,11 @@ async function launch(
 function prepareMachine(kind: EngineKind): string {
   const run = (command: string, ...args: string[]): void => void execFileSync(command, args)
   const directory = mkdtempSync(join(tmpdir(), 'p2p-engine-'))
-  process.on('exit', () => run('sh', '-c', 'umount -l /etc; umount -Rl "$0"/data; rm -rf "$0"', directory))
+  process.on('exit', () => {
+    killNamespace()
+    run('sh', '-c', 'umount -l /etc; umount -Rl "$0"/data', directory)
+    rmSync(directory, { recursive: true, force: true, maxRetries: 5 })
+  })
   for (const name of ['data', 'etc', 'work']) mkdirSync(join(directory, name))
   run('mount', '--bind', join(directory, 'data'), join(directory, 'data'))
   run('ip', 'link', 'set', 'lo', 'up')
@@ -217,6 +221,17 @@ function prepareMachine(kind: EngineKind): string {
   ]
   writeFileSync('/etc/containers/containers.conf', settings.join('\n'))
   return join(directory, 'data')
+}
+
+/** Kills everything that this process has started in its PID namespace. A running engine would add files while its directory is deleted. */
+function killNamespace(): void {
+  for (const pid of readdirSync('/proc').map(Number)) {
+    try {
+      if (pid > 1 && pid !== process.pid) process.kill(pid, 'SIGKILL')
+    } catch {
+      // It has exited already.
+    }
+  }
 }
 
 /** A file in a test image. A name that ends with `/` is a directory. */

@@ -112,6 +112,6 @@ export async function openShop(cleanup: Cleanup, { engine, isDatabaseRemote = fa
   return shop
 }
 
-async function addUploads(directory: string, megabytes: number): Promise<void> {
+export async function addUploads(directory: string, megabytes: number): Promise<void> {
   for (let i = 0; i < megabytes; i++) await writeFile(join(directory, `photo-${i}`), randomBytes(2 ** 20))
 }

@@ -418,6 +418,15 @@ describe('containers', { skip: NO_ENGINE }, () => {
     assert.equal((await other.exec('ls /old', { spec: other.specOf(corruptedOnce, {}) })).code, 0)
   })
 
+  test('loads an image only once for all of its bundles', async (t) => {
+    const node = await start(t)
+    const first = await busyboxImage({}, [{ name: 'shared' }])
+    const second: ContainerImage = { ...first, bundle: image.id, archive: () => assert.fail('it was loaded again') }
+    for (const each of [first, second]) await node.engine.images.ensure(each)
+    await node.engine.keepOnly(() => new Set([second.bundle]))
+    assert.equal((await node.exec('ls /shared', { spec: node.specOf(second, {}) })).code, 0)
+  })
+
   test('moves, exports and imports a volume that the node cannot read', async (t) => {
     const [from, to] = [await start(t), await start(t)]
     const own = await busyboxImage({ User: '999' }, [

@@ -23,6 +23,8 @@ export class EngineImages {
   readonly #incomplete = new Set<string>()
   /** Lookups in flight, which instances that start together share. */
   readonly #lookups = new Map<string, Promise<boolean>>()
+  /** The image ID of each name in use. The containerd image store knows an image only by the digest of a manifest that it has made up. */
+  readonly #ids = new Map<string, string>()
 
   constructor(clock: Clock, client: EngineClient, installation: string) {
     this.#clock = clock
@@ -42,10 +44,15 @@ export class EngineImages {
       throw new RpcError('P2P_SERVICE_LOAD_FAILED', message)
     }
     const tag = tagOf(image.bundle)
+    this.#ids.set(`${this.#repository}:${tag}`, image.id)
     return this.#ensure(tag, async (name) => {
-      // A changed manifest makes a new bundle of the same image.
-      if (await this.#has(image.id)) {
-        return this.#client.call('POST', `/images/${image.id}/tag`, { query: { repo: this.#repository, tag } })
+      // Each service, and each change of its manifest, makes another bundle of the same image.
+      const twins = [...this.#ids].flatMap(([other, id]) =>
+        id === image.id && !this.#incomplete.has(other) ? other : [],
+      )
+      for (const twin of [...twins, image.id]) {
+        if (await this.#has(twin))
+          return this.#client.call('POST', `/images/${twin}/tag`, { query: { repo: this.#repository, tag } })
       }
       for (let attempt = 1; ; attempt++) {
         try {
@@ -90,6 +97,7 @@ export class EngineImages {
         const [repository, tag] = name.split(':')
         if (repository !== this.#repository || tag === EMPTY_TAG || [...required()].map(tagOf).includes(tag ?? ''))
           continue
+        this.#ids.delete(name)
         await this.#remove(name).catch(ignoreStatuses(409))
       }
     })

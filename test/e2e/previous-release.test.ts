@@ -1,6 +1,7 @@
 /* Upgrades a cluster of the previous release, built from its own commit, one node at a time, and uses the mixed cluster at each step. */
 import assert from 'node:assert/strict'
-import { join } from 'node:path'
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { installedProgram, packProgram } from '../../scripts/install-program.ts'
 import { PREVIOUS_RELEASE, previousRelease } from '../../scripts/previous-release.ts'
@@ -9,10 +10,12 @@ import { startCluster } from './support/cluster.ts'
 import { seenAlive, send } from './support/deployments.ts'
 import { databaseDeploy, guestbookDeploy, visit } from './support/guestbook.ts'
 import { callMethod, signIn } from './support/node-api.ts'
-import { eventually, freePort, makeHome, p2pRunner } from './support/node-process.ts'
+import { eventually, freePort, makeHome, p2p, p2pRunner, startNode } from './support/node-process.ts'
 
 const NODES = ['c1', 'w1', 'w2']
 const PASSWORD = 'correct horse battery staple'
+/** Notes its start and a graceful stop. */
+const WRITER = `trap 'echo stop >> "$JOURNAL"; exit' TERM; echo start >> "$JOURNAL"; sleep 86400 & wait`
 
 test(`upgrades a cluster of release ${PREVIOUS_RELEASE.version} with services, data, a gateway and users`, {
   skip: typeof process.execve !== 'function' && 'this Node cannot replace a running program',
@@ -119,4 +122,37 @@ test(`upgrades a cluster of release ${PREVIOUS_RELEASE.version} with services, d
     await assert.rejects(ada('stop', 'guestbook'), /P2P_RPC_ACCESS_DENIED/)
     await ada(...adaLogin)
   })
+})
+
+test(`a node of release ${PREVIOUS_RELEASE.version} gains a shim in an upgrade, and stops its services before it goes back`, {
+  skip: process.platform !== 'linux' && 'only Linux has a shim',
+}, async (t) => {
+  const command = previousRelease()
+  const home = makeHome(t)
+  const cwd = home.directory
+  const config = home.config('c1', { port: await freePort(), bind_address: '127.0.0.1', coordinator_mode: true })
+  const node = startNode(t, config, { cwd, command, isAlone: true })
+  const cli = p2pRunner({ cwd, includesStderr: true })
+  await new Promise<void>((resolve) => node.whenWritten(/Ready: /, resolve))
+  await cli('login', '--credential-file', join(cwd, 'data/c1/operator.json'))
+  mkdirSync(join(cwd, 'writer'))
+  const exec = { command: 'sh', args: ['-c', WRITER], env: { JOURNAL: '{data}/journal' } }
+  writeFileSync(join(cwd, 'writer/manifest.json'), JSON.stringify({ version: '1.0.0', exec }))
+  await cli('deploy', 'writer', '--healthy-for', '1s')
+  const journalIs = async (...expected: string[]): Promise<void> => {
+    const read = async (): Promise<string> => {
+      const { stdout } = await p2p(['exec', 'writer', '--', 'sh', '-c', 'xargs < "$JOURNAL"'], { cwd })
+      return stdout.trim()
+    }
+    await eventually(read, (journal) => journal === expected.join(' '))
+  }
+
+  await cli('upgrade', packProgram(installedProgram(), cwd))
+  await journalIs('start', 'stop', 'start')
+  await cli('service', 'reload', '--config', config)
+  await journalIs('start', 'stop', 'start')
+  await cli('upgrade', packProgram(dirname(dirname(command)), cwd), '--force')
+  await journalIs('start', 'stop', 'start', 'stop', 'start')
+  assert.match(await cli('nodes'), new RegExp(`c1 .*${PREVIOUS_RELEASE.version}`))
+  assert.equal(await node.stop(), 0)
 })

@@ -377,6 +377,19 @@ test('service backups', { timeout: 900_000, ...lacks('restic 0.14') }, async (t)
     },
   )
 
+  await t.test('mentions a volume that is added after the schedule was set by hand', async () => {
+    const deploy = (more: object): Promise<string> => {
+      const app = { path: '.', command: 'sleep 86400', label: { node: 'w1' }, 'healthy-for': '0s', ...more }
+      fs.writeFileSync(join(cwd, 'diary/p2p.yaml'), JSON.stringify({ name: 'diary', services: { app } }))
+      return run('deploy', 'diary')
+    }
+    fs.mkdirSync(join(cwd, 'diary'))
+    await deploy({})
+    await run('backups', 'set', 'diary', '--to', nas)
+    assert.match(await deploy({ volumes: ['pages'] }), /The data of diary_volumes is not backed up/)
+    await run('remove', 'diary', '--yes')
+  })
+
   await t.test("backs up a project's shared volume once, and restores it when its machine is lost", async () => {
     await run('deploy', 'shop')
     await inside('shop-web', 'echo picture >"$UPLOADS/a"')

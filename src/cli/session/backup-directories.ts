@@ -29,7 +29,7 @@ export async function findDirectories(session: Session, name: string): Promise<S
 }
 
 /**
- * Mentions data without backups after the first deploy of a service or project. Never rejects, because the deploy has succeeded.
+ * Mentions data without backups after the first deploy of a service or volume. Never rejects, because the deploy has succeeded.
  * @param withVolumes the services that mount volumes, which count even while they are empty
  */
 export async function mentionMissingBackups(
@@ -40,9 +40,12 @@ export async function mentionMissingBackups(
 ): Promise<void> {
   const directories = await findDirectories(session, name).catch(() => [])
   const covered = new Set(directories.flatMap(({ settings, services }) => (settings ? services : [])))
-  const isMissing = ({ settings, has_data: hasData, services }: ServiceBackupStatus): boolean =>
-    !settings && (hasData || services.some((service) => withVolumes.includes(service) && !covered.has(service)))
-  const missing = directories.filter(isMissing).map((each) => each.name)
+  // A service's own directory stays empty if its volumes are in another one.
+  const expectsData = ({ name: directory, services }: ServiceBackupStatus): boolean =>
+    services.some((service) => withVolumes.includes(service) && (service !== directory || !covered.has(service)))
+  const missing = directories
+    .filter((each) => !each.settings && (each.has_data || expectsData(each)))
+    .map((each) => each.name)
   if (missing.length === 0) return
   for (const subject of covered.size === 0 ? [plain(name)] : missing.map(plain))
     cli.stderr.write(

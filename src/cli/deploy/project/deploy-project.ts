@@ -94,8 +94,7 @@ export async function deployProject(
   const withVolumes = body.services.flatMap(({ service, request: { volumes = {} } }) =>
     Object.keys(volumes).length > 0 ? service : [],
   )
-  if (plan.services.some((each) => each.from_version === undefined))
-    await mentionMissingBackups(cli, session, project.name, withVolumes)
+  if (plan.services.some(addsData)) await mentionMissingBackups(cli, session, project.name, withVolumes)
   const routed = plan.services.flatMap(({ service, changes }) =>
     changes.some(({ path, to }) => path === 'host' && to) ? service : [],
   )
@@ -109,6 +108,10 @@ export async function deployProject(
     ),
   )
   return 0
+}
+
+function addsData({ from_version: from, changes }: DeployPlan): boolean {
+  return from === undefined || changes.some(({ path, to }) => path.startsWith('volumes.') && to !== undefined)
 }
 
 interface Prepared {
@@ -247,9 +250,10 @@ function projectText(
     : unlisted === ''
       ? []
       : [`No longer in the file, but still deployed: ${unlisted}. To remove them, deploy with --prune`]
-  const backups = (plan.backups ?? []).map(({ name, settings }) =>
-    plain(`${name}: backup ${settings ? JSON.stringify(settings) : 'is no longer scheduled'}`),
-  )
+  const backups = (plan.backups ?? []).map(({ name, settings }) => {
+    const keys = Object.entries(settings ?? {}).map(([key, value]) => (value === true ? key : `${key} ${value}`))
+    return plain(`${name}: backup ${settings ? keys.join(', ') : 'is no longer scheduled'}`)
+  })
   const lines = [
     ...pruned,
     ...backups,

@@ -2,6 +2,7 @@ import { request } from 'node:http'
 import { type ClientHttp2Session, connect, performServerHandshake, type ServerHttp2Session } from 'node:http2'
 import type { Duplex } from 'node:stream'
 import type { TLSSocket } from 'node:tls'
+import { TransportError } from '../../base/errors.ts'
 import type { Clock } from '../../base/time.ts'
 import { keepReading } from '../../transport/index.ts'
 import { SessionWatch } from './session-watch.ts'
@@ -26,7 +27,7 @@ const SESSION_MEMORY_MB = 256
  */
 const RESETS_MAX = 100_000
 
-/** Upgrades the connection to the HTTP/2 tunnel protocol. @throws {Error} if the peer refuses */
+/** Upgrades the connection to the HTTP/2 tunnel protocol. @throws {TransportError} P2P_TRANSPORT_UNREACHABLE if the peer refuses */
 export function upgradeToTunnels(
   socket: TLSSocket,
   headers: Readonly<Record<string, string>>,
@@ -43,7 +44,8 @@ export function upgradeToTunnels(
     incoming.once('error', reject)
     incoming.once('response', (response) => {
       socket.destroy()
-      reject(new Error(`the peer refused the tunnel upgrade (${response.statusCode}); it may run an older version`))
+      const message = `the peer refused the tunnel upgrade (${response.statusCode}); it may run an older version`
+      reject(new TransportError('P2P_TRANSPORT_UNREACHABLE', message))
     })
     incoming.once('upgrade', (_response, upgraded, head) => {
       if (head.length > 0) upgraded.unshift(head)

@@ -70,7 +70,7 @@ export async function followBackup(
 function progressText(operation: BackupOperation): string {
   const { phase, bytes, total_bytes: totalBytes = 0 } = operation
   if (bytes === 0 || phase === 'pruning') return BACKUP_PHASES[phase]
-  if (!hasKnownTotal(operation)) return BACKUP_PHASES[phase] + (bytes > 0 ? `, ${formatBytes(bytes)}` : '')
+  if (!hasKnownTotal(operation)) return `${BACKUP_PHASES[phase]}, ${formatBytes(bytes)}`
   return `${BACKUP_PHASES[phase]} ${progressBar(bytes / totalBytes, BAR_WIDTH)} ${formatBytes(bytes)} of about ${formatBytes(totalBytes)}`
 }
 

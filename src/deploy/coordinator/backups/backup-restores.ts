@@ -6,7 +6,7 @@ import type { Operation } from './backup-operations.ts'
 import type { TaskOf } from '../../../data/index.ts'
 import { databaseFor } from '../../../data/contract/service-backups.ts'
 import { completedAt, logRepository } from './log-periods.ts'
-import { databaseUsing, refusal } from './data-directories.ts'
+import { databaseOfSoleUser, refusal } from './data-directories.ts'
 import type { RestorePart } from './plan-restore.ts'
 
 /** A backup with the record of its repository. */
@@ -68,7 +68,7 @@ export class BackupRestores {
         name,
         `Backup ${id} is the output of a dump command. Run p2p backups set with --dump and --load first`,
       )
-    if (database && databaseUsing(target, artifacts) !== database)
+    if (database && databaseOfSoleUser(target, artifacts) !== database)
       throw refusal(name, `Backup ${id} is of ${database}, but ${target.name} is not recognised as that database`)
     const isCurrent = tasks.supports(nodeId, 'physicalBackups')
     if (format === 'postgres-copy' && !isCurrent)

@@ -44,7 +44,7 @@ interface Progress {
   last?: { chain: string; cursor: LogCursor }
   unpruned: number
   /** The newest backup at the last pruning. Each one may end the retention of an older one, and of its log. */
-  prunedAt?: string | undefined
+  lastPrunedFor?: string | undefined
   /** When the log was last stored, or had no reason to be. */
   goodMs: number
   savedMs: number
@@ -166,8 +166,8 @@ export class ContinuousBackups {
     // A full destination may have room again afterwards, so pruning does not depend on storing.
     await this.#store(directory, nodeId, operation).finally(async () => {
       const newest = record.backups[0]?.id
-      if ((progress.unpruned < PIECES_PER_PRUNE && progress.prunedAt === newest) || isBusy(name)) return
-      Object.assign(progress, { unpruned: 0, prunedAt: newest })
+      if ((progress.unpruned < PIECES_PER_PRUNE && progress.lastPrunedFor === newest) || isBusy(name)) return
+      Object.assign(progress, { unpruned: 0, lastPrunedFor: newest })
       await this.#prune(name, nodeId, operation)
     })
     if (clock.nowMs() - progress.savedMs > SAVE_EVERY_MS) await this.#save(name)

@@ -1,6 +1,7 @@
 import { z } from 'zod'
 import { DeployError } from '../../../base/errors.ts'
 import type { NodeId } from '../../../base/identity.ts'
+import { tryParseJson } from '../../../base/parse-json.ts'
 import type { Deployment } from '../../contract/deployment.ts'
 import type { BackupFormat, Database } from '../../../data/contract/service-backups.ts'
 import { directoriesOf } from '../../contract/volumes.ts'
@@ -55,7 +56,7 @@ export function dataDirectories(plans: readonly ServicePlan[]): Map<string, Data
   return new Map(directories.map((directory) => [directory.name, directory]))
 }
 
-/** A database's other directories have ordinary files. */
+/** Returns the database whose files are in the directory. A database's other directories have ordinary files. */
 export function databaseIn(
   directory: DataDirectory,
   artifacts: Pick<OrchestratorArtifacts, 'get'>,
@@ -63,11 +64,11 @@ export function databaseIn(
   const { name, deployment } = directory
   const { manifest } = artifacts.get(deployment.artifact) ?? {}
   const isHere = manifest && holdsDatabase(name, manifest, { ...deployment, name: deployment.service })
-  return isHere ? databaseUsing(directory, artifacts) : undefined
+  return isHere ? databaseOfSoleUser(directory, artifacts) : undefined
 }
 
-/** A dump would leave out what other services keep in a shared directory. */
-export function databaseUsing(
+/** Returns the database that the directory's only user runs. A dump would leave out what other services keep in a shared directory. */
+export function databaseOfSoleUser(
   directory: DataDirectory,
   artifacts: Pick<OrchestratorArtifacts, 'get'>,
 ): Database | undefined {
@@ -121,11 +122,7 @@ function accountsOf({ deployment }: DataDirectory, needs: AccountNeeds): Record<
 
 /** The service reports a secret that is not valid when it starts. */
 function variablesIn(json: string): Record<string, string> {
-  try {
-    return z.record(z.string(), z.string()).parse(JSON.parse(json))
-  } catch {
-    return {}
-  }
+  return z.record(z.string(), z.string()).safeParse(tryParseJson(json)).data ?? {}
 }
 
 export function refusal(name: string, message: string): DeployError {

@@ -350,8 +350,13 @@ export class Swim {
     this.#isLeaving = true
     this.#claims.leave()
     const goodbye = this.#claims.claimAgainst(this.#selfId) as Rumour
+    const { record, signed, incarnation, status } = this.self
+    // The goodbye replaces the rumour of the last record, which says that the node's services are still running.
+    const last: Message[] = record.isRestarting
+      ? [{ type: 'record', incarnation, status, envelope: signed.envelope }]
+      : []
     for (const nodeId of this.#choice.connectedPeers(GOODBYES_MAX)) {
-      this.#outputs.push({ type: 'send', to: nodeId, messages: [goodbye] })
+      this.#outputs.push({ type: 'send', to: nodeId, messages: [...last, goodbye] })
     }
   }
 

@@ -204,6 +204,20 @@ test('increases record versions across a restart, even if the clock was set back
   assert.ok((a.gossip.get('b')?.record.recordVersion ?? 0) > first)
 })
 
+test('never sees a restarting node as left without its last record', async () => {
+  const world = new World()
+  const { a, b } = await world.pair()
+  const seen: unknown[] = []
+  a.gossip.onChange(
+    ({ member: { status, record } }) => status === 'left' && seen.push([record.isRestarting, record.paused]),
+  )
+  b.gossip.update({ paused: ['db'] })
+  b.gossip.update({ paused: ['db', 'web'] })
+  void b.gossip.leave({ isRestarting: true })
+  await world.until(() => seen.length > 0)
+  assert.deepEqual(seen[0], [true, ['db', 'web']])
+})
+
 test('marks a leaving node as left immediately', async () => {
   const world = new World()
   const { a, b } = await world.pair()

@@ -51,6 +51,8 @@ export class Tunnels {
   /** Number of in-flight requests by node and service. */
   readonly #busy = new Map<string, number>()
   readonly #waiting: WaitingRequests
+  /** Ends the turn of a request that had to wait. */
+  readonly #turns = new WeakMap<Tunnel, () => void>()
   /**
    * The sequence number of the last draining notice by `node instance`. An instance takes requests again after a pause, so a notice applies only
    * to earlier tunnels. The oldest entries are evicted.
@@ -108,19 +110,26 @@ export class Tunnels {
     const fits = (tunnel: Tunnel): boolean => speaksHttp2(tunnel) === isHttp2 && (affinity?.accepts(tunnel) ?? true)
     let isPaused = false
     let leave: (() => void) | undefined
+    let endTurn: (() => void) | undefined
+    const withTurn = (tunnel: Tunnel): Tunnel => {
+      if (endTurn) this.#turns.set(tunnel, endTurn)
+      endTurn = undefined
+      return tunnel
+    }
     try {
       for (let reason = 'it is not running on any node'; ; ) {
         const tunnel = isNew ? undefined : await this.#reuse(service, failed, isNonIdempotent, fits)
-        if (tunnel) return tunnel
+        if (tunnel) return withTurn(tunnel)
         for (const node of this.#ranked(service, failed, affinity)) {
           try {
-            return await this.open(service, node, affinity)
+            return withTurn(await this.open(service, node, affinity))
           } catch (error) {
             reason = messageOf(error)
             isPaused ||= error instanceof P2PError && error.details['isPaused'] === true
             signal.throwIfAborted()
           }
         }
+        endTurn?.()
         isPaused ||= this.#settings?.paused?.includes(service) ?? false
         const waitedMs = this.#clock.nowMs() - beganMs
         const leftMs = (isPaused ? PAUSE_WAIT_MS_MAX : INSTANCE_WAIT_MS_MAX) - waitedMs
@@ -132,8 +141,11 @@ export class Tunnels {
         leave ??= this.#waiting.enter(service, bodyBytes)
         if (isPaused || waitedMs >= STREAM_GRACE_MS) this.#cutDraining(service, waitedMs)
         await this.#waiting.sleep(Math.min(RETRY_MS, leftMs), signal)
+        endTurn = await this.#waiting.turn(service, Math.max(0, leftMs - RETRY_MS), signal)
+        signal.throwIfAborted()
       }
     } finally {
+      endTurn?.()
       leave?.()
     }
   }
@@ -175,6 +187,7 @@ export class Tunnels {
   /** Returns a tunnel to the pool after its request, or discards it if it cannot be reused. */
   release(service: string, tunnel: Tunnel, isReusable: boolean): void {
     this.#count(service, tunnel.nodeId, -1)
+    this.#turns.get(tunnel)?.()
     this.#cuttable.get(parseTarget(service).service)?.delete(tunnel)
     if (!isReusable || !tunnel.connection.isUsable || tunnel.stream.closed || this.#isDraining(tunnel)) {
       end(tunnel)

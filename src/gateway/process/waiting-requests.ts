@@ -1,4 +1,5 @@
 import { RpcError } from '../../base/errors.ts'
+import { Semaphore } from '../../base/semaphore.ts'
 import type { Clock } from '../../base/time.ts'
 
 /** Maximum number of requests waiting for one service. */
@@ -8,11 +9,15 @@ const BYTES_MAX = { service: 64 * 1024 * 1024, total: 128 * 1024 * 1024 }
 const HEADER_BYTES = 32 * 1024
 /** A waiting request's body is not read, so flow control stops the client after about this much. */
 const BUFFERED_BYTES_MAX = 256 * 1024
+/** How many waiting requests a service gets at a time. All at once could exceed its backlog, or its database's connections. */
+const TURNS_MAX = 32
+/** A slow request or a WebSocket passes its turn on after this long. */
+const TURN_MS_MAX = 2_000
 
 /** The requests that wait for an instance, within limits of count and memory. */
 export class WaitingRequests {
   readonly #clock: Clock
-  readonly #byService = new Map<string, { count: number; bytes: number }>()
+  readonly #byService = new Map<string, { count: number; bytes: number; turns: Semaphore }>()
   #bytes = 0
   readonly #sleepers = new Set<() => void>()
 
@@ -26,7 +31,7 @@ export class WaitingRequests {
    */
   enter(service: string, bodyBytes: number): () => void {
     const bytes = HEADER_BYTES + Math.min(bodyBytes, BUFFERED_BYTES_MAX)
-    const own = this.#byService.get(service) ?? { count: 0, bytes: 0 }
+    const own = this.#byService.get(service) ?? { count: 0, bytes: 0, turns: new Semaphore(TURNS_MAX) }
     const isFull = own.bytes + bytes > BYTES_MAX.service || this.#bytes + bytes > BYTES_MAX.total
     if (isFull || own.count >= WAITING_MAX) {
       const limit = isFull ? 'memory limit' : `limit ${WAITING_MAX}`
@@ -56,6 +61,29 @@ export class WaitingRequests {
     this.#sleepers.delete(wake)
     signal.removeEventListener('abort', wake)
     signal.throwIfAborted()
+  }
+
+  /**
+   * Resolves when it is the turn of a request that has entered, or else at its deadline.
+   * @returns a function that ends the turn. Idempotent
+   */
+  async turn(service: string, limitMs: number, signal: AbortSignal): Promise<() => void> {
+    const [begun, ended] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+    const late = new AbortController()
+    let timer = this.#clock.after(limitMs, () => late.abort())
+    const hold = (): Promise<void> => {
+      timer.cancel()
+      timer = this.#clock.after(TURN_MS_MAX, ended.resolve)
+      begun.resolve()
+      return ended.promise
+    }
+    const { turns } = this.#byService.get(service) as { turns: Semaphore }
+    void turns
+      .run(hold, AbortSignal.any([signal, late.signal]))
+      .catch(() => begun.resolve())
+      .finally(() => timer.cancel())
+    await begun.promise
+    return ended.resolve
   }
 
   wake(): void {

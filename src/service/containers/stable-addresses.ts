@@ -1,8 +1,9 @@
+import { crc32 } from 'node:zlib'
 import { addressText, rangeOf } from './free-subnets.ts'
 
 /**
  * Gives a container the address that its predecessor had, because programs such as nginx resolve a name only when they start. Only the
- * addresses of running containers outlive the node process.
+ * addresses of running containers outlive the node process, so the search for a free one starts at a place that the instance's name decides.
  */
 export class StableAddresses {
   readonly #subnet: string
@@ -25,8 +26,8 @@ export class StableAddresses {
     const address =
       requested ??
       (last !== undefined && !used.has(last) ? last : undefined) ??
-      this.#firstFree(used.union(new Set(this.#reserved.values()))) ??
-      this.#firstFree(used)
+      this.#firstFree(instance, used.union(new Set(this.#reserved.values()))) ??
+      this.#firstFree(instance, used)
     if (address === undefined) return undefined
     for (const [other, reserved] of this.#reserved) if (reserved === address) this.#reserved.delete(other)
     this.#reserved.set(instance, address)
@@ -39,10 +40,13 @@ export class StableAddresses {
   }
 
   /** Searches the upper half of the subnet, because the engine hands out addresses from the bottom. */
-  #firstFree(taken: ReadonlySet<string>): string | undefined {
+  #firstFree(instance: string, taken: ReadonlySet<string>): string | undefined {
     for (const { start, end } of rangeOf(this.#subnet)) {
-      for (let next = (start + end) / 2; next < end - 1; next++) {
-        if (!taken.has(addressText(next))) return addressText(next)
+      const [first, offset] = [(start + end) / 2, crc32(instance)]
+      const count = end - 1 - first
+      for (let step = 0; step < count; step++) {
+        const address = addressText(first + ((offset + step) % count))
+        if (!taken.has(address)) return address
       }
     }
     return undefined

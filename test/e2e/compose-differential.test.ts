@@ -230,6 +230,18 @@ test('p2p deploy with a current Docker', { skip: NO_ENGINE }, async (t) => {
     assert.match((await p2p(['plan', ...args], { cwd })).stdout, /first start of broken-db failed.*partly initialised/)
   })
 
+  await t.test('does not miss the instance of a set-up container that has finished', async () => {
+    mkdirSync(join(cwd, 'once'))
+    const setup = { image: PROBE_IMAGE, entrypoint: ['true'] }
+    writeFileSync(join(cwd, 'once/compose.yaml'), JSON.stringify({ services: { setup } }))
+    await run('deploy', 'once/compose.yaml', '--grant', 'net', '--healthy-for', '1s')
+    await eventually(
+      async () => JSON.parse(await p2pRunner({ cwd })('call', 'metrics_dashboard/get_cluster_services')),
+      ({ services }: { services: { name: string; wanted: number }[] }) =>
+        services.some(({ name, wanted }) => name === 'once-setup' && wanted === 0),
+    )
+  })
+
   await t.test('deploys a pulled image whose layer Docker has only in another compression', async () => {
     const registry = await startRegistry(t)
     for (const tag of [1, 2]) await docker(['pull', `${registry}/pulled:${tag}`])

@@ -47,7 +47,6 @@ export function serviceStatus({
     })),
   )
   const running = instances.filter(({ state }) => state === 'running')
-  const complete = ownReports.flatMap(({ report }) => report.instances.filter(({ isComplete }) => isComplete))
   const leaseProblems = ownReports
     .filter(({ report }) => report.waitsForLease)
     .map(
@@ -76,7 +75,7 @@ export function serviceStatus({
     deployment: visibleDeployment(deploymentOf(plan)),
     healthy: running.filter(({ health }) => health === 'healthy').length,
     running: running.length,
-    wanted: plan.job ? wanted : Math.max(0, wanted - complete.length),
+    wanted: plan.job ? wanted : stillWanted(plan.service, wanted, reports),
     instances,
     rollout: rolloutStatus(plan),
     problems: reasons.map(({ text }) => text),
@@ -128,6 +127,12 @@ function reportsOn(service: string, reports: StatusInput['reports']): { nodeId: 
     for (const report of index.get(service) ?? []) found.push({ nodeId, report })
   }
   return found
+}
+
+/** Returns how many of the placed instances should be running. A set-up container that has finished should not. */
+export function stillWanted(service: string, placed: number, reports: StatusInput['reports']): number {
+  const instances = reportsOn(service, reports).flatMap(({ report }) => report.instances)
+  return Math.max(0, placed - instances.filter(({ isComplete }) => isComplete).length)
 }
 
 /** Lists the uses whose target is not running at all. If there are none, lists the uses that a node has failed to reach. */

@@ -38,7 +38,7 @@ import { PlanSizeLimit } from './plan-size-limit.ts'
 import { startsRelease } from './release-command.ts'
 import { type PreparedRollback, prepareRollback, secretVersionsOf } from './rollback.ts'
 import type { ServiceMover } from './service-mover.ts'
-import { rolloutStatus, serviceStatus } from './service-status.ts'
+import { rolloutStatus, serviceStatus, stillWanted } from './service-status.ts'
 import { singletonRefusal } from './singleton-refusal.ts'
 import { checkGroup, earlierRecord } from './volume-checks.ts'
 
@@ -94,11 +94,9 @@ export class StoredOrchestrator implements Orchestrator {
 
   wanted(): ReadonlyMap<string, number> {
     const { state, reconciler } = this.#needs
-    return new Map(
-      state
-        .plans()
-        .map((plan) => [plan.service, deploymentOf(plan).job ? 0 : reconciler.placement(plan.service).wanted]),
-    )
+    const reports = reconciler.reports()
+    const countOf = (service: string): number => stillWanted(service, reconciler.placement(service).wanted, reports)
+    return new Map(state.plans().map((plan) => [plan.service, deploymentOf(plan).job ? 0 : countOf(plan.service)]))
   }
 
   get(service: string): DeploymentStatus {

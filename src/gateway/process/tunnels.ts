@@ -12,7 +12,7 @@ import { clientOn } from './instance-client.ts'
 import { NodeConnections } from './node-connections.ts'
 import { speaksHttp2 } from './pass-http2.ts'
 import type { Tunnel } from './tunnel.ts'
-import { WaitingRequests } from './waiting-requests.ts'
+import { type Turn, WaitingRequests } from './waiting-requests.ts'
 
 /** Maximum time that a request waits for a service that is not paused, for example while its instance or node restarts. */
 const INSTANCE_WAIT_MS_MAX = 15_000
@@ -51,8 +51,8 @@ export class Tunnels {
   /** Number of in-flight requests by node and service. */
   readonly #busy = new Map<string, number>()
   readonly #waiting: WaitingRequests
-  /** Ends the turn of a request that had to wait. */
-  readonly #turns = new WeakMap<Tunnel, () => void>()
+  /** The turns of the requests that had to wait. */
+  readonly #turns = new WeakMap<Tunnel, Turn>()
   /**
    * The sequence number of the last draining notice by `node instance`. An instance takes requests again after a pause, so a notice applies only
    * to earlier tunnels. The oldest entries are evicted.
@@ -110,10 +110,11 @@ export class Tunnels {
     const fits = (tunnel: Tunnel): boolean => speaksHttp2(tunnel) === isHttp2 && (affinity?.accepts(tunnel) ?? true)
     let isPaused = false
     let leave: (() => void) | undefined
-    let endTurn: (() => void) | undefined
+    let turn: Turn | undefined
     const withTurn = (tunnel: Tunnel): Tunnel => {
-      if (endTurn) this.#turns.set(tunnel, endTurn)
-      endTurn = undefined
+      if (turn) this.#turns.set(tunnel, turn)
+      turn?.limit()
+      turn = undefined
       return tunnel
     }
     try {
@@ -129,7 +130,6 @@ export class Tunnels {
             signal.throwIfAborted()
           }
         }
-        endTurn?.()
         isPaused ||= this.#settings?.paused?.includes(service) ?? false
         const waitedMs = this.#clock.nowMs() - beganMs
         const leftMs = (isPaused ? PAUSE_WAIT_MS_MAX : INSTANCE_WAIT_MS_MAX) - waitedMs
@@ -140,12 +140,12 @@ export class Tunnels {
         if (!leave) onWait?.()
         leave ??= this.#waiting.enter(service, bodyBytes)
         if (isPaused || waitedMs >= STREAM_GRACE_MS) this.#cutDraining(service, waitedMs)
-        await this.#waiting.sleep(Math.min(RETRY_MS, leftMs), signal)
-        endTurn = await this.#waiting.turn(service, Math.max(0, leftMs - RETRY_MS), signal)
+        if (turn) await this.#waiting.sleep(Math.min(RETRY_MS, leftMs), signal)
+        else turn = await this.#waiting.turn(service, leftMs, signal)
         signal.throwIfAborted()
       }
     } finally {
-      endTurn?.()
+      turn?.end()
       leave?.()
     }
   }
@@ -187,7 +187,7 @@ export class Tunnels {
   /** Returns a tunnel to the pool after its request, or discards it if it cannot be reused. */
   release(service: string, tunnel: Tunnel, isReusable: boolean): void {
     this.#count(service, tunnel.nodeId, -1)
-    this.#turns.get(tunnel)?.()
+    this.#turns.get(tunnel)?.end()
     this.#cuttable.get(parseTarget(service).service)?.delete(tunnel)
     if (!isReusable || !tunnel.connection.isUsable || tunnel.stream.closed || this.#isDraining(tunnel)) {
       end(tunnel)

@@ -14,6 +14,14 @@ const TURNS_MAX = 32
 /** A slow request or a WebSocket passes its turn on after this long. */
 const TURN_MS_MAX = 2_000
 
+/** A waiting request's right to look for an instance, and to use it. */
+export interface Turn {
+  /** Call this when the request has an instance. The turn then ends by itself if the request is slow. */
+  limit(): void
+  /** Idempotent. */
+  end(): void
+}
+
 /** The requests that wait for an instance, within limits of count and memory. */
 export class WaitingRequests {
   readonly #clock: Clock
@@ -64,26 +72,24 @@ export class WaitingRequests {
   }
 
   /**
-   * Resolves when it is the turn of a request that has entered, or else at its deadline.
-   * @returns a function that ends the turn. Idempotent
+   * Waits until it is the turn of a request that has entered. Turns are given in order of arrival.
+   * @returns undefined at the deadline, or if the signal has aborted
    */
-  async turn(service: string, limitMs: number, signal: AbortSignal): Promise<() => void> {
-    const [begun, ended] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+  turn(service: string, limitMs: number, signal: AbortSignal): Promise<Turn | undefined> {
+    const begun = Promise.withResolvers<Turn | undefined>()
     const late = new AbortController()
     let timer = this.#clock.after(limitMs, () => late.abort())
-    const hold = (): Promise<void> => {
-      timer.cancel()
-      timer = this.#clock.after(TURN_MS_MAX, ended.resolve)
-      begun.resolve()
-      return ended.promise
-    }
+    const hold = (): Promise<void> =>
+      new Promise((end) => {
+        timer.cancel()
+        begun.resolve({ end, limit: () => void (timer = this.#clock.after(TURN_MS_MAX, end)) })
+      })
     const { turns } = this.#byService.get(service) as { turns: Semaphore }
     void turns
       .run(hold, AbortSignal.any([signal, late.signal]))
-      .catch(() => begun.resolve())
+      .catch(() => begun.resolve(undefined))
       .finally(() => timer.cancel())
-    await begun.promise
-    return ended.resolve
+    return begun.promise
   }
 
   wake(): void {

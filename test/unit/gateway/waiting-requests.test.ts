@@ -10,7 +10,10 @@ test('waiting requests take turns, until they end, are slow, leave or reach thei
   const ask = (count: number, limitMs: number, signal = new AbortController().signal, service = 'shop'): void => {
     for (let i = 0; i < count; i++) {
       waiting.enter(service, 0)
-      void waiting.turn(service, limitMs, signal).then((end) => signal.aborted || ends.push(end))
+      void waiting.turn(service, limitMs, signal).then((turn) => {
+        turn?.limit()
+        if (!signal.aborted) ends.push(() => turn?.end())
+      })
     }
   }
   const admittedAfter = (ms: number): Promise<number> => clock.run(ms).then(() => ends.length)

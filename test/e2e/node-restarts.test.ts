@@ -161,6 +161,8 @@ async function restartInEveryWay(t: TestContext, cleanup: Cleanup): Promise<void
     await until(() => /Reload refused.*c1\.yaml:\d+:/.test(node.output()))
     writeFileSync(config, valid.replace('"c1"', '"c2"'))
     assert.match((await p2p(['service', 'reload', '--config', config], { cwd })).stderr, /node_id has changed/)
+    writeFileSync(config, valid.replace(`\nport: ${port}`, `\nport: ${httpPort}`))
+    assert.match((await p2p(['service', 'reload', '--config', config], { cwd })).stderr, /is already in use/)
     writeFileSync(config, valid)
     assert.equal(nodePid(), pid)
   })

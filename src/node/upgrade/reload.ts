@@ -1,4 +1,5 @@
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { z } from 'zod'
@@ -7,6 +8,7 @@ import type { Logger } from '../../base/log.ts'
 import { tryParseJson } from '../../base/parse-json.ts'
 import type { NodeConfig } from '../../config/index.ts'
 import { isRestartPaused, statOf } from '../../service/index.ts'
+import { listen } from '../../transport/index.ts'
 
 /*
  * A reload restarts the node process while its services continue. A signal requests it, and a file in the state directory names the process
@@ -66,13 +68,14 @@ export async function acceptReloads(needs: ReloadNeeds): Promise<void> {
       })
     }
   }
-  process.on(RELOAD_SIGNAL, () => {
-    const reason = needs.obstacle() ?? problemOfConfig(needs)
+  const onRequest = async (): Promise<void> => {
+    const reason = (await problemOfConfig(needs)) ?? needs.obstacle()
     if (reason === undefined) return needs.restart()
     log.error('Reload refused; nothing was changed', { reason })
     status.refusal = { count: (status.refusal?.count ?? 0) + 1, reason }
     save()
-  })
+  }
+  process.on(RELOAD_SIGNAL, () => void onRequest())
   save()
 }
 
@@ -99,11 +102,20 @@ export async function requestReload(stateDirectory: string): Promise<void> {
   throw new CliError('P2P_CLI_UNREACHABLE', 'The node did not become ready after the reload. See its log for the cause')
 }
 
-function problemOfConfig({ config, readConfig }: ReloadNeeds): string | undefined {
+async function problemOfConfig({ config, readConfig }: ReloadNeeds): Promise<string | undefined> {
   try {
-    const next = fixedSettings(readConfig())
-    const [key] = Object.entries(fixedSettings(config)).find(([each, value]) => next[each] !== value) ?? []
-    return key && `${key} has changed, which needs a restart that stops the node's services`
+    const next = readConfig()
+    const fixed = fixedSettings(next)
+    const [key] = Object.entries(fixedSettings(config)).find(([each, value]) => fixed[each] !== value) ?? []
+    if (key) return `${key} has changed, which needs a restart that stops the node's services`
+    // This process still has its own ports, so for those only the address can be tried.
+    const own = [config.port, config.dns?.port]
+    for (const { address, port } of [{ address: next.bindAddress, port: next.port }, ...(next.dns ? [next.dns] : [])]) {
+      const server = createServer()
+      await listen(server, address, own.includes(port) ? 0 : port)
+      server.close()
+    }
+    return undefined
   } catch (error) {
     return messageOf(error)
   }

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
-import { mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
+import { SANDBOX } from '../../scripts/parts.ts'
 import { isLeftOut } from './support/left-out.ts'
 import { bootMachine, type Machine } from './support/machine.ts'
 import { eventually } from './support/node-process.ts'
@@ -113,6 +114,7 @@ test('a node installed as a systemd service survives a crash and a reboot with i
   assert.equal(await nextCount(machine), 1)
   await checkLimits(machine)
   await checkReloads(machine)
+  await checkSandbox(machine)
 
   await machine.must(['kill', '-KILL', String(first.pid)])
   assert.equal(await nextCount(machine), 2)
@@ -208,4 +210,13 @@ async function checkLimits(machine: Machine): Promise<void> {
   if (!controllers.includes('memory') || !controllers.includes('cpu')) return
   const limits = await machine.must(['sh', '-c', `cat ${group}/service-counter-*/memory.max`])
   assert.equal(limits.trim(), String(200 * 2 ** 20))
+}
+
+/** The unit's restrictions must leave bubblewrap the system calls that it needs. */
+async function checkSandbox(machine: Machine): Promise<void> {
+  cpSync([join(SANDBOX, 'bwrap'), '/usr/bin/bwrap'].find(existsSync) as string, join(machine.root, 'srv/bwrap'))
+  const unit = await machine.must(['systemctl', 'cat', 'p2p'])
+  const settings = unit.match(/^(User|NoNewPrivileges|Protect|Private|Restrict|Lock|SystemCall)\w*=.*/gm) ?? []
+  const properties = settings.map((setting) => `--property=${setting}`)
+  await machine.must(['systemd-run', '--wait', '--pipe', ...properties, '/srv/bwrap', '--ro-bind', '/', '/', 'true'])
 }

@@ -30,7 +30,7 @@ export interface SystemdUnitOptions {
 /**
  * Returns the systemd unit for a node. Some systemd hardening options are deliberately omitted: the node runs each service in its own user
  * namespace, with its own `/proc`, and in a child cgroup of the unit. Options that forbid namespaces or cgroups, or that mask parts of
- * `/proc`, would break that.
+ * `/proc`, would break that. So would `RestrictSUIDSGID`, which disables the `openat2` that bubblewrap needs.
  * @throws {CliError} P2P_CLI_USAGE if a path contains a control character
  * @see systemd.exec(5), systemd.service(5), systemd.resource-control(5)
  */
@@ -81,7 +81,6 @@ ProtectSystem=full
 ReadWritePaths=${writablePaths.map((path) => `-${pathWord(path)}`).join(' ')}
 PrivateTmp=yes
 ProtectKernelModules=yes
-RestrictSUIDSGID=yes
 LockPersonality=yes
 SystemCallArchitectures=native
 # @pkey is for Node.js, @mount for the sandboxes.

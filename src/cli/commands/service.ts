@@ -235,7 +235,7 @@ const showServiceCommand = (command: Command) =>
     command.command('status').description('Show the status of the system service (exits with 1 if it is not running)'),
   )
 
-/** `p2p service status` @returns 0 only if the node is running */
+/** `p2p service status` @returns 0 only if the service's main process is running */
 async function showService(cli: CliContext, flags: FlagsOf<typeof showServiceCommand>): Promise<number> {
   const manager = managerOf(cli)
   const state = manager.state()

@@ -42,8 +42,10 @@ export class StableAddresses {
   /** Searches the upper half of the subnet, because the engine hands out addresses from the bottom. */
   #firstFree(instance: string, taken: ReadonlySet<string>): string | undefined {
     for (const { start, end } of rangeOf(this.#subnet)) {
-      const [first, offset] = [(start + end) / 2, crc32(instance)]
+      const first = (start + end) / 2
       const count = end - 1 - first
+      // Users put gateways and fixed addresses at the top.
+      const offset = crc32(instance) % Math.ceil(count / 2)
       for (let step = 0; step < count; step++) {
         const address = addressText(first + ((offset + step) % count))
         if (!taken.has(address)) return address

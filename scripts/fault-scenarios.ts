@@ -1,12 +1,11 @@
 /*
  * The fault scenarios in test/faults/, which put three coordinators and a worker through one fault each. Together they take over an hour, so
- * each commit runs a sample, which includes two applications of the gallery.
+ * each run takes a sample, which includes two applications of the gallery.
  */
 import { APPS, type AppName } from './gallery.ts'
-import { sample } from './sample.ts'
+import { inSample } from './sample.ts'
 
-const FAULTS_ONE_IN = 7
-const APPS_PER_COMMIT = 2
+const SHARDS = 7
 
 /** Scenarios that are split into NAME-1, NAME-2 and so on. */
 export const PART_COUNTS = {
@@ -16,6 +15,13 @@ export const PART_COUNTS = {
   'interrupted-replacement': 3,
 }
 const PART_SECONDS = 180
+/** The shard of each first part. The other parts take the following shards. */
+const FIRST_SHARDS: typeof PART_COUNTS = {
+  'interrupted-changes': 1,
+  'interrupted-voter': 2,
+  'interrupted-external': 5,
+  'interrupted-replacement': 2,
+}
 
 const ROUND_TRIP = ['container engines', 'current Docker', 'restic 0.14']
 const WITH_DJANGO = [...ROUND_TRIP, 'django, psycopg2, tcpdump']
@@ -23,52 +29,53 @@ const WITH_DJANGO = [...ROUND_TRIP, 'django, psycopg2, tcpdump']
 const SHOP = ['restic 0.14', 'bubblewrap']
 const COMPOSE_SHOP = [...SHOP, 'container engines', 'current Docker', 'nginx, mosquitto, gunicorn, postgres']
 
-/** The file of each other scenario, its approximate duration in seconds, and any parts that only it needs (scripts/parts.ts). */
+/** The shard of each other scenario, its file, its approximate duration in seconds, and any parts that only it needs (scripts/parts.ts). */
 const WHOLE = {
-  'frozen-leader': ['absent-leader', 110],
-  'cut-off-leader': ['absent-leader', 110],
-  'back-to-one': ['changes', 45],
-  'full-disk': ['machine', 70],
-  'stalled-disk': ['machine', 55, 'loop devices'],
-  'expired-certificates': ['machine', 60, 'libfaketime'],
-  'wrong-clock': ['machine', 60, 'libfaketime'],
-  restore: ['recovery', 70],
-  'restore-elsewhere': ['recovery', 70],
-  recover: ['recovery', 55],
-  'recover-all-moved': ['recovery', 55],
-  'emptied-etcd': ['software', 55],
-  'etcd-snapshot': ['software', 190],
-  'frozen-etcd': ['software', 290],
-  'old-etcd': ['software', 70, 'old etcd'],
-  'earlier-release': ['software', 80],
-  'earlier-release-elsewhere': ['software', 90],
-  'repeated-kills': ['work-in-progress', 70],
-  'acme-order': ['work-in-progress', 60, 'pebble'],
-  'log-flood': ['work-in-progress', 70],
-  singleton: ['work-in-progress', 55],
-  rollout: ['work-in-progress', 70],
-  'ca-rotation': ['work-in-progress', 70],
-  upgrade: ['work-in-progress', 100],
-  'routine-operations': ['routine-operations', 130, SHOP],
-  'routine-remote-database': ['routine-operations', 140, SHOP],
-  'routine-kills': ['routine-operations', 90, SHOP],
-  'routine-compose': ['routine-compose', 180, COMPOSE_SHOP],
-  'routine-compose-kills': ['routine-compose', 130, COMPOSE_SHOP],
-  'service-backups': ['service-backups', 240, ['restic 0.14', 'nginx, mosquitto, gunicorn, postgres']],
-  postgres15: ['round-trip', 85, [...WITH_DJANGO, 'nginx, mosquitto, gunicorn, postgres']],
-  postgres18: ['round-trip', 85, [...WITH_DJANGO, 'postgis, pgvector']],
-  mariadb: ['round-trip', 140, [...WITH_DJANGO, 'mariadb', 'python3-mysqldb']],
-  mysql: ['round-trip', 125, [...WITH_DJANGO, 'mariadb', 'mysql server', 'python3-mysqldb']],
-  mongodb: ['round-trip', 110, [...ROUND_TRIP, 'mongod', 'mongodump', 'python3-gridfs']],
-  redis: ['round-trip', 65, [...ROUND_TRIP, 'redis-server']],
-  valkey: ['round-trip', 45, [...ROUND_TRIP, 'valkey server']],
-  sqlite: ['round-trip', 55, WITH_DJANGO],
-} satisfies Record<string, [file: string, seconds: number, needs?: string | string[]]>
+  'frozen-leader': [5, 'absent-leader', 110],
+  'cut-off-leader': [4, 'absent-leader', 110],
+  'back-to-one': [6, 'changes', 45],
+  'full-disk': [3, 'machine', 70],
+  'stalled-disk': [5, 'machine', 55, 'loop devices'],
+  'expired-certificates': [2, 'machine', 60, 'libfaketime'],
+  'wrong-clock': [1, 'machine', 60, 'libfaketime'],
+  restore: [4, 'recovery', 70],
+  'restore-elsewhere': [2, 'recovery', 70],
+  recover: [7, 'recovery', 55],
+  'recover-all-moved': [2, 'recovery', 55],
+  'emptied-etcd': [3, 'software', 55],
+  'etcd-snapshot': [7, 'software', 190],
+  'frozen-etcd': [5, 'software', 290],
+  'old-etcd': [1, 'software', 70, 'old etcd'],
+  'earlier-release': [7, 'software', 80],
+  'earlier-release-elsewhere': [7, 'software', 90],
+  'repeated-kills': [6, 'work-in-progress', 70],
+  'acme-order': [6, 'work-in-progress', 60, 'pebble'],
+  'log-flood': [5, 'work-in-progress', 70],
+  singleton: [4, 'work-in-progress', 55],
+  rollout: [3, 'work-in-progress', 70],
+  'ca-rotation': [4, 'work-in-progress', 70],
+  upgrade: [3, 'work-in-progress', 100],
+  'routine-operations': [4, 'routine-operations', 130, SHOP],
+  'routine-remote-database': [2, 'routine-operations', 140, SHOP],
+  'routine-kills': [1, 'routine-operations', 90, SHOP],
+  'routine-compose': [1, 'routine-compose', 180, COMPOSE_SHOP],
+  'routine-compose-kills': [7, 'routine-compose', 130, COMPOSE_SHOP],
+  'service-backups': [6, 'service-backups', 240, ['restic 0.14', 'nginx, mosquitto, gunicorn, postgres']],
+  postgres15: [6, 'round-trip', 85, [...WITH_DJANGO, 'nginx, mosquitto, gunicorn, postgres']],
+  postgres18: [5, 'round-trip', 85, [...WITH_DJANGO, 'postgis, pgvector']],
+  mariadb: [3, 'round-trip', 140, [...WITH_DJANGO, 'mariadb', 'python3-mysqldb']],
+  mysql: [6, 'round-trip', 125, [...WITH_DJANGO, 'mariadb', 'mysql server', 'python3-mysqldb']],
+  mongodb: [2, 'round-trip', 110, [...ROUND_TRIP, 'mongod', 'mongodump', 'python3-gridfs']],
+  redis: [7, 'round-trip', 65, [...ROUND_TRIP, 'redis-server']],
+  valkey: [5, 'round-trip', 45, [...ROUND_TRIP, 'valkey server']],
+  sqlite: [1, 'round-trip', 55, WITH_DJANGO],
+} satisfies Record<string, [shard: number, file: string, seconds: number, needs?: string | string[]]>
 
 export type ScenarioName = keyof typeof WHOLE | AppName | `${keyof typeof PART_COUNTS}-${number}`
 
 export interface Scenario {
   name: string
+  shard: number
   file: string
   seconds: number
   needs?: string | string[] | undefined
@@ -79,12 +86,16 @@ export function partsOf(name: keyof typeof PART_COUNTS): ScenarioName[] {
 }
 
 export const SCENARIOS: readonly Scenario[] = [
-  ...Object.entries(WHOLE).map(([name, [file, seconds, needs]]) => ({ name, file, seconds, needs })),
-  ...(Object.keys(PART_COUNTS) as (keyof typeof PART_COUNTS)[])
-    .flatMap(partsOf)
-    .map((name) => ({ name, file: 'changes', seconds: PART_SECONDS })),
-  ...APPS.map(([name, { seconds }]) => ({
+  ...Object.entries(WHOLE).map(([name, [shard, file, seconds, needs]]) => ({ name, shard, file, seconds, needs })),
+  ...(Object.keys(PART_COUNTS) as (keyof typeof PART_COUNTS)[]).flatMap((whole) =>
+    partsOf(whole).map((name, index) => {
+      const shard = ((FIRST_SHARDS[whole] - 1 + index) % SHARDS) + 1
+      return { name, shard, file: 'changes', seconds: PART_SECONDS }
+    }),
+  ),
+  ...APPS.map(([name, { shard, seconds }]) => ({
     name,
+    shard,
     file: 'gallery',
     seconds,
     needs: [name, 'bubblewrap', 'restic 0.14', 'curl'],
@@ -97,9 +108,9 @@ export function needsOf(name: string): string[] {
   return ['etcd, etcdctl', 'network namespaces'].concat(own)
 }
 
-export function chooseScenarios(commit: string): Scenario[] {
+export function chooseScenarios(sample: number): Scenario[] {
   const { apps = [], faults = [] } = Object.groupBy(SCENARIOS, ({ name }) =>
     APPS.some(([app]) => app === name) ? 'apps' : 'faults',
   )
-  return [...sample(apps, Math.floor(APPS.length / APPS_PER_COMMIT), commit), ...sample(faults, FAULTS_ONE_IN, commit)]
+  return [...inSample(apps, sample), ...inSample(faults, sample)]
 }

@@ -2,6 +2,8 @@
 import { resolve } from 'node:path'
 
 interface GalleryApp {
+  /** Decides which samples include its test (scripts/sample.ts). */
+  shard: number
   /** The approximate duration of its test. */
   seconds: number
   /** What the example's fetch.sh and the nodes need. */
@@ -10,14 +12,18 @@ interface GalleryApp {
 }
 
 const GALLERY = {
-  'node-red': { seconds: 150 },
-  verdaccio: { seconds: 130 },
-  tiddlywiki: { seconds: 80 },
-  gitea: { seconds: 70, condaPackage: 'gitea=1.25' },
-  wordpress: { seconds: 110, debianPackages: ['php-cli', 'php-mysql', 'mariadb-server-core', 'mariadb-client'] },
-  dokuwiki: { seconds: 100, debianPackages: ['php-cli', 'php-xml', 'php-phpseclib'] },
-  rails: { seconds: 90, debianPackages: ['ruby-rails', 'ruby-bundler', 'ruby-sqlite3', 'puma'] },
-  radicale: { seconds: 30, debianPackages: ['python3-radicale'] },
+  'node-red': { shard: 1, seconds: 150 },
+  verdaccio: { shard: 2, seconds: 130 },
+  tiddlywiki: { shard: 3, seconds: 80 },
+  gitea: { shard: 2, seconds: 70, condaPackage: 'gitea=1.25' },
+  wordpress: {
+    shard: 3,
+    seconds: 110,
+    debianPackages: ['php-cli', 'php-mysql', 'mariadb-server-core', 'mariadb-client'],
+  },
+  dokuwiki: { shard: 4, seconds: 100, debianPackages: ['php-cli', 'php-xml', 'php-phpseclib'] },
+  rails: { shard: 4, seconds: 90, debianPackages: ['ruby-rails', 'ruby-bundler', 'ruby-sqlite3', 'puma'] },
+  radicale: { shard: 1, seconds: 30, debianPackages: ['python3-radicale'] },
 } satisfies Record<string, GalleryApp>
 
 export type AppName = keyof typeof GALLERY

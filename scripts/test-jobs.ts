@@ -1,4 +1,4 @@
-/* Runs test processes a few at a time, and reports failures, skipped tests and the slowest files. */
+/* Runs test processes a few at a time, retries those that fail, and reports failures, flaky and skipped tests and the slowest files. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs'
@@ -11,6 +11,10 @@ const root = resolve(import.meta.dirname, '..')
 export const CONCURRENCY = 3
 /** Identifies a hanging test while leaving enough time on a busy machine. */
 export const TEST_TIMEOUT_MS = 20 * 60_000
+/** More failed processes than this are no coincidence, so none is retried. */
+export const RETRIES_MAX = 5
+/** No further retry starts once the retries have taken this long. */
+const RETRY_SECONDS_MAX = 15 * 60
 
 /** One Node.js process. */
 export interface Job {
@@ -18,11 +22,16 @@ export interface Job {
   args: string[]
   env?: NodeJS.ProcessEnv
   node?: string
+  estimatedSeconds?: number | undefined
+  /** A second attempt would end the same way, so there is none. */
+  isDeterministic?: boolean
 }
 
 export interface JobResult {
-  label: string
+  job: Job
   hasPassed: boolean
+  /** It failed at first, and passed when it ran alone. */
+  isFlaky?: boolean
   seconds: number
   output: string
 }
@@ -36,14 +45,44 @@ export async function runJobs(jobs: readonly Job[]): Promise<JobResult[]> {
       const result = await runJob(job)
       results.push(result)
       if (!result.hasPassed) console.log(result.output)
-      console.log(`${result.hasPassed ? 'ok  ' : 'FAIL'} ${format(result)}`)
+      printResult(result)
     }
   }
   await Promise.all(Array.from({ length: CONCURRENCY }, work))
   return results
 }
 
-export async function runJob({ label, args, env, node = process.execPath }: Job): Promise<JobResult> {
+/**
+ * Runs each failed job once more, alone. Stops at the first that fails again, because the run has then failed.
+ * @returns the results, with each retry in the place of its first attempt
+ */
+export async function retryFailed(
+  results: readonly JobResult[],
+  secondsMax = RETRY_SECONDS_MAX,
+): Promise<readonly JobResult[]> {
+  const failed = results.filter(({ job, hasPassed }) => !hasPassed && !job.isDeterministic)
+  if (failed.length > RETRIES_MAX) {
+    console.log(`\nNot retrying: ${failed.length} processes failed, and the limit is ${RETRIES_MAX}.`)
+    return results
+  }
+  const retries = new Map<JobResult, JobResult>()
+  let seconds = 0
+  for (const first of failed) {
+    console.log(`\nRetrying alone: ${first.job.label}`)
+    const second = await runJob(first.job)
+    const result = { ...second, isFlaky: second.hasPassed }
+    retries.set(first, result)
+    console.log(result.isFlaky ? `It passed. The first attempt had failed with:\n${first.output}` : second.output)
+    printResult(result)
+    seconds += second.seconds
+    if (!second.hasPassed || seconds > secondsMax) break
+  }
+  for (const { job } of failed.slice(retries.size)) console.log(`Not retried: ${job.label}`)
+  return results.map((result) => retries.get(result) ?? result)
+}
+
+export async function runJob(job: Job): Promise<JobResult> {
+  const { args, env, node = process.execPath } = job
   const startedMs = performance.now()
   const directory = mkdtempSync(join(tmpdir(), 'p2p-test-output-'))
   // A pipe would stay open as long as any process that the test has left behind.
@@ -55,32 +94,49 @@ export async function runJob({ label, args, env, node = process.execPath }: Job)
   closeSync(fd)
   const output = readFileSync(file, 'utf8') + (signal ? `\nThe process was killed by ${signal}.` : '')
   rmSync(directory, { recursive: true })
-  return { label, hasPassed: code === 0, seconds: (performance.now() - startedMs) / 1_000, output }
+  return { job, hasPassed: code === 0, seconds: (performance.now() - startedMs) / 1_000, output }
 }
 
 /** Returns the tests that were skipped and passed in no other job, such as a repeat in a sandbox. */
-export function neverRun(results: readonly JobResult[]): string[] {
+export function neverRun(results: readonly Pick<JobResult, 'output'>[]): string[] {
   const titles = (line: RegExp): Set<string> =>
     new Set(results.flatMap(({ output }) => [...output.matchAll(line)].map(([, title = '']) => title)))
   return [...titles(/^ *﹣ (.*) \([\d.]+ms\) #/gm).difference(titles(/^ *✔ (.*) \([\d.]+ms\)$/gm))]
 }
 
 export function printSummary(results: readonly JobResult[]): void {
-  const files = results.flatMap<Pick<JobResult, 'label' | 'seconds'>>((result) => {
+  const files = results.flatMap(({ job, seconds, output }) => {
     // The suites of scripts/test-group.ts.
-    const suites = [...result.output.matchAll(/^[✔✖] (test\/\S+\.test\.ts) \(([\d.]+)ms\)$/gm)]
-    return suites.length === 0 ? result : suites.map(([, label = '', ms]) => ({ label, seconds: Number(ms) / 1_000 }))
+    const suites = [...output.matchAll(/^[✔✖] (test\/\S+\.test\.ts) \(([\d.]+)ms\)$/gm)]
+    if (suites.length === 0) return { label: job.label, seconds }
+    return suites.map(([, label = '', ms]) => ({ label, seconds: Number(ms) / 1_000 }))
   })
   console.log('\nThe ten slowest files:')
-  for (const file of files.toSorted((a, b) => b.seconds - a.seconds).slice(0, 10)) console.log(`     ${format(file)}`)
+  for (const { label, seconds } of files.toSorted((a, b) => b.seconds - a.seconds).slice(0, 10))
+    printLine('', seconds, label)
   const passed = results.reduce((sum, { output }) => sum + Number(/^ℹ pass (\d+)$/m.exec(output)?.[1] ?? 0), 0)
   const failed = results.filter(({ hasPassed }) => !hasPassed)
+  const flaky = results.filter(({ isFlaky }) => isFlaky)
   console.log(
-    `\n${passed} tests passed in ${Math.round(process.uptime())} s. ${failed.length} of ${results.length} processes failed.`,
+    `\n${passed} tests passed in ${Math.round(process.uptime())} s. ${failed.length} of ${results.length} processes failed, ${flaky.length} flaky.`,
   )
-  for (const result of failed) console.log(`FAIL ${format(result)}`)
+  for (const result of [...flaky, ...failed]) printResult(result)
 }
 
-function format({ label, seconds }: Pick<JobResult, 'label' | 'seconds'>): string {
-  return `${seconds.toFixed(1).padStart(6)} s  ${label}`
+/** Prints what a run would include, and the sum of the estimates. */
+export function printEstimates(jobs: readonly Pick<Job, 'label' | 'estimatedSeconds'>[]): void {
+  for (const { label, estimatedSeconds } of jobs) console.log(`${`${estimatedSeconds ?? '?'}`.padStart(6)} s  ${label}`)
+  const estimates = jobs.flatMap(({ estimatedSeconds }) => estimatedSeconds ?? [])
+  const seconds = estimates.reduce((sum, each) => sum + each, 0)
+  console.log(
+    `\n${estimates.length} of ${jobs.length} have an estimate, ${seconds} s in total. Up to ${CONCURRENCY} processes run at once.`,
+  )
+}
+
+function printResult({ job, hasPassed, isFlaky, seconds }: JobResult): void {
+  printLine(isFlaky ? 'FLAKY' : hasPassed ? 'ok' : 'FAIL', seconds, job.label)
+}
+
+function printLine(outcome: string, seconds: number, label: string): void {
+  console.log(`${outcome.padEnd(5)} ${seconds.toFixed(1).padStart(6)} s  ${label}`)
 }

@@ -2,7 +2,7 @@
 import { globSync, readFileSync, statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { SCENARIOS, type Scenario } from './fault-scenarios.ts'
-import { sample } from './sample.ts'
+import { inSample } from './sample.ts'
 import { type Job, TEST_TIMEOUT_MS } from './test-jobs.ts'
 
 const root = resolve(import.meta.dirname, '..')
@@ -32,30 +32,30 @@ const FEW_SEEDS: Record<string, number> = {
   'test/unit/deploy/plan/simulation.test.ts': 100,
 }
 
-/** Files of the full tier that run for every second commit, and their approximate durations in seconds. */
-const SLOW_FILES = {
-  'test/e2e/access-walk.test.ts': 170,
-  'test/e2e/acme.test.ts': 85,
-  'test/e2e/api-pages.test.ts': 80,
-  'test/e2e/bench-membership.test.ts': 60,
-  'test/e2e/bench-tables.test.ts': 75,
-  'test/e2e/ca-backup.test.ts': 85,
-  'test/e2e/compose-differential.test.ts': 85,
-  'test/e2e/coordinators.test.ts': 130,
-  'test/e2e/dashboard.test.ts': 620,
-  'test/e2e/database-containers.test.ts': 95,
-  'test/e2e/disaster-recovery.test.ts': 160,
-  'test/e2e/gateway-restart.test.ts': 80,
-  'test/e2e/link-differential.test.ts': 110,
-  'test/e2e/membership-networks.test.ts': 75,
-  'test/e2e/node-restarts.test.ts': 170,
-  'test/e2e/packages.test.ts': 230,
-  'test/e2e/reinstalled-machine.test.ts': 80,
-  'test/e2e/service-backups.test.ts': 390,
-  'test/e2e/systemd-service.test.ts': 100,
-  'test/e2e/undo-migration.test.ts': 120,
-  'test/faults/continuous-backups.test.ts': 380,
-  'test/faults/problems.test.ts': 230,
+/** Files of the full tier that are sampled, with their approximate durations. */
+const SLOW_FILES: Record<string, { shard: number; seconds: number }> = {
+  'test/e2e/access-walk.test.ts': { shard: 3, seconds: 170 },
+  'test/e2e/acme.test.ts': { shard: 2, seconds: 85 },
+  'test/e2e/api-pages.test.ts': { shard: 1, seconds: 80 },
+  'test/e2e/bench-membership.test.ts': { shard: 1, seconds: 60 },
+  'test/e2e/bench-tables.test.ts': { shard: 3, seconds: 75 },
+  'test/e2e/ca-backup.test.ts': { shard: 2, seconds: 85 },
+  'test/e2e/compose-differential.test.ts': { shard: 3, seconds: 85 },
+  'test/e2e/coordinators.test.ts': { shard: 2, seconds: 130 },
+  'test/e2e/dashboard.test.ts': { shard: 1, seconds: 620 },
+  'test/e2e/database-containers.test.ts': { shard: 3, seconds: 95 },
+  'test/e2e/disaster-recovery.test.ts': { shard: 2, seconds: 160 },
+  'test/e2e/gateway-restart.test.ts': { shard: 1, seconds: 80 },
+  'test/e2e/link-differential.test.ts': { shard: 1, seconds: 110 },
+  'test/e2e/membership-networks.test.ts': { shard: 3, seconds: 75 },
+  'test/e2e/node-restarts.test.ts': { shard: 1, seconds: 170 },
+  'test/e2e/packages.test.ts': { shard: 3, seconds: 230 },
+  'test/e2e/reinstalled-machine.test.ts': { shard: 2, seconds: 80 },
+  'test/e2e/service-backups.test.ts': { shard: 2, seconds: 390 },
+  'test/e2e/systemd-service.test.ts': { shard: 1, seconds: 100 },
+  'test/e2e/undo-migration.test.ts': { shard: 3, seconds: 120 },
+  'test/faults/continuous-backups.test.ts': { shard: 3, seconds: 380 },
+  'test/faults/problems.test.ts': { shard: 2, seconds: 230 },
 }
 
 /** Marks of a unit test that changes or measures its whole process, and therefore gets its own. */
@@ -76,12 +76,12 @@ export function quickFiles(): string[] {
   return filesOf(QUICK).filter((file) => !excluded.includes(file))
 }
 
-/** Returns every file that `npm test` does not run in full, except for the fault scenarios. @param commit keeps only its sample of the slow files */
-export function fullFiles(commit?: string): string[] {
+/** Returns every file that `npm test` does not run in full, except for the fault scenarios. @param sample keeps only its shard of the slow files */
+export function fullFiles(sample?: number): string[] {
   const covered = new Set([...quickFiles(), ...SCENARIOS.map(({ file }) => file), ...Object.keys(SLOW_FILES)])
-  const slow = Object.entries(SLOW_FILES).map(([file, seconds]) => ({ file, seconds }))
+  const slow = Object.entries(SLOW_FILES).map(([file, { shard }]) => ({ file, shard }))
   return [
-    ...(commit === undefined ? slow : sample(slow, 2, commit)).map(({ file }) => file),
+    ...(sample === undefined ? slow : inSample(slow, sample)).map(({ file }) => file),
     ...filesOf(['test/**/*.test.ts']).filter((file) => !covered.has(file) || file in FEW_SEEDS),
   ]
 }
@@ -106,7 +106,7 @@ export function quickJobs(env: NodeJS.ProcessEnv): Job[] {
   })
   // The longest jobs start first, so that no core is idle at the end.
   const isShort = ({ label }: Job): boolean => label.startsWith('test/unit/')
-  const checks = { label: 'types, lint and formatting', args: ['scripts/check.ts'] }
+  const checks = { label: 'types, lint and formatting', args: ['scripts/check.ts'], isDeterministic: true }
   return [checks, ...alone.filter((job) => !isShort(job)), ...groups, ...alone.filter(isShort)]
 }
 
@@ -117,11 +117,19 @@ export function fileJobs(files: readonly string[], env: NodeJS.ProcessEnv): Job[
 }
 
 export function scenarioJobs(scenarios: readonly Scenario[], env: NodeJS.ProcessEnv): Job[] {
-  return scenarios
-    .toSorted((a, b) => b.seconds - a.seconds)
-    .map(({ name, file }) => ({ ...fileJob(file, env, `--test-name-pattern=^${name}:`), label: `${file}: ${name}` }))
+  return scenarios.map(({ name, file, seconds }) => ({
+    ...fileJob(file, env, `--test-name-pattern=^${name}:`),
+    label: `${file}: ${name}`,
+    estimatedSeconds: seconds,
+  }))
+}
+
+/** Starts the longest jobs first, so that no core is idle at the end. Jobs without an estimate follow in the given order. */
+export function longestFirst(jobs: readonly Job[]): Job[] {
+  return jobs.toSorted((a, b) => (b.estimatedSeconds ?? 0) - (a.estimatedSeconds ?? 0))
 }
 
 export function fileJob(file: string, env: NodeJS.ProcessEnv, ...flags: string[]): Job {
-  return { label: file, args: [...TEST_FLAGS, '--test-reporter=spec', ...flags, file], env }
+  const args = [...TEST_FLAGS, '--test-reporter=spec', ...flags, file]
+  return { label: file, args, env, estimatedSeconds: SLOW_FILES[file]?.seconds }
 }

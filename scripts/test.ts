@@ -2,10 +2,11 @@
  * Installs the external programs that a tier of tests needs, and runs it. With CI=true, skipping a test is an error.
  *   npm test                  static checks, unit and simulation tests, and one end-to-end test
  *   npm test -- FILE…         those files, from any tier
- *   npm run test:full [-- all | --commit HASH]    everything else; by default, only this commit's sample of the slow files, platforms and fault scenarios
+ *   npm run test:full [-- all | --sample N]    everything else; by default, only the current sample of the slow files, platforms and fault scenarios
  *   npm run test:platforms    repeats some tests in a sandbox, on other container engines and on other Node.js versions, and runs workers under Wine and QEMU
- *   npm run test:faults [-- all | NAME… | --commit HASH]    only fault scenarios; by default, this commit's sample
+ *   npm run test:faults [-- all | NAME… | --sample N]    only fault scenarios; by default, the current sample
  *   npm run test:explore [-- --minutes N] [PATH…]           the generated tests with fresh seeds; by default, all of them for 10 minutes
+ * With --list, test:full, test:platforms and test:faults print their jobs and estimated durations, and install and run no tests.
  */
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
@@ -15,10 +16,28 @@ import { chooseScenarios, needsOf, type Scenario, SCENARIOS } from './fault-scen
 import { installedProgram, PROGRAM_VARIABLE } from './install-program.ts'
 import { installNewestNodes } from './newest-nodes.ts'
 import { ENGINES, installMissing, LINKED_NODE, MONGODB, OLDEST_NODE, type Part, PARTS, SANDBOX } from './parts.ts'
-import { sample } from './sample.ts'
+import { inSample, sampleNumber } from './sample.ts'
 import { explore, generatedFiles } from './test-explore.ts'
-import { CONCURRENCY, type Job, type JobResult, neverRun, printSummary, runJobs } from './test-jobs.ts'
-import { fileJobs, filesOf, fullFiles, quickFiles, quickJobs, scenarioJobs, TEST_FLAGS } from './test-tiers.ts'
+import {
+  CONCURRENCY,
+  type Job,
+  type JobResult,
+  neverRun,
+  printEstimates,
+  printSummary,
+  retryFailed,
+  runJobs,
+} from './test-jobs.ts'
+import {
+  fileJobs,
+  filesOf,
+  fullFiles,
+  longestFirst,
+  quickFiles,
+  quickJobs,
+  scenarioJobs,
+  TEST_FLAGS,
+} from './test-tiers.ts'
 
 const root = resolve(import.meta.dirname, '..')
 const isCi = process.env['CI'] === 'true'
@@ -64,15 +83,10 @@ function install(parts: readonly Part[]): Part[] {
   return missing.filter((part) => !part.isThere())
 }
 
-function headCommit(): string {
-  const hash = spawnSync('git', ['rev-parse', 'HEAD'], { cwd: root, encoding: 'utf8' }).stdout?.trim()
-  return hash || fail('Cannot choose a sample of tests, because this is not a git checkout. Add: -- --commit HASH', 2)
-}
-
-/** @param commit chooses the scenarios if there are no names */
-function selectScenarios(names: string[], commit: string | undefined): readonly Scenario[] {
+/** @param sample chooses the scenarios if there are no names */
+function selectScenarios(names: string[], sample: number | undefined): readonly Scenario[] {
   if (names.includes('all')) return SCENARIOS
-  if (commit === undefined) {
+  if (sample === undefined) {
     const available = SCENARIOS.map(({ name }) => name).join(', ')
     return names.map(
       (name) =>
@@ -80,9 +94,9 @@ function selectScenarios(names: string[], commit: string | undefined): readonly 
         fail(`Unknown scenario "${name}". Available: all, ${available}`, 2),
     )
   }
-  const chosen = chooseScenarios(commit)
+  const chosen = chooseScenarios(sample)
   console.log(`${chosen.length} of ${SCENARIOS.length} fault scenarios: ${chosen.map(({ name }) => name).join(', ')}`)
-  console.log(`To repeat this choice: npm run test:${tier} -- --commit ${commit}`)
+  console.log(`To repeat this choice: npm run test:${tier} -- --sample ${sample}`)
   return chosen
 }
 
@@ -118,32 +132,57 @@ function underEmulation(env: NodeJS.ProcessEnv): Job[][] {
   return []
 }
 
-/**
- * Returns one list of jobs for each environment. The lists run in turn, because they repeat the same files.
- * @param commit keeps only its sample. The sandbox is always included, because some tests run nowhere else.
- */
-function platformJobs(env: NodeJS.ProcessEnv, commit: string | undefined): Job[][] {
-  const sandboxed = { ...env, PATH: [env['PATH'], SANDBOX].join(delimiter) }
-  const onEngine = (name: string, engine: string) => (): Job[][] =>
-    existsSync(ENGINES) ? [repeat(`on ${name}`, ON_OTHER_ENGINES, { ...env, P2P_TEST_ENGINE: engine })] : []
-  const onNode = (name: string, node: string, patterns: string[], environment: NodeJS.ProcessEnv) => (): Job[][] =>
-    existsSync(node) ? [repeat(`on ${name}`, patterns, environment, node)] : []
-  const platforms = [
-    { seconds: 100, jobs: onEngine('Podman', 'podman') },
-    { seconds: 135, jobs: onEngine('Docker 20.10', 'docker-20') },
-    { seconds: 300, jobs: onNode('the oldest supported Node.js', OLDEST_NODE, ON_OLDEST_NODE, env) },
-    { seconds: 190, jobs: () => onNewestNodes(env) },
-    { seconds: 90, jobs: onNode('a Node.js that needs shared libraries', LINKED_NODE, ON_LINKED_NODE, sandboxed) },
-    { seconds: 250, jobs: () => underEmulation(env) },
+function withSandbox(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+  return { ...env, PATH: [env['PATH'], SANDBOX].join(delimiter) }
+}
+
+interface Platform {
+  label: string
+  estimatedSeconds?: number
+  /** Returns one list of jobs for each environment. The lists run in turn, because they repeat the same files. */
+  stages(env: NodeJS.ProcessEnv): Job[][]
+}
+
+function onEngine(label: string, engine: string): Platform {
+  return {
+    label,
+    stages: (env) =>
+      existsSync(ENGINES) ? [repeat(label, ON_OTHER_ENGINES, { ...env, P2P_TEST_ENGINE: engine })] : [],
+  }
+}
+
+function onNode(label: string, node: string, patterns: string[], adapt = (env: NodeJS.ProcessEnv) => env): Platform {
+  return { label, stages: (env) => (existsSync(node) ? [repeat(label, patterns, adapt(env), node)] : []) }
+}
+
+/** @param sample keeps only its shard. The sandbox is always included, because some tests run nowhere else. */
+function selectPlatforms(sample: number | undefined): Platform[] {
+  const sandbox: Platform = {
+    label: 'in a sandbox',
+    stages: (env) => (existsSync(SANDBOX) ? [repeat(sandbox.label, IN_SANDBOX, withSandbox(env))] : []),
+  }
+  const sampled = [
+    { shard: 1, estimatedSeconds: 100, ...onEngine('on Podman', 'podman') },
+    { shard: 1, estimatedSeconds: 135, ...onEngine('on Docker 20.10', 'docker-20') },
+    { shard: 2, estimatedSeconds: 300, ...onNode('on the oldest supported Node.js', OLDEST_NODE, ON_OLDEST_NODE) },
+    { shard: 3, estimatedSeconds: 190, label: 'on the newest Node.js releases', stages: onNewestNodes },
+    {
+      shard: 3,
+      estimatedSeconds: 90,
+      ...onNode('on a Node.js that needs shared libraries', LINKED_NODE, ON_LINKED_NODE, withSandbox),
+    },
+    { shard: 4, estimatedSeconds: 250, label: 'with Windows and arm64 workers', stages: underEmulation },
   ]
-  return [
-    existsSync(SANDBOX) ? repeat('in a sandbox', IN_SANDBOX, sandboxed) : [],
-    ...(commit === undefined ? platforms : sample(platforms, 3, commit)).flatMap(({ jobs }) => jobs()),
-  ]
+  return [sandbox, ...(sample === undefined ? sampled : inSample(sampled, sample))]
 }
 
 const { values, positionals } = parseArgs({
-  options: { tier: { type: 'string', default: 'quick' }, commit: { type: 'string' }, minutes: { type: 'string' } },
+  options: {
+    tier: { type: 'string', default: 'quick' },
+    sample: { type: 'string' },
+    list: { type: 'boolean' },
+    minutes: { type: 'string' },
+  },
   allowPositionals: true,
 })
 const { tier } = values
@@ -152,8 +191,10 @@ if (positionals.length > 0 && (tier === 'platforms' || (tier === 'full' && posit
   fail(`npm run test:${tier} takes no files. To run selected files, use npm test -- FILE.`, 2)
 const hasScenarios = tier === 'full' || tier === 'faults'
 const isSampled = hasScenarios && positionals.length === 0
-if (values.commit !== undefined && !isSampled)
-  fail('--commit chooses a sample of tests. Use it with npm run test:full or test:faults, and without names.', 2)
+if (values.sample !== undefined && !isSampled)
+  fail('--sample chooses a sample of tests. Use it with npm run test:full or test:faults, and without names.', 2)
+if (values.list && (tier === 'quick' || tier === 'explore'))
+  fail('--list applies only to npm run test:full, test:platforms and test:faults.', 2)
 if (values.minutes !== undefined && tier !== 'explore') fail('--minutes applies only to npm run test:explore.', 2)
 const minutes = Number(values.minutes ?? 10)
 if (!Number.isFinite(minutes) || minutes <= 0)
@@ -162,9 +203,22 @@ if (tier === 'explore' && process.env['P2P_TEST_SEED'] !== undefined)
   fail('npm run test:explore chooses its own seeds. Unset P2P_TEST_SEED, or use npm test -- FILE.', 2)
 
 const files = tier === 'explore' ? selectGenerated(positionals) : positionals
-const commit = isSampled ? (values.commit ?? headCommit()) : undefined
-const scenarios = hasScenarios ? selectScenarios(positionals, commit) : []
+const sample = isSampled ? sampleNumber(values.sample) : undefined
+if (isSampled && sample === undefined)
+  fail(
+    `Invalid ${values.sample === undefined ? 'number in .ci/sample' : `--sample "${values.sample}"`}: expected a positive integer.`,
+    2,
+  )
+const scenarios = hasScenarios ? selectScenarios(positionals, sample) : []
 const hasPlatforms = tier === 'full' || tier === 'platforms'
+const platforms = hasPlatforms ? selectPlatforms(sample) : []
+const slowJobs = (env: NodeJS.ProcessEnv): Job[] =>
+  longestFirst([...scenarioJobs(scenarios, env), ...fileJobs(tier === 'full' ? fullFiles(sample) : [], env)])
+if (values.list) {
+  printEstimates([...slowJobs({}), ...platforms.map((each) => ({ ...each, label: `platform tests ${each.label}` }))])
+  process.exit(0)
+}
+
 const quick = quickFiles()
 const isQuick = (tier === 'quick' || tier === 'explore') && files.every((file) => quick.includes(file))
 const named = SCENARIOS.filter((each) => files.some((file) => resolve(root, file) === resolve(root, each.file)))
@@ -207,13 +261,12 @@ if (tier === 'quick' && positionals.length > 0) {
 }
 
 const stages = [
-  tier === 'quick'
-    ? quickJobs(env)
-    : [...scenarioJobs(scenarios, env), ...fileJobs(tier === 'full' ? fullFiles(commit) : [], env)],
-  ...(hasPlatforms ? platformJobs(env, commit) : []),
+  tier === 'quick' ? quickJobs(env) : slowJobs(env),
+  ...platforms.flatMap((platform) => platform.stages(env)),
 ]
-const results: JobResult[] = []
-for (const jobs of stages) results.push(...(await runJobs(jobs)))
+const attempts: JobResult[] = []
+for (const jobs of stages) attempts.push(...(await runJobs(jobs)))
+const results = await retryFailed(attempts)
 printSummary(results)
 reportLeftOut()
 // The platform tests alone leave out what runs only without a sandbox.

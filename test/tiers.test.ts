@@ -6,8 +6,8 @@ import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { chooseScenarios, needsOf, SCENARIOS } from '../scripts/fault-scenarios.ts'
 import { PARTS } from '../scripts/parts.ts'
-import { neverRun } from '../scripts/test-jobs.ts'
-import { filesOf, fullFiles, quickJobs } from '../scripts/test-tiers.ts'
+import { type Job, neverRun } from '../scripts/test-jobs.ts'
+import { fileJobs, filesOf, fullFiles, quickJobs, scenarioJobs } from '../scripts/test-tiers.ts'
 import { temporaryDirectory } from './support/temporary-directory.ts'
 
 const root = resolve(import.meta.dirname, '..')
@@ -40,16 +40,33 @@ test('the list of fault scenarios matches their files, which contain no other te
     )
 })
 
-test('a commit always gets the same sample, and every slow file and fault scenario is in some', () => {
-  const commits = Array.from({ length: 60 }, (_, index) => `commit ${index}`)
-  assert.deepEqual(chooseScenarios('0e237dc5'), chooseScenarios('0e237dc5'))
-  assert.deepEqual(new Set(commits.flatMap(chooseScenarios)), new Set(SCENARIOS))
-  assert.deepEqual(new Set(commits.slice(0, 8).flatMap((commit) => fullFiles(commit))), new Set(filesOf(fullFiles())))
-  for (const commit of commits) {
-    const chosen = chooseScenarios(commit)
-    assert.equal(chosen.filter(({ file }) => file.includes('gallery')).length, 2)
-    assert.ok(chosen.reduce((sum, { seconds }) => sum + seconds, 0) <= 22 * 60)
+test('consecutive samples take every slow file and fault scenario in turn, and are about equally long', () => {
+  for (const first of [1, 12]) {
+    const samples = Array.from({ length: 7 }, (_, index) => first + index)
+    assert.deepEqual(new Set(samples.flatMap(chooseScenarios)), new Set(SCENARIOS))
+    assert.deepEqual(new Set(samples.slice(0, 3).flatMap((each) => fullFiles(each))), new Set(filesOf(fullFiles())))
   }
+  const minutes = (jobs: Job[]): number => jobs.reduce((sum, job) => sum + (job.estimatedSeconds ?? 0), 0) / 60
+  for (let sample = 1; sample <= 28; sample++) {
+    const chosen = chooseScenarios(sample)
+    assert.equal(chosen.filter(({ file }) => file.includes('gallery')).length, 2)
+    assert.ok(minutes(scenarioJobs(chosen, {})) <= 24, `the scenarios of sample ${sample} take too long`)
+    if (sample <= 3)
+      assert.ok(minutes(fileJobs(fullFiles(sample), {})) <= 24, `shard ${sample} of the slow files is too long`)
+  }
+})
+
+test('--list prints the sample in the repository or the given one, and invalid options are refused', async () => {
+  const run = (...args: string[]) => promisify(execFile)(process.execPath, [join(root, 'scripts/test.ts'), ...args])
+  const current = await run('--tier', 'faults', '--list')
+  assert.match(current.stdout, new RegExp(`--sample ${Number(readFileSync(join(root, '.ci/sample'), 'utf8'))}\n`))
+  const { stdout } = await run('--tier', 'full', '--list', '--sample', '6')
+  for (const { name, file, seconds } of chooseScenarios(6))
+    assert.ok(stdout.includes(` ${seconds} s  ${file}: ${name}\n`), name)
+  assert.deepEqual(new Set(stdout.match(/test\/\S+\.ts$/gm)), new Set(fullFiles(6)))
+  assert.deepEqual(stdout.match(/(?<=platform tests ).*/g), ['in a sandbox', 'on the oldest supported Node.js'])
+  await assert.rejects(run('--tier', 'full', '--list', '--sample', '0'), { code: 2, stderr: /Invalid --sample "0"/ })
+  await assert.rejects(run('--tier', 'full', '--list', '--sample', '1', 'all'), { code: 2, stderr: /without names/ })
 })
 
 test('files that share a process keep their own hooks, and no failure or skipped test is lost', async (t) => {
@@ -65,7 +82,7 @@ test('files that share a process keep their own hooks, and no failure or skipped
       (result) => ({ ...result, code: 0 }),
       (error: { stdout: string; code: number }) => error,
     )
-    return { label: '', seconds: 0, hasPassed: code === 0, output: stdout }
+    return { hasPassed: code === 0, output: stdout }
   }
   const last = `test('last', () => console.log('step:last'))`
 

@@ -1,0 +1,79 @@
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { type Job, printSummary, RETRIES_MAX, retryFailed, runJobs } from '../scripts/test-jobs.ts'
+import { quickJobs } from '../scripts/test-tiers.ts'
+import { temporaryDirectory } from './support/temporary-directory.ts'
+
+/** Records its start and its end in a file, and fails a given number of times. */
+const SCRIPT = `
+const fs = require('node:fs')
+const [file, label, failures] = process.argv.slice(1)
+fs.appendFileSync(file, label + ' starts\\n')
+const attempt = fs.readFileSync(file, 'utf8').split('\\n').filter((line) => line === label + ' starts').length
+console.log('output ' + attempt + ' of ' + label)
+fs.appendFileSync(file, label + ' ends\\n')
+process.exitCode = attempt > Number(failures) ? 0 : 1`
+
+/** @param failures how often each job fails before it passes */
+async function run(t: TestContext, failures: Record<string, number>, fields: Partial<Job> = {}, secondsMax?: number) {
+  const file = join(temporaryDirectory(t), 'events')
+  const log = t.mock.method(console, 'log', () => {})
+  const jobs = Object.entries(failures).map(([label, count]) => ({
+    label,
+    args: ['-e', SCRIPT, file, label, `${count}`],
+    ...fields,
+  }))
+  const attempts = await runJobs(jobs)
+  log.mock.resetCalls()
+  const results = await retryFailed(
+    attempts.toSorted((a, b) => a.job.label.localeCompare(b.job.label)),
+    secondsMax,
+  )
+  printSummary(results)
+  return {
+    failed: results.filter(({ hasPassed }) => !hasPassed).map(({ job }) => job.label),
+    retryEvents: readFileSync(file, 'utf8')
+      .trim()
+      .split('\n')
+      .slice(2 * jobs.length),
+    printed: log.mock.calls.map((call) => call.arguments.join(' ')).join('\n'),
+  }
+}
+
+test('a process that passes alone is flaky, and its first failure is printed', async (t) => {
+  const { failed, retryEvents, printed } = await run(t, { a: 1, b: 0, c: 1 })
+  assert.deepEqual(failed, [])
+  assert.deepEqual(retryEvents, ['a starts', 'a ends', 'c starts', 'c ends'])
+  assert.match(printed, /output 1 of a/)
+  assert.match(printed, /0 of 3 processes failed, 2 flaky\.\nFLAKY +[\d.]+ s {2}a\nFLAKY +[\d.]+ s {2}c$/)
+})
+
+test('a second failure fails the run and ends the retries', async (t) => {
+  const { failed, retryEvents, printed } = await run(t, { a: 2, b: 1 })
+  assert.deepEqual(failed, ['a', 'b'])
+  assert.deepEqual(retryEvents, ['a starts', 'a ends'])
+  assert.match(printed, /output 2 of a[^]*Not retried: b/)
+})
+
+test('nothing is retried if too many processes failed', async (t) => {
+  const failures = Object.fromEntries(Array.from({ length: RETRIES_MAX + 1 }, (_, index) => [`job${index}`, 1]))
+  const { failed, retryEvents } = await run(t, failures)
+  assert.deepEqual([failed.length, retryEvents], [RETRIES_MAX + 1, []])
+})
+
+test('no retry starts after the time limit', async (t) => {
+  assert.deepEqual((await run(t, { a: 1, b: 1 }, {}, 0)).failed, ['b'])
+})
+
+test('only the static checks are never retried', async (t) => {
+  const { failed, retryEvents } = await run(t, { a: 1 }, { isDeterministic: true })
+  assert.deepEqual([failed, retryEvents], [['a'], []])
+  assert.deepEqual(
+    quickJobs({})
+      .filter((job) => job.isDeterministic)
+      .map(({ args }) => args),
+    [['scripts/check.ts']],
+  )
+})

@@ -135,6 +135,7 @@ function withoutComments(text: string): string {
 }
 
 test('a layer imports only the layers below it, and only through their index.ts', () => {
+  const layers = Object.keys(MAY_IMPORT)
   const wrong: string[] = []
   for (const file of sources('src')) {
     const [, layer] = file.split('/')
@@ -150,6 +151,10 @@ test('a layer imports only the layers below it, and only through their index.ts'
       const [, other, ...rest] = target.split('/')
       if (CONTRACT.test(file) && other !== 'base' && !CONTRACT.test(target)) {
         wrong.push(`${file} imports ${target}: a contract uses base/ and other contracts only`)
+        continue
+      }
+      if (other === 'deploy' && layers.indexOf(layer as string) < layers.indexOf(other)) {
+        wrong.push(`${file} imports ${target}: ${layer} is a lower layer`)
         continue
       }
       if (other === layer || CONTRACT.test(target)) continue

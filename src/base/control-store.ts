@@ -13,7 +13,7 @@ export interface Compare {
   revision: number
 }
 
-export type Operation = { type: 'put'; key: string; value: Uint8Array } | { type: 'delete'; key: string }
+export type StoreWrite = { type: 'put'; key: string; value: Uint8Array } | { type: 'delete'; key: string }
 
 /**
  * Maximum number of operations and comparisons in one transaction. This matches etcd's default (`--max-txn-ops`). Use `transactSteps` for
@@ -23,7 +23,7 @@ export const TRANSACTION_OPERATIONS_MAX = 128
 
 export interface Transaction {
   compares?: Compare[]
-  operations: Operation[]
+  operations: StoreWrite[]
 }
 
 /** If `succeeded` is false, a comparison failed. In that case nothing was written, and `revision` is the current revision. */

@@ -1,5 +1,5 @@
 import type { NodeId } from './identity.ts'
-import type { Member, Membership, NodeRecord } from './member.ts'
+import { isOnline, type Member, type Membership, type NodeRecord } from './member.ts'
 
 type MemberList = Pick<Membership, 'members'>
 
@@ -23,9 +23,7 @@ export function isLeadershipDisputed(membership: MemberList): boolean {
 
 /** Returns the leader and the standbys that are alive or suspect, including this node. */
 export function liveCoordinators(membership: MemberList): Member[] {
-  return membership
-    .members()
-    .filter(({ record, status }) => record.role === 'coordinator' && (status === 'alive' || status === 'suspect'))
+  return membership.members().filter((member) => member.record.role === 'coordinator' && isOnline(member))
 }
 
 /**

@@ -137,6 +137,11 @@ export interface NodeRecord {
 /** SWIM state of a member. `left` means that it announced its departure; `dead` means that it stopped responding. */
 export type MemberStatus = 'alive' | 'suspect' | 'dead' | 'left'
 
+/** Whether a node is known and neither `dead` nor `left`. A suspect node counts, because it is usually just slow. */
+export function isOnline(node: { readonly status?: string | undefined } | undefined): boolean {
+  return node?.status === 'alive' || node?.status === 'suspect'
+}
+
 export interface Member {
   record: NodeRecord
   status: MemberStatus

@@ -1,4 +1,4 @@
-import type { Member } from './member.ts'
+import { isOnline, type Member } from './member.ts'
 
 /** Maximum time that a request or a connection waits for a service that is paused: stopped for an update, a move, a backup or a restore. */
 export const PAUSE_WAIT_MS_MAX = 60_000
@@ -7,5 +7,5 @@ export const PAUSED_MAX = 64
 
 /** Returns the services that a member has paused, unless the member is offline for another reason than a restart. */
 export function pausedOn({ status, record }: Member): readonly string[] {
-  return status === 'alive' || status === 'suspect' || record.isRestarting ? (record.paused ?? []) : []
+  return isOnline({ status }) || record.isRestarting ? (record.paused ?? []) : []
 }

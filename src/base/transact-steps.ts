@@ -1,7 +1,7 @@
 import {
   type Compare,
   type ControlStore,
-  type Operation,
+  type StoreWrite,
   TRANSACTION_OPERATIONS_MAX,
   type TransactionResult,
 } from './control-store.ts'
@@ -14,7 +14,7 @@ const TRANSACTION_BYTES = 1024 * 1024
 
 /** Operations that are committed atomically. A step may have at most {@link TRANSACTION_OPERATIONS_MAX} operations and comparisons in total. */
 export interface Step {
-  operations: readonly Operation[]
+  operations: readonly StoreWrite[]
   /** Called once the operations are durable, so that in-memory state matches the store even if a later step fails. */
   onDurable?: (revision: number) => void
 }
@@ -49,7 +49,7 @@ export async function transactSteps(
 
 interface Batch {
   /** Operations indexed by key, so that a later operation on a key replaces an earlier one. */
-  operations: Map<string, Operation>
+  operations: Map<string, StoreWrite>
   callbacks: ((revision: number) => void)[]
 }
 
@@ -71,6 +71,6 @@ function* transactionsOf(steps: Iterable<Step>, operationsMax: number): Generato
   if (batch.operations.size > 0) yield batch
 }
 
-function bytesOf(operation: Operation): number {
+function bytesOf(operation: StoreWrite): number {
   return operation.key.length + (operation.type === 'put' ? operation.value.byteLength : 0)
 }

@@ -1,6 +1,6 @@
 import { isAbsolute, win32 } from 'node:path'
 import { isWithin } from '../base/is-within.ts'
-import type { Permissions } from '../deploy/contract/deployment.ts'
+import type { Permissions } from '../service/contract/permissions.ts'
 
 /** The permissions that a service gets if it does not request any. */
 export const NO_PERMISSIONS: Permissions = { net: false, childProcess: false, read: [], write: [] }

@@ -4,7 +4,7 @@ import type { Component } from '../base/component.ts'
 import type { RevocationList } from '../base/credentials.ts'
 import type { NodeIdentity } from '../base/identity.ts'
 import type { Logger } from '../base/log.ts'
-import { ADDRESSES_MAX, type Membership } from '../base/member.ts'
+import { ADDRESSES_MAX, isOnline, type Membership } from '../base/member.ts'
 import { pausedOn } from '../base/planned-stop.ts'
 import type { Recovery } from '../base/recovery.ts'
 import { SerialQueue } from '../base/serial-queue.ts'
@@ -191,7 +191,7 @@ class GatewayAgent implements Component {
 
   #settings(plan: GatewayPlan): GatewaySettings {
     const members = this.#needs.membership.members()
-    const alive = members.filter(({ status }) => status === 'alive' || status === 'suspect')
+    const alive = members.filter(isOnline)
     const hasLostAll = alive.length <= 1 && members.some(({ status }) => status === 'dead')
     const { host, port } = this.#needs.transport.address()
     const nodesOf = (service: string): ServiceNode[] =>

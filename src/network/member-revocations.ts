@@ -5,7 +5,7 @@ import type { NodeId } from '../base/identity.ts'
 import { leadershipOf, mayLead } from '../base/leader.ts'
 import { Listeners } from '../base/listeners.ts'
 import type { Logger } from '../base/log.ts'
-import type { Membership, NodeRecord } from '../base/member.ts'
+import { isOnline, type Membership, type NodeRecord } from '../base/member.ts'
 import { type Clock, delay } from '../base/time.ts'
 
 /** A worker's view of the certificates that the coordinators have revoked. */
@@ -145,7 +145,7 @@ class RecordFollower implements Component {
 
   #next(nodeId: NodeId, { leadership, known, named }: Progress): 'fetch' | 'compare' | undefined {
     const { status, record } = this.#membership.get(nodeId) ?? {}
-    const exists = status === 'alive' || status === 'suspect'
+    const exists = isOnline({ status })
     if (!exists || !record || leadershipOf(record) !== leadership || !mayLead(this.#membership, nodeId))
       return undefined
     if ((record.revokedCount ?? 0) > known) return 'fetch'

@@ -5,7 +5,7 @@ import {
   type ControlStore,
   getJson,
   jsonValue,
-  type Operation,
+  type StoreWrite,
   put,
 } from '../../src/base/control-store.ts'
 import { codeOf } from '../../src/base/errors.ts'
@@ -182,7 +182,7 @@ export function controlStoreSuite(name: string, make: () => Promise<ControlStore
     })
 
     check('refuses keys and values out of bounds, and keys changed twice', async (store) => {
-      const refused: [Operation[], string][] = [
+      const refused: [StoreWrite[], string][] = [
         [[putOf('', '1')], 'P2P_STORAGE_KEY_INVALID'],
         [[putOf('é'.repeat(257), '1')], 'P2P_STORAGE_KEY_INVALID'],
         [[putOf('\uD800', '1')], 'P2P_STORAGE_KEY_INVALID'],
@@ -264,7 +264,7 @@ export function controlStoreSuite(name: string, make: () => Promise<ControlStore
   })
 }
 
-function putOf(key: string, value: string): Extract<Operation, { type: 'put' }> {
+function putOf(key: string, value: string): Extract<StoreWrite, { type: 'put' }> {
   return { type: 'put', key, value: bytes(value) }
 }
 

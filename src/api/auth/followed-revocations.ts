@@ -5,7 +5,7 @@ import type { NodeId } from '../../base/identity.ts'
 import { mayLead } from '../../base/leader.ts'
 import { Listeners } from '../../base/listeners.ts'
 import type { Logger } from '../../base/log.ts'
-import type { Member, Membership } from '../../base/member.ts'
+import { isOnline, type Member, type Membership } from '../../base/member.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { type Clock, delay, type Timer } from '../../base/time.ts'
 import { TOKEN_TTL_S_MAX } from './access-token.ts'
@@ -123,8 +123,7 @@ export class FollowedRevocations implements Component {
   }
 
   #canRespond(nodeId: NodeId): boolean {
-    const status = this.#needs.membership.get(nodeId)?.status
-    return (status === 'alive' || status === 'suspect') && mayLead(this.#needs.membership, nodeId)
+    return isOnline(this.#needs.membership.get(nodeId)) && mayLead(this.#needs.membership, nodeId)
   }
 
   /** Rejects the tokens immediately and stores their IDs in the background. */

@@ -1,3 +1,4 @@
+import { isOnline } from '../../base/member.ts'
 import {
   BANNED_NODES,
   CA,
@@ -131,8 +132,7 @@ function registerNodeRoutes(
         const message = `${id} is a coordinator or voter, and still counts towards the quorum. First run: p2p coordinators remove ${id}`
         throw new NetworkError('P2P_CLUSTER_REFUSED', message, { node: id })
       }
-      const status = membership.get(id)?.status
-      if (status === 'alive' || status === 'suspect') {
+      if (isOnline(membership.get(id))) {
         throw new NetworkError(
           'P2P_NETWORK_NODE_ALIVE',
           `${id} is still running. Stop it on its machine first. If the machine is compromised, revoke the node: p2p nodes revoke ${id}`,

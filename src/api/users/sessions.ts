@@ -1,6 +1,6 @@
 import type { UserRole } from '../../base/identity.ts'
 import { toBase64Url } from '../../base/bytes.ts'
-import { type ControlStore, jsonValue, type Operation, parseJsonValue } from '../../base/control-store.ts'
+import { type ControlStore, jsonValue, type StoreWrite, parseJsonValue } from '../../base/control-store.ts'
 import { RpcError } from '../../base/errors.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
@@ -100,7 +100,7 @@ export class Sessions {
   async open(
     { name, role }: { name: string; role: UserRole },
     { kind, from, ttlS, record }: SessionOptions,
-    extraOperations: readonly Operation[] = [],
+    extraOperations: readonly StoreWrite[] = [],
   ): Promise<SignedIn> {
     const { clock, random, log, recovery } = this.#needs
     requireConfirmed(recovery, 'Only the operator can sign in')
@@ -154,14 +154,14 @@ export class Sessions {
    */
   async end(
     ids: readonly string[],
-    extraOperations: readonly Operation[] = [],
+    extraOperations: readonly StoreWrite[] = [],
     over: readonly string[] = [],
   ): Promise<void> {
     await this.#withdraw(ids, extraOperations, over, [])
   }
 
   /** Like `end`, but also revokes the user's expired sessions, whose commands may still be running. */
-  async endWithExpired(name: string, ids: readonly string[], extraOperations: readonly Operation[]): Promise<void> {
+  async endWithExpired(name: string, ids: readonly string[], extraOperations: readonly StoreWrite[]): Promise<void> {
     const nowMs = this.#needs.clock.wallMs()
     await this.#withdraw(
       ids,
@@ -173,7 +173,7 @@ export class Sessions {
 
   async #withdraw(
     ids: readonly string[],
-    extraOperations: readonly Operation[],
+    extraOperations: readonly StoreWrite[],
     over: readonly string[],
     others: readonly { id: string; endsMs: number }[],
   ): Promise<void> {
@@ -249,6 +249,6 @@ export class Sessions {
   }
 }
 
-function sessionPut(id: string, session: StoredSession): Operation {
+function sessionPut(id: string, session: StoredSession): StoreWrite {
   return { type: 'put', key: PREFIX + id, value: jsonValue(session) }
 }

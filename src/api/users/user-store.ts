@@ -1,4 +1,4 @@
-import { type ControlStore, jsonValue, type Operation, parseJsonValue } from '../../base/control-store.ts'
+import { type ControlStore, jsonValue, type StoreWrite, parseJsonValue } from '../../base/control-store.ts'
 import { RpcError } from '../../base/errors.ts'
 import { Listeners } from '../../base/listeners.ts'
 import type { ServiceAccountRecord } from '../../base/member.ts'
@@ -79,7 +79,7 @@ export class UserStore {
   }
 
   /** @param commit durably commits the given operation together with the caller's own operations */
-  async put<T>(user: StoredUser, commit: (operation: Operation) => Promise<T>): Promise<T> {
+  async put<T>(user: StoredUser, commit: (operation: StoreWrite) => Promise<T>): Promise<T> {
     const result = await commit({ type: 'put', key: PREFIX + user.name, value: jsonValue(user) })
     this.#users.set(user.name, user)
     this.#notifyIfServiceAccount(user)

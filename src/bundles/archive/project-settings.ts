@@ -1,5 +1,5 @@
+import type { Permissions } from '../../service/contract/permissions.ts'
 import { escapePlaceholders, type Manifest } from '../../service/index.ts'
-import type { Permissions } from '../../deploy/contract/deployment.ts'
 import { bundleError } from './bundle-error.ts'
 import { type ListedVolume, placeVolumes } from './program-folders.ts'
 import { type Detection, DOCKERFILES } from '../detect/detect-service.ts'

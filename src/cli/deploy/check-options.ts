@@ -5,7 +5,7 @@ import { plain } from '../output/style.ts'
 import { findDeployment } from '../session/all-services.ts'
 import type { Session } from '../session/connect.ts'
 import type { DeployFlags } from './deploy-flags.ts'
-import type { ServiceSpec } from './service-spec.ts'
+import type { ServiceSettings } from './service-spec.ts'
 import { asFlag } from '../../deploy/contract/setting-text.ts'
 import { type NameOf, SpecError } from './spec-keys.ts'
 
@@ -45,7 +45,7 @@ export async function staysProcess(session: Session, service: string, flags: Pac
 export async function checkOptions(
   session: Session,
   packed: PackedBundle,
-  spec: ServiceSpec,
+  spec: ServiceSettings,
   nameOf: NameOf,
 ): Promise<void> {
   const { service, manifest } = packed.manifest
@@ -99,7 +99,7 @@ export async function checkOptions(
 
 /** @throws {CliError} P2P_CLI_USAGE if a setting is given that applies only to an image */
 export function refuseContainerFlags(
-  spec: Pick<ServiceSpec, 'port' | 'pull' | 'platform'>,
+  spec: Pick<ServiceSettings, 'port' | 'pull' | 'platform'>,
   reason: string,
   nameOf: NameOf = asFlag,
 ): void {

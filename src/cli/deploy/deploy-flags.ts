@@ -10,7 +10,7 @@ import { USE_NAME, USE_NAME_RULE, USE_TARGET, USE_TARGET_RULE } from '../../base
 import { DataFile, parseDuration } from '../../config/index.ts'
 import type { CliContext } from '../context.ts'
 import { collect, coreCount, countOption, type FlagsOf, instanceCount, optionSet } from '../options.ts'
-import { requestOf, type ServiceSpec } from './service-spec.ts'
+import { requestOf, type ServiceSettings } from './service-spec.ts'
 import { asFlag } from '../../deploy/contract/setting-text.ts'
 import { assignmentsOf } from './variable-flags.ts'
 
@@ -122,7 +122,7 @@ export async function deployBody(cli: CliContext, flags: DeployFlags): Promise<D
 }
 
 /** @throws {CliError} P2P_CLI_USAGE if the value of a flag cannot be parsed */
-export function specOf(flags: DeployFlags & { host?: string[] }): ServiceSpec {
+export function specOf(flags: DeployFlags & { host?: string[] }): ServiceSettings {
   return {
     ...flags,
     hosts: flags.host,

@@ -17,7 +17,7 @@ type JobKey = 'once' | 'cron' | 'time-zone' | 'retries'
 type OtherKey = 'port' | 'pull' | 'platform' | 'config' | 'strategy' | 'batch' | 'release'
 
 /** The settings of a service, from flags or from `p2p.yaml`, under the keys of that file. A null value removes an entry. */
-export interface ServiceSpec
+export interface ServiceSettings
   extends Pick<ServiceKeys, DurationKey | PlacementKey | JobKey | OtherKey>,
     Partial<Record<'hosts' | 'env-file' | 'grant' | 'after', string[]>>,
     Partial<Record<'env' | 'secrets' | 'uses', Record<string, string | null>>> {
@@ -27,7 +27,7 @@ export interface ServiceSpec
 }
 
 /** Checks how the settings combine, and builds the deploy request. @throws {SpecError} */
-export async function requestOf(cli: CliContext, spec: ServiceSpec, nameOf: NameOf): Promise<DeployRequest> {
+export async function requestOf(cli: CliContext, spec: ServiceSettings, nameOf: NameOf): Promise<DeployRequest> {
   if (spec.every && spec.count !== undefined)
     throw new SpecError('count', `${nameOf('count')} and ${nameOf('every')} cannot be used together`)
   if (spec.platform !== undefined && !/^linux\/\w+(\/\w+)?$/.test(spec.platform)) {
@@ -70,7 +70,7 @@ export async function requestOf(cli: CliContext, spec: ServiceSpec, nameOf: Name
 }
 
 function placementOf(
-  { label, 'spread-by': spreadBy, 'per-node': perNode }: ServiceSpec,
+  { label, 'spread-by': spreadBy, 'per-node': perNode }: ServiceSettings,
   nameOf: NameOf,
 ): DeployRequest['placement'] {
   if (!label && spreadBy === undefined && perNode === undefined) return undefined
@@ -86,7 +86,10 @@ function placementOf(
 
 const RETRIES_DEFAULT = 3
 
-function jobOf({ once, cron, 'time-zone': timeZone, retries, job }: ServiceSpec, nameOf: NameOf): DeployRequest['job'] {
+function jobOf(
+  { once, cron, 'time-zone': timeZone, retries, job }: ServiceSettings,
+  nameOf: NameOf,
+): DeployRequest['job'] {
   if (once && cron !== undefined)
     throw new SpecError('once', `${nameOf('once')} and ${nameOf('cron')} cannot be used together`)
   if (timeZone !== undefined && cron === undefined)
@@ -114,7 +117,7 @@ function dependencyOf(text: string, nameOf: NameOf): { service: string; healthy:
 
 const WATCH_MS_DEFAULT = 60_000
 
-function updateOf({ strategy, batch, watch }: ServiceSpec, nameOf: NameOf): DeployRequest['update'] {
+function updateOf({ strategy, batch, watch }: ServiceSettings, nameOf: NameOf): DeployRequest['update'] {
   if (watch !== undefined && strategy !== 'canary')
     throw new SpecError('watch', `${nameOf('watch')} requires ${nameOf('strategy')} canary`)
   if (batch !== undefined && (strategy === undefined || strategy === 'all-at-once')) {
@@ -173,7 +176,7 @@ function readConfig(cli: CliContext, file: string | Record<string, unknown>, nam
   throw new SpecError('config', `${nameOf('config')} ${file} must contain a YAML or JSON object`)
 }
 
-function millisecondsOf(spec: ServiceSpec, key: DurationKey, nameOf: NameOf): number | undefined {
+function millisecondsOf(spec: ServiceSettings, key: DurationKey, nameOf: NameOf): number | undefined {
   const text = spec[key]
   if (text === undefined) return undefined
   const durationMs = parseDuration(text)

@@ -13,7 +13,6 @@ import {
   type ServiceSpec,
   servicesStateOf,
 } from '../../service/index.ts'
-import type { Deployment } from '../../deploy/contract/deployment.ts'
 import {
   type BackupPhase,
   destinationOf,
@@ -48,7 +47,7 @@ export interface NodeBackupsNeeds extends BackupRestorerNeeds, CopyFilesNeeds {
   log: Logger
   destinations: Destinations
   /** Returns a service as this node's plan has it. @throws {DeployError} if the plan lacks it */
-  planned(service: string, signal: AbortSignal): Promise<{ deployment: Deployment; spec: ServiceSpec }>
+  planned(service: string, signal: AbortSignal): Promise<{ isSelfContained: boolean; spec: ServiceSpec }>
   runCommand(service: string, command: HostCommand): ReturnType<ServiceHost['runCommand']>
   isJobRunning(directory: string): boolean
   /** Lists the services on this node that use a data directory. */
@@ -316,7 +315,7 @@ export class NodeBackups {
     log?: OpenRepository,
   ): Promise<TaskResult> {
     const { signal } = run
-    const { deployment, spec } = await this.#needs.planned(task.service, signal)
+    const { isSelfContained, spec } = await this.#needs.planned(task.service, signal)
     const requireBackup = async (): Promise<void> => {
       if ((await repository.list()).some(({ id }) => id === task.id)) return
       throw new Error(`The repository at ${task.repository.to} no longer has backup ${task.id}`)
@@ -335,7 +334,6 @@ export class NodeBackups {
       }
       enter(run, 'starting')
     }
-    const isSelfContained = !deployment.job && !deployment.uses && deployment.dependsOn.length === 0
     const openOwnLog = async () => log && openLog(log.repository, task)
     const isOtherService = task.repository.name !== task.directory
     const isIsolated = task.action === 'verify' || !task.without_isolation

@@ -6,7 +6,6 @@ import { DeployError } from '../../base/errors.ts'
 import type { Files } from '../../base/files.ts'
 import { isServiceName } from '../../base/service-name.ts'
 import { type EngineFiles, volumesFileOf } from '../../service/index.ts'
-import type { DataMove } from '../../deploy/contract/deployment.ts'
 import { type MoveItem, readPreamble, removedItems } from './copy-ahead.ts'
 import { disksOf, emptyDirectory, freeBytesOf, makeWritable, skipsIn } from './data-disks.ts'
 import { attributesOf, type BytePath, dataEntries, fileError, namesIn, pathIn, quote } from './data-entries.ts'
@@ -30,6 +29,13 @@ import { measureCopy, namesIfAny, type StoredCopy, storedCopies } from './stored
 import { invalidArchive } from './tar-format.ts'
 import { VolumeData } from './volume-data.ts'
 import { type ArchiveOptions, directoryItems, writeArchive } from './write-archive.ts'
+
+/** The facts of a move that concern one data directory. */
+interface DirectoryMove {
+  id: string
+  to: string
+  sizeBytes: number
+}
 
 /** Names of the directory that an archive is unpacked into, and of the same directory while its entries are moved into place. */
 const UNPACKED = `${ARRIVING}-import`
@@ -86,27 +92,32 @@ export interface ServiceData {
    */
   receiveAhead(
     directoryName: string,
-    move: DataMove,
+    move: DirectoryMove,
     open: () => ReturnType<OpenData>,
     onProgress: OnProgress,
   ): Promise<void>
   /** Whether the first pass of the move has arrived completely. */
-  hasAhead(directoryName: string, move: DataMove): Promise<boolean>
+  hasAhead(directoryName: string, move: DirectoryMove): Promise<boolean>
   /**
    * Stages the data for transfer. It stays staged until {@link drop} or {@link takeBack} is called. Only volumes take long enough to report progress.
    * @param isAhead whether the target node has the first pass, so that only the changes need to be sent
    */
-  setAside(directoryName: string, move: DataMove, onProgress?: () => void, isAhead?: boolean): Promise<void>
+  setAside(directoryName: string, move: DirectoryMove, onProgress?: () => void, isAhead?: boolean): Promise<void>
   /** Streams the staged data. */
-  send(directoryName: string, move: DataMove, position: DataPosition, options?: SendOptions): AsyncIterable<MoveItem>
-  takeBack(directoryName: string, move: DataMove): Promise<void>
+  send(
+    directoryName: string,
+    move: DirectoryMove,
+    position: DataPosition,
+    options?: SendOptions,
+  ): AsyncIterable<MoveItem>
+  takeBack(directoryName: string, move: DirectoryMove): Promise<void>
   /** Deletes the staged data. */
-  drop(directoryName: string, move: DataMove): Promise<void>
+  drop(directoryName: string, move: DirectoryMove): Promise<void>
   /**
    * Fetches a service's data, resuming any earlier attempt. The data is moved into place only once all of it is on disk.
    * @throws {DeployError} P2P_ARTIFACT_NO_ROOM before anything is fetched; errors from {@link DataReceiver.write}
    */
-  receive(directoryName: string, move: DataMove, open: OpenData, onProgress: OnProgress): Promise<void>
+  receive(directoryName: string, move: DirectoryMove, open: OpenData, onProgress: OnProgress): Promise<void>
   /** Deletes the data received for a cancelled move. */
   discard(directoryName: string): Promise<void>
   /** Streams the data as a tar archive. It must not change meanwhile. */
@@ -136,16 +147,16 @@ export function createServiceData(
 ): ServiceData {
   const siblingPath = (directoryName: string, name: string): string => join(dirname(directoryOf(directoryName)), name)
   const inside = (directoryName: string, name: string): string => join(directoryOf(directoryName), INSIDE + name)
-  const asidePath = (directoryName: string, { id }: DataMove): string => siblingPath(directoryName, ASIDE + id)
+  const asidePath = (directoryName: string, { id }: DirectoryMove): string => siblingPath(directoryName, ASIDE + id)
   const volumes = new VolumeData(engineFiles)
   const remove = (path: string): Promise<void> => volumes.remove(path)
-  const packedOf = (directoryName: string, { id }: DataMove): string => siblingPath(directoryName, PACKED + id)
+  const packedOf = (directoryName: string, { id }: DirectoryMove): string => siblingPath(directoryName, PACKED + id)
   const hasVolumes = (directoryName: string): Promise<boolean> => exists(volumesFileOf(directoryOf(directoryName)))
   const live = new LiveData({ volumes, hasVolumes, directoryOf })
   /** The file with the {@link MoveChanges} of a staged move, if only they are sent. */
-  const changesOf = (directoryName: string, { id }: DataMove): string =>
+  const changesOf = (directoryName: string, { id }: DirectoryMove): string =>
     siblingPath(directoryName, `${PACKED}changes-${id}`)
-  const aheadName = ({ id }: DataMove): string => `${ARRIVING}-ahead-${id}`
+  const aheadName = ({ id }: DirectoryMove): string => `${ARRIVING}-ahead-${id}`
   const exists = async (path: string): Promise<boolean> => (await files.facts(path)) !== undefined
   /**
    * Whether the data was staged in place. If a data directory cannot be renamed, the data stays there and an empty marker file records that it
@@ -163,7 +174,7 @@ export function createServiceData(
     for (const name of (await files.list(directory)).filter(matches)) await remove(join(directory, name))
   }
   /** Deletes incomplete copies, except those of the given move. */
-  const discard = async (directoryName: string, retained?: DataMove): Promise<void> => {
+  const discard = async (directoryName: string, retained?: DirectoryMove): Promise<void> => {
     const isOf = (prefix: string) => (name: string) =>
       name.startsWith(prefix) && !(retained && name.endsWith(`-${retained.id}`))
     // An interrupted import may have moved part of a restored copy into such a directory.
@@ -234,7 +245,7 @@ export function createServiceData(
     })
   }
 
-  const removePacked = async (directoryName: string, move: DataMove): Promise<void> => {
+  const removePacked = async (directoryName: string, move: DirectoryMove): Promise<void> => {
     live.forget(directoryName)
     for (const at of [packedOf, changesOf]) await remove(at(directoryName, move))
   }
@@ -242,7 +253,7 @@ export function createServiceData(
   /** Unpacks received volumes, if there are any. @returns the directory with the data */
   const unpackReceived = async (
     directoryName: string,
-    move: DataMove,
+    move: DirectoryMove,
     incoming: string,
     { isAttached, onProgress }: { isAttached: boolean; onProgress: OnProgress },
   ): Promise<string> => {
@@ -263,7 +274,7 @@ export function createServiceData(
   }
 
   /** @returns whether the data directory is attached, so that the data must arrive inside it */
-  const prepareArrival = async (directoryName: string, move: DataMove): Promise<boolean> => {
+  const prepareArrival = async (directoryName: string, move: DirectoryMove): Promise<boolean> => {
     const directory = directoryOf(directoryName)
     await files.makeDirectory(directory)
     const { isAttached, mounts } = await disksOf(directory)

@@ -1,4 +1,4 @@
-import { type ControlStore, getJson, jsonValue, type Operation, parseJsonValue } from '../../base/control-store.ts'
+import { type ControlStore, getJson, jsonValue, type StoreWrite, parseJsonValue } from '../../base/control-store.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { JobExit } from '../contract/deployment.ts'
 import { transactSteps } from '../../base/transact-steps.ts'
@@ -137,7 +137,7 @@ export class AgentState {
     return entries.map(({ key, value }) => [decodeURIComponent(key.slice(prefix.length)), parseJsonValue(value) as T])
   }
 
-  async #commit(...operations: Operation[]): Promise<void> {
+  async #commit(...operations: StoreWrite[]): Promise<void> {
     await this.#store.transact({ operations })
   }
 }

@@ -267,7 +267,9 @@ class VaultDeployAgent implements DeployAgent {
       planned: async (service, signal) => {
         const assignment = this.#plan.assignment(service)
         if (!assignment) throw new DeployError('P2P_DEPLOY_BUSY', `${service} is no longer deployed on this node`)
-        return { deployment: assignment.deployment, spec: await specOf(this.#specNeeds, assignment, signal) }
+        const { job, uses, dependsOn } = assignment.deployment
+        const isSelfContained = !job && !uses && dependsOn.length === 0
+        return { isSelfContained, spec: await specOf(this.#specNeeds, assignment, signal) }
       },
       runCommand: (service, command) => this.#commands.run(service, command),
       whileStopped: (...request) => users.whileStopped(...request),

@@ -3,7 +3,7 @@ import { runsProgram } from '../../base/service-name.ts'
 import { DEPLOYED_SERVICE } from '../../base/bounds.ts'
 import { cutReason } from '../../base/cut-text.ts'
 import { messageOf, P2PError } from '../../base/errors.ts'
-import type { Member, Membership } from '../../base/member.ts'
+import { isOnline, type Member, type Membership } from '../../base/member.ts'
 import { causeOfOutput, type FailureCause } from '../../base/failure-cause.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock, Timer } from '../../base/time.ts'
@@ -476,9 +476,7 @@ export class ServiceReconciler {
 
 /** Returns the deployment's first dependency that is not running on any live member, or undefined if all are running. */
 function missingDependency({ dependsOn }: Deployment, members: readonly Member[]): string | undefined {
-  const up = members
-    .filter(({ status }) => status === 'alive' || status === 'suspect')
-    .flatMap(({ record }) => record.services)
+  const up = members.filter(isOnline).flatMap(({ record }) => record.services)
   return dependsOn.find(
     ({ service, healthy }) =>
       !up.some(

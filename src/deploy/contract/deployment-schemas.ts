@@ -1,11 +1,11 @@
 import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
-import { PRIVILEGE, PRIVILEGES_MAX } from '../../base/privileges.ts'
 import { isServiceName } from '../../base/service-name.ts'
 import { z } from 'zod'
 import { DEPLOYED_SERVICE } from '../../base/bounds.ts'
 import { DAY_MS, HOUR_MS } from '../../base/time.ts'
 import { USE_NAME, USE_NAME_RULE, USE_TARGET, USE_TARGET_RULE } from '../../base/uses.ts'
 import { VARIABLE_CHARACTERS_MAX, VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/variables.ts'
+import { GRANTED } from '../../service/contract/permissions.ts'
 import { SOURCE_CHARACTERS_MAX } from './source.ts'
 
 /* Schemas for the desired state. The contents of `config` and the labels are user-defined; everything else is bounded. */
@@ -76,23 +76,6 @@ const JOB = z.discriminatedUnion('kind', [
     retries: RETRIES,
   }),
 ])
-
-const PATHS = z.array(z.string().min(1).max(4_096)).max(64)
-/** Additional permissions. By default, a service may only compute, read its own directory and write to its data directory. */
-const GRANTED = z.strictObject({
-  /** Whether the service may open network connections and listen on ports. */
-  net: z.boolean(),
-  /** Whether the service may start programs. */
-  child_process: z.boolean(),
-  subject: describe(z.boolean().optional(), 'Allows the service to make calls on behalf of a user'),
-  privileges: describe(
-    z.array(z.string().regex(PRIVILEGE)).max(PRIVILEGES_MAX).optional(),
-    'Power over the node for a container, such as `cap=NET_ADMIN`. Only an admin can add one',
-  ),
-  /** What the service may read in addition to its own directory. Here and in `write`, directories are recursive. */
-  read: describe(PATHS, 'Absolute paths'),
-  write: describe(PATHS, 'Absolute paths'),
-})
 
 /** Services that must be running on some node before this service starts. If `healthy` is set, the dependency must also be healthy. */
 const DEPENDENCIES = z.array(z.strictObject({ service: SERVICE_NAME, healthy: z.boolean() })).max(64)

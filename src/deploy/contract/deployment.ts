@@ -47,7 +47,6 @@ export type UpdateStrategy = Deployment['update']
 export type PlacementRule = Deployment['placement']
 export type JobRule = NonNullable<Deployment['job']>
 export type ReleaseCommand = NonNullable<Deployment['release']>
-export type Permissions = Deployment['granted']
 
 /** A deployment as viewers may see it: with the names of its environment variables instead of their values. */
 export type VisibleDeployment = Omit<Deployment, 'env'> & { envNames?: readonly string[] }

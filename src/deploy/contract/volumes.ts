@@ -1,8 +1,5 @@
 import type { Deployment } from './deployment.ts'
 
-/** A project's volume, and the folder of a data directory that holds it. */
-export type Volume = NonNullable<Deployment['volumes']>[string]
-
 type Mounter = Pick<Deployment, 'service' | 'volumes'>
 
 /** Lists the data directories that a service uses: its own, followed by the others that hold its volumes. */

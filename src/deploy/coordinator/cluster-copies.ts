@@ -1,6 +1,7 @@
 import { z } from 'zod'
 import { codeOf, DeployError, messageOf } from '../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../base/identity.ts'
+import { isOnline } from '../../base/member.ts'
 import {
   COPY_CHANGE_MS_MAX,
   COPY_LIST_MS_MAX,
@@ -147,7 +148,7 @@ export class ClusterCopies implements DataCopies {
       new DeployError('P2P_DEPLOY_REFUSED', `Node ${nodeId} ${why}`, { node: nodeId })
     const status = reconciler.planNodes().find((node) => node.nodeId === nodeId)?.status
     if (status === undefined) throw refusalError('is unknown. List the copies with: p2p data')
-    if (status !== 'alive' && status !== 'suspect') throw refusalError('is offline')
+    if (!isOnline({ status })) throw refusalError('is offline')
     const context = contextOfNode(this.#needs, this.#identity, 'orchestrator', timeoutMs, new AbortController().signal)
     return calls.call(`deploy_agent/${method}`, params, context, nodeId).catch((error: unknown) => {
       if (codeOf(error) !== 'P2P_RPC_METHOD_NOT_FOUND') throw error

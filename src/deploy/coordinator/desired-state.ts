@@ -3,7 +3,7 @@ import {
   type ControlStore,
   type Entry,
   jsonValue,
-  type Operation,
+  type StoreWrite,
   parseJsonValue,
 } from '../../base/control-store.ts'
 import { DeployError } from '../../base/errors.ts'
@@ -107,7 +107,7 @@ export class DesiredState {
     await this.#commit([
       ...records.map(putRecord),
       { type: 'put', key: SERVICES + service, value: jsonValue(plan) },
-      ...entries.map((entry): Operation => {
+      ...entries.map((entry): StoreWrite => {
         return { type: 'put', key: historyKey(service, entry.deployment.generation), value: jsonValue(entry) }
       }),
       ...(before?.rollout.to !== to && to > HISTORY_MAX
@@ -165,7 +165,7 @@ export class DesiredState {
       { type: 'put', key: REMOVED + service, value: jsonValue(generation) },
       { type: 'put', key: LEFT + service, value: jsonValue(left) },
       project === undefined ? { type: 'delete', key } : { type: 'put', key, value: jsonValue(project) },
-      ...history.map((entry): Operation => ({ type: 'delete', key: entry.key })),
+      ...history.map((entry): StoreWrite => ({ type: 'delete', key: entry.key })),
     ])
     this.#plans.delete(service)
     this.#sorted = undefined
@@ -234,7 +234,7 @@ export class DesiredState {
     }
   }
 
-  async #commit(operations: Operation[]): Promise<void> {
+  async #commit(operations: StoreWrite[]): Promise<void> {
     const compares = operations
       .filter(({ key }) => !key.startsWith(HISTORY))
       .map(({ key }): Compare => ({ key, revision: this.#revisions.get(key) ?? 0 }))
@@ -272,7 +272,7 @@ function historyChanges(before: ServicePlan | undefined, after: ServicePlan): Hi
   }
 }
 
-function putRecord(record: DirectoryRecord): Operation {
+function putRecord(record: DirectoryRecord): StoreWrite {
   return { type: 'put', key: DIRECTORIES + record.directory, value: jsonValue(record) }
 }
 

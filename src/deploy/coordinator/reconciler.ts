@@ -4,7 +4,7 @@ import { DeployError, messageOf } from '../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../base/identity.ts'
 import { Listeners } from '../../base/listeners.ts'
 import type { Logger } from '../../base/log.ts'
-import type { Member, MemberStatus, Membership } from '../../base/member.ts'
+import { isOnline, type Member, type Membership, type MemberStatus } from '../../base/member.ts'
 import type { Random } from '../../base/random.ts'
 import { type Recovery, requireConfirmed } from '../../base/recovery.ts'
 import type { Clock, Timer } from '../../base/time.ts'
@@ -110,7 +110,7 @@ export class Reconciler {
       state,
       signer,
       recovery,
-      isHeard: (nodeId) => isPresent(membership.get(nodeId)) && this.#reports.has(nodeId),
+      isHeard: (nodeId) => isOnline(membership.get(nodeId)) && this.#reports.has(nodeId),
       give: (nodeId, signed, signal) => this.#send(nodeId, signed, signal),
       onFailure: () => this.requestPass(),
     })
@@ -158,7 +158,7 @@ export class Reconciler {
     return this.inTurn(async () => {
       const { leases, unheard } = state.leases()
       const isAwaited = unheard.includes(nodeId) || leases.some(({ holder }) => holder === nodeId)
-      if (isPresent(membership.get(nodeId)) || !isAwaited) {
+      if (isOnline(membership.get(nodeId)) || !isAwaited) {
         const reason = isAwaited ? 'it is online' : 'no singleton is waiting for it'
         throw new DeployError('P2P_DEPLOY_REFUSED', `Cannot confirm that ${nodeId} is lost: ${reason}`, {
           node: nodeId,
@@ -173,7 +173,7 @@ export class Reconciler {
   /** Returns the latest report of each online node. */
   reports(): ReadonlyMap<NodeId, PlanReport> {
     const { membership } = this.#needs
-    const current = [...this.#reports].filter(([nodeId]) => isPresent(membership.get(nodeId)))
+    const current = [...this.#reports].filter(([nodeId]) => isOnline(membership.get(nodeId)))
     return new Map(current.map(([nodeId, { report }]) => [nodeId, report]))
   }
 
@@ -208,7 +208,7 @@ export class Reconciler {
     const uptimeMs = clock.nowMs() - this.#startedMs
     const { holders } = state.index()
     const isKnown = (nodeId: NodeId): boolean =>
-      this.#reports.has(nodeId) || (membership.get(nodeId) !== undefined && !isPresent(membership.get(nodeId)))
+      this.#reports.has(nodeId) || (membership.get(nodeId) !== undefined && !isOnline(membership.get(nodeId)))
     if (uptimeMs >= AWAY_GRACE_MS) return true
     return (
       [...holders].every(isKnown) &&
@@ -232,7 +232,7 @@ export class Reconciler {
   }
 
   #mayReport(nodeId: NodeId, matches: (report: AssignmentReport) => boolean): boolean {
-    if (!this.#isRunning || !isPresent(this.#needs.membership.get(nodeId))) return false
+    if (!this.#isRunning || !isOnline(this.#needs.membership.get(nodeId))) return false
     const { report } = this.#reports.get(nodeId) ?? {}
     if (!report || !this.isCurrent(nodeId)) return true
     return report.assignments.some(matches)
@@ -332,7 +332,7 @@ export class Reconciler {
 
   /** Returns the online nodes other than this one. */
   presentNodes(): NodeId[] {
-    const current = this.#needs.membership.members().filter(isPresent)
+    const current = this.#needs.membership.members().filter(isOnline)
     return current.map(({ record }) => record.nodeId).filter((nodeId) => nodeId !== this.#identity.nodeId)
   }
 
@@ -452,7 +452,7 @@ export class Reconciler {
 
   /** Returns how long the node has been offline. Uses the monotonic clock, so that coordinator downtime and wall clock changes do not count. */
   #awayForMs(nodeId: NodeId, status: MemberStatus): number {
-    if (status === 'alive' || status === 'suspect') {
+    if (isOnline({ status })) {
       this.#awaySinceMs.delete(nodeId)
       return 0
     }
@@ -468,7 +468,7 @@ export class Reconciler {
    */
   servicesUp(): ReadonlyMap<string, Presence> {
     const up = new Map<string, Presence>()
-    for (const { record } of this.#needs.membership.members().filter(isPresent)) {
+    for (const { record } of this.#needs.membership.members().filter(isOnline)) {
       const healths = new Map(record.services.map(({ name, health }) => [name, health]))
       // A report arrives before the gossip record that says the same.
       for (const assignment of this.#reports.get(record.nodeId)?.report.assignments ?? [])
@@ -570,8 +570,4 @@ function listeningAt(addresses: readonly string[]): Pick<PlanNode, 'port' | 'isL
   const [first] = urls
   if (!first) return {}
   return { port: Number(first.port), isLocal: urls.every(({ hostname }) => /^(127\.|\[::1\]$)/.test(hostname)) }
-}
-
-function isPresent(member: Member | undefined): boolean {
-  return member?.status === 'alive' || member?.status === 'suspect'
 }

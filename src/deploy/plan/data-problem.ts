@@ -1,8 +1,9 @@
 import type { NodeId } from '../../base/identity.ts'
+import { isOnline } from '../../base/member.ts'
 import type { DataProblem, Deployment } from '../contract/deployment.ts'
 import { bestHome } from './groups.ts'
 import type { NodeCapacity } from './node-capacity.ts'
-import { isGone, isPresent } from './plan-node.ts'
+import { isGone } from './plan-node.ts'
 
 /**
  * Whether a service is pinned to the node that holds its data. This does not apply to jobs, which start fresh on each run, or to services that
@@ -39,7 +40,7 @@ export function dataProblemOf(
   members?: readonly Deployment[],
 ): DataProblem | undefined {
   const { service, placement } = deployment
-  const lost = [...dataNodes].find(([capacity, data]) => data === 'lost' && isPresent(capacity.node))
+  const lost = [...dataNodes].find(([capacity, data]) => data === 'lost' && isOnline(capacity.node))
   if (lost) return lostData(service, lost[0].node.nodeId, Object.values(deployment.volumes ?? {})[0]?.directory)
   const missingLabels = (capacity: NodeCapacity): string => capacity.missingLabels(placement.labels).join(', ')
   const isEligible = (capacity: NodeCapacity): boolean => !capacity.node.isDraining && missingLabels(capacity) === ''
@@ -56,7 +57,7 @@ export function dataProblemOf(
         )
         .sort((a, b) => a.load - b.load)[0]
   const move = `p2p move ${service} ${other?.node.nodeId ?? 'NODE'}`
-  if (!isPresent(wrong.node)) {
+  if (!isOnline(wrong.node)) {
     const text = `${service} is waiting for ${nodeId}, which has its data and is offline`
     return {
       nodeId,

@@ -1,7 +1,8 @@
+import { isOnline } from '../../base/member.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import { directoriesOf } from '../contract/volumes.ts'
 import type { NodeCapacity } from './node-capacity.ts'
-import { isEligible, isGone, isPresent } from './plan-node.ts'
+import { isEligible, isGone } from './plan-node.ts'
 
 /** The sorted members of each service's group. Services that belong to no group are omitted. */
 export type Groups = ReadonlyMap<string, readonly string[]>
@@ -50,7 +51,7 @@ export function currentHome(
   if (withData) return { members, capacity: capacities.get(withData.nodeId), hasData: true }
   const capacity = placed
     .flatMap(({ nodeId }) => capacities.get(nodeId) ?? [])
-    .find(({ node }) => (isPresent(node) ? members.every((member) => isEligible(node, member)) : !isGone(node)))
+    .find(({ node }) => (isOnline(node) ? members.every((member) => isEligible(node, member)) : !isGone(node)))
   return capacity && { members, capacity, hasData: false }
 }
 

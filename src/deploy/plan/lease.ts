@@ -1,9 +1,10 @@
 import type { NodeId } from '../../base/identity.ts'
+import { isOnline } from '../../base/member.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import type { Lease, LeaseReport, PlanReport } from '../model.ts'
 import { isPinnedToData } from './data-problem.ts'
 import { isRunning } from './instance-health.ts'
-import { AWAY_GRACE_MS, isGone, isPresent, type PlanNode, isEligible } from './plan-node.ts'
+import { AWAY_GRACE_MS, isGone, type PlanNode, isEligible } from './plan-node.ts'
 import { deploymentOf, type ServicePlan } from './service-plan.ts'
 
 /** With four witnesses, a singleton keeps running while any two of them are unreachable. */
@@ -181,7 +182,7 @@ function witnessesFor(plan: ServicePlan, holder: NodeId, current: Lease | undefi
   const rank = (node: PlanNode): number => (node.role === 'coordinator' ? 0 : isWitness(node) ? 1 : 2)
   return others
     .filter((node) =>
-      isPresent(node) && input.reports.has(node.nodeId)
+      isOnline(node) && input.reports.has(node.nodeId)
         ? input.reports.get(node.nodeId)?.leases !== undefined
         : isWitness(node) && !isGone(node),
     )

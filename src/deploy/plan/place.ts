@@ -1,10 +1,11 @@
 import { DEPLOYED_SERVICE } from '../../base/bounds.ts'
 import type { NodeId } from '../../base/identity.ts'
+import { isOnline } from '../../base/member.ts'
 import type { DataProblem, Deployment } from '../contract/deployment.ts'
 import { isPinnedToData, dataProblemOf } from './data-problem.ts'
 import { bestHome, currentHome, type GroupHome, groupsOf } from './groups.ts'
 import { NodeCapacity, type PortTable } from './node-capacity.ts'
-import { isGone, isPresent, needsReplacements, nextChangeMs, outdatedText, type PlanNode } from './plan-node.ts'
+import { isGone, needsReplacements, nextChangeMs, outdatedText, type PlanNode } from './plan-node.ts'
 import { compareBest, compareRank, type RankedNode, RankedQueue } from './ranked-queue.ts'
 import { placementProblems } from './placement-problems.ts'
 import { usedServices, withUseRequirement } from './uses.ts'
@@ -158,7 +159,7 @@ class Draft {
       const capacity = this.#capacities.get(nodeId)
       if (!capacity) continue
       const { node } = capacity
-      if (isPresent(node) || (node.isUnseen && !isGone(node)))
+      if (isOnline(node) || (node.isUnseen && !isGone(node)))
         for (let i = 0; i < temporary; i++) this.#temporary.push(capacity)
       if (data && isPinnedToData(this.deployment)) this.#dataNodes.set(capacity, data)
       else if (!this.#isHome(capacity)) continue
@@ -313,7 +314,7 @@ class Draft {
 
   #canKeepInstances(capacity: NodeCapacity): boolean {
     // An offline node's state is unknown, so it keeps its instances.
-    if (!isPresent(capacity.node) || this.#dataNodes.has(capacity)) return true
+    if (!isOnline(capacity.node) || this.#dataNodes.has(capacity)) return true
     if (capacity.node.isDraining || !capacity.hasLabels(this.deployment.placement.labels)) return false
     if (outdatedText(capacity.node, this.deployment) !== undefined) return false
     if (this.deployment.job && capacity.node.planFailure !== undefined) return false

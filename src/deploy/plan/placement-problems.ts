@@ -1,10 +1,10 @@
 import { DEPLOYED_SERVICE } from '../../base/bounds.ts'
 import type { NodeId } from '../../base/identity.ts'
-import { ENGINE_LABEL } from '../../base/member.ts'
+import { ENGINE_LABEL, isOnline } from '../../base/member.ts'
 import { plural } from '../../base/plural.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import type { NodeCapacity } from './node-capacity.ts'
-import { isPresent, outdatedText } from './plan-node.ts'
+import { outdatedText } from './plan-node.ts'
 
 /** Maximum number of nodes named in one sentence. */
 const NAMES_MAX = 3
@@ -45,7 +45,7 @@ export function placementProblems({
     const missingLabels = capacity.missingLabels(isContainer ? others : placement.labels).join(', ')
     const tooOld = outdatedText(capacity.node, deployment)
     if (missingLabels !== '') unlabelled.set(missingLabels, [...(unlabelled.get(missingLabels) ?? []), capacity])
-    else if (!isPresent(capacity.node)) absent.push(capacity)
+    else if (!isOnline(capacity.node)) absent.push(capacity)
     else if (tooOld !== undefined) outdated.push(tooOld)
     else if (isContainer && capacity.node.labels[ENGINE_LABEL] !== platform) wrongEngine.push(capacity)
     else if (capacity.node.isDraining) draining.push(capacity)

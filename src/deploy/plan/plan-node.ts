@@ -1,5 +1,5 @@
 import type { NodeId, NodeRole } from '../../base/identity.ts'
-import { type MemberStatus, NODE_FEATURES } from '../../base/member.ts'
+import { isOnline, type MemberStatus, NODE_FEATURES } from '../../base/member.ts'
 import type { PeerPath } from '../../base/peer-paths.ts'
 import type { Deployment } from '../contract/deployment.ts'
 
@@ -56,18 +56,13 @@ export function outdatedText(node: PlanNode, { requires }: Pick<Deployment, 'req
   if (!missing?.length) return undefined
   const names = missing.map((feature) => NODE_FEATURES[feature]).join(' or ')
   // The features of a node that has not been seen since the coordinator started are unknown.
-  if (!isPresent(node)) return `${node.nodeId} is offline and is not known to support ${names}`
+  if (!isOnline(node)) return `${node.nodeId} is offline and is not known to support ${names}`
   return `${node.nodeId} runs an earlier release that does not support ${names}`
-}
-
-/** Whether the node is neither `dead` nor `left`. */
-export function isPresent(node: PlanNode): boolean {
-  return node.status === 'alive' || node.status === 'suspect'
 }
 
 /** Whether the node has been offline long enough for its instances to be rescheduled. */
 export function isGone(node: PlanNode): boolean {
-  return !isPresent(node) && node.awayForMs >= AWAY_GRACE_MS
+  return !isOnline(node) && node.awayForMs >= AWAY_GRACE_MS
 }
 
 /** Whether the node has failed, but still keeps its instances. A node that has left is usually restarting. */
@@ -77,7 +72,7 @@ export function needsReplacements(node: PlanNode): boolean {
 
 /** Returns the time until {@link needsReplacements} or {@link isGone} may change, or undefined if only an event can change them. */
 export function nextChangeMs(node: PlanNode): number | undefined {
-  if (isPresent(node) || isGone(node)) return undefined
+  if (isOnline(node) || isGone(node)) return undefined
   const isEarly = node.status === 'dead' && node.awayForMs < REPLACE_AFTER_MS
   return (isEarly ? REPLACE_AFTER_MS : AWAY_GRACE_MS) - node.awayForMs
 }

@@ -1,4 +1,5 @@
 import type { NodeId } from '../../base/identity.ts'
+import { isOnline } from '../../base/member.ts'
 import type { AssignmentReport, PlanReport } from '../model.ts'
 import { releaseNode } from './command-node.ts'
 import { usesNodeFolders } from './data-problem.ts'
@@ -9,7 +10,7 @@ import { type JobPlan, jobRunOn, jobProgress, stepJob } from './job.ts'
 import { moveDueMs, stepMoves } from './step-move.ts'
 import type { ServicePlacement } from './place.ts'
 import { PlacementCache } from './placement-cache.ts'
-import { isGone, isPresent, type PlanNode, isEligible } from './plan-node.ts'
+import { isGone, type PlanNode, isEligible } from './plan-node.ts'
 import { isKeptStopped } from './rollout.ts'
 import {
   type DataPlace,
@@ -403,7 +404,7 @@ class NodeFacts {
   /** Returns the node if it is online. */
   present(nodeId: NodeId): PlanNode | undefined {
     const node = this.#nodes.get(nodeId)
-    return node && isPresent(node) ? node : undefined
+    return node && isOnline(node) ? node : undefined
   }
 
   isDead(nodeId: NodeId): boolean {

@@ -1,8 +1,9 @@
 import { hash } from 'node:crypto'
 import type { NodeId } from '../../base/identity.ts'
 import { ownValue } from '../../base/own-value.ts'
+import type { Volume } from '../../service/contract/volume.ts'
 import type { Deployment } from '../contract/deployment.ts'
-import { directoriesOf, type Volume } from '../contract/volumes.ts'
+import { directoriesOf } from '../contract/volumes.ts'
 import { groupsOf } from './groups.ts'
 import type { DataPlace, ServicePlan } from './service-plan.ts'
 

@@ -1,7 +1,7 @@
 import type { Http2Stream } from 'node:http2'
 import { messageOf } from '../../base/errors.ts'
 import type { NodeId } from '../../base/identity.ts'
-import type { Membership } from '../../base/member.ts'
+import { isOnline, type Membership } from '../../base/member.ts'
 import type { Random } from '../../base/random.ts'
 import { parseUse, type UsePermit } from '../../base/uses.ts'
 import type { LocalTargets } from './local-target.ts'
@@ -41,9 +41,8 @@ export async function connectToTarget<Local>(
   const ranked = (permit?.to ?? [self]).map((nodeId) => ({ nodeId, rank: rankOf(nodeId) }))
   const reasons: string[] = []
   for (const { nodeId } of ranked.sort((a, b) => a.rank - b.rank)) {
-    const status = membership.get(nodeId)?.status
     try {
-      if (nodeId !== self && status !== 'alive' && status !== 'suspect') throw new Error('the node is not responding')
+      if (nodeId !== self && !isOnline(membership.get(nodeId))) throw new Error('the node is not responding')
       const connection = await (nodeId === self ? local.connect(target) : remote.open(nodeId, target, method))
       if (connection) return connection
       throw new Error('no instance accepts connections on that port')

@@ -1,6 +1,6 @@
 import { isIPv4, isIPv6 } from 'node:net'
 import type { Answer } from 'dns-packet'
-import type { Member, Membership } from '../../base/member.ts'
+import { isOnline, type Member, type Membership } from '../../base/member.ts'
 import { type Random, shuffle } from '../../base/random.ts'
 import { type HostPort, parseHostPort } from '../../transport/index.ts'
 import { type DnsQuestion, type Rcode, refusal, type Resolution } from './message.ts'
@@ -78,7 +78,7 @@ export class Zone {
   #findNode(name: string): RecordsAt | undefined {
     const members = this.#needs.membership.members()
     const named = members.filter(({ record }) => record.nodeId.toLowerCase() === name)
-    if (named.length > 0) return (owner, type) => this.#nodeRecords(owner, type, named.filter(isPresent))
+    if (named.length > 0) return (owner, type) => this.#nodeRecords(owner, type, named.filter(isOnline))
     // A name with no records still exists if there are names below it. For example, `17` exists if a node is named `edge.17`.
     const isAbove = members.some(({ record }) => record.nodeId.toLowerCase().endsWith(`.${name}`))
     return isAbove ? () => NO_RECORDS : undefined
@@ -203,14 +203,6 @@ function minimalAny(owner: string): Answer {
 
 function record(name: string) {
   return { name, ttl: TTL_S, class: 'IN' as const }
-}
-
-/**
- * Whether a lookup by node name returns this member. Suspect members are included, because they are usually just slow and the client has no
- * alternative.
- */
-function isPresent({ status }: Member): boolean {
-  return status === 'alive' || status === 'suspect'
 }
 
 /**

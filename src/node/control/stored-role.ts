@@ -1,4 +1,4 @@
-import { type ControlStore, getJson, jsonValue, type Operation } from '../../base/control-store.ts'
+import { type ControlStore, getJson, jsonValue, type StoreWrite } from '../../base/control-store.ts'
 import type { NodeRole } from '../../base/identity.ts'
 import type { IdentityEntries } from '../../pki/index.ts'
 
@@ -20,7 +20,7 @@ export interface StoredRole {
 export async function loadStoredRole(store: ControlStore, entries: IdentityEntries): Promise<StoredRole | undefined> {
   const stored = await getJson<StoredRole>(store, ROLE_KEY)
   if (!stored) return undefined
-  const operations: Operation[] = []
+  const operations: StoreWrite[] = []
   for (const part of ['certificate', 'key', 'trust'] as const) {
     const [from, to] = [stored.entries[part], entries[part]]
     const value = from === to ? undefined : (await store.get(from))?.value
@@ -35,6 +35,6 @@ export async function loadStoredRole(store: ControlStore, entries: IdentityEntri
   )
 }
 
-export function storeRole(role: StoredRole): Operation {
+export function storeRole(role: StoredRole): StoreWrite {
   return { type: 'put', key: ROLE_KEY, value: jsonValue(role) }
 }

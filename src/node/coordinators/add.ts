@@ -1,6 +1,6 @@
 import type { ChangedCoordinators } from '../../api/types.ts'
 import { toBase64Url } from '../../base/bytes.ts'
-import { getJson, jsonValue, type Operation } from '../../base/control-store.ts'
+import { getJson, jsonValue, type StoreWrite } from '../../base/control-store.ts'
 import { messageOf, StorageError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/identity.ts'
 import { requireConfirmed } from '../../base/recovery.ts'
@@ -79,7 +79,7 @@ async function moveToEtcd(group: Group, store: SharedStore, roster: Roster): Pro
   const peer = entryOf(roster, config.nodeId)?.peer
   try {
     const authority = peer && (await createPeerAuthority(group))
-    const operations: Operation[] = [
+    const operations: StoreWrite[] = [
       joinKey ? { type: 'put', key: JOIN_KEY, value: joinKey } : { type: 'delete', key: JOIN_KEY },
     ]
     if (authority) operations.push({ type: 'put', key: PEER_CA_KEY, value: jsonValue(authority) })

@@ -1,6 +1,6 @@
 import { fromBase64Url } from '../../base/bytes.ts'
 import type { Component } from '../../base/component.ts'
-import { getJson, jsonValue, type Operation, put } from '../../base/control-store.ts'
+import { getJson, jsonValue, type StoreWrite, put } from '../../base/control-store.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { NodeRole } from '../../base/identity.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
@@ -141,7 +141,7 @@ export class EtcdParticipant {
     const { stored } = this
     if (!stored || JSON.stringify(roster) === JSON.stringify(stored.roster)) return
     this.stored = { ...stored, roster }
-    const operations: Operation[] = [{ type: 'put', key: ETCD_MEMBERSHIP_KEY, value: jsonValue(this.stored) }]
+    const operations: StoreWrite[] = [{ type: 'put', key: ETCD_MEMBERSHIP_KEY, value: jsonValue(this.stored) }]
     // The roster in etcd is authoritative, so a full disk must not stop the node from following it.
     await this.#needs.storage.vault.store.transact({ operations }).catch((error: unknown) => {
       this.#needs.log.warning('Failed to save the list of coordinators', { reason: messageOf(error) })
@@ -200,7 +200,7 @@ export class EtcdParticipant {
   }
 
   /** The membership record and the role change in one commit: a coordinator without a membership record would take its vault for the cluster's state. */
-  async #commit(operations: Operation[], role: NodeRole): Promise<void> {
+  async #commit(operations: StoreWrite[], role: NodeRole): Promise<void> {
     const { vault, storedRole } = this.#needs.storage
     const { entries } = storedRole ?? identityOptions(this.#options.config)
     await vault.store.transact({ operations: [...operations, storeRole({ role, entries })] })

@@ -1,6 +1,7 @@
 import { coordinatorOnly } from '../../api/index.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/identity.ts'
+import { isOnline } from '../../base/member.ts'
 import { delay } from '../../base/time.ts'
 import type { NodeConfig } from '../../config/index.ts'
 import type { EtcdNeeds } from '../../storage/etcd/index.ts'
@@ -44,8 +45,7 @@ export function requireLeadership(group: Group): Leadership {
 
 /** Whether gossip lists the node as alive or suspect. */
 export function isPresent({ node }: Group, nodeId: NodeId): boolean {
-  const status = node.gossip.get(nodeId)?.status
-  return status === 'alive' || status === 'suspect'
+  return isOnline(node.gossip.get(nodeId))
 }
 
 /** @returns false if the condition was not met in time */

@@ -1,4 +1,4 @@
-import { type ControlStore, getJson, jsonValue, type Operation } from '../../base/control-store.ts'
+import { type ControlStore, getJson, jsonValue, type StoreWrite } from '../../base/control-store.ts'
 import type { NodeId, NodeRole } from '../../base/identity.ts'
 import type { Term as ElectedTerm } from '../../storage/etcd/index.ts'
 import { CERTIFIED_KEY, entryOf, type Roster, ROSTER_KEY } from './roster.ts'
@@ -31,7 +31,7 @@ export class Leadership {
 export async function storeRoster(
   store: ControlStore,
   roster: Roster,
-  extraOperations: Operation[] = [],
+  extraOperations: StoreWrite[] = [],
 ): Promise<void> {
   const before = (await getJson<NodeId[]>(store, CERTIFIED_KEY)) ?? []
   const certified = new Set([...before, ...roster.filter(({ isVoter }) => !isVoter).map(({ nodeId }) => nodeId)])

@@ -1,6 +1,6 @@
 import { fromBase64Url, toBase64Url } from '../../base/bytes.ts'
 import type { Component } from '../../base/component.ts'
-import { type ControlStore, jsonValue, type Operation } from '../../base/control-store.ts'
+import { type ControlStore, jsonValue, type StoreWrite } from '../../base/control-store.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Member, MemberEvent, NodeRecord } from '../../base/member.ts'
@@ -28,7 +28,7 @@ export function createSavedMembers({ store, gossip, clock, log }: SavedMembersNe
   const self = gossip.self().record.nodeId
   /** The stored state of each member, without fields that change often. */
   const stored = new Map<NodeId, string>()
-  const due = new Map<NodeId, Operation>()
+  const due = new Map<NodeId, StoreWrite>()
   const unsubscribe: (() => void)[] = []
   let writing: Promise<void> | undefined
 
@@ -43,7 +43,7 @@ export function createSavedMembers({ store, gossip, clock, log }: SavedMembersNe
     }
   }
 
-  function change(nodeId: NodeId, operation: Operation): void {
+  function change(nodeId: NodeId, operation: StoreWrite): void {
     due.set(nodeId, operation)
     writing ??= write()
       .catch((error: unknown) => log.warning('Failed to save cluster members', { error }))

@@ -1,6 +1,6 @@
 import type { JWK } from 'jose'
 import type { AcmeCredentialFacts } from '../contract/acme.ts'
-import { type ControlStore, getJson, jsonValue, type Operation } from '../../base/control-store.ts'
+import { type ControlStore, getJson, jsonValue, type StoreWrite } from '../../base/control-store.ts'
 import type { AcmeIdentifier } from '../acme/identifier.ts'
 import type { AcmeOrder } from '../acme/order.ts'
 import { AcmeProblem } from '../acme/problem.ts'
@@ -121,7 +121,7 @@ export class AcmeRecords {
     return this.#all<AcmeOrder>(KEYS.order)
   }
 
-  orderOperation(order: AcmeOrder): Operation {
+  orderOperation(order: AcmeOrder): StoreWrite {
     return putJson(KEYS.order + order.id, order)
   }
 
@@ -153,7 +153,7 @@ export class AcmeRecords {
     return getJson<AcmeCertificate>(this.#store, KEYS.certificate + serial)
   }
 
-  certificateOperation(certificate: AcmeCertificate): Operation {
+  certificateOperation(certificate: AcmeCertificate): StoreWrite {
     return putJson(KEYS.certificate + certificate.serial, certificate)
   }
 
@@ -219,6 +219,6 @@ function deletion(key: string): Step {
   return { operations: [{ type: 'delete', key }] }
 }
 
-function putJson(key: string, value: unknown): Operation {
+function putJson(key: string, value: unknown): StoreWrite {
   return { type: 'put', key, value: jsonValue(value) }
 }

@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto'
 import { assert } from '../../base/assert.ts'
 import { utf8 } from '../../base/bytes.ts'
-import { type ControlStore, getJson, jsonValue, type Operation } from '../../base/control-store.ts'
+import { type ControlStore, getJson, jsonValue, type StoreWrite } from '../../base/control-store.ts'
 import type { CaRotationPhase, RootSuccession, TrustResponse } from '../contract/enrolment.ts'
 import { PkiError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/identity.ts'
@@ -324,7 +324,7 @@ export class AuthorityStore {
     return { ...earlier, issuing: [...retained, { ...issuing, endsAtMs, isDropped: false }] }
   }
 
-  async #commit(rotation: StoredRotation, operations: Operation[]): Promise<void> {
+  async #commit(rotation: StoredRotation, operations: StoreWrite[]): Promise<void> {
     const { store } = this.#needs
     const { succeeded } = await store.transact({
       compares: [{ key: ROTATION_KEY, revision: this.#ready().rotationRevision }],
@@ -379,7 +379,7 @@ export class AuthorityStore {
   }
 }
 
-function put(key: string, value: unknown): Operation {
+function put(key: string, value: unknown): StoreWrite {
   return { type: 'put', key, value: jsonValue(value) }
 }
 

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import type { Component } from '../../base/component.ts'
-import { type ControlStore, jsonValue, type Operation, type Transaction } from '../../base/control-store.ts'
+import { type ControlStore, jsonValue, type StoreWrite, type Transaction } from '../../base/control-store.ts'
 import { Listeners } from '../../base/listeners.ts'
 import type { NodeBan } from '../contract/enrolment.ts'
 import { PkiError } from '../../base/errors.ts'
@@ -151,7 +151,7 @@ export class Bans implements Component {
 
   async #put(record: BanRecord): Promise<void> {
     const [key, other] = isInForce(record) ? [PREFIX, LIFTED_PREFIX] : [LIFTED_PREFIX, PREFIX]
-    const operations: Operation[] = [
+    const operations: StoreWrite[] = [
       { type: 'put', key: key + record.node_id, value: jsonValue(record) },
       { type: 'delete', key: other + record.node_id },
     ]

@@ -1,5 +1,5 @@
 import { assert } from '../../base/assert.ts'
-import type { Operation, Transaction } from '../../base/control-store.ts'
+import type { StoreWrite, Transaction } from '../../base/control-store.ts'
 import { PkiError } from '../../base/errors.ts'
 import type { NodeIdentity, NodeRole, NodeId } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
@@ -74,7 +74,7 @@ export interface ServerIssueRequest {
   /** Expiry in Unix milliseconds, if it should be earlier than the default. */
   notAfterMs?: number
   /** Returns the operations to commit atomically with the certificate, given its serial and chain. */
-  alongside?: (issued: IssuedChain) => Operation[]
+  alongside?: (issued: IssuedChain) => StoreWrite[]
 }
 
 /** An issued certificate with its chain and trusted roots, all in PEM format. */

@@ -1,4 +1,10 @@
-import { type ControlStore, type Entry, jsonValue, type Operation, type Transaction } from '../../base/control-store.ts'
+import {
+  type ControlStore,
+  type Entry,
+  jsonValue,
+  type StoreWrite,
+  type Transaction,
+} from '../../base/control-store.ts'
 import type { RevocationList } from '../../base/credentials.ts'
 import { Listeners } from '../../base/listeners.ts'
 import { isGatewayHolder, type IssuedCertificate } from '../contract/enrolment.ts'
@@ -191,7 +197,7 @@ export class IssuedRegister implements RevocationList {
   }
 
   /** Records a server certificate, which has no node ID. */
-  async registerServer(record: IssuedRecord, alongside: Operation[], nowMs: number): Promise<void> {
+  async registerServer(record: IssuedRecord, alongside: StoreWrite[], nowMs: number): Promise<void> {
     const evicted = outdatedRecords(this.#recordsOf(record.node_id), nowMs)
     const recording: Step = {
       operations: [putCertificate(record), ...alongside],
@@ -349,11 +355,11 @@ function nodeCompare(nodeId: NodeId, holder: NodeHolder | undefined): { key: str
   return { key: NODE_PREFIX + nodeId, revision: holder?.revision ?? 0 }
 }
 
-function putNode(entry: NodeEntry): Operation {
+function putNode(entry: NodeEntry): StoreWrite {
   return { type: 'put', key: NODE_PREFIX + entry.node_id, value: jsonValue(entry) }
 }
 
-function putCertificate(record: IssuedRecord): Operation {
+function putCertificate(record: IssuedRecord): StoreWrite {
   return { type: 'put', key: ISSUED_PREFIX + record.serial, value: jsonValue(record) }
 }
 

@@ -1,6 +1,6 @@
 import { createPrivateKey, type KeyObject } from 'node:crypto'
 import { utf8 } from '../../base/bytes.ts'
-import { type ControlStore, getJson, jsonValue, type Operation } from '../../base/control-store.ts'
+import { type ControlStore, getJson, jsonValue, type StoreWrite } from '../../base/control-store.ts'
 import type { TlsMaterial } from '../../base/credentials.ts'
 import type { NodeId } from '../../base/identity.ts'
 import { generateNodeKey } from '../x509/csr.ts'
@@ -121,7 +121,7 @@ export class IdentityStore {
     return entry && Buffer.from(entry.value).toString('utf8')
   }
 
-  async #commit(...operations: Operation[]): Promise<void> {
+  async #commit(...operations: StoreWrite[]): Promise<void> {
     await this.#store.transact({ operations })
   }
 }

@@ -1,3 +1,4 @@
+import { isOnline } from '../../base/member.ts'
 import { isServiceName } from '../../base/service-name.ts'
 import { messageOf, RpcError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/identity.ts'
@@ -144,7 +145,7 @@ export class EventHub {
     const choices = new Map<string, { quality: number; nodes: NodeId[] }>()
     for (const member of this.#needs.membership.members()) {
       const { nodeId, services } = member.record
-      if (nodeId === this.#nodeId || (member.status !== 'alive' && member.status !== 'suspect')) continue
+      if (nodeId === this.#nodeId || !isOnline(member)) continue
       for (const { name, health, events = [] } of services) {
         const isForAll = events.some((form) => form.startsWith(ALL) && matchesTopic(form.slice(ALL.length), topic))
         if (isForAll && !chosen.has(nodeId)) chosen.set(nodeId, [])

@@ -3,7 +3,7 @@ import type {
   Compare,
   ControlStore,
   Entry,
-  Operation,
+  StoreWrite,
   Transaction,
   TransactionResult,
 } from '../../base/control-store.ts'
@@ -129,7 +129,7 @@ export class EtcdStore implements ControlStore {
     return watchEntries(this.#needs.clock, this.#keyspace, options)
   }
 
-  async #commit(compares: readonly Compare[], operations: readonly Operation[]): Promise<TransactionResult> {
+  async #commit(compares: readonly Compare[], operations: readonly StoreWrite[]): Promise<TransactionResult> {
     const fence = this.#fence
     const send = (): Promise<TxnResponse> =>
       this.#keyspace.client.call('kv/txn', {
@@ -198,7 +198,7 @@ export class EtcdStore implements ControlStore {
     if (!this.#fence.isCurrent()) throw this.#fence.signal.reason
   }
 
-  #requestFor(operation: Operation): object {
+  #requestFor(operation: StoreWrite): object {
     const key = this.#prefix + operation.key
     if (operation.type === 'delete') return { request_delete_range: { key: encode(key) } }
     return putRequest(key, seal(this.#keyspace, this.#needs.random, operation.key, operation.value))

@@ -1,6 +1,6 @@
 import { fromBase64Url, toBase64Url, toHex } from '../../base/bytes.ts'
 import { COORDINATORS_PREFIX, ETCD_MEMBERSHIP_PREFIX, isClusterKey, ROOT_KEY_ENTRY } from '../../base/cluster-keys.ts'
-import { type ControlStore, type Entry, jsonValue, type Operation, parseJsonValue } from '../../base/control-store.ts'
+import { type ControlStore, type Entry, jsonValue, type StoreWrite, parseJsonValue } from '../../base/control-store.ts'
 import { StorageError } from '../../base/errors.ts'
 import { transactSteps } from '../../base/transact-steps.ts'
 import { makeSlot, type UnlockKey } from '../key-derivation.ts'
@@ -69,7 +69,7 @@ export async function moveIn(
  * Marks a vault that does not hold the cluster's state. A release without etcd support creates a new CA in such a vault if `coordinator_mode`
  * is set, but only while this entry is absent. The value is not JSON, and short enough to be quoted in the error with which that release exits.
  */
-export const CA_GUARD = { type: 'put', key: 'pki/issuing', value: Buffer.from('use a newer p2p') } satisfies Operation
+export const CA_GUARD = { type: 'put', key: 'pki/issuing', value: Buffer.from('use a newer p2p') } satisfies StoreWrite
 
 /** Deletes the cluster's entries from the vault, once it is recorded that etcd holds them. {@link CA_GUARD} stays. */
 export async function dropClusterEntries(store: ControlStore, rootKeyEntry = ROOT_KEY_ENTRY): Promise<void> {
@@ -205,14 +205,14 @@ async function keysFor(
   return { masterKey, storageId, slots: [await makeSlot(random, unlock, storageId, masterKey), ...recoverySlots] }
 }
 
-async function apply(store: ControlStore, operations: Operation[]): Promise<void> {
+async function apply(store: ControlStore, operations: StoreWrite[]): Promise<void> {
   await transactSteps(
     store,
     operations.map((operation) => ({ operations: [operation] })),
   )
 }
 
-function putOf({ key, value }: Pair): Operation {
+function putOf({ key, value }: Pair): StoreWrite {
   return { type: 'put', key, value }
 }
 

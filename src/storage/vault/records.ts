@@ -1,4 +1,4 @@
-import type { Entry, Operation } from '../../base/control-store.ts'
+import type { Entry, StoreWrite } from '../../base/control-store.ts'
 import { ByteReader } from './byte-reader.ts'
 import { ByteWriter } from './byte-writer.ts'
 
@@ -15,7 +15,7 @@ const NO_LEASE = ''
 /** Changes that happen together, at one revision. */
 export interface Commit {
   revision: number
-  changes: Operation[]
+  changes: StoreWrite[]
 }
 
 /** The first record of every file. It declares how many entries follow. */
@@ -29,7 +29,7 @@ const CHANGE_TYPES = { put: 1, delete: 2, grantLease: 3, endLease: 4 } as const
 const CHANGE_OVERHEAD_BYTES = 64
 
 /** Returns an upper bound on the encoded size of a change. */
-export function changeBytes(change: Operation): number {
+export function changeBytes(change: StoreWrite): number {
   return CHANGE_OVERHEAD_BYTES + 3 * change.key.length + (change.type === 'put' ? change.value.byteLength : 0)
 }
 
@@ -94,16 +94,16 @@ function readEntry(reader: ByteReader): Entry {
   return entry
 }
 
-function writeChange(writer: ByteWriter, change: Operation): void {
+function writeChange(writer: ByteWriter, change: StoreWrite): void {
   writer.u8(CHANGE_TYPES[change.type]).text(change.key)
   if (change.type === 'put') writer.bytes(change.value).text(NO_LEASE)
 }
 
-function readChange(reader: ByteReader): Operation | undefined {
+function readChange(reader: ByteReader): StoreWrite | undefined {
   const type = reader.u8()
   switch (type) {
     case CHANGE_TYPES.put: {
-      const change: Operation = { type: 'put', key: reader.text(), value: reader.bytes() }
+      const change: StoreWrite = { type: 'put', key: reader.text(), value: reader.bytes() }
       reader.text() // Lease ID
       return change
     }

@@ -1,4 +1,4 @@
-import type { ChangeEvent, Entry, Operation } from '../../base/control-store.ts'
+import type { ChangeEvent, Entry, StoreWrite } from '../../base/control-store.ts'
 import type { Commit, SnapshotHead } from './records.ts'
 import { SortedKeys } from './sorted-keys.ts'
 
@@ -60,7 +60,7 @@ export class VaultState {
     return commit.changes.flatMap((change) => this.#change(change))
   }
 
-  #change(change: Operation): ChangeEvent[] {
+  #change(change: StoreWrite): ChangeEvent[] {
     if (change.type === 'put') return [{ type: 'put', entry: this.#put(change.key, change.value) }]
     return this.#delete(change.key) ? [{ type: 'delete', key: change.key, revision: this.#revision }] : []
   }

@@ -1,5 +1,5 @@
 import {
-  type Operation,
+  type StoreWrite,
   type Transaction,
   TRANSACTION_OPERATIONS_MAX,
   type TransactionResult,
@@ -49,11 +49,11 @@ export class TransactionBatch {
     return this.#revisions.get(key) ?? this.#state.get(key)?.revision ?? 0
   }
 
-  #isNoOp(operation: Operation): boolean {
+  #isNoOp(operation: StoreWrite): boolean {
     return operation.type === 'delete' && this.#revisionOf(operation.key) === 0
   }
 
-  #check(changes: Operation[]): void {
+  #check(changes: StoreWrite[]): void {
     let addedBytes = 0
     for (const change of changes) {
       if (change.type !== 'put') continue
@@ -82,7 +82,7 @@ export function checkedTransaction(transaction: Transaction): { transaction: Tra
   }
   const keys = new Set<string>()
   for (const { key } of compares) checkKey(key)
-  const operations = transaction.operations.map((operation): Operation => {
+  const operations = transaction.operations.map((operation): StoreWrite => {
     checkKey(operation.key)
     if (keys.has(operation.key)) throw keyInvalid(operation.key, 'is changed twice in one transaction')
     keys.add(operation.key)

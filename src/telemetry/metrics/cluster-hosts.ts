@@ -1,5 +1,5 @@
 import type { NodeId } from '../../base/identity.ts'
-import type { Membership } from '../../base/member.ts'
+import { isOnline, type Membership } from '../../base/member.ts'
 import type { Clock } from '../../base/time.ts'
 import { HOSTS_MAX } from '../../gateway/contract/gateway-admin.ts'
 import type { GatewayReport, HostStats, ServicePoint } from '../contract/dashboard-schemas.ts'
@@ -104,8 +104,7 @@ export class ClusterHosts {
 
   /** Returns why the gateway is not accepting requests. */
   problemOf(nodeId: NodeId): string | undefined {
-    const status = this.#membership.get(nodeId)?.status
-    if (status !== 'alive' && status !== 'suspect') return 'Its node is offline'
+    if (!isOnline(this.#membership.get(nodeId))) return 'Its node is offline'
     return this.#gateways.get(nodeId)?.problem
   }
 
@@ -127,7 +126,7 @@ export class ClusterHosts {
     const healthy = new Set(
       this.#membership
         .members()
-        .filter(({ status }) => status === 'alive' || status === 'suspect')
+        .filter(isOnline)
         .flatMap(({ record }) => record.services.flatMap(({ name, health }) => (health === 'healthy' ? [name] : []))),
     )
     const instancesOf = (service: string): HostFacts['instances'] => {

@@ -1,4 +1,4 @@
-import { type ControlStore, getJson, jsonValue, type Operation } from '../../base/control-store.ts'
+import { type ControlStore, getJson, jsonValue, type StoreWrite } from '../../base/control-store.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { Member, Membership } from '../../base/member.ts'
 import type { Clock } from '../../base/time.ts'
@@ -64,7 +64,7 @@ export class ClusterProblems implements ProblemSource {
   }
 
   /** Returns a store operation that saves the state needed after a restart. */
-  toStore(): Operation {
+  toStore(): StoreWrite {
     return { type: 'put', key: NODES, value: jsonValue(this.#absent.toStore()) }
   }
 

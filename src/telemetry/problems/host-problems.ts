@@ -1,5 +1,5 @@
 import type { NodeId } from '../../base/identity.ts'
-import type { MemberStatus } from '../../base/member.ts'
+import { isOnline, type MemberStatus } from '../../base/member.ts'
 import type { PlanProblem } from '../../gateway/contract/gateway-admin.ts'
 import type { GatewayTraffic } from '../../gateway/contract/host-traffic.ts'
 import type { HostStats } from '../contract/dashboard-schemas.ts'
@@ -128,10 +128,9 @@ function gatewayProblem(
     title: `Gateway ${nodeId} is not accepting requests`,
     detail: `${sentence(problem)}${others.length > 0 ? ` Clients can still use ${others.join(', ')}.` : hit}`,
     causedBy: [`node/${nodeId}`],
-    ...(status !== 'alive' &&
-      status !== 'suspect' && {
-        remedy: `Restart the machine. To retire the gateway instead, remove its address from DNS and run: p2p gateways remove ${nodeId}`,
-      }),
+    ...(!isOnline({ status }) && {
+      remedy: `Restart the machine. To retire the gateway instead, remove its address from DNS and run: p2p gateways remove ${nodeId}`,
+    }),
   }
 }
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Operation } from '../../../src/base/control-store.ts'
+import type { StoreWrite } from '../../../src/base/control-store.ts'
 import { type Step, transactSteps } from '../../../src/base/transact-steps.ts'
 import { killedAfter } from '../killed-after.ts'
 import { MemoryStore } from '../../support/memory-store.ts'
 
-const putOf = (key: string, bytes = 1): Operation => ({ type: 'put', key, value: new Uint8Array(bytes) })
+const putOf = (key: string, bytes = 1): StoreWrite => ({ type: 'put', key, value: new Uint8Array(bytes) })
 const puts = (count: number, callbacks: string[] = [], bytes?: number): Step[] =>
   Array.from({ length: count }, (_, i) => `k/${String(i).padStart(5, '0')}`).map((key) => ({
     operations: [putOf(key, bytes)],

@@ -10,7 +10,7 @@ import type { Finding } from '../../../src/cli/doctor/finding.ts'
 import { checkEnvironment, checkNodeVersion } from '../../../src/cli/doctor/machine-checks.ts'
 import { checkService } from '../../../src/cli/doctor/service-checks.ts'
 import { checkStart } from '../../../src/cli/doctor/start-checks.ts'
-import type { Operation } from '../../../src/base/control-store.ts'
+import type { StoreWrite } from '../../../src/base/control-store.ts'
 import { silentLogger } from '../../../src/base/log.ts'
 import { loadConfig } from '../../../src/config/index.ts'
 import { storeRole } from '../../../src/node/control/stored-role.ts'
@@ -75,7 +75,7 @@ async function lockVault(t: TestContext, user: FakeUser): Promise<void> {
   t.after(() => release?.())
 }
 
-async function createTestVault(user: FakeUser, unlock: UnlockKey, more: Operation[] = []): Promise<void> {
+async function createTestVault(user: FakeUser, unlock: UnlockKey, more: StoreWrite[] = []): Promise<void> {
   const options = { path: join(user.folder, VAULT), unlock, createIfMissing: true }
   const vault = createVault({ files, random, clock: systemClock, log: silentLogger }, options)
   await vault.start(new AbortController().signal)

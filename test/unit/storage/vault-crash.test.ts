@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Operation } from '../../../src/base/control-store.ts'
+import type { StoreWrite } from '../../../src/base/control-store.ts'
 import { codeOf } from '../../../src/base/errors.ts'
 import type { Vault } from '../../../src/storage/index.ts'
 import { fc } from '../../support/fast-check.ts'
@@ -8,7 +8,7 @@ import { bytesOf, openVault, textOf, VAULT_PATH, type World, world } from './sup
 import { seeds } from '../../support/seed.ts'
 
 type Step =
-  | { type: 'write'; transactions: Operation[][] }
+  | { type: 'write'; transactions: StoreWrite[][] }
   | { type: 'snapshot' }
   | { type: 'disk'; isFull: boolean }
   | { type: 'stop' }
@@ -24,11 +24,11 @@ interface Round {
 /** Transactions that the vault must contain, and unacknowledged ones that it may contain. */
 interface Model {
   content: Map<string, string>
-  unanswered: Operation[][]
+  unanswered: StoreWrite[][]
 }
 
 const key = fc.constantFrom('a', 'a/b', 'b', 'c', 'd/é', 'e')
-const operation: fc.Arbitrary<Operation> = fc.oneof(
+const operation: fc.Arbitrary<StoreWrite> = fc.oneof(
   {
     weight: 3,
     arbitrary: fc.record({
@@ -74,7 +74,7 @@ test('keeps every acknowledged transaction and no partial one, for any writes an
 })
 
 test('loses nothing acknowledged, whichever disk operation the power fails in', async () => {
-  const put = (name: string, value: string): Operation => ({ type: 'put', key: name, value: bytesOf(value) })
+  const put = (name: string, value: string): StoreWrite => ({ type: 'put', key: name, value: bytesOf(value) })
   const steps: Step[] = [
     { type: 'write', transactions: [[put('a', '1')], [put('b', '2'), put('c', '3')]] },
     { type: 'snapshot' },
@@ -163,10 +163,10 @@ async function reconcile(vault: Vault, model: Model): Promise<void> {
   model.unanswered = []
 }
 
-async function write(w: World, vault: Vault, model: Model, transactions: Operation[][]): Promise<void> {
+async function write(w: World, vault: Vault, model: Model, transactions: StoreWrite[][]): Promise<void> {
   const results = await Promise.allSettled(transactions.map((operations) => vault.store.transact({ operations })))
   for (const [i, result] of results.entries()) {
-    const operations = transactions[i] as Operation[]
+    const operations = transactions[i] as StoreWrite[]
     if (result.status === 'fulfilled') {
       assert.deepEqual(model.unanswered, [], 'nothing is acknowledged after something was lost')
       apply(model.content, operations)
@@ -187,7 +187,7 @@ async function attempt<T>(w: World, action: () => Promise<T>): Promise<T | undef
   }
 }
 
-function apply(content: Map<string, string>, operations: Operation[]): Map<string, string> {
+function apply(content: Map<string, string>, operations: StoreWrite[]): Map<string, string> {
   for (const each of operations) {
     if (each.type === 'put') content.set(each.key, textOf(each.value))
     else content.delete(each.key)

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { type ControlStore, jsonValue, type Operation, parseJsonValue } from '../../../base/control-store.ts'
+import { type ControlStore, jsonValue, type StoreWrite, parseJsonValue } from '../../../base/control-store.ts'
 import type { ProviderIdentity } from './oidc.ts'
 
 const PREFIX = 'auth/provider-people/'
@@ -39,7 +39,7 @@ export class ProviderUsers {
   async signIn<T>(
     { issuer, subject, name: reported }: ProviderIdentity,
     nowMs: number,
-    commit: (name: string, operations: Operation[]) => Promise<T>,
+    commit: (name: string, operations: StoreWrite[]) => Promise<T>,
   ): Promise<T> {
     const id = createHash('sha256')
       .update(JSON.stringify([issuer, subject]))
@@ -49,7 +49,7 @@ export class ProviderUsers {
     const surplus = this.#surplus(id)
     const result = await commit(name, [
       { type: 'put', key: PREFIX + id, value: jsonValue(user) },
-      ...surplus.map((other): Operation => ({ type: 'delete', key: PREFIX + other })),
+      ...surplus.map((other): StoreWrite => ({ type: 'delete', key: PREFIX + other })),
     ])
     this.#users.set(id, user)
     for (const other of surplus) this.#users.delete(other)

@@ -15,7 +15,7 @@ import { checkOptions } from '../check-options.ts'
 import { deployBody, specOf } from '../deploy-flags.ts'
 import { loginBody } from '../host-login.ts'
 import { isFolder } from '../service-folder.ts'
-import { grantedOf, requestOf, type ServiceSpec } from '../service-spec.ts'
+import { grantedOf, requestOf, type ServiceSettings } from '../service-spec.ts'
 import { asFileKey } from '../../../deploy/contract/setting-text.ts'
 import { SpecError } from '../spec-keys.ts'
 import { withoutListenAddress } from '../variable-flags.ts'
@@ -189,7 +189,7 @@ function keyProblems({ cli, file, flags }: FileContext, keys: ServiceKeys): [key
 }
 
 /** Resolves the names in a service's keys. Flags on the command line apply to every service. */
-function specOfKeys({ file, flags, names }: FileContext, keys: ServiceKeys, env: [string, unknown][]): ServiceSpec {
+function specOfKeys({ file, flags, names }: FileContext, keys: ServiceKeys, env: [string, unknown][]): ServiceSettings {
   const mapped = (entries: [string, unknown][], map = (text: string) => text) =>
     entries.length > 0 ? Object.fromEntries(entries.map(([name, value]) => [name, map(String(value))])) : undefined
   const unlessEmpty = (list: string[]) => (list.length > 0 ? list : undefined)

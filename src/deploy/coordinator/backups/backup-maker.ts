@@ -24,7 +24,7 @@ import {
   type TaskResult,
   toolsOf,
 } from '../../../data/index.ts'
-import type { Operation } from './backup-operations.ts'
+import type { BackupWork } from './backup-operations.ts'
 import { type BackupRecord, type BackupRecords, withFailedAttempt } from './backup-records.ts'
 import type { BackupTasks } from './backup-tasks.ts'
 import { type DataDirectory, databaseIn, formatOf } from './data-directories.ts'
@@ -70,7 +70,7 @@ export class BackupMaker {
   async configure(
     deployed: () => DataDirectory,
     request: Parameters<ServiceBackups['set']>[1],
-    operation: Operation,
+    operation: BackupWork,
   ): Promise<string> {
     const { clock, random, records, tasks, artifacts } = this.#needs
     const { settings, key_secret: keySecret, is_from_file: isFromFile = false } = request
@@ -150,7 +150,7 @@ export class BackupMaker {
   async #chooseMethod(
     directory: DataDirectory,
     settings: BackupSettings,
-    operation: Operation,
+    operation: BackupWork,
   ): Promise<NonNullable<BackupRecord['method']>> {
     const { tasks, artifacts } = this.#needs
     const { name, deployment, nodes } = directory
@@ -176,7 +176,7 @@ export class BackupMaker {
   }
 
   /** Reads the list of backups from the repository. */
-  async scan(name: string, record: ConfiguredRecord, nodeId: NodeId, operation: Operation): Promise<string> {
+  async scan(name: string, record: ConfiguredRecord, nodeId: NodeId, operation: BackupWork): Promise<string> {
     const { records, tasks } = this.#needs
     const repository = tasks.access(name, record.settings, record.password)
     const { backups = [] } = await tasks.run(nodeId, { action: 'list', repository }, operation)
@@ -187,7 +187,7 @@ export class BackupMaker {
   }
 
   /** Records the outcome, unless this node stops leading. */
-  async backUp(directory: DataDirectory, { isScheduled, point }: BackupRun, operation: Operation): Promise<string> {
+  async backUp(directory: DataDirectory, { isScheduled, point }: BackupRun, operation: BackupWork): Promise<string> {
     const { clock, records } = this.#needs
     const { name } = directory
     const attempt = (failedAttempts: number) =>
@@ -204,7 +204,7 @@ export class BackupMaker {
     }
   }
 
-  async #backUp(directory: DataDirectory, point: string | undefined, operation: Operation): Promise<string> {
+  async #backUp(directory: DataDirectory, point: string | undefined, operation: BackupWork): Promise<string> {
     const { clock, records, tasks, artifacts } = this.#needs
     const { name, nodes, deployment } = directory
     const { status, signal } = operation
@@ -306,7 +306,7 @@ export class BackupMaker {
       unfinished = 1,
       settings: { keep = BACKUP_DEFAULTS.keep },
     }: ConfiguredRecord,
-    operation: Operation,
+    operation: BackupWork,
   ): Promise<undefined> {
     const { records, tasks } = this.#needs
     const { name } = repository
@@ -344,7 +344,7 @@ export class BackupMaker {
     repository: RepositoryAccess,
     ifMissing: TaskOf<'open'>['if_missing'],
     record: BackupRecord,
-    operation: Operation,
+    operation: BackupWork,
   ): Promise<Pick<BackupRecord, 'location' | 'backups' | 'inherited'>> {
     const { tasks, leader } = this.#needs
     const destination = destinationOf(repository.to)

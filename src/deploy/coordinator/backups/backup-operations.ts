@@ -9,7 +9,7 @@ const RUNNING_MAX = 4
 const REMEMBERED_MAX = 8
 
 /** An operation in progress. Its work updates `status`. */
-export interface Operation {
+export interface BackupWork {
   status: BackupOperation
   /** Aborted when this node stops leading. */
   signal: AbortSignal
@@ -19,7 +19,7 @@ export interface Operation {
   isSkipped?: true
 }
 
-export function newOperation(kind: BackupOperation['kind'], id: string, signal: AbortSignal): Operation {
+export function newBackupWork(kind: BackupOperation['kind'], id: string, signal: AbortSignal): BackupWork {
   const status: BackupOperation = { id, kind, state: 'running', phase: 'waiting', bytes: 0, notes: [] }
   return { status, signal, delaysRestore: () => false }
 }
@@ -53,7 +53,7 @@ export class BackupOperations {
     name: string,
     kind: BackupOperation['kind'],
     by: string,
-    work: (operation: Operation) => Promise<string>,
+    work: (operation: BackupWork) => Promise<string>,
   ): BackupOperation {
     const { random, log } = this.#needs
     if (this.running(name) >= RUNNING_MAX) {
@@ -61,7 +61,7 @@ export class BackupOperations {
       throw new DeployError('P2P_DEPLOY_BUSY', message, { service: name })
     }
     const { signal } = this.#stopping
-    const { status } = newOperation(kind, toHex(random.bytes(8)), signal)
+    const { status } = newBackupWork(kind, toHex(random.bytes(8)), signal)
     const { queue = new SerialQueue(), recent = [] } = this.#byName.get(name) ?? {}
     this.#byName.set(name, {
       queue,
@@ -75,7 +75,7 @@ export class BackupOperations {
           this.of(name)
             .slice(0, this.of(name).indexOf(status))
             .some((later) => later.kind === 'restore' && later.state === 'running')
-        const operation: Operation = { status, signal, delaysRestore }
+        const operation: BackupWork = { status, signal, delaysRestore }
         status.message = await work(operation)
         status.state = operation.isSkipped ? 'skipped' : 'succeeded'
         log.info('Service backup operation finished', { ...fields, result: status.message })

@@ -2,7 +2,7 @@ import { cutReason } from '../../../base/cut-text.ts'
 import { messageOf } from '../../../base/errors.ts'
 import { isoTime } from '../../../base/time.ts'
 import type { BackupMakerNeeds, ConfiguredRecord } from './backup-maker.ts'
-import type { Operation } from './backup-operations.ts'
+import type { BackupWork } from './backup-operations.ts'
 import type { TaskOf } from '../../../data/index.ts'
 import { databaseFor } from '../../../data/contract/service-backups.ts'
 import { completedAt, logRepository } from './log-periods.ts'
@@ -26,7 +26,7 @@ export class BackupRestores {
   async stage(
     part: BackupToRead,
     options: Pick<TaskOf<'stage'>, 'is_held' | 'without_isolation'>,
-    operation: Operation,
+    operation: BackupWork,
   ): Promise<string | undefined> {
     const { nodeId, backup } = part
     const task = { action: 'stage', ...this.source(part), ...options } as const
@@ -38,7 +38,7 @@ export class BackupRestores {
   }
 
   /** Records the outcome, unless this node stops leading. */
-  async verify(part: BackupToRead, operation: Operation): Promise<string> {
+  async verify(part: BackupToRead, operation: BackupWork): Promise<string> {
     const { clock, records, tasks } = this.#needs
     const { name, record, backup, target, nodeId } = part
     const save = (isGood: boolean, detail: string): Promise<void> =>

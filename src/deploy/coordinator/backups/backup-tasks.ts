@@ -2,7 +2,7 @@ import { z } from 'zod'
 import { toHex } from '../../../base/bytes.ts'
 import { codeOf, messageOf } from '../../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../../base/identity.ts'
-import type { Membership, NodeFeature } from '../../../base/member.ts'
+import { isOnline, type Membership, type NodeFeature } from '../../../base/member.ts'
 import type { Random } from '../../../base/random.ts'
 import { type Clock, delay } from '../../../base/time.ts'
 import { type Caller, contextOfNode } from '../../../service/index.ts'
@@ -17,7 +17,7 @@ import {
   TASK_IDLE_MS_MAX,
   type TaskResult,
 } from '../../../data/index.ts'
-import type { Operation } from './backup-operations.ts'
+import type { BackupWork } from './backup-operations.ts'
 
 const RESUME_PAUSE_MS = 1_000
 const TASK_ID_BYTES = 16
@@ -67,7 +67,7 @@ export class BackupTasks {
   }
 
   /** @returns the node's result, with the repository's path if it is on a node */
-  run(nodeId: NodeId, task: BackupTask, operation: Operation): Promise<TaskResult & { path?: string }> {
+  run(nodeId: NodeId, task: BackupTask, operation: BackupWork): Promise<TaskResult & { path?: string }> {
     const own = 'repository' in task ? [task.repository] : []
     return this.#run(nodeId, task, operation, 'replay' in task && task.replay ? [...own, task.replay.repository] : own)
   }
@@ -76,7 +76,7 @@ export class BackupTasks {
   async #run(
     nodeId: NodeId,
     task: BackupTask,
-    operation: Operation,
+    operation: BackupWork,
     [repository, ...others]: readonly RepositoryAccess[],
   ): ReturnType<BackupTasks['run']> {
     const destination = repository && destinationOf(repository.to)
@@ -105,7 +105,7 @@ export class BackupTasks {
     }
   }
 
-  async #follow(nodeId: NodeId, task: BackupTask, operation: Operation): Promise<TaskResult> {
+  async #follow(nodeId: NodeId, task: BackupTask, operation: BackupWork): Promise<TaskResult> {
     const { status } = operation
     const isUpkeep = status.phase === 'pruning'
     this.#requireOnline(nodeId)
@@ -122,7 +122,7 @@ export class BackupTasks {
 
   #requireOnline(nodeId: NodeId): void {
     const status = this.#needs.membership.get(nodeId)?.status
-    if (status !== 'alive' && status !== 'suspect')
+    if (!isOnline({ status }))
       throw new Error(`Node ${nodeId} is ${status ? 'offline' : 'unknown'}. Check it with: p2p nodes`)
   }
 
@@ -142,7 +142,7 @@ export class BackupTasks {
     nodeId: NodeId,
     first: AgentCall,
     resume: AgentCall | undefined,
-    operation: Operation,
+    operation: BackupWork,
   ): AsyncGenerator {
     const { signal } = operation
     const { clock, calls, identity, membership } = this.#needs

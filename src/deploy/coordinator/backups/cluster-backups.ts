@@ -4,6 +4,7 @@ import { scheduleProblem } from '../../../base/cron.ts'
 import { DeployError } from '../../../base/errors.ts'
 import type { NodeId } from '../../../base/identity.ts'
 import type { Logger } from '../../../base/log.ts'
+import { isOnline } from '../../../base/member.ts'
 import { type Recovery, requireConfirmed } from '../../../base/recovery.ts'
 import { isServiceName } from '../../../base/service-name.ts'
 import { delay, isoTime, type Timer } from '../../../base/time.ts'
@@ -24,7 +25,7 @@ import { beginGroupMove, groupPlans } from '../../plan/move-group.ts'
 import { BackupMaker, type BackupMakerNeeds, type ConfiguredRecord, separateDataText } from './backup-maker.ts'
 import type { TaskResult } from '../../../data/index.ts'
 import { type PlannedUpgrade, planUpgrade } from './major-upgrade.ts'
-import { BackupOperations, type Operation } from './backup-operations.ts'
+import { BackupOperations, type BackupWork } from './backup-operations.ts'
 import {
   type BackupSource,
   type Step,
@@ -373,7 +374,7 @@ export class ClusterBackups implements ServiceBackups {
     name: string,
     target: string,
     context: TaskContext,
-    work: (operation: Operation) => Promise<string>,
+    work: (operation: BackupWork) => Promise<string>,
   ): Promise<StepResult | undefined> {
     const status = this.#start(name, 'restore', context.operation().by, (operation) =>
       work({ ...operation, signal: AbortSignal.any([operation.signal, context.signal]) }),
@@ -587,8 +588,7 @@ export class ClusterBackups implements ServiceBackups {
   }
 
   #isOnline(nodeId: NodeId): boolean {
-    const status = this.#needs.membership.get(nodeId)?.status
-    return status === 'alive' || status === 'suspect'
+    return isOnline(this.#needs.membership.get(nodeId))
   }
 
   #isUnavailable({ nodes, isLost }: DataDirectory): boolean {

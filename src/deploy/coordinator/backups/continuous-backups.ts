@@ -8,7 +8,7 @@ import { type Clock, DAY_MS, isoTime, MINUTE_MS } from '../../../base/time.ts'
 import { destinationOf } from '../../../data/contract/service-backups.ts'
 import type { LogCursor, RepositoryAccess } from '../../../data/index.ts'
 import type { ConfiguredRecord } from './backup-maker.ts'
-import { newOperation, type Operation } from './backup-operations.ts'
+import { newBackupWork, type BackupWork } from './backup-operations.ts'
 import type { BackupRecords, LogEnd } from './backup-records.ts'
 import type { BackupTasks } from './backup-tasks.ts'
 import type { DataDirectory } from './data-directories.ts'
@@ -121,7 +121,7 @@ export class ContinuousBackups {
   }
 
   /** Learns from the repository how far each chain reaches, which an earlier leader may not have recorded. */
-  async scan(name: string, nodeId: NodeId, operation: Operation): Promise<void> {
+  async scan(name: string, nodeId: NodeId, operation: BackupWork): Promise<void> {
     if (this.periods(name).length === 0 || !this.#needs.tasks.supports(nodeId, 'physicalBackups')) return
     const task = { action: 'scan_log', repository: this.#repository(name) } as const
     const { log_ends: found = {} } = await this.#needs.tasks.run(nodeId, task, operation)
@@ -152,7 +152,7 @@ export class ContinuousBackups {
     )
   }
 
-  async #advance(directory: DataDirectory, nodeId: NodeId, operation: Operation): Promise<void> {
+  async #advance(directory: DataDirectory, nodeId: NodeId, operation: BackupWork): Promise<void> {
     const { clock, records, isBusy } = this.#needs
     const { name } = directory
     const [record, progress] = [records.all.get(name) as ConfiguredRecord, this.#progressOf(name)]
@@ -173,7 +173,7 @@ export class ContinuousBackups {
     if (clock.nowMs() - progress.savedMs > SAVE_EVERY_MS) await this.#save(name)
   }
 
-  async #store({ name, deployment: { service } }: DataDirectory, nodeId: NodeId, operation: Operation): Promise<void> {
+  async #store({ name, deployment: { service } }: DataDirectory, nodeId: NodeId, operation: BackupWork): Promise<void> {
     const { clock, records, tasks } = this.#needs
     const { chain } = records.all.get(name)?.log ?? {}
     if (chain === undefined) return
@@ -197,7 +197,7 @@ export class ContinuousBackups {
     Object.assign(progress, { last: { chain, cursor }, goodMs: clock.nowMs(), failure: undefined })
   }
 
-  async #prune(name: string, nodeId: NodeId, operation: Operation): Promise<void> {
+  async #prune(name: string, nodeId: NodeId, operation: BackupWork): Promise<void> {
     const { tasks, leader, log } = this.#needs
     const repository = this.#repository(name)
     const keep = Object.fromEntries(
@@ -210,7 +210,7 @@ export class ContinuousBackups {
     })
   }
 
-  async #end(directory: DataDirectory, nodeId: NodeId, operation: Operation): Promise<void> {
+  async #end(directory: DataDirectory, nodeId: NodeId, operation: BackupWork): Promise<void> {
     const { name, deployment } = directory
     const { hasSetLimit = false } = this.#needs.records.all.get(name)?.log ?? {}
     await this.#store(directory, nodeId, operation).catch(() => {})
@@ -225,8 +225,8 @@ export class ContinuousBackups {
     return this.#needs.records.updateLog(name, { ...change, ends: { ...progress.ends } })
   }
 
-  #inTurn(name: string, work: (operation: Operation) => Promise<void>): Promise<void> {
-    return this.#progressOf(name).queue.run(() => work(newOperation('backup', '', this.#stopping.signal)))
+  #inTurn(name: string, work: (operation: BackupWork) => Promise<void>): Promise<void> {
+    return this.#progressOf(name).queue.run(() => work(newBackupWork('backup', '', this.#stopping.signal)))
   }
 
   #repository(name: string): RepositoryAccess {

@@ -1,11 +1,11 @@
 import { DeployError } from '../../../base/errors.ts'
 import type { NodeId } from '../../../base/identity.ts'
+import { isOnline } from '../../../base/member.ts'
 import type { DeployRequest } from '../../contract/deployment.ts'
 import { type OperationStatus, targetOf } from '../../contract/operation.ts'
 import { deploymentOf, type ServicePlan, stopOrderOf } from '../../plan/index.ts'
 import { directoriesIn, groupPlans } from '../../plan/move-group.ts'
 import { usesDataOn } from '../../plan/move.ts'
-import { isPresent } from '../../plan/plan-node.ts'
 import { isKeptStopped } from '../../plan/rollout.ts'
 import type { DesiredState } from '../desired-state.ts'
 import { indexesOf } from '../projects/project-steps.ts'
@@ -102,7 +102,7 @@ export class DataReplacements {
   }
 
   #isOnline(nodeId: NodeId): boolean {
-    return this.#needs.reconciler.planNodes().some((node) => node.nodeId === nodeId && isPresent(node))
+    return this.#needs.reconciler.planNodes().some((node) => node.nodeId === nodeId && isOnline(node))
   }
 
   #steps(replacements: readonly Replacement[], plans: readonly ServicePlan[]): PlannedStep[] {

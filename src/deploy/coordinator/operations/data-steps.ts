@@ -1,10 +1,11 @@
 import type { NodeId } from '../../../base/identity.ts'
+import { isOnline } from '../../../base/member.ts'
 import type { Clock } from '../../../base/time.ts'
 import { EMPTY_COPY_KEY } from '../../../data/contract/data-copies.ts'
 import { neededBy } from '../../plan/dependencies.ts'
 import { deploymentOf } from '../../plan/index.ts'
 import { healthOf, isRunning } from '../../plan/instance-health.ts'
-import { isGone, isPresent, type PlanNode } from '../../plan/plan-node.ts'
+import { isGone, type PlanNode } from '../../plan/plan-node.ts'
 import { isKeptStopped } from '../../plan/rollout.ts'
 import type { ClusterBackups } from '../backups/cluster-backups.ts'
 import type { ClusterCopies } from '../cluster-copies.ts'
@@ -82,11 +83,6 @@ function nodeOf({ reconciler }: DataStepNeeds, nodeId: NodeId): PlanNode | undef
   return reconciler.planNodes().find((node) => node.nodeId === nodeId)
 }
 
-function isOnline(needs: DataStepNeeds, nodeId: NodeId): boolean {
-  const node = nodeOf(needs, nodeId)
-  return node !== undefined && isPresent(node)
-}
-
 /** Holds a service, and waits until it has exited everywhere. A node that only loses the service is given up once it counts as lost. */
 async function hold(needs: DataStepNeeds, step: Step<'hold'>, context: StepContext<'hold'>): Promise<StepResult> {
   const { state, reconciler, holds, mover } = needs
@@ -99,7 +95,7 @@ async function hold(needs: DataStepNeeds, step: Step<'hold'>, context: StepConte
   await holds.place([service], { operation: id, by, reason: 'its data is being replaced' })
   const mayRun = (nodeId: NodeId): boolean => {
     const node = nodeOf(needs, nodeId)
-    if (!node || !isPresent(node))
+    if (!node || !isOnline(node))
       return swapsOn.includes(nodeId) || (waitsFor.includes(nodeId) && node !== undefined && !isGone(node))
     const report = reconciler.reports().get(nodeId)
     const own = report?.assignments.find((assignment) => assignment.service === service)
@@ -111,11 +107,11 @@ async function hold(needs: DataStepNeeds, step: Step<'hold'>, context: StepConte
   }
   await context.until(() => {
     const busy = [...planned, ...waitsFor].find(mayRun)
-    if (busy !== undefined && !isOnline(needs, busy)) context.report(offlineText(busy))
+    if (busy !== undefined && !isOnline(nodeOf(needs, busy))) context.report(offlineText(busy))
     return busy === undefined
   })
   const hasStopped = (node: PlanNode | undefined): boolean => node?.status === 'left' && !node.isRestarting
-  const unreachable = planned.filter((nodeId) => !isOnline(needs, nodeId) && !hasStopped(nodeOf(needs, nodeId)))
+  const unreachable = planned.filter((nodeId) => !isOnline(nodeOf(needs, nodeId)) && !hasStopped(nodeOf(needs, nodeId)))
   for (const nodeId of unreachable) await mover.noteStray(service, nodeId)
   const notes = (state.plan(service)?.strays ?? [])
     .filter(({ nodeId }) => unreachable.includes(nodeId))
@@ -140,7 +136,7 @@ async function onNode<T>(
   const isAlive = (): boolean => nodeOf(needs, nodeId)?.status === 'alive'
   for (;;) {
     await context.until(() => {
-      if (!isOnline(needs, nodeId)) context.report(offlineText(nodeId))
+      if (!isOnline(nodeOf(needs, nodeId))) context.report(offlineText(nodeId))
       return isAlive()
     })
     try {
@@ -207,7 +203,7 @@ async function resume(needs: DataStepNeeds, step: Step<'resume'>, context: StepC
     if (deployment.isStopped || deployment.job || deployment.count === 0) return DONE
     const { healthy, leaseProblem, problems } = orchestrator.get(service)
     if (healthy > 0) return DONE
-    const offline = plan.data?.find(({ nodeId }) => !isOnline(needs, nodeId))?.nodeId
+    const offline = plan.data?.find(({ nodeId }) => !isOnline(nodeOf(needs, nodeId)))?.nodeId
     if (offline !== undefined) {
       sinceMs = clock.nowMs()
       return void context.report(offlineText(offline))
@@ -215,7 +211,7 @@ async function resume(needs: DataStepNeeds, step: Step<'resume'>, context: StepC
     if (
       leaseProblem !== undefined &&
       !step.wasHealthy &&
-      state.leases().leases.some(({ holder }) => !isOnline(needs, holder))
+      state.leases().leases.some(({ holder }) => !isOnline(nodeOf(needs, holder)))
     )
       return failure(`it is waiting on ${leaseProblem}`)
     const lost = lostAmong(needs, neededBy(deployment))
@@ -241,7 +237,7 @@ function lostAmong(needs: DataStepNeeds, services: readonly string[]): string | 
   const all = new Set(services)
   for (const service of all) {
     const plan = needs.state.plan(service)
-    if (plan?.data?.some(({ nodeId, isLost }) => isLost ?? !isOnline(needs, nodeId))) return service
+    if (plan?.data?.some(({ nodeId, isLost }) => isLost ?? !isOnline(nodeOf(needs, nodeId)))) return service
     for (const next of plan ? neededBy(deploymentOf(plan)) : []) all.add(next)
   }
   return undefined

@@ -1,4 +1,4 @@
-import type { Operation as Write } from '../../../base/control-store.ts'
+import type { StoreWrite } from '../../../base/control-store.ts'
 import { DeployError } from '../../../base/errors.ts'
 import { type Recovery, requireConfirmed } from '../../../base/recovery.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
@@ -74,7 +74,11 @@ export class OperationRunner implements Operations {
    * @param onStored updates the memory after those writes, before any step runs
    * @returns its status once the first steps have begun
    */
-  async begin(planned: NewOperation, writes: readonly Write[] = [], onStored = () => {}): Promise<OperationStatus> {
+  async begin(
+    planned: NewOperation,
+    writes: readonly StoreWrite[] = [],
+    onStored = () => {},
+  ): Promise<OperationStatus> {
     const { clock, log, store, recovery, reconciler } = this.#needs
     const { kind, subject, by } = planned
     requireConfirmed(recovery, 'Deployments cannot be changed yet')

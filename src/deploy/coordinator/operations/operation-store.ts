@@ -1,4 +1,4 @@
-import { type ControlStore, jsonValue, type Operation as Write, parseJsonValue } from '../../../base/control-store.ts'
+import { type ControlStore, jsonValue, type StoreWrite, parseJsonValue } from '../../../base/control-store.ts'
 import type { NodeId } from '../../../base/identity.ts'
 import type { ArtifactDigest } from '../../../bundles/contract/artifact.ts'
 import { hasEnded, type Step, stepsOf, type StoredOperation } from './operation.ts'
@@ -34,7 +34,7 @@ export class OperationStore {
   }
 
   /** Stores a new operation together with other writes, and drops the oldest of its kind. Calls must not overlap. */
-  async add(fields: Omit<StoredOperation, 'id'>, writes: readonly Write[]): Promise<StoredOperation> {
+  async add(fields: Omit<StoredOperation, 'id'>, writes: readonly StoreWrite[]): Promise<StoredOperation> {
     const all = this.all()
     const operation = { ...fields, id: (all.at(-1)?.id ?? 0) + 1 }
     const expired = all
@@ -42,7 +42,7 @@ export class OperationStore {
         ({ kind, scope, subject }) => kind === fields.kind && scope === fields.scope && subject === fields.subject,
       )
       .slice(0, 1 - KEPT_MAX)
-    const deletes = expired.map(({ id }): Write => ({ type: 'delete', key: keyOf(id) }))
+    const deletes = expired.map(({ id }): StoreWrite => ({ type: 'delete', key: keyOf(id) }))
     await this.#store.transact({ operations: [putOf(operation), ...deletes, ...writes] })
     for (const { id } of expired) this.#operations.delete(id)
     this.remember(operation)
@@ -83,7 +83,7 @@ function keyOf(id: number): string {
   return PREFIX + String(id).padStart(10, '0')
 }
 
-function putOf(operation: StoredOperation): Write {
+function putOf(operation: StoredOperation): StoreWrite {
   // A request may be large, and its step no longer needs it.
   const steps = operation.steps.map((step) =>
     step.action === 'deploy' && hasEnded(step) ? { ...step, request: undefined } : step,

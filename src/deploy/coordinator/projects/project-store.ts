@@ -1,4 +1,4 @@
-import { type ControlStore, jsonValue, type Operation as Write, parseJsonValue } from '../../../base/control-store.ts'
+import { type ControlStore, jsonValue, type StoreWrite, parseJsonValue } from '../../../base/control-store.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import type { Deployment, DeployRequest } from '../../contract/deployment.ts'
 import type { HostRoute, RoutedHost } from '../../contract/host-steps.ts'
@@ -95,12 +95,12 @@ export class ProjectStore {
   }
 
   /** Returns the writes that add or replace a revision, and a function to call once they are durable. */
-  prepareRevision(name: string, revision: Revision): [writes: Write[], onStored: () => void] {
+  prepareRevision(name: string, revision: Revision): [writes: StoreWrite[], onStored: () => void] {
     const all = [revision, ...this.revisions(name).filter(({ number }) => number !== revision.number)]
     const successful = all.filter(({ state }) => state === 'succeeded').slice(0, SUCCESSFUL_MIN)
     const expired = all.slice(REVISIONS_MAX).filter((each) => !successful.includes(each))
     const kept = all.filter((each) => !expired.includes(each)).sort((a, b) => b.number - a.number)
-    const put: Write = { type: 'put', key: keyOf(name, revision), value: jsonValue(revision) }
+    const put: StoreWrite = { type: 'put', key: keyOf(name, revision), value: jsonValue(revision) }
     return [[put, ...deletesOf(name, expired)], () => void this.#revisions.set(name, kept)]
   }
 
@@ -121,6 +121,6 @@ function keyOf(name: string, { number }: Revision): string {
   return `${REVISIONS}${name}/${String(number).padStart(10, '0')}`
 }
 
-function deletesOf(name: string, revisions: readonly Revision[]): Write[] {
+function deletesOf(name: string, revisions: readonly Revision[]): StoreWrite[] {
   return revisions.map((revision) => ({ type: 'delete', key: keyOf(name, revision) }))
 }

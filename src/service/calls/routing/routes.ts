@@ -1,7 +1,7 @@
 import { didYouMean } from '../../../base/did-you-mean.ts'
 import { NetworkError, type P2PError, RpcError } from '../../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../../base/identity.ts'
-import type { Member, Membership, NodeRecord } from '../../../base/member.ts'
+import { isOnline, type Member, type Membership, type NodeRecord } from '../../../base/member.ts'
 import type { Peers } from '../../../base/peer.ts'
 import { type Random, randomInt } from '../../../base/random.ts'
 import type { Clock } from '../../../base/time.ts'
@@ -264,9 +264,7 @@ export class Routes {
   #liveMembers(): Member[] {
     return this.#needs.membership
       .members()
-      .filter(
-        ({ record, status }) => record.nodeId !== this.#self.nodeId && (status === 'alive' || status === 'suspect'),
-      )
+      .filter((member) => member.record.nodeId !== this.#self.nodeId && isOnline(member))
   }
 
   #named(nodeId: NodeId, method: string): Member {

@@ -4,7 +4,7 @@ import type { Component } from '../../../base/component.ts'
 import { messageOf } from '../../../base/errors.ts'
 import type { NodeId, NodeRole } from '../../../base/identity.ts'
 import type { Logger } from '../../../base/log.ts'
-import type { Membership } from '../../../base/member.ts'
+import { isOnline, type Membership } from '../../../base/member.ts'
 import type { Random } from '../../../base/random.ts'
 import type { Clock, Timer } from '../../../base/time.ts'
 import type { GatewayTraffic } from '../../../gateway/contract/host-traffic.ts'
@@ -187,7 +187,7 @@ class PeriodicReporter implements MetricsReporter, Component {
   #coordinators(): NodeId[] {
     return this.#needs.membership
       .members()
-      .filter(({ record, status }) => record.role === 'coordinator' && (status === 'alive' || status === 'suspect'))
+      .filter((member) => member.record.role === 'coordinator' && isOnline(member))
       .map(({ record }) => record.nodeId)
       .filter((nodeId) => nodeId !== this.#options.nodeId)
       .slice(0, COORDINATORS_MAX)

@@ -7,6 +7,8 @@ export interface HandOverInput {
   wanted: number
   /** Instances planned on nodes that are no longer eligible for the service. */
   leaving: ReadonlyMap<NodeId, number>
+  /** Temporary instances, which are in addition to the target. */
+  temporary: ReadonlyMap<NodeId, number>
   /** Healthy instances on each node now. */
   healthy: ReadonlyMap<NodeId, number>
   /** Nodes that keep their instances if no other node has capacity. */
@@ -18,13 +20,23 @@ export interface HandOverInput {
  * avoids downtime, because the new instance is serving before the old instance stops.
  * @returns the number of additional instances on each node
  */
-export function handOver({ target, wanted, leaving, healthy, keepsUntilPlaced }: HandOverInput): Map<NodeId, number> {
+export function handOver({
+  target,
+  wanted,
+  leaving,
+  temporary,
+  healthy,
+  keepsUntilPlaced,
+}: HandOverInput): Map<NodeId, number> {
   let placed = 0
   let good = 0
   for (const [nodeId, instances] of target) {
     placed += instances
     good += Math.min(instances, healthy.get(nodeId) ?? 0)
   }
+  // Otherwise both a temporary and a leaving instance would stand in for the same unhealthy one.
+  for (const [nodeId, instances] of temporary)
+    good += Math.min(instances, Math.max(0, (healthy.get(nodeId) ?? 0) - (target.get(nodeId) ?? 0)))
   const retained = new Map<NodeId, number>()
   for (const [nodeId, instances] of leaving) {
     const due = keepsUntilPlaced.has(nodeId) ? Math.max(wanted, placed) : placed

@@ -197,11 +197,18 @@ function plannedNodes(plan: ServicePlan, at: Place, facts: NodeFacts): PlannedNo
     deployment.isSingleton
       ? Number(facts.report(nodeId, plan.service)?.hasArtifact ?? 0)
       : facts.healthy(nodeId, plan.service)
-  const healthy = new Map([...at.nodes.keys()].map((nodeId) => [nodeId, ready(nodeId)]))
+  const healthy = new Map(
+    [...at.nodes.keys(), ...(at.temporary?.keys() ?? [])].map((nodeId) => [nodeId, ready(nodeId)]),
+  )
+  // A rollout does not watch nodes with only temporary instances, so they run the last good generation. All at once allows no such mix.
+  const good = !isForward ? generation : rollout.update.kind === 'all-at-once' ? undefined : rollout.from
+  const temporary = neededTemporary(at.temporary ?? new Map(), { target: at.nodes, healthy })
+  if (good === undefined) for (const nodeId of temporary.keys()) if (!generations.has(nodeId)) temporary.delete(nodeId)
   const retained = handOver({
     target: at.nodes,
     wanted: isStuck ? Number.POSITIVE_INFINITY : at.wanted,
     leaving: new Map(leaving.map(({ nodeId, instances }) => [nodeId, instances])),
+    temporary,
     healthy,
     keepsUntilPlaced: new Set(
       leaving.map(({ nodeId }) => nodeId).filter((nodeId) => isStuck || facts.present(nodeId)?.isDraining),
@@ -215,10 +222,7 @@ function plannedNodes(plan: ServicePlan, at: Place, facts: NodeFacts): PlannedNo
     generation: of,
     instances: (at.nodes.get(nodeId) ?? 0) + (retained.get(nodeId) ?? 0),
   }))
-  if (!at.temporary) return planned.sort(byNodeId)
-  // A rollout does not watch nodes with only temporary instances, so they run the last good generation. All at once allows no such mix.
-  const good = !isForward ? generation : rollout.update.kind === 'all-at-once' ? undefined : rollout.from
-  return withTemporary(planned, neededTemporary(at.temporary, { target: at.nodes, healthy }), good).sort(byNodeId)
+  return withTemporary(planned, temporary, good).sort(byNodeId)
 }
 
 /** @param generation for nodes that have no other instances. If it is undefined, they get none */

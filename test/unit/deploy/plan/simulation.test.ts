@@ -123,18 +123,27 @@ function check(sim: Simulation): string {
 
 const SEEDS = Number(process.env['P2P_SIMULATION_SEEDS'] ?? 1_000)
 
+/** @returns the state in which the last rollout ended */
+function converge(seed: number): string {
+  const sim = new Simulation(seed, 5)
+  try {
+    chaos(sim)
+    settle(sim)
+    return check(sim)
+  } catch (error) {
+    assert.fail(`seed ${seed}: ${String(error)}\n${JSON.stringify(sim.plans, undefined, 1).slice(0, 6_000)}`)
+  }
+}
+
+test('converges when a drained node and a temporary instance both stand in for an unhealthy instance', () => {
+  for (const seed of [856_584_550, 976_903_331, 668_983_639]) converge(seed)
+})
+
 test(`converges to the desired state in ${SEEDS} clusters with failing nodes, versions and coordinators`, () => {
   const ends = new Map<string, number>()
   for (const seed of seeds(SEEDS)) {
-    const sim = new Simulation(seed, 5)
-    try {
-      chaos(sim)
-      settle(sim)
-      const state = check(sim)
-      ends.set(state, (ends.get(state) ?? 0) + 1)
-    } catch (error) {
-      assert.fail(`seed ${seed}: ${String(error)}\n${JSON.stringify(sim.plans, undefined, 1).slice(0, 6_000)}`)
-    }
+    const state = converge(seed)
+    ends.set(state, (ends.get(state) ?? 0) + 1)
   }
   // The seeds must cover every outcome.
   for (const state of ['succeeded', 'rolled-back', 'failed']) assert.ok((ends.get(state) ?? 0) > SEEDS / 100, state)

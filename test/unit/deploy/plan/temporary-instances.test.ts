@@ -38,6 +38,24 @@ test('removes the replacements only once the instances of the returned node are 
   assert.equal(cluster.run(1).counts, 'n1:2 n2:2 n3:2')
 })
 
+test('empties a drained node once a temporary instance stands in for its unhealthy replacement', () => {
+  const cluster = running(2, { count: 2, placement: { labels: {}, perNodeMax: 1 } })
+  cluster.nodes.set('n3', node('n3'))
+  cluster.behaviour.set('n3/1', 'crash')
+  cluster.set('n1', { isDraining: true })
+  assert.equal(cluster.run(5).counts, 'n1:1 n2:1 n3:1')
+  cluster.nodes.set('n4', node('n4'))
+  cluster.behaviour.set('n4/1', 'slow')
+  cluster.set('n3', DEAD)
+  cluster.run(5)
+  cluster.set('n3', ALIVE)
+  assert.equal(cluster.run(5).counts, 'n1:1 n2:1 n3:1 n4:1')
+  cluster.behaviour.delete('n4/1')
+  assert.equal(cluster.run(1).counts, 'n2:1 n3:1 n4:1')
+  cluster.behaviour.clear()
+  assert.equal(cluster.run(1).counts, 'n2:1 n3:1')
+})
+
 test('keeps the replacements while a restarted coordinator has not seen any node', () => {
   const cluster = running(3, { count: 6 })
   cluster.set('n3', DEAD)

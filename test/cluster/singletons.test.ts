@@ -102,11 +102,17 @@ for (const seed of SEEDS) {
   })
 }
 
-test('the same faults do run an ordinary service twice', async () => {
-  const cluster = await new SingletonCluster({ seed: SEED, nodes: 3, manifest: {} }).start()
-  await torment(cluster)
-  assert.ok(cluster.overlap)
-})
+// This shows that the tests above can fail. About one seed in eight causes no overlap, such as 752193082, so each gets up to ten attempts.
+for (const first of new Set([SEED, 752_193_082])) {
+  test(`the same faults do run an ordinary service twice, from seed ${first}`, async () => {
+    for (let seed = first; seed < first + 10; seed++) {
+      const cluster = await new SingletonCluster({ seed, nodes: 3, manifest: {} }).start()
+      await torment(cluster)
+      if (cluster.overlap) return
+    }
+    assert.fail('no seed caused an overlap')
+  })
+}
 
 test('a frozen node relies on the watchdog', async () => {
   for (const hasWatchdog of [true, false]) {

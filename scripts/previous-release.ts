@@ -8,16 +8,18 @@ import { install, lockedPackages } from './install-program.ts'
 const root = resolve(import.meta.dirname, '..')
 
 /** Update this after each release (docs/internals/checklists/release.md). */
-export const PREVIOUS_RELEASE = { version: '3.4.0', commit: 'a50d66d806c68a33d7ed3143d410353634cc3bb7' }
+export const PREVIOUS_RELEASE = { version: '3.5.0', commit: '32186a2b4b274e0f415dc22b850e24f082150c25' }
+/** The last release whose services stop with the node process. */
+export const RELEASE_WITHOUT_SHIM = { version: '3.4.0', commit: 'a50d66d806c68a33d7ed3143d410353634cc3bb7' }
 
-/** Builds and installs the previous release, unless an earlier run has. @returns the path of its `p2p` command */
-export function previousRelease(): string {
-  const place = join(tmpdir(), `p2p-core-release-${PREVIOUS_RELEASE.commit}`)
+/** Builds and installs an earlier release, unless an earlier run has. @returns the path of its `p2p` command */
+export function previousRelease(release = PREVIOUS_RELEASE): string {
+  const place = join(tmpdir(), `p2p-core-release-${release.commit}`)
   const command = join(place, 'node_modules/p2p-core/bin/p2p.cjs')
   if (existsSync(command)) return command
   const checkout = mkdtempSync(join(tmpdir(), 'p2p-core-checkout-'))
   try {
-    checkOut(checkout)
+    checkOut(release, checkout)
     build(checkout)
     // A cleaner of temporary files may have left empty directories.
     if (!existsSync(command)) rmSync(place, { recursive: true, force: true })
@@ -28,8 +30,7 @@ export function previousRelease(): string {
   return command
 }
 
-function checkOut(checkout: string): void {
-  const { version, commit } = PREVIOUS_RELEASE
+function checkOut({ version, commit }: typeof PREVIOUS_RELEASE, checkout: string): void {
   if (spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: root }).status !== 0) {
     throw new Error(
       `Cannot build release ${version}: commit ${commit} is not in the git history of ${root}. Use a full clone, or run: git fetch --unshallow`,

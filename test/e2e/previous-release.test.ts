@@ -4,7 +4,7 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { installedProgram, packProgram } from '../../scripts/install-program.ts'
-import { PREVIOUS_RELEASE, previousRelease } from '../../scripts/previous-release.ts'
+import { PREVIOUS_RELEASE, previousRelease, RELEASE_WITHOUT_SHIM } from '../../scripts/previous-release.ts'
 import about from '../../package.json' with { type: 'json' }
 import { startCluster } from './support/cluster.ts'
 import { seenAlive, send } from './support/deployments.ts'
@@ -124,35 +124,44 @@ test(`upgrades a cluster of release ${PREVIOUS_RELEASE.version} with services, d
   })
 })
 
-test(`a node of release ${PREVIOUS_RELEASE.version} gains a shim in an upgrade, and stops its services before it goes back`, {
-  skip: process.platform !== 'linux' && 'only Linux has a shim',
-}, async (t) => {
-  const command = previousRelease()
-  const home = makeHome(t)
-  const cwd = home.directory
-  const config = home.config('c1', { port: await freePort(), bind_address: '127.0.0.1', coordinator_mode: true })
-  const node = startNode(t, config, { cwd, command, isAlone: true })
-  const cli = p2pRunner({ cwd, includesStderr: true })
-  await new Promise<void>((resolve) => node.whenWritten(/Ready: /, resolve))
-  await cli('login', '--credential-file', join(cwd, 'data/c1/operator.json'))
-  mkdirSync(join(cwd, 'writer'))
-  const exec = { command: 'sh', args: ['-c', WRITER], env: { JOURNAL: '{data}/journal' } }
-  writeFileSync(join(cwd, 'writer/manifest.json'), JSON.stringify({ version: '1.0.0', exec }))
-  await cli('deploy', 'writer', '--healthy-for', '1s')
-  const journalIs = async (...expected: string[]): Promise<void> => {
-    const read = async (): Promise<string> => {
-      const { stdout } = await p2p(['exec', 'writer', '--', 'sh', '-c', 'xargs < "$JOURNAL"'], { cwd })
-      return stdout.trim()
+for (const { release, outcome, restart } of [
+  { release: PREVIOUS_RELEASE, outcome: 'keeps its services running through an upgrade and a downgrade', restart: [] },
+  {
+    release: RELEASE_WITHOUT_SHIM,
+    outcome: 'gains a shim in an upgrade, and stops its services before it goes back',
+    restart: ['stop', 'start'],
+  },
+]) {
+  test(`a node of release ${release.version} ${outcome}`, {
+    skip: process.platform !== 'linux' && 'only Linux has a shim',
+  }, async (t) => {
+    const command = previousRelease(release)
+    const home = makeHome(t)
+    const cwd = home.directory
+    const config = home.config('c1', { port: await freePort(), bind_address: '127.0.0.1', coordinator_mode: true })
+    const node = startNode(t, config, { cwd, command, isAlone: true })
+    const cli = p2pRunner({ cwd, includesStderr: true })
+    await new Promise<void>((resolve) => node.whenWritten(/Ready: /, resolve))
+    await cli('login', '--credential-file', join(cwd, 'data/c1/operator.json'))
+    mkdirSync(join(cwd, 'writer'))
+    const exec = { command: 'sh', args: ['-c', WRITER], env: { JOURNAL: '{data}/journal' } }
+    writeFileSync(join(cwd, 'writer/manifest.json'), JSON.stringify({ version: '1.0.0', exec }))
+    await cli('deploy', 'writer', '--healthy-for', '1s')
+    const journalIs = async (...expected: string[]): Promise<void> => {
+      const read = async (): Promise<string> => {
+        const { stdout } = await p2p(['exec', 'writer', '--', 'sh', '-c', 'xargs < "$JOURNAL"'], { cwd })
+        return stdout.trim()
+      }
+      await eventually(read, (journal) => journal === expected.join(' '))
     }
-    await eventually(read, (journal) => journal === expected.join(' '))
-  }
 
-  await cli('upgrade', packProgram(installedProgram(), cwd))
-  await journalIs('start', 'stop', 'start')
-  await cli('service', 'reload', '--config', config)
-  await journalIs('start', 'stop', 'start')
-  await cli('upgrade', packProgram(dirname(dirname(command)), cwd), '--force')
-  await journalIs('start', 'stop', 'start', 'stop', 'start')
-  assert.match(await cli('nodes'), new RegExp(`c1 .*${PREVIOUS_RELEASE.version}`))
-  assert.equal(await node.stop(), 0)
-})
+    await cli('upgrade', packProgram(installedProgram(), cwd))
+    await journalIs('start', ...restart)
+    await cli('service', 'reload', '--config', config)
+    await journalIs('start', ...restart)
+    await cli('upgrade', packProgram(dirname(dirname(command)), cwd), '--force')
+    await journalIs('start', ...restart, ...restart)
+    assert.match(await cli('nodes'), new RegExp(`c1 .*${release.version}`))
+    assert.equal(await node.stop(), 0)
+  })
+}

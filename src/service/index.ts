@@ -25,6 +25,7 @@ export {
   MANIFEST_FIELDS,
   manifestIssueText,
   manifestNotes,
+  manifestProblems,
   parseManifest,
   parseStoredManifest,
   programOf,

@@ -8,7 +8,7 @@ import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '..
 import { facts, type OutputFormat, show, table } from '../output/show.ts'
 import { plain } from '../output/style.ts'
 import { checkedUrl, connect, type ConnectionFlags, hasEnvironmentLogin } from '../session/connect.ts'
-import { COORDINATORS_ADVICE, LeaderFinder } from '../session/leader-finder.ts'
+import { LeaderFinder, NoLeaderError } from '../session/leader-finder.ts'
 import { DEFAULT_PROFILE, readLogin } from '../session/sign-in/login-file.ts'
 import { recoverCommand, recoverCoordinator } from './recover-coordinator.ts'
 
@@ -71,8 +71,7 @@ async function viewFromRefusal(cli: CliContext, flags: ConnectionFlags, error: u
     )
     return state as Coordinators
   }
-  if (!error.message.includes(COORDINATORS_ADVICE)) throw error
-  throw new CliError(error.code, error.message.replace(COORDINATORS_ADVICE, ''), error.details)
+  throw error instanceof NoLeaderError ? error.withoutAdvice : error
 }
 
 /** Sends the stored access token although it has expired, which `connect` never does. */

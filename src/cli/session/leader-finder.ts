@@ -18,9 +18,6 @@ const COORDINATORS_MAX = 32
 /** With more addresses than this, waiting for each unreachable one in turn would take too long. */
 const SEQUENTIAL_ATTEMPTS_MAX = 3
 
-/** Follows the error for a missing leader. */
-export const COORDINATORS_ADVICE = ' Check etcd and the coordinators with: p2p coordinators'
-
 /** Errors with which a node refuses a request without having done anything. */
 const REFUSALS: ReadonlySet<ErrorCode> = new Set([
   'P2P_HTTP_COORDINATOR_ONLY',
@@ -286,14 +283,29 @@ function urlsOf(addresses: readonly unknown[]): string[] {
   )
 }
 
+/** Some coordinators responded, but none of them leads. */
+export class NoLeaderError extends CliError {
+  /** The same error for `p2p coordinators`, which must not advise running itself. */
+  readonly withoutAdvice: CliError
+
+  constructor(summary: string, reasons: string, details: CliError['details']) {
+    super(
+      'P2P_CLUSTER_NO_LEADER',
+      `${summary} Check etcd and the coordinators with: p2p coordinators${reasons}`,
+      details,
+    )
+    this.withoutAdvice = new CliError(this.code, summary + reasons, details)
+  }
+}
+
 function noLeader(failures: ReadonlyMap<string, P2PError>): CliError {
   const reasons = [...failures].map(([url, { message }]) => `\n  ${message.includes(url) ? '' : `${url}: `}${message}`)
   const seconds = LEADER_MS_MAX / 1_000
   const state = [...failures.values()].find(({ details }) => details.state)?.details.state
   return [...failures.values()].some(({ code }) => REFUSALS.has(code))
-    ? new CliError(
-        'P2P_CLUSTER_NO_LEADER',
-        `No leader responded within ${seconds} s, so nothing was changed.${COORDINATORS_ADVICE}${reasons.join('')}`,
+    ? new NoLeaderError(
+        `No leader responded within ${seconds} s, so nothing was changed.`,
+        reasons.join(''),
         state ? { state } : {},
       )
     : new CliError(

@@ -32,7 +32,7 @@ export async function copyFiles(needs: CopyFilesNeeds, task: TaskOf<'backup'>, b
   const { directory } = task
   const { write, notes, signal } = backup
   const onNote = (note: string): void => {
-    if (notes.length < NOTES_MAX) notes.push(cutReason(note.replace(/^Not exported/, 'Not backed up')))
+    if (notes.length < NOTES_MAX) notes.push(cutReason(note))
   }
   if (task.is_live) return needs.exclusively(task, () => writeInBlocks(data.live.archive(directory, onNote), write))
 

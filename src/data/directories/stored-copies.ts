@@ -13,6 +13,8 @@ export interface StoredCopy {
   key: string
   /** The data directory itself is always `left-behind`. Only the caller knows whether it is in use. */
   kind: CopyKind
+  /** The move that has set this directory aside, for an `unfinished-move`. */
+  moveId?: string
   path: string
   /** Whether the copy is inside the data directory, where the service can change it. */
   isInside: boolean
@@ -26,7 +28,12 @@ export async function storedCopies(directoryName: string, directory: string): Pr
   const named = (names: readonly string[], below: string, prefix: string, kind: CopyKind) =>
     names
       .filter((name) => name.startsWith(prefix) && !name.startsWith(PACKED) && /^[\w.-]+$/.test(name))
-      .map((name) => ({ kind, path: join(below, name), isInside: below === directory }))
+      .map((name) => ({
+        kind,
+        path: join(below, name),
+        isInside: below === directory,
+        ...(kind === 'unfinished-move' && { moveId: name.slice(prefix.length) }),
+      }))
   const candidates = [
     ...(inside.every(isOfDisk) ? [] : [{ kind: 'left-behind' as const, path: directory, isInside: false }]),
     ...named(siblings, parent, ASIDE, 'unfinished-move'),

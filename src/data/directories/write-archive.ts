@@ -48,7 +48,7 @@ export async function* writeArchive(
     encodeHeaders({ target: '', mode: 0o777, sizeBytes: 0, modifiedMs: 0, ...entry, ...owner })
   const real = bytePathOf(await realpath(root))
   for await (const { entry, content = [] } of items) {
-    if (entry.kind === 'skipped') onNote?.(`Not exported: ${entry.what} ${quote(entry.path)}`)
+    if (entry.kind === 'skipped') onNote?.(`Not copied: ${entry.what} ${quote(entry.path)}`)
     else if (entry.kind === 'directory')
       yield header({ ...entry, type: TAR_TYPES.directory, path: `${entry.path || '.'}/` })
     else if (entry.kind === 'hardlink') yield header({ ...entry, type: TAR_TYPES.hardlink, sizeBytes: 0 })
@@ -57,7 +57,7 @@ export async function* writeArchive(
       const isOwn = !isVolumes && `${entry.target}/`.startsWith(`${real}/`)
       const target = isOwn ? posix.relative(posix.dirname(`${real}/${entry.path}`), entry.target) || '.' : entry.target
       if (isVolumes || isLinkInside(entry.path, target)) yield header({ ...entry, type: TAR_TYPES.link, target })
-      else onNote?.(`Not exported: link ${quote(entry.path)} to ${quote(target)}, outside the data directory`)
+      else onNote?.(`Not copied: link ${quote(entry.path)} to ${quote(target)}, outside the data directory`)
     } else {
       yield header({ ...entry, type: TAR_TYPES.file })
       yield* content

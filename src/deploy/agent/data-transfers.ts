@@ -121,7 +121,7 @@ export class DataTransfers {
         if (!output.write(chunk)) await this.#fromClient(once(output, 'drain'), signal)
       }
     })
-    if (notes > NOTES_MAX) say(`Not exported: ${notes - NOTES_MAX} more entries`)
+    if (notes > NOTES_MAX) say(`Not copied: ${notes - NOTES_MAX} more entries`)
     if (failure === undefined) return TRANSFER_EXIT.done
     say(`The export is complete, but the service has not started again. ${failure}`)
     return TRANSFER_EXIT.notRunning

@@ -84,8 +84,8 @@ export class NodeCopies {
 
   /** Puts a copy into the service's data directory. If a running service does not start with it, the previous data is put back. */
   restore(directory: string, id: string, isPinned: boolean): Promise<void> {
-    const { data, users } = this.#needs
-    if (id.endsWith(`-${EMPTY_COPY_KEY}`))
+    const { data, nodeId, users } = this.#needs
+    if (id === `${nodeId}-${EMPTY_COPY_KEY}`)
       return this.#needs.exclusively(directory, async () => {
         if (!(await data.has(directory))) return
         const incoming = await data.beginImport(directory)
@@ -135,11 +135,11 @@ export class NodeCopies {
     return found
   }
 
-  #isInUse({ directoryName, kind, path }: StoredCopy, isPinned = false): boolean {
+  #isInUse({ directoryName, kind, moveId }: StoredCopy, isPinned = false): boolean {
     const { host, nodeId } = this.#needs
     const users = this.#needs.users.of(directoryName)
     const { move } = users[0] ?? {}
-    if (kind === 'unfinished-move') return move !== undefined && path.endsWith(`-${move.id}`)
+    if (kind === 'unfinished-move') return move !== undefined && moveId === move.id
     if (kind === 'replaced') return false
     const isMoving = move !== undefined && (move.state === 'copying' || move.from === nodeId)
     return (

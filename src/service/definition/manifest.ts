@@ -280,14 +280,15 @@ export async function readManifest(files: Files, path: string): Promise<Manifest
   if (facts.sizeBytes > MANIFEST_BYTES_MAX) {
     throw manifestError(path, `file is too large (${facts.sizeBytes} bytes; the limit is ${MANIFEST_BYTES_MAX})`)
   }
+  let text: string | undefined
   let value: unknown
   try {
-    value = parseJsonText(decodeText(await files.readFile(path)), path)
+    text = decodeText(await files.readFile(path))
+    value = parseJsonText(text, path)
   } catch (error) {
-    const reason = messageOf(error)
-    throw reason.startsWith(path)
-      ? new RpcError('P2P_SERVICE_LOAD_FAILED', reason, { path })
-      : manifestError(path, reason)
+    if (text === undefined) throw manifestError(path, messageOf(error))
+    // A syntax error already names the file.
+    throw new RpcError('P2P_SERVICE_LOAD_FAILED', messageOf(error), { path })
   }
   return isWebAppManifest(value) ? {} : parseManifest(value, path)
 }
@@ -459,25 +460,40 @@ export function manifestNotes(manifest: Manifest): string[] {
   ]
 }
 
+interface ManifestProblem {
+  /** The keys that lead to the field; empty for the manifest as a whole. */
+  path: string[]
+  /** What is wrong, and the fix. */
+  problem: string
+}
+
+/** Returns what {@link parseManifest} would refuse, for a caller that names the fields in its own way. */
+export function manifestProblems(value: unknown): ManifestProblem[] {
+  return MANIFEST.safeParse(value).error?.issues.flatMap((issue) => problemsOf(issue, value)) ?? []
+}
+
 /** Words a schema's complaint about a manifest, with the path and the fix. */
 export function manifestIssueText(issue: z.core.$ZodIssue, manifest: unknown): string {
-  const path = issue.path.map(String).join('.')
-  const at = path === '' ? '' : `${path}: `
+  return problemsOf(issue, manifest)
+    .map(({ path, problem }) => (path.length === 0 ? problem : `${path.join('.')}: ${problem}`))
+    .join('; ')
+}
+
+function problemsOf(issue: z.core.$ZodIssue, manifest: unknown): ManifestProblem[] {
+  const path = issue.path.map(String)
   if (issue.code === 'invalid_type') {
     const provided = issue.path.reduce<unknown>((part, key) => (part as Record<PropertyKey, unknown>)[key], manifest)
-    return `${at}${wrongTypeText(issue.expected, provided)}`
+    return [{ path, problem: wrongTypeText(issue.expected, provided) }]
   }
-  if (issue.code === 'invalid_key') return `${at}${issue.issues[0]?.message ?? issue.message}`
-  if (issue.code !== 'unrecognized_keys') return `${at}${issue.message}`
-  const known = NESTED_FIELDS[path] ?? KNOWN_FIELDS[issue.path.map(String)[0] ?? ''] ?? []
-  return issue.keys
-    .map((key) => {
-      const near = didYouMean(key, known)
-      const fix = replacementFor(key)
-      const advice = `known fields: ${known.join(', ')}${fix === undefined ? '' : `; use ${fix}`}`
-      return `${path}.${key}: unknown field; ${near === undefined ? advice : `did you mean ${near}?`}`
-    })
-    .join('; ')
+  if (issue.code === 'invalid_key') return [{ path, problem: issue.issues[0]?.message ?? issue.message }]
+  if (issue.code !== 'unrecognized_keys') return [{ path, problem: issue.message }]
+  const known = NESTED_FIELDS[path.join('.')] ?? KNOWN_FIELDS[path[0] ?? ''] ?? []
+  return issue.keys.map((key) => {
+    const near = didYouMean(key, known)
+    const fix = replacementFor(key)
+    const advice = `known fields: ${known.join(', ')}${fix === undefined ? '' : `; use ${fix}`}`
+    return { path: [...path, key], problem: `unknown field; ${near === undefined ? advice : `did you mean ${near}?`}` }
+  })
 }
 
 const TYPE_WORDS: Readonly<Record<string, string>> = {

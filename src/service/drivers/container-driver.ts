@@ -401,11 +401,11 @@ class ContainerRun implements InstanceRun, RunContainer {
     const { tail } = this.#log
     // Podman 4 does not report a kill for memory.
     const mayLackMemory = code === SIGKILL_CODE && !OOMKilled && memoryMb !== undefined && this.#request === undefined
-    const hint = mayLackMemory ? `, probably for exceeding limits.memoryMb (${memoryMb})` : ''
-    const reason = exitText(exit, tail, memoryMb) + hint
+    const limitName = this.#isCompose ? 'mem_limit in MiB' : 'limits.memoryMb'
+    const hint = mayLackMemory ? `, probably for exceeding ${limitName} (${memoryMb})` : ''
     return {
       cause: causeOf(exit),
-      reason: this.#isCompose ? reason.replace(/limits\.memoryMb( in manifest\.json)?/, 'mem_limit in MiB') : reason,
+      reason: exitText(exit, tail, memoryMb, limitName) + hint,
       isOutOfMemory: isOutOfMemory(exit, tail),
       ...(exit.code !== null && { exitCode: exit.code }),
     }

@@ -40,10 +40,16 @@ export function isOutOfMemory({ code, ranOutOfMemory }: ProcessExit, tail: reado
 /**
  * Describes an exit for users.
  * @param tail last lines of the program, {@link ServiceLog.tail}
+ * @param limitName what the user's file calls the memory limit
  */
-export function exitText(exit: ProcessExit, tail: readonly LastLine[], memoryMb: number | undefined): string {
+export function exitText(
+  exit: ProcessExit,
+  tail: readonly LastLine[],
+  memoryMb: number | undefined,
+  limitName?: string,
+): string {
   const { code, signal } = exit
-  if (isOutOfMemory(exit, tail)) return outOfMemory(memoryMb)
+  if (isOutOfMemory(exit, tail)) return outOfMemory(memoryMb, limitName)
   const how = signal === null ? `exited with code ${code}` : `killed by ${signal}`
   const reason = causeOf(exit) === 'fault' ? reasonIn(tail) : undefined
   return reason === undefined ? how : `${how}: ${reason}`
@@ -87,7 +93,7 @@ function isAnnouncement({ text }: LastLine): boolean {
   return text.endsWith(':')
 }
 
-export function outOfMemory(memoryMb: number | undefined): string {
-  const limit = memoryMb === undefined ? '' : `: limits.memoryMb is ${memoryMb}`
+export function outOfMemory(memoryMb: number | undefined, limitName = 'limits.memoryMb'): string {
+  const limit = memoryMb === undefined ? '' : `: ${limitName} is ${memoryMb}`
   return `out of memory${limit}`
 }

@@ -10,6 +10,8 @@ export interface Failure {
   reason: string
   /** Whether the request certainly had no effect. */
   isRejected: boolean
+  /** Set if nothing listens at the endpoint. */
+  isNotRunning?: true
 }
 
 /** A request that no endpoint served. `failure` is that of the last endpoint that was tried. */
@@ -26,12 +28,9 @@ export function failureKindOf(error: unknown): FailureKind | undefined {
   return error instanceof EtcdError ? error.failure.kind : undefined
 }
 
-const NOT_RUNNING = 'connection refused. Check that etcd is running'
-
 /** Returns an error's message. Adds the fix if etcd did not answer at all, as when a member is frozen or has started without a quorum. */
 export function problemOf(error: unknown, isExternal: boolean): string {
-  const isSilent =
-    error instanceof EtcdError && error.failure.kind === 'unreachable' && error.failure.reason !== NOT_RUNNING
+  const isSilent = error instanceof EtcdError && error.failure.kind === 'unreachable' && !error.failure.isNotRunning
   if (!isSilent) return messageOf(error)
   const fix = isExternal
     ? 'Check the etcd cluster and the network'
@@ -111,8 +110,9 @@ export function connectionFailure(error: unknown, isSent: boolean): Failure {
   // In TLS 1.3 the server rejects a client certificate after the client has sent its request, but without reading that request.
   const reason = TLS_FIXES.find(([pattern]) => pattern.test(code))?.[1]
   if (reason !== undefined) return { kind: 'misconfigured', reason, isRejected: true }
-  const isDown = code === 'ECONNREFUSED' || code === 'ENOENT'
-  return { kind: 'unreachable', reason: isDown ? NOT_RUNNING : messageOf(error), isRejected: !isSent }
+  const failure = { kind: 'unreachable', isRejected: !isSent } as const
+  if (code !== 'ECONNREFUSED' && code !== 'ENOENT') return { ...failure, reason: messageOf(error) }
+  return { ...failure, reason: 'connection refused. Check that etcd is running', isNotRunning: true }
 }
 
 function errorMessageIn(body: string): string {

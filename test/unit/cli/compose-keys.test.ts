@@ -185,3 +185,14 @@ test('shortens names that are too long, and keeps them apart', () => {
   )
   assert.deepEqual([new Set(names).size, names[0]?.length], [2, 63])
 })
+
+test('names the Compose key of every invalid value, even for a path with a space', () => {
+  const web = { user: 'a b', volumes: [{ type: 'bind', source: '/srv', target: '/my data:x' }] }
+  assert.throws(() => translated({ web }), {
+    message: [
+      'Cannot deploy c.yaml, so nothing was changed:',
+      '  services.web.volumes: /my data:x must be an absolute path in the container, without ":"',
+      '  services.web.user: must be a user name or a numeric user ID',
+    ].join('\n'),
+  })
+})

@@ -78,6 +78,12 @@ test('waits for an election, and gives up after 15 s with the reason of each coo
   assert.equal(code, 75)
   assert.match(stderr, /No leader responded within 15 s/)
   for (const { url } of [a, b]) assert.ok(stderr.includes(url), stderr)
+  assert.match(stderr, /with: p2p coordinators/)
+
+  for (const node of [a, b]) node.answers['GET /api/coordinators'] = problem('P2P_CLUSTER_NO_LEADER', 503)
+  const listed = await user.run('coordinators')
+  assert.match(listed.stderr, /No leader responded within 15 s/)
+  assert.doesNotMatch(listed.stderr, /with: p2p coordinators/)
 })
 
 test('does not wait for a dead leader again while the standbys elect its successor', async (t) => {

@@ -48,7 +48,10 @@ export function ProblemHeader(props: {
   const isBackup = trouble.cause === 'service-backup'
   const deploy = useDeployBefore(isBackup ? undefined : status, since)
   const notes = alert ? alertNotes(alert, now) : []
-  const down = trouble.note === 'is down' ? others.filter(({ note }) => note === trouble.note).length : 0
+  const isDown = (each: typeof trouble): boolean =>
+    (each.subject.kind === 'service' || each.subject.kind === 'host') &&
+    (each.impact === 'service-down' || each.impact === 'site-down')
+  const down = isDown(trouble) ? others.filter(isDown).length : 0
   const title = down > 0 ? `${name} and ${down} more are down` : escapeInvisible(headline)
   const alertButtons = alert && <AlertButtons alert={alert} />
   const isOperator = hasRole(session.me, 'operator')

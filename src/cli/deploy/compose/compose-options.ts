@@ -31,8 +31,8 @@ const SOURCE_KEYS: Readonly<Record<string, string>> = {
 }
 
 /** Returns the Compose key from which a field of the manifest came. */
-export function sourceKeyOf(field: string): string {
-  const [first = '', second] = field.replace(/^container\./, '').split('.')
+export function sourceKeyOf(path: readonly string[]): string {
+  const [first = '', second] = path[0] === 'container' && path.length > 1 ? path.slice(1) : path
   return (
     SOURCE_KEYS[`${first}.${second}`] ??
     SOURCE_KEYS[first] ??

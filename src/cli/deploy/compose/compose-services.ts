@@ -1,9 +1,8 @@
 import { hash } from 'node:crypto'
 import type { DeployRequest } from '../../../api/types.ts'
-import { messageOf } from '../../../base/errors.ts'
 import { UNVERSIONED } from '../../../bundles/contract/artifact.ts'
 import { healthFields } from '../../../bundles/index.ts'
-import { escapePlaceholders, type Manifest, parseManifest, privilegesOf } from '../../../service/index.ts'
+import { escapePlaceholders, type Manifest, manifestProblems, privilegesOf } from '../../../service/index.ts'
 import { imageOf, withoutNulls } from './compose-build.ts'
 import { type ComposeProject, type ComposeService, refusal } from './compose-file.ts'
 import { connectionOf, portsOf, possibleProxies } from './compose-networks.ts'
@@ -153,16 +152,12 @@ function translate(context: ProjectContext, key: string, service: ComposeService
     stopSignal: service.stop_signal?.toUpperCase().replace(/^(SIG)?/, 'SIG'),
     stopTimeoutMs: Math.max(1, Math.ceil(service.stop_grace_period ?? STOP_MS_DEFAULT)),
   }) as Manifest
-  try {
-    parseManifest(manifest, 'manifest')
-  } catch (error) {
-    for (const [, field = '', problem = ''] of messageOf(error).matchAll(
-      /(?:^manifest:|;) (\S+): (.*?)(?=; \S+: |$)/gs,
-    )) {
-      if (field === 'name')
-        refuse('name', `${name} is not a valid service name, which ${problem}; choose a project name with --name`)
-      else refuse(`services.${key}.${sourceKeyOf(field)}`, `${/\.(\/.*)/.exec(field)?.[1] ?? ''} ${problem}`.trim())
-    }
+  for (const { path, problem } of manifestProblems(manifest)) {
+    // Mounts and volumes are keyed by their path in the container.
+    const target = path.find((part) => part.startsWith('/'))
+    if (path[0] === 'name')
+      refuse('name', `${name} is not a valid service name, which ${problem}; choose a project name with --name`)
+    else refuse(`services.${key}.${sourceKeyOf(path)}`, target === undefined ? problem : `${target} ${problem}`)
   }
   const count = service.deploy?.replicas ?? service.scale ?? 1
   if (count > 1 && Object.values(outer).some((port) => port !== 0)) {

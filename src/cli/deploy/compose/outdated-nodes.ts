@@ -103,7 +103,7 @@ export function keysOfLaterReleases(services: readonly ProjectService[]): string
         Object.values(other.request.volumes).some((name) => Object.values(request.volumes).includes(name)),
     )
     const keys = [
-      ...Object.keys(rest).flatMap((field) => (field in CONTAINER_OPTIONS.shape ? sourceKeyOf(field) : [])),
+      ...Object.keys(rest).flatMap((field) => (field in CONTAINER_OPTIONS.shape ? sourceKeyOf([field]) : [])),
       ...hostNamespaces.map((name) => (name === 'users' ? 'userns_mode' : name !== 'network' && name)),
       healthTiming && 'healthcheck',
       (isShared || (engineSocket ?? volumeOptions)) && 'volumes',

@@ -95,7 +95,7 @@ test('exports only links that an import accepts, and names the others', async (t
   await load('b', await save('a'))
   assert.deepEqual(read('b'), { own: 'paid', rows: 'paid' })
   assert.equal(fs.readlinkSync(join(pathOf('b'), 'own')), 'rows')
-  assert.match(notes.join(), /Not exported: link "outer"/)
+  assert.match(notes.join(), /Not copied: link "outer"/)
 })
 
 test('changes nothing if an archive is invalid or reaches outside the data directory', async (t) => {

@@ -87,6 +87,8 @@ export const MONGO_TOOLS = join(condaFolder('mongo-tools'), 'bin')
 
 /** Directory of `bwrap`. Most tests run without it and rely on Node.js permissions and plain mounts instead. */
 export const SANDBOX = join(PARTS_DIRECTORY, 'bubblewrap/usr/bin')
+/** The files of Debian's needrestart and its Perl modules. */
+export const NEEDRESTART = join(PARTS_DIRECTORY, 'needrestart')
 
 /** Returns the library that shifts a process's clock, if it is installed. */
 export function fakeTimeLibrary(): string | undefined {
@@ -425,6 +427,21 @@ export const PARTS: readonly Part[] = [
     usedBy: 'running a node as a systemd service across reboots',
     isThere: canBootMachines,
     debianPackages: ['systemd-container', 'systemd', 'dbus'],
+  },
+  {
+    name: 'needrestart',
+    usedBy: 'upgrades of the Debian package',
+    isThere: () => existsSync(join(NEEDRESTART, 'usr/sbin/needrestart')) && hasPackages(['perl']),
+    debianPackages: ['perl'],
+    // Installed, it would restart this machine's services after every apt run.
+    unpackedPackages: [
+      'needrestart',
+      'libintl-perl',
+      'libmodule-find-perl',
+      'libproc-processtable-perl',
+      'libsort-naturally-perl',
+      'libterm-readkey-perl',
+    ],
   },
   ...APPS.map(([name, { debianPackages = [], condaPackage }]): Part => {
     const hasScript = existsSync(join(exampleOf(name), 'fetch.sh'))

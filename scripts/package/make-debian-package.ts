@@ -1,6 +1,7 @@
 import { cpSync, mkdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { APPARMOR_PROFILE } from '../../src/cli/system-service/apparmor-profile.ts'
+import { NEEDRESTART_OVERRIDE } from '../../src/cli/system-service/needrestart.ts'
 import { SERVICE_USER } from '../../src/cli/system-service/systemd-unit.ts'
 import { systemd } from '../../src/cli/system-service/systemd.ts'
 import type { Processor } from './lay-out-program.ts'
@@ -12,6 +13,8 @@ export const DEBIAN_NAMES: Record<Processor, string> = { x64: 'amd64', arm64: 'a
 
 const SOURCES = join(import.meta.dirname, 'debian')
 const CONFIGURATION = '/etc/p2p-core/node.yaml'
+const NEEDRESTART = '/etc/needrestart/conf.d/p2p-core.conf'
+const SCRIPTS = ['preinst', 'postinst', 'prerm', 'postrm']
 const STATE = '/var/lib/p2p-core'
 const PROGRAM = '/usr/lib/p2p-core'
 
@@ -27,7 +30,7 @@ export interface DebianPackageOptions {
  * @param root an empty directory
  */
 export function makeDebianPackage(file: string, program: string, root: string, options: DebianPackageOptions): void {
-  for (const folder of ['DEBIAN', 'usr/bin', 'usr/lib/systemd/system', 'etc/p2p-core', STATE]) {
+  for (const folder of ['DEBIAN', 'usr/bin', 'usr/lib/systemd/system', 'etc/p2p-core', dirname(NEEDRESTART), STATE]) {
     mkdirSync(join(root, folder), { recursive: true })
   }
   renameSync(join(program, 'share'), join(root, 'usr/share'))
@@ -38,10 +41,11 @@ export function makeDebianPackage(file: string, program: string, root: string, o
   writeFileSync(join(root, PROGRAM, 'apparmor-profile'), APPARMOR_PROFILE)
   writeFileSync(join(root, 'usr/lib/systemd/system/p2p.service'), unit())
   cpSync(join(SOURCES, 'node.yaml'), join(root, CONFIGURATION))
-  writeFileSync(join(root, 'DEBIAN/conffiles'), `${CONFIGURATION}\n`)
-  for (const script of ['postinst', 'prerm', 'postrm']) cpSync(join(SOURCES, script), join(root, 'DEBIAN', script))
+  writeFileSync(join(root, NEEDRESTART), NEEDRESTART_OVERRIDE)
+  writeFileSync(join(root, 'DEBIAN/conffiles'), `${CONFIGURATION}\n${NEEDRESTART}\n`)
+  for (const script of SCRIPTS) cpSync(join(SOURCES, script), join(root, 'DEBIAN', script))
   runTool('chmod', ['-R', 'u=rwX,go=rX', '.'], root)
-  runTool('chmod', ['755', 'DEBIAN/postinst', 'DEBIAN/prerm', 'DEBIAN/postrm'], root)
+  runTool('chmod', ['755', ...SCRIPTS], join(root, 'DEBIAN'))
   writeFileSync(join(root, 'DEBIAN/control'), control(sizeOf(root), options), { mode: 0o644 })
   runTool('find', ['.', '-exec', 'touch', '--no-dereference', `--date=@${FILE_TIME}`, '{}', '+'], root)
   // xz makes it a third smaller and takes fifteen times as long.

@@ -1,6 +1,7 @@
 import { fstatSync } from 'node:fs'
 import { isAbsolute, join } from 'node:path'
 import { CliError } from '../base/errors.ts'
+import { VERSION } from '../base/version.ts'
 import { loadConfig, secretsFrom } from '../config/index.ts'
 import type { NodeEvent } from '../node/index.ts'
 import { needsSupervisor, supervise } from '../platform/os/index.ts'
@@ -11,6 +12,8 @@ import { logFileIn } from './local/log-file.ts'
 import { styler } from './output/style.ts'
 import { needsShim, startShim } from './start-shim.ts'
 import { LAUNCHD_LOG_VARIABLE } from './system-service/launchd-job.ts'
+import { findStaleParts } from './system-service/stale-parts.ts'
+import { UNIT_VARIABLE } from './system-service/systemd-unit.ts'
 import { chooseUnlock, warnOfArgument } from './unlock.ts'
 
 /** `p2p --config FILE`: runs a node until it is stopped. */
@@ -54,7 +57,9 @@ export async function run(cli: CliContext, flags: RunFlags): Promise<number> {
   try {
     return await context.runNode({
       config,
-      readConfig: () => loadConfig(sources),
+      configSources: sources,
+      findStaleParts: (folder, installedAtStart) =>
+        findStaleParts({ running: VERSION, installedAtStart, folder, unitRevision: cli.environment[UNIT_VARIABLE] }),
       unlock,
       joinToken: flags.join ?? secretsFrom(cli.environment).joinToken,
       otlpHeaders: secretsFrom(cli.environment).otlpHeaders,

@@ -35,6 +35,6 @@ export function configError(issues: readonly ConfigIssue[]): ConfigError {
   })
 }
 
-function showPlace({ source, line, column }: Place): string {
+export function showPlace({ source, line, column }: Place): string {
   return line === 0 ? source : `${source}:${line}:${column}`
 }

@@ -6,7 +6,7 @@ import { decodeText } from '../base/text-encoding.ts'
 import { SMTP_PORTS } from './alerts.ts'
 import { parseS3Address } from './backup.ts'
 import { checkValues } from './check.ts'
-import { configError } from './issue.ts'
+import { configError, showPlace } from './issue.ts'
 import type { BackupTarget, NodeConfig, RateLimit } from './node-config.ts'
 import { COORDINATOR_PORT, type ConfigKey, type ConfigValues, defaultEntry, WORKER_PORT } from './schema.ts'
 import { resolvePath } from './path.ts'
@@ -45,8 +45,12 @@ export function loadConfig(sources: ConfigSources): NodeConfig {
   return loadSettings(sources).config
 }
 
-/** Like {@link loadConfig}, but also returns the raw values by YAML key. They may contain secrets. */
-export function loadSettings(sources: ConfigSources): { config: NodeConfig; written: Record<string, unknown> } {
+/** Like {@link loadConfig}, but also returns the raw values by YAML key, which may contain secrets, and where each key is set. */
+export function loadSettings(sources: ConfigSources): {
+  config: NodeConfig
+  written: Record<string, unknown>
+  placeOf: (key: string) => string
+} {
   const workingDirectory = sources.workingDirectory ?? process.cwd()
   const placed = new Map<string, SourcePosition>()
   if (sources.file !== undefined) {
@@ -68,7 +72,8 @@ export function loadSettings(sources: ConfigSources): { config: NodeConfig; writ
   const { values, issues } = checkValues(placed, start)
   if (issues.length > 0) throw configError(issues)
   const written = Object.fromEntries([...placed].map(([key, { value }]) => [key, value]))
-  return { config: deepFreeze(resolveValues(values, sources, workingDirectory)), written }
+  const placeOf = (key: string): string => showPlace(placed.get(key)?.place ?? { ...start, line: 0 })
+  return { config: deepFreeze(resolveValues(values, sources, workingDirectory)), written, placeOf }
 }
 
 function placedBy(source: string, value: unknown): SourcePosition {

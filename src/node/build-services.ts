@@ -135,6 +135,7 @@ export async function buildServices(
       traffic: gatewayParts.traffic,
       tasks: () => tasks.stats(),
       cluster: () => control.coordinator?.metrics,
+      staleParts: options.staleParts,
     },
     { identity, stateDirectory },
   )

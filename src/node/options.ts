@@ -1,4 +1,5 @@
 import type { Logger } from '../base/log.ts'
+import type { StalePart } from '../base/stale-part.ts'
 import type { NodeConfig } from '../config/index.ts'
 import type { ReleaseControl } from '../deploy/index.ts'
 import type { ShimClient } from '../service/index.ts'
@@ -19,6 +20,8 @@ export interface NodeOptions {
   otlp?: OtlpExporter | undefined
   /** Controls which release this process runs. */
   program: ReleaseControl
+  /** Returns the parts of the node's installation that do not match the others. */
+  staleParts?: (() => Promise<StalePart[]>) | undefined
   /** Set if a shim runs this process. */
   shim?: ShimClient | undefined
   /** Set only under `p2p dev`. Supplies settings for the services in the services directory. */

@@ -90,6 +90,11 @@ export function launcherPath(): string {
   return isSource ? join(releaseDirectory(), 'bin', 'p2p.cjs') : (process.argv[1] as string)
 }
 
+/** Returns the directory of the installed release, which is not the running one after `p2p upgrade`. */
+export function installedDirectory(): string {
+  return dirname(dirname(realpathSync(launcherPath())))
+}
+
 /**
  * Resolves a package from a directory as Node.js would. Returns undefined if it is not installed.
  * @param from defaults to the directory of the running release

@@ -2,10 +2,11 @@ import { join } from 'node:path'
 import { setFlagsFromString } from 'node:v8'
 import { messageOf, P2PError } from '../base/errors.ts'
 import type { LogEntry, Logger } from '../base/log.ts'
+import type { StalePart } from '../base/stale-part.ts'
 import { explainSystemError } from '../base/system-errors.ts'
 import { VERSION } from '../base/version.ts'
 import { createLogSpool, LogMemory, type LogSpool } from '../telemetry/index.ts'
-import type { NodeConfig } from '../config/index.ts'
+import type { ConfigSources, NodeConfig } from '../config/index.ts'
 import {
   boundLogFile,
   createLogger,
@@ -22,14 +23,18 @@ import { type RunningNode, startNode } from './node.ts'
 import type { NodeEvent } from './node-event.ts'
 import type { NodeOptions } from './options.ts'
 import { otlpExporterOf } from './telemetry/otlp.ts'
-import { restartWithSelectedRelease, createReleaseControl } from './upgrade/release-control.ts'
-import { acceptReloads, fixedSettings } from './upgrade/reload.ts'
+import { installedDirectory } from './release-files.ts'
+import { createReleaseControl, releaseAfterRestart, restartWithSelectedRelease } from './upgrade/release-control.ts'
+import { acceptReloads } from './upgrade/reload.ts'
+import { fixedSettings, problemOfSuccessor } from './upgrade/successor-check.ts'
 import type { Unlock } from './unlock.ts'
 
 export interface RunNodeOptions {
   config: NodeConfig
-  /** Reads the configuration again, for a reload. @throws {ConfigError} */
-  readConfig?: () => NodeConfig
+  /** Where the next node process would read its configuration. Without it, the node does not reload. */
+  configSources?: ConfigSources
+  /** Compares the running release with the installation in this folder, which had this version when the process started. */
+  findStaleParts?: (folder: string, installedAtStart: string) => Promise<StalePart[]>
   unlock: Unlock
   /** Join token (`P2P1-…`) for a worker that has no certificate yet. */
   joinToken: string | undefined
@@ -73,7 +78,7 @@ export async function runNode(options: RunNodeOptions): Promise<number> {
 }
 
 async function runLogged(options: RunNodeOptions): Promise<number> {
-  const { config, onLine } = options
+  const { config, configSources, findStaleParts, onLine } = options
   const logMemory = new LogMemory({ max: config.logEntriesMax, traceId: currentTraceId })
   const logSpool = createLogSpool(
     { clock: systemClock, random: systemRandom, files: systemFiles, log: () => log, traceId: currentTraceId },
@@ -99,28 +104,35 @@ async function runLogged(options: RunNodeOptions): Promise<number> {
     stateDirectory: config.stateDirectory,
     cannotRestart: options.cannotRestart,
     onRestart: (reason) => restart.abort(new Error(reason)),
+    problemOfSuccessor: configSources && ((release) => problemOfSuccessor(config, configSources, release)),
     onSelection: (isAble) => {
       canAdopt = isAble
       decideOnServices()
     },
   })
   const onStarted = (services: ServiceHost): void => {
-    const { readConfig, cannotRestart = NO_SHIM } = options
-    const obstacle = (): string | undefined => {
+    const { cannotRestart = NO_SHIM } = options
+    const obstacle = async (): Promise<string | undefined> => {
       if (!shim) return cannotRestart
+      const problem = await releaseAfterRestart(program).then(
+        (release) => program.problemOfStarting(release),
+        messageOf,
+      )
+      if (problem !== undefined) return problem
       return program.pointer()?.isConfirmed === false ? 'an upgrade is in progress' : undefined
     }
     const reload = (): void => restart.abort(new Error('reloading'))
     shim?.send('ready', {})
-    if (readConfig) void acceptReloads({ log, config, hasShim: !!shim, obstacle, readConfig, restart: reload })
+    if (configSources) void acceptReloads({ log, config, hasShim: !!shim, obstacle, restart: reload })
     options.onStarted?.(services)
   }
+  const staleParts = findStaleParts && (async () => findStaleParts(installedDirectory(), program.installed))
   let exitCode: number
   try {
     exitCode = await runUntilStopped(
       { ...options, onStarted },
       log,
-      { logMemory, logSpool, otlp, program, shim },
+      { logMemory, logSpool, otlp, program, shim, staleParts },
       { crashed: strays.signal, restart: restart.signal },
     )
   } finally {
@@ -162,7 +174,7 @@ function usesExternalTls({ alerts, oidc, acme, otlp, redisUrl, etcd }: NodeConfi
 async function runUntilStopped(
   options: RunNodeOptions,
   log: Logger,
-  retained: Pick<NodeOptions, 'logMemory' | 'logSpool' | 'otlp' | 'program' | 'shim'>,
+  retained: Pick<NodeOptions, 'logMemory' | 'logSpool' | 'otlp' | 'program' | 'shim' | 'staleParts'>,
   { crashed, restart }: { crashed: AbortSignal; restart: AbortSignal },
 ): Promise<number> {
   const { signal, onEvent } = options

@@ -162,7 +162,10 @@ async function restartInEveryWay(t: TestContext, cleanup: Cleanup): Promise<void
     writeFileSync(config, valid.replace('"c1"', '"c2"'))
     assert.match((await p2p(['service', 'reload', '--config', config], { cwd })).stderr, /node_id has changed/)
     writeFileSync(config, valid.replace(`\nport: ${port}`, `\nport: ${httpPort}`))
-    assert.match((await p2p(['service', 'reload', '--config', config], { cwd })).stderr, /is already in use/)
+    assert.match(
+      (await p2p(['service', 'reload', '--config', config], { cwd })).stderr,
+      /c1\.yaml:\d+:\d+: port \d+ on \S+ is already in use\. .* change port\n/,
+    )
     writeFileSync(config, valid)
     assert.equal(nodePid(), pid)
   })

@@ -1,13 +1,17 @@
 import assert from 'node:assert/strict'
 import { type ChildProcess, execFile } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { before, test, type TestContext } from 'node:test'
 import { promisify } from 'node:util'
 import { gunzipSync } from 'node:zlib'
+import { NEEDRESTART } from '../../scripts/parts.ts'
+import { NEEDRESTART_FILE } from '../../src/cli/system-service/needrestart.ts'
 import { isLeftOut } from './support/left-out.ts'
+import { bootMachine } from './support/machine.ts'
+import { eventually } from './support/node-process.ts'
 import { makeOverlayRoot, type OverlayRoot } from './support/overlay-root.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 
@@ -106,6 +110,107 @@ test('the Debian package can be installed, run, upgraded, removed and purged', {
     assert.notEqual((await machine.run(['test', '-e', path])).code, 0, `${path} is gone`)
   }
   assert.notEqual((await machine.run(['id', 'p2p'])).code, 0, 'its system user is gone')
+})
+
+/** The scripts of release 3.5 pause the node from prerm until postinst. */
+const PAUSING_RELEASE = '32186a2b4b274e0f415dc22b850e24f082150c25'
+
+test('under systemd, upgrades of the Debian package keep a node and its programs running', {
+  skip: skip || (['systemd-nspawn', 'needrestart'].some(isLeftOut) && 'no machine with needrestart can be booted here'),
+}, async (t) => {
+  const machine = await bootMachine(t, { hasDpkg: true })
+  const at = (path: string): string => join(machine.root, path)
+  const must = (line: string): Promise<string> => machine.must(['sh', '-c', line])
+  const config = '/etc/p2p-core/node.yaml'
+  const unpack = 'dpkg --force-depends --unpack /srv/p2p.deb'
+  const configure = 'dpkg --force-depends --configure p2p-core'
+  cpSync(fileOf('.deb'), at('srv/p2p.deb'))
+  await must(`${unpack} && ${configure}`)
+  await must(
+    `printf 'coordinator_mode: true\\nnode_id: c1\\n' >>${config} && p2p service install --yes --config ${config}`,
+  )
+  mkdirSync(at('srv/idle'))
+  writeFileSync(
+    at('srv/idle/manifest.json'),
+    JSON.stringify({ version: '1.0.0', exec: { command: 'sleep', args: ['4321'] } }),
+  )
+  await must('p2p login && p2p deploy /srv/idle --healthy-for 1s')
+  const program = (): Promise<string> => machine.must(['pgrep', '-xf', '[^ ]*sleep 4321'])
+  const nodeProcess = (): string =>
+    JSON.stringify(
+      (JSON.parse(readFileSync(at('var/lib/p2p-core/state/process.json'), 'utf8')) as { node: object }).node,
+    )
+  const reachesProgram = () =>
+    eventually(
+      () => machine.run(['p2p', 'exec', 'idle', '--', 'true']),
+      ({ code }) => code === 0,
+    )
+  const started = await program()
+
+  await t.test('an invalid config file aborts the upgrade, and the node process stays', async () => {
+    const [valid, before] = [readFileSync(at(config), 'utf8'), nodeProcess()]
+    writeFileSync(at(config), `${valid}prot: 1\n`)
+    const { code, stderr } = await machine.run(unpack.split(' '))
+    writeFileSync(at(config), valid)
+    assert.notEqual(code, 0)
+    assert.match(stderr, /node\.yaml:\d+:1: [^]*the old one stays installed/)
+    assert.match(await must('dpkg --status p2p-core'), /^Status: install ok installed$/m)
+    await reachesProgram()
+    assert.deepEqual([nodeProcess(), await program()], [before, started])
+  })
+
+  for (const isPausing of [false, true]) {
+    await t.test(
+      `the new node runs before the package is configured${isPausing ? ', also after the scripts of 3.5' : ''}`,
+      async () => {
+        for (const script of isPausing ? ['prerm', 'postrm'] : []) {
+          const { stdout } = await run('git', ['show', `${PAUSING_RELEASE}:scripts/package/debian/${script}`], {
+            cwd: root,
+          })
+          writeFileSync(at(`var/lib/dpkg/info/p2p-core.${script}`), stdout)
+        }
+        const before = nodeProcess()
+        await must(unpack)
+        await eventually(
+          async () => nodeProcess(),
+          (now) => now !== before,
+        )
+        await reachesProgram()
+        const next = nodeProcess()
+        await must(configure)
+        assert.deepEqual([nodeProcess(), await program()], [next, started])
+      },
+    )
+  }
+
+  await t.test('needrestart leaves the service alone with either override', async () => {
+    cpSync(NEEDRESTART, at('srv/needrestart'), { recursive: true, verbatimSymlinks: true })
+    await must('cp -r /srv/needrestart/etc/needrestart /etc && cp -r /srv/needrestart/usr /')
+    const overrides = [NEEDRESTART_FILE, '/etc/needrestart/conf.d/p2p-core.conf']
+    for (const hidden of overrides) {
+      const said = await must(`mv ${hidden} /srv/hidden && needrestart -r a -l 2>&1 && mv /srv/hidden ${hidden}`)
+      assert.match(said, /being deferred:\n(.*\n)*? systemctl restart p2p\.service/)
+      assert.equal(await program(), started)
+    }
+  })
+
+  await t.test('p2p status names an outdated unit, and its advice replaces it', async () => {
+    const unit = '/etc/systemd/system/p2p.service'
+    await must(`sed -i '/^ExecReload=/d' ${unit} && systemctl daemon-reload`)
+    const status = await eventually(
+      () => must('p2p status'),
+      (text) => text.includes('outdated systemd unit'),
+    )
+    assert.match((await machine.run(['p2p', 'why', 'c1'])).stdout, /differs from the unit of \S+ in ExecReload/)
+    const advice = /^Installation .* run: sudo (.*?)\. This restarts/m.exec(status)?.[1]
+    await must(`${advice} --yes`)
+    assert.match(readFileSync(at(unit), 'utf8'), /^ExecReload=/m)
+    await reachesProgram()
+    await eventually(
+      () => must('p2p status'),
+      (text) => /^Status +healthy$/m.test(text),
+    )
+  })
 })
 
 const AS_ITS_USER = ['setpriv', '--reuid=p2p', '--regid=p2p', '--init-groups', '--']

@@ -3,6 +3,7 @@ import { cpSync, existsSync, mkdirSync, readFileSync, statSync, writeFileSync } 
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { SANDBOX } from '../../scripts/parts.ts'
+import { NEEDRESTART_FILE } from '../../src/cli/system-service/needrestart.ts'
 import { isLeftOut } from './support/left-out.ts'
 import { bootMachine, type Machine } from './support/machine.ts'
 import { eventually } from './support/node-process.ts'
@@ -55,7 +56,7 @@ async function nextCount(machine: Machine): Promise<number> {
   return (JSON.parse(stdout) as { count: number }).count
 }
 
-/** A program keeps running through a reload, and through the scripts that a Debian package runs around an upgrade. */
+/** A program keeps running through a reload, and through a crash loop, which the status reports. */
 async function checkReloads(machine: Machine): Promise<void> {
   write(
     machine,
@@ -73,11 +74,23 @@ async function checkReloads(machine: Machine): Promise<void> {
   write(machine, CONFIGURATION, valid)
   await machine.must(['systemctl', 'reload', 'p2p'])
 
-  const script = (name: string): string =>
-    readFileSync(new URL(`../../scripts/package/debian/${name}`, import.meta.url), 'utf8')
-  await machine.must(['sh', '-c', script('prerm'), 'prerm', 'upgrade', '99.0.0'])
-  assert.notEqual((await machine.run(['pgrep', '-f', '^[^ ]*node [^ ]*p2p.cjs'])).code, 0, 'the node process waits')
-  await machine.must(['sh', '-c', script('postinst'), 'postinst', 'abort-upgrade'])
+  // After a crash, no node process can start with this file, but the shim stays for the sake of the program.
+  write(machine, CONFIGURATION, `${valid}prot: 1\n`)
+  const { node } = JSON.parse(readFileSync(join(machine.root, STATE, 'process.json'), 'utf8')) as {
+    node: { pid: number }
+  }
+  await machine.must(['kill', '-KILL', String(node.pid)])
+  const looping = await eventually(
+    () => machine.p2p(['service', 'status']),
+    ({ code }) => code === 1,
+  )
+  assert.match(looping.stdout, /^State +restarting$/m)
+  await machine.must(['systemctl', 'is-active', 'p2p'])
+  write(machine, CONFIGURATION, valid)
+  await eventually(
+    () => statusOf(machine),
+    ({ running }) => running,
+  )
   await eventually(
     () => machine.p2p(['exec', 'idle', '--', 'true']),
     ({ code }) => code === 0,
@@ -113,6 +126,10 @@ test('a node installed as a systemd service survives a crash and a reboot with i
   assert.equal(deployed.code, 0, deployed.stderr)
   assert.equal(await nextCount(machine), 1)
   await checkLimits(machine)
+  assert.equal(
+    await machine.must(['systemctl', 'show', 'p2p', '--property=OOMPolicy,OOMScoreAdjust']),
+    'OOMPolicy=continue\nOOMScoreAdjust=-900\n',
+  )
   await checkReloads(machine)
   await checkSandbox(machine)
 
@@ -132,6 +149,7 @@ test('a node installed as a systemd service survives a crash and a reboot with i
   const { stderr: farewell } = await machine.p2p(['service', 'uninstall'])
   assert.match(farewell, new RegExp(`The node's data remains in:\\n {2}${STATE}\\n {2}/srv/team/dist/services/plot\\n`))
   assert.ok(statSync(join(machine.root, STATE, 'vault')).size > 0)
+  assert.ok(!existsSync(join(machine.root, NEEDRESTART_FILE)))
   assert.equal((await statusOf(machine)).installed, false)
 
   assert.equal((await machine.p2p(['service', 'install', '--config', CONFIGURATION, '--yes'])).code, 0)

@@ -37,13 +37,12 @@ test('upgrades a worker and then the coordinator in place, and rolls back a brok
   const start = (file: string): NodeProcess => startNode(t, file, { cwd, isReplaceable: true })
   const coordinator = start(home.config('coordinator-1', { ...common, port, coordinator_mode: true }))
   await coordinator.ready()
-  const worker = start(
-    home.config('worker-1', {
-      ...common,
-      port: await freePort(),
-      coordinator_addresses: [`127.0.0.1:${port}`],
-    }),
-  )
+  const workerFile = home.config('worker-1', {
+    ...common,
+    port: await freePort(),
+    coordinator_addresses: [`127.0.0.1:${port}`],
+  })
+  const worker = start(workerFile)
   await worker.event('joined')
 
   const run = async (expected: number, ...args: string[]): Promise<string> => {
@@ -62,6 +61,16 @@ test('upgrades a worker and then the coordinator in place, and rolls back a brok
     (await programOf('coordinator-1')).version,
   ]
   assert.deepEqual(await versions(), [installed, installed])
+
+  // A node whose config file has a typo refuses, and keeps its process.
+  const valid = readFileSync(workerFile, 'utf8')
+  writeFileSync(workerFile, `${valid}\nprot: 1\n`)
+  assert.match(
+    await run(1, 'upgrade', goodTarball),
+    /worker-1: failed: .*nothing was changed: .*worker-1\.yaml:\d+:1: /,
+  )
+  writeFileSync(workerFile, valid)
+  assert.equal(identitiesOf(worker).length, 1)
 
   // Nodes of both versions can call each other in one cluster.
   await run(0, 'upgrade', goodTarball, '--node', 'worker-1')

@@ -70,6 +70,7 @@ export function registerClusterRoutes(app: App, needs: RouteNeeds): void {
         problems?.all.flatMap(({ cause, severity, node_id: id = '' }) =>
           cause === 'no-sandbox' && severity === 'info' ? id : [],
         ) ?? []
+      const installations = problems?.all.filter(({ cause }) => cause === 'stale-installation') ?? []
       const hasProblem = attention?.some(({ node_id: subject }) => subject === record.nodeId) === true
       const { certificateNotAfterMs, refusal, memoryRssBytes, storageBytes, sharedCache, backup, recoverySinceMs } =
         nodeFacts()
@@ -101,6 +102,7 @@ export function registerClusterRoutes(app: App, needs: RouteNeeds): void {
         ...(backup && { backup }),
         ...(unprotected.length > 0 && { data_without_backup: [...new Set(unprotected)].sort() }),
         ...(unconfined.length > 0 && { nodes_without_sandbox: unconfined.sort() }),
+        ...(installations.length > 0 && { stale_installations: installations }),
         ...(recoverySinceMs !== undefined && { recovery_since: isoTime(recoverySinceMs) }),
         timestamp: health.timestamp,
       }

@@ -169,6 +169,10 @@ export const NODE_STATUS = z
     nodes_without_sandbox: z.array(z.string()).optional().register(SCHEMA_DOCS, {
       description: 'Coordinator only: Linux nodes that have no sandbox, except those that `attention` lists for it',
     }),
+    stale_installations: z.array(PROBLEM).optional().register(SCHEMA_DOCS, {
+      description:
+        'Coordinator only: releases, installed commands and systemd units that do not match the rest of their node',
+    }),
     recovery_since: z.iso.datetime().optional().register(SCHEMA_DOCS, {
       description: 'When a backup was restored. Present only until the restored state is confirmed',
     }),

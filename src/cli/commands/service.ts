@@ -4,7 +4,7 @@ import { dirname, join, resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
 import { CliError, messageOf } from '../../base/errors.ts'
 import { loadConfig, type NodeConfig } from '../../config/index.ts'
-import { dataDirectoryOf, servicesStateOf } from '../../service/index.ts'
+import { dataDirectoryOf, publishedNodeState, servicesStateOf } from '../../service/index.ts'
 import { confirm } from '../confirm.ts'
 import { confirmDowntime } from '../deploy/confirm-downtime.ts'
 import type { CliContext } from '../context.ts'
@@ -19,9 +19,11 @@ import {
 } from '../system-service/install-plan.ts'
 import { managerOf, requireManager } from '../system-service/machine-manager.ts'
 import { type MachineUser, createSystemUser } from '../system-service/machine-user.ts'
+import { NEEDRESTART_FILE, NEEDRESTART_OVERRIDE } from '../system-service/needrestart.ts'
 import { commandLine, runTool } from '../system-service/run-tool.ts'
 import { secretNames, secretsFileWith } from '../system-service/secrets-file.ts'
 import type { ServiceManager, ServiceState } from '../system-service/service-manager.ts'
+import { SERVICE_NAME } from '../system-service/systemd-unit.ts'
 import { type ActionWrapper, type FlagsOf, withOutput } from '../options.ts'
 import { facts, show } from '../output/show.ts'
 import { announce } from '../run-node.ts'
@@ -86,7 +88,8 @@ async function installService(cli: CliContext, flags: FlagsOf<typeof installServ
   if (manager.name === 'launchd' && !isProven) requireVisibleToLaunchd(plan, config)
   const hasToken = Boolean(environment.P2P_JOIN_TOKEN) && !(before?.isRunning && (await isResponding(config)))
   const needsProfile = lacksProfile(before?.pid)
-  const isSame = !needsProfile && existsSync(manager.file) && readFileSync(manager.file, 'utf8') === text
+  const needsOverride = manager.name === 'systemd' && !hasText(NEEDRESTART_FILE, NEEDRESTART_OVERRIDE)
+  const isSame = !needsProfile && !needsOverride && hasText(manager.file, text)
   const hasSecrets = secretNames(environment).length > 0
   if (isSame && before?.isRunning && before.isEnabled && plan.handOver.length === 0 && !hasToken && !hasSecrets) {
     cli.stderr.write(`Nothing to do: the system service for ${file} is already installed and running\n`)
@@ -114,6 +117,7 @@ async function installService(cli: CliContext, flags: FlagsOf<typeof installServ
   if (hasSecrets && secretsFile !== undefined)
     writeAtomically(secretsFile, secretsFileWith(environment, secretsFile), 0o600)
   if (needsProfile) installProfile(cli)
+  if (needsOverride) writeAtomically(NEEDRESTART_FILE, NEEDRESTART_OVERRIDE, 0o644)
   writeAtomically(manager.file, text, 0o644)
   manager.start()
   if (!isWaiting) return await outcome(cli, manager, config)
@@ -132,6 +136,7 @@ function planText(
     `Installing ${service.configurationFile} as a system service (${name}):`,
     ...(replaced === undefined ? [] : [`  replaces  the service for ${replaced}, stopping that node`]),
     `  writes    ${file}`,
+    ...(name === 'systemd' ? [`  writes    ${NEEDRESTART_FILE}, so that apt does not restart the node`] : []),
     ...(lacksProfile(undefined) ? [`  writes    ${PROFILE_FILE}, so that AppArmor allows the node's sandboxes`] : []),
     ...(secrets === '' || secretsFile === undefined ? [] : [`  writes    ${secretsFile}, for root only: ${secrets}`]),
     ...(user.ids ? [] : [`  creates   the system user ${user.name}`]),
@@ -235,10 +240,10 @@ const showServiceCommand = (command: Command) =>
     command.command('status').description('Show the status of the system service (exits with 1 if it is not running)'),
   )
 
-/** `p2p service status` @returns 0 only if the service's main process is running */
+/** `p2p service status` @returns 0 only if the node is running */
 async function showService(cli: CliContext, flags: FlagsOf<typeof showServiceCommand>): Promise<number> {
   const manager = managerOf(cli)
-  const state = manager.state()
+  const state = await withNodeState(cli, manager)
   const data = {
     installed: state !== undefined,
     running: state?.isRunning ?? false,
@@ -264,6 +269,22 @@ async function showService(cli: CliContext, flags: FlagsOf<typeof showServiceCom
     ])
   })
   return data.running ? 0 : 1
+}
+
+/** systemd calls the service active as long as the shim runs, even if the node process cannot start. */
+async function withNodeState({ environment }: CliContext, manager: ServiceManager): Promise<ServiceState | undefined> {
+  const service = manager.state()
+  if (!service?.isRunning || manager.name !== 'systemd') return service
+  let state = publishedNodeState(`/run/${SERVICE_NAME}`)
+  if (state === undefined || state === 'starting') {
+    try {
+      const config = loadConfig({ file: service.configurationFile, environment })
+      if (config.port !== 0) state = (await isResponding(config)) ? 'active' : 'starting'
+    } catch {
+      // Without a readable config file, the node's port is unknown.
+    }
+  }
+  return state === undefined ? service : { ...service, state, isRunning: state === 'active' }
 }
 
 const reloadServiceCommand = (command: Command) =>
@@ -330,6 +351,7 @@ function remove(cli: CliContext, manager: ServiceManager, { file }: ServiceState
   manager.stop()
   if (file === manager.file) {
     rmSync(file)
+    rmSync(NEEDRESTART_FILE, { force: true })
     removeProfile()
     manager.forget()
   } else cli.stderr.write(`${file} belongs to a package and remains until you remove the package\n`)
@@ -372,6 +394,10 @@ function requireRoot({ environment }: CliContext, args: readonly string[]): void
   const sudo = ['sudo', ...(secrets.length > 0 ? [`--preserve-env=${secrets.join(',')}`] : [])]
   const line = commandLine([...sudo, ...ownCommand(), 'service', ...args])
   throw new CliError('P2P_CLI_NOT_ROOT', `Managing system services requires root. Run:\n  ${line}`)
+}
+
+function hasText(path: string, text: string): boolean {
+  return existsSync(path) && readFileSync(path, 'utf8') === text
 }
 
 /** Replaces a file atomically, so that readers never see partly written content. */

@@ -71,6 +71,7 @@ function clusterFacts(cli: CliContext, all: Status): string {
     ['Applications', applicationsText(all)],
     ['Service data', withoutBackupText(all)],
     ['Sandbox', withoutSandboxText(all)],
+    ...installationLines(all),
     ['Members', countsText(members)],
     ['Waiting', waiting.length > 0 ? `${waiting.map(plain).join(', ')} for approval: p2p nodes pending` : undefined],
   ])
@@ -140,6 +141,13 @@ function withoutBackupText({ data_without_backup: names }: NodeStatus): string |
 
 function withoutSandboxText({ nodes_without_sandbox: names }: NodeStatus): string | undefined {
   return names && `none on ${firstNames(names)}, so programs are not confined: run p2p doctor there`
+}
+
+/** Lists what is stale, each with its fix. */
+function installationLines({ stale_installations: stale = [] }: NodeStatus): [string, string][] {
+  const lines = stale.slice(0, PROBLEMS_SHOWN).map(({ title, remedy }) => plain(`${title}. ${remedy}`))
+  const more = stale.length - lines.length
+  return [...lines, ...(more > 0 ? [`and ${more} more: p2p status -o json`] : [])].map((line) => ['Installation', line])
 }
 
 function firstNames(names: readonly string[]): string {

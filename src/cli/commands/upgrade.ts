@@ -42,9 +42,12 @@ const upgradeCommand = (command: Command) =>
     .addHelpText(
       'after',
       `
-Upgrades one worker first, then the other workers, then the coordinators. A node's
-services restart along with the node. The next node follows once they are as healthy as before.
-Otherwise the node rolls back automatically and the upgrade stops.
+Upgrades one worker first, then the other workers, then the coordinators. On Linux, programs
+and containers keep running if both releases are 3.5 or later. Otherwise, as when upgrading from
+3.4, every service restarts with its node. TypeScript services and singletons always restart.
+The next node follows once the services are as healthy as before. Otherwise the node rolls back
+automatically and the upgrade stops. Afterwards, "p2p status" lists the p2p commands and systemd
+units that are outdated.
 Exit codes: 0 done, 1 refused or failed, 130 interrupted.
 
 Examples:

@@ -19,7 +19,13 @@ export interface Application {
 /** The part of a status that only the leader has. */
 type ClusterProblems = Pick<
   NodeStatus,
-  'attention' | 'problems' | 'cluster_status' | 'data_without_backup' | 'nodes_without_sandbox' | 'waiting_nodes'
+  | 'attention'
+  | 'problems'
+  | 'cluster_status'
+  | 'data_without_backup'
+  | 'nodes_without_sandbox'
+  | 'stale_installations'
+  | 'waiting_nodes'
 >
 
 /**
@@ -72,6 +78,7 @@ export async function readApplications(
     cluster_status,
     data_without_backup,
     nodes_without_sandbox,
+    stale_installations: leader.stale_installations,
     waiting_nodes,
     applications,
   }

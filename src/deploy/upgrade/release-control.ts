@@ -19,6 +19,11 @@ export interface ReleaseControl {
    * @throws {DeployError} P2P_BUNDLE_DEPENDENCY if a package is missing or has the wrong version, or Node.js is too old
    */
   prepare(folder: string): Promise<void>
+  /**
+   * Returns why a node process could not start with this release and the current config file, if it could not. Never rejects.
+   * @param release null for the installed release
+   */
+  problemOfStarting(release: ReleaseVersion | null): Promise<string | undefined>
   /** Shuts the node down gracefully, then replaces this process with the release named in the stored {@link ReleasePointer}. */
   restart(reason: string): void
 }

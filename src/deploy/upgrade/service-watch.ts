@@ -85,6 +85,11 @@ export class ServiceWatch {
     this.#timer = clock.after(CHECK_MS, check)
   }
 
+  /** Gives up on services that have failed, so that they do not block the next upgrade. */
+  end(): void {
+    if (this.#record) void this.#save({ upgrade: this.#record.upgrade, hasRecovered: true })
+  }
+
   async stop(): Promise<void> {
     this.#timer?.cancel()
     await this.#writing

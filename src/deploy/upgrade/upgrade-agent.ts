@@ -74,7 +74,7 @@ export class UpgradeAgent implements Component {
   readonly #stopped = new AbortController()
   readonly #unsubscribe: (() => void)[] = []
   #leadership: string | undefined
-  /** The current upgrade request. A request that failed before changing anything stays here, together with the reason. */
+  /** The current upgrade request. A request that failed without a rollback stays here, together with the reason. */
   #request: (UpgradeRequest & { failure?: string }) | undefined
   #work: Promise<void> = Promise.resolve()
   #isReady = false
@@ -98,7 +98,9 @@ export class UpgradeAgent implements Component {
       ...needs,
       log: this.#log,
       onChange: () => this.#reports.request(),
-      onFailure: (reason) => this.#rollBack(reason),
+      onFailure: (reason) => {
+        this.#work = this.#work.then(() => this.#rollBack(reason))
+      },
     })
     this.service = this.#define()
   }
@@ -221,6 +223,9 @@ export class UpgradeAgent implements Component {
     }
     await control.prepare(folder)
     const { upgrade, digest, version } = request
+    const problem = await control.problemOfStarting({ digest, version })
+    if (problem !== undefined)
+      throw new DeployError('P2P_DEPLOY_REFUSED', `The node refused to upgrade, and nothing was changed: ${problem}`)
     await this.#watch.prepare(upgrade)
     signal.throwIfAborted()
     const { installed, running } = control
@@ -233,7 +238,7 @@ export class UpgradeAgent implements Component {
     const report = { nodeId: this.#identity.nodeId, version: this.#version }
     const pointer = this.#needs.control.pointer()
     const request = this.#request
-    if (request && request.upgrade !== pointer?.upgrade) {
+    if (request && (request.upgrade !== pointer?.upgrade || request.failure !== undefined)) {
       const { upgrade: key, failure } = request
       const upgrade = failure === undefined ? { key, state: 'fetching' } : { key, state: 'failed', reason: failure }
       return { ...report, upgrade: upgrade as NonNullable<ReleaseReport['upgrade']> }
@@ -291,10 +296,20 @@ export class UpgradeAgent implements Component {
     this.#reports.request()
   }
 
-  #rollBack(reason: string): void {
+  /** Never rejects. If the previous release could not start, the new one stays, because the node's other services need a node process. */
+  async #rollBack(reason: string): Promise<void> {
     const { control } = this.#needs
+    const problem = await control.problemOfStarting(control.pointer()?.previous ?? null)
     const pointer = control.pointer()
-    if (!pointer) return
+    if (!pointer?.current || this.#stopped.signal.aborted) return
+    if (problem !== undefined) {
+      this.#log.error('Services did not recover after the upgrade, and the node cannot roll back', { reason, problem })
+      const failure = `Still running ${this.#version}, because the rollback was refused: ${problem}. Fix that, then downgrade with p2p upgrade --force. The upgrade failed because ${reason}`
+      this.#request = { ...pointer.current, upgrade: pointer.upgrade, failure: failure.slice(0, REASON_CHARACTERS_MAX) }
+      this.#watch.end()
+      this.#reports.request()
+      return
+    }
     this.#log.error('Services did not recover after the upgrade; rolling back', { version: this.#version, reason })
     this.#confirming?.cancel()
     try {

@@ -2,6 +2,7 @@ import type { Component } from '../../base/component.ts'
 import type { NodeIdentity } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Membership } from '../../base/member.ts'
+import type { StalePart } from '../../base/stale-part.ts'
 import { VERSION } from '../../base/version.ts'
 import {
   createIoCounters,
@@ -33,6 +34,7 @@ export interface MetricsNeeds {
   tasks: TaskQueue['stats']
   /** Returns the metrics of all nodes while this node is a coordinator. */
   cluster: () => ClusterMetrics | undefined
+  staleParts: (() => Promise<StalePart[]>) | undefined
 }
 
 /** The components with which every node measures itself. */
@@ -46,7 +48,7 @@ export interface Metrics {
 }
 
 export function createMetrics(
-  { log, machine, membership, services, certificate, traffic, tasks, cluster }: MetricsNeeds,
+  { log, machine, membership, services, certificate, traffic, tasks, cluster, staleParts }: MetricsNeeds,
   { identity: { nodeId, role }, stateDirectory }: { identity: NodeIdentity; stateDirectory: string },
 ): Metrics {
   const sampler = createMachineSampler(
@@ -62,6 +64,16 @@ export function createMetrics(
     )
     return failure
   }
+  let stale: StalePart[] = []
+  // Each report carries the result of the check before it.
+  const lastStaleParts = (): StalePart[] => {
+    staleParts?.().then(
+      (parts) => (stale = parts),
+      () => {},
+    )
+    return stale
+  }
+  lastStaleParts()
   const reporter = createMetricsReporter(
     {
       clock,
@@ -77,6 +89,7 @@ export function createMetrics(
       traffic,
       tasks,
       sandboxFailure,
+      staleParts: lastStaleParts,
       own: { report: (from, report) => void cluster()?.report(from, report) },
       folderSizes,
     },

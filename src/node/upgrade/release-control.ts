@@ -23,7 +23,8 @@ import {
 } from '../../deploy/index.ts'
 import { canReplaceProcess, replaceProcess } from '../../platform/os/index.ts'
 import { placePackages } from './release-archive.ts'
-import { installedPackage, launcherPath, releaseDirectory } from '../release-files.ts'
+import type { ReleaseFiles } from './successor-check.ts'
+import { installedDirectory, installedPackage, launcherPath, releaseDirectory } from '../release-files.ts'
 
 /** Environment variable that tells bin/p2p.cjs which release directory to load. */
 const RELEASE_VARIABLE = 'P2P_PROGRAM'
@@ -72,6 +73,8 @@ export interface ReleaseControlOptions {
   cannotRestart: string | undefined
   /** Requests that the node be stopped and {@link restartWithSelectedRelease} then be called. */
   onRestart: (reason: string) => void
+  /** Returns why a node process could not start with this release, or else with the running one. */
+  problemOfSuccessor?: ((release: ReleaseFiles | undefined) => Promise<string | undefined>) | undefined
   /** Receives whether every release that may run next can adopt running services: at once, and whenever the selection changes. */
   onSelection?: (canAdopt: boolean) => void
 }
@@ -103,6 +106,16 @@ export function createReleaseControl(options: ReleaseControlOptions): ReleaseCon
       if (why !== undefined) throw new DeployError('P2P_DEPLOY_REFUSED', `Cannot upgrade this node in place: ${why}`)
     },
     prepare: (folder) => linkDependencies(folder),
+    async problemOfStarting(release) {
+      try {
+        const folder = folderOf(stateDirectory, release)
+        const { version } = await readPackage(folder)
+        const isRunning = release?.digest === digest && version === VERSION
+        return await options.problemOfSuccessor?.(isRunning ? undefined : { folder, version })
+      } catch (error) {
+        return messageOf(error)
+      }
+    },
     restart: onRestart,
   }
 }
@@ -112,12 +125,20 @@ export function restartWithSelectedRelease(): never {
   return restartProcess({})
 }
 
+/** Returns the release that a restart would run now. That is the installed one, null, if another version has been installed meanwhile. */
+export async function releaseAfterRestart(control: ReleaseControl): Promise<ReleaseVersion | null> {
+  const { version } = await readPackage(installedDirectory())
+  return releaseToStart(control.pointer(), { installed: version, failure: undefined, isThere: () => true }).run
+}
+
+function folderOf(stateDirectory: string, release: ReleaseVersion | null): string {
+  return release ? join(releasesDirectory(stateDirectory), release.digest) : installedDirectory()
+}
+
 /** Whether a release knows the shim. An earlier one would kill the services that it finds running. */
 function canAdopt(stateDirectory: string, release: ReleaseVersion | null): boolean {
   try {
-    const folder = release
-      ? join(releasesDirectory(stateDirectory), release.digest)
-      : dirname(dirname(realpathSync(launcherPath())))
+    const folder = folderOf(stateDirectory, release)
     const { p2p } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as PackageJson
     return p2p?.features?.includes('shim') === true
   } catch {

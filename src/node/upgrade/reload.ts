@@ -1,5 +1,4 @@
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
-import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { z } from 'zod'
@@ -8,7 +7,6 @@ import type { Logger } from '../../base/log.ts'
 import { tryParseJson } from '../../base/parse-json.ts'
 import type { NodeConfig } from '../../config/index.ts'
 import { isRestartPaused, statOf } from '../../service/index.ts'
-import { listen } from '../../transport/index.ts'
 
 /*
  * A reload restarts the node process while its services continue. A signal requests it, and a file in the state directory names the process
@@ -32,20 +30,9 @@ export interface ReloadNeeds {
   log: Logger
   config: NodeConfig
   hasShim: boolean
-  /** Returns why the node cannot restart now, if it cannot. */
-  obstacle(): string | undefined
-  /** @throws {ConfigError} */
-  readConfig: () => NodeConfig
+  /** Returns why the node cannot restart now, if it cannot. Never rejects. */
+  obstacle(): Promise<string | undefined>
   restart(): void
-}
-
-/** Returns the settings that running services depend on, by their keys. A reload cannot change them. */
-export function fixedSettings(config: NodeConfig): Record<string, string | undefined> {
-  return {
-    node_id: config.nodeId,
-    state_directory: config.stateDirectory,
-    container_engine: config.containerEngineSocket,
-  }
 }
 
 /** Makes a running node respond to {@link requestReload}. Never rejects. */
@@ -69,7 +56,7 @@ export async function acceptReloads(needs: ReloadNeeds): Promise<void> {
     }
   }
   const onRequest = async (): Promise<void> => {
-    const reason = (await problemOfConfig(needs)) ?? needs.obstacle()
+    const reason = await needs.obstacle()
     if (reason === undefined) return needs.restart()
     log.error('Reload refused; nothing was changed', { reason })
     status.refusal = { count: (status.refusal?.count ?? 0) + 1, reason }
@@ -100,25 +87,6 @@ export async function requestReload(stateDirectory: string): Promise<void> {
     if (isRestartPaused() && !(await isAlive(before.node))) return
   }
   throw new CliError('P2P_CLI_UNREACHABLE', 'The node did not become ready after the reload. See its log for the cause')
-}
-
-async function problemOfConfig({ config, readConfig }: ReloadNeeds): Promise<string | undefined> {
-  try {
-    const next = readConfig()
-    const fixed = fixedSettings(next)
-    const [key] = Object.entries(fixedSettings(config)).find(([each, value]) => fixed[each] !== value) ?? []
-    if (key) return `${key} has changed, which needs a restart that stops the node's services`
-    // This process still has its own ports, so for those only the address can be tried.
-    const own = [config.port, config.dns?.port]
-    for (const { address, port } of [{ address: next.bindAddress, port: next.port }, ...(next.dns ? [next.dns] : [])]) {
-      const server = createServer()
-      await listen(server, address, own.includes(port) ? 0 : port)
-      server.close()
-    }
-    return undefined
-  } catch (error) {
-    return messageOf(error)
-  }
 }
 
 async function isAlive({ pid, startTicks }: Status['node']): Promise<boolean> {

@@ -6,6 +6,7 @@ import { isServiceName } from '../../base/service-name.ts'
 import { z } from 'zod'
 import { cutText } from '../../base/cut-text.ts'
 import { isNodeId } from '../../base/identity.ts'
+import { INSTALLATION_PARTS } from '../../base/stale-part.ts'
 import { MACHINE_METRICS } from './machine-metrics.ts'
 
 const BYTES = z.number().min(0)
@@ -263,6 +264,14 @@ export const NODE_REPORT = z.object({
       .optional()
       .catch(undefined),
     'Present if a Linux node has no sandbox. `programs` counts the services of kind `exec` that run there',
+  ),
+  stale_parts: describe(
+    z
+      .array(z.object({ part: z.enum(INSTALLATION_PARTS), detail: text(500), remedy: text(500) }))
+      .max(8)
+      .optional()
+      .catch(undefined),
+    "Present if the node's release, its installed command and its systemd unit do not match",
   ),
 })
 export type MetricsReport = z.infer<typeof NODE_REPORT>

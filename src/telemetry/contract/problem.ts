@@ -21,6 +21,7 @@ export const PROBLEM_CAUSE = z
     'indirect-path',
     'clock',
     'no-sandbox',
+    'stale-installation',
     'log-errors',
     'node-certificate',
     'server-certificate',

@@ -69,6 +69,7 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
   'indirect-path': ['node', 'Open the port in both directions if you want a direct connection'],
   clock: ['node', 'Enable time synchronisation (NTP) on both machines.'],
   'no-sandbox': ['node', 'Run p2p doctor on {node}.'],
+  'stale-installation': ['node', 'Install the release that {node} runs, then run p2p service install there.'],
   'log-errors': [
     'errors',
     "View the errors: p2p logs --node {node} --level ERROR. View the service's errors: p2p logs {service} --level ERROR",

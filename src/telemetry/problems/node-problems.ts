@@ -1,6 +1,7 @@
 import type { NodeId } from '../../base/identity.ts'
 import type { Member } from '../../base/member.ts'
 import { plural } from '../../base/plural.ts'
+import type { StalePart } from '../../base/stale-part.ts'
 import type { PendingNode } from '../../pki/contract/enrolment.ts'
 import { DAY_MS, HOUR_MS } from '../../base/time.ts'
 import type { MetricsReport } from '../contract/dashboard-schemas.ts'
@@ -23,6 +24,7 @@ export interface MachineFacts {
   clockBehindMs: number
   certificate: { notBeforeMs: number; notAfterMs: number } | undefined
   noSandbox?: MetricsReport['no_sandbox']
+  staleParts?: readonly StalePart[] | undefined
 }
 
 /**
@@ -102,6 +104,7 @@ export function machineProblems(machine: MachineFacts, nowMs: number): Finding[]
     ...diskProblems(machine),
     ...clockProblems(machine),
     ...sandboxProblems(machine),
+    ...installationProblems(machine),
   ]
 }
 
@@ -204,9 +207,11 @@ function clockProblems({ nodeId, clockBehindMs }: MachineFacts): Finding[] {
 }
 
 /** The sandbox is optional, so its absence is a warning only where programs run unconfined although bubblewrap was installed for them. */
-function sandboxProblems({ nodeId, noSandbox }: MachineFacts): Finding[] {
+function sandboxProblems({ nodeId, noSandbox, staleParts }: MachineFacts): Finding[] {
   if (!noSandbox) return []
   const { is_installed: isInstalled, reason, remedy, programs } = noSandbox
+  // An outdated unit can break bubblewrap, so it is the first thing to fix.
+  const unit = isInstalled ? staleParts?.find(({ part }) => part === 'unit') : undefined
   const effect =
     programs > 0 ? `It runs ${plural(programs, 'program')} unconfined` : 'Programs would run unconfined there'
   return [
@@ -217,10 +222,32 @@ function sandboxProblems({ nodeId, noSandbox }: MachineFacts): Finding[] {
       title: `Node ${nodeId} has no working sandbox`,
       brief: 'has no working sandbox',
       detail: `${effect}, because ${reason}.`,
-      remedy: `On ${nodeId}, ${remedy}${isInstalled ? '' : '. Then restart the node'}`,
+      remedy: `On ${nodeId}, ${unit?.remedy ?? remedy}${isInstalled ? '' : '. Then restart the node'}`,
       node_id: nodeId,
+      ...(unit && { causedBy: [`installation/${nodeId}/unit`] }),
     },
   ]
+}
+
+/** Every `p2p upgrade` leaves the command behind, which does the node no harm, so that is not a warning. */
+const STALE_PARTS: Readonly<Record<StalePart['part'], Pick<Finding, 'severity'> & { brief: string }>> = {
+  release: { severity: 'warning', brief: 'does not run its installed release' },
+  command: { severity: 'info', brief: 'has the CLI of another release installed' },
+  unit: { severity: 'warning', brief: 'has an outdated systemd unit' },
+}
+
+function installationProblems({ nodeId, staleParts = [] }: MachineFacts): Finding[] {
+  return staleParts.map(({ part, detail, remedy }) => ({
+    id: `installation/${nodeId}/${part}`,
+    cause: 'stale-installation',
+    ...STALE_PARTS[part],
+    title: `Node ${nodeId} ${STALE_PARTS[part].brief}`,
+    detail: `${detail}.`,
+    remedy: `On ${nodeId}, ${remedy}`,
+    node_id: nodeId,
+    // During a package upgrade, the files change a moment before the node does.
+    isTransient: part === 'release',
+  }))
 }
 
 /** Formats a time span as `in 3 days`, `in 5 hours`, `in 20 minutes` or `in a minute`. */

@@ -135,6 +135,7 @@ export class ReportedProblems {
       clockBehindMs: receivedWallMs - sentAtMs,
       certificate: certificate && { notBeforeMs: certificate.not_before, notAfterMs: certificate.not_after },
       noSandbox: report.no_sandbox,
+      staleParts: report.stale_parts,
     }
   }
 }

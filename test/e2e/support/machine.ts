@@ -44,14 +44,20 @@ export interface Machine {
   reboot(): Promise<void>
 }
 
+interface MachineOptions {
+  host?: TestMachine
+  hasDpkg?: boolean
+}
+
 /** Paths of Node.js and P2P Core, executable by every user of the machine. */
 const PROGRAM = ['/opt/node', '/opt/p2p-core/bin/p2p.cjs'] as const
 
 /**
  * Boots a machine and removes it after the test. Requires root on Linux and systemd-container.
  * @param options.host the test machine whose network to use; if set, nothing is installed
+ * @param options.hasDpkg gives the machine a writable `/usr` and an empty package database
  */
-export async function bootMachine(t: Cleanup, { host }: { host?: TestMachine } = {}): Promise<Machine> {
+export async function bootMachine(t: Cleanup, options: MachineOptions = {}): Promise<Machine> {
   const directory = mkdtempSync(join(tmpdir(), 'p2p-machine-'))
   const groups = new ControlGroupsOfMachine(basename(directory))
   let running: Running | undefined
@@ -61,7 +67,12 @@ export async function bootMachine(t: Cleanup, { host }: { host?: TestMachine } =
     rmSync(directory, { recursive: true, force: true })
   })
   const machineRoot = makeRoot(directory)
-  running = await boot(machineRoot, groups, host)
+  if (options.hasDpkg) {
+    for (const path of ['usr-changes', 'root/var/lib/dpkg/info', 'root/var/lib/dpkg/updates'])
+      mkdirSync(join(directory, path), { recursive: true })
+    writeFileSync(join(machineRoot, 'var/lib/dpkg/status'), '')
+  }
+  running = await boot(machineRoot, groups, options)
   const run = (command: readonly string[], environment = {}): Promise<Outcome> =>
     runOn((running as Running).init, command, environment)
   return {
@@ -77,7 +88,7 @@ export async function bootMachine(t: Cleanup, { host }: { host?: TestMachine } =
       await run(['systemctl', 'reboot'])
       const code = await (running as Running).ended
       if (code !== EXIT_REBOOT) throw new Error(`The machine exited with code ${code} instead of rebooting`)
-      running = await boot(machineRoot, groups, host)
+      running = await boot(machineRoot, groups, options)
     },
   }
 }
@@ -104,7 +115,11 @@ interface Running {
   end(): Promise<void>
 }
 
-async function boot(machineRoot: string, groups: ControlGroupsOfMachine, host?: TestMachine): Promise<Running> {
+async function boot(
+  machineRoot: string,
+  groups: ControlGroupsOfMachine,
+  { host, hasDpkg }: MachineOptions,
+): Promise<Running> {
   const name = basename(dirname(machineRoot))
   // The process moves itself into a dedicated cgroup before it executes the container.
   const intoGroup = 'echo $$ >"$1/cgroup.procs" && shift && exec "$@"'
@@ -116,7 +131,8 @@ async function boot(machineRoot: string, groups: ControlGroupsOfMachine, host?: 
       'sh',
       groups.make(),
       ...`timeout --foreground --kill-after=10 ${LIFETIME_SECONDS_MAX}`.split(' '),
-      ...'systemd-nspawn --boot --register=no --keep-unit --console=pipe --bind-ro=/usr'.split(' '),
+      ...'systemd-nspawn --boot --register=no --keep-unit --console=pipe'.split(' '),
+      hasDpkg ? `--overlay=/usr:${join(dirname(machineRoot), 'usr-changes')}:/usr` : '--bind-ro=/usr',
       `--directory=${machineRoot}`,
       `--machine=${name}`,
       ...(host

@@ -4,7 +4,7 @@ import { constants } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { OrphanGuard } from '../../processes/orphan-guard.ts'
 import { type ChildExit, SHIM_VARIABLE } from '../protocol.ts'
-import { isRestartPaused } from '../restart-pause.ts'
+import { isRestartPaused, publishNodeState } from '../runtime-files.ts'
 import { ShimServer } from './shim-server.ts'
 
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
@@ -44,9 +44,16 @@ export async function runShim(): Promise<never> {
   const pause = (durationMs: number) => sleep(durationMs, undefined, { signal: stopping.signal }).catch(() => {})
   const env: NodeJS.ProcessEnv = { ...process.env, [SHIM_VARIABLE]: await server.listen() }
 
+  publishNodeState('starting')
   let exit: ChildExit = { code: 0, signal: null }
+  let recovery: NodeJS.Timeout | undefined
   for (let delayMs = RESTART_MS.min; !stopping.signal.aborted; ) {
     const startedMs = performance.now()
+    // A node that keeps crashing soon after it is ready has not recovered until it has run for a while.
+    const recoveryMs = delayMs > 2 * RESTART_MS.min ? STABLE_MS : 0
+    server.onReady = () => {
+      recovery = setTimeout(publishNodeState, recoveryMs, 'active')
+    }
     server.isRestartRequested = false
     node = spawn(process.execPath, process.argv.slice(2), { stdio: 'inherit', env })
     // Only the first node process inherits the release. Later ones select it themselves, which picks up an upgrade or a rollback.
@@ -54,8 +61,11 @@ export async function runShim(): Promise<never> {
     exit = await exitOf(node, guard)
     node = undefined
     await server.disconnected
+    clearTimeout(recovery)
     if (stopping.signal.aborted) break
+    publishNodeState(server.isRestartRequested ? 'starting' : 'restarting')
     if (server.isRestartRequested) {
+      delayMs = RESTART_MS.min
       while (isRestartPaused() && !stopping.signal.aborted) await pause(PAUSE_CHECK_MS)
       continue
     }

@@ -35,6 +35,8 @@ export class ShimServer {
   isRestartRequested = false
   /** Whether a node has started and is still connected. */
   isReady = false
+  /** Called when a node has started. */
+  onReady = (): void => {}
   /** Resolves when every message of the last node has been handled. */
   disconnected: Promise<unknown> = Promise.resolve()
   readonly #token = randomText()
@@ -84,6 +86,7 @@ export class ShimServer {
     },
     ready: () => {
       this.isReady = true
+      this.onReady()
       clearTimeout(this.#unattended)
       this.#unattended = undefined
       this.#claims = setTimeout(() => this.#listeners.closeUnclaimed(), CLAIM_MS)

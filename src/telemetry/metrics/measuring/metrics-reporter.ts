@@ -7,6 +7,7 @@ import type { Logger } from '../../../base/log.ts'
 import { isOnline, type Membership } from '../../../base/member.ts'
 import type { Random } from '../../../base/random.ts'
 import type { Clock, Timer } from '../../../base/time.ts'
+import type { StalePart } from '../../../base/stale-part.ts'
 import type { GatewayTraffic } from '../../../gateway/contract/host-traffic.ts'
 import {
   type Caller,
@@ -38,6 +39,8 @@ export interface MetricsReporterNeeds extends ServiceMeterNeeds {
   tasks?: (() => readonly QueueStats[] | undefined) | undefined
   /** Returns why the node has no sandbox, once that is known. */
   sandboxFailure?: () => SandboxFailure | undefined
+  /** Returns the parts of the node's installation that do not match the others. */
+  staleParts?: () => StalePart[]
   /** Returns the validity period of the node's certificate, in Unix milliseconds. */
   certificate: () => { notBeforeMs: number; notAfterMs: number }
   /** On a coordinator, receives the coordinator's own reports. */
@@ -161,6 +164,7 @@ class PeriodicReporter implements MetricsReporter, Component {
       overdue_ms: overdueMs,
     }))
     const failure = this.#needs.sandboxFailure?.()
+    const stale = this.#needs.staleParts?.() ?? []
     const report: MetricsReport = {
       worker_id: this.#options.nodeId,
       sent_at: clock.wallMs(),
@@ -172,6 +176,7 @@ class PeriodicReporter implements MetricsReporter, Component {
       ...(gateway && { gateway }),
       ...(tasks && { tasks }),
       ...(failure && { no_sandbox: this.#withPrograms(failure) }),
+      ...(stale.length > 0 && { stale_parts: stale }),
     }
     this.#callsBefore = calls
     return report

@@ -91,6 +91,9 @@ function diagnoseAlive(facts: NodeWhyFacts, problems: readonly Problem[]): Diagn
   const sentences = [
     `${name} is alive and has been running for ${spanText(nowMs - startedAtMs)}`,
     ...titlesOf(problems.filter(({ cause }) => cause === 'indirect-path')),
+    ...problems.flatMap(({ cause, severity, detail, remedy }) =>
+      cause === 'stale-installation' && severity === 'info' ? `${detail} ${remedy}` : [],
+    ),
   ]
   if (failing.length > 0) sentences.push(`Unhealthy services: ${failing.map(({ service }) => service).join(', ')}`)
   // A missing path raises an alert on only one of its two nodes, but it is a problem for both.

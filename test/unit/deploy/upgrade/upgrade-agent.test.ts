@@ -67,6 +67,19 @@ suite('watching services after an upgrade', () => {
     })
   }
 
+  test('stays on the new release if the previous one could not start, and accepts another upgrade', async () => {
+    const node = await switched(running({ web: {} }))
+    node.services = running({ web: CRASHING })
+    node.startProblems = { installed: 'node.yaml:3:1: unknown key' }
+    node.agent.ready()
+    assert.ok(await node.clock.runUntil(() => node.state === 'failed', 6 * MINUTE_MS))
+    assert.match(node.told.at(-1)?.upgrade?.reason ?? '', /^Still running 3\.0\.1, .*node\.yaml:3:1.* web has 0 of 1/)
+    assert.deepEqual([node.restarts.length, node.pointer?.current, node.pointer?.isConfirmed], [1, NEW, true])
+    await node.order('u2')
+    assert.ok(await node.clock.runUntil(() => node.restarts.length === 2, MINUTE_MS))
+    await node.agent.stop()
+  })
+
   test('does not wait for a service that has left the plan', async () => {
     const node = await switched(running({ web: {} }))
     node.services = running({})
@@ -135,6 +148,16 @@ suite('upgrading a node', () => {
     await node.restart(null, back)
     assert.ok(await node.clock.runUntil(() => node.state === 'returned', MINUTE_MS))
     assert.deepEqual(node.told.at(-1)?.upgrade, { key: upgrade, state: 'returned', reason: failed.reason })
+    await node.agent.stop()
+  })
+
+  test('changes nothing if the release could not start', async () => {
+    const node = await new UpgradingNode().start()
+    node.startProblems = { [NEW.version]: 'node.yaml:3:1: unknown key' }
+    await node.order()
+    assert.ok(await node.clock.runUntil(() => node.state === 'failed', MINUTE_MS))
+    assert.match(node.told.at(-1)?.upgrade?.reason ?? '', /nothing was changed: node\.yaml:3:1/)
+    assert.deepEqual([node.restarts, node.pointer], [[], undefined])
     await node.agent.stop()
   })
 

@@ -36,6 +36,8 @@ export class UpgradingNode {
   running: ReleaseVersion | null = null
   /** Errors to inject when replacing the process, or when fetching, preparing or saving a release. */
   faults: { replace?: Error; fetch?: Error; prepare?: Error; save?: Error } = {}
+  /** Why a release cannot start, by its version or `installed`. */
+  startProblems: Record<string, string> = {}
   manifest: Partial<BundleManifest> = { kind: 'program', service: 'p2p-core', version: NEW.version }
   services: NodeServices = { states: [], assignments: [] }
   readonly store = new MemoryStore()
@@ -103,6 +105,7 @@ export class UpgradingNode {
       prepare: async () => {
         if (this.faults.prepare) throw this.faults.prepare
       },
+      problemOfStarting: async (release) => this.startProblems[release?.version ?? 'installed'],
       restart: (reason) => void this.restarts.push(reason),
     }
   }

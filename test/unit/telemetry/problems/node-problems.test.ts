@@ -210,3 +210,25 @@ test('a missing sandbox degrades the cluster only if programs run although bubbl
     },
   ])
 })
+
+test('an outdated unit explains a failing sandbox, and an outdated command does not degrade the cluster', () => {
+  const noSandbox = { is_installed: true, reason: 'it fails', remedy: 'change the kernel', programs: 1 }
+  const staleParts = (['command', 'unit'] as const).map((part) => ({
+    part,
+    detail: 'Old',
+    remedy: `replace the ${part}`,
+  }))
+  const { all, groups } = listOf(machineProblems({ ...MACHINE, noSandbox, staleParts }, NOW_MS))
+  assert.deepEqual(
+    groups.map(({ headline, ids }) => [headline, ids]),
+    [['worker-1 has an outdated systemd unit', ['installation/worker-1/unit', 'sandbox/worker-1']]],
+  )
+  assert.deepEqual(
+    all.map(({ severity, remedy }) => `${severity}: ${remedy}`),
+    [
+      'warning: On worker-1, replace the unit',
+      'warning: On worker-1, replace the unit',
+      'info: On worker-1, replace the command',
+    ],
+  )
+})

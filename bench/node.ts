@@ -1,11 +1,12 @@
 /*
  * Measures a node's startup time and memory: time to the first 200 from /health with an existing vault, time for a new worker to join, and
- * resident memory after an idle minute. The baselines are a bare node:http2 server and a bare Node.js process. Requires a build.
+ * resident memory after an idle minute, including the shim. The baselines are a bare node:http2 server and a bare Node.js process. Requires
+ * Linux and a build.
  *   node --conditions=source bench/node.ts [--idle-seconds 60]
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readlinkSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs'
 import { request } from 'node:https'
 import { tmpdir } from 'node:os'
 import { basename, join, resolve } from 'node:path'
@@ -15,6 +16,7 @@ import { familyOf, residentOf } from '../src/service/processes/linux-processes.t
 
 const ROUNDS = 5
 const CLUSTERS = 3
+const START_MS_MAX = 120_000
 const { values: flags } = parseArgs({ options: { 'idle-seconds': { type: 'string', default: '60' } } })
 const IDLE_MS = Number(flags['idle-seconds']) * 1_000
 const root = resolve(import.meta.dirname, '..')
@@ -39,7 +41,7 @@ function config(nodeId: string, port: number, extra: string): string {
   return file
 }
 
-/** Starts a node and resolves at its `ready` event with the seconds since the spawn. */
+/** Starts a node and resolves at its `ready` event with the seconds since the spawn. A node with an IPC channel has no shim. */
 async function start(file: string): Promise<{ child: ChildProcess; seconds: number }> {
   const startedMs = performance.now()
   const child = spawn(process.execPath, [join(root, 'bin/p2p.cjs'), '--config', file], {
@@ -61,10 +63,15 @@ async function stop(child: ChildProcess): Promise<void> {
   await once(child, 'exit')
 }
 
-/** Returns the seconds from spawn until GET /health returns 200. */
-async function secondsToHealthy(file: string, port: number): Promise<number> {
+/** Starts a node as a user does, so that it runs under its shim. Resolves when GET /health returns 200, with the seconds since the spawn. */
+async function startWithShim(file: string, port: number): Promise<{ child: ChildProcess; seconds: number }> {
   const startedMs = performance.now()
-  const started = start(file)
+  const child = spawn(process.execPath, [join(root, 'bin/p2p.cjs'), '--config', file], {
+    stdio: ['ignore', 'ignore', 'pipe'],
+  })
+  children.push(child)
+  let output = ''
+  child.stderr.on('data', (chunk) => (output += chunk))
   for (;;) {
     const status = await new Promise<number>((settle) => {
       const asked = request({ host: '127.0.0.1', port, path: '/health', rejectUnauthorized: false }, (response) => {
@@ -74,12 +81,12 @@ async function secondsToHealthy(file: string, port: number): Promise<number> {
       asked.on('error', () => settle(0))
       asked.end()
     })
-    if (status === 200) break
-    await new Promise((again) => setTimeout(again, 5))
+    const elapsedMs = performance.now() - startedMs
+    if (status === 200) return { child, seconds: elapsedMs / 1000 }
+    if (child.exitCode !== null || elapsedMs > START_MS_MAX)
+      throw new Error(`${file} did not become healthy:\n${output}`)
+    await after(5)
   }
-  const seconds = (performance.now() - startedMs) / 1000
-  await stop((await started).child)
-  return seconds
 }
 
 /** Memory in megabytes. `own` excludes the pages of the Node.js binary and libraries, which all processes share. */
@@ -88,9 +95,7 @@ interface Memory {
   own: number
 }
 
-/** Measures a process's memory after the idle period. */
-async function idleMb(pid: number): Promise<Memory> {
-  await after(IDLE_MS)
+async function memoryOf(pid: number): Promise<Memory> {
   const { own = Number.NaN, shared = 0 } = (await residentOf(pid)) ?? {}
   return { resident: (own + shared) / 2 ** 20, own: own / 2 ** 20 }
 }
@@ -124,25 +129,37 @@ function isNode(pid: number): boolean {
   return basename(readlinkSync(`/proc/${pid}/exe`)) === basename(process.execPath)
 }
 
-/** Measures the memory of the coordinator, the worker and each service process in an idle two-node cluster. */
+/** Measures the memory of the coordinator, the worker, their shims and each service process in an idle two-node cluster. */
 async function idleCluster(
   name: string,
   port: number,
-): Promise<{ coordinator: Memory; worker: Memory; services: Memory[] }> {
+): Promise<{ coordinator: Memory; worker: Memory; shims: Memory[]; services: Memory[] }> {
   const file = config(`coordinator-${name}`, port, 'coordinator_mode: true\n')
   await stop((await start(file)).child)
-  const coordinator = await start(file)
-  const worker = await start(config(`worker-${name}`, port + 1, `coordinator_addresses: ["127.0.0.1:${port}"]\n`))
-  const [node, ...services] = (await familyOf(worker.child.pid as number)).filter(isNode)
-  const [coordinatorMb, workerMb, ...servicesMb] = await Promise.all(
-    [coordinator.child.pid as number, node as number, ...services].map(idleMb),
-  )
-  return { coordinator: coordinatorMb as Memory, worker: workerMb as Memory, services: servicesMb }
+  const workerFile = config(`worker-${name}`, port + 1, `coordinator_addresses: ["127.0.0.1:${port}"]\n`)
+  const first = await startWithShim(file, port)
+  const second = await startWithShim(workerFile, port + 1)
+  await after(IDLE_MS)
+  const [coordinator, worker] = [await nodeMemory(first.child), await nodeMemory(second.child)]
+  return {
+    coordinator: coordinator.node,
+    worker: worker.node,
+    shims: [coordinator.shim, worker.shim],
+    services: worker.services,
+  }
+}
+
+async function nodeMemory({ pid }: ChildProcess): Promise<{ shim: Memory; node: Memory; services: Memory[] }> {
+  const [shim, node, ...services] = await Promise.all((await familyOf(pid as number)).filter(isNode).map(memoryOf))
+  if (!shim || !node || !readFileSync(`/proc/${pid}/cmdline`, 'utf8').includes('shim.js'))
+    throw new Error('The node does not run under a shim. Build first, with: npm run build')
+  return { shim, node, services }
 }
 
 async function idleBare(): Promise<{ server: Memory; process: Memory }> {
   const both = await Promise.all([bareServer(), bareProcess()])
-  const [server, process] = await Promise.all(both.map(({ pid }) => idleMb(pid as number)))
+  await after(IDLE_MS)
+  const [server, process] = await Promise.all(both.map(({ pid }) => memoryOf(pid as number)))
   return { server: server as Memory, process: process as Memory }
 }
 
@@ -154,6 +171,7 @@ async function printIdle(port: number): Promise<void> {
   ])
   const workers = clusters.map(({ worker }) => worker)
   const coordinators = clusters.map(({ coordinator }) => coordinator)
+  const shims = clusters.flatMap((cluster) => cluster.shims)
   const services = clusters.flatMap((cluster) => cluster.services)
   const servers = bare.map(({ server }) => server)
   const processes = bare.map(({ process }) => process)
@@ -167,9 +185,10 @@ async function printIdle(port: number): Promise<void> {
   }
   console.log(`resident memory ${IDLE_MS / 1000} s after ready, of ${CLUSTERS} clusters:`)
   print('bare node:http2 server', servers)
-  print('worker', workers, servers)
-  print('coordinator', coordinators, servers)
+  print("worker's node process", workers, servers)
+  print("coordinator's node process", coordinators, servers)
   print('bare Node process', processes)
+  print('shim', shims, processes)
   if (services.length > 0) print('service process', services, processes)
 }
 
@@ -186,7 +205,11 @@ try {
   await stop(first.child)
 
   const healthy: number[] = []
-  for (let round = 0; round < ROUNDS; round++) healthy.push(await secondsToHealthy(coordinatorFile, port))
+  for (let round = 0; round < ROUNDS; round++) {
+    const { child, seconds } = await startWithShim(coordinatorFile, port)
+    healthy.push(seconds)
+    await stop(child)
+  }
   console.log(`coordinator, existing vault, to healthy: ${median(healthy)} s`)
 
   const coordinator = await start(coordinatorFile)

@@ -1,5 +1,6 @@
 import { realpathSync } from 'node:fs'
 import { rm, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
 import { toHex } from '../../base/bytes.ts'
 import type { Component } from '../../base/component.ts'
 import { messageOf, RpcError } from '../../base/errors.ts'
@@ -9,6 +10,7 @@ import type { Clock, Timer } from '../../base/time.ts'
 import { ExecFiles } from '../processes/exec-files.ts'
 import { filesOf, survivorsOf } from '../shim/run-record.ts'
 import type { ShimClient } from '../shim/shim-client.ts'
+import { AddressFile } from './address-file.ts'
 import { type GuardedContainer, guardContainers, STOP_LABEL, stopScript } from './container-guard.ts'
 import { EngineClient, ignoreStatuses } from './engine-client.ts'
 import { EngineImages } from './engine-images.ts'
@@ -66,7 +68,8 @@ export class ContainerEngine implements Component {
     this.stateDirectory = realpathSync(stateDirectory)
     this.client = new EngineClient(needs.clock, socketPath)
     this.images = new EngineImages(needs.clock, this.client, installation)
-    this.networks = new EngineNetworks(this.client, installation)
+    const addresses = new AddressFile(this.#needs.log, join(stateDirectory, 'container-addresses.json'))
+    this.networks = new EngineNetworks(this.client, installation, addresses)
     this.labels = { [INSTALLATION_LABEL]: installation, [PROCESS_LABEL]: toHex(needs.random.bytes(8)) }
     for (const { record } of survivorsOf(needs.shim)) {
       if (!record.container) continue
@@ -82,6 +85,7 @@ export class ContainerEngine implements Component {
 
   /** Removes leftover containers in the background, as soon as the engine is reachable. */
   async start(): Promise<void> {
+    await this.networks.storeAddresses()
     const retry = (): void => {
       if (!this.#isClosing) this.#retry = this.#needs.clock.after(RETRY_MS, () => void this.ready().catch(retry))
     }

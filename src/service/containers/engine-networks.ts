@@ -2,6 +2,7 @@ import { hash } from 'node:crypto'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import type { NetworkSegment } from '../definition/container-options.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
+import type { AddressFile } from './address-file.ts'
 import { type EngineClient, EngineError, ignoreStatuses } from './engine-client.ts'
 import { type AddressPool, DOCKER_POOLS, freeSubnet, machineSubnets } from './free-subnets.ts'
 import { StableAddresses } from './stable-addresses.ts'
@@ -59,13 +60,16 @@ export class EngineNetworks {
   readonly #labels: Record<string, string>
   /** The networks of each container that may exist. */
   readonly #used = new Map<string, NetworkPlace[]>()
-  readonly #addresses = new Map<string, StableAddresses>()
+  readonly #addresses: Map<string, StableAddresses>
+  readonly #addressFile: AddressFile
   readonly #changes = new SerialQueue()
   /** Networks that were found in Docker while containers have been waiting to join. A busy engine takes long to describe one. */
   readonly #found = new Map<string, NetworkFacts>()
   #joiningCount = 0
 
-  constructor(client: EngineClient, installation: string) {
+  constructor(client: EngineClient, installation: string, addressFile: AddressFile) {
+    this.#addressFile = addressFile
+    this.#addresses = addressFile.read()
     this.#client = client
     this.#installation = installation
     this.#labels = { [INSTALLATION_LABEL]: installation }
@@ -112,6 +116,7 @@ export class EngineNetworks {
           }
           joined.push({ name, nodeAddress, endpoint })
         }
+        await this.#addressFile.write(this.#addresses)
         return joined
       })
       .finally(() => {
@@ -128,6 +133,11 @@ export class EngineNetworks {
     this.#used.set(container, places)
     for (const { name, stable } of places)
       if (stable) this.#addressesOf(name, stable.subnet).take(container, `${service}#${slot}`, stable.address)
+  }
+
+  /** Stores the addresses of adopted containers, which an earlier release has not stored. */
+  storeAddresses(): Promise<void> {
+    return this.#changes.run(() => this.#addressFile.write(this.#addresses))
   }
 
   leave(container: string): void {
@@ -149,10 +159,13 @@ export class EngineNetworks {
         await this.#client.call('DELETE', `/networks/${name}`).catch(ignoreStatuses(403, 404, 409, 500))
       })
     }
+    await this.storeAddresses()
   }
 
   #addressesOf(network: string, subnet: string): StableAddresses {
-    const addresses = this.#addresses.get(network) ?? new StableAddresses(subnet)
+    const known = this.#addresses.get(network)
+    // A network that was pruned may have been created again with another subnet.
+    const addresses = known?.subnet === subnet ? known : new StableAddresses(subnet)
     this.#addresses.set(network, addresses)
     return addresses
   }

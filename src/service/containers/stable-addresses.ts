@@ -1,19 +1,21 @@
-import { crc32 } from 'node:zlib'
 import { addressText, rangeOf } from './free-subnets.ts'
 
-/**
- * Gives a container the address that its predecessor had, because programs such as nginx resolve a name only when they start. Only the
- * addresses of running containers outlive the node process, so the search for a free one starts at a place that the instance's name decides.
- */
+/** Gives a container the address that its predecessor had, because programs such as nginx resolve a name only when they start. */
 export class StableAddresses {
-  readonly #subnet: string
+  readonly subnet: string
   /** The last address of each instance. */
-  readonly #reserved = new Map<string, string>()
+  readonly #reserved: Map<string, string>
   /** The address of each container that may exist. */
   readonly #used = new Map<string, string>()
 
-  constructor(subnet: string) {
-    this.#subnet = subnet
+  constructor(subnet: string, reserved: Readonly<Record<string, string>> = {}) {
+    this.subnet = subnet
+    this.#reserved = new Map(Object.entries(reserved))
+  }
+
+  /** The last address of each instance, to be stored. */
+  get reserved(): Record<string, string> {
+    return Object.fromEntries(this.#reserved)
   }
 
   /**
@@ -26,8 +28,8 @@ export class StableAddresses {
     const address =
       requested ??
       (last !== undefined && !used.has(last) ? last : undefined) ??
-      this.#firstFree(instance, used.union(new Set(this.#reserved.values()))) ??
-      this.#firstFree(instance, used)
+      this.#firstFree(used.union(new Set(this.#reserved.values()))) ??
+      this.#firstFree(used)
     if (address === undefined) return undefined
     for (const [other, reserved] of this.#reserved) if (reserved === address) this.#reserved.delete(other)
     this.#reserved.set(instance, address)
@@ -39,15 +41,11 @@ export class StableAddresses {
     this.#used.delete(container)
   }
 
-  /** Searches the upper half of the subnet, because the engine hands out addresses from the bottom. */
-  #firstFree(instance: string, taken: ReadonlySet<string>): string | undefined {
-    for (const { start, end } of rangeOf(this.#subnet)) {
-      const first = (start + end) / 2
-      const count = end - 1 - first
-      // Users put gateways and fixed addresses at the top.
-      const offset = crc32(instance) % Math.ceil(count / 2)
-      for (let step = 0; step < count; step++) {
-        const address = addressText(first + ((offset + step) % count))
+  /** Searches from the middle of the subnet, because the engine hands out addresses from the bottom, and users put fixed ones at the top. */
+  #firstFree(taken: ReadonlySet<string>): string | undefined {
+    for (const { start, end } of rangeOf(this.subnet)) {
+      for (let number = (start + end) / 2; number < end - 1; number++) {
+        const address = addressText(number)
         if (!taken.has(address)) return address
       }
     }

@@ -96,7 +96,7 @@ class ExecRun implements InstanceRun {
   end(): void {
     this.#isStopRequested = true
     this.#isSignalled = this.#process !== undefined
-    this.#process?.terminate(this.#runSpec.spec.manifest.stopSignal ?? 'SIGTERM')
+    this.#process?.terminate(this.#runSpec.spec.manifest.stopSignal ?? 'SIGTERM', this.#runSpec.stopTimeoutMs)
   }
 
   kill(): void {

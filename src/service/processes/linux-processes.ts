@@ -20,6 +20,10 @@ export interface ProcessStat {
   /** Start time in ticks since boot. Distinguishes the process from an earlier one with the same PID. */
   startTicks: number
   cpuMs: number
+  parent: number
+  group: number
+  /** Whether the process has exited, and its parent has not reaped it. */
+  isZombie: boolean
 }
 
 /**
@@ -30,9 +34,26 @@ export async function statOf(pid: number): Promise<ProcessStat | undefined> {
   const text = readCounters(`${pid}/stat`)
   if (text === undefined) return undefined
   // The second field is the process name in parentheses, which may contain any character, so split only the text after it.
-  const fields = text.slice(text.lastIndexOf(')') + 2).split(' ')
+  const fields = text.slice(text.lastIndexOf(')') + 2).split(' ', 20)
   const field = (number: number): number => Number(fields[number - 3]) || 0
-  return { startTicks: field(22), cpuMs: (field(14) + field(15)) * TICK_MS }
+  return {
+    startTicks: field(22),
+    cpuMs: (field(14) + field(15)) * TICK_MS,
+    parent: field(4),
+    group: field(5),
+    isZombie: fields[0] === 'Z' || fields[0] === 'X',
+  }
+}
+
+/** Whether the process that had this start time is still running. */
+export async function isStillRunning(pid: number, { startTicks }: Pick<ProcessStat, 'startTicks'>): Promise<boolean> {
+  const stat = await statOf(pid)
+  return stat?.startTicks === startTicks && !stat.isZombie
+}
+
+/** Whether a process is a shell, including one that runs a script. */
+export function isShell(pid: number): boolean {
+  return /^([^\0]*\/)?((a|ba|da|k|mk|z)?sh|busybox)\0/.test(readCounters(`${pid}/cmdline`) ?? '')
 }
 
 /**
@@ -82,12 +103,13 @@ export async function innerPidOf(pid: number): Promise<string | undefined> {
 /** Lists a process and its descendants. */
 export async function familyOf(pid: number): Promise<number[]> {
   const family = [pid]
-  for (let i = 0; i < family.length && family.length < PROCESSES_MAX; i++) {
-    const parent = family[i] as number
-    const children = readCounters(`${parent}/task/${parent}/children`)
-    family.push(...(children ?? '').split(' ').filter(Boolean).map(Number))
-  }
+  for (let i = 0; i < family.length && family.length < PROCESSES_MAX; i++)
+    family.push(...childrenOf(family[i] as number))
   return family
+}
+
+export function childrenOf(pid: number): number[] {
+  return (readCounters(`${pid}/task/${pid}/children`) ?? '').split(' ').filter(Boolean).map(Number)
 }
 
 /** Whether a process group has any live members. Zombies are ignored, because a container may never reap them. */
@@ -98,12 +120,15 @@ export async function isGroupAlive(group: number): Promise<boolean> {
     return (error as NodeJS.ErrnoException).code === 'EPERM'
   }
   if (process.platform !== 'linux') return true
+  return !(await membersOf(group).next()).done
+}
+
+/** Lists the live members of a process group. */
+export async function* membersOf(group: number): AsyncGenerator<number> {
   for await (const pid of allProcesses()) {
-    const text = readCounters(`${pid}/stat`) ?? ''
-    const [state, , memberOf] = text.slice(text.lastIndexOf(')') + 2).split(' ', 3)
-    if (Number(memberOf) === group && state !== 'Z' && state !== 'X') return true
+    const stat = await statOf(pid)
+    if (stat?.group === group && !stat.isZombie) yield pid
   }
-  return false
 }
 
 /** Finds processes by the value of an environment variable. Skips processes whose environment this user cannot read. */

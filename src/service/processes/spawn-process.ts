@@ -19,7 +19,7 @@ import type { RunLease } from '../definition/service-spec.ts'
 import { openLink } from './link-socket.ts'
 import { familyOf, isGroupAlive, memoryOf, statOf } from './linux-processes.ts'
 import type { OrphanGuard } from './orphan-guard.ts'
-import { hangUpProgram, signalProgram, signalTo } from './process-group.ts'
+import { hangUpProgram, signalProgram, signalTo, stopProgram } from './process-group.ts'
 import { type SystemTools } from './system-tools.ts'
 import { hiddenPathAdvice } from './hidden-paths.ts'
 import { FIRST_MOUNT_FD, openSandbox, type Sandbox } from './sandbox.ts'
@@ -261,13 +261,19 @@ export class SpawnedProcess {
     return usageOf(this.#child.pid, this.#group !== undefined)
   }
 
-  /** Sends the signal to the whole process group. The processes then have until `kill` is called to shut down gracefully. */
-  terminate(signal: NodeJS.Signals): void {
+  /**
+   * Signals the processes, which then have until `kill` is called to shut down gracefully.
+   * @param timeoutMs the time until `kill`, to signal the main process first. Without it, all processes are signalled, as by a terminal.
+   */
+  terminate(signal: NodeJS.Signals, timeoutMs?: number): void {
     const { pid } = this.#child
     if (pid === undefined) return
     this.#isTerminated = true
     if (this.#windows) return this.#windows.terminate(this.#child, signal)
-    void signalProgram(pid, signal, this.#isWrapped)
+    const isWrapped = this.#isWrapped
+    void (timeoutMs === undefined
+      ? signalProgram(pid, signal, isWrapped)
+      : stopProgram(pid, { signal, timeoutMs, isWrapped }))
   }
 
   async hangUp(): Promise<void> {

@@ -2,7 +2,7 @@ import { closeSync } from 'node:fs'
 import { type ControlGroup, controlGroupAt } from '../processes/control-groups.ts'
 import { type ProcessExit, withSignal } from '../processes/exit-text.ts'
 import { hiddenPathAdvice } from '../processes/hidden-paths.ts'
-import { hangUpProgram, signalProgram, signalTo, type StopRule } from '../processes/process-group.ts'
+import { hangUpProgram, signalTo, type StopRule, stopProgram } from '../processes/process-group.ts'
 import { FIRST_MOUNT_FD, type Sandbox } from '../processes/sandbox.ts'
 import {
   confine,
@@ -90,9 +90,9 @@ export class KeptProgram {
     return usageOf(this.pid, this.#group !== undefined)
   }
 
-  terminate(signal: NodeJS.Signals): void {
+  terminate(signal: NodeJS.Signals, timeoutMs: number): void {
     void this.#run.expectStop().then(async () => {
-      if (this.pid !== undefined) await signalProgram(this.pid, signal, this.#isWrapped)
+      if (this.pid !== undefined) await stopProgram(this.pid, { signal, timeoutMs, isWrapped: this.#isWrapped })
     })
   }
 

@@ -8,7 +8,7 @@ import { isGroupAlive } from '../../processes/linux-processes.ts'
 import { openRealPath } from '../../processes/open-real-path.ts'
 import type { OrphanGuard } from '../../processes/orphan-guard.ts'
 import { openOutputPipes } from '../../processes/output/output-pipes.ts'
-import { signalProgram, signalTo, type StopRule } from '../../processes/process-group.ts'
+import { signalTo, type StopRule, stopProgram } from '../../processes/process-group.ts'
 import type { ChildExit, HeldRunFacts, Launch, ParamsOf, ShimEvent } from '../protocol.ts'
 import { HeldOutput } from './held-output.ts'
 
@@ -125,12 +125,11 @@ export class HeldRun {
   async stop(): Promise<void> {
     const pid = this.#child?.pid
     if (pid === undefined || !this.#stopRule || this.#exit) return
-    const { signal, timeoutMs, isWrapped } = this.#stopRule
     this.isStopping = true
     // No node reads the output any more, and a program that waits to write could not stop.
     const discarding = setInterval(() => this.#discardOutput(), GROUP_CHECK_MS)
-    const limit = setTimeout(() => signalTo(-pid, 'SIGKILL'), timeoutMs)
-    await signalProgram(pid, signal, isWrapped)
+    const limit = setTimeout(() => signalTo(-pid, 'SIGKILL'), this.#stopRule.timeoutMs)
+    await stopProgram(pid, this.#stopRule)
     await groupEnded(pid)
     clearTimeout(limit)
     clearInterval(discarding)

@@ -1,5 +1,6 @@
 import { HTTP2_DEADLOCK, hasHttp2Deadlock } from '../base/node-version.ts'
 import type { ServiceHost } from '../service/index.ts'
+import { protectFromOomKiller } from '../platform/os/index.ts'
 import { buildServices } from './build-services.ts'
 import { joinCluster } from './join-cluster.ts'
 import { ComponentStack } from './lifecycle.ts'
@@ -27,6 +28,7 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
   if (hasHttp2Deadlock(process.versions.node)) {
     options.log.warning(`Node.js ${process.versions.node} ${HTTP2_DEADLOCK.effect}: ${HTTP2_DEADLOCK.fix}`)
   }
+  protectFromOomKiller()
   const stack = new ComponentStack(options.signal)
   try {
     const storage = await openStorage(stack, options)

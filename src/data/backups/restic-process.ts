@@ -4,10 +4,15 @@ import type { Writable } from 'node:stream'
 import { SecretMask } from '../../base/secret-mask.ts'
 import { systemCode } from '../../base/system-errors.ts'
 import { type Clock, MINUTE_MS } from '../../base/time.ts'
+import { asWorkload } from '../../platform/os/index.ts'
 
 /** Time that restic gets to remove its lock after an interrupt. */
 const INTERRUPT_MS = 3_000
 const ERROR_CHARACTERS_MAX = 4_000
+/** The exit code of a shell that cannot find its command. */
+const NOT_FOUND_CODE = 127
+const NOT_INSTALLED =
+  "restic is not installed. Install version 0.14 or later: with apt install restic, or on Ubuntu 22.04 from restic's own releases"
 /** The node's variables that restic or its ssh need. */
 const INHERITED =
   /^(?:PATH|HOME|USER|TMPDIR|TEMP|TMP|SYSTEMROOT|SSH_AUTH_SOCK|SSL_CERT_(?:FILE|DIR)|(?:HTTPS?|NO)_PROXY)$/i
@@ -44,7 +49,8 @@ export function startRestic(clock: Clock, args: readonly string[], options: Rest
   const inherited = Object.entries(process.env).filter(([name]) => INHERITED.test(name))
   // Go then reuses the memory that it has freed, unless the system needs it, which saves a page fault for every few kilobytes of data.
   const env = { ...Object.fromEntries(inherited), ...options.env, TZ: 'UTC', GODEBUG: 'madvdontneed=0' }
-  const child = spawn('restic', ['--no-cache', ...args], { env, windowsHide: true })
+  const [command, ...words] = asWorkload(['restic', '--no-cache', ...args])
+  const child = spawn(command, words, { env, windowsHide: true })
   child.stdin.on('error', () => {})
   guard(child)
   const interrupt = (): void => {
@@ -66,14 +72,12 @@ export function startRestic(clock: Clock, args: readonly string[], options: Rest
   signal.addEventListener('abort', interrupt)
   const done = Promise.all([once(child, 'exit'), once(child.stderr, 'close')])
     .catch((error: unknown) => {
-      if (systemCode(error) !== 'ENOENT') throw error
-      throw new Error(
-        "restic is not installed. Install version 0.14 or later: with apt install restic, or on Ubuntu 22.04 from restic's own releases",
-      )
+      throw systemCode(error) === 'ENOENT' ? new Error(NOT_INSTALLED) : error
     })
     .then(([[code, killedBy]]) => {
       signal.throwIfAborted()
       if (code === 0) return
+      if (code === NOT_FOUND_CODE) throw new Error(NOT_INSTALLED)
       const secrets = Object.entries(options.env).filter(([name]) => /PASSWORD|SECRET|TOKEN|KEY$/.test(name))
       const text = new SecretMask(secrets.map(([, value]) => value)).text(errors).trim()
       throw new ResticError(text || `restic exited with ${killedBy ?? `code ${code}`}`)

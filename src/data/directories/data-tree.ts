@@ -4,7 +4,7 @@ import { text } from 'node:stream/consumers'
 import { cutReason } from '../../base/cut-text.ts'
 import { codeOf, DeployError, messageOf } from '../../base/errors.ts'
 import { ByteReader } from '../../bundles/index.ts'
-import { portableMode } from '../../platform/os/index.ts'
+import { asWorkload, portableMode } from '../../platform/os/index.ts'
 import type { EngineFiles, FileProgram } from '../../service/index.ts'
 import { type BytePath, quote } from './data-entries.ts'
 import { type TreeEntry, type TreeFrame, treeProgram, type TreeRequest } from './tree-program.ts'
@@ -146,7 +146,8 @@ export class DataTree implements AsyncDisposable {
 
 async function runLocally(args: readonly string[]): Promise<FileProgram> {
   const { SystemRoot } = process.env
-  const child = spawn(process.execPath, args, { env: { SystemRoot }, windowsHide: true })
+  const [command, ...words] = asWorkload([process.execPath, ...args])
+  const child = spawn(command, words, { env: { SystemRoot }, windowsHide: true })
   await once(child, 'spawn')
   const exited = new Promise((resolve) => child.once('exit', resolve))
   const { stdin, stdout, stderr } = child

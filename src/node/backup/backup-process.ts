@@ -1,5 +1,6 @@
-import { fork } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { type Clock, idleTimer } from '../../base/time.ts'
+import { asWorkload } from '../../platform/os/index.ts'
 import { backupProcessEntry } from '../release-files.ts'
 import type { BackupJob, DestinationResult } from './backup-job.ts'
 
@@ -29,8 +30,8 @@ export function backupRunner(clock: Clock): RunBackup {
         SSL_CERT_DIR: process.env['SSL_CERT_DIR'],
         NODE_USE_SYSTEM_CA: '1',
       }
-      const child = fork(entry, {
-        execArgv: nodeArgs,
+      const [command, ...args] = asWorkload([process.execPath, ...nodeArgs, entry])
+      const child = spawn(command, args, {
         env,
         serialization: 'advanced',
         stdio: ['ignore', 'ignore', 'inherit', 'ipc'],

@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import type { Readable, Writable } from 'node:stream'
+import { workloadOomScore } from '../../platform/os/index.ts'
 import { type AttachedStreams, attachedStreams } from './attached-streams.ts'
 import type { ContainerEngine } from './container-engine.ts'
 import { STOP_LABEL } from './container-guard.ts'
@@ -65,6 +66,7 @@ export function engineFiles(engine: ContainerEngine): EngineFiles {
         ],
         NetworkMode: 'none',
         LogConfig: { Type: 'none' },
+        OomScoreAdj: workloadOomScore(),
         CapDrop: ['ALL'],
         CapAdd: ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'FSETID'],
         SecurityOpt: ['label=disable', 'no-new-privileges'],

@@ -1,4 +1,5 @@
 import { RpcError } from '../../base/errors.ts'
+import { workloadOomScore } from '../../platform/os/index.ts'
 import { privilegesOf } from '../definition/container-options.ts'
 import { type Manifest, PROCESSES_MAX } from '../definition/manifest.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
@@ -29,6 +30,7 @@ export function hostConfigOf({ container: options = {}, limits = {} }: Manifest,
     Init: options.init ?? false,
     ShmSize: shmMb && shmMb * MIB,
     PidsLimit: limits.processes ?? (compose ? undefined : PROCESSES_MAX),
+    OomScoreAdj: workloadOomScore(),
     Memory: memory,
     MemoryReservation: options.memoryReservationMb && options.memoryReservationMb * MIB,
     MemorySwap: memorySwapMb ? Math.max(-1, memorySwapMb * MIB) : compose ? undefined : memory,

@@ -7,14 +7,14 @@ import { guardContainers } from '../containers/container-guard.ts'
 import type { MountNeeds } from '../containers/container-mounts.ts'
 import { EngineError, ignoreStatuses } from '../containers/engine-client.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
-import { causeOf, exitText, isOutOfMemory, withSignal } from '../processes/exit-text.ts'
+import { causeOf, exitText, isOutOfMemory, type ProcessExit, withSignal } from '../processes/exit-text.ts'
 import { familyOf, memoryOf, statOf } from '../processes/linux-processes.ts'
 import { listenersInside } from '../processes/listening-ports.ts'
 import { readLines } from '../processes/output/output-lines.ts'
 import type { ServiceLog } from '../processes/output/service-log.ts'
 import type { RunUsage } from '../processes/spawn-process.ts'
 import type { KeptRun } from '../shim/run-record.ts'
-import { Container, type ContainerFacts, innerPorts } from './container.ts'
+import { Container, type ContainerFacts, innerPorts, localPidOf } from './container.ts'
 import { runInContainer, signalCommand } from './container-command.ts'
 import { type DriverNeeds, serviceLogOf } from './driver-needs.ts'
 import { chosenPorts } from './chosen-ports.ts'
@@ -71,6 +71,7 @@ class ContainerRun implements InstanceRun, RunContainer {
   #isSignalled = false
   #isOver = false
   #removeGuard: (() => void) | undefined
+  #explainExit: ((exit: ProcessExit) => ProcessExit) | undefined
 
   readonly callsInFlight = 0
   readonly isComputing = false
@@ -252,6 +253,7 @@ class ContainerRun implements InstanceRun, RunContainer {
     })
     this.#isOver = true
     this.#running.delete(this)
+    this.#explainExit?.({ code: null, signal: null })
     this.#output?.close()
     // The exit code is lost with the container.
     this.#runSpec.kept?.note({ exit: end })
@@ -329,6 +331,9 @@ class ContainerRun implements InstanceRun, RunContainer {
     this.#events.loaded(spec.name)
     const container = await (kept?.isAdopted ? this.#adopt(kept) : this.#start())
     if (!(container instanceof Container)) return container
+    const pid = this.#facts && localPidOf(this.#facts)
+    const isLimited = spec.manifest.limits?.memoryMb !== undefined
+    if (pid !== undefined) this.#explainExit = this.#needs.memory.add({ instance: this.#runSpec.id, pid, isLimited })
     if (this.#request) void this.#signal(this.#request)
     this.#running.add(this)
     const ready = (): void => {
@@ -397,7 +402,8 @@ class ContainerRun implements InstanceRun, RunContainer {
 
   #exitOf({ ExitCode: code, OOMKilled }: ContainerFacts['State']): RunExit {
     const { memoryMb } = this.#runSpec.spec.manifest.limits ?? {}
-    const exit = withSignal({ code, signal: null, ranOutOfMemory: OOMKilled }, true)
+    const reported = withSignal({ code, signal: null, ranOutOfMemory: OOMKilled }, true)
+    const exit = this.#explainExit?.(reported) ?? reported
     const { tail } = this.#log
     // Podman 4 does not report a kill for memory.
     const mayLackMemory = code === SIGKILL_CODE && !OOMKilled && memoryMb !== undefined && this.#request === undefined

@@ -12,6 +12,7 @@ import { hostConfigOf, requirePrivileges } from '../containers/host-config.ts'
 import { type ContainerImage, type ContainerProgram, hostnameOf } from '../definition/container.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
 import { ExecFiles } from '../processes/exec-files.ts'
+import { controlGroupsOf } from '../processes/linux-processes.ts'
 import type { ContainerRecord, KeptRun, RunRecord } from '../shim/run-record.ts'
 import { expandPlaceholders, expandUses, type Placeholders, portOf } from './placeholders.ts'
 import type { RunSpec } from './instance-run.ts'
@@ -25,9 +26,15 @@ const SUBPATH_API_MINOR = 45
 
 /** The part of the engine's description of a container that the driver uses. */
 export interface ContainerFacts {
+  Id: string
   State: { Pid: number; Status: string; Running: boolean; ExitCode: number; OOMKilled: boolean }
   Config: { StopSignal?: string }
   NetworkSettings: { Networks?: Record<string, { IPAddress: string }> | null }
+}
+
+/** Returns the container's first process, unless the engine's process IDs are not this machine's, as in a virtual machine. */
+export function localPidOf({ Id, State }: ContainerFacts): number | undefined {
+  return State.Pid > 0 && controlGroupsOf(State.Pid).includes(Id) ? State.Pid : undefined
 }
 
 /** A command that runs instead of the service's program, without its published ports and network aliases. */

@@ -6,6 +6,7 @@ import type { Logger } from '../../base/log.ts'
 import type { NodePaths } from '../../base/node-paths.ts'
 import type { Clock } from '../../base/time.ts'
 import type { Caller } from '../definition/descriptor.ts'
+import type { MemoryWatch } from '../processes/memory-watch.ts'
 import type { LogBudget } from '../processes/output/log-budget.ts'
 import { ServiceLog } from '../processes/output/service-log.ts'
 import type { ShimClient } from '../shim/shim-client.ts'
@@ -47,6 +48,7 @@ export interface DriverNeeds {
   events: EventHub
   /** Limits how much services write to the node's log. */
   logBudget: LogBudget
+  memory: MemoryWatch
   /** Absent if no HTTP requests are routed to services. */
   visitors?: WebClients | undefined
   /** Absent if all services stop with the node process. */

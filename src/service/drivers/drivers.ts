@@ -16,6 +16,7 @@ import { ExecDriver } from './exec-driver.ts'
 import { InlineDriver } from './inline-driver.ts'
 import { LogBudget } from '../processes/output/log-budget.ts'
 import { ProcessDriver } from './process-driver.ts'
+import { MemoryWatch } from '../processes/memory-watch.ts'
 import { ProcessTable } from '../processes/process-table.ts'
 import type { ExecResult, ExecRequest, Driver, InstanceRun, RunSpec } from './instance-run.ts'
 import { execCommand } from './exec-command.ts'
@@ -25,7 +26,7 @@ import { ThreadDriver } from './thread-driver.ts'
 import { TranspileCache } from './transpile-cache.ts'
 import { RunUses, type UseListeners } from './use-addresses.ts'
 
-export interface DriversNeeds extends Omit<DriverNeeds, 'logBudget'> {
+export interface DriversNeeds extends Omit<DriverNeeds, 'logBudget' | 'memory'> {
   random: Random
   dispatch: MethodDispatcher
   uses?: UseListeners | undefined
@@ -51,7 +52,7 @@ export class Drivers {
   #outside: { options: DriverOptions; processes: ProcessTable; translations: TranspileCache } | undefined
 
   constructor(needs: DriversNeeds, options: DriversOptions) {
-    this.#needs = { ...needs, logBudget: new LogBudget(needs.clock) }
+    this.#needs = { ...needs, logBudget: new LogBudget(needs.clock), memory: new MemoryWatch(needs) }
     this.#options = options
     this.#loader = new ModuleLoader({ sdkUrl: options.sdkUrl, translate: transpiledSource })
   }

@@ -5,9 +5,13 @@ import type { LastLine } from './output/service-log.ts'
 export interface ProcessExit {
   code: number | null
   signal: NodeJS.Signals | null
-  /** Whether the kernel killed one of the instance's processes for exceeding `limits.memoryMb`. */
+  /** Whether the kernel killed one of the instance's processes for lack of memory. */
   ranOutOfMemory?: boolean
+  /** Set if the machine lacked memory, and the instance was within `limits.memoryMb`. */
+  isMemoryShortage?: true
 }
+
+export const MEMORY_SHORTAGE = 'out of memory: killed by the kernel, because the machine had no memory left'
 
 /** Signals that are sent by a user or another process, rather than caused by a crash. */
 const FROM_OUTSIDE: ReadonlySet<string> = new Set(['SIGKILL', 'SIGTERM', 'SIGINT', 'SIGHUP', 'SIGQUIT'])
@@ -49,6 +53,7 @@ export function exitText(
   limitName?: string,
 ): string {
   const { code, signal } = exit
+  if (exit.isMemoryShortage) return MEMORY_SHORTAGE
   if (isOutOfMemory(exit, tail)) return outOfMemory(memoryMb, limitName)
   const how = signal === null ? `exited with code ${code}` : `killed by ${signal}`
   const reason = causeOf(exit) === 'fault' ? reasonIn(tail) : undefined

@@ -100,6 +100,11 @@ export async function innerPidOf(pid: number): Promise<string | undefined> {
   return /^NSpid:\s+\d+.*\s(\d+)$/m.exec(readCounters(`${pid}/status`) ?? '')?.[1]
 }
 
+/** Reads /proc/pid/cgroup (cgroups(7)). The text is empty if the process has exited. */
+export function controlGroupsOf(pid: number): string {
+  return readCounters(`${pid}/cgroup`) ?? ''
+}
+
 /** Lists a process and its descendants. */
 export async function familyOf(pid: number): Promise<number[]> {
   const family = [pid]

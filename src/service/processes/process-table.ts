@@ -8,6 +8,7 @@ import type { ShimClient } from '../shim/shim-client.ts'
 import { OrphanReaper } from './orphan-reaper.ts'
 import { ExecFiles, memoryDirectories } from './exec-files.ts'
 import { GrantedFolders } from './granted-folders.ts'
+import type { MemoryWatch } from './memory-watch.ts'
 import { OrphanGuard } from './orphan-guard.ts'
 import { servicesStateOf } from './service-directories.ts'
 import { ControlGroups } from './control-groups.ts'
@@ -20,6 +21,7 @@ export class ProcessTable {
   readonly grants: GrantedFolders
   readonly #nodePaths: NodePaths
   readonly #clock: Clock
+  readonly #memory: MemoryWatch
   readonly #guard = new OrphanGuard()
   readonly #reaper: OrphanReaper
   readonly #stateDirectory: string
@@ -27,7 +29,13 @@ export class ProcessTable {
   #ready: Promise<SpawnNeeds> | undefined
 
   constructor(
-    { clock, files, log, shim }: { clock: Clock; files: Files; log: Logger; shim?: ShimClient | undefined },
+    {
+      clock,
+      files,
+      log,
+      memory,
+      shim,
+    }: { clock: Clock; files: Files; log: Logger; memory: MemoryWatch; shim?: ShimClient | undefined },
     stateDirectory: string,
     { own, nearby }: NodePaths = { own: [], nearby: [] },
   ) {
@@ -37,6 +45,7 @@ export class ProcessTable {
     this.grants = new GrantedFolders(log, stateDirectory)
     this.#nodePaths = { own: [stateDirectory, ...memoryDirectories(), ...own], nearby }
     this.#clock = clock
+    this.#memory = memory
     this.#stateDirectory = stateDirectory
     this.#reaper = new OrphanReaper({ files, log }, servicesStateOf(stateDirectory))
   }
@@ -67,6 +76,14 @@ export class ProcessTable {
     // Remove leftover files only after killing the orphaned processes, which may have been using them.
     await ExecFiles.sweep(realpathSync(this.#stateDirectory), this.#kept.files)
     const { foreignPaths } = this
-    return { clock: this.#clock, tools, groups, foreignPaths, guard: this.#guard, reaper: this.#reaper }
+    return {
+      clock: this.#clock,
+      tools,
+      groups,
+      foreignPaths,
+      guard: this.#guard,
+      reaper: this.#reaper,
+      memory: this.#memory,
+    }
   }
 }

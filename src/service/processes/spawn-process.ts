@@ -6,7 +6,7 @@ import type { Duplex, Readable, Writable } from 'node:stream'
 import { messageOf } from '../../base/errors.ts'
 import type { Clock } from '../../base/time.ts'
 import type { SecretMask } from '../../base/secret-mask.ts'
-import { invocationOf, openWindowsGroup, type WindowsGroup } from '../../platform/os/index.ts'
+import { asWorkload, invocationOf, openWindowsGroup, type WindowsGroup } from '../../platform/os/index.ts'
 import { childEnvironment, mergeVariables } from './child-environment.ts'
 import { deferVariables } from './deferred-variables.ts'
 import { servicePath } from './service-path.ts'
@@ -18,6 +18,7 @@ import { GATE, GATE_FD, watchLease } from './lease-watchdog.ts'
 import type { RunLease } from '../definition/service-spec.ts'
 import { openLink } from './link-socket.ts'
 import { familyOf, isGroupAlive, memoryOf, statOf } from './linux-processes.ts'
+import type { MemoryWatch } from './memory-watch.ts'
 import type { OrphanGuard } from './orphan-guard.ts'
 import { hangUpProgram, signalProgram, signalTo, stopProgram } from './process-group.ts'
 import { type SystemTools } from './system-tools.ts'
@@ -51,6 +52,7 @@ export interface SpawnNeeds {
   foreignPaths(): ForeignPaths
   guard: OrphanGuard
   reaper: OrphanReaper
+  memory: MemoryWatch
 }
 
 export interface SpawnRequest {
@@ -110,7 +112,12 @@ export async function confine(
   const program = deferVariables(request)
   const confined = confinedCommand(program.command, request.confinement, { tools, sandbox, cwd, closed })
   const group = await limitingGroup(groups, request)
-  return { words: [...(group?.entry ?? []), ...confined], first: confined[0] as string, variables: program.env, group }
+  return {
+    words: asWorkload([...(group?.entry ?? []), ...confined]),
+    first: confined[0] as string,
+    variables: program.env,
+    group,
+  }
 }
 
 type Variables = Readonly<Record<string, string>>
@@ -294,12 +301,15 @@ export class SpawnedProcess {
   }
 
   async #follow({ instance, limits, lease }: SpawnRequest): Promise<ProcessExit> {
-    const { guard, reaper } = this.#needs
+    const { guard, reaper, memory } = this.#needs
     const child = this.#child
     const group = this.#group
     const { pid } = child
     if (pid !== undefined && limits.cpus !== undefined && !group) lowerPriority(pid)
     const unwatch = lease && pid !== undefined ? watchLease(child, lease, () => this.kill()) : undefined
+    const isLimited = group !== undefined && limits.memoryMb !== undefined
+    const explain =
+      pid === undefined ? undefined : memory.add({ instance, pid, controlGroup: group?.directory, isLimited })
     const streams = this.#output.map((stream) => new Promise((resolve) => stream.once('close', resolve)))
     const closed = Promise.all([new Promise((resolve) => child.once('close', resolve)), ...streams])
     const exit = await new Promise<ProcessExit>((resolve, reject) => {
@@ -325,8 +335,10 @@ export class SpawnedProcess {
       await Promise.all([reaper.ended(pid), this.#awaitOutput(closed)])
     }
     const ranOutOfMemory = (await group?.ranOutOfMemory()) ?? false
+    const ended = withSignal({ ...exit, ranOutOfMemory }, this.#isWrapped)
+    const explained = explain?.(ended) ?? ended
     await group?.remove()
-    return withSignal({ ...exit, ranOutOfMemory }, this.#isWrapped)
+    return explained
   }
 
   /** Waits a limited time for the remaining output, because a daemon that left the group may keep the pipe open. */

@@ -72,14 +72,20 @@ export class KeptProgram {
   }
 
   /** Resolves when the whole process group has exited, and its output is logged. */
-  async follow({ reaper }: Pick<SpawnNeeds, 'reaper'>): Promise<ProcessExit> {
+  async follow({ reaper, memory }: Pick<SpawnNeeds, 'reaper' | 'memory'>): Promise<ProcessExit> {
     const { pid } = this
-    if (pid !== undefined) void reaper.began(pid, this.#run.record.instance)
+    const { instance, spec } = this.#run.record
+    if (pid !== undefined) void reaper.began(pid, instance)
+    const controlGroup = this.#group?.directory
+    const isLimited = controlGroup !== undefined && spec.manifest.limits?.memoryMb !== undefined
+    const explain = pid === undefined ? undefined : memory.add({ instance, pid, controlGroup, isLimited })
     const exit = await this.#run.exited
     await Promise.all([pid !== undefined && reaper.ended(pid), this.#run.finishOutput()])
     const ranOutOfMemory = (await this.#group?.ranOutOfMemory()) ?? false
+    const ended = withSignal({ ...exit, ranOutOfMemory }, this.#isWrapped)
+    const explained = explain?.(ended) ?? ended
     await this.#group?.remove()
-    return withSignal({ ...exit, ranOutOfMemory }, this.#isWrapped)
+    return explained
   }
 
   adviceFor(line: string): string | undefined {

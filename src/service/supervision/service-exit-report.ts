@@ -1,7 +1,10 @@
 import type { FailureCause } from '../../base/failure-cause.ts'
 
-/** What happens after an exit. `stopping` means that the node is still terminating the run; one of the other outcomes is reported afterwards. */
-export type ServiceExitOutcome = 'restarting' | 'given-up' | 'stopping'
+/**
+ * What happens after an exit. `stopping` means that the node is still terminating the run, and `memory-shortage` that the kernel has killed one
+ * of its processes. If the run ends, one of the other outcomes is reported afterwards.
+ */
+export type ServiceExitOutcome = 'restarting' | 'given-up' | 'stopping' | 'memory-shortage'
 
 /** Fields of the log line about a service's exit. Coordinators read these fields, not the message. */
 export interface ServiceExitFields {

@@ -12,7 +12,7 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
   ],
   'out-of-memory': [
     'out-of-memory',
-    'Raise limits.memoryMb (mem_limit in a Compose file) and redeploy, or look for a memory leak with p2p top.',
+    'Raise limits.memoryMb (mem_limit in a Compose file) and redeploy, or look for a memory leak with p2p top. If the machine had no memory left, add memory or move a service.',
   ],
   limit: ['limit', 'Raise the limit and redeploy, or look for the cause in the logs: p2p logs {service}'],
   'health-check': ['health-check', 'Review the health check, and read the logs from that time: p2p logs {service}'],

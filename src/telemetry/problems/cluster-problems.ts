@@ -11,6 +11,7 @@ import { AbsentNodes } from './absent-nodes.ts'
 import { backupProblems, withRestoreRemedy } from './backup-problems.ts'
 import { CrashLoops } from './crash-loops.ts'
 import { ErrorSpikes } from './error-spikes.ts'
+import { MemoryShortages } from './memory-shortages.ts'
 import { ProblemTracker } from './problem-list.ts'
 import { deploymentProblems, withExplanation } from './service-problems.ts'
 
@@ -41,6 +42,7 @@ export class ClusterProblems implements ProblemSource {
   readonly #tracker = new ProblemTracker()
   readonly #errors = new ErrorSpikes()
   readonly #crashLoops = new CrashLoops()
+  readonly #shortages = new MemoryShortages()
   #absent = new AbsentNodes({})
 
   constructor(needs: ClusterProblemsNeeds) {
@@ -75,6 +77,7 @@ export class ClusterProblems implements ProblemSource {
     if (this.#needs.clock.wallMs() - timeMs >= LATE_MS) return
     const exit = serviceExitOf(line)
     if (exit?.hasEnded) this.#crashLoops.add(exit.service, timeMs, exit)
+    else if (exit?.isMemoryShortage) this.#shortages.add(nodeId, exit.service, timeMs)
     else if (level === 'ERROR' || level === 'CRITICAL') this.#errors.add(nodeId, timeMs)
   }
 
@@ -120,8 +123,9 @@ export class ClusterProblems implements ProblemSource {
         return wanted > 1 && healthy > 0 ? { ...loop, severity: 'warning' } : loop
       })
     const ofBackups = backups.flatMap((status) => backupProblems(status, nowMs))
+    const ofNodes = [...this.#absent.findings(nowMs), ...this.#shortages.findings(nowMs)]
     return this.#tracker.update(
-      [...reported, ...ofDeployments, ...ofBackups, ...crashLoops, ...this.#absent.findings(nowMs), ...spikes],
+      [...reported, ...ofDeployments, ...ofBackups, ...crashLoops, ...ofNodes, ...spikes],
       nowMs,
     )
   }

@@ -15,13 +15,16 @@ const EXIT_EVENTS: Record<
   restarting: { type: 'service-ended', severity: 'warning', text: 'exited and is restarting' },
   'given-up': { type: 'service-given-up', severity: 'error', text: 'failed and will not be restarted' },
   stopping: { type: 'service-ending', severity: 'warning', text: 'is being terminated' },
+  'memory-shortage': { type: 'service-failing', severity: 'warning', text: 'lost a process' },
 }
 const OUTCOMES = new Map<unknown, (typeof EXIT_EVENTS)[keyof typeof EXIT_EVENTS]>(Object.entries(EXIT_EVENTS))
 
 export interface ServiceExit {
   service: string
-  /** False if the node is about to terminate the instance but it has not exited yet. Another log line follows when it exits. */
+  /** False if the instance has not exited yet. Another log line follows when it exits. */
   hasEnded: boolean
+  /** Whether the kernel killed one of its processes because the machine had no memory left. */
+  isMemoryShortage: boolean
   event: Pick<NewTimelineEvent, 'type' | 'severity'> & { text: string }
   cause: FailureCause
   /** The reason that the node reported. */
@@ -38,7 +41,8 @@ export function serviceExitOf(line: LogLine): ServiceExit | undefined {
   if (!event || typeof instance !== 'string') return undefined
   return {
     service: instance.split('#')[0] as string,
-    hasEnded: outcome !== 'stopping',
+    hasEnded: outcome !== 'stopping' && outcome !== 'memory-shortage',
+    isMemoryShortage: outcome === 'memory-shortage',
     event,
     cause: knownCause(cause) ?? causeOfOldReason(String(reason)) ?? 'exit',
     reason: typeof reason === 'string' ? reason : undefined,

@@ -2,6 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { writeSync } from 'node:fs'
 import { constants } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { protectFromOomKiller } from '../../../platform/os/index.ts'
 import { OrphanGuard } from '../../processes/orphan-guard.ts'
 import { type ChildExit, SHIM_VARIABLE } from '../protocol.ts'
 import { isRestartPaused, publishNodeState } from '../runtime-files.ts'
@@ -21,6 +22,7 @@ const PAUSE_CHECK_MS = 100
  * running. Otherwise it exits as that process did.
  */
 export async function runShim(): Promise<never> {
+  protectFromOomKiller()
   const guard = new OrphanGuard()
   const stopping = new AbortController()
   let node: ChildProcess | undefined

@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process'
+import { existsSync } from 'node:fs'
 import { basename } from 'node:path'
-import { invocationOf } from '../../../platform/os/index.ts'
+import { asWorkload, invocationOf } from '../../../platform/os/index.ts'
 import type { AlertSender } from './alert-sender.ts'
 
 /** Maximum number of characters to keep from the script's output. The output is used to explain a failure. */
@@ -16,7 +17,10 @@ export function createScript({ path }: { path: string }): AlertSender {
     send: (message, signal) =>
       new Promise((resolve, reject) => {
         const { PATH, HOME, LANG } = process.env
-        const { command, args, env, windowsVerbatimArguments } = invocationOf([path])
+        // A missing script fails with the system's own error.
+        const { command, args, env, windowsVerbatimArguments } = invocationOf(
+          existsSync(path) ? asWorkload([path]) : [path],
+        )
         // Use a separate process group so that child processes can be killed too.
         const child = spawn(command, args, {
           stdio: ['pipe', 'ignore', 'pipe'],

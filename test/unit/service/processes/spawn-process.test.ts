@@ -1,32 +1,38 @@
 import assert from 'node:assert/strict'
-import { mkdirSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
 import { silentLogger } from '../../../../src/base/log.ts'
 import { systemClock, systemFiles } from '../../../../src/platform/index.ts'
 import { ServiceLog } from '../../../../src/service/processes/output/service-log.ts'
+import { MemoryWatch } from '../../../../src/service/processes/memory-watch.ts'
 import { ProcessTable } from '../../../../src/service/processes/process-table.ts'
 import { spawnProcess } from '../../../../src/service/processes/spawn-process.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 
 const skip = process.platform !== 'linux' && 'only Linux confines programs'
 
-/** Runs `env` as a confined program, in a folder whose `mount` and `chmod` only print their names. */
-async function run(t: TestContext, variables: (folder: string) => Record<string, string>) {
+/** Runs a confined program, in a folder whose `mount` and `chmod` only print their names. */
+async function run(
+  t: TestContext,
+  variables: (folder: string) => Record<string, string>,
+  command = ['/usr/bin/env', '-0'],
+) {
   const stateDirectory = temporaryDirectory(t, 'p2p-spawn-')
   const [folder, dataDirectory] = [join(stateDirectory, 'folder'), join(stateDirectory, 'data')]
   for (const directory of [folder, dataDirectory]) mkdirSync(directory)
   for (const name of ['mount', 'chmod'])
     writeFileSync(join(folder, name), `#!/bin/sh\necho "own ${name} ran"\n`, { mode: 0o755 })
-  const table = new ProcessTable({ clock: systemClock, files: systemFiles, log: silentLogger }, stateDirectory)
+  const needs = { clock: systemClock, files: systemFiles, log: silentLogger }
+  const table = new ProcessTable({ ...needs, memory: new MemoryWatch(needs) }, stateDirectory)
   t.after(() => table.stop())
   const permissions = { net: true, childProcess: true, read: [], write: [] }
   let output: Promise<string>[] = []
   const env = variables(folder)
   const child = await spawnProcess(await table.needs(), {
     instance: 'shop#1',
-    command: ['/usr/bin/env', '-0'],
+    command,
     cwd: folder,
     env,
     confinement: { permissions, folder, dataDirectory, stateDirectory, program: [], isFolderLocked: true },
@@ -40,6 +46,12 @@ async function run(t: TestContext, variables: (folder: string) => Record<string,
   assert.equal((await child.exited).code, 0, stderr)
   return { env, stdout, stderr }
 }
+
+test("a program's first child already has a higher OOM score than the node", { skip }, async (t) => {
+  const { stdout } = await run(t, () => ({}), ['/bin/sh', '-c', 'cat /proc/self/oom_score_adj; true'])
+  const own = Number(readFileSync('/proc/self/oom_score_adj', 'utf8'))
+  assert.equal(Number(stdout), Math.min(1_000, Math.max(0, own) + 500))
+})
 
 test('applies LD_PRELOAD only to the program, not to the tools that confine it', { skip }, async (t) => {
   // The dynamic loader prints one warning in each process that is asked to load the library.

@@ -27,3 +27,16 @@ test("reports a spike in a node's errors, unless the lines arrive late", () => {
   log('w2', clock.wallMs())
   assert.deepEqual(found(), ['logs/w2'])
 })
+
+test('reports a memory shortage with its victim for ten minutes, and not as a crash loop', () => {
+  const { clock, problems } = clusterProblems([])
+  const fields = { event: 'service-ended', outcome: 'memory-shortage', cause: 'out-of-memory', instance: 'images#1' }
+  const line = { nodeId: 'w1', timeMs: clock.wallMs(), logger: 'Services', fieldsJson: JSON.stringify(fields) }
+  for (let i = 0; i < 6; i++) problems.count(line as LogLine)
+  assert.deepEqual(
+    problems.list().all.map(({ id, cause, detail }) => [id, cause, detail]),
+    [['memory/w1', 'out-of-memory', 'The kernel killed processes of images in the last 10 minutes.']],
+  )
+  clock.advance(600_000)
+  assert.deepEqual(problems.list().all, [])
+})

@@ -61,6 +61,14 @@ export type NodeFeature = keyof typeof NODE_FEATURES
 /** The label of a node with a container engine. Its value is the engine's platform, such as `linux/amd64`. */
 export const ENGINE_LABEL = 'engine'
 
+/** Published by a node while its container engine does not respond. */
+export interface EngineOutage {
+  /** The cause and the fix. */
+  reason: string
+  /** Set if the node has seen the processes of all its containers exit. Containers can outlive their engine, as with Docker's live restore. */
+  haveContainersExited?: true
+}
+
 /** A service account, as distributed to every node. */
 export interface ServiceAccountRecord {
   name: string
@@ -105,6 +113,7 @@ export interface NodeRecord {
   paused?: string[] | undefined
   /** Set by a node that leaves only to restart its process. Its programs and containers keep running. */
   isRestarting?: true
+  engineOutage?: EngineOutage | undefined
   /** Set if `services` was truncated because the record was full. */
   hasMoreServices?: true
   labels: Record<string, string>

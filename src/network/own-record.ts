@@ -18,6 +18,7 @@ export type RecordPatch = Partial<
     | 'term'
     | 'paused'
     | 'isRestarting'
+    | 'engineOutage'
     | 'addresses'
     | 'publicAddresses'
     | 'seeds'

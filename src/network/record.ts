@@ -64,6 +64,7 @@ const nodeRecord = z.object({
     .max(SERVICES_MAX),
   paused: z.array(z.string().max(128)).max(PAUSED_MAX).optional(),
   isRestarting: z.literal(true).optional(),
+  engineOutage: z.object({ reason: z.string(), haveContainersExited: z.literal(true).optional() }).optional(),
   hasMoreServices: z.literal(true).optional(),
   labels: z.record(z.string().regex(/^[A-Za-z0-9][A-Za-z0-9._/-]{0,127}$/), z.string().max(256)),
   capacity: z.object({ cpus: z.number().min(0), memoryBytes: z.number().min(0) }),

@@ -49,6 +49,7 @@ export async function startServices(
     createRecordPublisher({
       gossip,
       services,
+      engine: node.engine,
       credentials: trust.credentials,
       addresses: node.addresses,
       port: node.transport.address().port,

@@ -587,7 +587,11 @@ describe('containers', { skip: NO_ENGINE }, () => {
     const node = await start(t)
     const spec = node.specOf(image, { container: shell(WAIT), restart: { backoffMsMax: 500 } })
     await node.host.deploy(spec)
+    const lease = { isHeld: () => true, killAtMs: () => Number.POSITIVE_INFINITY, onChange: () => () => {} }
+    await node.host.deploy({ ...spec, name: 'singleton', lease })
     await engine.stop()
+    // Another node can take a singleton over only once it has stopped here.
+    await node.host.remove('singleton')
     await node.until(() => node.instances('app')[0]?.reason?.includes('Start Docker or Podman') ?? false)
     await assert.rejects(node.host.deploy({ ...spec, generation: 2 }), /Cannot reach the container engine/)
     assert.match((await node.engine.problem()) ?? '', /Start Docker or Podman/)
@@ -596,6 +600,10 @@ describe('containers', { skip: NO_ENGINE }, () => {
     await node.until(() =>
       node.instances('app').every(({ state, health }) => state === 'running' && health === 'healthy'),
     )
-    assert.match(containers(), /^\w+$/)
+    await eventually(
+      async () => containers(),
+      (all) => /^\w+$/.test(all),
+    )
+    assert.match(engine.docker('ps', '--all', '--format', '{{.Names}}'), /^p2p-app-[\w-]+$/)
   })
 })

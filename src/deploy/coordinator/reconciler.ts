@@ -4,7 +4,7 @@ import { DeployError, messageOf } from '../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../base/identity.ts'
 import { Listeners } from '../../base/listeners.ts'
 import type { Logger } from '../../base/log.ts'
-import { isOnline, type Member, type Membership, type MemberStatus } from '../../base/member.ts'
+import { type EngineOutage, isOnline, type Member, type Membership, type MemberStatus } from '../../base/member.ts'
 import type { Random } from '../../base/random.ts'
 import { type Recovery, requireConfirmed } from '../../base/recovery.ts'
 import type { Clock, Timer } from '../../base/time.ts'
@@ -79,6 +79,7 @@ export class Reconciler {
   readonly #sender: PlanSender
   readonly #reports = new Map<NodeId, StoredReport>()
   readonly #awaySinceMs = new Map<NodeId, number>()
+  readonly #engineDownSinceMs = new Map<NodeId, number>()
   readonly #listeners = new Listeners<[changed: readonly string[]]>()
   /** The plans as they were when the listeners were last called. */
   #announced: readonly ServicePlan[] = []
@@ -428,6 +429,7 @@ export class Reconciler {
       const { nodeId, role, labels, capacity, features, addresses, paths } = record
       const awayForMs = this.#awayForMs(nodeId, status)
       const planFailure = this.#sender.failure(nodeId)
+      const engineOutage = this.#engineOutageOf(nodeId, isOnline({ status }) ? record.engineOutage : undefined)
       const node = { nodeId, role, labels, capacity, features, status, awayForMs, isDraining: drained.has(nodeId) }
       return {
         ...node,
@@ -435,6 +437,7 @@ export class Reconciler {
         ...(paths && { paths }),
         ...(record.isRestarting && { isRestarting: true }),
         ...(planFailure !== undefined && { planFailure }),
+        ...(engineOutage && { engineOutage }),
       }
     })
     const known = new Set(nodes.map(({ nodeId }) => nodeId))
@@ -460,6 +463,17 @@ export class Reconciler {
     const sinceMs = this.#awaySinceMs.get(nodeId) ?? nowMs
     this.#awaySinceMs.set(nodeId, sinceMs)
     return nowMs - sinceMs
+  }
+
+  #engineOutageOf(nodeId: NodeId, outage: EngineOutage | undefined): PlanNode['engineOutage'] {
+    if (!outage) {
+      this.#engineDownSinceMs.delete(nodeId)
+      return undefined
+    }
+    const nowMs = this.#needs.clock.nowMs()
+    const sinceMs = this.#engineDownSinceMs.get(nodeId) ?? nowMs
+    this.#engineDownSinceMs.set(nodeId, sinceMs)
+    return { forMs: nowMs - sinceMs, haveContainersExited: outage.haveContainersExited === true }
   }
 
   /**

@@ -19,6 +19,7 @@ import {
   deploymentOf,
   usedServices,
   dueNow,
+  isContainer,
   isJobRunning,
   type ServicePlan,
 } from '../plan/index.ts'
@@ -561,10 +562,6 @@ export class StoredOrchestrator implements Orchestrator {
   #serialise<T>(work: () => Promise<T>): Promise<T> {
     return this.#needs.reconciler.inTurn(work)
   }
-}
-
-function isContainer({ requires }: Deployment): boolean {
-  return requires?.includes('containers') === true
 }
 
 /** Keeps the list of deployments small, because dashboards receive it after every change. */

@@ -1,5 +1,5 @@
 import type { NodeId } from '../../base/identity.ts'
-import { outdatedText, type PlanNode, isEligible } from './plan-node.ts'
+import { lacksEngine, outdatedText, type PlanNode, isEligible } from './plan-node.ts'
 import { deploymentOf, type ServicePlan } from './service-plan.ts'
 
 /**
@@ -20,7 +20,9 @@ export function commandNode(
   if (requested === undefined && withData.length > 1) {
     return { refusal: `it has data on ${withData.join(', ')}. Choose one with --node` }
   }
-  const nodeId = requested ?? choices[0]
+  const hasEngine = (id: NodeId): boolean =>
+    !alive.some((node) => node.nodeId === id && lacksEngine(node, deploymentOf(plan)))
+  const nodeId = requested ?? choices.find(hasEngine) ?? choices[0]
   if (nodeId === undefined) return { refusal: 'no available node matches its placement labels' }
   if (!choices.includes(nodeId) && !used.includes(nodeId)) {
     const why = withData.length > 0 ? `its data is on ${withData.join(', ')}, not` : 'it cannot run'
@@ -45,8 +47,10 @@ export function releaseNode(
   const withData = data.filter(({ isLost }) => !isLost).map(({ nodeId }) => nodeId)
   const suitable = capableNodes.filter((node) => isEligible(node, deployment)).map(({ nodeId }) => nodeId)
   const choices = data.length > 0 ? withData : targets.length > 0 ? targets : suitable
-  const nodeId = choices.find((id) => capableNodes.some((node) => node.nodeId === id))
+  const capable = choices.flatMap((id) => capableNodes.find((node) => node.nodeId === id) ?? [])
+  const nodeId = capable.find((node) => !lacksEngine(node, deployment))?.nodeId
   if (nodeId !== undefined) return { nodeId }
+  if (capable[0]) return { reason: `the container engine of ${capable[0].nodeId} is down` }
   const places = data.map((place) => place.nodeId).join(', ')
   return { reason: data.length > 0 ? `the data on ${places} is unavailable` : 'no node is available' }
 }

@@ -2,7 +2,7 @@ import { isOnline } from '../../base/member.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import { directoriesOf } from '../contract/volumes.ts'
 import type { NodeCapacity } from './node-capacity.ts'
-import { isEligible, isGone } from './plan-node.ts'
+import { hasLostEngine, isContainer, isEligible, isGone, lacksEngine } from './plan-node.ts'
 
 /** The sorted members of each service's group. Services that belong to no group are omitted. */
 export type Groups = ReadonlyMap<string, readonly string[]>
@@ -51,8 +51,21 @@ export function currentHome(
   if (withData) return { members, capacity: capacities.get(withData.nodeId), hasData: true }
   const capacity = placed
     .flatMap(({ nodeId }) => capacities.get(nodeId) ?? [])
-    .find(({ node }) => (isOnline(node) ? members.every((member) => isEligible(node, member)) : !isGone(node)))
+    .filter(({ node }) => (isOnline(node) ? members.every((member) => isEligible(node, member)) : !isGone(node)))
+    .find((each) => !leavesEngine(members, each, capacities))
   return capacity && { members, capacity, hasData: false }
+}
+
+/** Whether a group without data leaves a node whose engine stays down. All members must be free to go, and have somewhere to go. */
+function leavesEngine(
+  members: readonly Deployment[],
+  { node }: NodeCapacity,
+  capacities: ReadonlyMap<string, NodeCapacity>,
+): boolean {
+  const containers = members.filter(isContainer)
+  if (containers.length === 0 || !containers.every((member) => hasLostEngine(node, member))) return false
+  const best = bestHome(members, capacities.values())
+  return best !== undefined && !best.node.engineOutage && hasRoom(members, best)
 }
 
 /** Chooses the best node that is eligible for all members of a group, preferring one with room for all of them. */
@@ -62,7 +75,13 @@ export function bestHome(members: readonly Deployment[], capacities: Iterable<No
     .map((capacity) => {
       const { planFailure, features } = capacity.node
       // A member that is deployed later may need a volume of an earlier one.
-      const drawbacks = [!hasRoom(members, capacity), planFailure !== undefined, !features?.includes('volumes')]
+      const isEngineDown = members.some((member) => lacksEngine(capacity.node, member))
+      const drawbacks = [
+        isEngineDown,
+        !hasRoom(members, capacity),
+        planFailure !== undefined,
+        !features?.includes('volumes'),
+      ]
       return { capacity, penalty: drawbacks.reduce((sum, isTrue) => 2 * sum + Number(isTrue), 0) }
     })
   ranked.sort(

@@ -69,6 +69,8 @@ export interface JobInput {
   targets: ReadonlySet<NodeId>
   /** Whether the node has been offline for so long that its runs count as lost. */
   isGone(nodeId: NodeId): boolean
+  /** Whether the node's engine has been down for as long, and the job's container is not running. */
+  hasLostContainer?(nodeId: NodeId): boolean
   /** Returns why the node did not accept its latest plan. */
   planFailure(nodeId: NodeId): string | undefined
   /** Returns an online node's report. */
@@ -210,7 +212,9 @@ function settle(job: JobPlan, run: JobRun, slot: JobSlot, input: JobInput): void
   const hasNotStarted = !own && report?.generation === input.generationOn(slot.nodeId)
   if (input.isGone(slot.nodeId)) endAttempt(job, run, slot, { state: 'failed', exit: `${slot.nodeId} was lost` }, input)
   else if (own && own.state !== 'running') endAttempt(job, run, slot, { ...own, state: own.state }, input)
-  else if (hasNotStarted && report.failure !== undefined) {
+  else if (input.hasLostContainer?.(slot.nodeId)) {
+    endAttempt(job, run, slot, { state: 'failed', exit: `the container engine of ${slot.nodeId} is down` }, input)
+  } else if (hasNotStarted && report.failure !== undefined) {
     endAttempt(job, run, slot, { state: 'failed', exit: report.failure }, input)
   } else if (hasNotStarted && job.handOver === 'stop' && report.generation === job.generation) {
     endAttempt(job, run, slot, { state: 'failed', exit: 'cancelled before it started' }, input)

@@ -5,7 +5,15 @@ import type { DataProblem, Deployment } from '../contract/deployment.ts'
 import { isPinnedToData, dataProblemOf } from './data-problem.ts'
 import { bestHome, currentHome, type GroupHome, groupsOf } from './groups.ts'
 import { NodeCapacity, type PortTable } from './node-capacity.ts'
-import { isGone, needsReplacements, nextChangeMs, outdatedText, type PlanNode } from './plan-node.ts'
+import {
+  hasLostEngine,
+  isGone,
+  lacksEngine,
+  needsReplacements,
+  nextChangeMs,
+  outdatedText,
+  type PlanNode,
+} from './plan-node.ts'
 import { compareBest, compareRank, type RankedNode, RankedQueue } from './ranked-queue.ts'
 import { placementProblems } from './placement-problems.ts'
 import { usedServices, withUseRequirement } from './uses.ts'
@@ -176,7 +184,26 @@ class Draft {
   /** Places the missing instances. */
   fill(): void {
     const { count, isStopped } = this.deployment
-    if (!isStopped) this.#fillTo(count)
+    if (isStopped) return
+    if (count !== 'every' && !this.home) this.#leaveLostEngines(count)
+    this.#fillTo(count)
+  }
+
+  /** Moves instances away from engines that stay down. Those that no other node can run stay, and start again with their engine. */
+  #leaveLostEngines(count: number): void {
+    const stranded = [...this.#counts].flatMap(([nodeId, instances]) => {
+      const capacity = this.#capacities.get(nodeId) as NodeCapacity
+      const mustLeave = hasLostEngine(capacity.node, this.deployment) && !this.#dataNodes.has(capacity)
+      return mustLeave ? Array<NodeCapacity>(instances).fill(capacity) : []
+    })
+    if (stranded.length === 0) return
+    for (const capacity of stranded) this.#remove(capacity)
+    this.#keepTemporary(count)
+    this.#fillCount(
+      this.#candidates().filter((capacity) => this.#canStart(capacity)),
+      count,
+    )
+    for (const capacity of stranded) if (this.#total < count && capacity.fits(this.deployment)) this.#put(capacity)
   }
 
   /**
@@ -205,7 +232,8 @@ class Draft {
     this.#temporary = this.#temporary.filter((capacity) => {
       if (this.#total >= count) return true
       const isAllowed = this.#isHome(capacity) && this.#countOn(capacity) < this.#perNodeMax
-      if (isAllowed && this.#canKeepInstances(capacity)) this.#put(capacity)
+      if (isAllowed && !hasLostEngine(capacity.node, this.deployment) && this.#canKeepInstances(capacity))
+        this.#put(capacity)
       return false
     })
   }
@@ -213,19 +241,28 @@ class Draft {
   #fillTo(count: Deployment['count']): void {
     if (count !== 'every') this.#keepTemporary(count)
     if (count !== 'every' && this.#total >= count) return
+    const candidates = this.#candidates()
+    if (count === 'every') return this.#fillEvery(candidates)
+    this.#fillCount(
+      candidates.filter((capacity) => this.#canStart(capacity)),
+      count,
+    )
+    this.#fillCount(candidates, count)
+  }
+
+  #candidates(): NodeCapacity[] {
     const { placement } = this.deployment
-    const candidates = [...this.#capacities.values()]
+    return [...this.#capacities.values()]
       .filter((capacity) => this.#isHome(capacity) && capacity.node.status === 'alive' && !capacity.node.isDraining)
       .filter(
         (capacity) =>
           capacity.hasLabels(placement.labels) && outdatedText(capacity.node, this.deployment) === undefined,
       )
-    if (count === 'every') return this.#fillEvery(candidates)
-    // Prefer nodes that are accepting their plans. A node that cannot accept its plan, for example because its disk is full, would not start
-    // the instance.
-    const acceptsPlans = ({ node }: NodeCapacity): boolean => node.planFailure === undefined
-    this.#fillCount(candidates.filter(acceptsPlans), count)
-    this.#fillCount(candidates, count)
+  }
+
+  /** A node does not start an instance while it cannot accept its plan, for example because its disk is full, or while its engine is down. */
+  #canStart({ node }: NodeCapacity): boolean {
+    return node.planFailure === undefined && !lacksEngine(node, this.deployment)
   }
 
   result(): ServicePlacement {
@@ -327,6 +364,7 @@ class Draft {
     return others.reduce((worst, capacity) => {
       const order =
         presence(capacity.node) - presence(worst.node) ||
+        Number(lacksEngine(worst.node, this.deployment)) - Number(lacksEngine(capacity.node, this.deployment)) ||
         this.#groupOf(worst) - this.#groupOf(capacity) ||
         compareRank(this.#rank(worst), this.#rank(capacity))
       return order < 0 ? capacity : worst

@@ -17,8 +17,12 @@ export class PlacementCache {
   #last: { plans: readonly ServicePlan[]; nodesText: string; placement: CachedPlacement } | undefined
 
   place(plans: readonly ServicePlan[], provided: readonly PlanNode[]): CachedPlacement {
-    // Beyond the grace period, it makes no difference how long a node has been offline.
-    const nodes = provided.map((node) => ({ ...node, awayForMs: Math.min(node.awayForMs, AWAY_GRACE_MS) }))
+    // Beyond the grace period, it makes no difference how long a node or its engine has been down.
+    const nodes = provided.map(({ awayForMs, engineOutage: outage, ...node }) => ({
+      ...node,
+      awayForMs: Math.min(awayForMs, AWAY_GRACE_MS),
+      engineOutage: outage && { ...outage, forMs: Math.min(outage.forMs, AWAY_GRACE_MS) },
+    }))
     const nodesText = JSON.stringify(nodes)
     const last = this.#last
     const isSame =

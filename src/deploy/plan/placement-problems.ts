@@ -4,7 +4,7 @@ import { ENGINE_LABEL, isOnline } from '../../base/member.ts'
 import { plural } from '../../base/plural.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import type { NodeCapacity } from './node-capacity.ts'
-import { outdatedText } from './plan-node.ts'
+import { isContainer, outdatedText } from './plan-node.ts'
 
 /** Maximum number of nodes named in one sentence. */
 const NAMES_MAX = 3
@@ -39,15 +39,15 @@ export function placementProblems({
   const outdated: string[] = []
   const unlabelled = new Map<string, NodeCapacity[]>()
   const { [ENGINE_LABEL]: platform, ...others } = placement.labels
-  const isContainer = deployment.requires?.includes('containers') === true
+  const needsEngine = isContainer(deployment)
   const wrongEngine: NodeCapacity[] = []
   for (const capacity of rooms) {
-    const missingLabels = capacity.missingLabels(isContainer ? others : placement.labels).join(', ')
+    const missingLabels = capacity.missingLabels(needsEngine ? others : placement.labels).join(', ')
     const tooOld = outdatedText(capacity.node, deployment)
     if (missingLabels !== '') unlabelled.set(missingLabels, [...(unlabelled.get(missingLabels) ?? []), capacity])
     else if (!isOnline(capacity.node)) absent.push(capacity)
     else if (tooOld !== undefined) outdated.push(tooOld)
-    else if (isContainer && capacity.node.labels[ENGINE_LABEL] !== platform) wrongEngine.push(capacity)
+    else if (needsEngine && capacity.node.labels[ENGINE_LABEL] !== platform) wrongEngine.push(capacity)
     else if (capacity.node.isDraining) draining.push(capacity)
     else if (capacity.node.status === 'suspect') suspected.push(capacity)
     else if ((counts.get(capacity.node.nodeId) ?? 0) >= perNodeMax) full.push(capacity)

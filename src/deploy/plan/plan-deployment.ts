@@ -6,7 +6,7 @@ import { scheduleProblem } from '../../base/cron.ts'
 import { startOrder } from './dependencies.ts'
 import { diffDeployments } from './diff-deployments.ts'
 import { place } from './place.ts'
-import type { PlanNode } from './plan-node.ts'
+import { AWAY_GRACE_MS, type PlanNode } from './plan-node.ts'
 import { type DataPlace, deploymentOf, placedInstances, type ServicePlan } from './service-plan.ts'
 import { usedServices } from './uses.ts'
 import { promisesCompatibility, versionGoesBackwards } from './version.ts'
@@ -109,7 +109,11 @@ function placementOf({ next, plans, nodes, dataPlace }: PlanDeploymentInput): {
   const placed = dataPlace
     ? [...placedInstances(others), { ...dataPlace, service: next.service, data: 'there' as const }]
     : placedInstances(plans)
-  const ownPlacement = place({ deployments, nodes, placed }).services.at(-1)
+  // The rollout waits for an engine that has just stopped, and moves the service if the engine stays down.
+  const later = nodes.map((node) =>
+    node.engineOutage ? { ...node, engineOutage: { ...node.engineOutage, forMs: AWAY_GRACE_MS } } : node,
+  )
+  const ownPlacement = place({ deployments, nodes: later, placed }).services.at(-1)
   const to = ownPlacement?.nodes ?? new Map<string, number>()
   const current = plans.find(({ service }) => service === next.service)?.nodes ?? []
   const from = new Map(current.map(({ nodeId, instances, temporary = 0 }) => [nodeId, instances - temporary]))

@@ -31,9 +31,11 @@ export interface PlanNode {
   paths?: readonly PeerPath[]
   /** Why the node did not accept its latest plan. */
   planFailure?: string
+  /** Set while the node is online and its container engine does not respond. */
+  engineOutage?: { forMs: number; haveContainersExited: boolean } | undefined
 }
 
-/** An offline node keeps its instances for this long, so that a reboot does not cause rescheduling. */
+/** An offline node keeps its instances for this long, so that a reboot does not cause rescheduling. So does one whose engine is down. */
 export const AWAY_GRACE_MS = 30_000
 /** Time for a node to refute its death before its replicas get temporary replacements. */
 const REPLACE_AFTER_MS = 2_000
@@ -70,8 +72,29 @@ export function needsReplacements(node: PlanNode): boolean {
   return node.status === 'dead' && !node.isUnseen && node.awayForMs >= REPLACE_AFTER_MS && !isGone(node)
 }
 
-/** Returns the time until {@link needsReplacements} or {@link isGone} may change, or undefined if only an event can change them. */
+export function isContainer({ requires }: Pick<Deployment, 'requires'>): boolean {
+  return requires?.includes('containers') === true
+}
+
+/** Whether the service is a container, and the node's engine is down. */
+export function lacksEngine(node: PlanNode, deployment: Pick<Deployment, 'requires'>): boolean {
+  return node.engineOutage !== undefined && isContainer(deployment)
+}
+
+/**
+ * Whether the node's engine has been down for long enough that the service should move, unless its data is there. A singleton that may still be
+ * running stays, because the node cannot stop it, and so no other node could start it.
+ */
+export function hasLostEngine(node: PlanNode, deployment: Pick<Deployment, 'requires' | 'isSingleton'>): boolean {
+  const outage = node.engineOutage
+  if (!outage || !isContainer(deployment) || outage.forMs < AWAY_GRACE_MS) return false
+  return outage.haveContainersExited || !deployment.isSingleton
+}
+
+/** Returns the time until {@link needsReplacements}, {@link isGone} or {@link hasLostEngine} may change, or undefined if only an event can change them. */
 export function nextChangeMs(node: PlanNode): number | undefined {
+  const outageMs = node.engineOutage?.forMs ?? AWAY_GRACE_MS
+  if (outageMs < AWAY_GRACE_MS) return AWAY_GRACE_MS - outageMs
   if (isOnline(node) || isGone(node)) return undefined
   const isEarly = node.status === 'dead' && node.awayForMs < REPLACE_AFTER_MS
   return (isEarly ? REPLACE_AFTER_MS : AWAY_GRACE_MS) - node.awayForMs

@@ -10,7 +10,7 @@ import { type JobPlan, jobRunOn, jobProgress, stepJob } from './job.ts'
 import { moveDueMs, stepMoves } from './step-move.ts'
 import type { ServicePlacement } from './place.ts'
 import { PlacementCache } from './placement-cache.ts'
-import { isGone, type PlanNode, isEligible } from './plan-node.ts'
+import { AWAY_GRACE_MS, hasLostEngine, isGone, lacksEngine, type PlanNode, isEligible } from './plan-node.ts'
 import { isKeptStopped } from './rollout.ts'
 import {
   type DataPlace,
@@ -151,6 +151,12 @@ interface PlanStep {
 
 function rolloutPass(before: ServicePlan, at: Place, facts: NodeFacts, elapsedMs: number): PlanStep {
   const { service } = before
+  // Until the service moves, an engine that is down holds the rollout up, as a node that does not respond does.
+  const awaitsEngine = (nodeId: NodeId): boolean => {
+    const node = facts.present(nodeId)
+    const deployment = deploymentOf(before)
+    return !!node && lacksEngine(node, deployment) && (node.engineOutage?.forMs ?? 0) < AWAY_GRACE_MS
+  }
   const step = stepRollout(before.rollout, {
     elapsedMs,
     wallMs: facts.input.wallMs,
@@ -158,7 +164,8 @@ function rolloutPass(before: ServicePlan, at: Place, facts: NodeFacts, elapsedMs
     target: at.nodes,
     wanted: at.wanted,
     problems: at.problems,
-    isUp: (nodeId) => facts.isUp(nodeId),
+    isUp: (nodeId) => facts.isUp(nodeId) && !awaitsEngine(nodeId),
+    awaitsEngine,
     isGone: (nodeId) => facts.isGone(nodeId),
     report: (nodeId) => facts.report(nodeId, service),
     planFailure: (nodeId) => facts.present(nodeId)?.planFailure,
@@ -190,7 +197,10 @@ function plannedNodes(plan: ServicePlan, at: Place, facts: NodeFacts): PlannedNo
   const deployment = deploymentOf(plan)
   const leaving = plan.nodes.filter(({ nodeId, generation: of }) => {
     const node = facts.present(nodeId)
-    return node && (isStuck || !isEligible(node, deployment)) && (isForward || of === generation)
+    if (!node || (!isForward && of !== generation)) return false
+    // Containers may keep serving while their engine hangs.
+    const mayServe = hasLostEngine(node, deployment) && !node.engineOutage?.haveContainersExited
+    return isStuck || mayServe || !isEligible(node, deployment)
   })
   // A singleton cannot become healthy while it still runs elsewhere, so it is handed over as soon as the new node has its bundle.
   const ready = (nodeId: NodeId): number =>
@@ -253,6 +263,10 @@ function jobPass(before: ServicePlan, at: Place, facts: NodeFacts, elapsedMs: nu
     wallMs: facts.input.wallMs,
     targets: new Set(at.nodes.keys()),
     isGone: (nodeId) => facts.isGone(nodeId),
+    hasLostContainer: (nodeId) => {
+      const node = facts.present(nodeId)
+      return node?.engineOutage?.haveContainersExited === true && hasLostEngine(node, deployment)
+    },
     planFailure: (nodeId) => facts.present(nodeId)?.planFailure,
     report: (nodeId) => facts.report(nodeId, before.service),
     generationOn: (nodeId) => generationOf(nodeId, jobRunOn(before.job as JobPlan, nodeId)),

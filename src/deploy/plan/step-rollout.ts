@@ -27,6 +27,8 @@ export interface RolloutInput extends ReleaseInput {
   problems: readonly string[]
   /** Whether the node is alive and not suspected. */
   isUp(nodeId: NodeId): boolean
+  /** Whether the node does not count as up because of its container engine. */
+  awaitsEngine(nodeId: NodeId): boolean
   /** Whether the node has been offline for longer than the grace period. Only a service with data stays assigned to such a node. */
   isGone(nodeId: NodeId): boolean
   report(nodeId: NodeId): AssignmentReport | undefined
@@ -122,7 +124,9 @@ class Step {
       this.#coverLost()
       const silent = nodes.find(({ nodeId }) => !this.#input.isUp(nodeId))
       const isBusy = nodes.some((node) => this.#isNew(node) && node.state !== 'done' && this.#input.isUp(node.nodeId))
-      if (silent && !isBusy) rollout.reason = `waiting for ${silent.nodeId}, which is not responding`
+      if (!silent || isBusy) return
+      const subject = this.#input.awaitsEngine(silent.nodeId) ? 'whose container engine' : 'which'
+      rollout.reason = `waiting for ${silent.nodeId}, ${subject} is not responding`
     }
   }
 
@@ -226,7 +230,7 @@ class Step {
     if (!this.#input.isUp(node.nodeId)) {
       node.isAway = true
       node.healthyForMs = 0
-      node.reason = 'it is not responding'
+      node.reason = `${this.#input.awaitsEngine(node.nodeId) ? 'its container engine' : 'it'} is not responding`
       if (node.state === 'done' || node.state === 'watching' || node.state === 'returned') node.state = 'starting'
       return undefined
     }

@@ -4,13 +4,14 @@ import { ADDRESSES_MAX, SEEDS_MAX } from '../../base/member.ts'
 import type { Clock } from '../../base/time.ts'
 import type { Gossip } from '../../network/index.ts'
 import type { RenewableCredentials } from '../../pki/index.ts'
-import type { ServiceManager } from '../../service/index.ts'
+import type { ContainerEngine, ServiceManager } from '../../service/index.ts'
 import { interfaceFacts } from '../../platform/index.ts'
 import { publicAddresses, seedsToReport } from './public-addresses.ts'
 
 export interface RecordPublisherNeeds {
   gossip: Gossip
   services: Pick<ServiceManager, 'records' | 'onChange' | 'paused'>
+  engine?: Pick<ContainerEngine, 'health'> | undefined
   credentials: Pick<RenewableCredentials, 'addressesChanged' | 'certificate' | 'onChange'>
   /** The port that this node listens on. */
   port: number
@@ -35,6 +36,7 @@ export function createRecordPublisher(needs: RecordPublisherNeeds): Component {
   return {
     name: 'record',
     async start() {
+      if (needs.engine) unsubscribe.push(needs.engine.health.watch((engineOutage) => gossip.update({ engineOutage })))
       unsubscribe.push(
         services.onChange(() => gossip.update({ services: services.records(), paused: services.paused() })),
         watchAddresses(clock, addresses, () => {

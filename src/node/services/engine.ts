@@ -26,7 +26,7 @@ export async function startEngine(
   )
 }
 
-/** Returns the labels of this node's record. The engine's label does not depend on the engine running, so an outage moves no service. */
+/** Returns the labels of this node's record. The engine's label does not depend on the engine running, so a short outage moves no service. */
 export function nodeLabels({ labels, containerEngineSocket }: NodeConfig): Record<string, string> {
   if (containerEngineSocket === undefined) return labels
   return { ...labels, [ENGINE_LABEL]: `linux/${IMAGE_ARCHITECTURES[process.arch] ?? process.arch}` }

@@ -8,11 +8,13 @@ import type { Logger } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import { ExecFiles } from '../processes/exec-files.ts'
+import { isStillRunning, type ProcessStat, statOf } from '../processes/linux-processes.ts'
 import { filesOf, survivorsOf } from '../shim/run-record.ts'
 import type { ShimClient } from '../shim/shim-client.ts'
 import { AddressFile } from './address-file.ts'
 import { type GuardedContainer, guardContainers, STOP_LABEL, stopScript } from './container-guard.ts'
 import { EngineClient, ignoreStatuses } from './engine-client.ts'
+import { EngineHealth } from './engine-health.ts'
 import { EngineImages } from './engine-images.ts'
 import { EngineNetworks, INSTALLATION_LABEL } from './engine-networks.ts'
 
@@ -41,6 +43,7 @@ export interface ContainerEngineOptions {
 export class ContainerEngine implements Component {
   readonly name = 'containers'
   readonly client: EngineClient
+  readonly health: EngineHealth
   readonly images: EngineImages
   readonly networks: EngineNetworks
   readonly stateDirectory: string
@@ -53,7 +56,10 @@ export class ContainerEngine implements Component {
   readonly #containers = new Set<string>()
   /** The same for the containers that the shim guards. */
   readonly #kept = new Set<string>()
+  /** The first process of each container that has started, if this node can see it. */
+  readonly #processes = new Map<string, { pid: number; stat: ProcessStat }>()
   #swept: Promise<void> | undefined
+  #isSwept = false
   #retry: Timer | undefined
   #removeGuard: (() => void) | undefined
   #isClosing = false
@@ -67,6 +73,11 @@ export class ContainerEngine implements Component {
     this.#stopFile = stopFile
     this.stateDirectory = realpathSync(stateDirectory)
     this.client = new EngineClient(needs.clock, socketPath)
+    this.health = new EngineHealth({
+      ...this.#needs,
+      ping: () => this.client.ping(),
+      haveContainersExited: () => this.#haveAllExited(),
+    })
     this.images = new EngineImages(needs.clock, this.client, installation)
     const addresses = new AddressFile(this.#needs.log, join(stateDirectory, 'container-addresses.json'))
     this.networks = new EngineNetworks(this.client, installation, addresses)
@@ -90,7 +101,7 @@ export class ContainerEngine implements Component {
       if (!this.#isClosing) this.#retry = this.#needs.clock.after(RETRY_MS, () => void this.ready().catch(retry))
     }
     this.ready().catch((error: unknown) => {
-      this.#needs.log.warning('Container engine is unavailable', { reason: messageOf(error) })
+      this.#needs.log.warning('Failed to check for containers of an earlier run', { reason: messageOf(error) })
       retry()
     })
   }
@@ -120,7 +131,19 @@ export class ContainerEngine implements Component {
 
   /** Returns why the engine does not respond, with the fix, or undefined if it does. */
   problem(): Promise<string | undefined> {
-    return this.client.ping().then(() => undefined, messageOf)
+    return this.health.check()
+  }
+
+  /** Notes a container's first process, so that its exit can be seen without the engine. */
+  async noteProcess(container: string, pid: number): Promise<void> {
+    const stat = await statOf(pid)
+    if (stat) this.#processes.set(container, { pid, stat })
+  }
+
+  /** Whether a container is known to have exited. It cannot run again, because it has no restart policy. */
+  async hasExited(container: string): Promise<boolean> {
+    const known = this.#processes.get(container)
+    return known !== undefined && !(await isStillRunning(known.pid, known.stat))
   }
 
   /** Reserves a unique container name, and guards the container until {@link remove}. @throws {EngineError} */
@@ -166,6 +189,7 @@ export class ContainerEngine implements Component {
       .catch(ignoreStatuses(404))
     this.#containers.delete(container)
     this.#kept.delete(container)
+    this.#processes.delete(container)
     this.networks.leave(container)
   }
 
@@ -184,6 +208,11 @@ export class ContainerEngine implements Component {
   /** Differs from the key of programs, whose leftover files are removed at another time. */
   get #filesKey(): string {
     return `${this.stateDirectory}\0containers`
+  }
+
+  async #haveAllExited(): Promise<boolean> {
+    const exited = await Promise.all([...this.#containers, ...this.#kept].map((name) => this.hasExited(name)))
+    return this.#isSwept && exited.every(Boolean)
   }
 
   #nameFor(purpose: string): string {
@@ -222,6 +251,7 @@ export class ContainerEngine implements Component {
         `Cannot stop a container left by an earlier run. ${messageOf(failure.reason)}`,
       )
     }
+    this.#isSwept = true
     const { Volumes } = await this.#list<{ Volumes: { Name: string }[] | null }>('/volumes')
     // The engine refuses to delete the volumes of the containers that are kept.
     await Promise.allSettled((Volumes ?? []).map(({ Name }) => this.client.call('DELETE', `/volumes/${Name}`)))

@@ -60,6 +60,9 @@ class ContainerRun implements InstanceRun, RunContainer {
   /** The containers that share this one's network. */
   readonly #guests = new Set<ContainerRun>()
   readonly #finished: Promise<void>
+  /** Resolves if the run must end without the engine. */
+  readonly #abandoned = Promise.withResolvers<RunExit>()
+  #isAbandoned = false
   /** The container whose network this one shares. */
   #owner: ContainerRun | undefined
   #hasLostNetwork = false
@@ -248,7 +251,7 @@ class ContainerRun implements InstanceRun, RunContainer {
 
   /** Never rejects. */
   async #run(): Promise<void> {
-    const end = await this.#runUntilExit().catch((error: unknown): RunExit => {
+    const end = await Promise.race([this.#runUntilExit(), this.#abandoned.promise]).catch((error: unknown): RunExit => {
       return error === this.#stopping.signal.reason ? { cause: 'killed', reason: messageOf(error) } : exitOf(error)
     })
     this.#isOver = true
@@ -261,7 +264,8 @@ class ContainerRun implements InstanceRun, RunContainer {
     await Promise.all([...this.#guests].map((guest) => guest.#evict()))
     const container = this.#container
     // No replacement may start until the engine confirms that this container is gone. If the node stops first, its guard takes over.
-    if (container) await this.#persist(() => this.#remove(container)).then(this.#removeGuard, () => {})
+    const removed = container && this.#persist(() => this.#remove(container)).then(this.#removeGuard, () => {})
+    await Promise.race([removed, this.#abandoned.promise])
     if (this.#owner) this.#owner.#guests.delete(this)
     await this.#runSpec.kept?.finishOutput()
     this.#events.ended(
@@ -333,7 +337,10 @@ class ContainerRun implements InstanceRun, RunContainer {
     if (!(container instanceof Container)) return container
     const pid = this.#facts && localPidOf(this.#facts)
     const isLimited = spec.manifest.limits?.memoryMb !== undefined
-    if (pid !== undefined) this.#explainExit = this.#needs.memory.add({ instance: this.#runSpec.id, pid, isLimited })
+    if (pid !== undefined) {
+      this.#explainExit = this.#needs.memory.add({ instance: this.#runSpec.id, pid, isLimited })
+      void this.#needs.engine.noteProcess(container.name, pid)
+    }
     if (this.#request) void this.#signal(this.#request)
     this.#running.add(this)
     const ready = (): void => {
@@ -394,10 +401,20 @@ class ContainerRun implements InstanceRun, RunContainer {
         return await request(isRetry)
       } catch (error) {
         if (!(error instanceof EngineError) || this.#needs.engine.isClosing) throw error
-        this.#events.health('failing', error.message)
+        if (!isRetry) void this.#needs.engine.health.check()
+        if (!this.#isAbandoned) this.#events.health('failing', error.message)
+        await this.#releaseSingleton()
         await delay(this.#needs.clock, RETRY_MS)
       }
     }
+  }
+
+  /** A singleton that is to stop ends once its process has exited, because no other node can take it over until then. */
+  async #releaseSingleton(): Promise<void> {
+    if (!this.#runSpec.spec.lease || !this.#events.isStoppingForGood?.() || !this.#container) return
+    if (!(await this.#needs.engine.hasExited(this.#container.name))) return
+    this.#isAbandoned = true
+    this.#abandoned.resolve({ cause: 'killed', reason: 'the container exited while its engine was down' })
   }
 
   #exitOf({ ExitCode: code, OOMKilled }: ContainerFacts['State']): RunExit {

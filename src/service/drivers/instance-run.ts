@@ -71,6 +71,8 @@ export interface RunEvents {
   forgetResults(): void
   /** Called when the process is exiting and accepts no more calls. This happens before its in-flight calls fail. */
   cutOff?(): void
+  /** Whether the run is being stopped, and no other follows it. */
+  isStoppingForGood?(): boolean
   ended(end: RunExit): void
 }
 

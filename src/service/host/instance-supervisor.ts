@@ -373,6 +373,7 @@ export class InstanceSupervisor {
           this.#owner.changed()
         },
         forgetResults: () => this.#owner.forgetResults(),
+        isStoppingForGood: () => this.#machine.isStoppingForGood,
         cutOff: () => {
           this.#isCutOff = true
           this.#owner.changed()

@@ -84,6 +84,11 @@ export class InstanceMachine {
     return isRestarting && !this.#counter.isFlapping
   }
 
+  /** Whether the instance is being stopped, and not in order to restart it. */
+  get isStoppingForGood(): boolean {
+    return this.#state === 'stopping' && this.#fault === undefined
+  }
+
   /** Number of automatic restarts. */
   get restarts(): number {
     return this.#restarts
@@ -137,9 +142,8 @@ export class InstanceMachine {
   }
 
   #onExit(nowMs: number, end: { cause: ExitCause; reason: string; jitter: number }): InstanceAction[] {
-    const wasStopRequested = this.#state === 'stopping' && this.#fault === undefined
     if (this.#state === 'stopped' || this.#state === 'failed' || this.#state === 'backoff') return []
-    if (wasStopRequested) {
+    if (this.isStoppingForGood) {
       this.#transitionTo('stopped', undefined)
       return []
     }

@@ -17,6 +17,7 @@ export const PROBLEM_CAUSE = z
     'node-left',
     'node-silent',
     'node-duplicate',
+    'engine-down',
     'no-path',
     'indirect-path',
     'clock',

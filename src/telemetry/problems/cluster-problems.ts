@@ -96,11 +96,17 @@ export class ClusterProblems implements ProblemSource {
     const failedJobs = new Set(
       ofDeployments.flatMap(({ cause, service }) => (cause === 'job-failed' ? `service/${service}` : [])),
     )
+    const engines = new Map(
+      members.map(({ record, status }) => [record.nodeId, status === 'alive' && record.engineOutage]),
+    )
     const reported = this.#sources
       .flatMap((findings) => findings())
       .filter(({ id, node_id: nodeId }) => nodeId === undefined || !failedJobs.has(id))
-      .map((finding) => {
-        const { cause, service, node_id: nodeId } = finding
+      .map((finding): Finding => {
+        const { id, cause, service, node_id: nodeId } = finding
+        const outage = id === `service/${service}` && engines.get(nodeId ?? '')
+        if (outage && deployed.get(service ?? '')?.deployment.requires?.includes('containers'))
+          return { ...finding, cause: 'engine-down', detail: outage.reason, causedBy: [`engine/${nodeId}`] }
         if (cause !== 'unknown' || service === undefined || nodeId !== undefined) return finding
         const lostOn = dead.filter((member) => servicesOf(member).includes(service)).map(({ record }) => record.nodeId)
         return withExplanation(finding, deployed.get(service), lostOn)

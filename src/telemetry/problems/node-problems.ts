@@ -1,5 +1,5 @@
 import type { NodeId } from '../../base/identity.ts'
-import type { Member } from '../../base/member.ts'
+import type { EngineOutage, Member } from '../../base/member.ts'
 import { plural } from '../../base/plural.ts'
 import type { StalePart } from '../../base/stale-part.ts'
 import type { PendingNode } from '../../pki/contract/enrolment.ts'
@@ -50,7 +50,8 @@ const DISK_FULL_WARNING_HOURS = 24
 const CLOCK_WARNING_MS = 5_000
 const CLOCK_ERROR_MS = 60_000
 
-export function memberProblems({ record: { nodeId }, status, sinceMs }: Member): Finding[] {
+export function memberProblems({ record: { nodeId, engineOutage }, status, sinceMs }: Member): Finding[] {
+  if (status === 'alive' && engineOutage) return [engineProblem(nodeId, engineOutage)]
   if (status !== 'dead' && status !== 'suspect') return []
   const isDead = status === 'dead'
   const brief = isDead ? 'is not responding' : 'may be down'
@@ -66,6 +67,18 @@ export function memberProblems({ record: { nodeId }, status, sinceMs }: Member):
       sinceMs,
     },
   ]
+}
+
+function engineProblem(nodeId: NodeId, { reason }: EngineOutage): Finding {
+  return {
+    id: `engine/${nodeId}`,
+    cause: 'engine-down',
+    severity: 'error',
+    title: `The container engine of ${nodeId} is down`,
+    brief: 'has no working container engine',
+    detail: `${reason}.`,
+    node_id: nodeId,
+  }
 }
 
 /** Describes a live node whose reports do not arrive. */

@@ -28,7 +28,14 @@ export interface DeployedService
   > {
   /** The cause of the first of `problems`. */
   cause?: FailureCause | undefined
-  deployment: { service: string; version: string; by: string; reason: string; isStopped: boolean }
+  deployment: {
+    service: string
+    version: string
+    by: string
+    reason: string
+    isStopped: boolean
+    requires?: readonly string[]
+  }
   rollout?: Omit<NonNullable<DeploymentStatus['rollout']>, 'service' | 'nodes' | 'startedAtMs'>
   /** Desired number of instances. */
   wanted?: number

@@ -32,6 +32,7 @@ export interface ServiceWhyFacts extends WhyContext {
     version: string
     isStopped: boolean
     by: string
+    requires?: readonly string[]
     /** Why fewer instances are running than desired. */
     problems: readonly string[]
     strays?: readonly StrayCopy[] | undefined

@@ -64,11 +64,14 @@ export function whyService(facts: ServiceWhyFacts): WhyAnswer {
     const { waitsBecause: why } = deployment.change
     sentences.push(`A rollout of version ${deployment.version} is in progress${why === undefined ? '' : `; ${why}`}`)
   }
+  const engines = failedEngines(facts)
+  sentences.push(...titlesOf(engines))
   const exits = recentExits(facts)
   if (exits >= EXITS_MIN) sentences.push(`It exited ${exits} times in the last ${spanText(SAME_INCIDENT_MS)}`)
   // Instances that are still starting are not a problem, but the service is not well yet either.
   if (main || healthy < wanted) {
-    const cause = main ? explain(main, facts) : causeFromHistory(facts)
+    const [engine] = !main || main.cause === 'unknown' || main.cause === 'engine-down' ? engines : []
+    const cause = engine ? causeOfProblem(engine) : main ? explain(main, facts) : causeFromHistory(facts)
     const others = problems.filter(
       ({ id, title }) => id !== `service/${name}` && id !== `deploy/${name}` && title !== cause?.text,
     )
@@ -86,11 +89,19 @@ export function whyService(facts: ServiceWhyFacts): WhyAnswer {
   }
   const logged = recentErrors(facts)
   const last = latestFailure(events, name)
-  const past = last && nowMs - last.timeMs < PAST_PROBLEM_MS ? causeOfEvent(last) : undefined
+  const failure = last && nowMs - last.timeMs < PAST_PROBLEM_MS ? causeOfEvent(last) : undefined
+  const past = engines[0] ? causeOfProblem(engines[0]) : failure
   if (logged) sentences.push('However, it is logging errors')
   else if (past) sentences.push(`Its last problem was ${spanText(nowMs - (past.sinceMs ?? nowMs))} ago`)
   else if (copies.length === 0) sentences.push('No problems in the last 24 hours')
   return answerOf('service', facts, { state: 'well', sentences, cause: logged ?? past })
+}
+
+/** Finds the engines that are down on the nodes where a container runs or has failed. */
+function failedEngines({ name, deployment, problems, nodes, events }: ServiceWhyFacts): Problem[] {
+  if (!deployment?.requires?.includes('containers')) return []
+  const own = new Set([...nodes, ...events.filter((event) => isFailure(event, name))].map(({ nodeId }) => nodeId))
+  return problems.filter(({ id, node_id: nodeId }) => id === `engine/${nodeId}` && own.has(nodeId))
 }
 
 /** Describes a job by its runs. Returns undefined for a service, and for a job that cannot start. */
@@ -163,6 +174,7 @@ function findTrigger(
   facts: ServiceWhyFacts,
   { sinceMs, code, likely = code }: Cause,
 ): { event: TimelineEvent; beganMs: number } | undefined {
+  if (likely === 'engine-down') return undefined
   if (sinceMs === undefined || likely === 'deploy' || likely === 'node-down' || likely === 'service-missing')
     return undefined
   const { events, elsewhere = [], name, nodes } = facts

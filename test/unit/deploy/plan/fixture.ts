@@ -88,7 +88,8 @@ export class Cluster {
   pass(elapsedMs: number): void {
     this.wallMs += elapsedMs
     for (const each of this.nodes.values()) {
-      this.nodes.set(each.nodeId, { ...each, awayForMs: each.awayForMs + elapsedMs })
+      const engineOutage = each.engineOutage && { ...each.engineOutage, forMs: each.engineOutage.forMs + elapsedMs }
+      this.nodes.set(each.nodeId, { ...each, awayForMs: each.awayForMs + elapsedMs, engineOutage })
     }
     const { plans, changed, placements, nextMs } = reconcile({
       elapsedMs,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Deployment, UpdateStrategy } from '../../../../src/deploy/contract/deployment.ts'
-import { deploymentOf } from '../../../../src/deploy/plan/index.ts'
+import { deploymentOf, type ServicePlan } from '../../../../src/deploy/plan/index.ts'
 import { deployment } from './fixture.ts'
 import { type Nature, Simulation } from './simulation.ts'
 import { seeds } from '../../../support/seed.ts'
@@ -24,8 +24,11 @@ const NATURES: readonly Nature[] = [
   'sick-on-one-node',
 ]
 
-/** Injects seeded random faults into nodes, services and the coordinator. */
-function chaos(sim: Simulation): void {
+/**
+ * Injects seeded random faults into nodes, services and the coordinator.
+ * @param isContainer whether the service is a container, whose engines fail too
+ */
+function chaos(sim: Simulation, isContainer = false): void {
   let generation = 0
   const base = (): Deployment | undefined => {
     const plan = sim.plan('shop')
@@ -52,6 +55,7 @@ function chaos(sim: Simulation): void {
             { kind: 'all-at-once' },
           ]),
           isStopped: kind === 'stop',
+          ...(isContainer && { requires: ['containers'] }),
         }),
       )
     } else if (roll < 0.06) sim.pick(sim.nodes).crash()
@@ -61,7 +65,8 @@ function chaos(sim: Simulation): void {
     else if (roll < 0.22) {
       const each = sim.pick(sim.nodes)
       each.isDraining = !each.isDraining
-    }
+    } else if (isContainer && roll < 0.26) sim.pick(sim.nodes).stopEngine(sim.chance() < 0.5)
+    else if (isContainer && roll < 0.34) sim.pick(sim.nodes).engineOutage = undefined
     sim.tick(TICK_MS)
   }
   // At most one node stays offline, and at most one stays drained.
@@ -147,6 +152,35 @@ test(`converges to the desired state in ${SEEDS} clusters with failing nodes, ve
   }
   // The seeds must cover every outcome.
   for (const state of ['succeeded', 'rolled-back', 'failed']) assert.ok((ends.get(state) ?? 0) > SEEDS / 100, state)
+})
+
+test('moves containers off engines that stay down, and does not move them again when the engines return', () => {
+  for (const seed of seeds(Math.ceil(SEEDS / 4))) {
+    const sim = new Simulation(seed, 5)
+    try {
+      chaos(sim, true)
+      // One engine stays down, or goes down now.
+      const broken = sim.pick(sim.nodes)
+      for (const each of sim.nodes) if (each !== broken) each.engineOutage = undefined
+      broken.stopEngine(sim.chance() < 0.5)
+      settle(sim)
+      const plan = sim.plan('shop') as ServicePlan
+      const { count, placement, processGeneration } = deploymentOf(plan)
+      const working = sim.nodes.filter((each) => each.isAlive && !each.isDraining && each !== broken)
+      const isGood = plan.nodes.length > 0 && sim.natures.get(processGeneration) === 'good'
+      const canMove = isGood && count !== 'every' && count <= working.length * (placement.perNodeMax ?? Infinity)
+      if (canMove) {
+        assert.ok(!plan.nodes.some(({ nodeId }) => nodeId === broken.nodeId), 'nothing waits for the engine')
+        assert.equal(working.flatMap((each) => each.running.get('shop') ?? []).length, count)
+      }
+      broken.engineOutage = undefined
+      settle(sim)
+      check(sim)
+      if (canMove) assert.deepEqual(sim.plan('shop')?.nodes, plan.nodes, 'nothing moves back')
+    } catch (error) {
+      assert.fail(`seed ${seed}: ${String(error)}\n${JSON.stringify(sim.plans, undefined, 1).slice(0, 6_000)}`)
+    }
+  }
 })
 
 /** Creates a cluster where generation 1 is healthy on `count` nodes. */

@@ -37,6 +37,8 @@ class ModelNode {
   isAlive = true
   goneForMs = 0
   isDraining = false
+  /** While the engine is down, containers neither start nor stop. */
+  engineOutage: PlanNode['engineOutage']
   /** Stored on disk, so it survives a crash. */
   #plan: readonly Assignment[] = []
   readonly running = new Map<string, Instance[]>()
@@ -56,9 +58,19 @@ class ModelNode {
     this.running.clear()
   }
 
+  /** @param isHanging whether the containers keep running */
+  stopEngine(isHanging: boolean): void {
+    this.engineOutage ??= { forMs: 0, haveContainersExited: !isHanging }
+    if (this.engineOutage.haveContainersExited) this.running.clear()
+  }
+
   tick(ms: number): void {
     if (!this.isAlive) {
       this.goneForMs += ms
+      return
+    }
+    if (this.engineOutage) {
+      this.engineOutage = { ...this.engineOutage, forMs: this.engineOutage.forMs + ms }
       return
     }
     for (const service of this.running.keys()) {
@@ -234,9 +246,16 @@ export class Simulation {
   }
 
   planNodes(): PlanNode[] {
-    return this.nodes.map(({ nodeId, isAlive, goneForMs, isDraining }) => {
+    return this.nodes.map(({ nodeId, isAlive, goneForMs, isDraining, engineOutage }) => {
       const status = isAlive || goneForMs < SUSPECT_MS ? 'alive' : goneForMs < DEAD_MS ? 'suspect' : 'dead'
-      return node(nodeId, { status, awayForMs: status === 'dead' ? goneForMs - DEAD_MS : 0, isDraining })
+      const awayForMs = status === 'dead' ? goneForMs - DEAD_MS : 0
+      return node(nodeId, {
+        status,
+        awayForMs,
+        isDraining,
+        features: ['containers'],
+        ...(status !== 'dead' && { engineOutage }),
+      })
     })
   }
 

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import type { LogLine } from '../../../../src/telemetry/contract/log-line.ts'
 import type { TimelineEvent } from '../../../../src/telemetry/contract/timeline.ts'
+import { memberProblems } from '../../../../src/telemetry/problems/node-problems.ts'
 import { typeOfUntypedEvent } from '../../../../src/telemetry/problems/older-releases.ts'
 import type { NodeWhyFacts, ServiceWhyFacts } from '../../../../src/telemetry/timeline/why/why-facts.ts'
 import { whyNode } from '../../../../src/telemetry/timeline/why/why-node.ts'
@@ -455,6 +456,26 @@ describe('why a service', () => {
     const reason = 'Cannot reach the container engine at /run/docker.sock (ECONNREFUSED)'
     const engine = whyService(service({ ...facts, failing: [{ nodeId: 'w1', reason }], elsewhere: [stop] }))
     assert.doesNotMatch(engine.summary, /stopped db/)
+  })
+
+  test('names an engine that is down, also after the container has moved', () => {
+    const engineOutage = { reason: 'Cannot reach the container engine' }
+    const broken = member('w1', 'alive')
+    const members = [{ ...broken, record: { ...broken.record, engineOutage } }]
+    const whyWith = (requires: string[], failing: { nodeId: string; reason: string }[]) => {
+      const facts = service({ healthy: 2 - failing.length, events: [event(1, 'hello is failing on w1')] })
+      const status = deployed('hello')
+      const findings = [...members.flatMap(memberProblems), ...serviceProblems({ ...facts, starting: 0, failing })]
+      const { all } = listOf(findings, [{ ...status, deployment: { ...status.deployment, requires } }], members)
+      return whyService({ ...facts, problems: all, deployment: facts.deployment && { ...facts.deployment, requires } })
+    }
+    const failing = [{ nodeId: 'w1', reason: 'health check failed' }]
+    for (const answer of [whyWith(['containers'], failing), whyWith(['containers'], [])]) {
+      assert.equal(answer.cause?.code, 'engine-down')
+      assert.match(answer.summary, /The container engine of w1 is down/)
+      assert.match(answer.remedy ?? '', /^Start or restart Docker or Podman on w1/)
+    }
+    assert.doesNotMatch(JSON.stringify(whyWith([], failing)), /engine/)
   })
 
   test('invents no cause when it is degraded for an unknown reason', () => {

@@ -215,6 +215,7 @@ export interface RouteSchemas {
   'POST /api/projects/{project}/move': { body: typeof MOVE_REQUEST; response: typeof OPERATION }
   'GET /api/operations': { query: typeof deployIn.OPERATIONS_QUERY; response: typeof OPERATIONS }
   'GET /api/operations/{id}': { query: typeof WATCH_QUERY; response: typeof OPERATION }
+  'POST /api/operations/{id}/cancel': { body: typeof deployIn.CANCEL_OPERATION_BODY; response: typeof OPERATION }
   'GET /api/recovery': { response: typeof deploy.RECOVERY }
   'POST /api/recovery/confirm': { body: typeof deployIn.CONFIRM_RECOVERY_BODY; response: typeof timeline.DONE }
   'GET /api/artifacts': { response: typeof artifacts.ARTIFACTS }

@@ -146,7 +146,7 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
     {
       name: 'operations',
       usage: '[options] [id]',
-      summary: 'List or follow operations, such as project deploys and drains',
+      summary: 'List, follow or cancel operations, such as deploys and drains',
       load: () => import('./commands/operations.ts'),
     },
   ],

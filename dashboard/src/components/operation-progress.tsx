@@ -1,5 +1,10 @@
+import { useQueryClient } from '@tanstack/react-query'
 import type { Operation } from '../../../src/api/types.ts'
+import { call } from '../api/http.ts'
+import { hasRole } from '../api/session.ts'
+import { useLive } from '../live/use-live.ts'
 import { useLatestOperation } from '../live/use-operations.ts'
+import { ConfirmButton } from './confirm-button.tsx'
 import { type Column, DataTable } from './data-table.tsx'
 import { RolloutProgress } from './deploy/rollout.tsx'
 import { Section } from './section.tsx'
@@ -37,29 +42,39 @@ function ProgressState({ state, prefix = '' }: { state: string; prefix?: string 
   return <State word={`${prefix}${isRunning ? 'in progress' : state}`} tone={isRunning ? 'busy' : toneOf(state)} />
 }
 
-/** The steps of the running or recently ended operation on a project, service or node. Renders nothing if there is none. */
-export function LatestOperation({ scope, subject }: Pick<Operation, 'scope' | 'subject'>) {
+/**
+ * The steps of the running or recently ended operation on a project, service or node. Renders nothing if there is none.
+ * @param service set on that service's page, which shows its rollouts and their results itself
+ */
+export function LatestOperation({ scope, subject, service }: Pick<Operation, 'scope' | 'subject' | 'service'>) {
   const operation = useLatestOperation(scope, subject)
   const now = useNow()
   if (!operation) return null
   const { id, kind, state, message, by, steps, at_ms: atMs, ended_at_ms: endedAtMs = atMs } = operation
   if (state !== 'running' && now - endedAtMs > SHOWN_MS[state]) return null
+  const isCancelled = operation.cancelled_by !== undefined
+  const isShownElsewhere = service !== undefined && (scope === 'project' || operation.service === service)
+  if (isShownElsewhere && state !== 'running' && !isCancelled) return null
   return (
     <Section title="Latest operation">
       <div className="form">
         <p className="addresses">
           <span role="status">
-            <ProgressState state={state} prefix={`${kind.charAt(0).toUpperCase()}${kind.slice(1)} `} />
+            <ProgressState
+              state={isCancelled && state === 'failed' ? 'cancelled' : state}
+              prefix={`${kind.charAt(0).toUpperCase()}${kind.slice(1)} `}
+            />
           </span>
           <span className="muted">
             Operation {id}, started <Ago at={atMs} /> by {actorName(by)}
           </span>
+          {state === 'running' && <CancelButton operation={operation} />}
         </p>
         {state === 'running' && operation.is_undoing && (
-          <p className="warn">A step failed, so the changes are being undone.</p>
+          <p className="warn">{isCancelled ? 'It was cancelled' : 'A step failed'}, so the changes are being undone.</p>
         )}
         {message !== undefined && (
-          <p className={state === 'failed' ? 'bad wrap' : 'wrap'}>{escapeInvisible(message)}</p>
+          <p className={state === 'failed' && !isCancelled ? 'bad wrap' : 'wrap'}>{escapeInvisible(message)}</p>
         )}
         <DataTable
           label="Steps of the operation"
@@ -69,10 +84,32 @@ export function LatestOperation({ scope, subject }: Pick<Operation, 'scope' | 's
           empty={null}
         />
         {steps.map(
-          ({ title, service = subject, rollout }) =>
-            rollout?.state === 'running' && <RolloutProgress key={title} rollout={rollout} what={service} />,
+          ({ title, service: own = subject, rollout }) =>
+            rollout?.state === 'running' &&
+            own !== service && <RolloutProgress key={title} rollout={rollout} what={own} />,
         )}
       </div>
     </Section>
+  )
+}
+
+function CancelButton({ operation }: { operation: Operation }) {
+  const { session } = useLive()
+  const queries = useQueryClient()
+  const { id, kind, subject, service = subject, is_undoing: force } = operation
+  if (!hasRole(session.me, 'operator')) return null
+  return (
+    <ConfirmButton
+      text={force ? 'End without undoing…' : 'Cancel operation…'}
+      title={`${force ? 'End' : 'Cancel'} operation ${id}: ${kind} ${escapeInvisible(service)}`}
+      confirm={force ? 'End it now' : 'Stop and undo'}
+      isDangerous
+      perform={() => call('POST /api/operations/{id}/cancel', { params: { id: String(id) }, body: { force } })}
+      onDone={() => void queries.invalidateQueries()}
+    >
+      {force
+        ? 'The services and their data stay as they are now, which may leave a restore half done.'
+        : 'The operation stops, and undoes what it can. Its result then says what runs.'}
+    </ConfirmButton>
   )
 }

@@ -8,7 +8,11 @@ const EVERY_MS = { idle: 5_000, busy: 1_000 }
 
 /** Polls the latest operation on a project, service or node, often enough to show its progress. */
 export function useLatestOperation(scope: Operation['scope'], subject: string): Operation | undefined {
-  const latestOf = (data?: { operations: Operation[] }) => data?.operations.find((each) => each.scope === scope)
+  const latestOf = (data?: { operations: Operation[] }): Operation | undefined => {
+    const own = data?.operations.filter((each) => each.scope === scope) ?? []
+    // Later ones wait for the oldest that is running.
+    return own.findLast(({ state }) => state === 'running') ?? own[0]
+  }
   const { data } = useQuery({
     queryKey: ['operations', subject],
     queryFn: ({ signal }) => call('GET /api/operations', { query: { subject }, signal }),

@@ -109,7 +109,13 @@ export function ServicePage() {
             {rollout && isShownRollout(rollout) && !isShownInHeader && (
               <RolloutProgress rollout={rollout} what={name} />
             )}
-            {status && project === undefined && <LatestOperation scope="service" subject={name} />}
+            {status && (
+              <LatestOperation
+                scope={project === undefined ? 'service' : 'project'}
+                subject={project ?? name}
+                service={name}
+              />
+            )}
             <Now name={name} shown={shown} status={status} />
           </>
         )}

@@ -193,6 +193,7 @@ export const ACCESS = {
   'POST /api/projects/{project}/move': OPERATORS,
   'GET /api/operations': VIEWERS,
   'GET /api/operations/{id}': VIEWERS,
+  'POST /api/operations/{id}/cancel': OPERATORS, // some kinds only for admins
   'POST /api/nodes/{id}/drain': OPERATORS,
   'POST /api/nodes/{id}/undrain': OPERATORS,
   'POST /api/dashboard/control-service': OPERATORS,
@@ -248,6 +249,7 @@ const DEPLOY_ROUTES: ReadonlySet<RouteKey> = new Set<RouteKey>([
   'PUT /api/projects/{project}',
   'GET /api/projects/{project}/rollback',
   'POST /api/projects/{project}/rollback',
+  'POST /api/operations/{id}/cancel',
   'POST /api/deployments/{service}/hosts',
   'PUT /api/hosts',
   'POST /api/hosts/{host}/plan',

@@ -12,7 +12,6 @@ import { type Principal, principalLabel } from '../../base/identity.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import { planServiceHosts } from './project-hosts.ts'
 import { OPERATION } from '../../deploy/contract/operation-schemas.ts'
-import { targetOf } from '../../deploy/contract/operation.ts'
 import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import { type DeployRequest, visibleDeployment } from '../../deploy/contract/deployment.ts'
 import {
@@ -391,9 +390,6 @@ function registerChangeRoutes(app: App, needs: RouteNeeds, apiFor: (service: str
       response: responses({ 202: DEPLOYMENT_STATUS }),
     },
     handler: async ({ params: { service }, body, caller }, reply) => {
-      const { deployment, move } = apiFor(service).get(service)
-      // Moving back cancels a move, which must always be possible.
-      if (move?.state !== 'copying') needs.operations?.requireIdle(targetOf(deployment))
       const status = await apiFor(service).move(service, toCamelCase(body), principalLabel(caller))
       return reply.code(202).send(toSnakeCase(status))
     },

@@ -1,21 +1,26 @@
 import { z } from 'zod'
 import { RpcError } from '../../base/errors.ts'
 import { toSnakeCase } from '../../base/field-names.ts'
+import { principalLabel } from '../../base/identity.ts'
 import { OPERATION, OPERATIONS } from '../../deploy/contract/operation-schemas.ts'
-import type { OperationStatus } from '../../deploy/contract/operation.ts'
+import type { OperationKind, OperationStatus } from '../../deploy/contract/operation.ts'
+import { accessRoleOf } from '../auth/access.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
 import { WATCH_QUERY } from '../server/watch-query.ts'
-import { NUMBER_TEXT, OPERATIONS_QUERY } from './requests.ts'
+import { CANCEL_OPERATION_BODY, NUMBER_TEXT, OPERATIONS_QUERY } from './requests.ts'
 import { watchDeployments, WATCHED } from './watch-deployments.ts'
 
 const tags = ['deployments']
 
-/** Routes that report the progress of operations. Coordinator only. */
+/** Only an admin may begin these, or cancel them. */
+const ADMIN_KINDS: readonly OperationKind[] = ['restore', 'upgrade', 'import', 'remove']
+
+/** Routes that report and cancel operations. Coordinator only. */
 export function registerOperationRoutes(app: App, needs: RouteNeeds): void {
-  const operations = coordinatorPart(needs.operations, needs.membership, 'list operations')
+  const operations = coordinatorPart(needs.operations, needs.membership, 'manage operations')
 
   function known(id: number): OperationStatus {
     const found = operations().get(id)
@@ -59,6 +64,42 @@ export function registerOperationRoutes(app: App, needs: RouteNeeds): void {
       known(id)
       await watchDeployments(needs, query, caller, reply)
       return toSnakeCase(known(id))
+    },
+  })
+
+  app.route({
+    method: 'POST',
+    url: '/api/operations/:id/cancel',
+    schema: {
+      operationId: 'cancelOperation',
+      summary: 'Cancel an operation, and undo what it has changed',
+      description:
+        'The operation keeps running while it undoes its changes. Its `message` then says what runs. An operation that has ended is returned unchanged. A deploy token can cancel only its own operations.',
+      tags,
+      params: z.object({ id: NUMBER_TEXT }),
+      body: CANCEL_OPERATION_BODY,
+      response: responses({ 202: OPERATION }),
+    },
+    handler: async (request, reply) => {
+      const { params, body, caller } = request
+      const { id, kind, subject, service = subject, by: owner } = known(params.id)
+      const [by, role] = [principalLabel(caller), accessRoleOf(caller)]
+      const isToken = caller.kind === 'person' && caller.rights === 'deploy'
+      const denial =
+        role !== 'admin' && ADMIN_KINDS.includes(kind)
+          ? `Only an admin may cancel operation ${id} (${kind} ${service})`
+          : isToken && owner !== by
+            ? `A deploy token may cancel only its own operations. Ask an operator to cancel operation ${id}`
+            : undefined
+      if (denial !== undefined) throw new RpcError('P2P_RPC_ACCESS_DENIED', denial, { operation: id })
+      request.actNote = `${kind} ${service}${body?.force ? ', without undoing it' : ''}`
+      // A deploy has already checked that its own author may return to the previous version.
+      const cancellation = {
+        by,
+        mayRestorePrivileges: role === 'admin' || owner === by,
+        isForced: body?.force === true,
+      }
+      return reply.code(202).send(toSnakeCase(await operations().cancel(id, cancellation)))
     },
   })
 }

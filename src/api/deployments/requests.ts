@@ -99,3 +99,7 @@ export const SET_SECRET_BODY = z.strictObject({
       '`rollout` (default) updates the services that use the secret. `store` leaves that to their next deploy. `compare` changes nothing and only reports `is_unchanged`',
   }),
 })
+
+export const CANCEL_OPERATION_BODY = z
+  .strictObject({ force: describe(z.boolean().optional(), 'End the operation without undoing anything more') })
+  .nullish()

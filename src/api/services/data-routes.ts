@@ -53,11 +53,17 @@ export function registerDataRoutes(app: App, needs: RouteNeeds): void {
       },
       handler: async (request, reply) => {
         const { service } = request.params
-        const { nodeId, release } = await placeOfData(needs, service, request.body.node)
-        finished(reply.raw, () => void release())
-        request.actNote = `on ${nodeId}`
-        const context = { caller: request.caller, traceId: request.id, deadlineMs: clock.nowMs() + IDLE_MS_MAX }
         const { volume } = request.body
+        const deployments = coordinatorPart(needs.deployments, needs.membership, 'manage deployments')()
+        const node = nodeWithData(deployments, service, request.body.node)
+        const place =
+          direction === 'import'
+            ? await deployments.prepareImport(service, { node, volume }, principalLabel(request.caller))
+            : { ...(await deployments.prepareCommand(service, node)), signal: new AbortController().signal }
+        const { nodeId, signal } = place
+        finished(reply.raw, () => void place.release(undefined))
+        request.actNote = `on ${nodeId}`
+        const context = { caller: request.caller, traceId: request.id, deadlineMs: clock.nowMs() + IDLE_MS_MAX, signal }
         const events = await services
           .call(
             `deploy_agent/${direction}_data`,
@@ -70,7 +76,7 @@ export function registerDataRoutes(app: App, needs: RouteNeeds): void {
             const message = `Node ${nodeId} runs an earlier release, which cannot ${direction} data. Run p2p upgrade first`
             throw new RpcError('P2P_RPC_METHOD_NOT_FOUND', message, { node: nodeId })
           })
-        const lines = linesOf(withFailure(events as AsyncIterable<CommandEvent>), nodeId, release)
+        const lines = linesOf(withFailure(events as AsyncIterable<CommandEvent>), nodeId, place.release)
         return reply.header('content-type', 'application/x-ndjson').send(Readable.from(lines) as never)
       },
     })
@@ -152,19 +158,14 @@ function registerCopyRoutes(app: App, needs: RouteNeeds): void {
 }
 
 /** Picks the node that has the service's data. If several nodes have data, the caller must name one. */
-function placeOfData(
-  needs: RouteNeeds,
-  service: string,
-  node: NodeId | undefined,
-): ReturnType<Orchestrator['prepareCommand']> {
-  const deployments = coordinatorPart(needs.deployments, needs.membership, 'manage deployments')()
+function nodeWithData(deployments: Orchestrator, service: string, node: NodeId | undefined): NodeId | undefined {
   const { data, instances } = deployments.get(service)
   const nodeIds = data?.nodeIds ?? [...new Set(instances.map(({ nodeId }) => nodeId))]
   if (node === undefined && nodeIds.length > 1) {
     const message = `${service} has a separate data directory on each of ${nodeIds.join(', ')}. Choose one with --node`
     throw new DeployError('P2P_DEPLOY_REFUSED', message, { service })
   }
-  return deployments.prepareCommand(service, node ?? nodeIds[0])
+  return node ?? nodeIds[0]
 }
 
 /** Reports a refusal as output, because the response has already begun. After a lost connection the result is unknown, so no exit code follows. */

@@ -151,12 +151,12 @@ async function* withRefusal(
 export async function* linesOf(
   events: AsyncIterable<CommandEvent>,
   node: NodeId,
-  release: Place['release'],
+  release: ((exitCode: number) => Promise<void>) | undefined,
 ): AsyncGenerator<string> {
   for await (const part of events) {
     // Release the service before sending the exit code. The client may start the service as soon as it has the exit code, and by then the
     // coordinator must know where the service's data is.
-    if (part.exit_code !== undefined) await release?.()
+    if (part.exit_code !== undefined) await release?.(part.exit_code)
     yield `${JSON.stringify(part.run === undefined ? part : { ...part, node })}\n`
   }
 }
@@ -175,6 +175,7 @@ async function placeOf(
   service: string,
   node: NodeId | undefined,
 ): Promise<Place> {
+  deployments?.requireStableData(service)
   const found = nodesWith(membership, service).find((nodeId) => node === undefined || nodeId === node)
   const deployed = deployments?.list().find(({ deployment }) => deployment.service === service)
   // Gossip still lists a service for a moment after it was stopped.

@@ -12,7 +12,7 @@ import { relativeTime } from '../../base/relative-time.ts'
 import { ROLLOUT_STYLES } from '../output/rollout-text.ts'
 import { showRows } from '../output/show.ts'
 import { plain } from '../output/style.ts'
-import { offerUndoRelease } from '../output/undo-release.ts'
+import { offerUndoRelease, offerUndoServiceRelease } from '../output/undo-release.ts'
 import { TEXT_WIDTH_MIN } from '../output/table.ts'
 import { connect, type Session } from '../session/connect.ts'
 import { forServiceOrProject } from '../session/find-project.ts'
@@ -98,6 +98,7 @@ async function showRevisions(
     ],
     `${name} has no revisions`,
   )
+  await offerUndoServiceRelease(cli, session, name)
   const released = listed.revisions.filter((revision) => revision.undo_release)
   for (const revision of released.slice(0, RELEASES_SHOWN)) offerUndoRelease(cli, revision)
   return 0
@@ -151,5 +152,7 @@ async function showHistory(
   if (flags.output === 'table' && cli.output.isTTY && newest?.reason !== undefined) {
     cli.stderr.write(`Generation ${newest.deployment.generation}: ${plain(newest.reason)}\n`)
   }
+  if (newest?.deployment.release && newest.deployment.project !== undefined)
+    await offerUndoServiceRelease(cli, session, service)
   return 0
 }

@@ -1,6 +1,9 @@
 import { Argument, type Command } from '@commander-js/extra-typings'
+import type { Operation } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
+import { confirm } from '../confirm.ts'
 import type { CliContext } from '../context.ts'
+import { unlessMissing } from '../older-coordinators/unless-missing.ts'
 import { type ActionWrapper, type FlagsOf, wholeNumber, withConnection, withOutput } from '../options.ts'
 import { actorName } from '../output/actor-name.ts'
 import { relativeTime } from '../../base/relative-time.ts'
@@ -8,12 +11,14 @@ import { ROLLOUT_STYLES } from '../output/rollout-text.ts'
 import { show, showRows, table } from '../output/show.ts'
 import { plain } from '../output/style.ts'
 import { TEXT_WIDTH_MIN } from '../output/table.ts'
+import { offerUndoRelease } from '../output/undo-release.ts'
 import { connect } from '../session/connect.ts'
 import { followOperation } from '../session/follow/follow-operation.ts'
 import { INTERRUPTED } from '../session/follow/follow-rollout.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   operationsCommand(command).action(wrap(operations))
+  cancelCommand(command).action(wrap(cancel))
 }
 
 const operationsCommand = (command: Command) =>
@@ -25,12 +30,13 @@ const operationsCommand = (command: Command) =>
     .addHelpText(
       'after',
       `
-An operation is a change with several steps, such as the deploy of a project or a drain.
-The coordinator runs it, so it continues if you interrupt the command that started it.
+Every change of a project or a service is an operation, and so is a drain. The coordinator runs
+it, so it continues if you interrupt the command that started it. A project has one at a time.
 
 Examples:
   p2p operations
   p2p operations 12 --follow
+  p2p operations cancel 12
 `,
     )
 
@@ -49,8 +55,8 @@ async function operations(
       (await session.call('GET /api/operations')).operations,
       [
         { title: 'ID', value: (row) => row.id, align: 'right' },
-        { title: 'OPERATION', value: ({ kind, subject }) => `${kind} ${subject}` },
-        { title: 'STATE', value: ({ state }) => state, style: ({ state }) => ROLLOUT_STYLES[state] },
+        { title: 'OPERATION', value: ({ kind, subject, service = subject }) => `${kind} ${service}` },
+        { title: 'STATE', value: stateText, style: ({ state }) => ROLLOUT_STYLES[state] },
         { title: 'WHEN', value: (row) => relativeTime(row.at_ms, cli.wallMs()) },
         { title: 'BY', value: ({ by }) => actorName(by), widthMin: TEXT_WIDTH_MIN },
         { title: 'RESULT', value: ({ message }) => message, widthMin: TEXT_WIDTH_MIN },
@@ -70,5 +76,57 @@ async function operations(
     ])
   await show(cli, flags.output, operation, () => (flags.follow ? '' : steps()))
   if (operation.message !== undefined) cli.stderr.write(`${plain(operation.message)}\n`)
+  if (operation.state === 'succeeded') offerUndoRelease(cli, operation)
   return flags.follow && operation.state === 'failed' ? 1 : 0
+}
+
+function stateText({ state, cancelled_by: cancelledBy }: Operation): string {
+  if (cancelledBy === undefined) return state
+  return state === 'running' ? 'cancelling' : 'cancelled'
+}
+
+const cancelCommand = (command: Command) =>
+  withOutput(withConnection(command.command('cancel').description('Cancel an operation, and undo what it has changed')))
+    .addArgument(new Argument('<id>', 'the ID from p2p operations').argParser(wholeNumber(1, Number.MAX_SAFE_INTEGER)))
+    .option('--force', 'end it without undoing anything more, and leave the services and their data as they are')
+    .option('-y, --yes', 'do not ask before --force')
+    .addHelpText(
+      'after',
+      `
+Waits until the changes are undone, and then says what runs.
+Exit codes: 0 cancelled, 1 it had already ended or something could not be undone, 130 interrupted.
+`,
+    )
+
+/** `p2p operations cancel ID` */
+async function cancel(cli: CliContext, id: number, flags: FlagsOf<typeof cancelCommand>): Promise<number> {
+  const { force, yes } = flags
+  if (force && !yes && cli.input.isTTY)
+    await confirm(cli, `Operation ${id} will stop where it is, which may leave a restore half done. Continue?`, '--yes')
+  const session = await connect(cli, flags)
+  const params = { id: String(id) }
+  const before = await session.call('GET /api/operations/{id}', { params })
+  const started = await session
+    .call('POST /api/operations/{id}/cancel', { params, body: { force } })
+    .catch(unlessMissing)
+  if (!started)
+    throw new CliError(
+      'P2P_DEPLOY_REFUSED',
+      'The coordinator runs an earlier release, which cannot cancel operations. Run p2p upgrade first',
+    )
+  if (started.state === 'running')
+    cli.stderr.write(
+      before.is_undoing && !force
+        ? `Operation ${id} is already being undone. To end it as it is, add --force\n`
+        : `Cancelling operation ${id} (${plain(`${started.kind} ${started.service ?? started.subject}`)})\n`,
+    )
+  const ended = await followOperation(cli, session, started, { isQuiet: true })
+  if (!ended) return INTERRUPTED
+  await show(cli, flags.output, ended, () => '')
+  const wasTooLate = before.state !== 'running' || ended.state === 'succeeded'
+  cli.stderr.write(
+    `${wasTooLate ? `Operation ${id} had already ended (${stateText(ended)}): ` : ''}${plain(ended.message ?? '')}\n`,
+  )
+  if (wasTooLate) return ended.cancelled_by === undefined ? 1 : 0
+  return !force && ended.steps.some((step) => step.is_undo && step.state === 'failed') ? 1 : 0
 }

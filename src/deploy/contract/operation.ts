@@ -1,8 +1,9 @@
 import type { Internal } from '../../base/field-names.ts'
+import type { Deployment } from './deployment.ts'
 import type * as schemas from './operation-schemas.ts'
 import type { HostSteps } from './host-steps.ts'
 
-/** A change with several steps, which the coordinator runs to its end even if the client or the leader fails. */
+/** A change of a project, a service or a node, which the coordinator runs to its end even if the client or the leader fails. */
 export type OperationStatus = Internal<typeof schemas.OPERATION>
 
 export type OperationKind = OperationStatus['kind']
@@ -17,12 +18,29 @@ export interface Operations {
   get(id: number): OperationStatus | undefined
   /** Resolves once the operation has ended. Rejects if this node stops leading first. */
   ended(id: number): Promise<OperationStatus>
-  /** @throws {DeployError} P2P_DEPLOY_BUSY if an operation is working on the target */
-  requireIdle(target: OperationTarget): void
+  /**
+   * Interrupts an operation, which then undoes what it can. Does nothing if the operation has ended, or is already undoing its changes and
+   * the cancellation is not forced.
+   * @returns the operation's status, without waiting for its end
+   */
+  cancel(id: number, cancellation: Cancellation): Promise<OperationStatus>
 }
 
-/** Returns the target of the operations that change a service: its project, if it has one. */
-export function targetOf({ service, project }: { service: string; project?: string | undefined }): OperationTarget {
+export interface Cancellation {
+  by: string
+  /** Whether undoing may give a service back privileges that the operation took away. */
+  mayRestorePrivileges: boolean
+  /** Ends the operation without undoing anything more. */
+  isForced: boolean
+}
+
+/** Returns the target of the operations that change a service: its project, or else the service itself. */
+export function targetOf({
+  service,
+  network,
+  // A container of 3.0 or 3.1 is in its project's network, but does not name the project.
+  project = network,
+}: Pick<Deployment, 'service' | 'project' | 'network'>): OperationTarget {
   return project === undefined ? { scope: 'service', subject: service } : { scope: 'project', subject: project }
 }
 

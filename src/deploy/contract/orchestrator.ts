@@ -15,7 +15,7 @@ export type DrainState = 'draining' | 'drained'
 
 /**
  * Changes the cluster's desired state; coordinators only. The history records who requested each change, and every change is durable before
- * the call returns.
+ * the call returns. Each change is an operation on the service's project, and throws P2P_DEPLOY_BUSY if it does not get its turn.
  */
 export interface Orchestrator {
   readonly copies: DataCopies
@@ -65,6 +65,17 @@ export interface Orchestrator {
    * @throws {DeployError} P2P_DEPLOY_REFUSED unless exactly one node is eligible
    */
   prepareCommand(service: string, node?: NodeId): Promise<{ nodeId: NodeId; release: () => Promise<void> }>
+  /** @throws {DeployError} P2P_DEPLOY_BUSY while an operation is replacing the service's data */
+  requireStableData(service: string): void
+  /**
+   * Like `prepareCommand`, and begins the operation that lasts until `release` is called. `signal` is aborted if that operation is cancelled.
+   * @param volume the volume to import, if the service has several data directories
+   */
+  prepareImport(
+    service: string,
+    place: { node: NodeId | undefined; volume: string | undefined },
+    by: string,
+  ): Promise<{ nodeId: NodeId; signal: AbortSignal; release: (exitCode: number | undefined) => Promise<void> }>
   /** Moves all deployed services off the node and places no new instances there until `undrain` is called. */
   drain(nodeId: NodeId, by: string): Promise<void>
   undrain(nodeId: NodeId, by: string): Promise<void>

@@ -8,6 +8,8 @@ export interface RollbackRequest {
   generation?: number | undefined
   /** Allows a generation that would leave a container's volume unused. */
   force?: boolean | undefined
+  /** Also brings back that generation's count and placement, and whether it was stopped. */
+  isExact?: boolean
   /** From a preview. The rollback is refused if it would no longer do what that preview said. */
   fingerprint?: string | undefined
   /** Set if the caller may deploy only these services. */

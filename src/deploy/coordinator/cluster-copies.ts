@@ -26,8 +26,8 @@ export interface ClusterCopiesNeeds extends ServiceMoverNeeds, Pick<VolumeListNe
   mover: ServiceMover
   /** Runs the operation that replaces a directory's data to its end. */
   replace(replacement: Replacement, by: string): Promise<OperationStatus>
-  /** Called when a node has swapped a copy in without such an operation. */
-  onReplaced(directory: string): Promise<void>
+  /** @throws {DeployError} P2P_DEPLOY_BUSY while an operation is replacing a service's data */
+  requireStableData(service: string): void
 }
 
 /** Manages the unused copies of service data on all nodes. Only the coordinator knows where a stopped service has its data. */
@@ -72,23 +72,17 @@ export class ClusterCopies implements DataCopies {
   }
 
   async restore(directory: string, id: string, by: string, from?: NodeId): Promise<void> {
-    const { state, mover, log } = this.#needs
+    const { mover, log } = this.#needs
     const nodeId = nodeOf(id)
     mover.checkPlace(directory, { to: nodeId, from })
-    // A node that runs all the services swaps, checks and swaps back by itself, and their instances on other nodes keep running.
-    if (state.plans().some((plan) => directoriesIn(plan).includes(directory) && usesDataOn(plan, nodeId))) {
-      await this.#change('restore_copy', directory, id)
-      await this.#needs.onReplaced(directory)
-    } else {
-      const copy = (await this.#listOn(nodeId, directory)).find((each) => each.id === id)
-      if (!copy) {
-        const message = `${nodeId} has no copy ${id} of the data of ${directory}. List the copies with: p2p data ${directory}`
-        throw new DeployError('P2P_DEPLOY_REFUSED', message, { service: directory })
-      }
-      const replacement = { directory, nodeId, from, copy: copy.kind === 'left-behind' ? undefined : id }
-      const { state: outcome, message = '' } = await this.#needs.replace(replacement, by)
-      if (outcome === 'failed') throw new DeployError('P2P_DEPLOY_REFUSED', message, { service: directory })
+    const copy = (await this.#listOn(nodeId, directory)).find((each) => each.id === id)
+    if (!copy) {
+      const message = `${nodeId} has no copy ${id} of the data of ${directory}. List the copies with: p2p data ${directory}`
+      throw new DeployError('P2P_DEPLOY_REFUSED', message, { service: directory })
     }
+    const replacement = { directory, nodeId, from, copy: copy.kind === 'left-behind' ? undefined : id }
+    const { state: outcome, message = '' } = await this.#needs.replace(replacement, by)
+    if (outcome === 'failed') throw new DeployError('P2P_DEPLOY_REFUSED', message, { service: directory })
     log.info('Data copy restored', { service: directory, copy: id, by })
   }
 
@@ -114,32 +108,23 @@ export class ClusterCopies implements DataCopies {
   }
 
   async delete(directory: string, id: string, by: string): Promise<void> {
-    const { mover, log } = this.#needs
-    await this.#change('delete_copy', directory, id)
-    log.info('Data copy deleted', { service: directory, copy: id, by })
-    await mover.forgetStrayData(directory, nodeOf(id))
-    await mover.forgetDeleted(directory, nodeOf(id))
-  }
-
-  async #change(method: string, directory: string, id: string): Promise<void> {
-    const { state, reconciler } = this.#needs
+    const { state, reconciler, mover, log } = this.#needs
     const nodeId = nodeOf(id)
     // Taking a turn also refuses the change while a restored state, which may be wrong about the data in use, is unconfirmed.
     const isPinned = await reconciler.inTurn(async () => {
       const users = state.plans().filter((plan) => directoriesIn(plan).includes(directory))
       const moving = users.find(({ move }) => move && (move.state === 'copying' || move.from === nodeId))
-      const held = users.find(({ hold }) => hold)
-      if (held?.hold) {
-        const message = `${held.service} is held, because ${held.hold.reason}. Follow that with: p2p operations ${held.hold.operation} --follow`
-        throw new DeployError('P2P_DEPLOY_BUSY', message, { service: held.service })
-      }
+      for (const { service } of users) this.#needs.requireStableData(service)
       if (moving) {
         const message = `${directory} is being moved. Try again when p2p services ${moving.service} shows no move`
         throw new DeployError('P2P_DEPLOY_BUSY', message, { service: directory })
       }
       return users.some((plan) => usesDataOn(plan, nodeId))
     })
-    await this.#call(nodeId, method, { service_name: directory, id, is_pinned: isPinned }, COPY_CHANGE_MS_MAX)
+    await this.#call(nodeId, 'delete_copy', { service_name: directory, id, is_pinned: isPinned }, COPY_CHANGE_MS_MAX)
+    log.info('Data copy deleted', { service: directory, copy: id, by })
+    await mover.forgetStrayData(directory, nodeId)
+    await mover.forgetDeleted(directory, nodeId)
   }
 
   async #call(nodeId: NodeId, method: string, params: object, timeoutMs: number): Promise<unknown> {

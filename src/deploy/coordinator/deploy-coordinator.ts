@@ -29,7 +29,7 @@ import { engineCheck } from './engine-check.ts'
 import { ManagedSecrets } from './managed-secrets.ts'
 import type { OrchestratorArtifacts } from './orchestrator-artifacts.ts'
 import { createOrchestratorService } from './orchestrator-service.ts'
-import { createOperations } from './operations/create-operations.ts'
+import { createOperations, withOperations } from './operations/create-operations.ts'
 import { OperationStore } from './operations/operation-store.ts'
 import { bundlesOf } from './projects/revisions.ts'
 import { ProjectStore } from './projects/project-store.ts'
@@ -137,8 +137,8 @@ export function createDeployCoordinator(
   const lastBackupOf = (directory: string): string | undefined => serviceBackups.record(directory)?.backups[0]?.time
   const replace: ClusterCopiesNeeds['replace'] = async (replacement, by): Promise<OperationStatus> =>
     runner.ended((await replacements.begin(() => [replacement], by)).id)
-  const onReplaced = (directory: string): Promise<void> => serviceBackups.replaced(directory, undefined)
-  const copies = new ClusterCopies({ ...moverNeeds, mover, lastBackupOf, replace, onReplaced }, identity)
+  const requireStableData = (service: string): void => changes.requireStableData(service)
+  const copies = new ClusterCopies({ ...moverNeeds, mover, lastBackupOf, replace, requireStableData }, identity)
   const orchestrator = new StoredOrchestrator({
     clock,
     log,
@@ -175,7 +175,7 @@ export function createDeployCoordinator(
     return hosts
   }
   const shared = { clock, log, state, reconciler, recovery, orchestrator, records, router }
-  const { runner, replacements, operations } = createOperations({
+  const { runner, replacements, changes, operations } = createOperations({
     ...shared,
     mover,
     copies,
@@ -191,10 +191,11 @@ export function createDeployCoordinator(
     backupRecord: (directory) => serviceBackups.record(directory),
     restoreCommands: (project, atMs) => serviceBackups.restoreCommands(project, atMs),
   })
+  const entrance = withOperations(orchestrator, changes)
   let removal: Timer | undefined
   return {
     name: 'orchestrator',
-    orchestrator,
+    orchestrator: entrance,
     projects,
     operations,
     startOperations(provided) {
@@ -206,13 +207,18 @@ export function createDeployCoordinator(
       { clock, random, log, calls, verifier, recovery, state, reconciler, artifacts, secrets: secretStore },
       identity,
     ),
-    secrets: new ManagedSecrets(secretStore, orchestrator, reconciler),
+    secrets: new ManagedSecrets({
+      store: secretStore,
+      orchestrator,
+      reconciler,
+      renew: (name, by) => changes.renewSecret(name, by),
+    }),
     secretValue,
     serviceBackups,
     services: [
       createOrchestratorService(
         {
-          orchestrator,
+          orchestrator: { ...entrance, confirmLost: (nodeId, by) => reconciler.confirmLost(nodeId, by) },
           load: async () => {
             await state.load((deployment) => {
               const facts = artifacts.get(deployment.artifact)
@@ -233,7 +239,7 @@ export function createDeployCoordinator(
         },
         { softwareVersion },
       ),
-      createUpdateManagerService({ orchestrator }, { softwareVersion }),
+      createUpdateManagerService({ orchestrator: entrance }, { softwareVersion }),
     ],
     holdersOf: (digest) => reconciler.holdersOf(digest),
     servicesOnlyHere: () => reconciler.servicesOnlyOn(identity.nodeId),

@@ -72,6 +72,7 @@ export function prepareRollback(
   const deployment = withProcessGeneration(current, {
     ...rolledBackTo(target, current, secrets),
     ...(restored && { placement: withEngineLabel(current.placement, running, restored) }),
+    ...(request.isExact && { count: target.count, placement: target.placement, isStopped: target.isStopped }),
     ports: fixedPorts(restored),
     generation: next,
     processGeneration: next,

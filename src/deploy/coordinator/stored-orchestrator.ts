@@ -64,14 +64,20 @@ interface ChangeOptions {
   regroup?: Pick<DeployRequest, 'force' | 'emptyVolumes'>
 }
 
+interface Reversal {
+  undone: number
+  to?: number | undefined
+  isAdmin: boolean
+}
+
 const ROLLBACK: ChangeOptions = { release: 'skip', regroup: { force: false } }
 /** Maximum time to wait for nodes to apply a plan. On removal, a service gets 5 s to finish its calls and 5 s to clean up. */
 const APPLY_WAIT_MS_MAX = 15_000
 /**
- * Executes user commands. Each command durably stores a new generation before responding, and triggers a reconciliation pass that starts the
- * rollout.
+ * Changes the desired state of one service. Each change durably stores a new generation before responding, and triggers a reconciliation pass
+ * that starts the rollout. Only operations call the methods that change a service; users reach them through `ServiceChanges`.
  */
-export class StoredOrchestrator implements Orchestrator {
+export class StoredOrchestrator implements Omit<Orchestrator, 'requireStableData' | 'prepareImport'> {
   readonly #needs: StoredOrchestratorNeeds
   readonly #sizeLimit: PlanSizeLimit
   readonly #preview: DeploymentPreview
@@ -144,8 +150,12 @@ export class StoredOrchestrator implements Orchestrator {
     if (!(await retained.all()).kept.has(artifact)) await artifacts.discard(artifact)
   }
 
-  /** @param operation may change a service that it holds */
-  async deploy(request: DeployRequest, by: string, operation?: number): Promise<RolloutStatus> {
+  /** @throws {DeployError} the refusal that {@link deploy} would throw now */
+  async check(request: DeployRequest): Promise<void> {
+    refuse(await this.plan(request))
+  }
+
+  async deploy(request: DeployRequest, by: string): Promise<RolloutStatus> {
     // Load the contracts before taking the lock, so that other commands do not wait for the code to load.
     const contracts = await this.#preview.contractsFor(request)
     const { artifacts, state } = this.#needs
@@ -155,7 +165,6 @@ export class StoredOrchestrator implements Orchestrator {
       refuse((await this.#checked(request, contracts)).preview)
     if (request.artifact !== undefined && artifacts.get(request.artifact)) await artifacts.replicate?.(request.artifact)
     return this.#serialise(async () => {
-      if (state.plan(request.service)?.hold?.operation !== operation) this.#refuseHeld(request.service)
       const { preview, deployment } = this.#preview.prepare(request, by, contracts)
       refuse(preview)
       const isNew = startsRelease(this.#needs.state.plan(request.service), deployment)
@@ -201,17 +210,40 @@ export class StoredOrchestrator implements Orchestrator {
   }
 
   rollback(service: string, by: string, request: RollbackRequest = {}): Promise<RolloutStatus> {
+    return this.#serialise(() => this.#rollBack(service, by, request))
+  }
+
+  /** Cancels the rollout in progress. @returns undefined if there is none */
+  cancelRollout(service: string, by: string, request: RollbackRequest): Promise<RolloutStatus | undefined> {
+    return this.#serialise(async () =>
+      this.#known(service).rollout.state === 'running' ? this.#rollBack(service, by, request) : undefined,
+    )
+  }
+
+  /**
+   * Cancels the rollout of the generation `undone`, or returns to exactly the generation `to` if that rollout has succeeded. Does nothing if the
+   * service has changed since, if `to` never worked, or if it is a one-off job, which would run again.
+   */
+  revert(service: string, by: string, { undone, to, isAdmin }: Reversal): Promise<void> {
     return this.#serialise(async () => {
-      this.#refuseHeld(service)
-      const { preview, outcome } = await this.#prepareRollback(service, by, request)
-      if (request.fingerprint !== undefined && request.fingerprint !== preview.fingerprint) {
-        const message = `Service ${service} was not rolled back, because it has changed since the preview. Review the rollback again`
-        throw new DeployError('P2P_DEPLOY_BUSY', message, { service })
-      }
-      refuse(preview, 'rolled back')
-      assert(outcome, 'a rollback without a target must be refused')
-      return 'cancelled' in outcome ? this.#save(outcome.cancelled) : this.#change(outcome.deployment, ROLLBACK)
+      const { rollout } = this.#needs.state.plan(service) ?? {}
+      if (rollout?.to !== undone) return
+      if (rollout.state === 'running') return void (await this.#rollBack(service, by, { isAdmin }))
+      const earlier = (await this.history(service)).find(({ deployment }) => deployment.generation === to)
+      if (rollout.state === 'succeeded' && earlier?.state === 'succeeded' && earlier.deployment.job?.kind !== 'once')
+        await this.#rollBack(service, by, { isAdmin, generation: to, isExact: true })
     })
+  }
+
+  async #rollBack(service: string, by: string, request: RollbackRequest): Promise<RolloutStatus> {
+    const { preview, outcome } = await this.#prepareRollback(service, by, request)
+    if (request.fingerprint !== undefined && request.fingerprint !== preview.fingerprint) {
+      const message = `Service ${service} was not rolled back, because it has changed since the preview. Review the rollback again`
+      throw new DeployError('P2P_DEPLOY_BUSY', message, { service })
+    }
+    refuse(preview, 'rolled back')
+    assert(outcome, 'a rollback without a target must be refused')
+    return 'cancelled' in outcome ? this.#save(outcome.cancelled) : this.#change(outcome.deployment, ROLLBACK)
   }
 
   /** Adds the checks that apply to every change. */
@@ -233,7 +265,6 @@ export class StoredOrchestrator implements Orchestrator {
     const holders = await this.#serialise(async () => {
       const { state, callers, log } = this.#needs
       const { nodes, move } = this.#known(service)
-      if (!isPruned) this.#refuseHeld(service)
       // The others of a group would start before this service's data directory is back in place.
       if (move?.state === 'copying' || (move?.state === 'cancelled' && (move.group ?? move.carries))) {
         const message = `Service ${service} is being moved to ${move.to} and has data on both nodes. Wait for the move to finish`
@@ -288,7 +319,6 @@ export class StoredOrchestrator implements Orchestrator {
   async #checkMovable(plan: ServicePlan, to: NodeId): Promise<void> {
     const { service } = plan
     const group = groupPlans(service, this.#needs.state.plans()) ?? [plan]
-    for (const member of group) this.#refuseHeld(member.service)
     // Moving back to the source cancels a move, which must always be possible.
     const needsEngine = group.some((member) => isContainer(deploymentOf(member))) && plan.move?.state !== 'copying'
     const [problem] = needsEngine ? await this.#needs.checkEngines([to]) : []
@@ -330,11 +360,6 @@ export class StoredOrchestrator implements Orchestrator {
 
   undrain(nodeId: NodeId, by: string): Promise<void> {
     return this.#setDrained(nodeId, false, by)
-  }
-
-  /** @see Reconciler.confirmLost */
-  confirmLost(nodeId: NodeId, by: string): Promise<void> {
-    return this.#needs.reconciler.confirmLost(nodeId, by)
   }
 
   drains(): ReadonlyMap<NodeId, DrainState> {
@@ -384,26 +409,28 @@ export class StoredOrchestrator implements Orchestrator {
       .map(({ service }) => service)
   }
 
-  /**
-   * Starts a rollout with the secret's latest value for each service that uses another value. Must be called inside `inTurn`. One-off jobs are
-   * skipped, because they would run again.
-   */
-  async renewSecret(secret: string, by: string): Promise<void> {
-    const { secrets, clock } = this.#needs
-    for (const service of this.usersOf(secret)) {
-      const current = deploymentOf(this.#known(service))
-      if (current.job?.kind === 'once' || current.secretVersions?.[secret] === secrets.version(secret)) continue
-      const generation = this.#nextGeneration(service)
-      await this.#change({
-        ...current,
-        generation,
+  /** Returns those of the secrets of which a service uses an earlier value. A one-off job has none, because it would run again. */
+  outdatedSecrets(service: string, names: readonly string[]): string[] {
+    const plan = this.#needs.state.plan(service)
+    if (!plan || deploymentOf(plan).job?.kind === 'once') return []
+    const { secrets: used, secretVersions } = deploymentOf(plan)
+    return [...new Set(names)].filter(
+      (name) => Object.values(used).includes(name) && secretVersions?.[name] !== this.#needs.secrets.version(name),
+    )
+  }
+
+  /** Starts a rollout with the latest values of the secrets. */
+  renewSecrets(service: string, names: readonly string[], by: string): Promise<RolloutStatus> {
+    const { secrets } = this.#needs
+    return this.#vary(service, by, (generation) => {
+      const outdated = this.outdatedSecrets(service, names)
+      const latest = Object.fromEntries(outdated.map((name) => [name, secrets.version(name) ?? 0]))
+      return {
         processGeneration: generation,
-        secretVersions: { ...secretVersionsOf(current, secrets), [secret]: secrets.version(secret) ?? 0 },
-        by,
-        atMs: clock.wallMs(),
-        reason: `secret ${secret} updated`,
-      })
-    }
+        secretVersions: { ...secretVersionsOf(deploymentOf(this.#known(service)), secrets), ...latest },
+        reason: `secret ${outdated.join(', ')} updated`,
+      }
+    })
   }
 
   /** Changes some fields of a deployment and keeps the rest. */
@@ -417,18 +444,8 @@ export class StoredOrchestrator implements Orchestrator {
       const plan = this.#known(service)
       const generation = this.#nextGeneration(service)
       const atMs = this.#needs.clock.wallMs()
-      const changes = vary(generation)
-      if (!changes.isStopped) this.#refuseHeld(service)
-      return this.#change({ ...deploymentOf(plan), generation, by, atMs, ...changes }, options)
+      return this.#change({ ...deploymentOf(plan), generation, by, atMs, ...vary(generation) }, options)
     })
-  }
-
-  /** @throws {DeployError} P2P_DEPLOY_BUSY */
-  #refuseHeld(service: string): void {
-    const { hold } = this.#needs.state.plan(service) ?? {}
-    if (!hold) return
-    const message = `Service ${service} cannot be changed while ${hold.reason}. Wait for that to finish: p2p operations ${hold.operation} --follow`
-    throw new DeployError('P2P_DEPLOY_BUSY', message, { service, operation: hold.operation })
   }
 
   /** @throws {DeployError} P2P_DEPLOY_BUSY if the job is running, because starting a run stops the current one */

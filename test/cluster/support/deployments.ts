@@ -14,6 +14,7 @@ import { callMethod } from '../../unit/deploy/agent/node.ts'
 import { StubArtifacts } from '../../unit/deploy/agent/stub-artifacts.ts'
 import { StubHost } from '../../unit/deploy/agent/stub-host.ts'
 import type { Identity, Machine } from './machine.ts'
+import { NO_HOSTS } from './no-hosts.ts'
 
 export const SERVICE = 'shop'
 const ARTIFACT = `${SERVICE}-1.0.0`
@@ -61,6 +62,7 @@ export class Deployments {
     )
     for (const service of this.coordinator.services) await service.initialize?.({} as never)
     await this.coordinator.start(place.machine.power.signal)
+    this.coordinator.startOperations(NO_HOSTS)
   }
 
   async startAgent(place: DeployPlace): Promise<void> {

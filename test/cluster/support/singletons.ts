@@ -20,6 +20,7 @@ import { callMethod } from '../../unit/deploy/agent/node.ts'
 import { StubArtifacts } from '../../unit/deploy/agent/stub-artifacts.ts'
 import { StubHost } from '../../unit/deploy/agent/stub-host.ts'
 import { MemoryStore } from '../../support/memory-store.ts'
+import { NO_HOSTS } from './no-hosts.ts'
 
 export const SERVICE = 'mailer'
 const VERSIONS = ['1.0.0', '1.0.1']
@@ -210,6 +211,7 @@ export class SingletonCluster {
     machine.services = services
     this.coordinator = coordinator ?? this.coordinator
     await coordinator?.start(signal)
+    coordinator?.startOperations(NO_HOSTS)
     await agent.start(signal)
   }
 

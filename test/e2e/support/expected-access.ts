@@ -215,6 +215,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       'PUT /api/projects/{project}',
       'GET /api/projects/{project}/rollback',
       'POST /api/projects/{project}/rollback',
+      'POST /api/operations/{id}/cancel',
       'POST /api/deployments/{service}/hosts',
       'PUT /api/hosts',
       'POST /api/hosts/{host}/plan',

@@ -367,6 +367,7 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
   }),
   'GET /api/operations': () => ({ path: '/api/operations' }),
   'GET /api/operations/{id}': () => ({ path: '/api/operations/1' }),
+  'POST /api/operations/{id}/cancel': () => ({ path: '/api/operations/1/cancel', init: jsonBody({}), status: 202 }),
   'GET /api/recovery': () => ({ path: '/api/recovery' }),
   'POST /api/recovery/confirm': () => ({ path: '/api/recovery/confirm', init: jsonBody({ services: 'backup' }) }),
   'GET /api/secrets': () => ({ path: '/api/secrets' }),

@@ -3,6 +3,7 @@ import type { Rollout } from '../../../api/types.ts'
 import type { CliContext } from '../../context.ts'
 import { type OutputFormat, show } from '../../output/show.ts'
 import { plain } from '../../output/style.ts'
+import { offerUndoServiceRelease } from '../../output/undo-release.ts'
 import type { Session } from '../connect.ts'
 import { followRollout, followHint } from './follow-rollout.ts'
 
@@ -25,6 +26,8 @@ export async function reportRollout(
     return 0
   }
   const { rollout, exitCode } = await followRollout(cli, session, started)
+  if (exitCode === 1 && rollout.release)
+    await offerUndoServiceRelease(cli, session, rollout.service, rollout.generation)
   await show(cli, flags.output, rollout, () => '')
   return exitCode
 }

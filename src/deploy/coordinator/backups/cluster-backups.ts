@@ -19,6 +19,7 @@ import {
 import { BACKUP_PHASES } from '../../../data/contract/backup-progress.ts'
 import { directoriesOf } from '../../contract/volumes.ts'
 import type { DesiredState } from '../desired-state.ts'
+import { busyError } from '../operations/operation-text.ts'
 import type { Reconciler } from '../reconciler.ts'
 import { deploymentOf } from '../../plan/index.ts'
 import { beginGroupMove, groupPlans } from '../../plan/move-group.ts'
@@ -34,7 +35,6 @@ import {
   stepsOf,
   type StoredOperation,
 } from '../operations/operation.ts'
-import { busyText } from '../operations/operation-runner.ts'
 import type { OperationStore } from '../operations/operation-store.ts'
 import { type BackupRecord, BackupRecords, lateSinceMs, scheduleOf } from './backup-records.ts'
 import { BackupRestores, type BackupToRead } from './backup-restores.ts'
@@ -552,7 +552,7 @@ export class ClusterBackups implements ServiceBackups {
     this.#directory(name)
     this.#configured(name)
     const restore = this.#restoresOf(name).find(({ state }) => state === 'running')
-    if (restore) throw new DeployError('P2P_DEPLOY_BUSY', busyText(restore), { operation: restore.id })
+    if (restore) throw busyError(restore)
   }
 
   /** Lists the restores that read a directory's backups or replace its data, newest first. */

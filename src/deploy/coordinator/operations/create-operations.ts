@@ -1,23 +1,30 @@
-import type { Drains, Operations, ServiceRoutes } from '../../contract/operation.ts'
+import type { Drains, OperationKind, Operations, ServiceRoutes } from '../../contract/operation.ts'
 import type { HostRouter } from '../../contract/host-steps.ts'
+import type { Orchestrator } from '../../contract/orchestrator.ts'
 import type { ClusterBackups } from '../backups/cluster-backups.ts'
+import { servicesOf } from '../projects/plan-project.ts'
 import { projectRules } from '../projects/project-results.ts'
 import type { ProjectStore } from '../projects/project-store.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
 import type { Restores } from '../../contract/restores.ts'
 import { createRestores } from '../backups/cluster-restores.ts'
-import { DataReplacements, restoreRules, upgradeRules } from './data-replacements.ts'
+import { DataReplacements } from './data-replacements.ts'
+import { restoreRules, upgradeRules } from './data-rules.ts'
 import { type DataStepNeeds, dataSteps } from './data-steps.ts'
 import { createDrains, drainRules } from './drains.ts'
 import { Holds } from './holds.ts'
 import { hostSteps } from './host-steps.ts'
+import { Imports } from './imports.ts'
 import { moveSteps } from './move-steps.ts'
 import { OperationRunner, type OperationRunnerNeeds } from './operation-runner.ts'
-import { createServiceRoutes } from './service-routes.ts'
+import { serviceText } from './operation-text.ts'
+import type { OperationRules } from './operation.ts'
+import { ServiceChanges } from './service-changes.ts'
+import { serviceRules } from './service-rules.ts'
 import { type ServiceStepNeeds, serviceSteps } from './service-steps.ts'
 
 export interface OperationsNeeds
-  extends Omit<OperationRunnerNeeds, 'holds' | 'runners' | 'rules'>,
+  extends Omit<OperationRunnerNeeds, 'holds' | 'runners' | 'rulesOf' | 'describe' | 'restoreCommands'>,
     Pick<DataStepNeeds, 'mover' | 'copies'>,
     Pick<ServiceStepNeeds, 'artifacts'> {
   orchestrator: StoredOrchestrator
@@ -30,10 +37,19 @@ export interface OperationsNeeds
 export function createOperations(needs: OperationsNeeds): {
   runner: OperationRunner
   replacements: DataReplacements
+  changes: ServiceChanges
   operations: Operations & Drains & ServiceRoutes & Restores
 } {
   const { orchestrator, records, backups, router } = needs
   const holds = new Holds(needs)
+  const imports = new Imports(backups)
+  const ofService = serviceRules(needs)
+  const ofTarget: Partial<Record<OperationKind, OperationRules>> = {
+    ...projectRules(needs),
+    drain: drainRules(orchestrator),
+    restore: restoreRules(needs.state),
+    upgrade: upgradeRules,
+  }
   const runner = new OperationRunner({
     ...needs,
     holds,
@@ -43,23 +59,57 @@ export function createOperations(needs: OperationsNeeds): {
       ...dataSteps({ ...needs, holds }),
       ...hostSteps(router, records),
       schedule: { run: (step, context) => backups.schedule(step, context) },
+      import: { run: (step, context) => imports.run(step, context) },
     },
-    rules: {
-      ...projectRules(needs),
-      drain: drainRules(orchestrator),
-      restore: restoreRules(needs.state),
-      upgrade: upgradeRules,
+    rulesOf: ({ kind, service }) => (service === undefined ? ofTarget[kind] : undefined) ?? ofService,
+    describe({ scope, subject }) {
+      const services =
+        scope === 'project' ? servicesOf(subject, needs.state.plans()) : scope === 'service' ? [subject] : []
+      const texts = orchestrator.list(services).map(serviceText)
+      return texts.length > 0 ? `Now ${texts.join('; ')}` : undefined
     },
+    restoreCommands: (project, atMs) => backups.restoreCommands(project, atMs),
   })
   const replacements = new DataReplacements({ ...needs, runner })
+  const changes = new ServiceChanges({ ...needs, runner, imports })
   const operations = {
     list: () => runner.list(),
     get: (id) => runner.get(id),
     ended: (id) => runner.ended(id),
-    requireIdle: (target) => runner.requireIdle(target),
+    cancel: (id, cancellation) => runner.cancel(id, cancellation),
+    routeAfter: (...request) => changes.routeAfter(...request),
     ...createDrains(needs, runner),
-    ...createServiceRoutes(runner),
     ...createRestores(backups, replacements),
-  } satisfies Operations
-  return { runner, replacements, operations }
+  } satisfies Operations & ServiceRoutes
+  return { runner, replacements, changes, operations }
+}
+
+/** Returns the orchestrator that routes and built-in methods get, in which every change of a service is an operation. */
+export function withOperations(stored: StoredOrchestrator, changes: ServiceChanges): Orchestrator {
+  return {
+    copies: stored.copies,
+    list: (services) => stored.list(services),
+    wanted: () => stored.wanted(),
+    get: (service) => stored.get(service),
+    variables: (service) => stored.variables(service),
+    history: (service) => stored.history(service),
+    follow: (service, signal) => stored.follow(service, signal),
+    onChange: (listener) => stored.onChange(listener),
+    previewRollback: (service, request) => stored.previewRollback(service, request),
+    drains: () => stored.drains(),
+    drain: (nodeId, by) => stored.drain(nodeId, by),
+    undrain: (nodeId, by) => stored.undrain(nodeId, by),
+    plan: (request) => changes.plan(request),
+    deploy: (request, by) => changes.deploy(request, by),
+    scale: (service, count, by) => changes.scale(service, count, by),
+    start: (service, by, runsJob) => changes.start(service, by, runsJob),
+    stop: (service, by) => changes.stop(service, by),
+    restart: (service, by) => changes.restart(service, by),
+    rollback: (service, by, request) => changes.rollback(service, by, request),
+    remove: (service, by) => changes.remove(service, by),
+    move: (service, request, by) => changes.move(service, request, by),
+    prepareCommand: async (service, node) => changes.prepareCommand(service, node),
+    prepareImport: (service, place, by) => changes.prepareImport(service, place, by),
+    requireStableData: (service) => changes.requireStableData(service),
+  }
 }

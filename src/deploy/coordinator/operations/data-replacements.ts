@@ -2,7 +2,7 @@ import { DeployError } from '../../../base/errors.ts'
 import type { NodeId } from '../../../base/identity.ts'
 import { isOnline } from '../../../base/member.ts'
 import type { DeployRequest } from '../../contract/deployment.ts'
-import { type OperationStatus, targetOf } from '../../contract/operation.ts'
+import { type OperationStatus, type OperationTarget, targetOf } from '../../contract/operation.ts'
 import { deploymentOf, type ServicePlan, stopOrderOf } from '../../plan/index.ts'
 import { directoriesIn, groupPlans } from '../../plan/move-group.ts'
 import { usesDataOn } from '../../plan/move.ts'
@@ -12,16 +12,9 @@ import { indexesOf } from '../projects/project-steps.ts'
 import type { Reconciler } from '../reconciler.ts'
 import type { ServiceMover } from '../service-mover.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
-import type { OperationRunner } from './operation-runner.ts'
-import {
-  allOf,
-  type BackupSource,
-  type OperationRules,
-  type PlannedStep,
-  type Step,
-  stepsOf,
-  type StoredOperation,
-} from './operation.ts'
+import { isWaitedFor, type OperationRunner } from './operation-runner.ts'
+import { busyError } from './operation-text.ts'
+import { allOf, type BackupSource, type PlannedStep, stepsOf, type StoredOperation } from './operation.ts'
 
 /* Replaces data directories: stages the new data, holds the services, swaps, checks, and on failure swaps everything back. See ADR 37. */
 
@@ -55,26 +48,30 @@ export class DataReplacements {
 
   /** @throws {DeployError} whatever {@link begin} would */
   preview(replacements: readonly Replacement[]): { services: string[]; warnings: string[] } {
-    const { plans, obsolete } = this.#check(replacements)
-    const warnings = obsolete ? [`This ends the ${obsolete.kind} of ${obsolete.subject}, which is still running`] : []
+    const { plans, target } = this.#check(replacements)
+    const running = this.#needs.runner.workingOn(target)
+    const isObsolete = running !== undefined && this.#isObsolete(running, plans)
+    if (running && !isObsolete && !isWaitedFor(running)) throw busyError(running)
+    const warnings = isObsolete ? [`This ends the ${running.kind} of ${running.subject}, which is still running`] : []
     return { services: plans.map(({ service }) => service), warnings }
   }
 
-  /** @param plan is called while no other operation is being planned */
-  begin(plan: () => readonly Replacement[], by: string): Promise<OperationStatus> {
+  /** @param plan is called again when the operation has its turn */
+  async begin(plan: () => readonly Replacement[], by: string): Promise<OperationStatus> {
     const { runner } = this.#needs
-    return runner.exclusively(async () => {
+    const { target } = this.#check(plan())
+    const begin = async (obsolete: StoredOperation | undefined): Promise<OperationStatus> => {
       const replacements = plan()
-      const { plans, target, obsolete } = this.#check(replacements)
-      const steps = this.#steps(replacements, plans)
-      if (obsolete) await runner.cancel(obsolete.id, 'A restore of its lost data replaced it')
+      const steps = this.#steps(replacements, this.#check(replacements).plans)
+      if (obsolete) await runner.abandon(obsolete.id, 'A restore of its lost data replaced it')
       const kind = replacements.some(({ upgrade }) => upgrade) ? 'upgrade' : 'restore'
       return runner.begin({ ...target, kind, by, steps })
-    })
+    }
+    return runner.enter(target, begin, (running) => this.#isObsolete(running, this.#check(plan()).plans))
   }
 
-  #check(replacements: readonly Replacement[]) {
-    const { state, mover, runner } = this.#needs
+  #check(replacements: readonly Replacement[]): { plans: ServicePlan[]; target: OperationTarget } {
+    const { state, mover } = this.#needs
     const held = new Set<ServicePlan>()
     for (const { directory, nodeId, from } of replacements) {
       mover.checkPlace(directory, { to: nodeId, from })
@@ -83,18 +80,20 @@ export class DataReplacements {
           held.add(plan)
     }
     const plans = [...held]
-    const moving = plans.find(({ move }) => move?.state === 'copying')?.service
-    if (moving !== undefined) {
-      const message = `${moving} is being moved. Try again when p2p services ${moving} shows no move`
-      throw new DeployError('P2P_DEPLOY_BUSY', message, { service: moving })
+    const moving = plans.find(({ move }) => move?.state === 'copying')
+    if (moving?.move) {
+      const { service, move } = moving
+      const message = `${service} is being moved. Wait for the move to finish, or cancel it with p2p move ${service} ${move.from}`
+      throw new DeployError('P2P_DEPLOY_BUSY', message, { service })
     }
-    const target = targetOf(deploymentOf(plans[0] as ServicePlan))
-    const obsolete = runner.workingOn(target)
-    // An operation that waits for lost data would otherwise prevent the restore of that data.
-    const returnsTo = obsolete ? stepsOf(obsolete, 'place').filter((step) => step.state === 'running') : []
+    return { plans, target: targetOf(deploymentOf(plans[0] as ServicePlan)) }
+  }
+
+  /** An operation that waits for lost data must not prevent the restore of that data. */
+  #isObsolete(running: StoredOperation, plans: readonly ServicePlan[]): boolean {
+    const returnsTo = stepsOf(running, 'place').filter((step) => step.state === 'running')
     const isStuck = plans.some((plan) => !this.#hasItsData(plan)) || returnsTo.some(({ to }) => !this.#isOnline(to))
-    if (!isStuck || obsolete?.scope === 'node') runner.requireIdle(target)
-    return { plans, target, obsolete }
+    return isStuck && running.scope !== 'node'
   }
 
   #hasItsData({ data = [] }: ServicePlan): boolean {
@@ -179,102 +178,4 @@ export class DataReplacements {
     }
     return steps
   }
-}
-
-export function restoreRules(state: DesiredState): OperationRules {
-  return {
-    undo: undoSteps,
-    finish(operation) {
-      const { steps } = operation
-      const swaps = stepsOf(operation, 'swap')
-      const failed = steps.filter((step) => step.state === 'failed')
-      const [cause] = failed.map(failureText)
-      if (operation.state === 'succeeded') {
-        const parts = swaps.flatMap(({ backup, directory, nodeId }) => {
-          if (!backup) return []
-          const staged = stepsOf(operation, 'stage').find((step) => step.directory === directory && step.copy)
-          const { until } = staged?.backup ?? backup
-          const log = until === undefined ? '' : ` and its log up to ${until}`
-          return `backup ${backup.id} of ${backup.name}${log}${backup.name === directory ? '' : ` into ${directory}`} on ${nodeId}`
-        })
-        const stopped = stepsOf(operation, 'resume').flatMap(({ service }) => {
-          const plan = state.plan(service)
-          return plan && deploymentOf(plan).isStopped ? service : []
-        })
-        const names = stopped.length > 1 && operation.scope === 'project' ? operation.subject : stopped[0]
-        const next = names === undefined ? '' : `. Start it with: p2p start ${names}`
-        return `Restored ${parts.join(', ') || `the data of ${operation.subject}`}${next}`
-      }
-      if (keepsRestoredData(operation)) return `The data was restored, but a later step failed. ${cause}`
-      const stuck = stepsOf(operation, 'unswap', 'place').filter(
-        (step) => step.state === 'failed' && step !== failed[0],
-      )
-      if (stuck.length > 0)
-        return `Not restored: ${cause}. The previous data of ${stuck.map(({ directory }) => directory).join(', ')} could not be put back: ${stuck[0]?.message}. Find it with: p2p data`
-      const down = failed.slice(1).filter(({ action }) => action === 'resume')
-      const rest = down.map((step) => `. ${failureText(step)}`).join('')
-      return `Not restored: ${cause}. ${operation.subject} has its previous data${rest}`
-    },
-  }
-}
-
-export const upgradeRules: OperationRules = {
-  undo: undoSteps,
-  finish(operation) {
-    const [cause, ...others] = operation.steps.filter(({ state }) => state === 'failed').map(failureText)
-    const service = stepsOf(operation, 'swap')[0]?.directory
-    if (cause === undefined)
-      return `${service} has the new version. Its ALTER SYSTEM settings were not carried over. Deploy again for any other changes`
-    if (keepsRestoredData(operation)) return `The data was converted, but a later step failed. ${cause}`
-    const rest =
-      others.length > 0 ? `Going back failed too: ${others[0]}` : `${service} has its previous version and data`
-    return `Not upgraded: ${cause}. ${rest}`
-  },
-}
-
-function failureText(step: Step): string {
-  return `${'service' in step ? `${step.service}: ` : ''}${step.message}`
-}
-
-/** Going back would not help a service that was already down, or whose previous data is lost. */
-function keepsRestoredData({ steps }: StoredOperation): boolean {
-  const failed = steps.find(({ state }) => state === 'failed')
-  return failed?.action === 'start' || (failed?.action === 'resume' && !failed.wasHealthy)
-}
-
-function undoSteps(operation: StoredOperation): PlannedStep[] {
-  if (keepsRestoredData(operation)) return []
-  const steps: PlannedStep[] = []
-  const add = (step: PlannedStep): void =>
-    void steps.push({ ...step, after: [operation.steps.length + steps.length - 1] })
-  const hasRun = ({ state }: Step): boolean => state !== 'skipped'
-  const holds = stepsOf(operation, 'hold').filter(hasRun)
-  if (stepsOf(operation, 'resume').some(hasRun))
-    for (const { service, swapsOn } of holds)
-      add({ action: 'hold', title: `Stop ${service} again`, service, swapsOn, waitsFor: swapsOn })
-  for (const { directory, to, previous, state } of stepsOf(operation, 'place'))
-    if (state === 'succeeded' && previous !== undefined && previous !== to)
-      add({ action: 'place', title: `Use ${directory} on ${previous} again`, directory, to: previous, from: to })
-  // A service that cannot return to its node must not start with the empty directory that the other node had before.
-  const needs = allOf(steps).map((index) => operation.steps.length + index)
-  for (const { directory, nodeId, copy, hasBegun } of stepsOf(operation, 'swap'))
-    if (hasBegun)
-      add({
-        action: 'unswap',
-        title: `Put the previous data of ${directory} back`,
-        directory,
-        nodeId,
-        swapped: copy as string,
-        needs,
-      })
-  for (const { service, back: request, generation } of stepsOf(operation, 'deploy'))
-    if (generation !== undefined)
-      add({ action: 'deploy', title: 'Change the image back', service, request, replaces: [] })
-  for (const { service, wasHealthy } of stepsOf(operation, 'resume'))
-    if (holds.some((hold) => hold.service === service))
-      add({ action: 'resume', title: `Start ${service} again`, service, wasHealthy, isUnchecked: !wasHealthy })
-  for (const { directory, nodeId, copy, backup } of stepsOf(operation, 'stage', 'swap'))
-    if (backup && copy !== undefined && !steps.some((step) => step.action === 'discard' && step.copy === copy))
-      add({ action: 'discard', title: `Delete the prepared data of ${directory}`, directory, nodeId, copy })
-  return steps
 }

@@ -1,3 +1,4 @@
+import { DeployError } from '../../../base/errors.ts'
 import type { NodeId } from '../../../base/identity.ts'
 import { isOnline } from '../../../base/member.ts'
 import type { Clock } from '../../../base/time.ts'
@@ -14,13 +15,22 @@ import type { Reconciler } from '../reconciler.ts'
 import type { ServiceMover } from '../service-mover.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
 import type { Holds } from './holds.ts'
-import { type Step, type StepContext, type StepResult, type StepRunners, stepsOf } from './operation.ts'
+import {
+  JOB_WAIT_MS_MAX,
+  type Step,
+  type StepContext,
+  type StepResult,
+  type StepRunners,
+  stepsOf,
+  WAIT_MS_MAX,
+} from './operation.ts'
+import { exitLimitMs, type ServiceStepNeeds } from './service-steps.ts'
 
 /** Added to a service's own deadline, because its node may have to load an image first. */
 const START_MARGIN_MS = 60_000
 const DONE: StepResult = { state: 'succeeded' }
 
-export interface DataStepNeeds {
+export interface DataStepNeeds extends Pick<ServiceStepNeeds, 'artifacts'> {
   clock: Clock
   state: DesiredState
   reconciler: Reconciler
@@ -67,7 +77,7 @@ export function dataSteps(
     discard: {
       async run({ directory, nodeId, copy }, context) {
         // Once a service has run on it, it may hold writes that exist nowhere else.
-        const hasRun = stepsOf(context.operation(), 'resume').some((step) => step.state !== 'skipped' && !step.after)
+        const hasRun = stepsOf(context.operation(), 'resume').some((step) => step.state !== 'skipped' && !step.isUndo)
         const kept = `The restored data is kept as a copy. To delete it, see: p2p data ${directory}`
         if (hasRun) return { ...DONE, notes: [kept] }
         return context.waitFor(copies.deleteOn(nodeId, directory, copy)).then(
@@ -90,6 +100,7 @@ async function hold(needs: DataStepNeeds, step: Step<'hold'>, context: StepConte
   const { id, by } = context.operation()
   if (state.plan(service)?.move?.state === 'copying')
     return { state: 'failed', message: `${service} is being moved. Try again when the move has finished` }
+  if (step.planned === undefined && !step.isUndo) await untilCommandsExit(needs, context)
   const planned = step.planned ?? state.plan(service)?.nodes.map(({ nodeId }) => nodeId) ?? []
   await context.save({ planned })
   await holds.place([service], { operation: id, by, reason: 'its data is being replaced' })
@@ -102,14 +113,19 @@ async function hold(needs: DataStepNeeds, step: Step<'hold'>, context: StepConte
     return (
       !report ||
       !reconciler.isCurrent(nodeId) ||
-      (own !== undefined && (isRunning(own) || own.run?.state === 'running'))
+      (own !== undefined && (isRunning(own) || own.run?.state === 'running' || (own.commands ?? 0) > 0))
     )
   }
-  await context.until(() => {
-    const busy = [...planned, ...waitsFor].find(mayRun)
-    if (busy !== undefined && !isOnline(nodeOf(needs, busy))) context.report(offlineText(busy))
-    return busy === undefined
-  })
+  const busyNode = (): NodeId | undefined => [...planned, ...waitsFor].find(mayRun)
+  const waitsForJob = (): boolean => state.plan(service)?.job !== undefined && isOnline(nodeOf(needs, busyNode() ?? ''))
+  await context.until(
+    () => {
+      const busy = busyNode()
+      if (busy !== undefined && !isOnline(nodeOf(needs, busy))) context.report(offlineText(busy))
+      return busy === undefined
+    },
+    () => (waitsForJob() ? JOB_WAIT_MS_MAX : exitLimitMs(needs, service)),
+  )
   const hasStopped = (node: PlanNode | undefined): boolean => node?.status === 'left' && !node.isRestarting
   const unreachable = planned.filter((nodeId) => !isOnline(nodeOf(needs, nodeId)) && !hasStopped(nodeOf(needs, nodeId)))
   for (const nodeId of unreachable) await mover.noteStray(service, nodeId)
@@ -122,6 +138,17 @@ async function hold(needs: DataStepNeeds, step: Step<'hold'>, context: StepConte
   return { ...DONE, notes }
 }
 
+/** A node refuses to swap data that a command is using, so nothing is stopped until the commands of all services have exited. */
+async function untilCommandsExit({ orchestrator }: DataStepNeeds, context: StepContext<'hold'>): Promise<void> {
+  const services = stepsOf(context.operation(), 'hold').map(({ service }) => service)
+  await context.until(() => {
+    const busy = orchestrator.list(services).find(({ commandsOn = [] }) => commandsOn.length > 0)
+    if (busy)
+      context.report(`Waiting for a command of ${busy.deployment.service} to exit, such as p2p exec or an export`)
+    return !busy
+  })
+}
+
 function offlineText(nodeId: NodeId): string {
   return `Waiting for ${nodeId}, which is offline. If it is lost, restore a backup on another node, with --node`
 }
@@ -130,7 +157,7 @@ function offlineText(nodeId: NodeId): string {
 async function onNode<T>(
   needs: DataStepNeeds,
   nodeId: NodeId,
-  context: Pick<StepContext, 'until' | 'report' | 'waitFor'>,
+  context: Pick<StepContext, 'until' | 'report' | 'complete'>,
   work: () => Promise<T>,
 ): Promise<T> {
   const isAlive = (): boolean => nodeOf(needs, nodeId)?.status === 'alive'
@@ -140,7 +167,7 @@ async function onNode<T>(
       return isAlive()
     })
     try {
-      return await context.waitFor(work())
+      return await context.complete(work())
     } catch (error) {
       if (isAlive()) throw error
     }
@@ -160,7 +187,10 @@ async function swap(needs: DataStepNeeds, step: Step<'swap'>, context: StepConte
   }
   const id = copy as string
   let mayHaveSwapped = step.hasBegun === true
-  await context.save({ copy: id, hasBegun: true })
+  if (!mayHaveSwapped) {
+    const earlier = await onNode(needs, nodeId, context, () => copies.setAsideOn(nodeId, directory))
+    await context.save({ copy: id, hasBegun: true, earlierCopies: earlier.map((each) => each.id) })
+  }
   await onNode(needs, nodeId, context, async () => {
     if (mayHaveSwapped && !(await copies.setAsideOn(nodeId, directory)).some((each) => each.id === id)) return
     mayHaveSwapped = true
@@ -172,18 +202,20 @@ async function swap(needs: DataStepNeeds, step: Step<'swap'>, context: StepConte
 
 async function unswap(needs: DataStepNeeds, step: Step<'unswap'>, context: StepContext<'unswap'>): Promise<StepResult> {
   const { copies } = needs
-  const { directory, nodeId, swapped } = step
+  const { directory, nodeId, swapped, earlierCopies } = step
+  const empty = `${nodeId}-${EMPTY_COPY_KEY}`
   let { previous } = step
   await onNode(needs, nodeId, context, async () => {
     const setAside = await copies.setAsideOn(nodeId, directory)
     const has = (id: string): boolean => setAside.some((each) => each.id === id)
     if (previous === undefined) {
       if (has(swapped)) return
-      // A swap gives this name to the data that it replaces, after it has numbered the older copies.
-      previous = setAside.find(({ path }) => path.endsWith('data-replaced'))?.id ?? `${nodeId}-${EMPTY_COPY_KEY}`
+      if (!earlierCopies)
+        throw new DeployError('P2P_DEPLOY_REFUSED', 'an earlier release replaced it, and did not record its copy')
+      previous = setAside.find(({ id, kind }) => kind === 'replaced' && !earlierCopies.includes(id))?.id ?? empty
       await context.save({ previous })
     }
-    if (has(previous) || previous.endsWith(EMPTY_COPY_KEY)) await copies.swapOn(nodeId, directory, previous)
+    if (has(previous) || previous === empty) await copies.swapOn(nodeId, directory, previous)
   })
   return DONE
 }
@@ -196,6 +228,7 @@ async function resume(needs: DataStepNeeds, step: Step<'resume'>, context: StepC
   await holds.release(({ operation }, held) => operation === id && held === service)
   let sinceMs = clock.nowMs()
   const failure = (message: string): StepResult => ({ state: 'failed', message })
+  const { deadlineMs = 0 } = orchestrator.list([service])[0]?.deployment ?? {}
   return context.until((): StepResult | undefined => {
     const plan = state.plan(service)
     if (!plan || isUnchecked || isKeptStopped(plan.rollout)) return DONE
@@ -229,7 +262,7 @@ async function resume(needs: DataStepNeeds, step: Step<'resume'>, context: StepC
     }
     if (clock.nowMs() - sinceMs < deployment.deadlineMs + START_MARGIN_MS) return undefined
     return failure(`it is not healthy. ${problems[0] ?? `To find out why: p2p why ${service}`}`)
-  })
+  }, WAIT_MS_MAX + deadlineMs)
 }
 
 /** Finds a service whose data is unavailable, among these and the ones that they need. */

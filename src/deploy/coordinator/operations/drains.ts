@@ -1,35 +1,38 @@
 import type { NodeId } from '../../../base/identity.ts'
 import type { DeploymentStatus } from '../../contract/deployment.ts'
 import type { Drains, OperationStatus } from '../../contract/operation.ts'
-import type { Orchestrator } from '../../contract/orchestrator.ts'
 import { homesLeftOn } from '../home-warnings.ts'
+import { returnSteps } from '../projects/project-steps.ts'
 import type { Reconciler } from '../reconciler.ts'
+import type { StoredOrchestrator } from '../stored-orchestrator.ts'
 import type { OperationRunner } from './operation-runner.ts'
-import type { OperationRules, PlannedStep } from './operation.ts'
+import type { OperationRules, PlannedStep, StoredOperation } from './operation.ts'
 
 export function createDrains(
-  { orchestrator, reconciler }: { orchestrator: Orchestrator; reconciler: Reconciler },
+  { orchestrator, reconciler }: { orchestrator: StoredOrchestrator; reconciler: Reconciler },
   operations: OperationRunner,
 ): Drains {
   return {
-    drain: (nodeId, by, keepsData = false) =>
-      operations.exclusively(async () => {
-        const target = { scope: 'node', subject: nodeId } as const
-        const running = operations.workingOn(target)
-        if (running && running.steps.some(({ action }) => action === 'move') !== keepsData)
+    drain(nodeId, by, keepsData = false) {
+      const target = { scope: 'node', subject: nodeId } as const
+      const begin = async (running: StoredOperation | undefined): Promise<OperationStatus> => {
+        if (running && !running.cancellation && running.steps.some(({ action }) => action === 'move') !== keepsData)
           return operations.get(running.id) as OperationStatus
-        if (running) await operations.cancel(running.id, 'Another drain of the node replaced this one')
+        if (running) await operations.abandon(running.id, 'Another drain of the node replaced this one')
         const warnings = homesLeftOn(reconciler.reports(), nodeId)
         await orchestrator.drain(nodeId, by)
         const steps = planDrain(nodeId, keepsData ? [] : orchestrator.list(), warnings)
         return operations.begin({ ...target, kind: 'drain', by, steps })
-      }),
-    undrain: (nodeId, by) =>
-      operations.exclusively(async () => {
-        const running = operations.workingOn({ scope: 'node', subject: nodeId })
-        if (running) await operations.cancel(running.id, `The drain was cancelled: ${nodeId} is no longer drained`)
+      }
+      return operations.enter(target, begin, () => true)
+    },
+    undrain(nodeId, by) {
+      const end = async (running: StoredOperation | undefined): Promise<void> => {
+        if (running) await operations.abandon(running.id, `The drain was cancelled: ${nodeId} is no longer drained`)
         await orchestrator.undrain(nodeId, by)
-      }),
+      }
+      return operations.enter({ scope: 'node', subject: nodeId }, end, () => true)
+    },
   }
 }
 
@@ -52,9 +55,16 @@ function planDrain(nodeId: NodeId, statuses: readonly DeploymentStatus[], warnin
   return moves.length === 0 ? [end] : [first, ...moves, { ...end, after: [moves.length] }]
 }
 
-export function drainRules(orchestrator: Orchestrator): OperationRules {
+export function drainRules(orchestrator: StoredOrchestrator): OperationRules {
   return {
-    finish({ subject: nodeId, state }) {
+    cancel: (operation) => [
+      { action: 'undrain', title: `Allow services on ${operation.subject} again`, nodeId: operation.subject },
+      // Completed moves stay, because moving back would stop their services once more.
+      ...returnSteps(operation, ({ state }) => state === 'failed', 1),
+    ],
+    finish({ subject: nodeId, state, cancellation }) {
+      if (cancellation)
+        return `${nodeId} is ${orchestrator.drains().has(nodeId) ? 'still' : 'no longer'} drained. The services that have left it stay where they are`
       const left = orchestrator
         .list()
         .filter(({ instances }) => instances.some((each) => each.nodeId === nodeId))

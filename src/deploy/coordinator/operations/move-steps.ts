@@ -1,4 +1,5 @@
 import type { NodeId } from '../../../base/identity.ts'
+import { isOnline } from '../../../base/member.ts'
 import type { Clock } from '../../../base/time.ts'
 import type { DeploymentStatus } from '../../contract/deployment.ts'
 import { moveProgress, placesOf } from '../../contract/move-progress.ts'
@@ -6,8 +7,17 @@ import { targetOf } from '../../contract/operation.ts'
 import { isJobRunning, type ServicePlan } from '../../plan/index.ts'
 import { groupPlans } from '../../plan/move-group.ts'
 import type { DesiredState } from '../desired-state.ts'
+import type { Reconciler } from '../reconciler.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
-import type { Step, StepContext, StepResult, StepRunners } from './operation.ts'
+import {
+  JOB_WAIT_MS_MAX,
+  OWN_LIMIT,
+  type Step,
+  type StepContext,
+  type StepResult,
+  type StepRunners,
+  WAIT_MS_MAX,
+} from './operation.ts'
 
 /** Added to a service's own deadline, because its new node may have to load an image first. */
 const START_MARGIN_MS = 60_000
@@ -16,13 +26,21 @@ export interface MoveStepNeeds {
   clock: Clock
   state: DesiredState
   orchestrator: StoredOrchestrator
+  reconciler: Reconciler
 }
 
 /** The steps that take services off a node. */
-export function moveSteps(needs: MoveStepNeeds): Pick<StepRunners, 'move' | 'evacuate'> {
+export function moveSteps(needs: MoveStepNeeds): Pick<StepRunners, 'move' | 'evacuate' | 'undrain'> {
   return {
     move: { run: (step, context) => move(needs, step, context) },
     evacuate: { run: (step, context) => evacuate(needs, step, context) },
+    undrain: {
+      async run({ nodeId }, context) {
+        const { by, cancellation } = context.operation()
+        await needs.orchestrator.undrain(nodeId, cancellation?.by ?? by)
+        return { state: 'succeeded' }
+      },
+    },
   }
 }
 
@@ -34,14 +52,14 @@ async function move(needs: MoveStepNeeds, step: Step<'move'>, context: StepConte
   const plan = state.plan(service)
   if (!plan) return { state: 'skipped', message: `${service} was removed` }
   const hasLeft = (): boolean => !placesOf(orchestrator.get(service)).includes(request.from ?? '')
-  const hasBegun = previousMove !== undefined && (lastMoveOf(plan) !== previousMove || hasLeft())
+  const hasBegun = step.hasBegun ?? (previousMove !== undefined && (lastMoveOf(plan) !== previousMove || hasLeft()))
   if (!hasBegun) {
     if (context.operation().kind === 'drain') await context.claim(targetOf(orchestrator.get(service).deployment))
     await context.until(() => {
-      const obstacle = obstacleTo(needs, service, request.withoutData)
+      const obstacle = obstacleTo(needs, service, request)
       if (obstacle !== undefined) context.report(`Waiting: ${obstacle}`)
       return obstacle === undefined
-    })
+    }, JOB_WAIT_MS_MAX)
     const { data, group = [service] } = orchestrator.get(service)
     const to = request.to ?? (data?.problem?.nodeId === request.from ? data?.problem?.moveTo : undefined)
     // The drain's last step reports what is left on the node.
@@ -49,29 +67,46 @@ async function move(needs: MoveStepNeeds, step: Step<'move'>, context: StepConte
     request = { ...request, to }
     const announcement = `Moving ${group.join(', ')} to ${to}${data && !request.withoutData ? ', with the data' : ''}`
     await context.save({ request, previousMove: lastMoveOf(state.plan(service) ?? plan), message: announcement })
-    const { warnings = [] } = await context.waitFor(
+    const { warnings = [] } = await context.complete(
       orchestrator.move(service, { ...request, to }, context.operation().by),
     )
     notes = [announcement, ...warnings]
-    await context.save({ notes })
+    await context.save({ notes, hasBegun: true })
   }
   const { to = '' } = request
   let movingMs = clock.nowMs()
-  return context.until((): StepResult | undefined => {
-    const status = orchestrator.get(service)
-    const { deployment, lastMove } = status
-    const { state: outcome, text } = moveProgress(status, to)
-    if (outcome !== 'running') return { state: outcome, message: text, notes: [...notes, ...(lastMove?.notes ?? [])] }
-    context.report(text)
-    // A move with data has its own time limits.
-    if (status.move && status.move.state !== 'over') movingMs = clock.nowMs()
-    if (clock.nowMs() - movingMs < deployment.deadlineMs + START_MARGIN_MS) return undefined
-    return { state: 'failed', message: `${service} is not healthy on ${to}. For the cause, run: p2p why ${service}` }
-  })
+  // The planner neither finishes nor rolls back a move while a node that may have newer data is offline.
+  const offlineNode = (): NodeId | undefined => {
+    const { move: current } = state.plan(service) ?? {}
+    const awaited =
+      current?.state === 'cancelled' ? current.from : current?.state === 'copying' ? current.to : undefined
+    return isOnline(needs.reconciler.planNodes().find(({ nodeId }) => nodeId === awaited)) ? undefined : awaited
+  }
+  return context.until(
+    (): StepResult | undefined => {
+      const status = orchestrator.get(service)
+      const { deployment, lastMove } = status
+      const { state: outcome, text } = moveProgress(status, to)
+      if (outcome !== 'running') return { state: outcome, message: text, notes: [...notes, ...(lastMove?.notes ?? [])] }
+      context.report(offlineNode() === undefined ? text : `Waiting for ${offlineNode()}, which is offline`)
+      // A move with data has its own time limits.
+      if (status.move && status.move.state !== 'over') movingMs = clock.nowMs()
+      if (clock.nowMs() - movingMs < deployment.deadlineMs + START_MARGIN_MS) return undefined
+      return { state: 'failed', message: `${service} is not healthy on ${to}. For the cause, run: p2p why ${service}` }
+    },
+    () => (offlineNode() === undefined ? OWN_LIMIT : WAIT_MS_MAX),
+  )
 }
 
 /** Returns what a move has to wait for. A rollout that waits for lost data would never finish. */
-function obstacleTo({ state }: MoveStepNeeds, service: string, withoutData = false): string | undefined {
+function obstacleTo(
+  { state }: MoveStepNeeds,
+  service: string,
+  { to, withoutData }: Step<'move'>['request'],
+): string | undefined {
+  // Moving back cancels a move.
+  const current = state.plan(service)?.move
+  if (current?.state === 'copying' && current.from === to) return undefined
   const group = groupPlans(service, state.plans()) ?? [state.plan(service) ?? []].flat()
   for (const { service: member, rollout, job, move } of withoutData ? [] : group) {
     if (rollout.state === 'running') return `${member} is rolling out`
@@ -92,7 +127,7 @@ async function evacuate(
     const names = running.map((status) => withProblems(status, nodeId, isLast))
     if (running.length > 0) context.report(`Still running: ${names.join(', ')}`)
     return running.every(({ stays }) => stays?.includes(nodeId)) && running
-  })
+  }, JOB_WAIT_MS_MAX)
   if (!isLast || left.length === 0) return { state: 'succeeded', notes }
   return {
     state: 'failed',

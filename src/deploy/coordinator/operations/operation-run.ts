@@ -1,10 +1,12 @@
-import { codeOf, DeployError, messageOf, P2PError } from '../../../base/errors.ts'
+import { codeOf, DeployError, messageOf } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/log.ts'
+import { spanText } from '../../../base/relative-time.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import { type Clock, delay } from '../../../base/time.ts'
-import type { OperationTarget } from '../../contract/operation.ts'
+import type { Cancellation, OperationTarget } from '../../contract/operation.ts'
 import type { Holds } from './holds.ts'
 import type { OperationStore } from './operation-store.ts'
+import { actorOf } from './operation-text.ts'
 import {
   type Action,
   hasEnded,
@@ -15,6 +17,7 @@ import {
   type StepRunner,
   type StepRunners,
   type StoredOperation,
+  WAIT_MS_MAX,
 } from './operation.ts'
 
 const RETRY_MS = 2_000
@@ -32,8 +35,10 @@ export interface OperationRunNeeds {
   onChange: () => void
   /** Whether no other operation works on a target. */
   isIdle: (target: OperationTarget) => boolean
-  /** Runs work while no operation is being planned. */
-  exclusively: <T>(work: () => Promise<T>) => Promise<T>
+  /** Runs work while no change of the target is being planned. */
+  inTurn: <T>(target: OperationTarget, work: () => Promise<T>) => Promise<T>
+  /** Describes what runs after a cancellation. */
+  describe: (operation: StoredOperation) => string | undefined
 }
 
 /** Takes one stored operation to its end, for as long as this node leads. */
@@ -42,12 +47,17 @@ export class OperationRun {
   readonly #id: number
   /** Aborted when this node stops leading. */
   readonly #leading = new AbortController()
-  /** Also aborted when the operation is cancelled. */
-  readonly #stepping = new AbortController()
+  /** Also aborted when the operation ends without being undone. */
+  readonly #continuing = new AbortController()
+  /** Also aborted when the operation is cancelled. The steps that undo it get a new one. */
+  #stepping = new AbortController()
   readonly #checks = new Set<() => void>()
   readonly #writes = new SerialQueue()
   #nextWrite: Promise<void> | undefined
-  #cancellation: string | undefined
+  /** Why something else has taken over from the operation. */
+  #abandonment: string | undefined
+  /** Set once the result is decided. */
+  #isEnding = false
   /** The number of steps that are doing something other than waiting. */
   #busy = 0
   readonly #waiting = Promise.withResolvers<void>()
@@ -73,21 +83,47 @@ export class OperationRun {
     for (const check of this.#checks) check()
   }
 
-  /** Ends the operation without undoing it. */
-  cancel(reason: string): Promise<void> {
-    this.#cancellation ??= reason
-    this.#stepping.abort(new Error(reason))
-    this.wake()
+  /** Resolves once the operation meets a condition, has ended, or is left to the next leader. */
+  async reaches(isMet: (operation: StoredOperation) => boolean): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>()
+    const check = (): void => void (isMet(this.#operation) && resolve())
+    this.#checks.add(check)
+    check()
+    await Promise.race([promise, this.done])
+    this.#checks.delete(check)
+  }
+
+  /** Interrupts the steps, and undoes them. Resolves once that decision is durable. */
+  async cancel(cancellation: Cancellation): Promise<void> {
+    const operation = this.#operation
+    const isUndoing = operation.isUndoing ?? operation.cancellation !== undefined
+    if (this.#isEnding || this.#abandonment !== undefined || (isUndoing && !cancellation.isForced)) return
+    this.#needs.store.remember({ ...operation, cancellation })
+    const written = this.#write()
+    this.#interrupt(new Error('The operation was cancelled'), cancellation.isForced)
+    await written
+  }
+
+  /** Ends the operation without undoing it, because something else takes over. */
+  abandon(reason: string): Promise<void> {
+    if (this.#isEnding) return this.done
+    this.#abandonment ??= reason
+    this.#interrupt(new Error(reason), true)
     return this.done
   }
 
   /** Leaves the operation to the next leader. */
   async stop(): Promise<void> {
     this.#leading.abort(new Error('The coordinator stopped leading'))
-    this.#stepping.abort(this.#leading.signal.reason)
-    this.wake()
+    this.#interrupt(this.#leading.signal.reason, true)
     await this.done
     await this.#writes.settled
+  }
+
+  #interrupt(reason: unknown, isFinal: boolean): void {
+    if (isFinal) this.#continuing.abort(reason)
+    this.#stepping.abort(reason)
+    this.wake()
   }
 
   get #operation(): StoredOperation {
@@ -95,27 +131,64 @@ export class OperationRun {
   }
 
   async #run(mayBegin: () => boolean): Promise<void> {
-    const { clock, log, store, holds, rules, onChange } = this.#needs
-    const { signal } = this.#leading
-    await this.#runSteps(mayBegin)
-    signal.throwIfAborted()
-    if (rules.undo && this.#cancellation === undefined && this.#hasFailed() && !this.#operation.isUndoing) {
-      const added = rules.undo(this.#operation).map((step): Step => ({ ...step, state: 'waiting' }))
-      store.remember({ ...this.#operation, isUndoing: true, steps: [...this.#operation.steps, ...added] })
-      await this.#runSteps(mayBegin)
-    }
-    const reason = this.#cancellation
-    const steps = this.#operation.steps.map(
-      (step): Step => (hasEnded(step) ? step : { ...step, state: 'skipped', message: reason }),
-    )
+    const { message, cancellation, isUndoing } = this.#operation
+    // A message before the end means that an earlier leader was abandoning the operation.
+    this.#abandonment = message
+    if (!cancellation || (isUndoing && !cancellation.isForced)) await this.#runSteps(mayBegin)
+    if (this.#beginUndo()) await this.#runSteps(mayBegin)
+    this.#closeSteps()
+    this.#isEnding = true
+    await this.#end()
+  }
+
+  /** Adds the steps that undo a failed or cancelled operation. @returns whether there is anything to undo */
+  #beginUndo(): boolean {
+    const { store, rules } = this.#needs
+    this.#closeSteps()
+    const operation = this.#operation
+    const { cancellation, isUndoing, steps } = operation
+    if (isUndoing || cancellation?.isForced || this.#abandonment !== undefined || !this.#hasFailed()) return false
+    const planned = (cancellation && rules.cancel?.(operation)) ?? rules.undo?.(operation)
+    if (!planned) return false
+    const added = planned.map((step): Step => ({ ...step, state: 'waiting', isUndo: true }))
+    store.remember({ ...operation, isUndoing: true, steps: [...steps, ...added] })
+    this.#stepping = new AbortController()
+    return true
+  }
+
+  /** Gives the steps that were interrupted, or never began, their final state. */
+  #closeSteps(): void {
+    this.#leading.signal.throwIfAborted()
+    const { steps, cancellation } = this.#operation
+    const first = steps.findIndex((step) => !hasEnded(step))
+    const closed = steps.map((step, index): Step => {
+      if (hasEnded(step)) return step
+      if (this.#abandonment !== undefined) return { ...step, state: 'skipped', message: this.#abandonment }
+      const isInterrupted = step.state === 'running' || (index === first && !steps.some(isRunning))
+      return isInterrupted ? { ...step, state: 'failed', message: 'it was cancelled' } : { ...step, state: 'skipped' }
+    })
+    // A cancellation may come too late to interrupt anything.
+    const isTooLate = !closed.some(({ state }) => state === 'failed')
+    this.#needs.store.remember({
+      ...this.#operation,
+      steps: closed,
+      cancellation: isTooLate ? undefined : cancellation,
+    })
+  }
+
+  async #end(): Promise<void> {
+    const { clock, log, store, holds, rules, describe, onChange } = this.#needs
+    const reason = this.#abandonment
     const state = reason === undefined && !this.#hasFailed() ? 'succeeded' : 'failed'
-    await this.#persistently(signal, async () => {
+    await this.#persistently(this.#leading.signal, async () => {
       // The next leader must come to the same result.
-      await this.#writes.run(() => store.write({ ...this.#operation, steps, message: reason }))
-      const ended: StoredOperation = { ...this.#operation, steps, state, message: reason, endedAtMs: clock.wallMs() }
+      await this.#writes.run(() => store.write({ ...this.#operation, message: reason }))
+      const ended: StoredOperation = { ...this.#operation, state, message: reason, endedAtMs: clock.wallMs() }
       const result = await rules.finish(ended)
       await holds.release(({ operation }) => operation === this.#id)
-      const message = reason ?? result
+      const { cancellation } = ended
+      const sentences = cancellation ? [`Cancelled by ${actorOf(cancellation.by)}`, result, describe(ended)] : [result]
+      const message = reason ?? sentences.filter(Boolean).join('. ')
       await store.write({ ...ended, message })
       store.remember({ ...ended, message })
     })
@@ -129,8 +202,6 @@ export class OperationRun {
   }
 
   async #runSteps(mayBegin: () => boolean): Promise<void> {
-    // A message before the end is that of a cancellation.
-    this.#cancellation ??= this.#operation.message
     const pending = this.#operation.steps.flatMap((step, index) => (hasEnded(step) ? [] : index))
     this.#busy += pending.length
     await Promise.allSettled(pending.map((index) => this.#runStep(index, mayBegin).finally(() => this.#pause())))
@@ -173,7 +244,7 @@ export class OperationRun {
   }
 
   #contextOf(index: number): StepContext {
-    const { store, onChange, isIdle, exclusively } = this.#needs
+    const { clock, store, onChange, isIdle, inTurn } = this.#needs
     const { signal } = this.#stepping
     const change = (changes: Partial<Step>): void => {
       const { steps } = this.#operation
@@ -186,20 +257,34 @@ export class OperationRun {
       onChange()
       signal.throwIfAborted()
     }
-    const waitFor = async <T>(work: Promise<T>): Promise<T> => {
+    const waitFor = async <T>(work: Promise<T>, interruption = signal): Promise<T> => {
       let hasSettled = false
       void Promise.allSettled([work]).then(() => {
         hasSettled = true
         this.wake()
       })
-      await this.#until(() => hasSettled)
+      await this.#until(() => hasSettled, interruption)
       return work
+    }
+    const until: StepContext['until'] = (check, limit = WAIT_MS_MAX) => {
+      let last = { message: this.#operation.steps[index]?.message, atMs: clock.nowMs() }
+      return this.#until(() => {
+        const result = check()
+        if (result !== undefined && result !== false) return result
+        const { message } = this.#operation.steps[index] as Step
+        if (message !== last.message) last = { message, atMs: clock.nowMs() }
+        const limitMs = typeof limit === 'number' ? limit : limit()
+        if (clock.nowMs() - last.atMs < limitMs) return undefined
+        const cause = message === undefined ? '' : `. ${message}`
+        throw new DeployError('P2P_DEPLOY_REFUSED', `it made no progress for ${spanText(limitMs)}${cause}`)
+      })
     }
     return {
       signal,
       operation: () => this.#operation,
-      until: (check) => this.#until(check),
-      waitFor,
+      until,
+      waitFor: (work) => waitFor(work),
+      complete: (work) => waitFor(work, this.#continuing.signal),
       save,
       report: (message) => {
         if (this.#operation.steps[index]?.message === message) return
@@ -213,8 +298,10 @@ export class OperationRun {
           change({ claimed: target })
           return true
         }
+        // Unlike `waitFor`, this delays the response, so the client sees a step begin if its target is idle.
+        const interrupted = new Promise<false>((resolve) => signal.addEventListener('abort', () => resolve(false)))
         do await this.#until(() => isIdle(target))
-        while (!(await waitFor(exclusively(take))))
+        while (!(await Promise.race([inTurn(target, take), interrupted])))
         await save({})
       },
     }
@@ -229,8 +316,7 @@ export class OperationRun {
     return this.#nextWrite
   }
 
-  #until<T>(check: () => T | undefined | false): Promise<T> {
-    const { signal } = this.#stepping
+  #until<T>(check: () => T | undefined | false, signal = this.#stepping.signal): Promise<T> {
     const { promise, resolve, reject } = Promise.withResolvers<T>()
     const attempt = (): boolean => {
       try {
@@ -276,7 +362,12 @@ export class OperationRun {
   }
 }
 
-/** Whether a retry would not fix the error. */
+function isRunning({ state }: Step): boolean {
+  return state === 'running'
+}
+
+/** Whether a retry would not fix the error. A node may be busy only for a moment. */
 function isRefusal(error: unknown): boolean {
-  return error instanceof DeployError || (error instanceof P2PError && /^P2P_(?:GATEWAY|ARTIFACT)_/.test(error.code))
+  const code = codeOf(error) ?? ''
+  return error instanceof DeployError || (/^P2P_(?:DEPLOY|GATEWAY|ARTIFACT)_/.test(code) && code !== 'P2P_DEPLOY_BUSY')
 }

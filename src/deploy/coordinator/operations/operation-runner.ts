@@ -2,38 +2,39 @@ import type { StoreWrite } from '../../../base/control-store.ts'
 import { DeployError } from '../../../base/errors.ts'
 import { type Recovery, requireConfirmed } from '../../../base/recovery.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
-import type { Timer } from '../../../base/time.ts'
-import type { OperationKind, Operations, OperationStatus, OperationTarget } from '../../contract/operation.ts'
+import { delay, type Timer } from '../../../base/time.ts'
+import type {
+  Cancellation,
+  OperationKind,
+  Operations,
+  OperationStatus,
+  OperationTarget,
+} from '../../contract/operation.ts'
 import type { DesiredState } from '../desired-state.ts'
 import type { Reconciler } from '../reconciler.ts'
 import { rolloutStatus } from '../service-status.ts'
 import { OperationRun, type OperationRunNeeds } from './operation-run.ts'
-import type { OperationRules, PlannedStep, Step, StoredOperation } from './operation.ts'
+import { busyError } from './operation-text.ts'
+import { type OperationRules, type PlannedStep, releaseTimeOf, type Step, type StoredOperation } from './operation.ts'
 
 /** Steps may wait for a deadline, which no change announces. */
 const CHECK_MS = 2_000
+/** How long a change waits for a change of one service, which usually takes a few seconds. Clients wait 30 s for a response. */
+const TURN_WAIT_MS = 20_000
+/** These do not keep their target busy. A secret's steps claim it when their turn comes, and hosts do not conflict with anything. */
+const SHARED_KINDS: readonly OperationKind[] = ['secret', 'route']
 
-const VERBS: Readonly<Record<OperationKind, string>> = {
-  deploy: 'deploying',
-  rollback: 'rolling back',
-  stop: 'stopping',
-  start: 'starting',
-  restart: 'restarting',
-  move: 'moving',
-  remove: 'removing',
-  drain: 'draining',
-  restore: 'restoring',
-  upgrade: 'upgrading',
-}
-
-export interface OperationRunnerNeeds extends Pick<OperationRunNeeds, 'clock' | 'log' | 'store' | 'holds' | 'runners'> {
+export interface OperationRunnerNeeds
+  extends Pick<OperationRunNeeds, 'clock' | 'log' | 'store' | 'holds' | 'runners' | 'describe'> {
   state: DesiredState
   reconciler: Reconciler
   recovery: Recovery
-  rules: Readonly<Record<OperationKind, OperationRules>>
+  rulesOf: (operation: StoredOperation) => OperationRules
+  /** Returns the commands that return a project's databases to a time. */
+  restoreCommands: (project: string, atMs: number) => string[]
 }
 
-export interface NewOperation extends OperationTarget, Pick<StoredOperation, 'kind' | 'by' | 'revision'> {
+export interface NewOperation extends OperationTarget, Pick<StoredOperation, 'kind' | 'by' | 'revision' | 'service'> {
   steps: readonly (PlannedStep & Partial<Pick<Step, 'state' | 'message'>>)[]
 }
 
@@ -41,7 +42,8 @@ export interface NewOperation extends OperationTarget, Pick<StoredOperation, 'ki
 export class OperationRunner implements Operations {
   readonly #needs: OperationRunnerNeeds
   readonly #runs = new Map<number, OperationRun>()
-  readonly #planning = new SerialQueue()
+  /** The changes that are being planned, by target. */
+  readonly #turns = new Map<string, { queue: SerialQueue; size: number }>()
   #unsubscribe: (() => void) | undefined
   #timer: Timer | undefined
 
@@ -64,13 +66,48 @@ export class OperationRunner implements Operations {
     await Promise.all([...this.#runs.values()].map((run) => run.stop()))
   }
 
-  /** Runs a planner while no other one runs, so that two operations cannot both claim a target or a name. */
-  exclusively<T>(plan: () => Promise<T>): Promise<T> {
-    return this.#planning.run(plan)
+  /**
+   * The entrance of every change: runs its planner once no other change works on the target. It waits a short while for a change of one service.
+   * @param plan gets the running operation that `mayReplace` has accepted, and must {@link abandon} that before it begins another
+   * @throws {DeployError} P2P_DEPLOY_BUSY
+   */
+  async enter<T>(
+    target: OperationTarget,
+    plan: (replaced: StoredOperation | undefined) => Promise<T>,
+    mayReplace: (running: StoredOperation) => boolean = () => false,
+  ): Promise<T> {
+    const { clock, recovery } = this.#needs
+    requireConfirmed(recovery, 'Deployments cannot be changed yet')
+    const untilMs = clock.nowMs() + TURN_WAIT_MS
+    for (;;) {
+      const outcome = await this.#inTurn(target, async () => {
+        const running = this.workingOn(target)
+        return running && !mayReplace(running) ? { running } : { result: await plan(running) }
+      })
+      if (!outcome.running) return outcome.result
+      const run = this.#runs.get(outcome.running.id)
+      const leftMs = untilMs - clock.nowMs()
+      if (!run || !isWaitedFor(outcome.running) || leftMs <= 0) throw busyError(outcome.running)
+      const waiting = new AbortController()
+      await Promise.race([run.done, delay(clock, leftMs, waiting.signal)])
+      waiting.abort()
+    }
+  }
+
+  async #inTurn<T>({ scope, subject }: OperationTarget, work: () => Promise<T>): Promise<T> {
+    const key = `${scope} ${subject}`
+    const turns = this.#turns.get(key) ?? { queue: new SerialQueue(), size: 0 }
+    this.#turns.set(key, turns)
+    turns.size++
+    try {
+      return await turns.queue.run(work)
+    } finally {
+      if (--turns.size === 0) this.#turns.delete(key)
+    }
   }
 
   /**
-   * Stores an operation together with other writes, and starts it. Call it inside {@link exclusively}.
+   * Stores an operation together with other writes, and starts it. Call it inside {@link enter}, unless its kind leaves the target free.
    * @param onStored updates the memory after those writes, before any step runs
    * @returns its status once the first steps have begun
    */
@@ -82,7 +119,8 @@ export class OperationRunner implements Operations {
     const { clock, log, store, recovery, reconciler } = this.#needs
     const { kind, subject, by } = planned
     requireConfirmed(recovery, 'Deployments cannot be changed yet')
-    this.requireIdle(planned)
+    const other = SHARED_KINDS.includes(kind) ? undefined : this.workingOn(planned)
+    if (other) throw busyError(other)
     const steps = planned.steps.map((step): Step => ({ state: 'waiting', ...step }))
     const fields = { ...planned, steps, state: 'running', atMs: clock.wallMs(), recovery: recovery.number } as const
     const { id } = await store.add(fields, writes)
@@ -93,9 +131,23 @@ export class OperationRunner implements Operations {
     return this.get(id) as OperationStatus
   }
 
-  /** Ends an operation without undoing it. Its running rollouts and moves continue. */
-  async cancel(id: number, reason: string): Promise<void> {
-    await this.#runs.get(id)?.cancel(reason)
+  async cancel(id: number, cancellation: Cancellation): Promise<OperationStatus> {
+    await this.#runs.get(id)?.cancel(cancellation)
+    this.#needs.reconciler.requestPass()
+    return this.get(id) as OperationStatus
+  }
+
+  /** Ends an operation without undoing it, because another takes over. Its running rollouts and moves continue. */
+  async abandon(id: number, reason: string): Promise<void> {
+    await this.#runs.get(id)?.abandon(reason)
+  }
+
+  /** Waits until an operation meets a condition or has ended. @throws {DeployError} P2P_DEPLOY_BUSY if this node stops leading first */
+  async reached(id: number, isMet: (operation: StoredOperation) => boolean): Promise<StoredOperation> {
+    await this.#runs.get(id)?.reaches(isMet)
+    const operation = this.#needs.store.get(id)
+    if (operation && (operation.state !== 'running' || isMet(operation))) return operation
+    throw new DeployError('P2P_DEPLOY_BUSY', 'The coordinator stopped leading. The next leader finishes the operation')
   }
 
   list(): OperationStatus[] {
@@ -109,10 +161,7 @@ export class OperationRunner implements Operations {
   }
 
   async ended(id: number): Promise<OperationStatus> {
-    await this.#runs.get(id)?.done
-    const status = this.get(id)
-    if (status && status.state !== 'running') return status
-    throw new DeployError('P2P_DEPLOY_BUSY', 'The coordinator stopped leading. The next leader finishes the operation')
+    return this.#statusOf(await this.reached(id, () => false))
   }
 
   /** Returns the operation that is working on a target. */
@@ -120,31 +169,28 @@ export class OperationRunner implements Operations {
     const isTarget = (other: OperationTarget | undefined): boolean =>
       other?.scope === target.scope && other.subject === target.subject
     const claims = ({ state, claimed }: Step): boolean => state === 'running' && isTarget(claimed)
-    return this.#needs.store.running().find((each) => each.id !== except && (isTarget(each) || each.steps.some(claims)))
-  }
-
-  requireIdle(target: OperationTarget): void {
-    const other = this.workingOn(target)
-    if (other) throw new DeployError('P2P_DEPLOY_BUSY', busyText(other), { operation: other.id })
+    const works = (each: StoredOperation): boolean =>
+      (isTarget(each) && !SHARED_KINDS.includes(each.kind)) || each.steps.some(claims)
+    return this.#needs.store.running().find((each) => each.id !== except && works(each))
   }
 
   #run(id: number, mayBegin = (): boolean => true): OperationRun {
-    const { clock, store, rules, reconciler, recovery } = this.#needs
-    const { kind, recovery: begunAfter } = store.get(id) as StoredOperation
+    const { clock, store, rulesOf, reconciler, recovery } = this.#needs
+    const operation = store.get(id) as StoredOperation
     const run = new OperationRun(
       {
         ...this.#needs,
-        rules: rules[kind],
+        rules: rulesOf(operation),
         onChange: () => {
           this.#wake()
           // A pass wakes the clients that wait for a change.
           reconciler.requestPass()
         },
         isIdle: (target) => !this.workingOn(target, id),
-        exclusively: (work) => this.exclusively(work),
+        inTurn: (target, work) => this.#inTurn(target, work),
       },
       id,
-      () => begunAfter === recovery.number && mayBegin(),
+      () => operation.recovery === recovery.number && mayBegin(),
     )
     this.#runs.set(id, run)
     this.#timer ??= clock.every(CHECK_MS, () => this.#wake())
@@ -162,24 +208,40 @@ export class OperationRunner implements Operations {
     for (const [id, run] of this.#runs) {
       // An operation from a backup would replace newer versions and data, and prune services that are wanted again.
       if (store.get(id)?.recovery === recovery.number) run.wake()
-      else void run.cancel("the coordinator's state was restored from a backup")
+      else void run.abandon("the coordinator's state was restored from a backup")
     }
   }
 
-  #statusOf({ steps, recovery: _recovery, ...operation }: StoredOperation): OperationStatus {
+  #statusOf({ steps, recovery: _recovery, cancellation, ...operation }: StoredOperation): OperationStatus {
     const shown = (step: Step): OperationStatus['steps'][number] => {
-      const { title, state, message, notes } = step
+      const { title, state, message, notes, isUndo } = step
       const service = 'service' in step ? step.service : undefined
       const plan = service === undefined ? undefined : this.#needs.state.plan(service)
       const hasRollout = plan && 'generation' in step && plan.rollout.to === step.generation
       const host = step.action === 'route' ? step.route.host : undefined
-      return { title, state, service, host, message, notes, rollout: hasRollout ? rolloutStatus(plan) : undefined }
+      return {
+        title,
+        state,
+        service,
+        host,
+        message,
+        notes,
+        isUndo,
+        rollout: hasRollout ? rolloutStatus(plan) : undefined,
+      }
     }
-    return { ...operation, steps: steps.map(shown) }
+    const releasedAtMs = operation.revision === undefined ? releaseTimeOf({ steps }) : undefined
+    const undoRelease = releasedAtMs === undefined ? [] : this.#needs.restoreCommands(operation.subject, releasedAtMs)
+    return {
+      ...operation,
+      ...(cancellation && { cancelledBy: cancellation.by }),
+      ...(undoRelease.length > 0 && { undoRelease }),
+      steps: steps.map(shown),
+    }
   }
 }
 
-/** Says why a target is busy, and what to do about it. */
-export function busyText({ id, by, kind, subject }: StoredOperation): string {
-  return `${by.replace(/^person:/, '')} is still ${VERBS[kind]} ${subject}: wait for that to finish (p2p operations ${id} --follow)`
+/** Whether other changes wait for an operation, instead of being refused immediately. */
+export function isWaitedFor({ kind, service }: StoredOperation): boolean {
+  return service !== undefined || kind === 'secret'
 }

@@ -1,16 +1,22 @@
 import { type ControlStore, jsonValue, type StoreWrite, parseJsonValue } from '../../../base/control-store.ts'
 import type { NodeId } from '../../../base/identity.ts'
+import { SerialQueue } from '../../../base/serial-queue.ts'
 import type { ArtifactDigest } from '../../../bundles/contract/artifact.ts'
 import { hasEnded, type Step, stepsOf, type StoredOperation } from './operation.ts'
 
 const PREFIX = 'deploy/operation/'
 /** Operations that are kept of each kind and target, so that a slow client still finds its result. */
 const KEPT_MAX = 3
+/** Bounds the operations of services and projects that no longer exist. */
+const TOTAL_MAX = 500
+/** One transaction deletes at most this many. */
+const EXPIRED_MAX = 16
 
 /** The operations, held in the control store and in memory. */
 export class OperationStore {
   readonly #store: ControlStore
   readonly #operations = new Map<number, StoredOperation>()
+  readonly #additions = new SerialQueue()
 
   constructor(store: ControlStore) {
     this.#store = store
@@ -33,15 +39,20 @@ export class OperationStore {
     return this.#operations.get(id)
   }
 
-  /** Stores a new operation together with other writes, and drops the oldest of its kind. Calls must not overlap. */
-  async add(fields: Omit<StoredOperation, 'id'>, writes: readonly StoreWrite[]): Promise<StoredOperation> {
+  /** Stores a new operation together with other writes, and drops the oldest of its kind. */
+  add(fields: Omit<StoredOperation, 'id'>, writes: readonly StoreWrite[]): Promise<StoredOperation> {
+    return this.#additions.run(() => this.#add(fields, writes))
+  }
+
+  async #add(fields: Omit<StoredOperation, 'id'>, writes: readonly StoreWrite[]): Promise<StoredOperation> {
     const all = this.all()
     const operation = { ...fields, id: (all.at(-1)?.id ?? 0) + 1 }
-    const expired = all
-      .filter(
-        ({ kind, scope, subject }) => kind === fields.kind && scope === fields.scope && subject === fields.subject,
-      )
-      .slice(0, 1 - KEPT_MAX)
+    const isSameKind = (other: StoredOperation): boolean =>
+      (['kind', 'scope', 'subject', 'service'] as const).every((key) => other[key] === fields[key])
+    const ended = all.filter(({ state }) => state !== 'running')
+    const expired = [
+      ...new Set([...ended.filter(isSameKind).slice(0, 1 - KEPT_MAX), ...ended.slice(0, 1 - TOTAL_MAX)]),
+    ].slice(0, EXPIRED_MAX)
     const deletes = expired.map(({ id }): StoreWrite => ({ type: 'delete', key: keyOf(id) }))
     await this.#store.transact({ operations: [putOf(operation), ...deletes, ...writes] })
     for (const { id } of expired) this.#operations.delete(id)

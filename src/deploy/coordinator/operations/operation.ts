@@ -1,16 +1,35 @@
 import type { NodeId } from '../../../base/identity.ts'
+import { HOUR_MS } from '../../../base/time.ts'
 import type { BackupSettings } from '../../../data/contract/service-backups.ts'
 import type { DeployRequest, MoveRequest } from '../../contract/deployment.ts'
-import type { OperationStatus, OperationTarget } from '../../contract/operation.ts'
+import type { Cancellation, OperationKind, OperationStatus, OperationTarget } from '../../contract/operation.ts'
 import type { HostRoute } from '../../contract/host-steps.ts'
 
 /* The stored form of operations. A step records whatever it needs to be repeated after a change of leader. */
+
+/** A step fails if it waits this long without progress, unless it sets another limit. */
+export const WAIT_MS_MAX = 10 * 60_000
+/** The limit for waiting until a job's run has finished. */
+export const JOB_WAIT_MS_MAX = 24 * HOUR_MS
+/** The limit for waiting on something that has a limit of its own: a rollout, or another operation. */
+export const OWN_LIMIT = Infinity
+
+/** A deploy sets everything that these operations change, so it may take over from one at any point. */
+export const REPLACEABLE: readonly OperationKind[] = [
+  'deploy',
+  'rollback',
+  'stop',
+  'start',
+  'restart',
+  'scale',
+  'secret',
+]
 
 export type Action =
   | {
       action: 'deploy'
       service: string
-      /** Dropped once the rollout has started. */
+      /** Dropped once the rollout has started. Without it, the step only follows the rollout of `generation`. */
       request?: DeployRequest | undefined
       /** The generation that ran before. */
       from?: number
@@ -27,7 +46,14 @@ export type Action =
       prefetchOn?: readonly NodeId[]
     }
   | { action: 'start' | 'restart'; service: string; generation?: number }
-  | { action: 'stop'; service: string }
+  | { action: 'stop'; service: string; wasRunning?: boolean }
+  /** Rolls out the latest value of a secret. */
+  | { action: 'renew'; service: string; secret: string; generation?: number }
+  /** Cancels the rollout of the generation `undone`. If that has already succeeded, returns to the generation `to`. */
+  | { action: 'revert'; service: string; undone: number; to?: number | undefined }
+  /** Lasts while a client sends an archive, which replaces one of the directories. */
+  | { action: 'import'; service: string; directories: readonly string[] }
+  | { action: 'undrain'; nodeId: NodeId }
   | { action: 'remove'; service: string; isPruned: boolean }
   /** `owners` are the services from which the host may be taken. */
   | { action: 'route'; route: HostRoute; owners: readonly string[] }
@@ -40,6 +66,7 @@ export type Action =
       request: Partial<MoveRequest>
       /** The ID of the service's previous move, or an empty string. Set just before this move begins. */
       previousMove?: string
+      hasBegun?: true
     }
   /** `warnings` are known only while the services are still on the node, and are shown at the end. */
   | { action: 'evacuate'; nodeId: NodeId; isLast: boolean; warnings?: string[] }
@@ -64,11 +91,20 @@ export type Action =
       backup?: BackupSource | undefined
       copy?: string | undefined
       hasBegun?: true
+      /** The IDs of the copies that existed before. The swap adds one, with the data that it replaces. */
+      earlierCopies?: readonly string[]
     }
   | { action: 'place'; directory: string; to: NodeId; from?: NodeId | undefined; previous?: NodeId | undefined }
   /** `wasHealthy` is false if the previous data is lost, because going back would then not help. */
   | { action: 'resume'; service: string; wasHealthy: boolean; isUnchecked?: boolean }
-  | { action: 'unswap'; directory: string; nodeId: NodeId; swapped: string; previous?: string }
+  | {
+      action: 'unswap'
+      directory: string
+      nodeId: NodeId
+      swapped: string
+      earlierCopies?: readonly string[] | undefined
+      previous?: string
+    }
   | { action: 'discard'; directory: string; nodeId: NodeId; copy: string }
 
 export interface BackupSource {
@@ -81,7 +117,7 @@ export interface BackupSource {
   isLatest?: boolean
 }
 
-type StepStatus = Pick<OperationStatus['steps'][number], 'title' | 'state' | 'message' | 'notes'>
+type StepStatus = Pick<OperationStatus['steps'][number], 'title' | 'state' | 'message' | 'notes' | 'isUndo'>
 
 /** Other steps are named by their index, which is always lower. */
 interface StepOrder {
@@ -100,8 +136,9 @@ export type Step<Name extends Action['action'] = Action['action']> = (Action & {
     claimed?: OperationTarget
   }
 
-export interface StoredOperation extends Omit<OperationStatus, 'steps'> {
+export interface StoredOperation extends Omit<OperationStatus, 'steps' | 'cancelledBy' | 'undoRelease'> {
   steps: readonly Step[]
+  cancellation?: Cancellation | undefined
   /** The number of recoveries when it began. */
   recovery: number
 }
@@ -111,10 +148,15 @@ export interface StepContext<Name extends Action['action'] = Action['action']> {
   readonly signal: AbortSignal
   /** Returns the operation as it is now. */
   operation(): StoredOperation
-  /** Waits until `check` returns something. It is called after every change of a deployment or a step, and every few seconds. */
-  until<T>(check: () => T | undefined | false): Promise<T>
-  /** Waits for work that may take long, without delaying the response to the client. */
+  /**
+   * Waits until `check` returns something. It is called after every change of a deployment or a step, and every few seconds.
+   * @param limitMs the step fails once its message has not changed for this long; {@link WAIT_MS_MAX} by default
+   */
+  until<T>(check: () => T | undefined | false, limitMs?: number | (() => number)): Promise<T>
+  /** Waits for work that may take long, without delaying the response to the client. The work must have its own time limit. */
   waitFor<T>(work: Promise<T>): Promise<T>
+  /** Like `waitFor`, but a cancellation waits too, because the work could not be undone while it is in progress. */
+  complete<T>(work: Promise<T>): Promise<T>
   /** Changes the step, and resolves once that is durable. */
   save(changes: Partial<Step<Name>>): Promise<void>
   /** Shows progress, which is not stored. */
@@ -144,8 +186,10 @@ export interface OperationRules {
    * first failure also skips every step that is still waiting.
    */
   undo?(operation: StoredOperation): PlannedStep[]
+  /** Like `undo`, which it defaults to, for an operation that was cancelled. The steps that were interrupted have failed. */
+  cancel?(operation: StoredOperation): PlannedStep[]
   /** Records the result while the operation's holds still apply. May be called again. @returns the operation's message */
-  finish(operation: StoredOperation): Promise<string | undefined> | string | undefined
+  finish(operation: StoredOperation): Promise<string> | string
 }
 
 export function hasEnded({ state }: Pick<Step, 'state'>): boolean {
@@ -157,6 +201,12 @@ export function stepsOf<Name extends Action['action']>(
   ...names: Name[]
 ): Step<Name>[] {
   return steps.filter((step): step is Step & Step<Name> => names.includes(step.action as Name))
+}
+
+/** Returns the time before which none of an operation's release commands can have changed anything. */
+export function releaseTimeOf(operation: Pick<StoredOperation, 'steps'>): number | undefined {
+  const times = stepsOf(operation, 'deploy').flatMap(({ releasedAtMs }) => releasedAtMs ?? [])
+  return times.length > 0 ? Math.min(...times) : undefined
 }
 
 /** Returns the indexes of all the steps so far, for the `after` or `needs` of the next one. */

@@ -1,19 +1,24 @@
 import { DeployError } from '../../../base/errors.ts'
 import type { ArtifactStore } from '../../../bundles/index.ts'
 import type { DeploymentStatus, DeployRequest } from '../../contract/deployment.ts'
-import { deploymentOf, jobProgress, type ServicePlan } from '../../plan/index.ts'
+import { deploymentOf, isJobRunning, isKeptStopped, jobProgress, type ServicePlan } from '../../plan/index.ts'
 import type { ClusterBackups } from '../backups/cluster-backups.ts'
 import type { DesiredState } from '../desired-state.ts'
 import { releaseSettings } from '../release-command.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
 import type { Holds } from './holds.ts'
+import type { OperationStore } from './operation-store.ts'
 import {
+  hasEnded,
+  JOB_WAIT_MS_MAX,
+  OWN_LIMIT,
   type Step,
   type StepContext,
   type StepResult,
   type StepRunner,
   type StepRunners,
   stepsOf,
+  WAIT_MS_MAX,
 } from './operation.ts'
 
 export interface ServiceStepNeeds {
@@ -21,13 +26,14 @@ export interface ServiceStepNeeds {
   orchestrator: StoredOrchestrator
   holds: Holds
   artifacts: Pick<ArtifactStore, 'get'>
+  store: Pick<OperationStore, 'running'>
   backups: Pick<ClusterBackups, 'beginPeriods'>
 }
 
 /** The steps that change one service through the orchestrator, and wait for the result. */
 export function serviceSteps(
   needs: ServiceStepNeeds,
-): Pick<StepRunners, 'deploy' | 'start' | 'restart' | 'stop' | 'remove'> {
+): Pick<StepRunners, 'deploy' | 'start' | 'restart' | 'stop' | 'remove' | 'renew' | 'revert'> {
   const { state, orchestrator } = needs
   const start: StepRunner<'start' | 'restart'> = {
     async run({ action, service, generation }, context) {
@@ -62,18 +68,81 @@ export function serviceSteps(
     stop: {
       async run({ service }, context) {
         const plan = state.plan(service)
-        if (plan && !deploymentOf(plan).isStopped) await orchestrator.stop(service, context.operation().by)
-        await context.until(() => !orchestrator.list([service]).some(isActive))
+        if (plan && !deploymentOf(plan).isStopped) {
+          await context.save({ wasRunning: true })
+          await orchestrator.stop(service, context.operation().by)
+        }
+        await untilExited(needs, [service], context)
         return { state: 'succeeded', message: `Stopped: ${service}` }
       },
     },
     remove: {
       async run({ service, isPruned }, context) {
-        if (state.plan(service)) await context.waitFor(orchestrator.remove(service, context.operation().by, isPruned))
+        if (state.plan(service)) await context.complete(orchestrator.remove(service, context.operation().by, isPruned))
         return { state: 'succeeded', message: `Removed: ${service}. Its data stays on the nodes` }
       },
     },
+    renew: { run: (step, context) => renew(needs, step, context) },
+    revert: { run: (step, context) => revert(needs, step, context) },
   }
+}
+
+async function renew(needs: ServiceStepNeeds, step: Step<'renew'>, context: StepContext<'renew'>): Promise<StepResult> {
+  const { state, orchestrator, store } = needs
+  const { service } = step
+  const { scope, subject, by } = context.operation()
+  let { generation } = step
+  if (generation === undefined || state.lastGeneration(service) < generation) {
+    await context.claim({ scope, subject })
+    await context.until(() => state.plan(service)?.rollout.state !== 'running', OWN_LIMIT)
+    // Secrets that were set meanwhile go out with this rollout, which leaves their own steps nothing to do.
+    const pending = store.running().flatMap((operation) => stepsOf(operation, 'renew'))
+    const secrets = pending.flatMap((each) => (each.service === service && !hasEnded(each) ? each.secret : []))
+    if (orchestrator.outdatedSecrets(service, secrets).length === 0) return { state: 'succeeded' }
+    generation = state.lastGeneration(service) + 1
+    await context.save({ generation })
+    await orchestrator.renewSecrets(service, secrets, by)
+  }
+  return outcomeOf(needs, service, generation, context)
+}
+
+async function revert(
+  needs: ServiceStepNeeds,
+  { service, undone, to }: Step<'revert'>,
+  context: StepContext<'revert'>,
+): Promise<StepResult> {
+  const { state, orchestrator } = needs
+  const { by, cancellation } = context.operation()
+  await orchestrator.revert(service, cancellation?.by ?? by, {
+    undone,
+    to,
+    isAdmin: cancellation?.mayRestorePrivileges ?? false,
+  })
+  await context.until(() => state.plan(service)?.rollout.state !== 'running', OWN_LIMIT)
+  const { rollout } = state.plan(service) ?? {}
+  if (rollout && isKeptStopped(rollout)) await untilExited(needs, [service], context)
+  else if (rollout && rollout.state !== (rollout.to === undone ? 'rolled-back' : 'succeeded'))
+    return { state: 'failed', message: rollout.reason ?? 'its rollout had already finished' }
+  return { state: 'succeeded' }
+}
+
+/** Waits until no instance of the services may still be writing files. */
+async function untilExited(
+  needs: ServiceStepNeeds,
+  services: readonly string[],
+  context: Pick<StepContext, 'until'>,
+): Promise<void> {
+  const limitMs = Math.max(...services.map((service) => exitLimitMs(needs, service)))
+  await context.until(() => !needs.orchestrator.list(services).some(isActive), limitMs)
+}
+
+/** Returns how long a step waits for the instances of a service to exit. */
+export function exitLimitMs(
+  { state, artifacts }: Pick<ServiceStepNeeds, 'state' | 'artifacts'>,
+  service: string,
+): number {
+  const plan = state.plan(service)
+  return WAIT_MS_MAX + ((plan && artifacts.get(deploymentOf(plan).artifact)?.manifest.stopTimeoutMs) ?? 0)
 }
 
 async function deploy(
@@ -81,17 +150,16 @@ async function deploy(
   step: Step<'deploy'>,
   context: StepContext<'deploy'>,
 ): Promise<StepResult> {
-  const { orchestrator, holds } = needs
+  const { holds, backups } = needs
   const { service, replaces, request } = step
-  const notes =
-    request && mayRelease(needs, service, request)
-      ? await needs.backups.beginPeriods(context.operation().subject, context)
-      : []
+  const { scope, subject } = context.operation()
+  const needsRestorePoint = scope === 'project' && request && mayRelease(needs, service, request)
+  const notes = needsRestorePoint ? await backups.beginPeriods(subject, context) : []
   const generation = await startRollout(needs, step, context)
   const result =
     typeof generation === 'number' ? await watchRollout(needs, { ...step, generation }, context) : generation
   if (result.state === 'failed' && replaces.length > 0 && !hasTakenOver(needs, service)) {
-    await context.until(() => !orchestrator.list([service]).some(isActive))
+    await untilExited(needs, [service], context)
     await holds.release((_, held) => replaces.includes(held))
   }
   return notes.length > 0 ? { ...result, notes } : result
@@ -105,10 +173,11 @@ function mayRelease({ state, artifacts }: ServiceStepNeeds, service: string, req
 
 /** @returns the rollout's generation, or why it did not start */
 async function startRollout(
-  { state, orchestrator, holds }: ServiceStepNeeds,
+  needs: ServiceStepNeeds,
   { service, request, generation, replaces }: Step<'deploy'>,
   context: StepContext<'deploy'>,
 ): Promise<number | StepResult> {
+  const { state, orchestrator, holds } = needs
   const { id, by } = context.operation()
   if (!request) return generation as number
   const record = async (started: number, isNew: boolean): Promise<number> => {
@@ -122,14 +191,14 @@ async function startRollout(
   const started = state.plan(service)?.deployments.find((deployment) => deployment.generation === generation)
   if (started && started.artifact === request.artifact && started.by === by) return record(started.generation, true)
   if (replaces.length > 0) {
-    await context.until(() => replaces.every((old) => state.plan(old)?.rollout.state !== 'running'))
+    await context.until(() => replaces.every((old) => state.plan(old)?.rollout.state !== 'running'), OWN_LIMIT)
     await holds.place(replaces, { operation: id, by, reason: `it is being replaced by ${service}` })
-    await context.until(() => !orchestrator.list(replaces).some(isActive))
+    await untilExited(needs, replaces, context)
   }
   const next = state.lastGeneration(service) + 1
   await context.save({ generation: next })
   try {
-    const rollout = await orchestrator.deploy(request, by, id)
+    const rollout = await orchestrator.deploy(request, by)
     return await record(rollout.generation, rollout.generation === next)
   } catch (error) {
     if (!(error instanceof DeployError)) throw error
@@ -151,19 +220,25 @@ async function watchRollout(
       .map((index) => context.operation().steps[index] as Step<'deploy'>)
       .find((other) => other.state === 'failed' || other.state === 'skipped' || isFailing(needs, other))
   const isRunning = (): boolean => rolloutOf(needs, step)?.state === 'running' && !isFailing(needs, step)
-  const cause = await context.until(() => (isRunning() ? failing() : 'ended'))
-  if (cause !== 'ended') {
-    // The rights to return to the previous version were checked with the deploy. The fingerprint makes sure that nothing else is undone.
-    const { fingerprint } = await orchestrator.previewRollback(service, { isAdmin: true })
-    if (isRunning())
-      await orchestrator
-        .rollback(service, `the failure of ${cause.service}`, { isAdmin: true, fingerprint })
-        .catch((error: unknown) => (error instanceof DeployError ? undefined : Promise.reject(error)))
-  }
+  const cause = await context.until(() => (isRunning() ? failing() : 'ended'), OWN_LIMIT)
+  // The rights to return to the previous version were checked with the deploy.
+  if (cause !== 'ended')
+    await orchestrator
+      .revert(service, `the failure of ${cause.service}`, { undone: generation, isAdmin: true })
+      .catch((error: unknown) => (error instanceof DeployError ? undefined : Promise.reject(error)))
   const outcome = await outcomeOf(needs, service, generation, context)
   const plan = state.plan(service)
-  if (outcome.state === 'failed' || !plan || deploymentOf(plan).job?.kind !== 'once' || deploymentOf(plan).count === 0)
-    return outcome
+  // Nothing follows a change of one service, so its job's run need not keep the project busy.
+  if (outcome.state === 'failed' || !plan || context.operation().service !== undefined) return outcome
+  if (deploymentOf(plan).job?.kind !== 'once' || deploymentOf(plan).count === 0) return outcome
+  // A job may wait for other steps, but not for long for a node.
+  const limitMs = (): number => {
+    const { job } = state.plan(service) ?? {}
+    const isBlocked = stepsOf(context.operation(), 'deploy').some(
+      (other) => other.state === 'running' && other.service !== service,
+    )
+    return isBlocked || (job && isJobRunning(job)) ? JOB_WAIT_MS_MAX : WAIT_MS_MAX
+  }
   return context.until((): StepResult | undefined => {
     const { job, rollout } = state.plan(service) ?? {}
     if (!job || rollout?.to !== generation) return { state: 'failed', message: 'another change replaced its run' }
@@ -171,8 +246,9 @@ async function watchRollout(
     if (progress === 'due' && unmet && unmet.state !== 'running')
       return { state: 'failed', message: `it needs ${unmet.service}, which was not deployed` }
     if (progress === 'failed') return { state: 'failed', message: 'its run failed' }
-    return progress === 'succeeded' ? { state: 'succeeded' } : undefined
-  })
+    if (progress === 'succeeded') return { state: 'succeeded' }
+    return void context.report(`Waiting for ${service} to ${isJobRunning(job) ? 'finish' : 'start'} its run`)
+  }, limitMs)
 }
 
 async function outcomeOf(
@@ -181,7 +257,10 @@ async function outcomeOf(
   generation: number,
   { until }: Pick<StepContext, 'until'>,
 ): Promise<StepResult> {
-  await until(() => state.plan(service)?.rollout.to !== generation || state.plan(service)?.rollout.state !== 'running')
+  await until(
+    () => state.plan(service)?.rollout.to !== generation || state.plan(service)?.rollout.state !== 'running',
+    OWN_LIMIT,
+  )
   const plan = state.plan(service)
   if (!plan) return { state: 'failed', message: 'it was removed' }
   const rollout =
@@ -215,7 +294,6 @@ export function hasTakenOver({ state }: Pick<ServiceStepNeeds, 'state'>, success
   return plan !== undefined && plan.rollout.state !== 'failed' && !plan.job
 }
 
-/** Whether an instance may still be writing files. */
 function isActive({ instances }: DeploymentStatus): boolean {
   return instances.some(({ state }) => state === 'starting' || state === 'running' || state === 'stopping')
 }

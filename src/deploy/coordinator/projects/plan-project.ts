@@ -2,7 +2,6 @@ import { ownValue } from '../../../base/own-value.ts'
 import { parseUse } from '../../../base/uses.ts'
 import { fixedPorts } from '../../../bundles/index.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../../contract/deployment.ts'
-import type { OperationKind } from '../../contract/operation.ts'
 import type { ProjectPlan, ProjectRequest } from '../../contract/project.ts'
 import {
   changeTo,
@@ -15,11 +14,12 @@ import {
 } from '../../plan/index.ts'
 import { secretProblem } from '../../secrets/secret-store.ts'
 import type { DeploymentPreviewNeeds } from '../deployment-preview.ts'
+import { busyText } from '../operations/operation-text.ts'
 import type { PreparedDeployment } from '../prepare-deployment.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
 import type { BackupRecord } from '../backups/backup-records.ts'
-import { busyText, type OperationRunner } from '../operations/operation-runner.ts'
-import { type PlannedStep, stepsOf } from '../operations/operation.ts'
+import { isWaitedFor, type OperationRunner } from '../operations/operation-runner.ts'
+import { type PlannedStep, REPLACEABLE, stepsOf } from '../operations/operation.ts'
 import { restoredAccess } from '../rollback.ts'
 import { planSchedules, type ScheduleChange } from './plan-schedules.ts'
 import { limitsFor, pruneDenials, serviceDenials } from './project-rights.ts'
@@ -281,15 +281,19 @@ function projectRefusals(
   const refusals = twice
     ? [{ code: 'P2P_DEPLOY_INVALID', message: `the service ${twice.service} is listed twice` }]
     : []
+  // A service that the project is about to adopt still has operations of its own.
+  const lone = services.flatMap(({ service }) => operations.workingOn({ scope: 'service', subject: service }) ?? [])
+  for (const other of lone.filter(({ kind }) => !REPLACEABLE.includes(kind)))
+    refusals.push({ code: 'P2P_DEPLOY_REFUSED', message: busyText(other) })
   const running = operations.workingOn({ scope: 'project', subject: project })
-  if (!running) return refusals
+  if (!running || isWaitedFor(running)) return refusals
   // Only the running deploy knows which service to start again if the successor fails.
   const renames = stepsOf(running, 'deploy').filter(
     ({ state, replaces, generation }) => state === 'running' && generation !== undefined && replaces.length > 0,
   )
   const messages = renames.map(
     ({ service, replaces }) =>
-      `${service} is still replacing ${replaces.join(', ')}: wait for that to finish, or cancel it with p2p rollback ${service}`,
+      `${service} is still replacing ${replaces.join(', ')}: wait for that to finish, or cancel it (p2p operations cancel ${running.id})`,
   )
   if (!REPLACEABLE.includes(running.kind)) messages.push(busyText(running))
   if (messages.length > 0) return [...refusals, ...messages.map((message) => ({ code: 'P2P_DEPLOY_REFUSED', message }))]
@@ -297,9 +301,6 @@ function projectRefusals(
     ? refusals
     : [...refusals, { code: 'P2P_DEPLOY_BUSY', message: `${busyText(running)}, or use --force to replace it` }]
 }
-
-/** A deploy sets everything that these operations change, so it may take over from one at any point. */
-const REPLACEABLE: readonly OperationKind[] = ['deploy', 'rollback', 'stop', 'start', 'restart']
 
 /** @param plans all services, as they would be after the deploy */
 function pruneRefusals(

@@ -4,22 +4,35 @@ import type { ProjectDeploy, ProjectStatus } from '../../contract/project.ts'
 import { revisionText } from '../../contract/source.ts'
 import { deploymentOf } from '../../plan/index.ts'
 import type { ClusterBackups } from '../backups/cluster-backups.ts'
-import { type OperationRules, type Step, stepsOf, type StoredOperation } from '../operations/operation.ts'
+import { actorOf, firstFailure } from '../operations/operation-text.ts'
+import {
+  type OperationRules,
+  releaseTimeOf,
+  type Step,
+  stepsOf,
+  type StoredOperation,
+} from '../operations/operation.ts'
 import { hasTakenOver } from '../operations/service-steps.ts'
 import { plansOf, type ProjectNeeds } from './plan-project.ts'
-import { returnSteps } from './project-steps.ts'
+import { restartSteps, returnSteps, revertSteps } from './project-steps.ts'
 import type { StoredDeploy } from './project-store.ts'
 import { runningRevision } from './revisions.ts'
 
 type ResultNeeds = Pick<ProjectNeeds, 'state' | 'records' | 'orchestrator'>
 type RuleNeeds = ResultNeeds & { backups: Pick<ClusterBackups, 'restoreCommands'> }
-type ProjectKind = 'deploy' | 'rollback' | 'stop' | 'start' | 'restart' | 'move' | 'remove'
+export type ProjectKind = 'deploy' | 'rollback' | 'stop' | 'start' | 'restart' | 'move' | 'remove'
 
 /** Records and words the results of a project's operations. */
 export function projectRules(needs: RuleNeeds): Record<ProjectKind, OperationRules> {
   const { records, orchestrator } = needs
-  const deploy: OperationRules = { finish: (operation) => finishDeploy(needs, operation) }
+  const deploy: OperationRules = {
+    // Once every rollout has succeeded, hosts may have changed hands and services may be gone, so the new versions stay.
+    cancel: (operation) =>
+      stepsOf(operation, 'deploy').some(({ state }) => state !== 'succeeded') ? revertSteps(operation, true) : [],
+    finish: (operation) => finishDeploy(needs, operation),
+  }
   const start: OperationRules = {
+    cancel: (operation) => revertSteps(operation, false),
     finish: (operation) =>
       operation.state === 'succeeded'
         ? `${operation.subject} was ${operation.kind}ed. ${runningText(needs, operation.subject)}`
@@ -31,13 +44,15 @@ export function projectRules(needs: RuleNeeds): Record<ProjectKind, OperationRul
     start,
     restart: start,
     stop: {
-      finish: ({ subject, state, steps }) =>
+      cancel: restartSteps,
+      finish: ({ subject, state, steps, cancellation }) =>
         state === 'succeeded'
           ? `${subject} is stopped on all nodes. To start it again: p2p start ${subject}`
-          : `Not stopped: ${servicesLeft(steps)}`,
+          : `Not stopped: ${cancellation ? subject : servicesLeft(steps)}`,
     },
     move: {
-      undo: returnSteps,
+      undo: (operation) => returnSteps(operation, ({ state }) => state === 'succeeded'),
+      cancel: (operation) => returnSteps(operation, ({ state }) => state !== 'skipped'),
       finish({ subject, state }) {
         const statuses = orchestrator.list(plansOf(subject, needs.state.plans()).map(({ service }) => service))
         const byPlace = Map.groupBy(statuses, (status) => placesOf(status).join(', '))
@@ -60,7 +75,7 @@ export function projectRules(needs: RuleNeeds): Record<ProjectKind, OperationRul
 
 async function finishDeploy(needs: RuleNeeds, operation: StoredOperation): Promise<string> {
   const { state, records, orchestrator } = needs
-  const { kind, scope, subject, by, steps } = operation
+  const { kind, subject, by, steps, cancellation } = operation
   const rollouts = stepsOf(operation, 'deploy')
   // The hold ends with this operation, and a predecessor that could not be pruned must not run beside its successor.
   for (const { service, replaces, generation } of rollouts) {
@@ -68,7 +83,7 @@ async function finishDeploy(needs: RuleNeeds, operation: StoredOperation): Promi
     for (const plan of replaces.flatMap((old) => state.plan(old) ?? []))
       if (!deploymentOf(plan).isStopped) await orchestrator.stop(plan.service, by)
   }
-  const [releasedAtMs] = rollouts.flatMap((step) => step.releasedAtMs ?? []).sort((a, b) => a - b)
+  const releasedAtMs = releaseTimeOf(operation)
   const revision = records.revisions(subject).find(({ number }) => number === operation.revision)
   if (revision) {
     const deploy = storedDeployOf(operation)
@@ -84,24 +99,30 @@ async function finishDeploy(needs: RuleNeeds, operation: StoredOperation): Promi
     })
     await records.update(subject, () => ({ deploy }))
   }
-  if (scope === 'service') return firstFailure(steps) ?? `${subject} is deployed`
   if (operation.state === 'succeeded') return runningText(needs, subject)
   const [left, again] = [servicesLeft(rollouts), kind === 'deploy' ? 'deploy' : 'roll back']
   const problem = left === '' ? firstFailure(steps) : `Not ${kind === 'deploy' ? 'deployed' : 'rolled back'}: ${left}`
-  const commands = releasedAtMs === undefined ? [] : needs.backups.restoreCommands(subject, releasedAtMs)
-  const undo =
-    commands.length === 0
-      ? ''
-      : `. A release command may have changed the database. To undo that, and lose every later change: ${commands.join('; ')}`
-  return `${problem}. Fix the cause and ${again} again to continue. ${runningText(needs, subject)}${undo}`
+  const result = `${runningText(needs, subject)}${undoReleaseText(needs, operation)}`
+  if (!cancellation) return `${problem}. Fix the cause and ${again} again to continue. ${result}`
+  return [firstFailure(steps.filter(({ isUndo }) => isUndo)), result].filter(Boolean).join('. ')
+}
+
+/** Returns the sentences to append to the result of a failed operation, if it ran a release command that a restore can undo. */
+export function undoReleaseText({ backups }: Pick<RuleNeeds, 'backups'>, operation: StoredOperation): string {
+  const atMs = releaseTimeOf(operation)
+  const commands = atMs === undefined ? [] : backups.restoreCommands(operation.subject, atMs)
+  if (commands.length === 0) return ''
+  return `. A release command may have changed the database. To undo that, and lose every later change: ${commands.join('; ')}`
 }
 
 /** Returns the progress of a deploy in the form of the project's status. Its backups do not decide whether the revision succeeded. */
 export function storedDeployOf(operation: StoredOperation): StoredDeploy {
   const { revision: number = 0, by, atMs, recovery } = operation
-  const steps = operation.steps.filter(({ action }) => action !== 'schedule')
+  const steps = operation.steps.filter(({ action, isUndo }) => action !== 'schedule' && !isUndo)
   const result = steps.every(({ state }) => state === 'succeeded') ? 'succeeded' : 'failed'
-  const reason = operation.message ?? firstFailure(steps.filter(({ action }) => action !== 'deploy'))
+  const cancelled =
+    operation.cancellation && result === 'failed' ? `Cancelled by ${actorOf(operation.cancellation.by)}` : undefined
+  const reason = cancelled ?? operation.message ?? firstFailure(steps.filter(({ action }) => action !== 'deploy'))
   const stepOf = ({ service, state, from, generation, message }: Step<'deploy'>): ProjectDeploy['steps'][number] => {
     const isWaiting = state === 'running' && generation === undefined
     return { service, state: isWaiting ? 'waiting' : state, from, generation, reason: message }
@@ -135,10 +156,7 @@ function runningText(needs: ResultNeeds, project: string): string {
 }
 
 function servicesLeft(steps: readonly Step[]): string {
-  return steps.flatMap((step) => (step.state !== 'succeeded' && 'service' in step ? step.service : [])).join(', ')
-}
-
-function firstFailure(steps: readonly Step[]): string | undefined {
-  const failed = steps.find(({ state }) => state === 'failed')
-  return failed && `The step "${failed.title}" failed: ${failed.message}`
+  return steps
+    .flatMap((step) => (step.state !== 'succeeded' && !step.isUndo && 'service' in step ? step.service : []))
+    .join(', ')
 }

@@ -2,7 +2,7 @@ import type { DeploymentStatus, MoveRequest } from '../../contract/deployment.ts
 import { placesOf } from '../../contract/move-progress.ts'
 import type { HostSteps } from '../../contract/host-steps.ts'
 import { deploymentOf, type ServicePlan, stopOrderOf } from '../../plan/index.ts'
-import { allOf, type PlannedStep, stepsOf, type StoredOperation } from '../operations/operation.ts'
+import { allOf, type PlannedStep, type Step, stepsOf, type StoredOperation } from '../operations/operation.ts'
 import type { ScheduleChange } from './plan-schedules.ts'
 
 /* Pure planners of a project's operations. Services are always given after those that they depend on. */
@@ -90,14 +90,56 @@ export function moveStepsFor(moved: readonly DeploymentStatus[], request: MoveRe
   })
 }
 
-/** Moves the groups back that a failed move has taken away. A group that started without its data has nothing to return to. */
-export function returnSteps(operation: StoredOperation): PlannedStep[] {
-  const moved = stepsOf(operation, 'move').filter(({ state, request }) => state === 'succeeded' && !request.withoutData)
+/**
+ * Moves the groups back that a failed or cancelled move has taken away. A group that started without its data has nothing to return to.
+ * @param offset the number of steps that are added before these
+ */
+export function returnSteps(
+  operation: StoredOperation,
+  applies: (step: Step<'move'>) => boolean,
+  offset = 0,
+): PlannedStep[] {
+  const moved = stepsOf(operation, 'move').filter(
+    (step) => applies(step) && (step.hasBegun ?? step.previousMove !== undefined) && !step.request.withoutData,
+  )
   return moved.toReversed().map(({ service, request: { from, to } }, index) => ({
     action: 'move',
     title: `Move ${service} back to ${from}`,
     service,
     request: { from: to, to: from },
+    after: [operation.steps.length + offset + index - 1],
+  }))
+}
+
+/**
+ * Undoes the rollouts of a cancelled operation. Those in progress are cancelled together.
+ * @param includesFinished whether the services that already have their new version go back too, clients first
+ */
+export function revertSteps(operation: StoredOperation, includesFinished: boolean): PlannedStep[] {
+  const begun = stepsOf(operation, 'deploy', 'start', 'restart', 'renew').filter(
+    (step) => step.generation !== undefined,
+  )
+  const stepOf = (step: (typeof begun)[number]): PlannedStep => ({
+    action: 'revert',
+    title: `Undo the change of ${step.service}`,
+    service: step.service,
+    undone: step.generation as number,
+    to: 'from' in step ? step.from : undefined,
+  })
+  const steps = begun.filter(({ state }) => state === 'failed').map(stepOf)
+  const finished = begun.filter((step) => includesFinished && step.state === 'succeeded' && 'from' in step)
+  for (const step of finished.toReversed())
+    steps.push({ ...stepOf(step), after: allOf(steps).map((index) => operation.steps.length + index) })
+  return steps
+}
+
+/** Starts the services again that a cancelled operation has stopped, clients last. */
+export function restartSteps(operation: StoredOperation): PlannedStep[] {
+  const stopped = stepsOf(operation, 'stop').filter(({ wasRunning }) => wasRunning)
+  return stopped.toReversed().map(({ service }, index) => ({
+    action: 'start',
+    title: `Start ${service} again`,
+    service,
     after: [operation.steps.length + index - 1],
   }))
 }

@@ -1,6 +1,7 @@
 import { DeployError, messageOf } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/log.ts'
 import type { Recovery } from '../../../base/recovery.ts'
+import { SerialQueue } from '../../../base/serial-queue.ts'
 import type { MoveRequest } from '../../contract/deployment.ts'
 import { servicesToMove } from '../../contract/move-progress.ts'
 import type { OperationKind, OperationStatus, OperationTarget } from '../../contract/operation.ts'
@@ -16,7 +17,9 @@ import {
   type ServiceDefinitions,
 } from '../../contract/project.ts'
 import { deploymentOf } from '../../plan/index.ts'
-import type { PlannedStep } from '../operations/operation.ts'
+import { isWaitedFor } from '../operations/operation-runner.ts'
+import { actorOf, busyError } from '../operations/operation-text.ts'
+import { type PlannedStep, REPLACEABLE, type StoredOperation } from '../operations/operation.ts'
 import type { Reconciler } from '../reconciler.ts'
 import { rolloutStatus } from '../service-status.ts'
 import { convertEarlierDeploy } from './earlier-deploys.ts'
@@ -39,6 +42,8 @@ export interface StoredProjectsNeeds extends ProjectNeeds {
 /** Checks the requests for projects, and turns each into an operation. */
 export class StoredProjects implements Projects {
   readonly #needs: StoredProjectsNeeds
+  /** Two projects must not both claim the name of a service. */
+  readonly #deploys = new SerialQueue()
 
   constructor(needs: StoredProjectsNeeds) {
     this.#needs = needs
@@ -49,7 +54,11 @@ export class StoredProjects implements Projects {
     const { records, operations, log } = this.#needs
     for (const { name } of records.all())
       await operations
-        .exclusively(() => this.#convert(name))
+        .enter(
+          targetOf(name),
+          () => this.#convert(name),
+          () => true,
+        )
         .catch((error: unknown) =>
           log.warning("Failed to convert a project's last deploy", { project: name, reason: messageOf(error) }),
         )
@@ -101,7 +110,9 @@ export class StoredProjects implements Projects {
   }
 
   rollbackRequest(choice: RollbackChoice): ProjectRequest {
-    if (!choice.force) this.#needs.operations.requireIdle(targetOf(choice.project))
+    const running = this.#needs.operations.workingOn(targetOf(choice.project))
+    // Which revision to return to depends on the result of a deploy.
+    if (running && !choice.force && !isWaitedFor(running)) throw busyError(running)
     return rollbackRequest(this.#needs, choice)
   }
 
@@ -110,76 +121,78 @@ export class StoredProjects implements Projects {
   }
 
   deploy(request: ProjectRequest, hosts: HostSteps, by: string): Promise<ProjectStatus> {
+    const { operations } = this.#needs
+    return operations.enter(
+      targetOf(request.project),
+      () => this.#deploys.run(() => this.#deploy(request, hosts, by)),
+      // The plan words the refusal, together with any others.
+      (running) => !isWaitedFor(running) || (request.force === true && REPLACEABLE.includes(running.kind)),
+    )
+  }
+
+  async #deploy(request: ProjectRequest, hosts: HostSteps, by: string): Promise<ProjectStatus> {
     const { records, clock, operations, secrets } = this.#needs
     const { project, services, prune, file, source, reason, rollback } = request
     const target = targetOf(project)
-    return operations.exclusively(async () => {
-      await this.#convert(project)
-      const replaced = operations.workingOn(target)
-      if (replaced) {
-        requireAccepted(await this.plan(request))
-        await operations.cancel(
-          replaced.id,
-          `Superseded: ${by.replace(/^person:/, '')} has changed ${project} in the meantime`,
-        )
-      }
-      const { plan, rollouts, schedules, deployments } = await planProject(this.#needs, request)
-      requireAccepted(plan)
-      const names = [...services.map(({ service }) => service), ...ownedServices(this.#needs, project)]
-      const values = services.flatMap(({ secretValues = [] }) => secretValues)
-      const definitions = services.flatMap(({ service, definition, request: { artifact } }) =>
-        definition ? { service, artifact, definition } : [],
-      )
-      const owners = [...new Set([...records.get(project).knownServices, ...names])]
-      const pruned = prune ? plan.unlisted : []
-      const steps = deploySteps({ rollouts, schedules, hosts, owners, pruned })
-      const [latest] = records.revisions(project)
-      const revision: Revision = {
-        by,
-        file,
-        source,
-        reason,
-        definitions,
-        hosts: hosts.owned,
-        unlisted: plan.unlisted,
-        number: (latest?.number ?? 0) + 1,
-        state: 'running',
-        atMs: clock.wallMs(),
-        rollbackTo: rollback?.to,
-        changedServices: steps.flatMap((step) => ('service' in step ? step.service : [])),
-        deployments: deployments.filter(({ service }) => !pruned.includes(service)),
-        secrets: Object.fromEntries([
-          ...(rollback?.ownSecrets ?? []).map((name) => [name, null] as const),
-          ...values.map(
-            ({ name, value }) => [name, secrets.isLatest(name, value) ? null : secrets.nextVersion(name)] as const,
-          ),
-        ]),
-      }
-      const isIdle =
-        latest?.state === 'succeeded' &&
-        steps.length === schedules.length &&
-        !changesSecrets(revision) &&
-        isSameRevision(latest, revision)
-      await records.update(project, (record) => ({
-        definitions,
-        knownServices: owners,
-        secrets: [...new Set([...record.secrets, ...values.map(({ name }) => name)])],
-        // A host stays the project's until it has been removed, which a failed deploy does not do.
-        hosts: [...new Set([...hosts.owned.map(({ host }) => host), ...hosts.removed])].sort(),
-        ...(!isIdle && { file, source }),
-      }))
-      await this.#adopt(project, names, values, by)
-      const planned = { ...target, kind: rollback ? 'rollback' : 'deploy', by, steps } as const
-      const operation = !isIdle
-        ? await operations.begin(
-            { ...planned, revision: revision.number },
-            ...records.prepareRevision(project, revision),
-          )
-        : steps.length > 0
-          ? await operations.begin(planned)
-          : undefined
-      return { ...this.#statusOf(project), operation }
-    })
+    await this.#convert(project)
+    const replaced = operations.workingOn(target)
+    if (replaced) {
+      requireAccepted(await this.plan(request))
+      await operations.abandon(replaced.id, `Superseded: ${actorOf(by)} has changed ${project} in the meantime`)
+    }
+    const { plan, rollouts, schedules, deployments } = await planProject(this.#needs, request)
+    requireAccepted(plan)
+    const names = [...services.map(({ service }) => service), ...ownedServices(this.#needs, project)]
+    const values = services.flatMap(({ secretValues = [] }) => secretValues)
+    const definitions = services.flatMap(({ service, definition, request: { artifact } }) =>
+      definition ? { service, artifact, definition } : [],
+    )
+    const owners = [...new Set([...records.get(project).knownServices, ...names])]
+    const pruned = prune ? plan.unlisted : []
+    const steps = deploySteps({ rollouts, schedules, hosts, owners, pruned })
+    const [latest] = records.revisions(project)
+    const revision: Revision = {
+      by,
+      file,
+      source,
+      reason,
+      definitions,
+      hosts: hosts.owned,
+      unlisted: plan.unlisted,
+      number: (latest?.number ?? 0) + 1,
+      state: 'running',
+      atMs: clock.wallMs(),
+      rollbackTo: rollback?.to,
+      changedServices: steps.flatMap((step) => ('service' in step ? step.service : [])),
+      deployments: deployments.filter(({ service }) => !pruned.includes(service)),
+      secrets: Object.fromEntries([
+        ...(rollback?.ownSecrets ?? []).map((name) => [name, null] as const),
+        ...values.map(
+          ({ name, value }) => [name, secrets.isLatest(name, value) ? null : secrets.nextVersion(name)] as const,
+        ),
+      ]),
+    }
+    const isIdle =
+      latest?.state === 'succeeded' &&
+      steps.length === schedules.length &&
+      !changesSecrets(revision) &&
+      isSameRevision(latest, revision)
+    await records.update(project, (record) => ({
+      definitions,
+      knownServices: owners,
+      secrets: [...new Set([...record.secrets, ...values.map(({ name }) => name)])],
+      // A host stays the project's until it has been removed, which a failed deploy does not do.
+      hosts: [...new Set([...hosts.owned.map(({ host }) => host), ...hosts.removed])].sort(),
+      ...(!isIdle && { file, source }),
+    }))
+    await this.#adopt(project, names, values, by)
+    const planned = { ...target, kind: rollback ? 'rollback' : 'deploy', by, steps } as const
+    const operation = !isIdle
+      ? await operations.begin({ ...planned, revision: revision.number }, ...records.prepareRevision(project, revision))
+      : steps.length > 0
+        ? await operations.begin(planned)
+        : undefined
+    return { ...this.#statusOf(project), operation }
   }
 
   control(project: string, kind: 'stop' | 'start' | 'restart', by: string): Promise<OperationStatus> {
@@ -227,15 +240,14 @@ export class StoredProjects implements Projects {
   ): Promise<OperationStatus> {
     const { operations } = this.#needs
     const target = targetOf(project)
-    return operations.exclusively(async () => {
-      const running = operations.workingOn(target)
-      if (replaces && running?.kind === 'deploy') {
-        replaces()
-        await operations.cancel(running.id, `Superseded: ${project} is being removed`)
+    const begin = async (replaced: StoredOperation | undefined): Promise<OperationStatus> => {
+      if (replaced) {
+        replaces?.()
+        await operations.abandon(replaced.id, `Superseded: ${project} is being removed`)
       }
-      operations.requireIdle(target)
       return operations.begin({ ...target, kind, by, steps: await plan() })
-    })
+    }
+    return operations.enter(target, begin, (running) => replaces !== undefined && running.kind === 'deploy')
   }
 
   async #convert(project: string): Promise<void> {

@@ -175,6 +175,12 @@ export class StubDeployments implements Orchestrator {
     return { nodeId: 'worker-1', release: async () => void this.done.push(['release']) }
   }
 
+  async prepareImport(service: string, { node }: { node: string | undefined }) {
+    return { ...(await this.prepareCommand(service, node)), signal: new AbortController().signal }
+  }
+
+  requireStableData(): void {}
+
   async previewRollback(service: string): Promise<RollbackPreview> {
     const lists = { changes: [], restored: [], notes: [], refusals: [] }
     return { service, current: { generation: 2, version: '1.0.0' }, summary: 'Roll back', fingerprint: 'f', ...lists }
@@ -388,7 +394,7 @@ export function stubOperations(
     list: () => [OPERATION],
     get: () => OPERATION,
     ended: async () => OPERATION,
-    requireIdle: () => {},
+    cancel: async () => OPERATION,
     routeAfter: async () => OPERATION,
     restorePoints: () => [],
     planRestore: () => ({ backups: {}, services: [], consequences: [] }),

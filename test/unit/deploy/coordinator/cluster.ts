@@ -267,6 +267,13 @@ export class Cluster {
       await this.settled()
   }
 
+  /** Advances time until a request has its response, such as a change that waits for its turn. */
+  async awaited<T>(request: Promise<T>): Promise<T> {
+    const outcome = Promise.allSettled([request]).then(() => true)
+    while (!(await Promise.race([outcome, this.settled()]))) await this.pass(500)
+    return request
+  }
+
   /** Advances time until the rollout finishes. @returns its final state */
   async ended(service: string): Promise<string> {
     for (let i = 0; i < 200; i++) {

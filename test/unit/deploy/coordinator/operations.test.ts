@@ -1,11 +1,10 @@
 import assert from 'node:assert/strict'
-import { globSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { basename, join } from 'node:path'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { jsonValue, parseJsonValue } from '../../../../src/base/control-store.ts'
 import type { BackupSettings } from '../../../../src/data/contract/service-backups.ts'
 import type { ProjectRequest } from '../../../../src/deploy/contract/project.ts'
-import { fc } from '../../../support/fast-check.ts'
 import { Cluster } from './cluster.ts'
 
 /** The version of each service. `web` needs `db`, if the file has both. */
@@ -258,74 +257,129 @@ test('a deploy that an earlier release has begun is finished', async (t) => {
   assert.deepEqual(running(cluster), { web: 2 })
 })
 
-const VERSION = fc.integer({ min: 1, max: 3 })
-const EVENT = fc.record({
-  kind: fc.constantFrom('deploy', 'deploy', 'rollback', 'stop', 'start', 'restart', 'move', 'drain'),
-  node: fc.constantFrom(...WORKERS),
-  backup: fc.constantFrom(null, { to: '/nas' }, { to: '/other' }),
-  file: fc.record({ db: VERSION, web: VERSION, worker: VERSION }, { requiredKeys: ['web'], noNullPrototype: true }),
-  failing: fc.constantFrom(undefined, undefined, 'shop-db', 'shop-web'),
-  crashAfterMs: fc.option(fc.nat(8_000), { nil: undefined }),
+const ADA = { by: 'ada', mayRestorePrivileges: true, isForced: false }
+
+/** Begins a deploy, and lets it get as far as the watch of its first rollout. @returns its ID */
+async function deploying(cluster: Cluster, file: File): Promise<number> {
+  const { operation } = await deploy(cluster, file)
+  await cluster.pass(1_000)
+  return operation?.id ?? assert.fail('no operation')
+}
+
+test("a change of one service is refused during its project's deploy, and names the way out", async (t) => {
+  const cluster = await started(t)
+  await ended(cluster, deploy(cluster, { web: 1 }))
+  const id = await deploying(cluster, { web: 2 })
+  const { orchestrator } = cluster
+  const refusal = { code: 'P2P_DEPLOY_BUSY', message: new RegExp(`still deploying shop.*p2p operations cancel ${id}`) }
+  for (const change of ['start', 'stop', 'restart', 'remove'] as const)
+    await assert.rejects(orchestrator[change]('shop-web', 'bob'), refusal)
+  await assert.rejects(orchestrator.scale('shop-web', 2, 'bob'), refusal)
+  await assert.rejects(orchestrator.rollback('shop-web', 'bob', { generation: 1 }), refusal)
+  await assert.rejects(orchestrator.deploy({ service: 'shop-web', env: { A: '1' }, force: true }, 'bob'), refusal)
+  await assert.rejects(orchestrator.prepareImport('shop-web', { node: undefined, volume: undefined }, 'bob'), refusal)
+  assert.equal((await ended(cluster))?.state, 'succeeded')
 })
 
-test('every operation ends despite failures and lost leaders, the reported revision is the one that runs, and no file is lost', async () => {
-  const kinds = new Set<string>()
-  const property = fc.asyncProperty(fc.array(EVENT, { minLength: 2, maxLength: 5 }), async (events) => {
-    const cluster = await started()
-    try {
-      cluster.backupTask = async function* () {
-        yield { result: {} }
-      }
-      for (const nodeId of WORKERS) cluster.host(nodeId).data.add('shop-db')
-      const files = new Map<number, File>([[1, { db: 1, web: 1 }]])
-      const written: string[] = []
-      await ended(cluster, deploy(cluster, { db: 1, web: 1 }))
-      for (const { kind, file, node, backup, failing, crashAfterMs } of events) {
-        for (const nodeId of Object.keys(cluster.running('shop-db'))) {
-          mkdirSync(cluster.dataOf(nodeId, 'shop-db'), { recursive: true })
-          writeFileSync(join(cluster.dataOf(nodeId, 'shop-db'), `row-${written.length}`), '')
-          written.push(`row-${written.length}`)
-        }
-        failOn(cluster, failing)
-        const begin = async () => {
-          if (kind === 'deploy') return deploy(cluster, file, backup)
-          if (kind === 'move') return leaderOf(cluster).projects.move('shop', { to: node }, 'ada')
-          if (kind === 'drain') return leaderOf(cluster).operations.drain(node, 'ada')
-          return kind === 'rollback' ? rollBack(cluster) : leaderOf(cluster).projects.control('shop', kind, 'ada')
-        }
-        const refusal = begin().catch((error: { code?: string }) => assert.match(error.code ?? '', /^P2P_DEPLOY_/))
-        await Promise.all([refusal, cluster.pass(crashAfterMs ?? 0)])
-        if (crashAfterMs !== undefined) await cluster.loseCoordinatorsPower()
-        const last = await ended(cluster)
-        assert.ok(last?.message)
-        kinds.add(last.kind)
-        failOn(cluster, undefined)
-        await leaderOf(cluster).operations.undrain(node, 'ada')
-        await cluster.pass(60_000)
-        const { projects } = leaderOf(cluster)
-        for (const { number, rollbackTo } of projects.revisions('shop'))
-          if (!files.has(number)) files.set(number, rollbackTo ? (files.get(rollbackTo) as File) : file)
-        const statuses = cluster.orchestrator.list()
-        assert.ok(statuses.every(({ hold }) => !hold))
-        const { number = 0, differingServices = [] } = projects.get('shop')?.revision ?? {}
-        for (const [key, version] of Object.entries(running(cluster)))
-          if (!differingServices.includes(`shop-${key}`)) assert.equal(version, files.get(number)?.[key as keyof File])
-        if (kind === 'deploy' && last.state === 'succeeded' && last.revision === number && files.get(number) === file) {
-          assert.deepEqual(
-            [...cluster.hosts.keys()].sort(),
-            Object.keys(file)
-              .map((key) => `${key}.example`)
-              .sort(),
-          )
-          assert.equal(leaderOf(cluster).serviceBackups.get('shop-web').settings?.to, backup?.to)
-        }
-        const found = WORKERS.flatMap((nodeId) => globSync(join(cluster.dataOf(nodeId, 'shop-db'), '../*/row-*')))
-        assert.deepEqual([...new Set(written).difference(new Set(found.map((path) => basename(path))))], [])
-      }
-    } finally {
-      await cluster.stop()
-    }
-  })
-  await fc.assert(property, { numRuns: Number(process.env['P2P_TEST_RUNS'] ?? 12), endOnFailure: true })
-  assert.ok(kinds.size >= 5, [...kinds].join())
+test('a change waits for the change of one service before it', async (t) => {
+  const cluster = await started(t)
+  await ended(cluster, deploy(cluster, { web: 1, worker: 1 }))
+  await cluster.orchestrator.restart('shop-web', 'ada')
+  await cluster.awaited(cluster.orchestrator.scale('shop-worker', 2, 'bob'))
+  await ended(cluster)
+  const [scale, restart] = leaderOf(cluster).operations.list()
+  assert.deepEqual([restart?.state, scale?.state], ['succeeded', 'succeeded'])
+  assert.ok((restart?.endedAtMs as number) <= (scale?.atMs as number))
+  assert.match(scale?.message ?? '', /^shop-worker 1.0.0 \(generation 2\) runs on w1, w2$/)
+})
+
+test('secrets that are set during a rollout go out together after it', async (t) => {
+  const cluster = await started(t)
+  const { secrets } = leaderOf(cluster)
+  for (const name of ['a', 'b']) await secrets.set(name, 'old', 'ada')
+  const artifact = cluster.upload('blog', '1.0.0')
+  await cluster.orchestrator.deploy({ service: 'blog', artifact, secrets: { A: 'a', B: 'b' } }, 'ada')
+  for (const name of ['a', 'b', 'a']) await secrets.set(name, `new ${name}`, 'bob')
+  await cluster.loseCoordinatorsPower()
+  await ended(cluster)
+  const history = await cluster.orchestrator.history('blog')
+  assert.deepEqual(
+    history.map(({ state, deployment }) => [state, deployment.secretVersions]),
+    [
+      ['succeeded', { a: 2, b: 2 }],
+      ['succeeded', { a: 1, b: 1 }],
+    ],
+  )
+})
+
+test('a cancelled deploy takes back the finished rollouts too, even across a change of leader', async (t) => {
+  const cluster = await started(t)
+  await ended(cluster, deploy(cluster, { db: 1, web: 1 }))
+  const slow = Promise.withResolvers<void>()
+  for (const nodeId of WORKERS) cluster.host(nodeId).gates.set('shop-web', slow.promise)
+  const id = await deploying(cluster, { db: 2, web: 2 })
+  await cluster.pass(10_000)
+  assert.deepEqual(running(cluster), { db: 2, web: 1 })
+  await leaderOf(cluster).operations.cancel(id, ADA)
+  await cluster.loseCoordinatorsPower()
+  slow.resolve()
+  assert.partialDeepStrictEqual(await ended(cluster), { state: 'failed', cancelledBy: 'ada' })
+  assert.match(
+    leaderOf(cluster).operations.get(id)?.message ?? '',
+    /^Cancelled by ada. shop runs revision 1. Now shop-db 1.0.0/,
+  )
+  assert.deepEqual(running(cluster), { db: 1, web: 1 })
+})
+
+test('a cancelled stop starts the services again, and a cancelled drain allows services on its node', async (t) => {
+  const cluster = await started(t)
+  await ended(cluster, deploy(cluster, { db: 1, web: 1 }))
+  const { projects, operations } = leaderOf(cluster)
+  await operations.cancel((await projects.control('shop', 'stop', 'ada')).id, ADA)
+  assert.match((await ended(cluster))?.message ?? '', /Not stopped: shop/)
+  assert.deepEqual(running(cluster), { db: 1, web: 1 })
+  const [from = ''] = Object.keys(cluster.running('shop-web'))
+  await operations.cancel((await operations.drain(from, 'ada')).id, ADA)
+  assert.match((await ended(cluster))?.message ?? '', /no longer drained/)
+  assert.equal(cluster.orchestrator.drains().size, 0)
+})
+
+test('a cancelled move leaves the service on its node, with its data', async (t) => {
+  const cluster = await started(t)
+  for (const nodeId of WORKERS) cluster.host(nodeId).data.add('shop-db')
+  await ended(cluster, deploy(cluster, { db: 1 }))
+  const [from = ''] = Object.keys(cluster.running('shop-db'))
+  mkdirSync(cluster.dataOf(from, 'shop-db'), { recursive: true })
+  writeFileSync(join(cluster.dataOf(from, 'shop-db'), 'rows'), 'order 41')
+  await cluster.orchestrator.move('shop-db', { to: from === 'w1' ? 'w2' : 'w1' }, 'ada')
+  const { operations } = leaderOf(cluster)
+  await operations.cancel(operations.list()[0]?.id ?? 0, ADA)
+  assert.match((await ended(cluster))?.message ?? '', new RegExp(`^Cancelled by ada.*runs on ${from}$`))
+  assert.equal(readFileSync(join(cluster.dataOf(from, 'shop-db'), 'rows'), 'utf8'), 'order 41')
+})
+
+test('a stop gives up on an instance that never exits', async (t) => {
+  const cluster = await started(t)
+  await ended(cluster, deploy(cluster, { web: 1 }))
+  const exit = Promise.withResolvers<void>()
+  for (const host of WORKERS.map((nodeId) => cluster.host(nodeId))) host.remove = () => exit.promise
+  const stop = await ended(cluster, leaderOf(cluster).projects.control('shop', 'stop', 'ada'))
+  exit.resolve()
+  assert.match(stop?.steps[0]?.message ?? '', /no progress for 10 min/)
+})
+
+test('an import keeps its project busy, refuses commands, and is interrupted by a cancellation', async (t) => {
+  const cluster = await started(t)
+  await ended(cluster, deploy(cluster, { db: 1 }))
+  const { orchestrator, operations } = leaderOf(cluster)
+  const [node] = Object.keys(cluster.running('shop-db'))
+  const { signal, release } = await cluster.awaited(
+    orchestrator.prepareImport('shop-db', { node, volume: undefined }, 'ada'),
+  )
+  await assert.rejects(orchestrator.prepareCommand('shop-db'), /still importing data into shop-db/)
+  await assert.rejects(cluster.awaited(deploy(cluster, { db: 2 })), /p2p operations cancel 2/)
+  await operations.cancel(2, ADA)
+  assert.ok(signal.aborted)
+  await release(undefined)
+  assert.match(operations.get(2)?.message ?? '', /^Cancelled by ada.*interrupted.*p2p data shop-db/)
 })

@@ -352,7 +352,7 @@ test('a forced deploy never leaves the predecessor of a renamed service stopped'
   await projectsOf(cluster).deploy(rename, NO_HOSTS, 'ada')
   await cluster.pass(2_000)
   assert.equal(stateOfStep(), 'running')
-  assert.match(await refusalsOf(cluster, rename), /still replacing shop-db.*p2p rollback shop-worker/)
+  assert.match(await refusalsOf(cluster, rename), /still replacing shop-db.*p2p operations cancel \d/)
   await cluster.orchestrator.rollback('shop-worker', 'ada')
   assert.equal(await ended(cluster), 'failed')
   assert.equal(cluster.orchestrator.get('shop-db').healthy, 1)

@@ -139,10 +139,10 @@ test('kills the command when the rollout is cancelled', async (t) => {
   assert.deepEqual([runs[0]?.signal.aborted, cluster.running(service)], [true, OLD])
 })
 
-test('continues the same run across a coordinator restart and a scale', async (t) => {
+test('continues the same run across a coordinator restart, and refuses a scale meanwhile', async (t) => {
   const { cluster, runs, finish } = await releasing(t)
   await cluster.loseCoordinatorsPower()
-  await cluster.orchestrator.scale(service, 2, 'ada')
+  await assert.rejects(cluster.awaited(cluster.orchestrator.scale(service, 2, 'ada')), /p2p operations cancel/)
   await cluster.pass(60_000)
   assert.deepEqual(cluster.running(service), OLD)
   assert.equal(await finish(0), 'succeeded')

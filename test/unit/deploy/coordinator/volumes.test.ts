@@ -113,11 +113,13 @@ const otherThan = (nodeId: string | undefined): string => (nodeId === 'w1' ? 'w2
 test('places all instances and jobs of a volume on one node, also if they are deployed at once', async () => {
   await using world = await start()
   const shape = { volumes: ['uploads'], isProgram: true }
-  await Promise.all([
-    world.begin('web', { ...shape, count: 3 }),
-    world.begin('worker', shape),
-    world.begin('nightly', { ...shape, job: { kind: 'once', retries: 0 } }),
-  ])
+  await world.cluster.awaited(
+    Promise.all([
+      world.begin('web', { ...shape, count: 3 }),
+      world.begin('worker', shape),
+      world.begin('nightly', { ...shape, job: { kind: 'once', retries: 0 } }),
+    ]),
+  )
   await world.settle()
   const [home, ...others] = world.nodesOf('web', 'worker')
   assert.deepEqual(others, [])
@@ -151,7 +153,10 @@ test('moves a group together, with a volume whose first service is gone', async 
   await world.remove('db')
   const to = otherThan(world.nodesOf('web')[0])
   assert.match(String((await orchestrator.move('web', { to }, ADA)).warnings), /^Also moving redis:/)
-  await assert.rejects(world.begin('worker', { volumes: ['data'] }), /is being moved/)
+  assert.match(
+    JSON.stringify((await orchestrator.plan(world.request('worker', { volumes: ['data'] }))).refusals),
+    /is being moved/,
+  )
   await world.settle()
   assert.deepEqual(world.nodesOf('web', 'redis'), [to])
   assert.deepEqual((await orchestrator.copies.list()).copies, [])

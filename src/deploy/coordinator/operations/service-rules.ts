@@ -1,0 +1,30 @@
+import type { ClusterBackups } from '../backups/cluster-backups.ts'
+import { undoReleaseText } from '../projects/project-results.ts'
+import { restartSteps, returnSteps, revertSteps } from '../projects/project-steps.ts'
+import type { StoredOrchestrator } from '../stored-orchestrator.ts'
+import { firstFailure, serviceText } from './operation-text.ts'
+import type { OperationRules } from './operation.ts'
+
+/** The rules of the operations that change one service, or roll out a secret. */
+export function serviceRules(needs: {
+  orchestrator: Pick<StoredOrchestrator, 'list'>
+  backups: Pick<ClusterBackups, 'restoreCommands'>
+}): OperationRules {
+  return {
+    cancel: (operation) =>
+      // The rollout that hosts wait for belongs to another operation.
+      operation.kind === 'route'
+        ? []
+        : [...revertSteps(operation, false), ...restartSteps(operation), ...returnSteps(operation, () => true)],
+    finish(operation) {
+      const { state, steps, cancellation, kind } = operation
+      const services = [...new Set(steps.flatMap((step) => ('service' in step ? step.service : [])))]
+      if (state === 'succeeded' && kind === 'remove')
+        return `${services.join()} is removed. Its data stays on the nodes`
+      if (state === 'succeeded' && kind === 'route') return `The hosts are routed to ${operation.service}`
+      if (state === 'succeeded') return needs.orchestrator.list(services).map(serviceText).join('. ')
+      const failure = firstFailure(cancellation && kind !== 'import' ? steps.filter(({ isUndo }) => isUndo) : steps)
+      return `${failure ?? 'The change was not completed'}${undoReleaseText(needs, operation)}`
+    },
+  }
+}

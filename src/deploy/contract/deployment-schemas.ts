@@ -448,6 +448,7 @@ export const DEPLOY_PLAN = z
           code: z.string(),
           message: z.string(),
           key: z.string().optional().describe('The invalid key in `config`'),
+          problem: z.string().optional().describe('With `grant`: the message without its advice'),
           grant: z.array(z.string()).optional().describe('Permissions that would have to be granted'),
         }),
       ),

@@ -313,8 +313,13 @@ function ownRefusals(
   if (missing.length > 0) {
     const grant = missingGrants(requested, NO_PERMISSIONS)
     const who = missingPrivileges(requested, granted).length > 0 ? 'as an admin, ' : ''
-    const message = `${facts?.manifest.container?.compose ? 'it' : 'its manifest'} requires permissions that are not granted (${missing.join(', ')}): ${who}use --grant ${grant.join(',')}`
-    found.push({ code: 'P2P_DEPLOY_REFUSED', message, grant })
+    const problem = `${facts?.manifest.container?.compose ? 'it' : 'its manifest'} requires permissions that are not granted (${missing.join(', ')})`
+    found.push({
+      code: 'P2P_DEPLOY_REFUSED',
+      message: `${problem}: ${who}use --grant ${grant.join(',')}`,
+      problem,
+      grant,
+    })
   }
   if (JSON.stringify(config).length > CONFIG_BYTES_MAX) {
     refuse(

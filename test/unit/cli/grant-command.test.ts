@@ -5,7 +5,12 @@ import { withGrantCommand } from '../../../src/cli/deploy/project/grant-command.
 
 const refused = (grant: string[]) => ({
   refusals: [
-    { code: 'P2P_DEPLOY_REFUSED', message: `not granted (${grant.at(-1)}): use --grant ${grant.join(',')}`, grant },
+    {
+      code: 'P2P_DEPLOY_REFUSED',
+      message: `not granted: use --grant ${grant.join(',')}`,
+      problem: `not granted (${grant.at(-1)})`,
+      grant,
+    },
   ],
 })
 const planOf = (...services: object[]) => ({ services }) as ProjectPlan

@@ -21,9 +21,7 @@ export function withGrantCommand(
   const who = refused.some((grant) => PRIVILEGE.test(grant)) ? ' as an admin' : ''
   const services = plan.services.map((each) => ({
     ...each,
-    refusals: each.refusals.map((refusal) =>
-      refusal.grant ? { ...refusal, message: refusal.message.replace(/\): .*--grant .*/, ')') } : refusal,
-    ),
+    refusals: each.refusals.map((refusal) => ({ ...refusal, message: refusal.problem ?? refusal.message })),
   }))
   return { plan: { ...plan, services }, advice: `To grant all these permissions, run${who}: ${command}` }
 }

@@ -86,6 +86,14 @@ test('a bad migration is undone with the command from the history, and a deletio
   await run(...afterFailure.split(' '), '--yes')
   assert.equal(await sql(ORDERS), '4')
 
+  // A change of one service runs the release command too. It is still the one that deletes the orders.
+  await run('env', 'set', 'shop-web', 'LEVEL=debug')
+  assert.equal(await sql(ORDERS), '0')
+  const afterVariable = await printed('history', 'shop-web')
+  assert.ok(afterVariable)
+  await run(...afterVariable.split(' '), '--yes')
+  assert.equal(await sql(ORDERS), '4')
+
   await run('backups', 'run', 'shop-db')
   // The dialog has whole seconds.
   await pause(1_000)

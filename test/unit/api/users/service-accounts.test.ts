@@ -10,7 +10,7 @@ import { SERVICE_ACCOUNTS_MAX } from '../../../../src/base/member.ts'
 import { StoredHosts } from '../../../../src/gateway/coordinator/stored-hosts.ts'
 import { MemoryStore } from '../../../support/memory-store.ts'
 import { StubGatewayAdmin } from '../support/stub-gateways.ts'
-import { DIGEST, StubDeployments, StubSecrets, StubUploads } from '../support/stub-deployments.ts'
+import { DIGEST, StubDeployments, stubOperations, StubSecrets, StubUploads } from '../support/stub-deployments.ts'
 import { startUserServices } from '../support/start-user-services.ts'
 import { StubAudit } from '../support/stub-audit.ts'
 import { type Answer, jsonBody, startStubNode, type StubNode } from '../support/stub-node.ts'
@@ -70,6 +70,22 @@ test('a deploy service account can deploy and roll back, but has no other operat
   await ask('/rpc', { jsonrpc: '2.0', method: 'inventory/list', id: 1 })
   const [call] = node.calls
   assert.equal(call?.request.caller.kind === 'person' && call.request.caller.role, 'viewer')
+})
+
+test('a deploy token cancels only its own operations, and only an admin cancels a restore', async () => {
+  const stub = stubOperations(new StubDeployments())
+  const operations = [
+    { kind: 'deploy', by: 'person:build' },
+    { kind: 'deploy', by: 'person:grace' },
+    { kind: 'restore', by: 'person:grace' },
+  ] as const
+  const get = (id: number) => ({ ...(stub.get(id) ?? assert.fail()), ...operations[id - 1] })
+  await using node = await startStubNode({ operations: { ...stub, get } })
+  const answers = async (token: string) =>
+    Promise.all([1, 2, 3].map((id) => status(node.ask(`/api/operations/${id}/cancel`, { ...jsonBody({}), token }))))
+  assert.deepEqual(await answers(await addServiceAccount(node, 'build', 'deploy')), [202, 403, 403])
+  assert.deepEqual(await answers(await node.tokenFor('operator')), [202, 202, 403])
+  assert.deepEqual(await answers(await node.tokenFor('admin')), [202, 202, 202])
 })
 
 test('a limited deploy token lists only its own data', async () => {

@@ -11,6 +11,7 @@ import { encodeHeaders } from '../../../../../src/data/directories/tar-format.ts
 import { createServiceData } from '../../../../../src/data/index.ts'
 import { systemFiles } from '../../../../../src/platform/index.ts'
 import { fc } from '../../../../support/fast-check.ts'
+import { callMethod, PERSON } from '../../agent/node.ts'
 import { Cluster } from '../cluster.ts'
 
 const SERVICES = ['shop-app', 'shop-db']
@@ -111,6 +112,12 @@ async function start() {
     settle,
     restore: (request: Partial<RestoreRequest> = {}) =>
       leader().operations.restore({ name: 'shop', ...request }, 'ada'),
+    cancel: (isForced = false) =>
+      leader().operations.cancel(leader().operations.list()[0]?.id ?? 0, {
+        by: 'bob',
+        mayRestorePrivileges: true,
+        isForced,
+      }),
     /** The node and the file of each running service. */
     live: () =>
       SERVICES.flatMap((name) =>
@@ -180,14 +187,54 @@ test('restores on another node if the old one is lost, also in the middle of a r
   assert.deepEqual(shop.live(), ['w2 tuesday', 'w2 tuesday'])
 })
 
-test('a restore replaces all data or none, whatever fails and whenever the leader or the node restarts', async () => {
+test('a restore whose node is lost can be ended, and says which data it may have replaced', async () => {
+  await using shop = await start()
+  shop.cluster.onCall = async (method, to) => {
+    if (to === 'w1' && method.endsWith('/restore_copy')) await shop.cluster.killWorker('w1')
+  }
+  await shop.cluster.awaited(shop.restore())
+  for (let i = 0; i < 20; i++) await shop.cluster.pass(2_000)
+  await shop.cancel()
+  await shop.cluster.pass(5_000)
+  await assert.rejects(shop.leader().projects.control('shop', 'stop', 'ada'), /p2p operations cancel 2 --force/)
+  assert.match(
+    (await shop.settle(shop.cancel(true)))?.message ?? '',
+    /The previous data of shop-\w+.* put back.*p2p data/,
+  )
+})
+
+test('a restore stops nothing while a command runs, and refuses new commands', async () => {
+  await using shop = await start()
+  const { cluster } = shop
+  const exit = Promise.withResolvers<{ code: number; signal: null }>()
+  cluster.host('w1').runCommand = (_name, { takeOutput }) => {
+    takeOutput(Readable.from([]), Readable.from([]))
+    return exit.promise
+  }
+  const params = { service_name: 'shop-db', command: ['psql'], timeout_seconds: 3_600 }
+  const events = await callMethod(cluster.agent('w1').service, 'run_command', params, PERSON)
+  const output = Readable.from(events as AsyncIterable<unknown>).toArray()
+  await cluster.pass(2_000)
+  await cluster.awaited(shop.restore())
+  for (let i = 0; i < 10; i++) await cluster.pass(2_000)
+  assert.deepEqual(shop.live(), ['w1 today', 'w1 today'])
+  await assert.rejects(cluster.orchestrator.prepareCommand('shop-app'), /still restoring shop/)
+  exit.resolve({ code: 0, signal: null })
+  await shop.settle(output)
+  assert.deepEqual(shop.live(), ['w1 tuesday', 'w1 tuesday'])
+})
+
+test('a restore replaces all data or none, whatever fails, and whenever it is cancelled or the leader or the node restarts', async () => {
   const seen = new Set<string>()
   const plan = fc.record({
     node: fc.constantFrom('w1', 'w2'),
     failure: fc.constantFrom('none', 'unreadable', 'swap', 'crash'),
-    restarts: fc.array(fc.record({ victim: fc.constantFrom('c1', 'w1', 'w2'), afterCalls: fc.nat(12) }), {
-      maxLength: 2,
-    }),
+    restarts: fc.array(
+      fc.record({ victim: fc.constantFrom('c1', 'w1', 'w2', 'cancel', 'cancel'), afterCalls: fc.nat(12) }),
+      {
+        maxLength: 2,
+      },
+    ),
   })
   const property = fc.asyncProperty(plan, async ({ node, failure, restarts }) => {
     await using shop = await start()
@@ -208,10 +255,11 @@ test('a restore replaces all data or none, whatever fails and whenever the leade
       await cluster.pass(500)
       if (!paused) continue
       const { victim } = due.shift() as (typeof due)[number]
-      const killed = victim === 'c1' ? cluster.killCoordinator() : cluster.killWorker(victim)
+      const killed =
+        victim === 'cancel' ? shop.cancel() : victim === 'c1' ? cluster.killCoordinator() : cluster.killWorker(victim)
       paused.resolve()
       await Promise.all([killed, cluster.pass(500)])
-      await (victim === 'c1' ? cluster.startCoordinator() : cluster.startWorker(victim))
+      if (victim !== 'cancel') await (victim === 'c1' ? cluster.startCoordinator() : cluster.startWorker(victim))
       ;[paused, calls] = [undefined, 0]
     }
     due.length = 0
@@ -220,7 +268,11 @@ test('a restore replaces all data or none, whatever fails and whenever the leade
     await cluster.pass(5_000)
     const expected = state === 'succeeded' ? `${node} tuesday` : 'w1 today'
     assert.deepEqual(shop.live(), [expected, expected], message)
-    if (state === 'failed') assert.match(message, /^Not restored: .*shop has its previous data$/)
+    if (state === 'failed')
+      assert.match(
+        message,
+        /^(Not restored: .*shop has its previous data$|Cancelled by bob. Not restored. shop has its previous data. Now )/,
+      )
     else
       assert.deepEqual((await shop.copies()).filter((copy) => copy.endsWith('today')).sort(), [
         'shop-app today',
@@ -231,8 +283,11 @@ test('a restore replaces all data or none, whatever fails and whenever the leade
       shop.starts.filter((files) => new Set(files.split(' ')).size > 1),
       [],
     )
-    seen.add(`${state}`).add(`${restarts.length > 0}`)
+    seen
+      .add(`${state}`)
+      .add(`${restarts.length > 0}`)
+      .add(message.split(' ')[0] ?? '')
   })
-  await fc.assert(property, { numRuns: Number(process.env['P2P_TEST_RUNS'] ?? 15), endOnFailure: true })
-  assert.ok(seen.has('failed') && seen.has('true'))
+  await fc.assert(property, { numRuns: Number(process.env['P2P_TEST_RUNS'] ?? 20), endOnFailure: true })
+  assert.ok(seen.has('failed') && seen.has('true') && seen.has('Cancelled'))
 })

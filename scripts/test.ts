@@ -60,6 +60,7 @@ const ON_LINKED_NODE = ['test/e2e/{install-machine,service-process,service-exec}
 const IN_SANDBOX = [
   'test/e2e/{programs,sandbox-markers,service-exec,service-permissions,service-process}.test.ts',
   'test/unit/cli/sandbox-check.test.ts',
+  'test/unit/service/processes/process-group.test.ts',
 ]
 
 /** Tests of the container driver, which otherwise run on a current Docker. */

@@ -31,9 +31,10 @@ if (mode === 'worker') {
 const NEVER_MS = 3_600_000
 const { bwrap } = await systemTools()
 
-for (const isWrapped of [false, true]) {
-  const skip = process.platform !== 'linux' ? 'needs /proc' : isWrapped && bwrap === undefined && 'needs bubblewrap'
+const skip = process.platform !== 'linux' && 'needs /proc'
 
+// The full tier runs this file again with bubblewrap.
+for (const isWrapped of bwrap === undefined ? [false] : [false, true]) {
   /** Runs a script, in which "$@" is the server, and stops it. @returns what its processes print from then on */
   async function stop(t: TestContext, script: string, timeoutMs = NEVER_MS): Promise<string[]> {
     const server = join(temporaryDirectory(t, 'p2p-stop-'), 'server.cjs')

@@ -116,6 +116,16 @@ test('exports and imports the data of a running service, and refuses bad archive
   assert.deepEqual([imported.code, rows(), instance()?.state], [0, 'first', 'running'], imported.stderr)
 })
 
+test('an import whose operation is cancelled changes nothing, and says so', async (t) => {
+  const { user, directory, deployments, rows } = await world(t)
+  await user.run('data', 'export', 'shop', 'a.tar', '--yes')
+  fs.writeFileSync(join(directory, 'rows'), 'second')
+  deployments.prepareImport = async () => ({ ...(await deployments.prepareCommand()), signal: AbortSignal.abort() })
+  const { code, stderr } = await user.run('data', 'import', 'shop', 'a.tar', '--yes')
+  assert.match(stderr, /The import was cancelled/)
+  assert.deepEqual([code, rows()], [1, 'second'])
+})
+
 test('starts the service again and leaves no file if an export is cut off or its client stalls', async (t) => {
   const { node, user, clock, link, begin, reaches } = await world(t)
   link.cutsAfter = 3

@@ -47,6 +47,8 @@ export function ConfirmButton(props: {
   children: ReactNode
   /** Label of the confirmation button. */
   confirm?: string
+  /** Label of the button that closes the dialog. */
+  dismiss?: string
   appearance?: ButtonStyle
   isDangerous?: boolean
   isDisabled?: boolean
@@ -91,7 +93,7 @@ export function ConfirmButton(props: {
               {props.confirm ?? props.text.replace('…', '')}
             </Button>
             <Button variant="default" onClick={() => setOpen(false)}>
-              Cancel
+              {props.dismiss ?? 'Cancel'}
             </Button>
           </div>
         </div>

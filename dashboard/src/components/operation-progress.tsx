@@ -96,13 +96,15 @@ export function LatestOperation({ scope, subject, service }: Pick<Operation, 'sc
 function CancelButton({ operation }: { operation: Operation }) {
   const { session } = useLive()
   const queries = useQueryClient()
-  const { id, kind, subject, service = subject, is_undoing: force } = operation
+  const { id, kind, subject, service = subject } = operation
+  const force = operation.is_undoing === true || operation.cancelled_by !== undefined
   if (!hasRole(session.me, 'operator')) return null
   return (
     <ConfirmButton
       text={force ? 'End without undoing…' : 'Cancel operation…'}
       title={`${force ? 'End' : 'Cancel'} operation ${id}: ${kind} ${escapeInvisible(service)}`}
       confirm={force ? 'End it now' : 'Stop and undo'}
+      dismiss="Let it continue"
       isDangerous
       perform={() => call('POST /api/operations/{id}/cancel', { params: { id: String(id) }, body: { force } })}
       onDone={() => void queries.invalidateQueries()}

@@ -55,6 +55,7 @@ export function ProjectPage() {
   const unhealthy = services.filter(isUnhealthy)
   const count = formatCount(project.services.length, 'service')
   const tone = unhealthy.some((service) => service.tone === 'bad') ? 'bad' : 'warn'
+  const failed = project.deploy?.state === 'failed' && project.deploy.cancelled_by === undefined && project.deploy
   return (
     <>
       <PageHeader
@@ -67,7 +68,7 @@ export function ProjectPage() {
         }
         {...(unhealthy.length > 0
           ? { tone, since: `${unhealthy.length} of ${count} unhealthy` }
-          : project.deploy?.state === 'failed'
+          : failed
             ? { tone, since: 'last deploy failed' }
             : { since: count })}
       />
@@ -84,7 +85,7 @@ export function ProjectPage() {
             empty={<Empty title="No services">Its volumes and secrets are kept for the next deploy.</Empty>}
           />
         </Section>
-        {project.deploy?.state === 'failed' && <FailedDeploy deploy={project.deploy} />}
+        {failed && <FailedDeploy deploy={failed} />}
         <ProjectLog key={name} services={project.services} />
         <Revisions project={name} />
         <BackupSummary of={({ project: owner }) => owner === name} />

@@ -62,7 +62,8 @@ function ProjectState({ project: { services, operation, deploy } }: { project: P
     const tone = unhealthy.some((service) => service.tone === 'bad') ? 'bad' : 'warn'
     return <State word={`${unhealthy.length} of ${services.length} unhealthy`} tone={tone} />
   }
-  if (deploy?.state === 'failed') return <State word="last deploy failed" tone="warn" />
+  if (deploy?.state === 'failed' && deploy.cancelled_by === undefined)
+    return <State word="last deploy failed" tone="warn" />
   return (
     <State word={formatCount(services.length, 'service')} tone={own.some(({ tone }) => tone === 'ok') ? 'ok' : 'off'} />
   )

@@ -101,5 +101,7 @@ export const SET_SECRET_BODY = z.strictObject({
 })
 
 export const CANCEL_OPERATION_BODY = z
-  .strictObject({ force: describe(z.boolean().optional(), 'End the operation without undoing anything more') })
+  .strictObject({
+    force: describe(z.boolean().optional(), 'End an operation that is being undone, without undoing anything more'),
+  })
   .nullish()

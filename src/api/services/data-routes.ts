@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { finished, Readable } from 'node:stream'
 import { z } from 'zod'
 import { codeOf, DeployError, messageOf, RpcError } from '../../base/errors.ts'
@@ -63,7 +64,7 @@ export function registerDataRoutes(app: App, needs: RouteNeeds): void {
         const { nodeId, signal } = place
         finished(reply.raw, () => void place.release(undefined))
         request.actNote = `on ${nodeId}`
-        const context = { caller: request.caller, traceId: request.id, deadlineMs: clock.nowMs() + IDLE_MS_MAX, signal }
+        const context = { caller: request.caller, traceId: request.id, deadlineMs: clock.nowMs() + IDLE_MS_MAX }
         const events = await services
           .call(
             `deploy_agent/${direction}_data`,
@@ -76,7 +77,18 @@ export function registerDataRoutes(app: App, needs: RouteNeeds): void {
             const message = `Node ${nodeId} runs an earlier release, which cannot ${direction} data. Run p2p upgrade first`
             throw new RpcError('P2P_RPC_METHOD_NOT_FOUND', message, { node: nodeId })
           })
-        const lines = linesOf(withFailure(events as AsyncIterable<CommandEvent>), nodeId, place.release)
+        const interrupt = (run: string): Promise<unknown> =>
+          services.call(
+            'deploy_agent/give_command_input',
+            { run, offset: 0, signal: 'SIGINT' },
+            { ...context, deadlineMs: clock.nowMs() + IDLE_MS_MAX },
+            nodeId,
+          )
+        const lines = linesOf(
+          withFailure(cancellable(events as AsyncIterable<CommandEvent>, signal, interrupt)),
+          nodeId,
+          place.release,
+        )
         return reply.header('content-type', 'application/x-ndjson').send(Readable.from(lines) as never)
       },
     })
@@ -166,6 +178,21 @@ function nodeWithData(deployments: Orchestrator, service: string, node: NodeId |
     throw new DeployError('P2P_DEPLOY_REFUSED', message, { service })
   }
   return node ?? nodeIds[0]
+}
+
+/** A cancellation interrupts the transfer and keeps the connection, because only the exit code says which data the service has. */
+async function* cancellable(
+  events: AsyncIterable<CommandEvent>,
+  signal: AbortSignal,
+  interrupt: (run: string) => Promise<unknown>,
+): AsyncGenerator<CommandEvent> {
+  for await (const event of events) {
+    const { run } = event
+    // The call fails if the transfer has ended meanwhile.
+    if (run !== undefined)
+      void (signal.aborted ? Promise.resolve() : once(signal, 'abort')).then(() => interrupt(run)).catch(() => {})
+    yield event
+  }
 }
 
 /** Reports a refusal as output, because the response has already begun. After a lost connection the result is unknown, so no exit code follows. */

@@ -49,6 +49,10 @@ async function drain(cli: CliContext, node: string, flags: FlagsOf<typeof drainC
     ? followOperation(cli, session, operation)
     : drainByHand(cli, session, node, flags.keepData))
   if (!result) return INTERRUPTED
+  if ('cancelled_by' in result) {
+    cli.stderr.write(`${plain(result.message ?? '')}\n`)
+    return 1
+  }
   const interruption = cli.interruption()
   let tasks: NodeTasks
   try {

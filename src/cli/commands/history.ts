@@ -85,8 +85,9 @@ async function showRevisions(
       { title: 'REVISION', value: ({ number }) => number, align: 'right' },
       {
         title: 'STATE',
-        value: ({ state, is_running: isCurrent }) =>
-          (state === 'running' ? 'deploying' : state) + (isCurrent ? ', current' : ''),
+        value: ({ state, is_running: isCurrent, cancelled_by: cancelledBy }) =>
+          (state === 'running' ? 'deploying' : cancelledBy === undefined ? state : 'cancelled') +
+          (isCurrent ? ', current' : ''),
         style: ({ state }) => ROLLOUT_STYLES[state],
       },
       { title: 'COMMIT', value: ({ source }) => commitText(source) },

@@ -88,7 +88,7 @@ function stateText({ state, cancelled_by: cancelledBy }: Operation): string {
 const cancelCommand = (command: Command) =>
   withOutput(withConnection(command.command('cancel').description('Cancel an operation, and undo what it has changed')))
     .addArgument(new Argument('<id>', 'the ID from p2p operations').argParser(wholeNumber(1, Number.MAX_SAFE_INTEGER)))
-    .option('--force', 'end it without undoing anything more, and leave the services and their data as they are')
+    .option('--force', 'if undoing it is stuck: end it, and leave the services and their data as they are')
     .option('-y, --yes', 'do not ask before --force')
     .addHelpText(
       'after',

@@ -1,5 +1,5 @@
 import { type Command, Option } from '@commander-js/extra-typings'
-import type { WhyAnswer } from '../../api/types.ts'
+import type { Project, WhyAnswer } from '../../api/types.ts'
 import { CliError, messageOf, P2PError } from '../../base/errors.ts'
 import { isServiceName } from '../../base/service-name.ts'
 import type { CliContext } from '../context.ts'
@@ -49,11 +49,7 @@ async function why(cli: CliContext, name: string, flags: FlagsOf<typeof whyComma
     const answers: WhyAnswer[] = []
     for (const service of project.services)
       answers.push(await session.call('GET /api/why/{kind}/{name}', { params: { kind: 'service', name: service } }))
-    const failure =
-      project.deploy?.state === 'failed'
-        ? `The last deploy of ${name} failed. To see how: p2p history ${name} --follow\n`
-        : ''
-    return show(cli, flags.output, answers, () => failure + projectText(cli, answers))
+    return show(cli, flags.output, answers, () => changeText(project) + projectText(cli, answers))
   }
   const answer = flags.kind ? await ask(flags.kind) : await firstOf(kindsOf(name), ask)
   await show(cli, flags.output, answer, () => answerText(cli, answer))
@@ -84,6 +80,18 @@ function isUnknown(error: unknown): boolean {
 }
 
 /** Gives one line for each service that needs no attention, followed by the full answer for each that does. */
+/** Names the running operation, or else a last deploy that did not succeed. */
+function changeText({ name, operation, deploy }: Project): string {
+  if (operation) {
+    const { id, kind, service = name } = operation
+    return `Operation ${id} (${kind} ${plain(service)}) is in progress. Follow it with p2p operations ${id} --follow, or cancel it with p2p operations cancel ${id}\n`
+  }
+  const result = deploy?.cancelled_by === undefined ? 'failed' : 'was cancelled'
+  return deploy?.state === 'failed'
+    ? `The last deploy of ${name} ${result}. To see how: p2p history ${name} --follow\n`
+    : ''
+}
+
 function projectText(cli: CliContext, answers: readonly WhyAnswer[]): string {
   const style = styler(cli.output, cli.environment)
   const { fine = [], ill = [] } = Object.groupBy(answers, ({ state }) =>

@@ -64,6 +64,8 @@ export class DataTransfers {
     command: HostCommand,
     volume?: string,
   ): ReturnType<ServiceHost['runCommand']> {
+    const cancel = new AbortController()
+    command.takeSignals?.(() => cancel.abort(new Error(`The ${direction} was cancelled`)))
     const directory = await this.#needs.users.directoryFor(service, volume)
     if (this.#active.has(service)) {
       const message = `The data of ${service} is already being exported or imported. Try again when that has finished`
@@ -77,7 +79,6 @@ export class DataTransfers {
     ]
     command.takeOutput(stdout, stderr)
     command.takeInput?.(stdin)
-    const cancel = new AbortController()
     const signal = AbortSignal.any([command.signal, cancel.signal])
     const transfer = { service, directory, signal, say: (line: string) => void stderr.write(`${line}\n`) }
     const outside = volume === undefined ? this.#needs.users.volumesOutside(service, directory) : []

@@ -30,7 +30,7 @@ export interface Cancellation {
   by: string
   /** Whether undoing may give a service back privileges that the operation took away. */
   mayRestorePrivileges: boolean
-  /** Ends the operation without undoing anything more. */
+  /** Ends an operation that is being undone, without undoing anything more. */
   isForced: boolean
 }
 

@@ -73,6 +73,7 @@ export const PROJECT_PLAN = z
 const PROJECT_DEPLOY = z.object({
   number: describe(z.int(), 'The number of its revision'),
   state: OPERATION_STATE,
+  cancelled_by: OPERATION.shape.cancelled_by,
   reason: describe(z.string().optional(), 'Why the hosts could not be updated, or a service could not be removed'),
   by: z.string(),
   at_ms: z.number(),
@@ -96,6 +97,7 @@ export const REVISION = z
   .object({
     number: describe(z.int(), 'Starts at 1 for each project'),
     state: describe(OPERATION_STATE, 'The result of its deploy'),
+    cancelled_by: OPERATION.shape.cancelled_by,
     is_running: describe(z.boolean(), 'Whether this is the revision that the project runs'),
     rollback_to: describe(z.int().optional(), 'The earlier revision that it repeats'),
     services: z.array(z.string()),

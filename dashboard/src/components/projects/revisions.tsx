@@ -28,7 +28,12 @@ const COLUMNS: Column<Revision>[] = [
       </>
     ),
   },
-  { title: 'Result', cell: ({ state }) => <RolloutState state={state} /> },
+  {
+    title: 'Result',
+    cell: ({ state, cancelled_by: cancelledBy }) => (
+      <RolloutState state={cancelledBy === undefined ? state : 'cancelled'} />
+    ),
+  },
   { title: 'Deployed', kind: 'wide', cell: ({ at_ms: atMs }) => <Ago at={atMs} /> },
   { title: 'By', kind: 'widest', cell: ({ by }) => actorName(by) },
 ]

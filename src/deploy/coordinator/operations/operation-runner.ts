@@ -132,6 +132,11 @@ export class OperationRunner implements Operations {
   }
 
   async cancel(id: number, cancellation: Cancellation): Promise<OperationStatus> {
+    const { state, isUndoing, cancellation: earlier } = this.#needs.store.get(id) as StoredOperation
+    if (cancellation.isForced && state === 'running' && !isUndoing && !earlier) {
+      const message = `--force only ends an operation that is being undone. First run: p2p operations cancel ${id}`
+      throw new DeployError('P2P_DEPLOY_REFUSED', message, { operation: id })
+    }
     await this.#runs.get(id)?.cancel(cancellation)
     this.#needs.reconciler.requestPass()
     return this.get(id) as OperationStatus

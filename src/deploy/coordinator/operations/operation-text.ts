@@ -25,9 +25,17 @@ export function actorOf(by: string): string {
 }
 
 /** Says why a target is busy, and what to do about it. */
-export function busyText({ id, by, kind, subject, service = subject, isUndoing }: StoredOperation): string {
+export function busyText({
+  id,
+  by,
+  kind,
+  subject,
+  service = subject,
+  isUndoing,
+  cancellation,
+}: StoredOperation): string {
   const wait = `wait for that to finish (p2p operations ${id} --follow)`
-  return isUndoing
+  return (isUndoing ?? cancellation)
     ? `the ${kind} operation on ${service} is being undone: ${wait}, or end it as it is (p2p operations cancel ${id} --force)`
     : `${actorOf(by)} is still ${VERBS[kind]} ${service}: ${wait}, or cancel it (p2p operations cancel ${id})`
 }

@@ -23,6 +23,7 @@ export function serviceRules(needs: {
         return `${services.join()} is removed. Its data stays on the nodes`
       if (state === 'succeeded' && kind === 'route') return `The hosts are routed to ${operation.service}`
       if (state === 'succeeded') return needs.orchestrator.list(services).map(serviceText).join('. ')
+      if (cancellation && kind === 'secret') return 'The secret keeps its new value. To roll that out, set it again'
       const failure = firstFailure(cancellation && kind !== 'import' ? steps.filter(({ isUndo }) => isUndo) : steps)
       return `${failure ?? 'The change was not completed'}${undoReleaseText(needs, operation)}`
     },

@@ -4,7 +4,7 @@ import type { ProjectDeploy, ProjectStatus } from '../../contract/project.ts'
 import { revisionText } from '../../contract/source.ts'
 import { deploymentOf } from '../../plan/index.ts'
 import type { ClusterBackups } from '../backups/cluster-backups.ts'
-import { actorOf, firstFailure } from '../operations/operation-text.ts'
+import { firstFailure } from '../operations/operation-text.ts'
 import {
   type OperationRules,
   releaseTimeOf,
@@ -95,6 +95,7 @@ async function finishDeploy(needs: RuleNeeds, operation: StoredOperation): Promi
       ...revision,
       deployments,
       state: deploy.state,
+      cancelledBy: deploy.cancelledBy,
       ...(releasedAtMs !== undefined && { releasedAtMs }),
     })
     await records.update(subject, () => ({ deploy }))
@@ -111,7 +112,8 @@ async function finishDeploy(needs: RuleNeeds, operation: StoredOperation): Promi
 export function undoReleaseText({ backups }: Pick<RuleNeeds, 'backups'>, operation: StoredOperation): string {
   const atMs = releaseTimeOf(operation)
   const commands = atMs === undefined ? [] : backups.restoreCommands(operation.subject, atMs)
-  if (commands.length === 0) return ''
+  if (commands.length === 0)
+    return atMs !== undefined && operation.cancellation ? '. Whatever its release command has changed stays' : ''
   return `. A release command may have changed the database. To undo that, and lose every later change: ${commands.join('; ')}`
 }
 
@@ -120,9 +122,8 @@ export function storedDeployOf(operation: StoredOperation): StoredDeploy {
   const { revision: number = 0, by, atMs, recovery } = operation
   const steps = operation.steps.filter(({ action, isUndo }) => action !== 'schedule' && !isUndo)
   const result = steps.every(({ state }) => state === 'succeeded') ? 'succeeded' : 'failed'
-  const cancelled =
-    operation.cancellation && result === 'failed' ? `Cancelled by ${actorOf(operation.cancellation.by)}` : undefined
-  const reason = cancelled ?? operation.message ?? firstFailure(steps.filter(({ action }) => action !== 'deploy'))
+  const reason = operation.message ?? firstFailure(steps.filter(({ action }) => action !== 'deploy'))
+  const cancelledBy = result === 'failed' ? operation.cancellation?.by : undefined
   const stepOf = ({ service, state, from, generation, message }: Step<'deploy'>): ProjectDeploy['steps'][number] => {
     const isWaiting = state === 'running' && generation === undefined
     return { service, state: isWaiting ? 'waiting' : state, from, generation, reason: message }
@@ -133,6 +134,7 @@ export function storedDeployOf(operation: StoredOperation): StoredDeploy {
     atMs,
     recovery,
     reason,
+    cancelledBy,
     state: operation.state === 'running' ? 'running' : result,
     steps: stepsOf(operation, 'deploy').map(stepOf),
     last: { routes: [], removedHosts: [], pruned: stepsOf(operation, 'remove').map(({ service }) => service) },

@@ -103,6 +103,7 @@ export class StoredProjects implements Projects {
         reason,
         rollbackTo,
         changedServices,
+        cancelledBy: revision.cancelledBy,
         services: deployments.map(({ service }) => service),
         isRunning: number === running,
       }
@@ -326,6 +327,7 @@ export class StoredProjects implements Projects {
         number: deploy.number,
         state: deploy.state,
         reason: deploy.reason,
+        cancelledBy: deploy.cancelledBy,
         by: deploy.by,
         atMs: deploy.atMs,
         steps: deploy.steps.map(stepOf),

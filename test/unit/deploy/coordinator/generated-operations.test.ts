@@ -248,7 +248,8 @@ class World {
     await cluster.pass(event.gapMs)
     const [newest] = this.#running()
     if (event.next === 'lose leader') await cluster.loseCoordinatorsPower()
-    if (event.next.endsWith('cancel') && newest) await this.#cancel(newest.id, event.next === 'force cancel')
+    if (event.next.endsWith('cancel') && newest) await this.#cancel(newest.id, false)
+    if (event.next === 'force cancel' && newest) await cluster.settled().then(() => this.#cancel(newest.id, true))
     if (event.next === 'wait' || (event.next === 'cancel' && event.force)) await this.settle()
     this.#readReports()
   }

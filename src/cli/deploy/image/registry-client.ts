@@ -30,12 +30,15 @@ const RETRY_MS_FIRST = 1_000
 const RETRY_MS_MAX = 60_000
 const IDLE_MS_MAX = 60_000
 const DETAIL_CHARACTERS_MAX = 200
+const ANONYMOUS_TOKEN = 'anonymous token'
 
 const TOKEN = z.object({ token: z.string().optional(), access_token: z.string().optional() })
 const ERRORS = z.object({ errors: z.array(z.object({ code: z.string(), message: z.string().optional() })) })
 
 type Response = Dispatcher.ResponseData
 type Request = { headers: Record<string, string>; method?: 'POST'; body?: string }
+/** Returns a parameter of a `Bearer` challenge, or an empty string. */
+type Challenge = (name: string) => string
 
 /** Identifies a blob or a manifest. */
 export interface Descriptor {
@@ -70,6 +73,8 @@ export class RegistryClient {
   #hasResponded = false
   #login: Promise<RegistryLogin | undefined> | undefined
   #authorization: Promise<string | undefined> | undefined
+  /** The `Authorization` headers for the registries that this one redirects to, by origin. */
+  readonly #anonymous = new Map<string, string>()
 
   /** Idle connections do not keep the process alive, and expire by themselves. */
   constructor(cli: CliContext, reference: ImageReference, signal: AbortSignal) {
@@ -166,10 +171,21 @@ export class RegistryClient {
       this.#origin = `http://${this.#reference.host}`
       return send(undefined)
     })
-    // A server that the registry redirects to never receives the login.
-    if (response.statusCode === 401 && url.origin === new URL(this.#origin).origin) {
+    const challengers = new Set<string>()
+    while (response.statusCode === 401 && !challengers.has(url.origin) && challengers.size < REDIRECTS_MAX) {
+      challengers.add(url.origin)
+      const challenge = bearerChallenge(response)
+      const isOwn = url.origin === new URL(this.#origin).origin
+      if (!isOwn && !challenge) break
       await response.body.dump()
-      if (this.#authorization === used) this.#authorization = this.#authorize(response.headers['www-authenticate'])
+      if (isOwn && this.#authorization === used) this.#authorization = this.#authorize(challenge)
+      if (!isOwn && challenge) {
+        // A server that the registry redirects to never receives the login. It may know the repository by another name.
+        const [, repository = this.#reference.repository] =
+          /^\/v2\/(.+)\/(?:manifests|blobs)\//.exec(url.pathname) ?? []
+        const scope = challenge('scope') || `repository:${repository}:pull`
+        this.#anonymous.set(url.origin, await this.#token(challenge, scope, undefined, ANONYMOUS_TOKEN))
+      }
       ;({ response, url } = await send(await this.#authorization))
     }
     if (response.statusCode === 200 || response.statusCode === 206) return response
@@ -177,17 +193,22 @@ export class RegistryClient {
   }
 
   /** Answers a challenge (Docker's "Token Authentication Specification"). @returns the `Authorization` header */
-  async #authorize(header: string | string[] | undefined): Promise<string | undefined> {
+  async #authorize(challenge: Challenge | undefined): Promise<string | undefined> {
     const login = await (this.#login ??= registryLogin(this.#cli, this.#reference.host, this.#signal))
-    const basic = login && 'basic' in login ? `Basic ${login.basic}` : undefined
-    const [, challenge] = /(?:^|,)\s*Bearer\s+(.*)/i.exec([header ?? []].flat().join(', ')) ?? []
-    if (challenge === undefined) return basic
-    const parameter = (name: string): string => {
-      const [, quoted, bare] = new RegExp(`(?:^|[\\s,])${name}=(?:"([^"]*)"|([^\\s,]*))`, 'i').exec(challenge) ?? []
-      return quoted ?? bare ?? ''
-    }
-    const realm = this.#checked(URL.parse(parameter('realm')))
-    const query = { service: parameter('service'), scope: `repository:${this.#reference.repository}:pull` }
+    if (!challenge) return basicOf(login)
+    return this.#token(challenge, `repository:${this.#reference.repository}:pull`, login, 'token')
+  }
+
+  /** @param purpose names the request for {@link #refusal} */
+  async #token(
+    challenge: Challenge,
+    scope: string,
+    login: RegistryLogin | undefined,
+    purpose: string,
+  ): Promise<string> {
+    const basic = basicOf(login)
+    const realm = this.#checked(URL.parse(challenge('realm')))
+    const query = { service: challenge('service'), scope }
     let tokenRequest: Request = { headers: basic ? { authorization: basic } : {} }
     if (login && 'identityToken' in login) {
       const form = { ...query, grant_type: 'refresh_token', refresh_token: login.identityToken, client_id: 'p2p-core' }
@@ -195,7 +216,7 @@ export class RegistryClient {
       tokenRequest = { method: 'POST', headers, body: String(new URLSearchParams(form)) }
     } else for (const [name, value] of Object.entries(query)) if (value) realm.searchParams.set(name, value)
     const { response, url } = await this.#follow(realm, tokenRequest, this.#signal)
-    if (response.statusCode !== 200) throw await this.#refusal(response, url, 'token')
+    if (response.statusCode !== 200) throw await this.#refusal(response, url, purpose)
     const { data } = TOKEN.safeParse(tryParseJson(String(await this.#document(response))))
     const token = data?.token || data?.access_token
     if (token && /^[!-~]+$/.test(token)) return `Bearer ${token}`
@@ -207,7 +228,9 @@ export class RegistryClient {
     let url = first
     for (let count = 0; count <= REDIRECTS_MAX; count++) {
       const { authorization: _authorization, ...anonymous } = sent.headers
-      const { headers, ...rest } = url.origin === first.origin ? sent : { headers: anonymous }
+      const token = this.#anonymous.get(url.origin)
+      const { headers, ...rest } =
+        url.origin === first.origin ? sent : { headers: { ...anonymous, ...(token && { authorization: token }) } }
       const response = await request(url, {
         ...rest,
         headers: { 'user-agent': `p2p-core/${VERSION}`, ...headers },
@@ -241,7 +264,7 @@ export class RegistryClient {
     throw this.#failure(`${this.#reference.host} refers to ${target}, which is not secure. Ask the registry's operator`)
   }
 
-  /** @param path what was requested: a path within the repository, or `token` */
+  /** @param path what was requested: a path within the repository, `token` or {@link ANONYMOUS_TOKEN} */
   async #refusal(response: Response, url: URL, path: string): Promise<Error> {
     const { statusCode: status, headers } = response
     const { name, host, repository, version } = this.#reference
@@ -253,6 +276,11 @@ export class RegistryClient {
       if (status !== 429) return new TransientError(`${url.host} has failed (${status})`, 'Try again later', delayMs)
       const fix = `Try again later${(await this.#login) ? '' : `, or run ${signIn} for a higher limit`}`
       return new TransientError(`${host} is limiting your requests`, fix, delayMs)
+    }
+    if ((status === 401 || status === 403) && (path === ANONYMOUS_TOKEN || this.#anonymous.has(url.origin))) {
+      return this.#failure(
+        `${host} redirects to ${url.host}, where the image does not exist or needs a login. Check the name. If the image is private, use its name in that registry`,
+      )
     }
     const isRegistry = path === 'token' || url.origin === new URL(this.#origin).origin
     if (isRegistry && (status === 401 || status === 403 || (status === 400 && path === 'token'))) {
@@ -271,7 +299,7 @@ export class RegistryClient {
           : `no image ${repository} with this ${DIGEST.test(version) ? 'digest. Check the name and the digest' : 'tag. Check the name and the tag'}`
       return pullFailed(name, `${host} has ${missing}`)
     }
-    if (status === 404 && path !== 'token')
+    if (status === 404 && path !== 'token' && path !== ANONYMOUS_TOKEN)
       return this.#failure(`${host} no longer has a part of it. Deploy with --pull, or push the image again`)
     const detail = error?.message ? `: ${cutText(error.message, DETAIL_CHARACTERS_MAX)}` : ''
     return this.#failure(`${url.host} has refused the request (${status}${detail}). Check that it is a registry`)
@@ -312,4 +340,17 @@ export class RegistryClient {
   #failure(problem: string): Error {
     return pullFailed(this.#reference.name, plain(problem))
   }
+}
+
+function bearerChallenge({ headers }: Response): Challenge | undefined {
+  const [, text] = /(?:^|,)\s*Bearer\s+(.*)/i.exec([headers['www-authenticate'] ?? []].flat().join(', ')) ?? []
+  if (text === undefined) return undefined
+  return (name) => {
+    const [, quoted, bare] = new RegExp(`(?:^|[\\s,])${name}=(?:"([^"]*)"|([^\\s,]*))`, 'i').exec(text) ?? []
+    return quoted ?? bare ?? ''
+  }
+}
+
+function basicOf(login: RegistryLogin | undefined): string | undefined {
+  return login && 'basic' in login ? `Basic ${login.basic}` : undefined
 }

@@ -29,6 +29,7 @@ const PRIVATE = {
   'server.js': 'SECRET',
   'admin/run.php': 'SECRET',
   'admin/notes/a.txt': 'SECRET',
+  'admin/index.php': 'SECRET',
 }
 const PUBLIC = {
   '.well-known/security.txt': 'contact',
@@ -37,12 +38,18 @@ const PUBLIC = {
   'settings.json': '{}',
   'index.php': '<?php echo "home ", $_SERVER["PATH_INFO"] ?? "";',
   'admin.php': `<?php echo $_SERVER['HTTPS'] ?? 'off', ' ', $_SERVER['SERVER_NAME'], ':', $_SERVER['SERVER_PORT'];`,
+  'api/index.php': `<?php echo basename(getcwd()), ' ', $_SERVER['SCRIPT_NAME'], ' ', $_SERVER['PATH_INFO'];`,
+  'img/index.php': '<?php\n// No listing.\n',
+  'upload.php': `<?php echo $_FILES['photo']['size'], ' ', ini_get('post_max_size');`,
+  '.user.ini': '; upload_max_filesize = 1M\npost_max_size = 20M\n',
   'mail.php': '<?php echo basename(getcwd());',
 }
 
 const skip = findCommand('php', '/') === undefined && 'there is no php'
 
-test('a PHP site serves no private files, however the URL is spelled', { skip }, async (t) => {
+test('a PHP site gets its routes and uploads, and serves no private files, however the URL is spelled', {
+  skip,
+}, async (t) => {
   const top = temporaryDirectory(t)
   const folder = join(top, 'unpacked')
   await writeFolder(join(top, 'club'), { ...PRIVATE, ...PUBLIC })
@@ -86,6 +93,18 @@ test('a PHP site serves no private files, however the URL is spelled', { skip },
     'contact',
     '{}',
   ])
+  const routes = ['/sitemap.xml?page=2', '/users/ann%40mail.example', '/api/v1.0/items', '/img/gone.png', '/admin/a.b']
+  assert.deepEqual(await Promise.all(routes.map((path) => body(path))), [
+    'home /sitemap.xml',
+    'home /users/ann@mail.example',
+    'api /api/index.php /v1.0/items',
+    'home /img/gone.png',
+    'Not found\n',
+  ])
+  const form = new FormData()
+  form.set('photo', new Blob([Buffer.alloc(10_000_000)]), 'photo.jpg')
+  const uploaded = await fetch(`http://127.0.0.1:${port}/upload.php`, { method: 'POST', body: form })
+  assert.equal(await uploaded.text(), '10000000 20M')
   const seen = (host: string, protocol: string) => body('/admin.php', { host, 'x-forwarded-proto': protocol })
   assert.equal(await seen('club.example', 'https'), 'on club.example:443')
   assert.equal(await seen('club.example:8080', 'http'), 'off club.example:8080')

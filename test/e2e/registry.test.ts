@@ -22,7 +22,7 @@ import { ArtifactRepository } from '../../src/bundles/index.ts'
 import { SimulatedRandom, simulatedSigner } from '../../src/testing/index.ts'
 import { freePort } from '../support/free-port.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
-import { CLUSTER, COORDINATOR, chunksOf } from '../unit/bundles/archive/support.ts'
+import { CLUSTER, COORDINATOR, chunksOf, writeFolder } from '../unit/bundles/archive/support.ts'
 import { world } from '../unit/bundles/store/support.ts'
 import { fakeUser, NOW_MS } from '../unit/cli/fake-context.ts'
 import { problem, stubNode, testAuthority, writeOperatorFile } from '../unit/cli/stub-node.ts'
@@ -250,6 +250,32 @@ test('p2p deploy takes images from a registry', { skip: isLeftOut('docker-regist
     assert.match(await deploy(`${host}/team/app:1`, '--pull'), /1 layer, 0 new/)
   })
 
+  await t.test('follows a redirect to another registry, which gets an anonymous token and no login', async (t) => {
+    const { write, deploy, has } = await startUser(t)
+    const front = await listen(t, ({ url = '', headers }, response) =>
+      headers.authorization === `Basic ${BASIC}`
+        ? response.writeHead(307, { location: `http://${host}${url.replace('/vendor/', '/public/')}` }).end()
+        : response.writeHead(401, { 'www-authenticate': 'Basic realm="Vendor"' }).end(),
+    )
+    write('.docker/config.json', JSON.stringify({ auths: { [front]: { auth: BASIC } } }))
+    const schemes = new Set<string | undefined>()
+    registry.atRegistry = ({ headers }) => void schemes.add(headers.authorization?.split(' ')[0])
+    assert.match(await deploy(`${front}/vendor/app:1`), /3 layers, 2 new/)
+    assert.deepEqual(
+      [has(BASE, AMD), [...schemes]],
+      [
+        [true, true],
+        [undefined, 'Bearer'],
+      ],
+    )
+    assert.doesNotMatch(registry.downloads.join(), /Bearer|Basic/)
+    // The token server would grant this repository to the login.
+    assert.match(
+      await deploy(`${front}/team/app:1`),
+      /redirects to .*, where the image does not exist or needs a login/,
+    )
+  })
+
   await t.test('explains a missing or wrong login, and needs none for a public image', async (t) => {
     const { write, deploy, bundles } = await startUser(t)
     const secret = `${host}/team/app:1`
@@ -373,6 +399,26 @@ test('p2p deploy takes images from a registry', { skip: isLeftOut('docker-regist
       )
       assert.match(await run('compose.yaml'), outcome)
     }
+  })
+
+  await t.test('a project mixes images and programs, and its hints name p2p.yaml', async (t) => {
+    const { user, run } = await startUser(t)
+    const worker = '  worker: { path: worker, command: sleep 60 }\n'
+    const app = `  app: { image: "${image}", container: { mounts: { /etc/app.conf: app.conf } } }\n`
+    const files = { 'app.conf': 'a=1', 'worker/.env': 'A=1', 'worker/notes.txt': '', 'empty/notes.txt': '' }
+    await writeFolder(user.folder, files)
+    const deploy = (services: string, ...flags: string[]): Promise<string> => {
+      writeFileSync(join(user.folder, 'p2p.yaml'), `name: shop\nservices:\n${services}`)
+      return run('.', ...flags)
+    }
+    const mixed = await deploy(worker + app, '--pull', '--platform', 'linux/amd64')
+    assert.match(mixed, /Excluded: \.env\..* in p2p\.yaml\n.*Packed shop-app: 1 file.*refused with P2P_DEPLOY_REFUSED/s)
+    assert.match(await deploy(worker, '--pull'), /has no effect, because shop-worker is not a container/)
+    assert.match(await deploy(worker.replace('path', 'pull: true, path') + app), /has no effect/)
+    assert.match(
+      await deploy('  web: { path: empty }\n'),
+      /set "command" in p2p\.yaml.*put "web": \{"files":"\."\} in p2p\.yaml/,
+    )
   })
 
   await t.test(

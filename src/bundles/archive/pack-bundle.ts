@@ -110,7 +110,7 @@ export async function packBundle(folder: string, output: string, options: PackOp
     )
   notes.push(...(await addSecretVariables(manifest, options, program !== undefined)))
   notes.push(...applyFrameworkFolders(real, manifest, Boolean(options.project?.volumes.length)))
-  const routed = manifest.exec && { ...manifest.exec, args: withRouter(manifest.exec) }
+  const routed = manifest.exec && { ...manifest.exec, args: withRouter(manifest.exec, real) }
   if (routed && hasRouter(routed)) {
     manifest.exec = routed
     notes.push('Added a PHP router script that returns 404 for private files, such as dotfiles, logs and databases')
@@ -167,16 +167,22 @@ export async function packBundle(folder: string, output: string, options: PackOp
 
 /**
  * Packs an image that has no folder, as if it had been built from a Dockerfile without a manifest.
+ * @param folder where the files are that the container mounts
  * @throws {DeployError} the same errors as {@link packBundle}
  */
-export async function packImage(image: string, output: string, options: PackOptions): Promise<PackedBundle> {
+export async function packImage(
+  image: string,
+  output: string,
+  options: PackOptions,
+  folder = '.',
+): Promise<PackedBundle> {
   const name = options.name ?? nearServiceName(image.replace(/@.*/, '').replace(/^.*\//, '').replace(/:.*/, ''))
   if (name === undefined) throw invalid('no-name', image, 'cannot be turned into a service name. Use --name.')
   const { project } = options
   const plain = { name, version: UNVERSIONED, kind: 'container', container: { image }, permissions: { net: true } }
   const manifest = (project ? withSettings(plain, project) : plain) as Manifest
   if (project) completeSettings(Object.assign(manifest, { kind: 'container' }), project)
-  return packDescribedContainer('', manifest, output, { ...options, isDetected: true }, [])
+  return packDescribedContainer(await realpath(folder), manifest, output, { ...options, isDetected: true }, [])
 }
 
 async function packDescribedContainer(

@@ -1,5 +1,6 @@
 import { HOME_PATH, isInside, type Manifest } from '../../service/index.ts'
 import { dependenciesOf, readPackageJson } from '../archive/installed-packages.ts'
+import { standalonePlace } from './node-apps.ts'
 import { has, text } from './project.ts'
 
 /** The folders that a framework or application writes to. */
@@ -34,6 +35,17 @@ export function frameworkFolders(folder: string): FrameworkFolders | undefined {
   const hasOwnDirectory = /\s(-u|--userDir)\b/.test(`${packageJson.scripts?.['start']} ${text(folder, 'Procfile')}`)
   if (dependenciesOf(packageJson).includes('node-red') && !hasOwnDirectory)
     return { name: 'Node-RED', scratch: [], volumes: { home: HOME_PATH } }
+  if (
+    dependenciesOf(packageJson).includes('next') ||
+    has(folder, '.next/BUILD_ID') ||
+    has(folder, '.next/standalone')
+  ) {
+    const config = ['js', 'mjs', 'ts'].map((end) => text(folder, `next.config.${end}`)).join('\n')
+    const output = /^[^/\n]*\bdistDir['"]?:\s*['"](?:\.\/)?(\.?\w[\w-]*)['"]/m.exec(config)?.[1] ?? '.next'
+    const place = standalonePlace(folder)
+    const scratch = [`${output}/cache`, ...(place === undefined ? [] : [`${place}/.next/cache`])]
+    return { name: 'Next.js', scratch, volumes: {} }
+  }
   return undefined
 }
 

@@ -42,10 +42,7 @@ export function nextApp(folder: string): LookupResult {
   if (!has(folder, '.next/standalone')) {
     return config !== undefined && !has(folder, '.next/BUILD_ID') ? { name, first: BUILD } : undefined
   }
-  // In a monorepo, Next.js puts server.js in a subfolder that mirrors the app's path within the repository.
-  const parts = folder.split(sep)
-  const places = parts.map((_, index) => ['.next/standalone', ...parts.slice(parts.length - index)].join('/'))
-  const place = places.find((path) => has(folder, `${path}/server.js`))
+  const place = standalonePlace(folder)
   if (place === undefined) return undefined
   return {
     name,
@@ -54,6 +51,13 @@ export function nextApp(folder: string): LookupResult {
     files: ['.next/standalone'],
     copies: { [`${place}/.next/static`]: '.next/static', [`${place}/public`]: 'public' },
   }
+}
+
+/** Finds the folder of a standalone Next.js server. In a monorepo, it mirrors the app's path within the repository. */
+export function standalonePlace(folder: string): string | undefined {
+  const parts = folder.split(sep)
+  const places = parts.map((_, index) => ['.next/standalone', ...parts.slice(parts.length - index)].join('/'))
+  return places.find((path) => has(folder, `${path}/server.js`))
 }
 
 /** Common output folders of site generators. `public` is omitted because it often holds source files rather than output. */

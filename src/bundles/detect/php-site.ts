@@ -1,7 +1,7 @@
 import { posix } from 'node:path'
 import { utf8 } from '../../base/bytes.ts'
 import { generatedFile, type PackedFile } from '../archive/packed-file.ts'
-import { type LookupResult, has, type KnownProgram } from './project.ts'
+import { type LookupResult, has, type KnownProgram, text } from './project.ts'
 
 /**
  * Common document roots, in the order they are tried: `public` for Laravel and Symfony, `webroot` for CakePHP, `.` for plain sites, `web` for
@@ -52,10 +52,33 @@ function argumentsOf(call: string): string[] {
   return call.match(SHELL_WORD)?.slice(1) ?? []
 }
 
-/** Returns a program's arguments, with the generated router wherever it or its shell line starts PHP's web server without a router. */
-export function withRouter({ command, args = [] }: Command): string[] {
-  if (/(^|[/\\])php[\d.]*(\.exe)?$/.test(command)) return needsRouter(args) ? [...args, ROUTER_ARGUMENT] : args
-  const routed = (call: string): string => (needsRouter(argumentsOf(call)) ? `${call} '${ROUTER_ARGUMENT}'` : call)
+/** PHP's own limits are 2 MB and 8 MB. They do not protect its built-in server, which reads the whole request first. */
+const UPLOAD_LIMITS = { upload_max_filesize: '1G', post_max_size: '1G' }
+
+/** Returns the options that set the upload limits, unless the arguments do. The built-in server reads neither .user.ini nor .htaccess. */
+function uploadOptions(folder: string, args: readonly string[]): string[] {
+  if (args.some((arg) => /^(-c|--php-ini)/.test(arg))) return []
+  const root = documentRootIn([['php', ...args].join(' ')]) ?? ''
+  const settings = ['.user.ini', '.htaccess'].map((name) => text(folder, posix.join(root, name))).join('\n')
+  return Object.entries(UPLOAD_LIMITS).flatMap(([key, limit]) => {
+    const own = new RegExp(String.raw`^[ \t]*(?:php_value[ \t]+)?${key}[ \t="']+(\d+[kmg]?)\b`, 'im').exec(
+      settings,
+    )?.[1]
+    return args.some((arg) => arg.includes(key)) ? [] : ['-d', `${key}=${own ?? limit}`]
+  })
+}
+
+/**
+ * Returns a program's arguments, with the generated router and the upload limits wherever it or its shell line starts PHP's web server
+ * without a router.
+ */
+export function withRouter({ command, args = [] }: Command, folder: string): string[] {
+  if (/(^|[/\\])php[\d.]*(\.exe)?$/.test(command))
+    return needsRouter(args) ? [...args, ...uploadOptions(folder, args), ROUTER_ARGUMENT] : args
+  const routed = (call: string): string =>
+    needsRouter(argumentsOf(call))
+      ? [call, ...uploadOptions(folder, argumentsOf(call)), `'${ROUTER_ARGUMENT}'`].join(' ')
+      : call
   return args.map((arg) => arg.replaceAll(PHP_CALL, routed))
 }
 
@@ -79,6 +102,7 @@ export function documentRootIn(texts: readonly string[]): string | undefined {
 /**
  * Generates a router script that returns 404 for private files. It checks the resolved file rather than the URL, so alternative spellings of a
  * URL cannot bypass it. It also tells PHP how the visitor reached the gateway, which replaces any forwarding headers that a visitor sends.
+ * A URL that matches no file goes to the nearest index.php. Before PHP 8.4, the server does that only for URLs without a dot.
  * @param hidden additional private files and folders, as paths in the bundle
  */
 export function phpRouter(hidden: readonly string[]): PackedFile {
@@ -93,10 +117,27 @@ if (isset($_SERVER['HTTP_X_FORWARDED_PROTO'])) (static function () {
     $_SERVER['SERVER_NAME'] = $address['host'] ?? $_SERVER['SERVER_NAME'];
     $_SERVER['SERVER_PORT'] = (string) ($address['port'] ?? ($isSecure ? 443 : 80));
 })();
+define('P2P_IS_REWRITTEN', (static function () {
+    // The server names this script when the URL matches no file. SCRIPT_NAME is then the decoded and normalised path.
+    if (realpath($_SERVER['SCRIPT_FILENAME']) !== realpath(__FILE__)) return false;
+    $path = $_SERVER['SCRIPT_NAME'];
+    if (preg_match('#\\\\|\x00|/\.(?!well-known/)#', $path)) return false;
+    for ($parts = explode('/', $path); array_pop($parts) !== null && $parts;) {
+        $name = implode('/', $parts) . '/index.php';
+        $file = $_SERVER['DOCUMENT_ROOT'] . $name;
+        // An index.php without code only prevents a folder's listing.
+        if (!@is_file($file) || (count($parts) > 1 && preg_match('#^(<\?php)?\s*(\?>)?\s*$#', php_strip_whitespace($file)))) continue;
+        $_SERVER['SCRIPT_FILENAME'] = $file;
+        $_SERVER['SCRIPT_NAME'] = $name;
+        $_SERVER['PATH_INFO'] = substr($path, strlen($name) - strlen('/index.php'));
+        $_SERVER['PHP_SELF'] = $name . $_SERVER['PATH_INFO'];
+        return true;
+    }
+    return false;
+})());
 if (!(static function () {
     $file = realpath($_SERVER['SCRIPT_FILENAME']);
     $root = realpath($_SERVER['DOCUMENT_ROOT']);
-    // The server names this script when the URL matches no file.
     if ($file === false || $file === realpath(__FILE__)) return false;
     foreach ([${paths}] as $hidden) {
         $real = realpath(dirname(__DIR__) . '/' . $hidden);
@@ -122,7 +163,12 @@ if (!(static function () {
         if ($isDenied && !preg_match('#^\s*(allow from|require all granted)#im', file_get_contents("$folder/.htaccess"))) return true;
     }
     return false;
-})()) return false;
+})()) {
+    if (!P2P_IS_REWRITTEN) return false;
+    chdir(dirname($_SERVER['SCRIPT_FILENAME']));
+    require $_SERVER['SCRIPT_FILENAME'];
+    return true;
+}
 http_response_code(404);
 header('Content-Type: text/plain');
 echo "Not found\n";

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { setFlagsFromString } from 'node:v8'
 import { formatBytes } from '../../base/bytes.ts'
-import { CliError, codeOf, messageOf } from '../../base/errors.ts'
+import { CliError, codeOf, messageOf, P2PError } from '../../base/errors.ts'
 import { isDiskFull } from '../../base/system-errors.ts'
 import type { DeployRequest } from '../../api/types.ts'
 import type { BaseBundle } from '../../bundles/contract/artifact-uploads.ts'
@@ -145,7 +145,12 @@ export async function packThenUpload(
   {
     isNeeded,
     isStored,
-  }: { isNeeded?: (version: string) => Promise<boolean>; isStored?: (digest: string) => Promise<boolean> } = {},
+    worded = (text) => text,
+  }: {
+    isNeeded?: (version: string) => Promise<boolean>
+    isStored?: (digest: string) => Promise<boolean>
+    worded?: ((text: string) => string) | undefined
+  } = {},
 ): Promise<UploadedBundle | undefined> {
   const temporary = mkdtempSync(join(tmpdir(), 'p2p-bundle-'))
   const removeTemporary = () => rmSync(temporary, { recursive: true, force: true })
@@ -161,7 +166,7 @@ export async function packThenUpload(
     const { service, version, files } = manifest
     const count = plural(files.length, 'file')
     cli.stderr.write(`Packed ${plain(withVersion(service, version))}: ${count}, ${formatBytes(sizeBytes)}\n`)
-    cli.stderr.write(notesOn(packed))
+    cli.stderr.write(worded(notesOn(packed)))
     if (isNeeded && !(await isNeeded(version))) return undefined
     const upload = (bundle: PackedBundle) =>
       uploadWithProgress(
@@ -188,6 +193,7 @@ export async function packThenUpload(
       const message = `The disk containing ${tmpdir()} is full; nothing was deployed. Free up space, or set TMPDIR to a directory on another disk`
       throw new CliError('P2P_CLI_TOOL_FAILED', message, {}, { cause: error })
     }
+    if (error instanceof P2PError) error.message = worded(error.message)
     if (!signal.aborted) throw error
     cli.stderr.write('Interrupted; nothing was deployed. Run the same command to resume the upload\n')
     return undefined

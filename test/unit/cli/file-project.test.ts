@@ -186,12 +186,18 @@ test("PHP's web server gets the router in any command that has none", async (t) 
   const lineOf = async (command: string) => {
     const { manifest, notes } = await prepared(t, { services: { web: { path: '.', command, ports: { http: 0 } } } })
     const line = manifest.exec?.args.join(' ').replace(/.*?; /, '')
-    return `${line?.replace('{folder}/.p2p/router.php', 'ROUTER')}${notes.includes('Warning') ? ' (warning)' : ''}`
+    const limits = '-d upload_max_filesize=1G -d post_max_size=1G'
+    return `${line?.replace('{folder}/.p2p/router.php', 'ROUTER').replace(limits, 'LIMITS')}${notes.includes('Warning') ? ' (warning)' : ''}`
   }
-  assert.equal(await lineOf('php -d a="b c" -S $HOST:$PORT'), `php -d a="b c" -S $HOST:$PORT 'ROUTER'`)
+  assert.equal(await lineOf('php -d a="b c" -S $HOST:$PORT'), `php -d a="b c" -S $HOST:$PORT LIMITS 'ROUTER'`)
+  assert.equal(await lineOf('php -c php.ini -S $HOST:$PORT'), `php -c php.ini -S $HOST:$PORT 'ROUTER'`)
+  assert.equal(
+    await lineOf('php -d post_max_size=4G -S $HOST:$PORT'),
+    `php -d post_max_size=4G -S $HOST:$PORT -d upload_max_filesize=1G 'ROUTER'`,
+  )
   assert.equal(
     await lineOf('php init && exec /usr/bin/php8.2 -S "$HOST:$PORT" -t web 2>&1 | cat'),
-    `php init && exec /usr/bin/php8.2 -S "$HOST:$PORT" -t web 'ROUTER' 2>&1 | cat`,
+    `php init && exec /usr/bin/php8.2 -S "$HOST:$PORT" -t web LIMITS 'ROUTER' 2>&1 | cat`,
   )
   assert.equal(await lineOf('php -S $HOST:$PORT own.php'), 'php -S $HOST:$PORT own.php (warning)')
 })
@@ -230,4 +236,12 @@ test('a known framework gets scratch folders, and is told which volumes it needs
   const own = await packed({ volumes: ['files:tmp/storage', 'log:log'] })
   assert.deepEqual([own.manifest.detectedScratch, own.notes.includes('Warning')], [['tmp/pids', 'tmp/sockets'], false])
   assert.equal((await packed({ scratch: [] })).manifest.detectedScratch, undefined)
+})
+
+test('Next.js can write its cache, wherever its server looks for it', async (t) => {
+  const scratchOf = async (files: Record<string, string>, web: object = APP) =>
+    (await prepared(t, { services: { web } }, {}, files)).manifest.detectedScratch
+  assert.deepEqual(await scratchOf({ '.next/BUILD_ID': 'a' }), ['.next/cache'])
+  const standalone = { '.next/standalone/shop/server.js': '', '.next/static/a.js': '' }
+  assert.deepEqual(await scratchOf(standalone, { path: '.' }), ['.next/cache', '.next/standalone/shop/.next/cache'])
 })

@@ -19,6 +19,7 @@ import { grantedOf, requestOf, type ServiceSettings } from '../service-spec.ts'
 import { asFileKey } from '../../../deploy/contract/setting-text.ts'
 import { SpecError } from '../spec-keys.ts'
 import { withoutListenAddress } from '../variable-flags.ts'
+import { hintWording } from './hint-wording.ts'
 import { resolveBackup } from './project-backups.ts'
 import { fileError, type ParsedFile, parseProjectFile } from './project-file.ts'
 import { type ProjectFlags, refuseServiceFlags } from './project-flags.ts'
@@ -36,6 +37,8 @@ interface FileContext {
   /** Each service's name in the cluster, by its key. */
   names: ReadonlyMap<string, string>
   reserved: readonly ReservedFile[]
+  /** The keys of the services that have turned out not to be containers. */
+  programs: Set<string>
 }
 
 /** Reads `p2p.yaml`. @throws {CliError} P2P_CLI_USAGE with the file, line and fix of every problem */
@@ -49,7 +52,14 @@ export async function readFileProject(cli: CliContext, path: string, flags: Proj
   const entries = Object.entries(file.services)
   const names = new Map(entries.map(([key, { name }]) => [key, name ?? `${file.name}-${key}`]))
   const reserved = reservedFiles(absolute, file.variants)
-  const context = { cli: { ...cli, workingDirectory: folder }, file, flags, names, reserved }
+  const context = {
+    cli: { ...cli, workingDirectory: folder },
+    file,
+    flags,
+    names,
+    reserved,
+    programs: new Set<string>(),
+  }
   const problems = [...nameProblems(context), ...cycleProblems(file)]
   const members: Member[] = []
   for (const [key, keys] of entries) {
@@ -286,16 +296,20 @@ async function memberOf(context: FileContext, key: string, keys: ServiceKeys): P
             releaseOf: async () => body.release,
           }
           const packed = await (folder === undefined
-            ? packImage(image as string, output, options)
+            ? packImage(image as string, output, options, cli.workingDirectory)
             : packBundle(folder, output, options)
           ).catch(withKey)
           // A static site has no use for the variables of the whole project, which is not a mistake.
           const isUnused = packed.runs === 'files' && Object.keys(spec.env ?? {}).every(isShared)
-          await checkOptions(uploads.session, packed, isUnused ? { ...spec, env: undefined } : spec, asFileKey)
+          if (!packed.manifest.manifest.container) context.programs.add(key)
+          // `--pull` and `--platform` are for the project's containers, and a mistake only if it has none.
+          const own = context.programs.size < names.size ? { ...spec, pull: pull || undefined, platform } : spec
+          await checkOptions(uploads.session, packed, isUnused ? { ...own, env: undefined } : own, asFileKey)
           if (isUnused) delete body.env
           return packed
         },
         folder,
+        await hintWording(folder),
       )
       if (!bundle) return undefined
       const { secrets = [], uses = {}, dependsOn, permissions, web, exec, container } = bundle.manifest

@@ -38,11 +38,15 @@ export type WantedService = ProjectRequest['services'][number]
 /** Uploads the bundles of one project, without building or sending anything twice. */
 export interface Uploads {
   session: Session
-  /** @param flags the service's own settings, which choose its image's platform and port */
+  /**
+   * @param flags the service's own settings, which choose its image's platform and port
+   * @param worded rewords the packer's notes and errors
+   */
   upload(
     flags: PackFlags,
     pack: (file: string, options: SharedOptions) => Promise<PackedBundle>,
     folder?: string,
+    worded?: (text: string) => string,
   ): Promise<UploadedBundle | undefined>
 }
 

@@ -45,7 +45,7 @@ export function createUploads(session: Session): (cli: CliContext) => Uploads {
     (await session.call('GET /api/artifacts')).artifacts.some((artifact) => artifact.digest === digest)
   return (cli) => ({
     session,
-    async upload(flags, pack, folder) {
+    async upload(flags, pack, folder, worded) {
       const sibling = folder === undefined ? undefined : uploadedFor.get(folder)
       const bundle = await packThenUpload(
         cli,
@@ -60,7 +60,7 @@ export function createUploads(session: Session): (cli: CliContext) => Uploads {
             baseOf: mayPatch ? (service) => findBase(session, sibling ?? service, signal) : undefined,
           }).finally(() => ended.abort(new Error('packing has ended')))
         },
-        { isStored },
+        { isStored, worded },
       )
       if (bundle && folder !== undefined) uploadedFor.set(folder, bundle.service)
       return bundle

@@ -18,7 +18,8 @@ const KIT = {
 
 const GUNICORN = 'gunicorn --bind 127.0.0.1:{port}'
 const UVICORN = 'uvicorn --host 127.0.0.1 --port {port}'
-const php = (root: string): string => `php -S 127.0.0.1:{port} -t ${root} {folder}/.p2p/router.php`
+const php = (root: string): string =>
+  `php -S 127.0.0.1:{port} -t ${root} -d upload_max_filesize=1G -d post_max_size=1G {folder}/.p2p/router.php`
 const shell = (line: string): string => `sh -c PATH="$PWD/node_modules/.bin:$PATH"; ${line}`
 const SERVE = JSON.stringify({ scripts: { prestart: 'tool migrate', start: 'tool dev', serve: 'node a.js' } })
 const EXPRESS = "const app = require('express')()\napp.listen(process.env.PORT)\n"

@@ -2,16 +2,18 @@
  * Compares `p2p backups run` and `restore` with plain restic on the same incompressible files. Each round has new repositories, and the
  * sides take turns to go first.
  * Then measures the traffic to another node after 1 % of the files have changed, and runs pgbench during a backup of PostgreSQL. Finally,
- * compares the restore of that database with loading its dump. Needs Linux, root, a build, and the restic that `npm run test:full` installs.
- *   node --conditions=source bench/backups.ts [--rounds 3] [--megabytes 2048] [--live]
+ * compares the restore of that database with loading its dump. Needs Linux and root.
+ *   node --conditions=source bench/backups.ts [--rounds 3] [--megabytes 2048] [--live] [--only-files]
  */
+import './support/prepare.ts'
 import '../test/e2e/support/own-network.ts'
 import { execFile, execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { chmodSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseArgs, promisify } from 'node:util'
-import { RESTIC } from '../scripts/parts.ts'
+import { RESTIC, SANDBOX } from '../scripts/parts.ts'
+import { dataDirectoryOf } from '../src/service/index.ts'
 import { startCluster } from '../test/e2e/support/cluster.ts'
 import { makeHome, p2pRunner } from '../test/e2e/support/node-process.ts'
 import { withCleanup } from '../test/support/cleanup.ts'
@@ -25,6 +27,7 @@ const { values } = parseArgs({
     rounds: { type: 'string', default: '3' },
     megabytes: { type: 'string', default: '2048' },
     live: { type: 'boolean' },
+    'only-files': { type: 'boolean' },
   },
 })
 const megabytes = Number(values.megabytes)
@@ -63,7 +66,7 @@ await withCleanup(async (cleanup) => {
   const home = makeHome(cleanup)
   const cwd = home.directory
   chmodSync(cwd, 0o755)
-  const PATH = `${RESTIC.current}:${process.env['PATH']}:/usr/lib/postgresql/15/bin`
+  const PATH = `${RESTIC.current}:${SANDBOX}:${process.env['PATH']}:/usr/lib/postgresql/15/bin`
   const { nodes, operatorFile } = await startCluster(cleanup, home, { workers: { w1: {} }, start: { env: { PATH } } })
   const pids = [process.pid, ...Object.values(nodes).map(({ pid }) => pid)]
   const worker = nodes['w1']?.pid as number
@@ -87,7 +90,7 @@ await withCleanup(async (cleanup) => {
   await p2p('login', '--credential-file', operatorFile)
   const exec = { command: 'sh', args: ['-c', 'touch "$DATA/started"; exec sleep 86400'], env: { DATA: '{data}' } }
   await deploy('files', { 'manifest.json': JSON.stringify({ exec }) })
-  const data = (await p2p('exec', 'files', '--', 'sh', '-c', 'echo "$DATA"')).trim()
+  const data = dataDirectoryOf(join(cwd, 'data/w1'), 'files')
   const write = (index: number): void => writeFileSync(join(data, `file-${index}`), randomBytes(MIB))
   for (let index = 0; index < megabytes; index++) write(index)
 
@@ -148,6 +151,7 @@ await withCleanup(async (cleanup) => {
     for (const [name, pairs] of Object.entries(rows)) report(`${name}, ${unit}`, 'restic', pairs)
   }
   console.log(`peak growth of the node's memory: ${spread(growthMb, 0)} MB`)
+  if (values['only-files']) return
 
   await p2p('backups', 'set', 'files', '--to', 'node:coordinator-1', ...NEVER)
   await p2p('backups', 'run', 'files')

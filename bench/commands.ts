@@ -3,6 +3,7 @@
  * compared with a run of `node -e 0` just before it. Needs a build.
  *   node --conditions=source bench/commands.ts [--rounds 21] [--command PATH]
  */
+import './support/prepare.ts'
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { parseArgs, promisify } from 'node:util'

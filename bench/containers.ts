@@ -1,9 +1,10 @@
 /*
  * Deploys containers with the real `p2p` command to a coordinator and a worker. The user builds with Docker, and P2P_TEST_ENGINE selects
- * the worker's engine. Needs root and the programs that `npm test` fetches. Exits with 1 if a request failed, a row was lost, or a container
+ * the worker's engine. Needs root. Exits with 1 if a request failed, a row was lost, or a container
  * or image was left. A size of 0 skips that step.
  *   node --conditions=source bench/containers.ts [--megabytes 1024] [--updates 50] [--kills 50] [--deploys 200] [--rows 100]
  */
+import './support/prepare.ts'
 import { eventually, freePort, makeHome, p2pRunner, startNode } from '../test/e2e/support/node-process.ts'
 import { busyboxImage, startBuilder, startEngine } from '../test/e2e/support/engine.ts'
 import { execFile, execFileSync } from 'node:child_process'

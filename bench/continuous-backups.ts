@@ -1,8 +1,9 @@
 /*
  * Measures continuous backups of PostgreSQL 15 with restic 0.14: what a lost machine costs, pgbench's rate beside that with a plain pg_receivewal,
- * the growth of an idle database's repositories, and the upkeep of a long log. Needs Linux, root, a build, and what `npm run test:full` installs.
+ * the growth of an idle database's repositories, and the upkeep of a long log. Needs Linux and root.
  *   node --conditions=source bench/continuous-backups.ts [--rounds 3] [--seconds 45] [--idle-minutes 5] [--pieces 200] [loss] [rate] [idle] [week]
  */
+import './support/prepare.ts'
 import '../test/e2e/support/own-network.ts'
 import { execFile } from 'node:child_process'
 import { randomBytes, randomInt } from 'node:crypto'

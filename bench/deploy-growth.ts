@@ -3,6 +3,7 @@
  * end. The services run on two workers. A warm-up comes first, so that compilation does not count. Needs Linux and a build.
  *   node --conditions=source bench/deploy-growth.ts [--services 200] [--batch 25] [--command PATH]
  */
+import './support/prepare.ts'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'

@@ -3,6 +3,7 @@
  * `tar czf`, `tar xzf` and `sync -f` of the same folder, in the same round. The second that a deploy waits for health is subtracted.
  *   node --conditions=source bench/deploy.ts [--rounds 3] [--files 20000] [--command PATH/bin/p2p.cjs]
  */
+import './support/prepare.ts'
 import { execFileSync } from 'node:child_process'
 import { cpSync, mkdirSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

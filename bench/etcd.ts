@@ -4,6 +4,7 @@
  *
  *   node --conditions=source bench/etcd.ts [--rounds 7] [--commits 200]
  */
+import './support/prepare.ts'
 import { Agent, request } from 'node:http'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'

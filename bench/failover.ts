@@ -1,3 +1,4 @@
+import './support/prepare.ts'
 import { parseArgs } from 'node:util'
 import { eventually } from '../test/e2e/support/node-process.ts'
 import { withCleanup } from '../test/support/cleanup.ts'

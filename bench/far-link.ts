@@ -3,6 +3,7 @@
  * runs in network namespaces, and the routes take turns. Needs Linux, root and Python 3.
  *   node --conditions=source bench/far-link.ts [--rounds 3] [--seconds 4] [--mbit 200] [--round-trips 50,150] [--paths direct,inbound,relayed]
  */
+import './support/prepare.ts'
 import { loadavg } from 'node:os'
 import { parseArgs } from 'node:util'
 import { type FarNode, startFarCluster } from '../test/e2e/support/far-cluster.ts'

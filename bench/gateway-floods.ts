@@ -1,3 +1,4 @@
+import './support/prepare.ts'
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { setPriority } from 'node:os'

@@ -1,3 +1,4 @@
+import './support/prepare.ts'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { Agent, request } from 'node:https'
@@ -8,7 +9,7 @@ import { withCleanup } from '../test/support/cleanup.ts'
 
 /*
  * Measures the CPU time that the gateway and node spend proxying https://shop.example to a program on another machine. Compares it with nginx
- * and Caddy (Debian packages, skipped if not installed) on the same two hops with mutual TLS, using one thread each and no compression. The
+ * and Caddy on the same two hops with mutual TLS, using one thread each and no compression. The
  * proxies take turns, so other load on the machine has little effect.
  *   node --conditions=source bench/gateway.ts [--rounds 5] [--requests 4000] [--megabytes 256] [--connections 300]
  */

@@ -2,6 +2,7 @@
  * Measures how long a cluster takes to reach the desired state after random kills. test/faults/kills.test.ts runs a short version.
  *   node --conditions=source bench/kills.ts [--kills 60] [--seed 1] [--command PATH]
  */
+import './support/prepare.ts'
 import { parseArgs } from 'node:util'
 import { killAtRandom } from '../test/faults/support/kills.ts'
 

@@ -8,6 +8,7 @@
  *     [--profiles DIRECTORY]      saves a profile of the nodes in each phase, for `perf report`; this slows them down
  *     [--logs DIRECTORY]          saves the logs of all nodes
  */
+import './support/prepare.ts'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'

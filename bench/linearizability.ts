@@ -2,6 +2,7 @@
  * Measures the time to fail over after each kind of fault, and checks a long history for linearizability. test/faults/linearizability.test.ts runs a short version.
  *   node --conditions=source bench/linearizability.ts [--faults 30] [--seed 1] [--only kill-node]
  */
+import './support/prepare.ts'
 import { parseArgs } from 'node:util'
 import { Scope } from '../test/etcd/support/etcd.ts'
 import { FAULTS, faultsFrom, run } from '../test/faults/support/linearizability.ts'

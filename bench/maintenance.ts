@@ -1,8 +1,9 @@
 /*
  * Measures failed orders and the longest gap between orders during maintenance, with the shop of the routine-* fault scenarios. The baseline
- * runs the same containers with Docker Compose and live restore. Needs root and the tests' container engine.
+ * runs the same containers with Docker Compose and live restore. Needs root.
  *   node --conditions=source bench/maintenance.ts [--rounds 3] [--megabytes 480] [--only programs,remote,containers,baseline]
  */
+import './support/prepare.ts'
 import { shopEngine } from '../test/faults/support/shop/shop-engine.ts'
 import { execFile } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'

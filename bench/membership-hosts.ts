@@ -1,3 +1,4 @@
+import './support/prepare.ts'
 import { parseArgs } from 'node:util'
 import { type MachineCluster, type Machine, startHostCluster } from '../test/e2e/support/machine-cluster.ts'
 

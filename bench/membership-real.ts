@@ -1,3 +1,4 @@
+import './support/prepare.ts'
 import { loadavg } from 'node:os'
 import { parseArgs } from 'node:util'
 import { freePort } from '../test/e2e/support/node-process.ts'

@@ -4,6 +4,7 @@
  * Linux and a build.
  *   node --conditions=source bench/node.ts [--idle-seconds 60]
  */
+import './support/prepare.ts'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs'

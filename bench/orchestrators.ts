@@ -1,8 +1,9 @@
 /*
  * Measures deploys beside Docker Compose and Docker Swarm, with default options. Three machines are network namespaces with a Docker each,
- * and the user has a fourth Docker. Needs root and the programs that `npm test` fetches. Exits with 1 if a request failed during an update.
+ * and the user has a fourth Docker. Needs root. Exits with 1 if a request failed during an update.
  *   node --conditions=source bench/orchestrators.ts [--rounds 3] [compose] [pull] [start] [kill] [update] [loss]
  */
+import './support/prepare.ts'
 import { eventually, makeHome, p2pRunner } from '../test/e2e/support/node-process.ts'
 import { makeNetwork, type TestMachine } from '../test/e2e/support/namespaces.ts'
 import { busyboxImage, startEngine, startEngineOn, type TestEngine } from '../test/e2e/support/engine.ts'

@@ -1,3 +1,4 @@
+import './support/prepare.ts'
 import { readFileSync, statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'

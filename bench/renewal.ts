@@ -7,6 +7,7 @@
  *
  * Twenty nodes need about 3 GB of memory and take half a minute to start.
  */
+import './support/prepare.ts'
 import { parseArgs } from 'node:util'
 import type { CaRotation } from '../src/pki/contract/enrolment.ts'
 import { callMethod, getJson, signIn } from '../test/e2e/support/node-api.ts'

@@ -4,6 +4,7 @@
  *
  *   node --conditions=source bench/revocation.ts [--nodes 10] [--rounds 5]
  */
+import './support/prepare.ts'
 import { once } from 'node:events'
 import { connect, type TLSSocket } from 'node:tls'
 import { parseArgs } from 'node:util'

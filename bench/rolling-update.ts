@@ -2,6 +2,7 @@
  * Measures failed calls and latency during rolling updates. test/faults/rolling-update.test.ts runs a short version.
  *   node --conditions=source bench/rolling-update.ts [--rate 200] [--updates 6] [--http1] [--command PATH]
  */
+import './support/prepare.ts'
 import { parseArgs } from 'node:util'
 import { runRollingUpdate } from '../test/faults/support/rolling-update.ts'
 

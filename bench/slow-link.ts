@@ -1,3 +1,4 @@
+import './support/prepare.ts'
 import { execFileSync, fork, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'

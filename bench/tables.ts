@@ -4,6 +4,7 @@
  *
  *   node --conditions=source bench/tables.ts [--entries 10000] [--rounds 3]
  */
+import './support/prepare.ts'
 import { parseArgs } from 'node:util'
 import { silentLogger } from '../src/base/log.ts'
 import { systemClock, systemFiles, systemRandom } from '../src/platform/index.ts'

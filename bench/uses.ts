@@ -4,6 +4,7 @@
  * per transaction, which depends less on other load.
  *   node --conditions=source bench/uses.ts [--rounds 5] [--seconds 3] [--clients 16] [--only NAME]
  */
+import './support/prepare.ts'
 import { type ChildProcess, execFile, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'

@@ -9,7 +9,7 @@ export interface Part {
   /** The tests that are skipped without it. */
   usedBy: string
   isThere(): boolean
-  /** `quick` if `npm test` needs it too, `platforms` if only the platform tests do, `scenarios` if only the scenarios that list it do. */
+  /** `quick` if `npm test` needs it too, `platforms` if only the platform tests do, `scenarios` if only the scenarios or benchmarks that list it do. */
   tier?: 'quick' | 'platforms' | 'scenarios'
   debianPackages: readonly string[]
   /** Debian packages that are unpacked into one directory under {@link PARTS_DIRECTORY}, named after the first, instead of being installed. */
@@ -75,6 +75,9 @@ export const MARIADB = join(PARTS_DIRECTORY, 'mariadb-server-core')
 
 /** Root of HAProxy's unpacked packages. */
 export const HAPROXY = join(PARTS_DIRECTORY, 'haproxy')
+
+/** The baseline of the gateway's benchmark. */
+export const CADDY = join(PARTS_DIRECTORY, 'caddy/usr/bin/caddy')
 
 /** The reference implementation of an image registry. */
 export const REGISTRY = join(PARTS_DIRECTORY, 'docker-registry/usr/bin/docker-registry')
@@ -245,6 +248,15 @@ export const PARTS: readonly Part[] = [
     debianPackages: ['iproute2'],
     // Installing it would start a server.
     unpackedPackages: ['haproxy', 'liblua5.3-0', 'libopentracing-c-wrapper0', 'libopentracing1'],
+  },
+  {
+    name: 'caddy',
+    tier: 'scenarios',
+    usedBy: "the gateway's benchmark",
+    isThere: () => existsSync(CADDY),
+    debianPackages: [],
+    // Installing it would start a server.
+    unpackedPackages: ['caddy'],
   },
   {
     name: 'mongodump',
@@ -460,10 +472,17 @@ export const PARTS: readonly Part[] = [
   }),
 ]
 
-/** Tries to install missing programs with npm, micromamba and, if this user is allowed to, the system package manager. */
-export function installMissing(parts: readonly Part[]): void {
-  installPackages(parts)
-  for (const { app } of parts) if (app !== undefined && process.platform === 'linux') fetchApp(app)
+/**
+ * Tries to install the parts that are missing, with npm, micromamba and, if this user is allowed to, the system package manager.
+ * @returns those that are still unavailable
+ */
+export function installMissing(parts: readonly Part[]): Part[] {
+  const missing = parts.filter((part) => !part.isThere())
+  if (missing.length === 0) return []
+  console.error(`Installing test dependencies: ${missing.map((part) => part.name).join(', ')}`)
+  installPackages(missing)
+  for (const { app } of missing) if (app !== undefined && process.platform === 'linux') fetchApp(app)
+  return missing.filter((part) => !part.isThere())
 }
 
 /** The directory appears only when it is complete. */

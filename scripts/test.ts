@@ -15,7 +15,7 @@ import { parseArgs } from 'node:util'
 import { chooseScenarios, needsOf, type Scenario, SCENARIOS } from './fault-scenarios.ts'
 import { installedProgram, PROGRAM_VARIABLE } from './install-program.ts'
 import { installNewestNodes } from './newest-nodes.ts'
-import { ENGINES, installMissing, LINKED_NODE, MONGODB, OLDEST_NODE, type Part, PARTS, SANDBOX } from './parts.ts'
+import { ENGINES, installMissing, LINKED_NODE, MONGODB, OLDEST_NODE, PARTS, SANDBOX } from './parts.ts'
 import { inSample, sampleNumber } from './sample.ts'
 import { explore, generatedFiles } from './test-explore.ts'
 import {
@@ -72,16 +72,6 @@ const UNDER_EMULATION = ['test/platforms/windows.ts', 'test/platforms/arm64.ts']
 function fail(message: string, code: number): never {
   console.error(message)
   process.exit(code)
-}
-
-/** Installs the parts that are missing. @returns those that are still unavailable */
-function install(parts: readonly Part[]): Part[] {
-  const missing = parts.filter((part) => !part.isThere())
-  if (missing.length > 0) {
-    console.error(`Installing test dependencies: ${missing.map((part) => part.name).join(', ')}`)
-    installMissing(missing)
-  }
-  return missing.filter((part) => !part.isThere())
 }
 
 /** @param sample chooses the scenarios if there are no names */
@@ -224,7 +214,7 @@ const quick = quickFiles()
 const isQuick = (tier === 'quick' || tier === 'explore') && files.every((file) => quick.includes(file))
 const named = SCENARIOS.filter((each) => files.some((file) => resolve(root, file) === resolve(root, each.file)))
 const needed = [...scenarios, ...named].flatMap(({ name }) => needsOf(name))
-const leftOut = install(
+const leftOut = installMissing(
   PARTS.filter((part) => {
     if (part.tier === 'scenarios') return needed.includes(part.name)
     return isQuick ? part.tier === 'quick' : hasPlatforms || part.tier !== 'platforms'

@@ -4,6 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
+import { NEEDS } from '../bench/support/needs.ts'
 import { chooseScenarios, needsOf, SCENARIOS } from '../scripts/fault-scenarios.ts'
 import { PARTS } from '../scripts/parts.ts'
 import { type Job, neverRun } from '../scripts/test-jobs.ts'
@@ -38,6 +39,20 @@ test('the list of fault scenarios matches their files, which contain no other te
       PARTS.some(({ name }) => name === need),
       need,
     )
+})
+
+test('a benchmark that needs a build or other programs prepares them before it imports anything else', () => {
+  const prepared = filesOf(['bench/*.ts']).filter((file) => {
+    const source = readFileSync(join(root, file), 'utf8')
+    const isPrepared = /^import .*/m.exec(source)?.[0] === "import './support/prepare.ts'"
+    assert.ok(isPrepared || !/'\.\.\/test\/(?:e2e|etcd|faults)\//.test(source), file)
+    return isPrepared
+  })
+  assert.deepEqual(new Set(prepared), new Set(Object.keys(NEEDS).map((name) => `bench/${name}.ts`)))
+  const unknown = Object.values(NEEDS).flatMap((needs) =>
+    needs.filter((need) => !PARTS.some(({ name }) => name === need)),
+  )
+  assert.deepEqual(unknown, [])
 })
 
 test('consecutive samples take every slow file and fault scenario in turn, and are about equally long', () => {

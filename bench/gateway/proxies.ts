@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { CADDY } from '../../scripts/parts.ts'
 import { type Cleanup, eventually, freePort } from '../../test/e2e/support/node-process.ts'
 import { cpuMs, residentBytes } from '../real-cluster/process-usage.ts'
 import { childrenOf, startGatewayNode } from './gateway-node.ts'
@@ -30,7 +31,7 @@ export async function startProxies(t: Cleanup, backend: number): Promise<ProxyUn
   for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text, { mode: 0o600 })
   const others = [
     { label: 'nginx', isThere: spawnSync('nginx', ['-v']).status === 0, start: startNginx },
-    { label: 'Caddy', isThere: spawnSync('caddy', ['version']).status === 0, start: startCaddy },
+    { label: 'Caddy', isThere: spawnSync(CADDY, ['version']).status === 0, start: startCaddy },
   ]
   const proxies = [own]
   for (const { label, isThere, start } of others) {
@@ -107,7 +108,7 @@ function startCaddy(folder: string, { outside, inside, backend }: Ports): ChildP
       XDG_CONFIG_HOME: folder,
       GOMAXPROCS: '1',
     }
-    return spawn('caddy', ['run', '--adapter', 'caddyfile', '--config', file], { env, stdio: 'ignore' })
+    return spawn(CADDY, ['run', '--adapter', 'caddyfile', '--config', file], { env, stdio: 'ignore' })
   }
   return [
     run(

@@ -1,0 +1,36 @@
+const ENGINE = ['container engines', 'current Docker']
+const ETCD = 'etcd, etcdctl'
+const NAMESPACES = 'network namespaces'
+const SERVERS = 'nginx, mosquitto, gunicorn, postgres'
+
+/** The benchmarks that need a build or other programs, with the names of those programs in scripts/parts.ts. */
+export const NEEDS: Readonly<Record<string, readonly string[]>> = {
+  backups: [NAMESPACES, SERVERS, 'bubblewrap', 'current restic'],
+  commands: [],
+  containers: ENGINE,
+  'continuous-backups': [NAMESPACES, SERVERS, 'restic 0.14'],
+  deploy: [],
+  'deploy-growth': [],
+  etcd: [ETCD],
+  failover: [ETCD],
+  'far-link': [NAMESPACES, 'delay line'],
+  gateway: [SERVERS, 'caddy'],
+  'gateway-failures': [],
+  'gateway-floods': [],
+  kills: [],
+  'large-cluster': ['chromium'],
+  linearizability: [ETCD],
+  maintenance: [...ENGINE, SERVERS, 'bubblewrap', 'restic 0.14'],
+  'membership-hosts': [NAMESPACES],
+  'membership-real': ['serf'],
+  node: ['openssl'],
+  orchestrators: [...ENGINE, 'docker-registry'],
+  page: [NAMESPACES, 'chromium'],
+  renewal: [],
+  revocation: [],
+  'rolling-update': [],
+  services: [],
+  'slow-link': [NAMESPACES, 'delay line'],
+  tables: [],
+  uses: [SERVERS],
+}

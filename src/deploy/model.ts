@@ -45,6 +45,8 @@ export interface NodePlan {
   permits?: readonly UsePermit[]
   /** Bundles of services that wait for their dependencies, and will probably be assigned next. The node fetches them in the meantime. */
   upcoming?: readonly ArtifactDigest[]
+  /** Some hostnames of each service that has an HTTP health check, which sends them. */
+  sites?: readonly { service: string; hostnames: readonly string[] }[]
   /** Services with data on this node that an operation keeps stopped. Requests wait for them. */
   held?: readonly string[]
   isDraining: boolean

@@ -62,6 +62,7 @@ export async function buildServices(
   const { stateDirectory } = config
   const tunnels = new OpenTunnels()
   let permits: Deployments['permits'] = () => []
+  let hostnamesOf: Deployments['hostnamesOf'] = () => []
   const uses: UseListeners & Pick<BuiltNode, 'connectToPort'> = await stack.start(
     createUseTunnels({
       clock,
@@ -90,6 +91,7 @@ export async function buildServices(
       audit,
       stopped: stoppedServices(vault.store),
       visitors: tunnels,
+      hostnamesOf: (service) => hostnamesOf(service),
       uses,
       engine: access.engine,
       shim,
@@ -123,6 +125,7 @@ export async function buildServices(
     { identity, configuredRole: config.role, stateDirectory, artifactStoreBytesMax: config.artifactStoreBytesMax },
   )
   permits = deployments.permits
+  hostnamesOf = deployments.hostnamesOf
   const gatewayParts = createGatewayParts(access, { services, tunnels, log, shim }, stateDirectory)
   const tasks = createTasks({ log, store: vault.store, calls: services }, { identity, stateDirectory })
   const metrics = createMetrics(

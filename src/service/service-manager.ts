@@ -67,6 +67,8 @@ export interface ServiceManagerNeeds {
   stopped?: StoppedServices
   /** Absent if no HTTP requests are routed to services. */
   visitors?: WebClients
+  /** Returns the hostnames that are routed to a service, for its HTTP health check. */
+  hostnamesOf?: (service: string) => readonly string[]
   /** If absent, services with `uses` cannot start. */
   uses?: UseListeners
   /** If absent, containers cannot start. */
@@ -208,6 +210,7 @@ class NodeServiceManager implements ServiceManager, Component {
         expected: this.#expected,
         membership,
         visitors,
+        hostnamesOf: needs.hostnamesOf,
         uses: needs.uses,
         engine: needs.engine,
         shim: needs.shim,

@@ -24,6 +24,10 @@ export interface RoutedHost extends Pick<HostRoute, 'host' | 'service'> {
 
 /** Changes hosts for an operation. */
 export interface HostRouter {
+  /** Lists the hosts that route to a service. */
+  list(): HostRoute[]
+  /** Calls the listener after every change of a host, for as long as this coordinator leads. */
+  onChange(listener: () => void): void
   /** Returns undefined unless the host routes to a service. */
   find(host: string): RoutedHost | undefined
   /**

@@ -38,6 +38,7 @@ import { Reconciler } from './reconciler.ts'
 import { RetainedBundles } from './retained-versions.ts'
 import { secretsForNode } from './secrets-for-node.ts'
 import { ServiceMover } from './service-mover.ts'
+import { siteHostnames } from './site-hostnames.ts'
 import { StoredOrchestrator } from './stored-orchestrator.ts'
 import { createUpdateManagerService } from './update-manager-service.ts'
 import { withNetwork } from './volume-checks.ts'
@@ -111,6 +112,7 @@ export function createDeployCoordinator(
   const secretStore = new SecretStore({ store, clock, log })
   const records = new ProjectStore(store)
   const operationStore = new OperationStore(store)
+  let hosts: HostRouter | undefined
   const reconciler = new Reconciler(
     {
       clock,
@@ -123,6 +125,7 @@ export function createDeployCoordinator(
       state,
       recovery,
       upcomingBundles: () => operationStore.upcomingBundles(),
+      sites: () => siteHostnames(hosts?.list() ?? [], operationStore.running(), artifacts),
     },
     identity,
   )
@@ -169,7 +172,6 @@ export function createDeployCoordinator(
     operations: operationStore,
     secretValue,
   })
-  let hosts: HostRouter | undefined
   const router = (): HostRouter => {
     assert(hosts, 'the hosts must be provided before an operation changes them')
     return hosts
@@ -200,6 +202,8 @@ export function createDeployCoordinator(
     operations,
     startOperations(provided) {
       hosts = provided
+      hosts.onChange(() => reconciler.requestPass())
+      reconciler.requestPass()
       runner.start()
       void projects.start()
     },

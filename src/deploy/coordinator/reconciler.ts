@@ -34,6 +34,7 @@ import type { SignedPlan } from '../signed-plan.ts'
 import type { DesiredState } from './desired-state.ts'
 import { heldPlan } from './held-plan.ts'
 import { PlanSender } from './plan-sender.ts'
+import type { siteHostnames } from './site-hostnames.ts'
 
 const CALL_TIMEOUT_MS = 10_000
 /** Delay before a reconciliation pass is retried if its result could not be stored, for example because the disk was full. */
@@ -54,6 +55,8 @@ export interface ReconcilerNeeds {
   recovery: Recovery
   /** See `NodePlan.upcoming`. */
   upcomingBundles(): ReadonlyMap<NodeId, readonly ArtifactDigest[]>
+  /** Is called once for all nodes. */
+  sites(): ReturnType<typeof siteHostnames>
 }
 
 interface StoredReport {
@@ -504,6 +507,7 @@ export class Reconciler {
     const assigned = new Map([...nodeIds].map((nodeId) => [nodeId, this.assignmentsOf(nodeId)]))
     const all = this.#permits(assigned)
     const bundles = this.#needs.upcomingBundles()
+    const sitesOf = this.#needs.sites()
     await allDone(
       [...assigned].map(([nodeId, planned]) => {
         const isDraining = state.drained().has(nodeId)
@@ -514,12 +518,14 @@ export class Reconciler {
         // A node that was downgraded would run a singleton without a lease.
         const canLease = this.#reports.get(nodeId)?.report.leases !== undefined
         const assignments = canLease ? planned : planned.filter(({ deployment }) => !deployment.isSingleton)
+        const sites = sitesOf(assignments)
         return this.#sender.set({
           cluster,
           nodeId,
           assignments,
           ...(permits.length > 0 && { permits }),
           ...(upcoming && { upcoming }),
+          ...(sites.length > 0 && { sites }),
           ...(held && { held }),
           isDraining,
           ...(leases && { leases }),

@@ -22,6 +22,7 @@ import type {
 } from '../contract/gateway-admin.ts'
 import type { HostRecovery } from '../contract/host-recovery.ts'
 import { isDashboard } from '../dashboard-host.ts'
+import { Listeners } from '../../base/listeners.ts'
 import { formatHost, isAddress } from '../host-name.ts'
 import { encodePath, HostTable } from '../host-table.ts'
 import { validityOf } from './certificate-validity.ts'
@@ -52,7 +53,7 @@ export interface GatewayAdminNeeds
 export function createGatewayAdmin(
   needs: GatewayAdminNeeds,
   identity: NodeIdentity,
-): GatewayAdmin & Component & { readonly recovery: HostRecovery } {
+): GatewayAdmin & Component & { readonly recovery: HostRecovery; onHostsChange(listener: () => void): void } {
   return new StoredGatewayAdmin(needs, identity)
 }
 
@@ -67,6 +68,7 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
   readonly #public: PublicCertificates | undefined
   readonly #custom: CustomCertificates
   readonly #own: OwnCertificates
+  readonly #hostListeners = new Listeners()
   #thumbprint = ''
   #renewal: Timer | undefined
   #unsubscribe: (() => void)[] = []
@@ -81,6 +83,7 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
     this.#public = publicAuthority && new PublicCertificates({ ...needs, authority: publicAuthority, onChange })
     this.#hosts = new StoredHosts(needs, () => {
       this.#gateways.onHostsChange()
+      this.#hostListeners.emit()
       this.#sendAll()
     })
     const revisions = new PlanRevisions(needs, identity)
@@ -122,6 +125,10 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
     await this.#public?.stop()
     await this.#gateways.stop()
     this.#own.stop()
+  }
+
+  onHostsChange(listener: () => void): void {
+    this.#unsubscribe.push(this.#hostListeners.add(listener))
   }
 
   gateways(): Gateway[] {

@@ -1,10 +1,10 @@
 import type { Clock } from '../../base/time.ts'
 import type { HostRouter } from '../../deploy/contract/host-steps.ts'
-import type { GatewayAdmin } from '../../gateway/contract/gateway-admin.ts'
+import type { createGatewayAdmin } from '../../gateway/coordinator/index.ts'
 import { formatHost, parseHost } from '../../gateway/index.ts'
 
 /** Lets operations change hosts. */
-export function projectRouter(admin: GatewayAdmin, clock: Clock): HostRouter {
+export function projectRouter(admin: ReturnType<typeof createGatewayAdmin>, clock: Clock): HostRouter {
   const find: HostRouter['find'] = (host) => {
     const found = admin.hosts().find((each) => formatHost(each) === host)
     if (found?.service === undefined) return undefined
@@ -12,6 +12,11 @@ export function projectRouter(admin: GatewayAdmin, clock: Clock): HostRouter {
     return { host, service, settings }
   }
   return {
+    list: () =>
+      admin
+        .hosts()
+        .flatMap((each) => (each.service === undefined ? [] : { host: formatHost(each), service: each.service })),
+    onChange: (listener) => admin.onHostsChange(listener),
     find,
     async route({ host, service, login }, owners, by, earlier) {
       const current = find(host)

@@ -75,6 +75,8 @@ export interface Deployments {
   components: Component[]
   /** Returns the permits for `uses` in this node's plan. */
   permits: () => readonly UsePermit[]
+  /** Returns a service's hostnames in this node's plan. */
+  hostnamesOf: (service: string) => readonly string[]
   /** Call this when the node is ready. */
   ready: () => void
   /** The bundles on this node's disk. */
@@ -218,6 +220,7 @@ export async function createDeployments(
     definitions: [agent.service, upgradeAgent.service, exchange.service],
     components: [agent, upgradeAgent, mirror],
     permits: () => agent.plan()?.permits ?? [],
+    hostnamesOf: (service) => agent.plan()?.sites?.find((site) => site.service === service)?.hostnames ?? [],
     ready: () => upgradeAgent.ready(),
     store,
     describe,

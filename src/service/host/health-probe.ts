@@ -1,4 +1,3 @@
-import { get } from 'node:http'
 import { connect } from 'node:net'
 import { toHex } from '../../base/bytes.ts'
 import { messageOf } from '../../base/errors.ts'
@@ -13,16 +12,17 @@ import type { ExecResult, ExecRequest, InstanceRun } from '../drivers/instance-r
 import { exitText } from '../processes/exit-text.ts'
 import { isListening, portsOf } from '../processes/listening-ports.ts'
 import { checkGrpcHealth } from './grpc-probe.ts'
-import { closeGracefully, LOCALHOST } from './local-connection.ts'
+import { httpProbe } from './http-probe.ts'
+import { closeGracefully, firstOf, LOCALHOST } from './local-connection.ts'
 
 const TRACE_ID_BYTES = 16
-/** Lowest HTTP status that counts as a failure. The body is ignored. */
-const STATUS_BAD_MIN = 400
 
 export interface ProbeNeeds {
   clock: Clock
   random: Random
   identity: NodeIdentity
+  /** Returns the hostnames that are routed to the service. */
+  hostnames: () => readonly string[]
   /** Runs a program with the service's settings and permissions. */
   execCommand(request: ExecRequest): Promise<ExecResult>
 }
@@ -48,8 +48,10 @@ function probeOf(needs: ProbeNeeds, check: HealthCheck, service: string, run: In
     case 'method':
       return (signal) => probeMethod(needs, formatMethodName(service, check.method), check.timeoutMs, run, signal)
     case 'http':
-      return withPortSeen(needs.clock, run, (signal) =>
-        probeHttp(Number(portOf(run.ports, check.port)), check.path, signal),
+      return withPortSeen(
+        needs.clock,
+        run,
+        httpProbe(Number(portOf(run.ports, check.port)), check.path, needs.hostnames),
       )
     case 'grpc':
       return withPortSeen(needs.clock, run, (signal) =>
@@ -87,20 +89,6 @@ async function probeMethod(
   }
   // The rest of a `MethodCall` is added in the process that runs the method.
   await new Promise((resolve, reject) => run.forward(method, {}, call as MethodCall, { resolve, reject }))
-}
-
-function probeHttp(port: number, path: string, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve, reject) => {
-    // Use the IP address in the Host header, because frameworks reject unknown hostnames.
-    const headers = { host: `127.0.0.1:${port}`, 'user-agent': 'p2p-core health check' }
-    const request = get({ ...LOCALHOST, port, path, headers, signal, agent: false }, (response) => {
-      response.resume()
-      const status = response.statusCode ?? 0
-      if (status < STATUS_BAD_MIN) resolve()
-      else reject(new Error(`GET ${path} returned status ${status}`))
-    })
-    request.once('error', (error) => reject(signal.aborted ? signal.reason : firstOf(error)))
-  })
 }
 
 /**
@@ -168,9 +156,4 @@ function probeTcp(port: number, signal: AbortSignal): Promise<void> {
     })
     socket.once('error', (error) => reject(signal.aborted ? signal.reason : firstOf(error)))
   })
-}
-
-/** If both loopback addresses refuse, the error is an AggregateError with no message of its own. */
-function firstOf(error: Error): unknown {
-  return error instanceof AggregateError ? error.errors[0] : error
 }

@@ -81,3 +81,8 @@ function readsInto(output: Writable): OnReadOpts {
     },
   }
 }
+
+/** If both loopback addresses refuse, the error is an AggregateError with no message of its own. */
+export function firstOf(error: Error): unknown {
+  return error instanceof AggregateError ? error.errors[0] : error
+}

@@ -63,6 +63,7 @@ export interface NodeServiceHostNeeds {
   expected: ExpectedServices
   membership: Membership
   visitors?: WebClients | undefined
+  hostnamesOf?: ((service: string) => readonly string[]) | undefined
   uses?: UseListeners | undefined
   engine?: ContainerEngine | undefined
   /** Absent if all services stop with the node process. */
@@ -530,6 +531,7 @@ export class NodeServiceHost implements ServiceHost {
               clock,
               random,
               identity,
+              hostnames: () => this.#needs.hostnamesOf?.(spec.name) ?? [],
               execCommand: (script) => {
                 const request = { ...script, mask: runSpec.mask }
                 return run.container?.runCheck(request) ?? this.#drivers.execCommand(runSpec, request)

@@ -332,6 +332,8 @@ export class Cluster {
 
   #router(): HostRouter {
     return {
+      list: () => [...this.hosts.values()],
+      onChange() {},
       find: (host) => this.hosts.get(host),
       route: async ({ host, service, login }, owners, _by, earlier) => {
         const current = this.hosts.get(host)

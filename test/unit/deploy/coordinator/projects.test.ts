@@ -3,6 +3,7 @@ import { test, type TestContext } from 'node:test'
 import { fc } from '../../../support/fast-check.ts'
 import { SEED } from '../../../support/seed.ts'
 import type { ProjectRequest, Projects } from '../../../../src/deploy/contract/project.ts'
+import type { Manifest } from '../../../../src/service/index.ts'
 import { VAULT_PATH } from '../../storage/support.ts'
 import { Cluster } from './cluster.ts'
 
@@ -486,4 +487,21 @@ test('a node fetches the bundle of a service that still waits for its dependency
   assert.equal(await ended(cluster), 'succeeded')
   assert.deepEqual(db.artifacts.fetched, ['1-shop-db', '2-shop-db'])
   assert.equal(web.agent?.plan()?.upcoming, undefined)
+})
+
+test('a node learns the hostnames for an HTTP health check before they are routed', async (t) => {
+  const cluster = await started(t)
+  const request = requestOf(cluster, { web: { version: 1, count: 2 }, worker: { version: 1, count: 2 } })
+  const manifest = { health: { kind: 'http', path: '/' } } as Manifest
+  cluster.uploaded.set('1-shop-web', { service: 'shop-web', version: '0.0.0', manifest })
+  const last = [
+    ...['*.shop.example', 'shop.example/api', 'shop.example'].map((host) => ({ host, service: 'shop-web' })),
+    { host: 'jobs.example', service: 'shop-worker' },
+  ]
+  const sites = [{ service: 'shop-web', hostnames: ['shop.example', '*.shop.example'] }]
+  await projectsOf(cluster).deploy(request, { ...NO_HOSTS, last, owned: last }, 'ada')
+  await cluster.pass(1_000)
+  assert.deepEqual([cluster.hosts.size, cluster.agent('w1').plan()?.sites], [0, sites])
+  assert.equal(await ended(cluster), 'succeeded')
+  assert.deepEqual([cluster.hosts.size, cluster.agent('w1').plan()?.sites], [4, sites])
 })

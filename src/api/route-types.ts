@@ -220,6 +220,7 @@ export interface RouteSchemas {
   'POST /api/recovery/confirm': { body: typeof deployIn.CONFIRM_RECOVERY_BODY; response: typeof timeline.DONE }
   'GET /api/artifacts': { response: typeof artifacts.ARTIFACTS }
   'GET /api/artifacts/{digest}': { response: typeof artifacts.UPLOAD }
+  'GET /api/images': { query: typeof deployIn.IMAGES_QUERY; response: typeof artifacts.DEPLOYED_IMAGES }
   'GET /api/layers': { query: typeof deployIn.LAYERS_QUERY; response: typeof artifacts.LAYERS }
   'GET /api/segments': { query: typeof deployIn.SEGMENTS_QUERY; response: typeof artifacts.SEGMENTS }
   'POST /api/artifacts': { body: typeof deployIn.BEGIN_UPLOAD_BODY; response: typeof artifacts.UPLOAD }

@@ -43,7 +43,7 @@ const DOCKER = `#!/bin/sh
 PATH=/usr/bin:/bin
 echo "$1" >>"$HOME/calls"
 case $1 in
-  image) cat "$HOME/inspect" ;;
+  image) case $3 in *Created*) cat "$HOME/history" ;; *) cat "$HOME/inspect" ;; esac ;;
   save) cat "$HOME/image.tar" ;;
   pull) cp "$HOME/pulled" "$HOME/inspect" ;;
   compose) cat "$HOME/compose.json" ;;
@@ -165,7 +165,13 @@ async function startUser(t: TestContext, platform = 'linux/amd64') {
   const deploy = (image: string, ...more: string[]) => run('--image', image, '--name', 'app', '--grant', 'net', ...more)
   const has = (...layers: Buffer[]): boolean[] =>
     layers.map((layer) => repository.findLayers([diffIdOf(layer)]).length > 0)
-  return { user, write, run, deploy, has, bundles: () => store.list().length }
+  /** Makes the coordinator say that a service runs the bundle that was stored last. */
+  const markDeployed = async (service: string): Promise<void> => {
+    const image = await repository.findImage(store.list().at(-1)?.digest ?? '')
+    node.answers['GET /api/images'] = { body: { images: [{ service, ...image }] } }
+  }
+  node.answers['GET /api/images'] = { body: { images: [] } }
+  return { user, node, markDeployed, write, run, deploy, has, bundles: () => store.list().length }
 }
 
 test('p2p deploy takes images from a registry', { skip: isLeftOut('docker-registry') }, async (t) => {
@@ -208,8 +214,39 @@ test('p2p deploy takes images from a registry', { skip: isLeftOut('docker-regist
     assert.deepEqual(has(NEWER), [true])
   })
 
-  await t.test('keeps to the image that a tag meant until --pull, which fetches only the new layer', async (t) => {
-    const { deploy, has } = await startUser(t)
+  await t.test('keeps the image that the cluster runs until --pull, whatever this machine has seen', async (t) => {
+    const { user, markDeployed, write, run, deploy, has } = await startUser(t)
+    const name = `${host}/public/stable`
+    const config = { ...configFor('amd64'), created: '2026-02-01T00:00:00Z' }
+    const publish = (...layers: Buffer[]) => pushImage(`${open}/public/stable`, 'latest', { config, layers })
+    await publish(BASE)
+    await deploy(name)
+    await publish(BASE, AMD)
+    assert.match(await deploy(name), /^Pulling .*2 layers, 1 new/s)
+    await markDeployed('app')
+    await publish(BASE, AMD, NEWER)
+    registry.requests = []
+    const kept = /Keeping the .* that app is deployed with; --pull checks.*\n.*2 layers, 0 new/
+    assert.match(await deploy(`${name}:latest`), kept)
+    writeFileSync(join(user.folder, 'p2p.yaml'), `name: shop\nservices:\n  added: { image: "${name}" }\n`)
+    assert.match(await run('.'), kept)
+
+    write('docker', DOCKER)
+    write('inspect', 'stale linux/amd64')
+    write('history', `"2026-01-01T00:00:00Z" ["${name}@sha256:0"]`)
+    assert.match(await deploy(name), /Not using the older .* in docker.*Keeping the .*2 layers, 0 new/s)
+    for (const history of ['"2026-01-01T00:00:00Z" []', `"2026-03-01T00:00:00Z" ["${name}@sha256:0"]`]) {
+      write('history', history)
+      assert.match(await deploy(name), /Cannot export/)
+    }
+    assert.deepEqual([registry.requests, has(NEWER)], [[], [false]])
+    write('inspect', '')
+    assert.match(await deploy(name, '--pull'), /3 layers, 1 new/)
+  })
+
+  await t.test('remembers a tag itself for an older coordinator, and --pull fetches only the new layer', async (t) => {
+    const { node, deploy, has } = await startUser(t)
+    delete node.answers['GET /api/images']
     await push('public/moving', 'latest', 'amd64', BASE, AMD)
     await deploy(`${host}/public/moving`)
     const config = configFor('amd64')

@@ -208,6 +208,7 @@ export const ACCESS = {
   'POST /api/recovery/confirm': ADMINS,
   'GET /api/artifacts': VIEWERS,
   'GET /api/artifacts/{digest}': VIEWERS,
+  'GET /api/images': OPERATORS,
   'GET /api/layers': OPERATORS,
   'GET /api/segments': OPERATORS,
   'POST /api/artifacts': OPERATORS,
@@ -236,6 +237,7 @@ export const ACCESS = {
  * rollback need, and the list of the data that they affect.
  */
 const DEPLOY_ROUTES: ReadonlySet<RouteKey> = new Set<RouteKey>([
+  'GET /api/images',
   'GET /api/layers',
   'GET /api/segments',
   'GET /api/volumes',

@@ -1,4 +1,4 @@
-import { ARTIFACTS, LAYERS, SEGMENTS, UPLOAD } from '../../bundles/contract/artifact-schemas.ts'
+import { ARTIFACTS, DEPLOYED_IMAGES, LAYERS, SEGMENTS, UPLOAD } from '../../bundles/contract/artifact-schemas.ts'
 import { Readable } from 'node:stream'
 import type { ZodTypeProvider } from 'fastify-type-provider-zod'
 import { z } from 'zod'
@@ -12,7 +12,7 @@ import { toSnakeCase } from '../../base/field-names.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { responses } from '../server/response-schemas.ts'
 import { limitsOf, requireOwnBundle } from '../users/service-limits.ts'
-import { BEGIN_UPLOAD_BODY, LAYERS_QUERY, SEGMENTS_QUERY, UPLOAD_PART_QUERY } from './requests.ts'
+import { BEGIN_UPLOAD_BODY, IMAGES_QUERY, LAYERS_QUERY, SEGMENTS_QUERY, UPLOAD_PART_QUERY } from './requests.ts'
 
 const BUNDLE_TYPE = 'application/octet-stream'
 
@@ -80,6 +80,32 @@ export function registerArtifactRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 200: LAYERS }),
     },
     handler: async ({ query }) => ({ layers: toSnakeCase(uploads().findLayers(query.diff_ids.split(','))) }),
+  })
+
+  app.route({
+    method: 'GET',
+    url: '/api/images',
+    schema: {
+      operationId: 'listDeployedImages',
+      summary: "List the images that a service, or a project's services, are deployed with",
+      description:
+        'A deploy keeps them until `--pull`. Built images, and services that the caller may not deploy, are omitted.',
+      tags,
+      querystring: IMAGES_QUERY,
+      response: responses({ 200: DEPLOYED_IMAGES }),
+    },
+    handler: async ({ query, caller }) => {
+      const [store, allowed] = [uploads(), limitsOf(caller, needs)?.services]
+      const ofProject = query.project === undefined ? [] : (needs.projects?.get(query.project)?.services ?? [])
+      const services = [...ofProject, ...(query.service === undefined ? [] : [query.service])]
+      const images = []
+      for (const { deployment } of needs.deployments?.list(services) ?? []) {
+        const { service, artifact } = deployment
+        const image = allowed?.includes(service) === false ? undefined : await store.findImage(artifact)
+        if (image) images.push({ service, ...image })
+      }
+      return { images }
+    },
   })
 
   app.route({

@@ -16,6 +16,8 @@ export const LAYERS_QUERY = z.strictObject({
   diff_ids: z.string().regex(/^[0-9a-f]{64}(,[0-9a-f]{64}){0,31}$/, 'must be 1 to 32 digests, separated by commas'),
 })
 
+export const IMAGES_QUERY = z.strictObject({ service: SERVICE_NAME.optional(), project: SERVICE_NAME.optional() })
+
 export const SEGMENTS_QUERY = z.strictObject({ service: SERVICE_NAME })
 
 export const UPLOAD_PART_QUERY = z.strictObject({

@@ -34,6 +34,16 @@ export const LAYER = z.object({
 
 export const LAYERS = z.object({ layers: z.array(LAYER) })
 
+export const DEPLOYED_IMAGES = z.object({
+  images: z.array(
+    z.object({
+      service: z.string(),
+      name: z.string().register(SCHEMA_DOCS, { description: 'As the deploy named it, such as `postgres:17`' }),
+      config: z.string().register(SCHEMA_DOCS, { description: "The image's configuration, whose digest is its ID" }),
+    }),
+  ),
+})
+
 export const SEGMENTS = z.object({
   base: z
     .object({

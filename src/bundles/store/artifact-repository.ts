@@ -100,6 +100,20 @@ export class ArtifactRepository implements ArtifactUploads, Component {
     return this.#store.reserveLayers(diffIds)
   }
 
+  async findImage(digest: ArtifactDigest): Promise<{ name: string; config: string } | undefined> {
+    const { sizeBytes = 0, manifest } = this.#store.get(digest) ?? {}
+    const name = manifest?.container?.image
+    if (name === undefined) return undefined
+    const { signal } = this.#stopped
+    const bundle = await this.#run(() =>
+      readBundle(this.#store.read(digest, 0, signal), { digest, sizeBytes, signal, skips: () => true }),
+    ).catch((error: unknown) => {
+      // A deploy must be able to replace a corrupted bundle.
+      if (signal.aborted || isUnreadable(error)) throw error
+    })
+    return bundle?.image && { name, config: bundle.image.config }
+  }
+
   async findBase(service: string): Promise<BaseBundle | undefined> {
     const base = await this.#run(() => baseOf(this.#store, service, this.#stopped.signal))
     return (

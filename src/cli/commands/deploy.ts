@@ -81,7 +81,7 @@ async function deploy(cli: CliContext, target: string | undefined, flags: Flags)
   const path = resolve(cli.workingDirectory, folder)
   const source = flags.image === undefined ? await readSource(path) : undefined
   const bundle = await packAndUpload(cli, session, path, flags, async (name, { web }) => {
-    if (flags.image === undefined) await checkSource(cli, session, { service: name, source }, flags)
+    if (flags.image === undefined) await checkSource(cli, session, { service: name, source, folder: path }, flags)
     await checkHosts(session, name, { ...flags, manifestLogin: web?.login })
   })
   if (!bundle) return INTERRUPTED

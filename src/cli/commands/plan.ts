@@ -64,9 +64,10 @@ async function plan(
   const bundle = isPath ? await packAndUpload(cli, session, resolve(cli.workingDirectory, target), flags) : undefined
   if (isPath && !bundle) return INTERRUPTED
   if (bundle && flags.image === undefined) {
-    const source = await readSource(resolve(cli.workingDirectory, target))
+    const folder = resolve(cli.workingDirectory, target)
+    const source = await readSource(folder)
     // A plan changes nothing, so it warns where a deploy asks.
-    await checkSource(cli, session, { service: bundle.service, source }, { ...flags, force: true })
+    await checkSource(cli, session, { service: bundle.service, source, folder }, { ...flags, force: true })
   }
   const service = bundle?.service ?? target
   const request = bundle ? withBundle(cli, body, bundle, flags) : body

@@ -1,5 +1,8 @@
 import type { Project } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
+import { plural } from '../../base/plural.ts'
+import { git } from '../../bundles/index.ts'
+import { commitText } from '../../deploy/contract/source.ts'
 import { confirm } from '../confirm.ts'
 import type { CliContext } from '../context.ts'
 import { plain } from '../output/style.ts'
@@ -17,7 +20,7 @@ import type { Source } from './folder-source.ts'
 export async function checkSource(
   cli: CliContext,
   session: Session,
-  { service, source }: { service: string; source: Source | undefined },
+  { service, source, folder }: { service: string; source: Source | undefined; folder: string },
   flags: { name?: string | undefined; force?: boolean | undefined },
 ): Promise<void> {
   const current = await currentDeployment(session, service)
@@ -25,6 +28,8 @@ export async function checkSource(
     if (source && flags.name === undefined) await warnOfDuplicate(cli, session, service, source)
     return
   }
+  if (!isDifferent(current.source ?? {}, source ?? {}))
+    await warnOfOlderCommit(cli, service, folder, source, current.source)
   // The coordinator decides about the services of projects.
   if (!current.source || current.project !== undefined || !isDifferent(current.source, source ?? {})) return
   const text = plain(
@@ -37,7 +42,7 @@ export async function checkSource(
 export async function checkProjectSource(
   cli: CliContext,
   projects: readonly Project[],
-  { name, file, source = {} }: Pick<Project, 'name' | 'file' | 'source'>,
+  { name, file, folder, source = {} }: Pick<Project, 'name' | 'file' | 'source'> & { folder: string },
   flags: { name?: string | undefined; environment?: string | undefined; force?: boolean | undefined },
 ): Promise<void> {
   const current = projects.find((project) => project.name === name)
@@ -45,6 +50,7 @@ export async function checkProjectSource(
     const text = `The project ${name} was deployed from ${originText(current.source)}, but this folder is ${originText(source)}. It would take over the hosts, secrets and volumes of ${name}. To deploy it as a separate project, change "name" in ${file}.`
     return confirmTakeover(cli, name, plain(text), flags)
   }
+  await warnOfOlderCommit(cli, name, folder, source, current?.source)
   if (current || (flags.name ?? flags.environment) !== undefined) return
   const other = projects.find((project) => project.file === file && isSame(project.source ?? {}, source))
   if (!other) return
@@ -61,6 +67,28 @@ async function confirmTakeover(
   if (flags.force) cli.stderr.write(`warning: ${text}\n`)
   else if (cli.input.isTTY) await confirm(cli, `${text} Replace ${plain(name)}?`, '--force')
   else throw new CliError('P2P_CLI_USAGE', `${text} To replace ${plain(name)}, use --force`)
+}
+
+/** Says that a deploy would undo newer commits. That may be intended, so it goes ahead. */
+async function warnOfOlderCommit(
+  cli: CliContext,
+  name: string,
+  folder: string,
+  { commit }: Source = {},
+  running: Source = {},
+): Promise<void> {
+  if (commit === undefined || running.commit === undefined || commit.startsWith(running.commit)) return
+  const ask = (...args: string[]): Promise<string | undefined> => git(folder, ...args).catch(() => undefined)
+  const runs = `${name} runs ${[commitText(running), running.subject].filter(Boolean).join(' ')}`
+  const counts = await ask('rev-list', '--left-right', '--count', `${commit}...${running.commit}`, '--')
+  const [ahead, behind = 0] = counts?.split('\t').map(Number) ?? []
+  let text: string | undefined
+  if (ahead === 0)
+    text = `${runs}, but this folder is at its ancestor ${commitText({ commit })}, ${plural(behind, 'commit')} older. To keep the newer changes, run git pull first`
+  // A shallow clone, as in CI, lacks the older commits too.
+  else if (counts === undefined && (await ask('rev-parse', '--is-shallow-repository')) === 'false')
+    text = `${runs}, which this checkout does not have, so this folder may be older. To keep that commit's changes, run git pull first`
+  if (text !== undefined) cli.stderr.write(`warning: ${plain(text)}\n`)
 }
 
 async function warnOfDuplicate(cli: CliContext, session: Session, service: string, source: Source): Promise<void> {

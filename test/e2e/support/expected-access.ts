@@ -203,6 +203,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
     "deploy within the token's limits",
     DEPLOYERS,
     [
+      'GET /api/images',
       'GET /api/layers',
       'GET /api/segments',
       'POST /api/artifacts',

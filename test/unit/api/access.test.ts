@@ -318,6 +318,7 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
   'GET /api/dashboard/stats': () => ({ path: '/api/dashboard/stats' }),
   'GET /ws/dashboard': () => ({ path: '/ws/dashboard', status: 426 }),
   'GET /api/artifacts': () => ({ path: '/api/artifacts' }),
+  'GET /api/images': () => ({ path: '/api/images?service=inventory' }),
   'GET /api/segments': () => ({ path: '/api/segments?service=inventory' }),
   'GET /api/layers': () => ({ path: `/api/layers?diff_ids=${'a'.repeat(64)}` }),
   'GET /api/artifacts/{digest}': () => ({ path: `/api/artifacts/${DIGEST}` }),

@@ -51,6 +51,7 @@ test('an unchanged project needs no export, and no request for each service', as
       deployments: digests.map((artifact) => ({ deployment: { artifact } })),
       artifacts: digests.map((digest) => ({ digest })),
       artifact: {},
+      images: [],
       layers,
     }
     const call = async (route: string) => (routes.push(route), everything)
@@ -67,7 +68,7 @@ test('an unchanged project needs no export, and no request for each service', as
         },
       }),
     )
-    const services = await prepareMembers(cli, withSharedLists(session), members, rethrow)
+    const services = await prepareMembers(cli, withSharedLists(session), 'shop', members, rethrow)
     digests.push(...(services ?? []).map(({ request }) => request.artifact ?? ''))
     return { routes, exports: readFileSync(join(home, 'calls'), 'utf8').match(/^save$/gm)?.length ?? 0 }
   }
@@ -107,7 +108,7 @@ test('services with an image are prepared ahead, and are cancelled silently when
     member('worker', false, async () => {}),
     member('cache', true, (signal) => (cacheStarted.resolve(), once(signal, 'abort'))),
   ]
-  await assert.rejects(prepareMembers(cli, {} as Session, members, rethrow), /web has failed/)
+  await assert.rejects(prepareMembers(cli, {} as Session, 'shop', members, rethrow), /web has failed/)
   assert.deepEqual(started.toSorted(), ['cache', 'web'])
   assert.equal(printed, '')
 })

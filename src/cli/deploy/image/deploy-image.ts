@@ -13,6 +13,7 @@ import { plain } from '../../output/style.ts'
 import { allDeployments } from '../../session/all-services.ts'
 import type { Session } from '../../session/connect.ts'
 import { currentDeployment, type PackFlags } from '../check-options.ts'
+import { type DeployedImages, findDeployedImage, listDeployedImages } from './deployed-image.ts'
 import { type ObtainedImage, withoutVariant } from './image-request.ts'
 import { layerSender } from './layer-sender.ts'
 import { obtainImage } from './obtain-image.ts'
@@ -33,6 +34,8 @@ export interface ImageNeeds {
 
 /** What the services of a project are uploading or have uploaded. If an upload fails, it yields undefined, and the next service tries. */
 export interface SharedImages {
+  project: string
+  deployed?: Promise<DeployedImages | undefined>
   images: Map<string, Promise<{ config: string; layers: StoredLayer[] } | undefined>>
   /** By diff ID. */
   layers: Map<string, Promise<StoredLayer | undefined>>
@@ -74,7 +77,10 @@ export async function localImage(
     : await currentDeployment(session, service)
   const platform = await platformOf(needs, service, current?.placement.labels ?? {})
   const pull = flags.pull === true
-  const key = JSON.stringify([container.image ?? [folder, container.build], platform, pull])
+  const { image: name } = container
+  const images = name === undefined ? [] : await deployedImages(needs, service, current)
+  const deployed = name === undefined || pull ? undefined : findDeployedImage(images ?? [], { service, name, platform })
+  const key = JSON.stringify([name ?? [folder, container.build], platform, pull, deployed?.facts.id])
   const { known, report } = await joinUpload(needs.shared?.images, key, signal)
   const obtain = async (): Promise<Pick<LocalImage, 'config' | 'upload'>> => {
     const directory = await mkdtemp(join(needs.temporary, 'image-'))
@@ -84,7 +90,8 @@ export async function localImage(
       if (diffIds.every((diffId) => layers.has(diffId))) found = layers
       return found !== undefined
     }
-    const image = await obtainImage(cli, { container, service, folder, platform, pull, directory, isStored, signal })
+    const request = { container, service, folder, platform, pull, directory, isStored, signal }
+    const image = await obtainImage(cli, { ...request, deployed, remembersLocally: images === undefined })
     const upload = async (): Promise<StoredLayer[]> => {
       const layers = await uploadLayers(needs, image, container.image ?? service, found)
       report?.({ config: image.config, layers })
@@ -107,6 +114,16 @@ export async function localImage(
     port: flags.port ?? storedPort,
     isJob: flags.once === true || flags.cron !== undefined || (flags.job && current?.job !== undefined),
   }
+}
+
+/** One request serves a whole project, except for a service that it is about to adopt. */
+function deployedImages(
+  { session, shared }: ImageNeeds,
+  service: string,
+  current: { project?: string | undefined } | undefined,
+): Promise<DeployedImages | undefined> {
+  if (!shared || (current && current.project !== shared.project)) return listDeployedImages(session, { service })
+  return (shared.deployed ??= listDeployedImages(session, { project: shared.project }))
 }
 
 /** @throws {CliError} P2P_DEPLOY_REFUSED if no node can run the image; P2P_CLI_USAGE if the nodes differ */

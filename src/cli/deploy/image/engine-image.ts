@@ -51,6 +51,14 @@ export async function findInEngine(
   return { id, hasPlatform }
 }
 
+/** Whether the engine's image came from a registry, and was built before the given time. A build from the cache keeps its old time. */
+export async function isOlderPull(engine: EngineCommand, name: string, created: string | undefined): Promise<boolean> {
+  if (name.startsWith('localhost/')) return false
+  const { output } = await engine.run(['image', 'inspect', '--format={{json .Created}} {{json .RepoDigests}}', name])
+  const [, time = '', digests = ''] = /^"(.*?)" (.*)/.exec(output) ?? []
+  return /"(?!localhost\/)[^"]+@sha256:/.test(digests) && Date.parse(time) < Date.parse(created ?? '')
+}
+
 async function idOf(engine: EngineCommand, name: string): Promise<string | undefined> {
   return (await inspect(engine, name))[0] || undefined
 }

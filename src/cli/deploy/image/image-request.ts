@@ -1,6 +1,13 @@
 import type { ImageConfig } from '../../../bundles/index.ts'
 import type { ContainerProgram } from '../../../service/index.ts'
 
+/** The image that a service is deployed with. */
+export interface DeployedImage {
+  service: string
+  config: string
+  facts: ImageConfig
+}
+
 export interface ImageRequest {
   container: ContainerProgram
   service: string
@@ -8,6 +15,10 @@ export interface ImageRequest {
   /** Such as `linux/arm64`, optionally followed by a variant. */
   platform: string
   pull: boolean
+  /** What the name means to the cluster. Absent with `pull`, and for a name that is new. */
+  deployed?: DeployedImage | undefined
+  /** Set if the coordinator runs an earlier release, which cannot say what a name means. This machine then remembers that. */
+  remembersLocally?: boolean
   /** An empty directory for the image's layers. */
   directory: string
   /** Whether the cluster has all layers of an image, which then need not be exported. */

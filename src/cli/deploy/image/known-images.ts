@@ -8,8 +8,8 @@ const IMAGES_MAX = 256
 
 /**
  * Remembers the configurations of exported images in the user's cache directory, because an engine reveals their exact bytes only in an export.
- * An image's ID is a digest of its content, so such an entry never goes stale. Also remembers which image a name meant when it was pulled.
- * Nothing here rejects.
+ * An image's ID is a digest of its content, so such an entry never goes stale. For coordinators before 3.6, it also remembers which image
+ * a name meant when it was pulled. Nothing here rejects.
  */
 export class KnownImages {
   readonly #directory: string | undefined

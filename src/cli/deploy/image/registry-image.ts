@@ -31,8 +31,7 @@ type IndexEntry = z.infer<typeof INDEX>['manifests'][number]
 type Pulled = z.infer<typeof PULLED>
 
 /**
- * Looks an image up in its registry, and downloads a layer only when it is asked for. Like an engine, this machine keeps to the image that
- * a tag meant at its first pull, so that a routine deploy does not upgrade a database.
+ * Looks an image up in its registry, and downloads a layer only when it is asked for.
  * @throws {CliError} P2P_CLI_TOOL_FAILED
  */
 export async function registryImage(cli: CliContext, name: string, request: ImageRequest): Promise<ObtainedImage> {
@@ -42,9 +41,9 @@ export async function registryImage(cli: CliContext, name: string, request: Imag
   let client: Promise<RegistryClient> | undefined
   const connect = (): Promise<RegistryClient> =>
     (client ??= import('./registry-client.ts').then((loaded) => new loaded.RegistryClient(cli, reference, signal)))
-  const known = new KnownImages(cli.environment)
+  const known = request.remembersLocally ? new KnownImages(cli.environment) : undefined
   const key = `${host}/${repository} ${version} ${platform}`
-  const earlier = request.pull ? undefined : PULLED.safeParse(tryParseJson((await known.get(key)) ?? '')).data
+  const earlier = request.pull ? undefined : PULLED.safeParse(tryParseJson((await known?.get(key)) ?? '')).data
   if (!earlier) cli.stderr.write(`Pulling ${name} for ${platform} from ${host}\n`)
   else if (!DIGEST.test(version)) {
     const when = relativeTime(earlier.pulledMs, cli.wallMs())
@@ -61,7 +60,7 @@ export async function registryImage(cli: CliContext, name: string, request: Imag
       await (await connect()).download(layer, file, layerSignal, (bytes) => onProgress(bytes, layer.size))
       return file
     },
-    onStored: async () => (earlier ? undefined : known.remember(key, JSON.stringify(pulled))),
+    onStored: async () => (earlier ? undefined : known?.remember(key, JSON.stringify(pulled))),
   }
 }
 

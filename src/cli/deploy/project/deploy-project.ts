@@ -141,12 +141,12 @@ async function prepare(
   await checkProjectSource(
     cli,
     known?.projects ?? [],
-    { name: project.name, file, source },
+    { name: project.name, file, folder: project.folder, source },
     { ...flags, force: flags.force === true || !mayPrompt },
   )
   const members = await project.members(shared, hasOldCoordinator)
   const problems: { member: Member; error: P2PError }[] = []
-  const services = await prepareMembers(cli, shared, members, (member, error) => {
+  const services = await prepareMembers(cli, shared, project.name, members, (member, error) => {
     if (!member.placeOf || !(error instanceof P2PError)) throw error
     if (!isImageError(error) && !/^P2P_(BUNDLE_|CLI_USAGE)/.test(error.code)) throw error
     problems.push({ member, error })

@@ -16,13 +16,14 @@ const AHEAD_MAX = 4
 export async function prepareMembers(
   cli: CliContext,
   session: Session,
+  project: string,
   members: readonly Member[],
   onError: (member: Member, error: unknown) => void,
 ): Promise<WantedService[] | undefined> {
   const interruption = cli.interruption()
   const cancelled = new AbortController()
   const signal = AbortSignal.any([interruption.signal, cancelled.signal])
-  const uploadsFor = createUploads(session)
+  const uploadsFor = createUploads(session, project)
   const slots = new Semaphore(AHEAD_MAX)
   const turns = members.map((member) => {
     const { stderr, release } = heldOutput(cli.stderr)

@@ -262,6 +262,10 @@ export class StubUploads implements ArtifactUploads {
     return [STORED]
   }
 
+  async findImage(): Promise<undefined> {
+    return undefined
+  }
+
   async findBase(): Promise<undefined> {
     return undefined
   }

@@ -125,7 +125,7 @@ export class BackupRestorer {
     const { clock, data, stateDirectory } = this.#needs
     const { task, spec } = restore
     const { directory, format } = task
-    if (format === 'files') return use(() => incoming.unpack(restore.read(), clock.wallMs()), incoming.needsStop)
+    if (format === 'files') return use(() => incoming.unpack(restore.read(), clock.wallMs(), { freesChunks: true }), incoming.needsStop)
     const volumes = spec.manifest.container
       ? foldersIn(directory, spec, volumesBesideDatabase(spec.manifest))
       : await entriesBeside(dataDirectoryOf(stateDirectory, directory), task.server?.path)
@@ -165,7 +165,7 @@ export class BackupRestorer {
     return this.#withWorkspace(restore, async (workspace) => {
       const { task, spec, signal } = restore
       const obstacle = mayStart ? await whyNotTested(restore, workspace) : 'verify is set to read'
-      if (task.format === 'files') await this.#fill(workspace.directory, restore.read())
+      if (task.format === 'files') await this.#fill(workspace.directory, restore.read(), { freesChunks: true })
       else if (obstacle === undefined) await this.#load(restore, workspace)
       else for await (const _ of restore.read()) signal.throwIfAborted()
       if (obstacle !== undefined) {
@@ -207,9 +207,9 @@ export class BackupRestorer {
       throw new Error('The load command wrote nothing to the data directory')
   }
 
-  async #fill(directory: string, archive: AsyncIterable<Uint8Array>): Promise<void> {
+  async #fill(directory: string, archive: AsyncIterable<Uint8Array>, options?: { freesChunks: boolean }): Promise<void> {
     const incoming = await this.#needs.data.beginImport(directory)
-    await incoming.unpack(archive, this.#needs.clock.wallMs())
+    await incoming.unpack(archive, this.#needs.clock.wallMs(), options)
     await incoming.commit()
   }
 

@@ -2,13 +2,13 @@ import { cutReason } from '../../base/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/log.ts'
 import { dataDirectoryOf } from '../../service/index.ts'
+import { BLOCK_BYTES, writeInBlocks } from '../directories/chunks.ts'
 import type { BackupRestorerNeeds } from './backup-restorer.ts'
 import type { TaskOf } from './backup-task.ts'
 import type { WriteChunk } from './repository.ts'
 import { Spool } from './spool.ts'
 
 const NOTES_MAX = 10
-const BLOCK_BYTES = 1_024 * 1_024
 
 export interface CopyFilesNeeds extends Pick<BackupRestorerNeeds, 'data' | 'stateDirectory' | 'whileStopped'> {
   log: Logger
@@ -64,20 +64,4 @@ export async function copyFiles(needs: CopyFilesNeeds, task: TaskOf<'backup'>, b
     await snapshot?.[Symbol.asyncDispose]()
     await inOnePass()
   })
-}
-
-/** Copies chunks into one buffer, and writes it whenever it is full. Unlike `joinChunks`, it keeps no chunk and allocates nothing more. */
-async function writeInBlocks(chunks: AsyncIterable<Uint8Array>, write: WriteChunk): Promise<void> {
-  const block = Buffer.allocUnsafe(BLOCK_BYTES)
-  let filled = 0
-  for await (const chunk of chunks) {
-    for (let done = 0; done < chunk.length; ) {
-      const part = chunk.subarray(done, done + block.length - filled)
-      block.set(part, filled)
-      done += part.length
-      filled = (filled + part.length) % block.length
-      if (filled === 0) await write(block)
-    }
-  }
-  await write(block.subarray(0, filled))
 }

@@ -1,6 +1,5 @@
 import { posix } from 'node:path'
 import { escape, unescape } from 'node:querystring'
-import { Readable } from 'node:stream'
 import { z } from 'zod'
 import { cutText } from '../../base/cut-text.ts'
 import { abortAfter, type Clock, HOUR_MS, isoTime, MINUTE_MS, untilAborted } from '../../base/time.ts'
@@ -33,8 +32,6 @@ const OPEN_MS_MAX = 2 * MINUTE_MS
 /** A transfer fails if restic neither reads nor writes for this long, so that a hung destination cannot keep a service stopped. */
 const STALL_MS_MAX = 5 * MINUTE_MS
 const RETRIES_MAX = { opening: 2, transfer: 20 }
-/** A pipe holds so little that restic would otherwise wait whenever its reader does. A chunk has about 64 KiB. */
-const READ_AHEAD_CHUNKS = 48
 /** Checking and pruning are silent until they finish, and take hours in a large repository on a slow line. */
 const MAINTENANCE_MS_MAX = 12 * HOUR_MS
 const OUTPUT_CHARACTERS_MAX = 16 * 1_024 * 1_024
@@ -234,17 +231,15 @@ export class Repository {
   /** restic authenticates every part. It takes no lock, so a full or read-only destination can be restored from. */
   async *readFile(id: string, file: string): AsyncGenerator<Uint8Array> {
     const restic = this.#start(['dump', '--no-lock', id, `/${file}`], RETRIES_MAX.transfer)
-    const ahead = Readable.from(restic.stdout, { highWaterMark: READ_AHEAD_CHUNKS })
-    const chunks = ahead[Symbol.asyncIterator]()
+    const chunks = restic.stdout[Symbol.asyncIterator]()
     try {
       for (;;) {
-        const next = await (ahead.readableLength > 0 ? chunks.next() : this.#unlessStalled(chunks.next(), this.#signal))
+        const next = await this.#unlessStalled(chunks.next(), this.#signal)
         if (next.done) break
-        yield next.value as Buffer
+        yield next.value
       }
       await restic.done
     } finally {
-      ahead.destroy()
       await restic.stop()
     }
   }

@@ -5,6 +5,7 @@ import { SecretMask } from '../../base/secret-mask.ts'
 import { systemCode } from '../../base/system-errors.ts'
 import { type Clock, MINUTE_MS } from '../../base/time.ts'
 import { asWorkload } from '../../platform/os/index.ts'
+import { readInBlocks } from '../directories/chunks.ts'
 
 /** Time that restic gets to remove its lock after an interrupt. */
 const INTERRUPT_MS = 3_000
@@ -86,8 +87,7 @@ export function startRestic(clock: Clock, args: readonly string[], options: Rest
   const exited = done.catch(() => {})
   return {
     stdin: child.stdin,
-    // Node.js discards the output of a process that exits before anything reads it.
-    stdout: child.stdout.on('readable', () => {}),
+    stdout: readInBlocks(child.stdout),
     done,
     async stop() {
       interrupt()

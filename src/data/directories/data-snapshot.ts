@@ -1,13 +1,11 @@
 import { type FileHandle, stat } from 'node:fs/promises'
 import { DeployError } from '../../base/errors.ts'
-import { joinChunks } from '../../bundles/index.ts'
+import { BLOCK_BYTES, writeAll, writeInBlocks } from './chunks.ts'
 import { freeBytesOf } from './data-disks.ts'
 import type { BytePath } from './data-entries.ts'
 import type { DataTree, TreeItem } from './data-tree.ts'
 import { firstPass, isUnchanged, listAll } from './first-pass.ts'
 import type { TreeEntry } from './tree-program.ts'
-
-const BLOCK_BYTES = 1_024 * 1_024
 
 /** A consistent copy of a data directory in a temporary file. The service has to stop only for the files that changed while it was made. */
 export class DataSnapshot {
@@ -66,10 +64,10 @@ export class DataSnapshot {
     const neededBytes = files.reduce((sum, entry) => sum + (entry.kind === 'file' ? entry.sizeBytes : 0), 0)
     if (neededBytes > (await freeBytesOf(this.#root)) / 2)
       throw new DeployError('P2P_ARTIFACT_NO_ROOM', 'A temporary copy would take more than half of the free disk space')
-    for await (const block of joinChunks(this.#contents(items), BLOCK_BYTES)) {
+    await writeInBlocks(this.#contents(items), async (block) => {
       signal.throwIfAborted()
-      await this.#file.appendFile(block)
-    }
+      await writeAll(this.#file, block)
+    })
   }
 
   async *#contents(items: AsyncIterable<TreeItem>): AsyncGenerator<Uint8Array> {

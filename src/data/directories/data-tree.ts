@@ -6,6 +6,7 @@ import { codeOf, DeployError, messageOf } from '../../base/errors.ts'
 import { ByteReader } from '../../bundles/index.ts'
 import { asWorkload, portableMode } from '../../platform/os/index.ts'
 import type { EngineFiles, FileProgram } from '../../service/index.ts'
+import { freeAfterUse, readInBlocks } from './chunks.ts'
 import { type BytePath, quote } from './data-entries.ts'
 import { type TreeEntry, type TreeFrame, treeProgram, type TreeRequest } from './tree-program.ts'
 
@@ -24,6 +25,8 @@ export interface TreeOptions {
   skipped?: readonly BytePath[]
   /** A directory for temporary files, which {@link DataTree.copy} needs. */
   scratch?: string
+  /** Makes each chunk of content valid only until the next is requested, which is much faster. */
+  freesChunks?: boolean
 }
 
 /**
@@ -36,22 +39,22 @@ export class DataTree implements AsyncDisposable {
   readonly #errors: Promise<string>
   readonly #skipped: readonly BytePath[]
 
-  constructor(program: FileProgram, skipped: readonly BytePath[]) {
+  constructor(program: FileProgram, skipped: readonly BytePath[], freesChunks: boolean) {
     this.#program = program
-    this.#reader = new ByteReader(program.stdout)
+    this.#reader = new ByteReader(freesChunks ? freeAfterUse(readInBlocks(program.stdout, 1)) : program.stdout)
     this.#errors = text(program.stderr).catch(messageOf)
     this.#skipped = skipped
     program.stdin.on('error', () => {})
   }
 
-  static async open(root: string, { engine, skipped = [], scratch }: TreeOptions = {}): Promise<DataTree> {
+  static async open(root: string, { engine, skipped = [], scratch, freesChunks = false }: TreeOptions = {}): Promise<DataTree> {
     const options = ['--no-warnings', '--eval', `(${treeProgram.toString()})()`]
     const directories = scratch === undefined ? [root] : [root, scratch]
     const program = await (engine
       ? engine.runNode(options, directories)
       : runLocally([...options, ...directories])
     ).catch((error: unknown) => Promise.reject(failure(messageOf(error))))
-    const tree = new DataTree(program, skipped)
+    const tree = new DataTree(program, skipped, freesChunks)
     await tree.#frame().catch((error: unknown) => program.close().then(() => Promise.reject(error)))
     return tree
   }

@@ -42,7 +42,10 @@ export class LiveData {
     this.#needs = needs
   }
 
-  /** Streams a tar archive. SQLite databases are consistent; any other file may be caught in the middle of a write. */
+  /**
+   * Streams a tar archive. SQLite databases are consistent; any other file may be caught in the middle of a write. Each chunk is valid only
+   * until the next is requested.
+   */
   async *archive(directoryName: string, onNote: (note: string) => void): AsyncGenerator<Uint8Array> {
     const root = this.#needs.directoryOf(directoryName)
     const engine = await this.#engineFor(directoryName)
@@ -55,7 +58,7 @@ export class LiveData {
           () => true,
           () => false,
         )
-      const options = { engine, skipped: await skippedIn(root, true), ...(hasScratch && { scratch }) }
+      const options = { engine, skipped: await skippedIn(root, true), freesChunks: true, ...(hasScratch && { scratch }) }
       await using tree = await DataTree.open(root, options).catch((error: unknown): undefined => {
         if (!engine) throw error
         onNote(`Warning: SQLite databases were copied as files, so they may be inconsistent. ${messageOf(error)}`)
@@ -73,7 +76,7 @@ export class LiveData {
     const engine = await this.#engineFor(directoryName)
     await using opened = new AsyncDisposableStack()
     const file = opened.use(await openTemporaryFile(root, 'ax+'))
-    const tree = opened.use(await DataTree.open(root, { engine, skipped: await skippedIn(root, true) }))
+    const tree = opened.use(await DataTree.open(root, { engine, skipped: await skippedIn(root, true), freesChunks: true }))
     const snapshot = new DataSnapshot(root, tree, file)
     await snapshot.begin(signal)
     const kept = opened.move()

@@ -5,6 +5,7 @@ import { formatBytes } from '../../base/bytes.ts'
 import { codeOf, messageOf } from '../../base/errors.ts'
 import { systemCode } from '../../base/system-errors.ts'
 import { ByteReader, TAR_BLOCK_BYTES } from '../../bundles/index.ts'
+import { freeAfterUse } from './chunks.ts'
 import { type BytePath, quote } from './data-entries.ts'
 import { type DataItem, FORMAT } from './data-stream.ts'
 import { decodeHeader, decodePax, invalidArchive, paddingOf, TAR_TYPES, type TarEntry, untilNul } from './tar-format.ts'
@@ -27,14 +28,16 @@ const UNSUPPORTED: Readonly<Record<string, string>> = {
  * Converts a tar archive, which may be gzipped, to the stream that a move receives, but with empty digests. The stream is complete only after
  * the whole archive has been checked.
  * @param onFile called with each file's size before the file is written
+ * @param freesChunks whether to free the source's chunks. Each chunk of the result is then valid only until the next item is requested
  * @throws {DeployError} P2P_DEPLOY_INVALID if the archive is truncated or corrupt, or has an entry that must not be created
  */
 export async function* readArchive(
   source: AsyncIterable<Uint8Array>,
   nowMs: number,
   onFile: (sizeBytes: number) => void,
+  freesChunks = false,
 ): AsyncGenerator<DataItem, void, undefined> {
-  const reader = new ByteReader(decompress(source))
+  const reader = new ByteReader(freesChunks ? freeAfterUse(decompress(source)) : decompress(source))
   const directories = new Map<BytePath, { mode: number; modifiedMs: number }>([
     ['', { mode: 0o700, modifiedMs: nowMs }],
   ])

@@ -5,6 +5,7 @@ import { posix } from 'node:path'
 import { promisify } from 'node:util'
 import type { z } from 'zod'
 import { DeployError } from '../../base/errors.ts'
+import { BlockWriter, writeAll } from './chunks.ts'
 import {
   type BytePath,
   bytePathOf,
@@ -17,8 +18,6 @@ import {
 } from './data-entries.ts'
 import { DATA_ITEM, type DataPosition, type SentEntry } from './data-stream.ts'
 
-/** A pipe delivers small chunks, and each write is a round trip to another thread. */
-const LOCAL_WRITE_BYTES = 1_024 * 1_024
 /** The disk starts writing after this much, which leaves little for the final sync. */
 const LOCAL_SYNC_BYTES = 128 * 1_024 * 1_024
 
@@ -30,9 +29,6 @@ interface OpenFile {
   handle: FileHandle
   hash: Hash | undefined
   at: number
-  /** The bytes before `at` that have not been written yet. */
-  pending: Uint8Array[]
-  pendingBytes: number
 }
 
 /**
@@ -51,6 +47,10 @@ export class DataReceiver {
   readonly #folders = new Set<BytePath>(['.'])
   readonly #onProgress: OnProgress
   readonly #isLocal: boolean
+  /** Only for a local stream. An import delivers small chunks, and each write is a round trip to another thread. */
+  readonly #blocks: BlockWriter | undefined
+  /** The previous file of a local stream gets its attributes while the next is written. */
+  #closing: Promise<void> | undefined
   #syncsEach = true
   /** Set while a background sync runs, and kept if it fails, because the kernel reports a write error only once. */
   #syncing: Promise<void> | undefined
@@ -68,6 +68,7 @@ export class DataReceiver {
   /** @param isLocal whether this process makes the stream. It then needs no digests, and is never resumed, so one sync at the end is enough */
   constructor(root: string, onProgress: OnProgress, { isLocal = false } = {}) {
     this.#isLocal = isLocal
+    this.#blocks = isLocal ? new BlockWriter((block) => writeAll((this.#file as OpenFile).handle, block)) : undefined
     this.#root = root
     this.#onProgress = onProgress
   }
@@ -107,6 +108,7 @@ export class DataReceiver {
         try {
           if (item instanceof Uint8Array) await this.#append(item)
           else if (await this.#take(DATA_ITEM.parse(item))) {
+            await this.#closing
             await this.#syncing
             return this.#syncsEach ? undefined : await syncFileSystem(this.#root)
           }
@@ -116,6 +118,7 @@ export class DataReceiver {
       }
       throw new Error('The transfer ended before all data had arrived')
     } finally {
+      await this.#closing?.catch(() => {})
       await this.#file?.handle.close()
     }
   }
@@ -174,13 +177,10 @@ export class DataReceiver {
     if (isPartial) await chmod(path, 0o600)
     // Exclusive creation guarantees that the path is not a previously received link.
     const handle = await open(path, isPartial ? 'r+' : 'wx', 0o600)
-    const file: OpenFile = {
-      entry,
+    const file: OpenFile = { entry,
       handle,
       hash: this.#isLocal ? undefined : createHash('sha256'),
       at: 0,
-      pending: [],
-      pendingBytes: 0,
     }
     this.#file = file
     if (!isPartial) return
@@ -201,10 +201,8 @@ export class DataReceiver {
   async #append(chunk: Uint8Array): Promise<void> {
     const file = this.#fileWithSpace(chunk.length)
     file.hash?.update(chunk)
+    await (this.#blocks ? this.#blocks.add(chunk) : writeAll(file.handle, chunk, file.at))
     file.at += chunk.length
-    file.pending.push(chunk)
-    file.pendingBytes += chunk.length
-    if (!this.#isLocal || file.pendingBytes >= LOCAL_WRITE_BYTES) await flush(file)
     this.#advance(chunk.length, chunk.length)
     if (this.#syncsEach || this.#syncing || this.#storedBytes < this.#syncedBytes + LOCAL_SYNC_BYTES) return
     this.#syncedBytes = this.#storedBytes
@@ -213,6 +211,7 @@ export class DataReceiver {
   }
 
   #skip(bytes: number): void {
+    if (this.#blocks) throw invalid('a local stream cannot have holes')
     const file = this.#fileWithSpace(bytes)
     file.hash?.update(`${bytes};`)
     file.at += bytes
@@ -223,17 +222,21 @@ export class DataReceiver {
     const file = this.#file
     if (!file) throw invalid('received a digest without a file')
     const { handle, entry } = file
-    await flush(file)
+    await this.#blocks?.flush()
     if (file.at !== entry.sizeBytes || (file.hash && file.hash.digest('hex') !== sha256)) {
       await rm(pathIn(this.#root, entry.path))
       const message = `${quote(entry.path)} was corrupted in transit and will be fetched again`
       throw new DeployError('P2P_ARTIFACT_DIGEST_MISMATCH', message, { path: bytesOf(entry.path).toString() })
     }
     if (entry.isSparse) await handle.truncate(entry.sizeBytes)
-    // The file is owned by the node's system user, which may be root, so it must not become setuid.
-    await setAttributes(handle, { ...entry, mode: entry.mode & 0o1777 }, this.#syncsEach)
-    await handle.close()
+    await this.#closing
     this.#file = undefined
+    // The file is owned by the node's system user, which may be root, so it must not become setuid.
+    this.#closing = setAttributes(handle, { ...entry, mode: entry.mode & 0o1777 }, this.#syncsEach)
+      .finally(() => handle.close())
+      .catch((error: unknown) => Promise.reject(fileError('write', entry.path, error)))
+    if (this.#isLocal) this.#closing.catch(() => {})
+    else await this.#closing
     this.#completed()
   }
 
@@ -281,14 +284,6 @@ async function setAttributes(handle: FileHandle, { mode, modifiedMs }: Attribute
   await handle.chmod(mode)
   await handle.utimes(new Date(), timeOf(modifiedMs))
   if (syncs) await handle.sync()
-}
-
-async function flush(file: OpenFile): Promise<void> {
-  while (file.pendingBytes > 0) {
-    const { bytesWritten } = await file.handle.writev(file.pending, file.at - file.pendingBytes)
-    file.pendingBytes -= bytesWritten
-    file.pending = file.pendingBytes === 0 ? [] : [Buffer.concat(file.pending).subarray(bytesWritten)]
-  }
 }
 
 /** Makes everything on a path's file system durable. Linux only. */

@@ -64,8 +64,11 @@ export type OpenData = (position: DataPosition) => Promise<AsyncIterable<unknown
 export interface DataImport {
   /** Whether the service must also be stopped for `unpack`, because the archive is unpacked inside its data directory. */
   readonly needsStop: boolean
-  /** @throws {DeployError} P2P_DEPLOY_INVALID, P2P_ARTIFACT_NO_ROOM; the service's data is untouched */
-  unpack(archive: AsyncIterable<Uint8Array>, nowMs: number): Promise<void>
+  /**
+   * @param options.freesChunks whether the archive's chunks may be freed after use, which is much faster
+   * @throws {DeployError} P2P_DEPLOY_INVALID, P2P_ARTIFACT_NO_ROOM; the service's data is untouched
+   */
+  unpack(archive: AsyncIterable<Uint8Array>, nowMs: number, options?: { freesChunks: boolean }): Promise<void>
   /** Takes another data directory in place of an archive. @returns false if that is on another disk */
   take(directoryName: string): Promise<boolean>
   /** Makes the unpacked data a copy, in place of one that an earlier call has left. @returns the copy's key */
@@ -415,7 +418,7 @@ export function createServiceData(
     }
     return {
       needsStop: isAttached,
-      async unpack(archive, nowMs) {
+      async unpack(archive, nowMs, options) {
         await remove(unpacked)
         const freeBytes = await freeBytesOf(directory)
         let neededBytes = 0
@@ -432,7 +435,7 @@ export function createServiceData(
         }
         const receiver = new DataReceiver(unpacked, () => {}, { isLocal: true })
         await receiver.position()
-        await receiver.write(readArchive(archive, nowMs, onFile))
+        await receiver.write(readArchive(archive, nowMs, onFile, options?.freesChunks))
         const reserved = (await namesIn(unpacked)).find((name) => name.startsWith(INSIDE) && isOfDisk(name))
         if (reserved !== undefined) throw invalidArchive(`the name ${quote(reserved)} is reserved. Remove that entry`)
       },

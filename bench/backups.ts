@@ -1,6 +1,6 @@
 /*
  * Compares `p2p backups run` and `restore` with plain restic on the same incompressible files. Each round has new repositories, and the
- * sides take turns to go first.
+ * sides take turns to go first. CPU time is user and system time of the command, both nodes and their child processes.
  * Then measures the traffic to another node after 1 % of the files have changed, and runs pgbench during a backup of PostgreSQL. Finally,
  * compares the restore of that database with loading its dump. Needs Linux and root.
  *   node --conditions=source bench/backups.ts [--rounds 3] [--megabytes 2048] [--live] [--only-files]
@@ -10,6 +10,7 @@ import '../test/e2e/support/own-network.ts'
 import { execFile, execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { chmodSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { loadavg } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs, promisify } from 'node:util'
 import { RESTIC, SANDBOX } from '../scripts/parts.ts'
@@ -129,6 +130,9 @@ await withCleanup(async (cleanup) => {
     )
     const [{ check_ms: checkMs }] = JSON.parse(backup.result) as [{ check_ms: number }]
     rounds.push({ plainBackup, backup, checkSeconds: checkMs / 1_000, plainCheck, plainRestore, restore })
+    const steps = Object.entries({ backup, plainBackup, plainCheck, restore, plainRestore })
+    const times = steps.map(([name, { seconds, cpu }]) => `${name} ${seconds.toFixed(1)} s (CPU ${cpu.toFixed(1)} s)`)
+    console.error(`round ${round + 1}, load ${loadavg()[0]?.toFixed(1)}: ${times.join(', ')}`)
     await deleteCopies('files')
     rmSync(place, { recursive: true })
   }

@@ -125,7 +125,8 @@ export class BackupRestorer {
     const { clock, data, stateDirectory } = this.#needs
     const { task, spec } = restore
     const { directory, format } = task
-    if (format === 'files') return use(() => incoming.unpack(restore.read(), clock.wallMs(), { freesChunks: true }), incoming.needsStop)
+    if (format === 'files')
+      return use(() => incoming.unpack(restore.read(), clock.wallMs(), { freesChunks: true }), incoming.needsStop)
     const volumes = spec.manifest.container
       ? foldersIn(directory, spec, volumesBesideDatabase(spec.manifest))
       : await entriesBeside(dataDirectoryOf(stateDirectory, directory), task.server?.path)
@@ -207,7 +208,11 @@ export class BackupRestorer {
       throw new Error('The load command wrote nothing to the data directory')
   }
 
-  async #fill(directory: string, archive: AsyncIterable<Uint8Array>, options?: { freesChunks: boolean }): Promise<void> {
+  async #fill(
+    directory: string,
+    archive: AsyncIterable<Uint8Array>,
+    options?: { freesChunks: boolean },
+  ): Promise<void> {
     const incoming = await this.#needs.data.beginImport(directory)
     await incoming.unpack(archive, this.#needs.clock.wallMs(), options)
     await incoming.commit()

@@ -96,5 +96,6 @@ export async function writeInBlocks(
 /** Unlike `writeFile`, which splits its data, this usually makes one system call. @param position by default, the file's current one */
 export async function writeAll(file: FileHandle, bytes: Uint8Array, position?: number): Promise<void> {
   for (let done = 0; done < bytes.length; )
-    done += (await file.write(bytes, done, bytes.length - done, position === undefined ? null : position + done)).bytesWritten
+    done += (await file.write(bytes, done, bytes.length - done, position === undefined ? null : position + done))
+      .bytesWritten
 }

@@ -47,7 +47,10 @@ export class DataTree implements AsyncDisposable {
     program.stdin.on('error', () => {})
   }
 
-  static async open(root: string, { engine, skipped = [], scratch, freesChunks = false }: TreeOptions = {}): Promise<DataTree> {
+  static async open(
+    root: string,
+    { engine, skipped = [], scratch, freesChunks = false }: TreeOptions = {},
+  ): Promise<DataTree> {
     const options = ['--no-warnings', '--eval', `(${treeProgram.toString()})()`]
     const directories = scratch === undefined ? [root] : [root, scratch]
     const program = await (engine

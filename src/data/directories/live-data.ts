@@ -58,7 +58,12 @@ export class LiveData {
           () => true,
           () => false,
         )
-      const options = { engine, skipped: await skippedIn(root, true), freesChunks: true, ...(hasScratch && { scratch }) }
+      const options = {
+        engine,
+        skipped: await skippedIn(root, true),
+        freesChunks: true,
+        ...(hasScratch && { scratch }),
+      }
       await using tree = await DataTree.open(root, options).catch((error: unknown): undefined => {
         if (!engine) throw error
         onNote(`Warning: SQLite databases were copied as files, so they may be inconsistent. ${messageOf(error)}`)
@@ -76,7 +81,9 @@ export class LiveData {
     const engine = await this.#engineFor(directoryName)
     await using opened = new AsyncDisposableStack()
     const file = opened.use(await openTemporaryFile(root, 'ax+'))
-    const tree = opened.use(await DataTree.open(root, { engine, skipped: await skippedIn(root, true), freesChunks: true }))
+    const tree = opened.use(
+      await DataTree.open(root, { engine, skipped: await skippedIn(root, true), freesChunks: true }),
+    )
     const snapshot = new DataSnapshot(root, tree, file)
     await snapshot.begin(signal)
     const kept = opened.move()

@@ -177,11 +177,7 @@ export class DataReceiver {
     if (isPartial) await chmod(path, 0o600)
     // Exclusive creation guarantees that the path is not a previously received link.
     const handle = await open(path, isPartial ? 'r+' : 'wx', 0o600)
-    const file: OpenFile = { entry,
-      handle,
-      hash: this.#isLocal ? undefined : createHash('sha256'),
-      at: 0,
-    }
+    const file: OpenFile = { entry, handle, hash: this.#isLocal ? undefined : createHash('sha256'), at: 0 }
     this.#file = file
     if (!isPartial) return
     if (entry.isSparse) return handle.truncate(0)

@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { PassThrough, Readable } from 'node:stream'
-import { text } from 'node:stream/consumers'
+import { buffer, text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { BLOCK_BYTES, freeAfterUse, readInBlocks, writeInBlocks } from '../../../../src/data/directories/chunks.ts'
 import { createServiceData } from '../../../../src/data/index.ts'
@@ -22,11 +22,17 @@ function* split(bytes: Buffer, sizes: readonly number[]): Generator<Uint8Array> 
 }
 
 test('chunks of any size pass through blocks in order, although they are freed', async () => {
-  const sizes = fc.array(fc.oneof(fc.integer({ min: 5_000, max: 70_000 }), fc.integer({ min: 70_000, max: 2 * BLOCK_BYTES })), { minLength: 1 })
+  const sizes = fc.array(
+    fc.oneof(fc.integer({ min: 5_000, max: 70_000 }), fc.integer({ min: 70_000, max: 2 * BLOCK_BYTES })),
+    { minLength: 1 },
+  )
   const property = fc.asyncProperty(sizes, fc.boolean(), async (each, joins) => {
     const source = Readable.from(split(CONTENT, each), { objectMode: false })
     const written: Buffer[] = []
-    await writeInBlocks(freeAfterUse(joins ? readInBlocks(source, 1) : source), async (block) => void written.push(Buffer.from(block)))
+    await writeInBlocks(
+      freeAfterUse(joins ? readInBlocks(source, 1) : source),
+      async (block) => void written.push(Buffer.from(block)),
+    )
     assert.ok(CONTENT.equals(Buffer.concat(written)))
   })
   await fc.assert(property, { numRuns: 10 })
@@ -46,7 +52,7 @@ test('reading ahead is bounded, and an error follows the data before it', async 
   await paused
   output.destroy(new Error('broken'))
   assert.equal(((await blocks.next()).value as Buffer).length, 3 * BLOCK_BYTES)
-  await assert.rejects(Array.fromAsync(blocks), /broken/)
+  await assert.rejects(text(blocks), /broken/)
 })
 
 test('the output of a program that has exited is not lost', async () => {
@@ -63,7 +69,7 @@ test('an archive whose chunks are freed unpacks completely', async (t) => {
   const sizes = [0, 1, 512, 300_000, BLOCK_BYTES, 3 * BLOCK_BYTES + 1]
   await systemFiles.makeDirectory(directoryOf('from'))
   for (const size of sizes) writeFileSync(join(directoryOf('from'), `${size}`), CONTENT.subarray(0, size))
-  const archive = Buffer.concat(await Array.fromAsync(data.archive('from', assert.fail)))
+  const archive = await buffer(data.archive('from', assert.fail))
   const incoming = await data.beginImport('to')
   await incoming.unpack(Readable.from(split(archive, [1, 700, 65_536, BLOCK_BYTES])), 0, { freesChunks: true })
   await incoming.commit()

@@ -118,6 +118,10 @@ export interface NodeRecord {
   hasMoreServices?: true
   labels: Record<string, string>
   capacity: { cpus: number; memoryBytes: number }
+  /** Such as `linux-x64`. Absent in records of earlier releases, as is `runtimes`. */
+  platform?: string | undefined
+  /** The versions of `node`, `python`, `php` and `ruby` when the node started, as far as they are known. */
+  runtimes?: Record<string, string> | undefined
   certificateSerial: string
   /** SHA-256 fingerprints of the root keys that the node trusts. */
   trustedRoots?: string[]

@@ -21,6 +21,8 @@ export { type ImageConfig, parseImageConfig } from './image/bundle-image.ts'
 export { healthFields, volumeName } from './image/image-defaults.ts'
 export { imageFailure, isImageFailure } from './image/image-failure.ts'
 export { type ContainerOptions, type LocalImage, packContainer } from './image/pack-container.ts'
+export { inspectLocalBuild } from './local-build/inspect-build.ts'
+export type { Finding, TargetNode } from './local-build/local-build.ts'
 export {
   NO_PERMISSIONS,
   effectivePermissions,

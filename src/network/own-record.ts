@@ -26,6 +26,8 @@ export type RecordPatch = Partial<
     | 'services'
     | 'labels'
     | 'capacity'
+    | 'platform'
+    | 'runtimes'
     | 'features'
     | 'certificateSerial'
     | 'trustedRoots'

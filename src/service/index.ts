@@ -72,6 +72,7 @@ export {
   restrictsUserNamespaces,
   type SandboxFailure,
 } from './processes/sandbox-failure.ts'
+export { installedRuntimes } from './processes/installed-runtimes.ts'
 export { systemTools, type SystemTools, trySandbox, findCommand } from './processes/system-tools.ts'
 export { defineService, type ServiceDefinition } from './sdk/define-service.ts'
 export { method, type MethodCall } from './sdk/method.ts'

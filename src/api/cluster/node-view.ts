@@ -76,6 +76,8 @@ export function clusterNode({ record, status, sinceMs }: Member, wallMs: number,
       cpus: record.capacity.cpus,
       memory_bytes: record.capacity.memoryBytes,
       labels: record.labels,
+      platform: record.platform,
+      runtimes: record.runtimes,
     },
     capabilities: record.services.filter(({ health }) => health === 'healthy').map(({ name }) => name),
   }

@@ -58,6 +58,11 @@ export const CLUSTER_NODE = z
       cpus: z.int(),
       memory_bytes: z.number(),
       labels: z.record(z.string(), z.string()),
+      platform: z.string().optional().register(SCHEMA_DOCS, { description: 'Such as `linux-x64`. Absent before 3.6' }),
+      runtimes: z.record(z.string(), z.string()).optional().register(SCHEMA_DOCS, {
+        description:
+          'The versions of `node`, `python`, `php` and `ruby` when the node started, as far as they are known',
+      }),
     }),
     capabilities: z
       .array(z.string())

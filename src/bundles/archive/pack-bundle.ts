@@ -159,6 +159,7 @@ export async function packBundle(folder: string, output: string, options: PackOp
   return {
     ...packed,
     leftOut: [...leftOut].sort(),
+    contents: sorted,
     native: await nativePackages(sorted),
     runs: isStatic ? 'files' : program && 'detected',
     notes,

@@ -35,6 +35,8 @@ export interface PackedBundle {
   manifest: BundleManifest
   /** Excluded files and folders that the service might need. */
   leftOut?: readonly string[]
+  /** What was packed of a folder. Absent for a container. */
+  contents?: readonly PackedFile[]
   /** Packages that do not run on every machine. */
   native?: readonly NativePackage[]
   /** Set to `files` for a static site without code, and to `detected` for a program whose start command was auto-detected. Otherwise undefined. */

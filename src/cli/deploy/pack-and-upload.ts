@@ -17,7 +17,15 @@ import { createLiveText } from '../output/live-text.ts'
 import { progressBar } from '../output/progress-bar.ts'
 import { plain } from '../output/style.ts'
 import type { Session } from '../session/connect.ts'
-import { checkOptions, type PackFlags, releaseCommand, secretNames, staysProcess } from './check-options.ts'
+import { checkLocalBuild } from './check-local-build.ts'
+import {
+  checkOptions,
+  currentDeployment,
+  type PackFlags,
+  releaseCommand,
+  secretNames,
+  staysProcess,
+} from './check-options.ts'
 import type { ImageNeeds } from './image/deploy-image.ts'
 import { uploadWithProgress } from './upload-with-progress.ts'
 import { specOf } from './deploy-flags.ts'
@@ -82,10 +90,15 @@ export async function packAndUpload(
     const packed = await (flags.image === undefined
       ? packBundle(folder, file, options)
       : packImage(flags.image, file, options))
-    await checkOptions(session, packed, specOf(flags), asFlag)
+    const spec = specOf(flags)
+    await checkOptions(session, packed, spec, asFlag)
+    const labels = async () =>
+      spec.label ?? (await currentDeployment(session, packed.manifest.service))?.placement.labels ?? {}
+    const settings = { folder, env: spec.env, labels, force: flags.force, isInProject: false }
+    const checked = await checkLocalBuild(cli, session, packed, settings)
     // The second pass follows a rejected patch, and must not ask the user again.
     if (mayPatch) await check?.(packed.manifest.service, packed.manifest.manifest)
-    return packed
+    return checked
   })
 }
 
@@ -211,17 +224,21 @@ function notesOn({ leftOut = [], native = [], notes = [], manifest }: PackedBund
   const names = leftOut.slice(0, NAMES_SHOWN_MAX).map(plain).join(', ')
   const more = leftOut.length > NAMES_SHOWN_MAX ? ` and ${leftOut.length - NAMES_SHOWN_MAX} more` : ''
   const mayLoad = manifest.kind === 'exec' || manifest.manifest.permissions?.childProcess === true
-  const permission = mayLoad ? '' : '; to load native code, the service needs "permissions": { "childProcess": true }'
-  const example = JSON.stringify(['.', leftOut[0]])
+  // A virtual environment has links, and does not work elsewhere.
+  const example = leftOut.find((path) => !/(^|\/)\.?venv$/.test(path))
   // A Compose service has no manifest.json.
   const remedy =
-    manifest.kind === 'container' ? 'give it a mount of its own' : `set "files": ${plain(example)} in manifest.json`
+    manifest.kind === 'container'
+      ? 'give it a mount of its own'
+      : `set "files": ${plain(JSON.stringify(['.', example]))} in manifest.json`
   return [
     ...notes.map((note) => `${plain(note)}\n`),
-    ...(leftOut.length === 0 ? [] : [`Excluded: ${names}${more}. To include a file, ${remedy}\n`]),
-    ...native.map(
-      ({ name, platforms }) =>
-        `${plain(name)} has native code for ${platforms.join(', ')} only. Use --label to place the service on matching machines${permission}\n`,
+    ...(leftOut.length === 0
+      ? []
+      : [`Excluded: ${names}${more}${example === undefined ? '' : `. To include a file, ${remedy}`}\n`]),
+    ...(mayLoad ? [] : native).map(
+      ({ name }) =>
+        `${plain(name)} has native code. To load it, the service needs "permissions": { "childProcess": true }\n`,
     ),
   ].join('')
 }

@@ -11,6 +11,7 @@ import { startOrder } from '../../../deploy/index.ts'
 import { escapePlaceholders } from '../../../service/index.ts'
 import type { CliContext } from '../../context.ts'
 import { plain } from '../../output/style.ts'
+import { checkLocalBuild } from '../check-local-build.ts'
 import { checkOptions } from '../check-options.ts'
 import { deployBody, specOf } from '../deploy-flags.ts'
 import { loginBody } from '../host-login.ts'
@@ -305,8 +306,12 @@ async function memberOf(context: FileContext, key: string, keys: ServiceKeys): P
           // `--pull` and `--platform` are for the project's containers, and a mistake only if it has none.
           const own = context.programs.size < names.size ? { ...spec, pull: pull || undefined, platform } : spec
           await checkOptions(uploads.session, packed, isUnused ? { ...own, env: undefined } : own, asFileKey)
+          const { env } = body
           if (isUnused) delete body.env
-          return packed
+          if (folder === undefined || ('build' in keys && keys.build)) return packed
+          const labels = async () => spec.label ?? {}
+          const local = { folder, env, labels, force: context.flags.force, isInProject: true }
+          return checkLocalBuild(cli, uploads.session, packed, local)
         },
         folder,
         await hintWording(folder),

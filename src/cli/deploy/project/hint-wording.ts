@@ -10,7 +10,6 @@ const REPLACEMENTS: readonly [RegExp, string][] = [
   [/\{"web":(\{[^{}]*\})\}/g, '"web": $1'],
   [/\b(in|to|unless) manifest\.json/g, '$1 p2p.yaml'],
   [/\bUse --secret\b/g, 'Use "secrets"'],
-  [/\bUse --label\b/g, 'Use "label"'],
 ]
 
 /**

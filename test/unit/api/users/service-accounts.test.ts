@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { ArtifactUploads } from '../../../../src/bundles/contract/artifact-uploads.ts'
 import { requireSameProtection } from '../../../../src/api/hosts/host-rights.ts'
 import { includesRole, type UserRole } from '../../../../src/base/identity.ts'
 import type { Host, HostSettings } from '../../../../src/gateway/contract/gateway-admin.ts'
@@ -98,6 +99,19 @@ test('a limited deploy token lists only its own data', async () => {
       .json()
       .directories.map((row: { directory: string }) => row.directory)
   assert.deepEqual([await listed(token), await listed(admin)], [['shop'], ['shop', 'wiki']])
+})
+
+test('a limited deploy token reads only the images of its own services', async () => {
+  const image = { name: 'postgres:17', config: '{}' }
+  const artifacts = Object.assign(new StubUploads() as ArtifactUploads, { findImage: async () => image })
+  await using node = await startStubNode({ deployments: new StubDeployments(), artifacts })
+  const admin = await node.tokenFor('admin')
+  const listed = async (service: string) => {
+    const account = jsonBody({ name: `${service}-ci`, program: 'deploy', services: [service] })
+    const { token } = (await node.ask('/api/users', { ...account, token: admin })).json()
+    return (await node.ask('/api/images?service=shop', { token })).json().images
+  }
+  assert.deepEqual([await listed('shop'), await listed('blog')], [[{ service: 'shop', ...image }], []])
 })
 
 test('a limited deploy token changes only its own services, even after a reset', async () => {

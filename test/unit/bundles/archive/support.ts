@@ -117,7 +117,7 @@ export function signed(bytes: Uint8Array, changes: Partial<{ service: string; ve
 }
 
 /** Writes files into a folder, given their contents by path. */
-export async function writeFolder(folder: string, files: Readonly<Record<string, string>>): Promise<void> {
+export async function writeFolder(folder: string, files: Readonly<Record<string, string | Buffer>>): Promise<void> {
   for (const [path, text] of Object.entries(files)) {
     await mkdir(join(folder, dirname(path)), { recursive: true })
     await writeFile(join(folder, path), text)

@@ -20,6 +20,12 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
       load: () => import('./commands/local.ts'),
     },
     {
+      name: 'setup',
+      usage: '[options] <machines...>',
+      summary: 'Turn empty servers into a cluster, over SSH',
+      load: () => import('./commands/setup.ts'),
+    },
+    {
       name: 'login',
       usage: '[options] [url]',
       summary: 'Sign in to a cluster',

@@ -2,7 +2,7 @@ import type { Command, CommandUnknownOpts } from '@commander-js/extra-typings'
 
 /** The commands that `p2p --help` shows, in the order in which a new user needs them. */
 const EVERYDAY: Readonly<Record<string, readonly string[]>> = {
-  'Get started:': ['local', 'login', 'init'],
+  'Get started:': ['local', 'setup', 'login', 'init'],
   'Deploy:': ['secrets', 'plan', 'deploy', 'rollback'],
   'Inspect:': ['status', 'services', 'logs', 'why'],
   'Operate:': ['restart', 'exec', 'hosts', 'backups', 'nodes'],

@@ -11,21 +11,7 @@ digest='@DIGEST@'
 archive_kb='@ARCHIVE_KB@'
 unpacked_kb='@UNPACKED_KB@'
 
-program=/opt/p2p-core
-link=/usr/local/bin/p2p
-config=/etc/p2p-core/node.yaml
-state=/var/lib/p2p-core
-libraries=/etc/ld.so.conf.d/p2p-core.conf
-unit=/etc/systemd/system/p2p.service
-
-say() {
-  printf '%s\n' "$*" >&2
-}
-
-fail() {
-  say "p2p: $*"
-  exit 1
-}
+@MACHINE@
 
 # Pins the coordinator's public key to prevent interception. Bypasses proxies, as a node does.
 request() {
@@ -38,6 +24,7 @@ main() {
   token=$(printf %s "${P2P_JOIN_TOKEN:-}" | tr -d '[:space:]' | tr p 'P')
   node_id=${P2P_NODE_ID:-worker-$(uname -n | sed 's/\..*//; s/[^A-Za-z0-9-]/-/g' | cut -c 1-48)}
   port=${P2P_PORT:-8002}
+  without=$(printf %s "${P2P_WITHOUT:-}" | tr , ' ')
   check_input
   if [ -f config/worker.yaml ] && command -v p2p >/dev/null; then
     say "P2P Core is already installed and config/worker.yaml exists. Starting the node in this terminal with that config file."
@@ -58,15 +45,20 @@ main() {
     run_node
     return
   fi
-  new=$program.new
   had_state=$([ ! -e "$state" ] || echo yes)
   had_program=$([ ! -e "$program" ] || echo yes)
   trap clean_up EXIT
   trap 'exit 130' HUP INT TERM
+  packages=$(if has_systemd && command -v apt-get >/dev/null; then missing_packages; fi)
   show_plan
   fetch_program
+  unpack 'the download is corrupt, or the coordinator has been upgraded'
+  # The node is useful without them.
+  install_packages $packages || say 'Continuing without these packages.'
   try_program
   put_in_place
+  write_config
+  if has_systemd; then use_docker; fi
   run_node
   trap - EXIT
 }
@@ -82,6 +74,14 @@ check_input() {
   case $port in
     *[!0-9]*) fail "invalid P2P_PORT \"$port\": expected a port number." ;;
   esac
+  set -f
+  for name in $without; do
+    case $name in
+      docker | restic | bubblewrap | git) ;;
+      *) fail "invalid P2P_WITHOUT \"$name\": expected docker, restic, bubblewrap or git, separated by commas." ;;
+    esac
+  done
+  set +f
 }
 
 check_machine() {
@@ -115,13 +115,9 @@ become_root() {
   command -v sudo >/dev/null || fail 'installing a system service requires root. Switch to root (su -) and run the command again.'
   say 'Installing a system service requires root. sudo may ask for your password.'
   {
-    printf "export P2P_JOIN_TOKEN='%s' P2P_NODE_ID='%s' P2P_PORT='%s'\n" "$token" "$node_id" "$port"
+    printf "export P2P_JOIN_TOKEN='%s' P2P_NODE_ID='%s' P2P_PORT='%s' P2P_WITHOUT='%s'\n" "$token" "$node_id" "$port" "$without"
     request -f "https://$address/install"
   } | sudo sh
-}
-
-has_systemd() {
-  [ -d /run/systemd/system ]
 }
 
 show_plan() {
@@ -131,6 +127,8 @@ show_plan() {
   $config  the config file
   $state  the data directory"
   if has_systemd; then say "  a systemd service that starts at boot"; fi
+  if [ -n "$packages" ]; then say "It also installs these packages, unless P2P_WITHOUT names them:" $packages; fi
+  if has_systemd && is_wanted docker; then say "The node may use Docker, which is equivalent to root access. To prevent that, set P2P_WITHOUT=docker."; fi
 }
 
 # Removes a partial installation, unless the systemd service has already been created.
@@ -171,10 +169,7 @@ fetch_program() {
   if [ -n "$architecture" ]; then
     digest=$(sed -n 's/^p2p-sha256: *\([0-9a-f]*\).*/\1/p' "$new/headers")
   fi
-  echo "$digest  $new/archive" | sha256sum -c >/dev/null 2>&1 ||
-    fail 'checksum mismatch: the download is corrupt, or the coordinator has been upgraded. Run the command again.'
-  tar -xzf "$new/archive" -C "$new" || fail "cannot unpack P2P Core to $new. Check the free disk space."
-  rm "$new/archive" "$new/headers"
+  rm "$new/headers"
 }
 
 # Sets status and curl_exit.
@@ -191,32 +186,7 @@ download() {
   done
 }
 
-# A minimal system may lack libraries that Node.js needs. The download includes the coordinator's copies; only the missing ones are used.
-try_program() {
-  lib=$new/p2p-core/lib
-  until said=$(LD_LIBRARY_PATH="$lib/added" "$lib/node" --version 2>&1); do
-    missing=$(printf %s "$said" | sed -n 's/.*shared libraries: \([^:]*\): cannot open.*/\1/p')
-    file=$(ls "$lib/shared/${missing:-none}"* 2>/dev/null) || other_way "$("$new/p2p-core/bin/p2p" --version 2>&1 || :)"
-    mkdir -p "$lib/added"
-    mv "$file" "$lib/added/$missing"
-  done
-  rm -rf "$lib/shared"
-}
-
-put_in_place() {
-  rm -rf "$program"
-  mv "$new/p2p-core" "$program"
-  rmdir "$new"
-  if [ -d "$program/lib/added" ]; then
-    mkdir -p "${libraries%/*}"
-    echo "$program/lib/added" >"$libraries"
-    ldconfig
-  fi
-  if [ ! -L "$link" ] && [ -e "$link" ]; then
-    say "$link already exists and was left unchanged. Run P2P Core as $program/bin/p2p"
-  elif ! { mkdir -p "${link%/*}" && ln -sf "$program/bin/p2p" "$link"; }; then
-    say "Cannot create $link. Run P2P Core as $program/bin/p2p"
-  fi
+write_config() {
   mkdir -p "${config%/*}"
   cat >"$config" <<END
 node_id: "$node_id"

@@ -5,7 +5,7 @@ import { isLoopback } from '../../base/is-loopback.ts'
 import { type Recovery, requireConfirmed } from '../../base/recovery.ts'
 import { sessionTokenOf } from './session-cookie.ts'
 import type { ServiceAccountRecord } from '../../base/member.ts'
-import { OPERATOR } from './operator-credential.ts'
+import { OPERATOR } from '../../base/account-rules.ts'
 import { isServiceAccountToken, serviceAccountOf } from './service-account-token.ts'
 import type { TokenVerifier, TokenVerifierNeeds, VerifyOptions } from './token-verifier.ts'
 

@@ -2,8 +2,6 @@ import { createHash, timingSafeEqual } from 'node:crypto'
 import { fromBase64Url, toBase64Url } from '../../base/bytes.ts'
 import type { Random } from '../../base/random.ts'
 
-/** User name in tokens that are issued for the operator credential. No real user may have this name. */
-export const OPERATOR = 'operator'
 const SECRET_BYTES = 32
 const FORM = /^P2PO1-[A-Za-z0-9_-]{43}$/
 

@@ -18,7 +18,8 @@ import {
   TOKEN_TTL_S_MAX,
 } from './access-token.ts'
 import { LoginLinks } from './login-links.ts'
-import { hashOfCredential, matchesCredential, newOperatorCredential, OPERATOR } from './operator-credential.ts'
+import { hashOfCredential, matchesCredential, newOperatorCredential } from './operator-credential.ts'
+import { OPERATOR } from '../../base/account-rules.ts'
 import type { RecordAction } from './record-action.ts'
 import { RevokedTokens } from './revoked-tokens.ts'
 import { loadSigningKey, replaceSigningKey, type SigningKey } from './signing-key.ts'

@@ -5,7 +5,7 @@ import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { responses, bodyOf, HEX_256 } from '../server/response-schemas.ts'
-import { ARCHITECTURES } from './machine-installer.ts'
+import { ARCHITECTURES } from '../../base/architecture.ts'
 
 /** Matches a hostname or IP address with an optional port. No other characters are allowed, because the value is embedded in a shell script. */
 const ADDRESS = /^([A-Za-z0-9.-]+|\[[0-9A-Fa-f:.]+\])(:\d{1,5})?$/

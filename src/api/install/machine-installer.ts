@@ -1,8 +1,5 @@
 import type { Readable } from 'node:stream'
-
-/** CPU architectures of the Linux machines that can be installed. */
-export const ARCHITECTURES = ['x64', 'arm64'] as const
-export type Architecture = (typeof ARCHITECTURES)[number]
+import type { Architecture } from '../../base/architecture.ts'
 
 /** A P2P Core release being downloaded by a machine. */
 export interface ReleaseDownload {

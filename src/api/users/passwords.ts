@@ -1,3 +1,4 @@
+import { checkNewPassword } from '../../base/account-rules.ts'
 import { toBase64Url } from '../../base/bytes.ts'
 import { RpcError } from '../../base/errors.ts'
 import type { Logger } from '../../base/log.ts'
@@ -17,18 +18,6 @@ interface PasswordsNeeds {
   random: Random
   log: Logger
 }
-
-/**
- * Minimum length of a password. NIST SP 800-63B-4 section 3.1.1.2 recommends requiring a minimum length rather than particular kinds of
- * character.
- */
-const PASSWORD_LENGTH_MIN = 12
-
-/** Maximum length in characters. Longer passwords would only take more time to process. */
-const PASSWORD_LENGTH_MAX = 256
-
-/** Minimum number of distinct characters. A password with fewer is probably a simple repeated pattern. */
-const DIFFERENT_MIN = 5
 
 /** Verifies and hashes passwords. Attempts are throttled to prevent guessing, and only a limited number of hashes are computed at a time. */
 export class Passwords {
@@ -84,15 +73,4 @@ export class Passwords {
 /** Returns the same error for a wrong name, password or code. */
 export function credentialRefused(): RpcError {
   return new RpcError('P2P_AUTH_CREDENTIAL_INVALID', 'Incorrect name, password or code')
-}
-
-/** @throws {RpcError} P2P_AUTH_PASSWORD_WEAK. The message gives the reason but never includes the password. */
-export function checkNewPassword(password: string, name: string): void {
-  const weak = (why: string): RpcError =>
-    new RpcError('P2P_AUTH_PASSWORD_WEAK', `The password ${why}. Choose a different one`)
-  const characters = Array.from(password)
-  if (characters.length < PASSWORD_LENGTH_MIN) throw weak(`is shorter than ${PASSWORD_LENGTH_MIN} characters`)
-  if (characters.length > PASSWORD_LENGTH_MAX) throw weak(`is longer than ${PASSWORD_LENGTH_MAX} characters`)
-  if (new Set(characters).size < DIFFERENT_MIN) throw weak(`has fewer than ${DIFFERENT_MIN} different characters`)
-  if (name.length >= 4 && password.toLowerCase().includes(name)) throw weak('contains the user name')
 }

@@ -17,7 +17,7 @@ import {
 } from '../auth/session-cookie.ts'
 import type { SignedIn } from './sessions.ts'
 import type { SignIns } from './sign-ins.ts'
-import { OPERATOR } from '../auth/operator-credential.ts'
+import { OPERATOR } from '../../base/account-rules.ts'
 import type { AccessToken } from '../auth/token-issuer.ts'
 import type { App } from '../server/fastify-app.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'

@@ -1,5 +1,6 @@
 import { assert } from '../../base/assert.ts'
 import { RpcError } from '../../base/errors.ts'
+import { isUserName } from '../../base/account-rules.ts'
 import { includesRole, type UserRole } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Clock } from '../../base/time.ts'
@@ -12,7 +13,7 @@ import type { ProviderUsers } from './oidc/provider-users.ts'
 import { withCodeUsed } from './second-factor.ts'
 import type { SessionOptions, Sessions, SignedIn } from './sessions.ts'
 import type { SignInThrottle } from './sign-in-throttle.ts'
-import { isUserName, type StoredSecondFactor } from './user.ts'
+import type { StoredSecondFactor } from './user.ts'
 import type { UserStore } from './user-store.ts'
 
 /** Credentials that a user signs in with. */

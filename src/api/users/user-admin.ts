@@ -1,5 +1,6 @@
 import { assert } from '../../base/assert.ts'
 import { RpcError } from '../../base/errors.ts'
+import { isUserName } from '../../base/account-rules.ts'
 import type { UserRole, ServiceAccountRights } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
 import { SERVICE_ACCOUNTS_MAX } from '../../base/member.ts'
@@ -11,7 +12,7 @@ import type { Invitation, Invitations } from './invitations.ts'
 import type { Passwords } from './passwords.ts'
 import type { SignedInUser } from './session.ts'
 import type { Sessions } from './sessions.ts'
-import { isUserName, type StoredUser, type User } from './user.ts'
+import type { StoredUser, User } from './user.ts'
 import type { UserStore } from './user-store.ts'
 
 const USERS_MAX = 1_000

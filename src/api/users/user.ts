@@ -1,6 +1,5 @@
 import type { UserRole, ServiceAccountRights } from '../../base/identity.ts'
 import type { PasswordHash } from '../../gateway/index.ts'
-import { OPERATOR } from '../auth/operator-credential.ts'
 import type { Internal } from '../../base/field-names.ts'
 import type { PASSKEY, USER } from './schemas.ts'
 
@@ -58,16 +57,3 @@ export type PasskeyView = Internal<typeof PASSKEY>
 
 /** A user or service account as shown to admins. */
 export type User = Internal<typeof USER>
-
-/**
- * A user name has up to 63 characters, which may be lower-case letters, digits and `._@-`. These rules allow email addresses and prevent
- * lookalike names.
- */
-const USER_NAME = /^[a-z0-9][a-z0-9._@-]{0,62}$/
-
-/** Names that have a special meaning in tokens and the audit log. */
-const RESERVED: ReadonlySet<string> = new Set([OPERATOR, 'open', 'anonymous'])
-
-export function isUserName(name: string): boolean {
-  return USER_NAME.test(name) && !RESERVED.has(name)
-}

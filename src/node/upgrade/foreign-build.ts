@@ -4,7 +4,7 @@ import { createReadStream, existsSync } from 'node:fs'
 import { mkdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { delimiter, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
-import type { Architecture } from '../../api/index.ts'
+import type { Architecture } from '../../base/architecture.ts'
 import { DeployError, messageOf } from '../../base/errors.ts'
 import { systemCode } from '../../base/system-errors.ts'
 import { VERSION } from '../../base/version.ts'
@@ -33,13 +33,17 @@ const NPM_TIMEOUT_MS = 10 * 60_000
 /**
  * Returns the running release for Linux machines that cannot run this coordinator's own Node.js. Uses the archive of `npm run package` if
  * an operator has put it in `directory`, and otherwise fetches Node.js and the dependencies with npm.
+ * @param machine what the error message calls this machine
  * @throws {DeployError} P2P_DEPLOY_REFUSED naming the file to provide
  */
-export async function foreignBuild(architecture: Architecture, directory: string, signal: AbortSignal): Promise<Build> {
-  const provided = join(directory, `p2p-core-${VERSION}-linux-${architecture}.tar.gz`)
-  if (existsSync(provided)) {
-    return { file: provided, sizeBytes: (await stat(provided)).size, digest: await digestOf(provided) }
-  }
+export async function foreignBuild(
+  architecture: Architecture,
+  directory: string,
+  signal: AbortSignal,
+  machine = 'the coordinator',
+): Promise<Build> {
+  const provided = providedArchive(architecture, directory)
+  if (existsSync(provided)) return buildAt(provided)
   const work = join(directory, `fetching-${architecture}`)
   try {
     await rm(work, { recursive: true, force: true })
@@ -58,14 +62,20 @@ export async function foreignBuild(architecture: Architecture, directory: string
     const reason = messageOf(error)
       .replaceAll(/["\s]+/g, ' ')
       .slice(0, 300)
-    const fix = `Build the archive with npm run package, copy it to ${provided} on the coordinator, and run the command again`
-    throw new DeployError(
-      'P2P_DEPLOY_REFUSED',
-      `The coordinator cannot get the build for Linux on ${architecture}: ${reason}. ${fix}`,
-    )
+    const fix = `Build the archive with npm run package, copy it to ${provided} on ${machine}, and run the command again`
+    throw new DeployError('P2P_DEPLOY_REFUSED', `Cannot get the build for Linux on ${architecture}: ${reason}. ${fix}`)
   } finally {
     await rm(work, { recursive: true, force: true })
   }
+}
+
+/** Returns the path at which a user can provide the archive of `npm run package`. */
+export function providedArchive(architecture: Architecture, directory: string): string {
+  return join(directory, `p2p-core-${VERSION}-linux-${architecture}.tar.gz`)
+}
+
+export async function buildAt(file: string): Promise<Build> {
+  return { file, sizeBytes: (await stat(file)).size, digest: await digestOf(file) }
 }
 
 /** @returns the path of the binary, which matches the checksum that this release pins */

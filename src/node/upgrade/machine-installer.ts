@@ -11,7 +11,8 @@ import type { Clock } from '../../base/time.ts'
 import { VERSION } from '../../base/version.ts'
 import type { RenewableCredentials } from '../../pki/index.ts'
 import { systemFiles as files } from '../../platform/index.ts'
-import type { Architecture, MachineInstaller, ReleaseDownload } from '../../api/index.ts'
+import type { Architecture } from '../../base/architecture.ts'
+import type { MachineInstaller, ReleaseDownload } from '../../api/index.ts'
 import { type Build, foreignBuild } from './foreign-build.ts'
 import { type NodeLibraries, nodeLibraries } from './node-libraries.ts'
 import { type ReleaseArchive, writeReleaseArchive } from './release-archive.ts'
@@ -91,13 +92,15 @@ class ArchiveInstaller implements MachineInstaller, Component {
   async script(address: string): Promise<string> {
     const blocker = await this.obstacle()
     if (blocker !== undefined) return `echo '${blocker}' >&2; exit 1\n`
-    const [archive, pins, text] = await Promise.all([
+    const [archive, pins, text, shared] = await Promise.all([
       this.#machine === undefined ? TYPICAL_ARCHIVE : this.#archiveOnce(),
       this.#needs.identity.keyPins(),
       readFile(join(releaseDirectory(), 'templates', 'install', 'install.sh'), 'utf8'),
+      readFile(join(releaseDirectory(), 'templates', 'install', 'machine.sh'), 'utf8'),
     ])
     const { loader = '/' } = this.#machine === undefined ? {} : await this.#requiredLibraries()
     const values: Readonly<Record<string, string>> = {
+      MACHINE: shared,
       ADDRESS: address,
       PINS: pins.join(';'),
       VERSION,

@@ -140,7 +140,7 @@ function readAll(path: string): LoginFile {
 }
 
 /** Writes a file atomically, without ever making it readable by other users. */
-function writePrivate(path: string, text: string, draft = `${path}.new`): void {
+export function writePrivate(path: string, text: string, draft = `${path}.new`): void {
   rmSync(draft, { force: true })
   writeFileSync(draft, text, { mode: 0o600, flag: 'wx' })
   renameSync(draft, path)

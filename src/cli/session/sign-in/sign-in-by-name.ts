@@ -35,12 +35,22 @@ export async function signInByName(
   url: string | undefined,
   flags: NameFlags & { profile: string },
 ): Promise<Login> {
-  const place = await coordinatorOf(cli, url, flags)
+  return signInAt(cli, await coordinatorOf(cli, url, flags), flags)
+}
+
+/** Like {@link signInByName}, for a coordinator that is already trusted. */
+export async function signInAt(
+  cli: CliContext,
+  place: Place,
+  flags: Pick<NameFlags, 'name' | 'passwordFd'> & { profile: string; password?: string | undefined },
+): Promise<Login> {
   const target = { url: place.url, caCertificate: place.caCertificate, accessToken: undefined }
-  const password = await userPassword(cli, `Password for ${flags.name}`, {
-    descriptor: flags.passwordFd,
-    isNew: false,
-  })
+  const password =
+    flags.password ??
+    (await userPassword(cli, `Password for ${flags.name}`, {
+      descriptor: flags.passwordFd,
+      isNew: false,
+    }))
   const finder = new LeaderFinder(cli, { url: place.url, profile: flags.profile })
   const ask = async (code?: string) =>
     await finder.call(target, 'POST /auth/token', {

@@ -22,7 +22,7 @@ test('names the file to provide if there is no registry, and leaves nothing behi
   process.env['npm_config_offline'] = 'true'
   t.after(() => delete process.env['npm_config_offline'])
   await assert.rejects(foreignBuild('arm64', directory, t.signal), (error: Error) => {
-    assert.match(error.message, /cannot get the build for Linux on arm64: npm/)
+    assert.match(error.message, /Cannot get the build for Linux on arm64: npm/)
     return error.message.includes(join(directory, NAME))
   })
   assert.deepEqual(readdirSync(directory), [])

@@ -1,0 +1,116 @@
+import { type Command, Option } from '@commander-js/extra-typings'
+import { checkNewPassword, isUserName } from '../../base/account-rules.ts'
+import { CliError, messageOf } from '../../base/errors.ts'
+import { loadConfig } from '../../config/index.ts'
+import type { CliContext } from '../context.ts'
+import { type ActionWrapper, collectChoice, type FlagsOf } from '../options.ts'
+import { plain } from '../output/style.ts'
+import { DEFAULT_PROFILE, readLogin } from '../session/sign-in/login-file.ts'
+import { LETS_ENCRYPT, newConfig } from '../setup/node-settings.ts'
+import { PROGRAMS, type SetupRequest } from '../setup/request.ts'
+import { setUp } from '../setup/setup.ts'
+import { isDestination } from '../setup/ssh.ts'
+
+export function register(command: Command, wrap: ActionWrapper): void {
+  setupCommand(command).action(wrap(setup))
+}
+
+type SetupFlags = FlagsOf<typeof setupCommand>
+
+const setupCommand = (command: Command) =>
+  command
+    .argument('<machines...>')
+    .option('--email <address>', "get certificates from Let's Encrypt, with this contact address")
+    .option('--acme-directory <url>', 'with --email: use this certificate authority instead')
+    .option(
+      '--backup-to <destination>',
+      "where the coordinator's backups go: a mounted directory or s3://BUCKET/FOLDER",
+    )
+    .addOption(
+      new Option(
+        '--coordinators <count>',
+        'number of coordinators (default: 3 with three or more machines, otherwise 1)',
+      ).choices(['1', '3', '5', '7']),
+    )
+    .option(
+      '--without <name>',
+      `do not install or use this program: ${PROGRAMS.join(', ')} (repeatable)`,
+      collectChoice(PROGRAMS),
+    )
+    .option(
+      '--admin <name>',
+      'admin to create and sign in as (default: your user name; password: generated, or P2P_USER_PASSWORD)',
+    )
+    .option('--profile <name>', 'save the login under this profile name')
+    .option('--dry-run', 'check the machines and show the plan, without changing anything')
+    .option('-y, --yes', 'skip the confirmation prompt')
+    .addHelpText(
+      'after',
+      `
+Name each machine as you would for ssh, as root or as a user with passwordless sudo.
+It must run Debian 12, Ubuntu 24.04 or later. Run the command again to resume or
+repair, or with one more machine to add it.
+
+Examples:
+  p2p setup root@203.0.113.1 root@203.0.113.2 root@203.0.113.3 --email ops@shop.example
+  p2p setup ubuntu@web-1 --without docker
+`,
+    )
+
+/** `p2p setup USER@HOST…` */
+async function setup(cli: CliContext, machines: string[], flags: SetupFlags): Promise<void> {
+  if (cli.platform === 'win32') refuse('p2p setup needs the ssh of Linux or macOS. On Windows, run it in WSL')
+  for (const [index, machine] of machines.entries()) {
+    if (!isDestination(machine))
+      refuse(`"${plain(machine)}" is not a machine. Write USER@HOST, ssh://USER@HOST:PORT or a name from ~/.ssh/config`)
+    if (machines.indexOf(machine) < index) refuse(`${machine} is named twice. Name each machine once`)
+  }
+  await setUp(cli, machines, requestOf(cli, flags), flags)
+}
+
+function requestOf(cli: CliContext, flags: SetupFlags): SetupRequest {
+  const { email, acmeDirectory: directory, backupTo, without = [], profile = DEFAULT_PROFILE } = flags
+  const { environment } = cli
+  if (directory !== undefined && email === undefined) refuse('--acme-directory requires --email')
+  if (email !== undefined) checkSetting('--email', { acme: { directory: LETS_ENCRYPT, email } })
+  if (directory !== undefined) checkSetting('--acme-directory', { acme: { directory } })
+  if (backupTo !== undefined) {
+    if (!/^(\/|s3:\/\/)\P{Cc}*$/u.test(backupTo))
+      refuse('Invalid --backup-to: expected an absolute path or s3://BUCKET/FOLDER')
+    if (/^\/((var\/)?tmp|usr|etc|boot|root)(\/|$)/.test(backupTo))
+      refuse(`Invalid --backup-to: a node cannot keep files in ${backupTo}. Use a directory such as /mnt/nas`)
+    checkSetting('--backup-to', { backup: { every: '6h', to: backupTo } })
+  }
+  const login = readLogin(cli, profile)
+  const usual = [login?.role === 'admin' ? login.name : undefined, environment.USER?.toLowerCase()]
+  const admin =
+    flags.admin ?? usual.find((name) => name !== undefined && name !== 'root' && isUserName(name)) ?? 'admin'
+  if (!isUserName(admin))
+    refuse(`Invalid --admin "${plain(admin)}": use a name of lowercase letters and digits, such as ada`)
+  if (environment.P2P_USER_PASSWORD !== undefined) checkNewPassword(environment.P2P_USER_PASSWORD, admin)
+  const s3Credentials = ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY', 'AWS_SESSION_TOKEN'].flatMap((name) =>
+    environment[name] ? [[name, environment[name]] as const] : [],
+  )
+  return {
+    without,
+    coordinators: flags.coordinators && Number(flags.coordinators),
+    acme: email === undefined ? undefined : { directory, email },
+    backupTo,
+    s3Credentials: Object.fromEntries(s3Credentials),
+    admin,
+    profile,
+  }
+}
+
+/** Validates a flag as the node will validate its key. */
+function checkSetting(flag: string, settings: Record<string, unknown>): void {
+  try {
+    loadConfig({ file: 'node.yaml', text: newConfig('node', undefined, settings), environment: {} })
+  } catch (error) {
+    refuse(`Invalid ${flag}: ${messageOf(error).replace(/^.*?:\d+:\d+: /s, '')}`)
+  }
+}
+
+function refuse(message: string): never {
+  throw new CliError('P2P_CLI_USAGE', message)
+}

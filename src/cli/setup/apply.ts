@@ -1,0 +1,211 @@
+import { join } from 'node:path'
+import type { Architecture } from '../../base/architecture.ts'
+import { CliError } from '../../base/errors.ts'
+import { formatAddress } from '../../config/index.ts'
+import type { Build } from '../../node/index.ts'
+import type { CliContext } from '../context.ts'
+import { plain } from '../output/style.ts'
+import { ARCHITECTURES } from './checks.ts'
+import { Cluster } from './cluster.ts'
+import type { Credentials } from './credentials.ts'
+import { type Machine, NEW_CLUSTER, operatorOf, wordsOf } from './machine.ts'
+import { backupDestination, changedConfig, LOCAL_BACKUPS, newConfig } from './node-settings.ts'
+import { coordinatorsToAdd, gatewaysToAdd, type MachinePlan, needsStart, type SetupPlan } from './plan.ts'
+import type { SetupRequest } from './request.ts'
+import type { Facts, SshConnection, Step } from './ssh.ts'
+
+const TOKEN_TTL_S = 300
+const POLL_MS = 500
+const SETTLE_MS_MAX = 90_000
+const PROMOTION_MS_MAX = 5 * 60_000
+
+export interface ApplyNeeds {
+  cli: CliContext
+  connectionOf: (machine: Machine) => SshConnection
+  credentials: Credentials
+}
+
+export interface ApplyOptions {
+  request: SetupRequest
+  plan: SetupPlan
+  leadAddresses: ReadonlyMap<Machine, string>
+  isSignedIn: boolean
+}
+
+export function urlOf({ machine, port }: Pick<MachinePlan, 'machine' | 'port'>): string {
+  return `https://${formatAddress(machine.host, port)}`
+}
+
+/** Carries out a plan. Every step can be repeated. It notes in each machine which packages are still missing. */
+export class SetupRun {
+  readonly #needs: ApplyNeeds
+  readonly #options: ApplyOptions
+
+  constructor(needs: ApplyNeeds, options: ApplyOptions) {
+    this.#needs = needs
+    this.#options = options
+  }
+
+  async apply(): Promise<Cluster> {
+    const { cli, credentials } = this.#needs
+    const { machines, lead, isNewCluster } = this.#options.plan
+    const builds = await this.#builds()
+    await finishAll(machines.map((one) => this.#prepare(one, builds.get(one))))
+
+    // Stopped coordinators start together, because they need each other. Running nodes restart in turn, so that the others keep serving.
+    const members = machines.filter((one) => !one.joins && (needsStart(one) || (one === lead && isNewCluster)))
+    const started = new Map<MachinePlan, Facts>()
+    const start = async (one: MachinePlan): Promise<void> => {
+      started.set(one, await this.#start(one, { cluster: one === lead && isNewCluster ? NEW_CLUSTER : '' }))
+    }
+    await finishAll(members.filter(({ machine }) => !machine.running).map(start))
+    for (const one of members.filter(({ machine }) => machine.running)) await start(one)
+    const facts = started.get(lead)
+    const operator = facts ? operatorOf(facts) : lead.machine.operator
+    if (!operator)
+      throw new CliError(
+        'P2P_CLI_TOOL_FAILED',
+        `${lead.machine.destination} did not start as a coordinator. See "journalctl -u p2p" there`,
+      )
+    const cluster = new Cluster(cli, urlOf(lead), operator)
+    if (isNewCluster) await this.#deliverRecoveryKey(cluster, facts?.get('recovery_key'))
+
+    const view = await cluster.view()
+    if (!this.#options.isSignedIn) await credentials.signIn(cluster, view)
+    await finishAll(machines.filter(({ joins }) => joins).map((one) => this.#join(one, cluster)))
+    await this.#waitFor(async () => {
+      const nodes = await cluster.nodes()
+      const absent = machines.find(({ nodeId }) => !nodes.some(({ id, isAlive }) => id === nodeId && isAlive))
+      return (
+        absent &&
+        `${absent.nodeId} is running, but has not joined the cluster. See "journalctl -u p2p" on ${absent.machine.destination}`
+      )
+    })
+    await this.#addGateways(cluster, view.gateways)
+    await this.#addCoordinators(cluster)
+    return cluster
+  }
+
+  /** Builds the archives before anything changes, because that can fail. */
+  async #builds(): Promise<Map<MachinePlan, Build>> {
+    const { cli } = this.#needs
+    const cache = join(cli.environment.XDG_CACHE_HOME || join(cli.homeDirectory, '.cache'), 'p2p', 'archives')
+    const builds = new Map<MachinePlan, Build>()
+    for (const one of this.#options.plan.machines.filter(({ installsProgram }) => installsProgram)) {
+      const { cachedBuild } = await cli.load(() => import('../../node/index.ts'))
+      const architecture = ARCHITECTURES[one.machine.processor] as Architecture
+      const onBuild = (): unknown =>
+        cli.stderr.write(`Building the archive for Linux on ${architecture}, which is kept in ${cache}\n`)
+      builds.set(one, await cachedBuild(architecture, cache, onBuild))
+    }
+    return builds
+  }
+
+  async #prepare(one: MachinePlan, build: Build | undefined): Promise<void> {
+    if (!build && one.packages.length === 0) return
+    if (build) {
+      this.#say(one, `Uploading P2P Core, ${Math.round(build.sizeBytes / 2 ** 20)} MB`)
+      await this.#needs.connectionOf(one.machine).upload(build.file)
+    }
+    const facts = await this.#step(one, 'prepare', { packages: one.packages.join(' '), digest: build?.digest ?? '' })
+    one.machine.missingPackages = wordsOf(facts.get('missing') ?? '')
+    one.machine.hasDocker = facts.has('docker')
+  }
+
+  #start(one: MachinePlan, variables: Readonly<Record<string, string>>): Promise<Facts> {
+    const { plan, request, leadAddresses } = this.#options
+    const { machine, isCoordinator } = one
+    const shared = isCoordinator ? plan.shared : {}
+    const changed = one.changedKeys.length > 0 ? changedConfig(machine, shared) : ''
+    // A directory that the user has written into the config file is never created, because its disk may not be mounted.
+    const own = [LOCAL_BACKUPS, request.backupTo && backupDestination(request.backupTo)]
+    const directory = [plan.shared.backup.to]
+      .flat()
+      .find((to) => isCoordinator && to.startsWith('/') && own.includes(to))
+    return this.#step(one, 'start', {
+      config_text: (machine.hasVault ? changed : newConfig(one.nodeId, leadAddresses.get(machine), shared)).trimEnd(),
+      backup_directory: directory ?? '',
+      installs_unit: one.installsUnit ? 'yes' : '',
+      restarts: one.restarts ? 'yes' : '',
+      ...(one.addsS3Credentials && request.s3Credentials),
+      ...variables,
+    })
+  }
+
+  /** @param key missing if an earlier run created the cluster */
+  async #deliverRecoveryKey(cluster: Cluster, key: string | undefined): Promise<void> {
+    const { lead } = this.#options.plan
+    if (!key) this.#say(lead, 'Replacing the recovery key of the interrupted setup')
+    const valid = key || (await this.#step(lead, 'replace_recovery_key', {})).get('recovery_key')
+    if (!valid) throw new CliError('P2P_CLI_TOOL_FAILED', `${lead.machine.destination} printed no recovery key`)
+    this.#needs.credentials.deliverRecoveryKey(cluster, valid)
+    await this.#step(lead, 'mark', { cluster: cluster.id })
+  }
+
+  async #join(one: MachinePlan, cluster: Cluster): Promise<void> {
+    const { token, facts } = await cluster.call('POST /api/tokens', {
+      body: { role: 'worker', uses: 1, ttl_s: TOKEN_TTL_S },
+    })
+    try {
+      await this.#start(one, { cluster: cluster.id, P2P_JOIN_TOKEN: token })
+    } finally {
+      // A token that has been used is gone already, and any other expires soon.
+      await cluster.call('DELETE /api/tokens/{id}', { params: { id: facts.token_id } }).catch(() => {})
+    }
+  }
+
+  async #addGateways(cluster: Cluster, current: readonly string[]): Promise<void> {
+    const { machines } = this.#options.plan
+    const added = gatewaysToAdd(
+      machines.flatMap((one) => (one.becomesGateway ? one.nodeId : [])),
+      current,
+    )
+    for (const id of added) await cluster.call('PUT /api/gateways/{id}', { params: { id }, body: {} })
+    await this.#waitFor(async () => {
+      const { gateways } = await cluster.call('GET /api/gateways')
+      const own = gateways.filter(({ node_id: id }) => machines.some(({ nodeId }) => nodeId === id))
+      const late = own.find(({ state }) => state !== 'running' && state !== 'drained')
+      return late && plain(`The gateway on ${late.node_id} does not accept requests: ${late.problem ?? late.state}`)
+    })
+    if (added.length > 0) this.#needs.cli.stderr.write(`Gateways added: ${added.join(', ')}\n`)
+  }
+
+  async #addCoordinators(cluster: Cluster): Promise<void> {
+    const { machines, coordinatorCount } = this.#options.plan
+    const planned = machines.flatMap((one) => (one.becomesCoordinator ? one.nodeId : []))
+    if (planned.length === 0) return
+    const nodes = coordinatorsToAdd(
+      planned,
+      (await cluster.call('GET /api/coordinators')).coordinators,
+      coordinatorCount,
+    )
+    if (nodes.length === 0) return
+    this.#needs.cli.stderr.write(`Adding the coordinators ${nodes.join(', ')}\n`)
+    await cluster.call('POST /api/coordinators/add', { body: { nodes, voters: [] }, timeoutMs: PROMOTION_MS_MAX })
+  }
+
+  /** @param obstacle returns what is still wrong, which becomes the error if it lasts */
+  async #waitFor(obstacle: () => Promise<string | undefined>): Promise<void> {
+    const { cli } = this.#needs
+    const limitMs = cli.wallMs() + SETTLE_MS_MAX
+    for (let text = await obstacle(); text !== undefined; text = await obstacle()) {
+      if (cli.wallMs() > limitMs) throw new CliError('P2P_CLI_TOOL_FAILED', text)
+      await cli.pause(POLL_MS, new AbortController().signal)
+    }
+  }
+
+  #step(one: MachinePlan, step: Step, variables: Readonly<Record<string, string>>): Promise<Facts> {
+    const without = this.#options.request.without.join(' ')
+    return this.#needs.connectionOf(one.machine).step(step, { without, ...variables }, (text) => this.#say(one, text))
+  }
+
+  #say({ nodeId }: MachinePlan, text: string): void {
+    this.#needs.cli.stderr.write(`${plain(nodeId)}: ${text}\n`)
+  }
+}
+
+/** Like `Promise.all`, but lets the other machines finish before it reports a failure. */
+async function finishAll(work: readonly Promise<unknown>[]): Promise<void> {
+  await Promise.allSettled(work)
+  await Promise.all(work)
+}

@@ -1,0 +1,89 @@
+import type { ApiResult, ApiRoute, Coordinators } from '../../api/types.ts'
+import { codeOf, type ErrorCode } from '../../base/errors.ts'
+import type { CliContext } from '../context.ts'
+import type { RouteArguments } from '../session/api-client.ts'
+import { type Access, LeaderFinder } from '../session/leader-finder.ts'
+import type { OperatorCredential } from '../session/sign-in/credential-file.ts'
+import { withinLimit } from '../session/within-limit.ts'
+
+/** The parts of a cluster's state that decide what setup does. */
+export interface ClusterView {
+  /** The release that the leader runs. */
+  version: string
+  nodes: readonly { id: string; address: string; isAlive: boolean }[]
+  coordinators: readonly Pick<Coordinators['coordinators'][number], 'node_id' | 'state'>[]
+  gateways: readonly string[]
+  users: readonly string[]
+}
+
+const TOKEN_TTL_S = 2 * 3_600
+const RETRY_MS = 1_000
+/** Covers a node's start and an election. */
+const OUTAGE_MS_MAX = 60_000
+/** Every request of setup can be repeated, so it waits these out. */
+const OUTAGES: ReadonlySet<ErrorCode | undefined> = new Set([
+  'P2P_CLI_UNREACHABLE',
+  'P2P_CLUSTER_NO_LEADER',
+  'P2P_HTTP_COORDINATOR_ONLY',
+  'P2P_HTTP_STARTING',
+  'P2P_HTTP_STOPPING',
+  'P2P_STORAGE_OUTCOME_UNKNOWN',
+] as const)
+
+/** Calls a cluster's API with a coordinator's operator credential, which stays in memory. */
+export class Cluster {
+  readonly id: string
+  readonly url: string
+  readonly caCertificate: string
+  readonly #cli: CliContext
+  readonly #credential: string
+  readonly #finder: LeaderFinder
+  #accessToken: string | undefined
+
+  constructor(cli: CliContext, url: string, operator: OperatorCredential) {
+    this.id = operator.cluster
+    this.url = url
+    this.caCertificate = operator.ca_certificate
+    this.#cli = cli
+    this.#credential = operator.credential
+    this.#finder = new LeaderFinder(cli, { url, storesNothing: true })
+  }
+
+  async call<Route extends ApiRoute>(route: Route, ...options: RouteArguments<Route>): Promise<ApiResult<Route>> {
+    const cli = this.#cli
+    let limitMs: number | undefined
+    for (;;) {
+      try {
+        return await withinLimit(cli, async () => this.#finder.call(await this.#access(), route, ...options))
+      } catch (error) {
+        limitMs ??= cli.wallMs() + OUTAGE_MS_MAX
+        if (!OUTAGES.has(codeOf(error)) || cli.wallMs() > limitMs) throw error
+        await cli.pause(RETRY_MS, new AbortController().signal)
+      }
+    }
+  }
+
+  async nodes(): Promise<ClusterView['nodes']> {
+    const { nodes } = await this.call('GET /cluster/nodes')
+    return nodes.map(({ node_id: id, address, status }) => ({ id, address, isAlive: status === 'alive' }))
+  }
+
+  async view(): Promise<ClusterView> {
+    return {
+      users: (await this.call('GET /api/users')).users.map(({ name }) => name),
+      version: (await this.call('GET /api/status')).version,
+      nodes: await this.nodes(),
+      coordinators: (await this.call('GET /api/coordinators')).coordinators,
+      gateways: (await this.call('GET /api/gateways')).gateways.map(({ node_id: id }) => id),
+    }
+  }
+
+  async #access(): Promise<Access> {
+    const { caCertificate } = this
+    const body = { credential: this.#credential, ttl_s: TOKEN_TTL_S }
+    this.#accessToken ??= (
+      await this.#finder.call({ caCertificate, accessToken: undefined }, 'POST /auth/token', { body })
+    ).access_token
+    return { caCertificate, accessToken: this.#accessToken }
+  }
+}

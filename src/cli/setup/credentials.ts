@@ -1,0 +1,111 @@
+import { randomBytes } from 'node:crypto'
+import { existsSync, mkdirSync, readFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { codeOf } from '../../base/errors.ts'
+import { isLoopback } from '../../base/is-loopback.ts'
+import type { CliContext } from '../context.ts'
+import { plain, styler } from '../output/style.ts'
+import { connect } from '../session/connect.ts'
+import { type Login, profileFiles, writeLogin, writePrivate } from '../session/sign-in/login-file.ts'
+import { signInAt } from '../session/sign-in/sign-in-by-name.ts'
+import type { Cluster, ClusterView } from './cluster.ts'
+import type { Machine } from './machine.ts'
+import type { SetupRequest } from './request.ts'
+
+/** Hands the cluster's first secrets to the user, and signs this computer in. */
+export class Credentials {
+  /** The files to which secrets were written, for want of a terminal. */
+  readonly files: string[] = []
+  readonly #cli: CliContext
+  readonly #request: SetupRequest
+
+  constructor(cli: CliContext, request: SetupRequest) {
+    this.#cli = cli
+    this.#request = request
+  }
+
+  /** Whether the profile has a working login to the cluster, as this admin. */
+  async isSignedIn(login: Login | undefined, cluster: Cluster): Promise<boolean> {
+    const { admin, profile } = this.#request
+    if (login?.cluster !== cluster.id || login.name !== admin) return false
+    try {
+      await (await connect(this.#cli, { profile, url: cluster.url })).call('GET /api/users')
+      return true
+    } catch (error) {
+      if (codeOf(error) === 'P2P_CLI_NOT_LOGGED_IN') return false
+      throw error
+    }
+  }
+
+  /** Returns the reason why signing in would fail. Setup never resets a password. */
+  signInProblem(cluster: Cluster, view: ClusterView): string | undefined {
+    const { admin } = this.#request
+    if (!view.users.includes(admin) || this.#cli.input.isTTY || this.#knownPassword(cluster) !== undefined)
+      return undefined
+    return `The user ${admin} exists, and setup cannot ask for its password without a terminal. Set P2P_USER_PASSWORD, or name a new user with --admin`
+  }
+
+  deliverRecoveryKey(cluster: Cluster, key: string): void {
+    this.#deliver('Recovery key', key, this.#file(`recovery-key-${cluster.id}`))
+  }
+
+  /** Creates the admin if necessary. The user gets the password first, so an interruption cannot leave an account that nobody can use. */
+  async signIn(cluster: Cluster, view: ClusterView): Promise<void> {
+    const { admin: name, profile } = this.#request
+    let password = this.#knownPassword(cluster)
+    if (!view.users.includes(name)) {
+      if (password === undefined) {
+        password = randomBytes(18).toString('base64url')
+        this.#deliver(`Password of ${name}`, password, this.#passwordFile(cluster))
+      }
+      await cluster.call('POST /api/users', { body: { name, role: 'admin', password } })
+    }
+    writeLogin(this.#cli, profile, await signInAt(this.#cli, cluster, { name, profile, password }))
+  }
+
+  #knownPassword(cluster: Cluster): string | undefined {
+    const file = this.#passwordFile(cluster)
+    return this.#cli.environment.P2P_USER_PASSWORD ?? (existsSync(file) ? readFileSync(file, 'utf8').trim() : undefined)
+  }
+
+  #passwordFile(cluster: Cluster): string {
+    return this.#file(`password-${cluster.id}-${this.#request.admin}`)
+  }
+
+  #file(name: string): string {
+    return join(dirname(profileFiles(this.#cli, this.#request.profile).login), `${name.replace(/[^\w.@-]/g, '_')}.txt`)
+  }
+
+  #deliver(title: string, secret: string, file: string): void {
+    const { stderr, environment, input } = this.#cli
+    // A file from an interrupted run must not keep a key that has been replaced.
+    if (stderr.isTTY && input.isTTY && !existsSync(file)) {
+      stderr.write(
+        `\n${styler(stderr, environment)('yellow', `${title} (shown only once). Keep it somewhere safe:`)}\n  ${plain(secret)}\n\n`,
+      )
+      return
+    }
+    mkdirSync(dirname(file), { recursive: true, mode: 0o700 })
+    writePrivate(file, `${secret}\n`)
+    this.files.push(file)
+    stderr.write(`${title}: written to ${file}\n`)
+  }
+}
+
+/**
+ * Returns the reason why the profile's login must not be replaced. A login to a test cluster on this computer, or to a cluster whose machine
+ * has since been emptied, may be.
+ * @param cluster the ID of the machines' cluster, if they have one
+ */
+export function profileProblem(
+  login: Login | undefined,
+  profile: string,
+  cluster: string | undefined,
+  machines: readonly Machine[],
+): string | undefined {
+  if (!login || login.cluster === cluster) return undefined
+  const host = new URL(login.url).hostname.replace(/^\[|\]$/g, '')
+  if (isLoopback(host) || machines.some((machine) => [machine.host, ...machine.addresses].includes(host)))
+    return undefined
+  return `The profile "${profile}" is signed in to another cluster, ${plain(login.cluster)} at ${login.url}. To add machines to it, name one of its coordinators too. For a separate cluster, add --profile NAME`
+}

@@ -1,0 +1,253 @@
+import { gt, valid } from 'semver'
+import { VERSION } from '../../base/version.ts'
+import { plain } from '../output/style.ts'
+import { outdatedSettings, UNIT_REVISION } from '../system-service/systemd-unit.ts'
+import type { ClusterView } from './cluster.ts'
+import { type Machine, NEW_CLUSTER } from './machine.ts'
+import { differingKeys, portOf, type SharedSettings, sharedSettings } from './node-settings.ts'
+import type { SetupRequest } from './request.ts'
+
+const GATEWAYS = 3
+/** The archive, its contents and Docker. */
+const FREE_MB_MIN = 1_000
+
+/** What setup does on one machine. */
+export interface MachinePlan {
+  machine: Machine
+  nodeId: string
+  port: number
+  isCoordinator: boolean
+  becomesCoordinator: boolean
+  becomesGateway: boolean
+  packages: string[]
+  installsProgram: boolean
+  /** The shared keys to write into an existing config file. */
+  changedKeys: string[]
+  addsDocker: boolean
+  addsS3Credentials: boolean
+  installsUnit: boolean
+  /** Whether a running node is restarted, with its programs and containers. */
+  restarts: boolean
+  /** Whether it needs a join token. */
+  joins: boolean
+}
+
+export interface SetupPlan {
+  machines: MachinePlan[]
+  /** The machine that creates the cluster, or through which setup reaches it. */
+  lead: MachinePlan
+  /** Whether the user has yet to receive the recovery key. */
+  isNewCluster: boolean
+  coordinatorCount: number
+  shared: SharedSettings
+  problems: string[]
+}
+
+/**
+ * Decides what to change. It depends only on the present state, so a second run resumes an interrupted one.
+ * @param view undefined if there is no cluster yet, or it is stopped
+ */
+export function planSetup(
+  machines: readonly Machine[],
+  lead: Machine,
+  view: ClusterView | undefined,
+  request: SetupRequest,
+): SetupPlan {
+  const problems: string[] = []
+  const ids = nodeIds(machines, view, problems)
+  const size = new Set([...ids, ...(view?.nodes ?? []).map(({ id }) => id)]).size
+  const coordinatorCount = request.coordinators ?? (size >= 3 ? 3 : 1)
+  const current =
+    view?.coordinators ??
+    ids.flatMap((id, index) =>
+      machines[index] === lead || (machines[index]?.hasVault && machines[index].operator)
+        ? { node_id: id, state: 'standby' as const }
+        : [],
+    )
+  const promoted = coordinatorsToAdd(ids, current, coordinatorCount)
+  const reached = new Set([...current.map(({ node_id: id }) => id), ...promoted]).size
+  if (request.coordinators !== undefined && reached !== request.coordinators) {
+    problems.push(
+      reached > request.coordinators
+        ? `The cluster already has ${reached} coordinators. Omit --coordinators, or run "p2p coordinators remove" first`
+        : `--coordinators ${request.coordinators} needs as many machines. Name more machines, or ask for fewer coordinators`,
+    )
+  }
+  const gateways = gatewaysToAdd(ids, view?.gateways ?? [])
+  const shared = sharedSettings(lead, request)
+  const plans = machines.map((machine, index): MachinePlan => {
+    const nodeId = ids[index] as string
+    const isCoordinator =
+      promoted.includes(nodeId) || current.some(({ node_id: id, state }) => id === nodeId && state !== 'voter')
+    const { hasVault, unit, running, installedVersion, settings } = machine
+    const needsEtcd =
+      isCoordinator &&
+      promoted.length > 0 &&
+      !machine.hasEtcd &&
+      !settings?.['etcd_path'] &&
+      !settings?.['etcd_endpoints']
+    const packages = [...machine.missingPackages, ...(needsEtcd ? ['etcd-server'] : [])]
+    // A node that `p2p upgrade` has not reached keeps its command, because a newer one would upgrade it at its next start.
+    const isStale = view?.version === VERSION && gt(VERSION, valid(installedVersion) ?? VERSION)
+    const installsProgram =
+      !machine.hasDebianPackage &&
+      (installedVersion === undefined || isStale || (!hasVault && installedVersion !== VERSION))
+    const addsDocker =
+      !request.without.includes('docker') &&
+      (machine.hasDocker || packages.includes('docker.io')) &&
+      !(hasVault && settings && 'container_engine' in settings)
+    const changedKeys = hasVault && isCoordinator ? differingKeys(machine, shared) : []
+    const addsS3Credentials =
+      isCoordinator &&
+      usesEnvironment(shared) &&
+      (!machine.hasS3Credentials ||
+        (request.backupTo !== undefined && changedKeys.includes('backup') && hasS3Credentials(request)))
+    const installsUnit = !hasVault || unit === undefined || outdatedSettings(unit).length > 0 || addsS3Credentials
+    return {
+      machine,
+      nodeId,
+      port: portOf(machine),
+      isCoordinator,
+      becomesCoordinator: promoted.includes(nodeId),
+      becomesGateway: gateways.includes(nodeId),
+      packages,
+      installsProgram,
+      changedKeys,
+      addsDocker,
+      addsS3Credentials,
+      installsUnit,
+      restarts:
+        running !== undefined &&
+        (installsUnit ||
+          running.needsRestart ||
+          running.unitRevision !== UNIT_REVISION ||
+          (addsDocker && machine.hasDocker) ||
+          (installsProgram && installedVersion === undefined)),
+      joins: machine !== lead && (!hasVault || unit === undefined),
+    }
+  })
+  problems.push(...plans.flatMap((plan) => machineProblems(plan, view, request)))
+  const absent = current
+    .filter(({ node_id: id, state }) => !ids.includes(id) && state !== 'voter')
+    .map(({ node_id: id }) => plain(id))
+  const leadPlan = plans[machines.indexOf(lead)] as MachinePlan
+  if (absent.length > 0 && leadPlan.changedKeys.length > 0)
+    problems.push(
+      `All coordinators need the same ${leadPlan.changedKeys.join(' and ')} settings. Name the machines of ${absent.join(', ')} too`,
+    )
+  return {
+    machines: plans,
+    lead: leadPlan,
+    isNewCluster: !lead.hasVault || lead.marker === NEW_CLUSTER,
+    coordinatorCount,
+    shared,
+    problems,
+  }
+}
+
+/** Returns the nodes to promote, including those whose promotion was interrupted. Returns none if too few are named to reach the count. */
+export function coordinatorsToAdd(
+  named: readonly string[],
+  current: ClusterView['coordinators'],
+  count: number,
+): string[] {
+  const unfinished = named.filter((id) => current.some((one) => one.node_id === id && one.state === 'joining'))
+  const others = named.filter((id) => !current.some((one) => one.node_id === id))
+  const lacking = Math.max(0, count - current.length)
+  return [...unfinished, ...(others.length < lacking ? [] : others.slice(0, lacking))]
+}
+
+export function gatewaysToAdd(named: readonly string[], current: readonly string[]): string[] {
+  return named.filter((id) => !current.includes(id)).slice(0, Math.max(0, GATEWAYS - current.length))
+}
+
+/** Whether the step `start` has anything to do. */
+export function needsStart(plan: MachinePlan): boolean {
+  const { running, isEnabled } = plan.machine
+  return (
+    !running ||
+    running.needsReload ||
+    !isEnabled ||
+    plan.restarts ||
+    plan.changedKeys.length > 0 ||
+    plan.packages.length > 0
+  )
+}
+
+/** A node keeps its ID. A new one gets its machine's hostname, with a number if that is taken. */
+function nodeIds(machines: readonly Machine[], view: ClusterView | undefined, problems: string[]): string[] {
+  const existing = machines.map(({ hasVault, settings }) => (hasVault ? String(settings?.['node_id']) : undefined))
+  const taken = new Set([...existing, ...(view?.nodes ?? []).map(({ id }) => id)])
+  return machines.map(({ destination, hostname, addresses }, index) => {
+    if (existing[index] !== undefined) return existing[index]
+    const former = view?.nodes.find(({ address, isAlive }) => !isAlive && addresses.includes(address))
+    if (former) {
+      const id = plain(former.id)
+      problems.push(
+        `${destination} is empty, but the cluster still lists the node ${id} at its address. If the machine was reinstalled, run "p2p nodes remove ${id}" first`,
+      )
+    }
+    const name = hostname
+      .toLowerCase()
+      .replace(/\..*/s, '')
+      .replace(/[^a-z0-9]+/g, '-')
+      .slice(0, 48)
+      .replace(/^-|-$/g, '')
+    // These words select a node in calls.
+    const base = ['', 'local', 'coordinator', 'worker', 'any', 'all'].includes(name) ? 'node' : name
+    let id = base
+    for (let number = 2; taken.has(id); number++) id = `${base}-${number}`
+    taken.add(id)
+    return id
+  })
+}
+
+function usesEnvironment({ backup }: SharedSettings): boolean {
+  return [backup.to].flat().some((to) => to.startsWith('s3:')) && !backup.credentials_file && !backup.credentials_secret
+}
+
+function hasS3Credentials({ s3Credentials }: SetupRequest): boolean {
+  return 'AWS_ACCESS_KEY_ID' in s3Credentials && 'AWS_SECRET_ACCESS_KEY' in s3Credentials
+}
+
+export function etcdPortOf({ machine, port }: MachinePlan): number {
+  return Number(machine.settings?.['etcd_peer_port'] ?? port + 100)
+}
+
+function machineProblems(plan: MachinePlan, view: ClusterView | undefined, request: SetupRequest): string[] {
+  const { machine, port, packages, installsProgram } = plan
+  const { destination, running, dpkgHolder, freeMb } = machine
+  const problems: string[] = []
+  // If the cluster is stopped, a running node may be a gateway already. So may one whose promotion was interrupted be an etcd member.
+  const isMember = view?.coordinators.some(({ node_id: id }) => id === plan.nodeId) ?? running !== undefined
+  const ports = [
+    ...(running ? [] : [port]),
+    ...(plan.becomesGateway && (view || !running) ? [80, 443] : []),
+    ...(plan.becomesCoordinator && !isMember ? [etcdPortOf(plan)] : []),
+  ]
+  for (const busy of ports.filter((one) => machine.ports.has(one)))
+    problems.push(
+      `Port ${busy} of ${destination} is in use by ${plain(machine.ports.get(busy) as string)}. Stop and disable that program, or move it to another port`,
+    )
+  if (dpkgHolder !== undefined && (packages.length > 0 || !machine.hasVault))
+    problems.push(
+      `The dpkg lock of ${destination} is held by ${plain(dpkgHolder)}. Wait until that program has finished; a new machine often installs updates first`,
+    )
+  else if (machine.isDpkgInterrupted && packages.length > 0)
+    problems.push(`A package installation on ${destination} was interrupted. Run "sudo dpkg --configure -a" there`)
+  if (installsProgram && freeMb < FREE_MB_MIN)
+    problems.push(`${destination} has ${freeMb} MB free in /opt, but needs ${FREE_MB_MIN} MB. Free up space`)
+  if (installsProgram && view && view.version !== VERSION)
+    problems.push(
+      `${destination} would get P2P Core ${VERSION}, but the cluster runs ${plain(view.version)}. Run "p2p upgrade" first, or use the p2p of the cluster's release`,
+    )
+  if (plan.isCoordinator && request.backupTo?.startsWith('/') && !machine.hasBackupParent)
+    problems.push(
+      `${destination} has no directory ${plain(request.backupTo)}. Mount it on every coordinator, or change --backup-to`,
+    )
+  if (plan.addsS3Credentials && !hasS3Credentials(request))
+    problems.push(
+      `${destination} needs credentials for the backups to S3. Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in your environment`,
+    )
+  return problems
+}

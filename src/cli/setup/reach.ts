@@ -1,0 +1,116 @@
+import { randomUUID } from 'node:crypto'
+import { connect } from 'node:net'
+import { isLoopback } from '../../base/is-loopback.ts'
+import { formatAddress, isHost } from '../../config/index.ts'
+import type { Machine } from './machine.ts'
+import { etcdPortOf, type MachinePlan, type SetupPlan } from './plan.ts'
+import type { SshConnection } from './ssh.ts'
+
+const CONNECT_MS_MAX = 5_000
+const ADDRESSES_MAX = 8
+
+export interface Reach {
+  /** The `HOST:PORT` at which each new machine reaches the lead. */
+  leadAddresses: Map<Machine, string>
+  problems: string[]
+}
+
+/** A connection that the cluster needs. One of the hosts is enough. */
+interface Link {
+  from: MachinePlan
+  to: MachinePlan
+  hosts: string[]
+  port: number
+}
+
+/**
+ * Checks that this computer and the new machines reach the lead, and that future coordinators reach each other. A machine listens on its free
+ * ports meanwhile and answers with a random text, so neither a firewall's rejection nor another machine with the same address passes.
+ */
+export async function checkReach(plan: SetupPlan, connectionOf: (machine: Machine) => SshConnection): Promise<Reach> {
+  const { lead, machines } = plan
+  const links = linksOf(plan)
+  const answers = new Map<string, string>()
+  const keyOf = (to: MachinePlan, port: number): string => `${to.nodeId} ${port}`
+  await Promise.all(
+    machines.map(async (to) => {
+      const wanted = [
+        ...(to === lead ? [lead.port] : []),
+        ...links.flatMap((link) => (link.to === to ? link.port : [])),
+      ]
+      const ports = [...new Set(wanted)].filter((port) => !to.machine.ports.has(port))
+      if (ports.length === 0) return
+      const answer = randomUUID()
+      for (const port of ports) answers.set(keyOf(to, port), answer)
+      await connectionOf(to.machine).step('listen', { ports: ports.join(' '), answer })
+    }),
+  )
+  const reach: Reach = { leadAddresses: new Map(), problems: [] }
+  const probe = async (from: MachinePlan): Promise<void> => {
+    const own = links.filter((link) => link.from === from)
+    if (own.length === 0) return
+    const targets = own.flatMap(({ to, hosts, port }) =>
+      hosts.map((host) => `${host} ${port} ${answers.get(keyOf(to, port)) ?? ''}`),
+    )
+    const facts = await connectionOf(from.machine).step('probe', { targets: targets.join('\n') })
+    for (const { to, hosts, port } of own) {
+      const host = hosts.find((one) => facts.has(`reached:${one}:${port}`))
+      if (host === undefined) {
+        const other = to === lead && port === lead.port ? '' : ', or use --coordinators 1'
+        reach.problems.push(
+          `${from.machine.destination} cannot reach port ${port} of ${to.machine.destination} (tried ${hosts.join(', ') || 'no address'}). Allow it in the firewall${other}`,
+        )
+      } else if (to === lead && port === lead.port) reach.leadAddresses.set(from.machine, formatAddress(host, port))
+    }
+  }
+  const probeFromHere = async (): Promise<void> => {
+    const { host, destination } = lead.machine
+    if (await answersAt(host, lead.port, answers.get(keyOf(lead, lead.port)))) return
+    reach.problems.push(
+      `This computer cannot reach port ${lead.port} of ${destination} at ${host}, which p2p needs for every command. Allow it in the firewall, or use a VPN`,
+    )
+  }
+  const listening = machines.filter((to) => [...answers.keys()].some((key) => key.startsWith(`${to.nodeId} `)))
+  try {
+    await Promise.all([probeFromHere(), ...machines.map(probe)])
+  } finally {
+    await Promise.allSettled(listening.map(({ machine }) => connectionOf(machine).step('listen', { ports: '' })))
+  }
+  return reach
+}
+
+function linksOf({ lead, machines }: SetupPlan): Link[] {
+  const link = (from: MachinePlan, to: MachinePlan, port: number, names: string[]): Link => {
+    // An address that both machines have, such as that of Docker's bridge, leads each of them to itself.
+    const hosts = [...new Set([...names, ...to.machine.addresses])].filter(
+      (host) => isHost(host) && !isLoopback(host) && !from.machine.addresses.includes(host),
+    )
+    return { from, to, port, hosts: hosts.slice(0, ADDRESSES_MAX) }
+  }
+  const coordinators = machines.filter(({ isCoordinator }) => isCoordinator)
+  const pairs = coordinators.flatMap((from) =>
+    coordinators.flatMap((to) =>
+      from !== to && (from.becomesCoordinator || to.becomesCoordinator) ? { from, to } : [],
+    ),
+  )
+  return [
+    ...machines.flatMap((from) =>
+      from !== lead && !from.machine.hasVault ? link(from, lead, lead.port, [lead.machine.host]) : [],
+    ),
+    ...pairs.map(({ from, to }) => link(from, to, etcdPortOf(to), [])),
+  ]
+}
+
+/** @param answer undefined if a node listens there */
+function answersAt(host: string, port: number, answer: string | undefined): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connect({ host, port, signal: AbortSignal.timeout(CONNECT_MS_MAX) })
+    const end = (isReached: boolean): void => {
+      resolve(isReached)
+      socket.destroy()
+    }
+    if (answer === undefined) socket.once('connect', () => end(true))
+    socket.once('data', (data) => end(data.toString().trim() === answer))
+    socket.on('error', () => {}).once('close', () => end(false))
+  })
+}

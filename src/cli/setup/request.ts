@@ -1,0 +1,16 @@
+/** The programs that setup installs, by the names that `--without` takes. */
+export const PROGRAMS = ['docker', 'restic', 'bubblewrap', 'git'] as const
+
+/** What the user has asked for. */
+export interface SetupRequest {
+  without: readonly (typeof PROGRAMS)[number][]
+  /** Undefined leaves the number to the size of the cluster. */
+  coordinators: number | undefined
+  /** The `acme` key of the coordinators. */
+  acme: { directory: string | undefined; email: string } | undefined
+  backupTo: string | undefined
+  /** Environment variables with S3 credentials, for the coordinators. */
+  s3Credentials: Readonly<Record<string, string>>
+  admin: string
+  profile: string
+}

@@ -1,0 +1,138 @@
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { CliError, P2PError } from '../../base/errors.ts'
+import { confirm } from '../confirm.ts'
+import type { CliContext } from '../context.ts'
+import { readLogin } from '../session/sign-in/login-file.ts'
+import { SetupRun, urlOf } from './apply.ts'
+import { clusterOf, leadOf, ownershipProblems, systemProblems } from './checks.ts'
+import { Cluster } from './cluster.ts'
+import { Credentials, profileProblem } from './credentials.ts'
+import { type Machine, machineOf } from './machine.ts'
+import { portOf } from './node-settings.ts'
+import { planSetup } from './plan.ts'
+import { checkReach } from './reach.ts'
+import type { SetupRequest } from './request.ts'
+import { SshConnection } from './ssh.ts'
+import { changesOf, planText, summaryText } from './texts.ts'
+
+interface Mode {
+  yes?: boolean | undefined
+  dryRun?: boolean | undefined
+}
+
+/** Checks the machines, shows one plan, and carries it out. @throws {CliError} P2P_CLI_USAGE with every problem that the checks find */
+export async function setUp(
+  cli: CliContext,
+  destinations: readonly string[],
+  request: SetupRequest,
+  mode: Mode,
+): Promise<void> {
+  // The path of a socket is limited to about 100 bytes.
+  const sockets = await mkdtemp(join(tmpdir().length > 60 ? '/tmp' : tmpdir(), 'p2p-'))
+  const connections = destinations.map((name, index) => new SshConnection(cli, name, join(sockets, String(index))))
+  try {
+    cli.stderr.write(`Checking ${destinations.join(', ')}\n`)
+    const machines = await inspectAll(cli, connections, request)
+    const connectionOf = (machine: Machine): SshConnection => connections[machines.indexOf(machine)] as SshConnection
+    await setUpMachines(cli, machines, connectionOf, { request, ...mode })
+  } finally {
+    await Promise.all(connections.map((connection) => connection.close()))
+    await rm(sockets, { recursive: true, force: true })
+  }
+}
+
+async function inspectAll(
+  cli: CliContext,
+  connections: readonly SshConnection[],
+  request: SetupRequest,
+): Promise<Machine[]> {
+  const variables = { without: request.without.join(' '), backup_parent: request.backupTo ?? '' }
+  const inspect = async (connection: SshConnection, opened: Promise<void>): Promise<Machine> => {
+    await opened
+    const fromMs = cli.wallMs()
+    const facts = await connection.step('inspect', variables)
+    const asked = { fromMs, toMs: cli.wallMs() }
+    return machineOf({ destination: connection.destination, host: await connection.host() }, facts, asked)
+  }
+  // In a terminal, `ssh` may ask about a host key or for a password, so it signs in to one machine at a time.
+  let turn: Promise<void> = Promise.resolve()
+  const results = await Promise.allSettled(
+    connections.map((connection) => {
+      const open = (): Promise<void> => connection.open()
+      if (cli.input.isTTY) turn = turn.then(open, open)
+      return inspect(connection, turn)
+    }),
+  )
+  const failures = results.flatMap((result) => {
+    if (result.status === 'fulfilled') return []
+    if (result.reason instanceof P2PError) return result.reason.message
+    throw result.reason
+  })
+  const machines = results.flatMap((result) => (result.status === 'fulfilled' ? result.value : []))
+  refuse([...failures, ...systemProblems(machines)])
+  return machines
+}
+
+async function setUpMachines(
+  cli: CliContext,
+  machines: readonly Machine[],
+  connectionOf: (machine: Machine) => SshConnection,
+  { request, yes, dryRun }: Mode & { request: SetupRequest },
+): Promise<void> {
+  const { admin, profile } = request
+  const login = readLogin(cli, profile)
+  const signedIn = login?.cluster
+  const lead = leadOf(machines, signedIn)
+  const coordinators = machines.filter((one) => one.operator && clusterOf(one) === clusterOf(lead))
+  const isUp = lead.hasVault && coordinators.filter(({ running }) => running).length * 2 > coordinators.length
+  const existing =
+    isUp && lead.operator ? new Cluster(cli, urlOf({ machine: lead, port: portOf(lead) }), lead.operator) : undefined
+  const view = await existing?.view()
+  refuse([
+    ...ownershipProblems(machines, lead, { view, signedIn }),
+    profileProblem(login, profile, clusterOf(lead), machines),
+  ])
+
+  const plan = planSetup(machines, lead, view, request)
+  const credentials = new Credentials(cli, request)
+  const isSignedIn = existing
+    ? await credentials.isSignedIn(login, existing)
+    : login?.name === admin && signedIn === clusterOf(lead)
+  const { leadAddresses, problems } = await checkReach(plan, connectionOf)
+  refuse([
+    ...plan.problems,
+    ...problems,
+    existing && view && !isSignedIn ? credentials.signInProblem(existing, view) : undefined,
+  ])
+
+  const replaced = login && signedIn !== clusterOf(lead) ? `, in place of the login to ${login.url}` : ''
+  const signIn = isSignedIn ? undefined : `This computer signs in as ${admin}, with the role admin${replaced}.`
+  if (isSignedIn && !plan.isNewCluster && plan.machines.every((one) => changesOf(one).length === 0)) {
+    cli.stderr.write('Nothing to change\n')
+  } else {
+    cli.stderr.write(`\n${planText(plan, request, signIn)}\n`)
+    if (!yes && !dryRun) await confirm(cli, 'Continue?', '--yes')
+  }
+  if (dryRun) return
+
+  const run = new SetupRun({ cli, connectionOf, credentials }, { request, plan, leadAddresses, isSignedIn })
+  const cluster = await run.apply().catch((error: unknown) => {
+    cli.stderr.write('Setup is not finished. Run the same command again to resume it\n')
+    throw error
+  })
+  cli.stderr.write('\n')
+  cli.output.write(
+    summaryText(plan, request, { view: await cluster.view(), url: cluster.url, secretFiles: credentials.files }),
+  )
+}
+
+function refuse(found: readonly (string | undefined)[]): void {
+  const problems = [...new Set(found)].filter((problem) => problem !== undefined)
+  if (problems.length > 0)
+    throw new CliError(
+      'P2P_CLI_USAGE',
+      `Nothing was changed, because:\n${problems.map((problem) => `  - ${problem}`).join('\n')}`,
+    )
+}

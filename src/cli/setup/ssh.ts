@@ -1,0 +1,165 @@
+import { execFile, spawn } from 'node:child_process'
+import { createReadStream } from 'node:fs'
+import { readFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { Readable } from 'node:stream'
+import { promisify } from 'node:util'
+import { CliError } from '../../base/errors.ts'
+import { systemCode } from '../../base/system-errors.ts'
+import type { CliContext } from '../context.ts'
+import { packageRoot } from '../develop/package-root.ts'
+import { plain } from '../output/style.ts'
+import { commandLine } from '../system-service/run-tool.ts'
+
+/** A function of templates/install/setup.sh. */
+export type Step = 'inspect' | 'listen' | 'probe' | 'prepare' | 'start' | 'replace_recovery_key' | 'mark'
+
+/** The values that a step has reported, by name. */
+export type Facts = ReadonlyMap<string, string>
+
+const EXIT_SSH = 255
+const EXIT_NO_SUDO = 77
+/** Long enough to install Docker, or to upload the archive, over a slow link. */
+const COMMAND_MS_MAX = 45 * 60_000
+const FACTS_MAX = 4_096
+const ERROR_CHARACTERS_MAX = 4_000
+const UPLOAD = 'mkdir -p /opt && rm -f /opt/p2p-core.upload && cat >/opt/p2p-core.upload'
+
+/** Whether `ssh` would take the text as a destination, and neither it nor a ProxyCommand could take it as anything else. */
+export function isDestination(text: string): boolean {
+  const [, scheme, host = ''] = /^(ssh:\/\/)?(?:\w[\w.@-]*@)?([^@]+)$/.exec(text) ?? []
+  return scheme
+    ? /^(\w[\w.-]*|\[[\da-f:.]+\])(:\d+)?$/i.test(host)
+    : /^\w[\w.-]*$/.test(host) || /^[\da-f]*:[\da-f]*:[\da-f:.]*$/i.test(host)
+}
+
+/** Returns the script for a step. The variables are quoted, so their values are never run. */
+export async function stepScript(step: Step, variables: Readonly<Record<string, string>>): Promise<string> {
+  const files = ['machine.sh', 'setup.sh'].map((name) => join(packageRoot(), 'templates', 'install', name))
+  const functions = await Promise.all(files.map((file) => readFile(file, 'utf8')))
+  const assignments = Object.entries(variables).map(([name, value]) => `${name}=${commandLine([value])}`)
+  // The shell parses the whole group before it runs any of it, so a truncated script has no effect.
+  return [...functions, '{', ...assignments, `step ${step} </dev/null`, '}\n'].join('\n')
+}
+
+/** Runs commands as root on one machine, through the system's `ssh`. Only constant text goes on a command line. */
+export class SshConnection {
+  readonly destination: string
+  readonly #cli: CliContext
+  readonly #options: readonly string[]
+
+  /** @param socket the path of a socket through which all commands share one sign-in */
+  constructor(cli: CliContext, destination: string, socket: string) {
+    this.destination = destination
+    this.#cli = cli
+    this.#options = [
+      'ControlMaster=auto',
+      `ControlPath="${socket.replaceAll('%', '%%')}"`,
+      'ControlPersist=120',
+      'ConnectTimeout=15',
+      'ServerAliveInterval=10',
+      'ServerAliveCountMax=3',
+      'ClearAllForwardings=yes',
+      'RemoteCommand=none',
+      ...(cli.input.isTTY ? [] : ['BatchMode=yes']),
+    ].flatMap((option) => ['-o', option])
+  }
+
+  /** Returns the machine's hostname or address, after `~/.ssh/config` has been applied. */
+  async host(): Promise<string> {
+    const { stdout } = await this.#control('-G')
+    return /^hostname (.+)$/m.exec(stdout)?.[1] ?? this.destination
+  }
+
+  /** Signs in, which may prompt. @throws {CliError} with the cause and the fix */
+  open(): Promise<void> {
+    return this.#run('true', Readable.from([]), () => {})
+  }
+
+  async close(): Promise<void> {
+    await this.#control('-O', 'exit').catch(() => {})
+  }
+
+  /** @throws {CliError} P2P_CLI_UNREACHABLE, P2P_CLI_NOT_ROOT or P2P_CLI_TOOL_FAILED */
+  async step(
+    step: Step,
+    variables: Readonly<Record<string, string>>,
+    onProgress: (text: string) => void = (text) => this.#cli.stderr.write(`${this.destination}: ${text}\n`),
+  ): Promise<Facts> {
+    const facts = new Map<string, string>()
+    await this.#run('exec sh', Readable.from([await stepScript(step, variables)]), (line) => {
+      const [, name, encoded = ''] = /p2p-fact (\S+) (\S*)$/.exec(line) ?? []
+      if (name === undefined) return
+      const value = Buffer.from(encoded, 'base64').toString()
+      if (name === 'progress') onProgress(plain(value))
+      else if (facts.size < FACTS_MAX) facts.set(name, value)
+    })
+    if (facts.has('done')) return facts
+    throw new CliError(
+      'P2P_CLI_TOOL_FAILED',
+      `${this.destination} did not run the commands. Check that its account has a shell`,
+    )
+  }
+
+  /** Uploads the archive that the step `prepare` installs. */
+  upload(file: string): Promise<void> {
+    return this.#run(UPLOAD, createReadStream(file), () => {})
+  }
+
+  #control(...words: string[]): Promise<{ stdout: string }> {
+    const args = [...this.#options, ...words, '--', this.destination]
+    return promisify(execFile)('ssh', args, { env: this.#cli.environment, timeout: 15_000 })
+  }
+
+  #run(command: string, input: Readable, onLine: (line: string) => void): Promise<void> {
+    const asRoot = `[ "$(id -u)" = 0 ] && exec sh -c "$1"; sudo -n sh -c : || exit ${EXIT_NO_SUDO}; exec sudo -n sh -c "$1"`
+    const args = [...this.#options, '-T', '--', this.destination, commandLine(['sh', '-c', asRoot, 'sh', command])]
+    const child = spawn('ssh', args, { env: this.#cli.environment, timeout: COMMAND_MS_MAX })
+    let errors = ''
+    child.stderr.setEncoding('utf8').on('data', (text: string) => {
+      errors = (errors + text).slice(-ERROR_CHARACTERS_MAX)
+    })
+    createInterface({ input: child.stdout }).on('line', onLine)
+    // The exit code explains a closed pipe.
+    child.stdin.on('error', () => input.destroy())
+    input.pipe(child.stdin)
+    return new Promise((resolve, reject) => {
+      input.once('error', (error) => {
+        child.kill()
+        reject(error)
+      })
+      child.once('error', (error) => {
+        const isMissing = systemCode(error) === 'ENOENT'
+        reject(
+          isMissing ? new CliError('P2P_CLI_TOOL_FAILED', 'ssh is not installed. Install the OpenSSH client') : error,
+        )
+      })
+      child.once('close', (code) => (code === 0 ? resolve() : reject(sshFailure(this.destination, code, errors))))
+    })
+  }
+}
+
+/** Explains an exit code. `ssh` has one code for all its own failures, so its output tells them apart. */
+export function sshFailure(destination: string, code: number | null, errors: string): CliError {
+  const lines = errors.split(/\r?\n/).flatMap((line) => (line.trim() === '' ? [] : plain(line)))
+  if (code === EXIT_NO_SUDO) {
+    const message = `${destination} cannot use sudo without a password. Connect as root, or give this user a NOPASSWD rule in /etc/sudoers.d`
+    return new CliError('P2P_CLI_NOT_ROOT', message)
+  }
+  if (code !== EXIT_SSH && code !== null)
+    return new CliError(
+      'P2P_CLI_TOOL_FAILED',
+      `${destination}: ${lines.join('\n  ') || `a command exited with code ${code}`}`,
+    )
+  let message = `The SSH connection to ${destination} failed (${lines.at(-1) ?? 'it was closed'}). Check that "ssh ${destination}" works`
+  if (errors.includes('HOST IDENTIFICATION HAS CHANGED')) {
+    const remove = lines.find((line) => line.includes('ssh-keygen '))?.trim() ?? 'ssh-keygen -R HOST'
+    message = `The host key of ${destination} has changed. If you have reinstalled the machine, remove the old key (${remove}) and run "ssh ${destination}" once`
+  } else if (errors.includes('Host key verification failed')) {
+    message = `The host key of ${destination} is unknown. Run "ssh ${destination}" once, and compare the fingerprint before you accept it`
+  } else if (errors.includes('Permission denied')) {
+    message = `${destination} refused the SSH sign-in. Check the user name, and add your key with "ssh-copy-id ${destination}"`
+  }
+  return new CliError('P2P_CLI_UNREACHABLE', message)
+}

@@ -1,0 +1,141 @@
+import { isPrivateAddress } from '../../base/private-address.ts'
+import { VERSION } from '../../base/version.ts'
+import { plain } from '../output/style.ts'
+import type { ClusterView } from './cluster.ts'
+import { CONFIG_FILE, type Machine } from './machine.ts'
+import { LETS_ENCRYPT, LOCAL_BACKUPS } from './node-settings.ts'
+import { etcdPortOf, type MachinePlan, type SetupPlan } from './plan.ts'
+import type { SetupRequest } from './request.ts'
+
+/** What machines with 2 GB and 1 GB report. */
+const MEMORY_MB = { coordinator: 1_800, worker: 900 }
+
+/** Lists the changes to a machine. It is empty if the machine is as it should be. */
+export function changesOf(plan: MachinePlan): string[] {
+  const { machine, packages, changedKeys, restarts } = plan
+  const { hasVault, running, installedVersion } = machine
+  const restartsLater = running && !restarts && packages.some((name) => name === 'docker.io' || name === 'bubblewrap')
+  return [
+    packages.length > 0 && `install the packages ${packages.join(', ')}`,
+    plan.installsProgram &&
+      `install P2P Core ${VERSION} in /opt/p2p-core${installedVersion ? `, in place of ${installedVersion}` : ''}`,
+    !hasVault && `write ${CONFIG_FILE}, and ${plan.joins ? 'join' : 'create'} the cluster`,
+    changedKeys.length > 0 && `set ${changedKeys.join(' and ')} in ${CONFIG_FILE}`,
+    plan.addsDocker && 'let the node use Docker, which is equivalent to root access',
+    plan.addsS3Credentials && 'store your S3 credentials in /etc/p2p/secrets.env',
+    plan.installsUnit && (machine.unit === undefined ? 'install the systemd service' : 'update the systemd service'),
+    !plan.installsUnit && !machine.isEnabled && 'start the node at boot',
+    !plan.installsUnit && !running && 'start the node',
+    restarts && 'restart the node, with its programs and containers',
+    restartsLater && 'restart the node, with its programs and containers, once it has Docker or bubblewrap',
+    running && !restarts && (running.needsReload || changedKeys.length > 0) && 'reload the node',
+    plan.becomesGateway && 'make it a gateway on ports 80 and 443',
+    plan.becomesCoordinator && 'make it a coordinator',
+  ].filter((line) => typeof line === 'string')
+}
+
+/** @param signIn describes the sign-in, if one is needed */
+export function planText(
+  { machines, shared, isNewCluster }: SetupPlan,
+  request: SetupRequest,
+  signIn: string | undefined,
+): string {
+  const lines = machines.flatMap((plan) => {
+    const { destination, system, processor, memoryMb } = plan.machine
+    const changes = changesOf(plan)
+    return [
+      `${destination}: ${plan.isCoordinator ? 'coordinator' : 'worker'} ${plan.nodeId} (${system.name}, ${processor}, ${memoryMb} MB)`,
+      ...(changes.length > 0 ? changes : ['nothing to change']).map((change) => `  ${change}`),
+    ]
+  })
+  lines.push('', `The coordinator's state is backed up to ${[shared.backup.to].flat().join(', ')}.`)
+  if (request.acme && shared.acme) {
+    const { directory } = shared.acme
+    const [name, terms] =
+      directory === LETS_ENCRYPT
+        ? ["Let's Encrypt", 'Subscriber Agreement: https://letsencrypt.org/repository/']
+        : [directory, 'terms of service.']
+    lines.push(`Certificates come from ${name}, for ${request.acme.email}. By continuing, you accept its ${terms}`)
+  }
+  if (isNewCluster) lines.push("You get the cluster's recovery key once.")
+  if (signIn !== undefined) lines.push(signIn)
+  return textOf(lines)
+}
+
+/** Says what no program can do for the user. @param secretFiles the files to which secrets were written */
+export function summaryText(
+  plan: SetupPlan,
+  request: SetupRequest,
+  { view, url, secretFiles }: { view: ClusterView; url: string; secretFiles: readonly string[] },
+): string {
+  const { machines, shared } = plan
+  const names = (some: readonly MachinePlan[]): string => some.map(({ nodeId }) => nodeId).join(', ')
+  const gateways = machines.filter(({ nodeId }) => view.gateways.includes(nodeId))
+  const otherGateways = view.gateways.filter((id) => !gateways.some(({ nodeId }) => nodeId === id))
+  const coordinators = machines.filter(({ isCoordinator }) => isCoordinator)
+  const ports = (some: readonly MachinePlan[], portOf: (one: MachinePlan) => number): string =>
+    [...new Set(some.map(portOf))].join(', ')
+  const those = (isMeant: (one: MachinePlan) => boolean, text: (list: string) => string): string[] =>
+    machines.some(isMeant) ? [text(names(machines.filter(isMeant)))] : []
+  const profile = request.profile === 'default' ? '' : ` --profile ${request.profile}`
+  const tasks = [
+    ...secretFiles.map((file) => `Move the secret in ${file} to a safe place, and delete the file.`),
+    ...machines.flatMap(({ nodeId, machine }) =>
+      machine.missingPackages.length > 0
+        ? `Install ${machine.missingPackages.join(', ')} on ${nodeId}, where apt could not find it, and run setup again.`
+        : [],
+    ),
+    ...those(
+      ({ addsDocker, machine }) =>
+        !request.without.includes('docker') &&
+        !machine.hasDocker &&
+        !machine.missingPackages.includes('docker.io') &&
+        (addsDocker || !machine.settings?.['container_engine']),
+      (list) => `Start Docker on ${list}, and run setup again.`,
+    ),
+    ...those(
+      ({ machine }) => !machine.isClockSynchronised,
+      (list) => `Synchronise the clock of ${list} with NTP: timedatectl set-ntp true`,
+    ),
+    ...those(
+      ({ machine, isCoordinator }) => machine.memoryMb < MEMORY_MB[isCoordinator ? 'coordinator' : 'worker'],
+      (list) => `Add memory to ${list}: a coordinator should have 2 GB, and a worker 1 GB.`,
+    ),
+    view.version !== VERSION &&
+      `The cluster runs ${view.version}, and this p2p is ${VERSION}. Bring both to one release (see p2p upgrade), and run setup again.`,
+    !shared.acme && 'For certificates that browsers trust, run setup again with --email ADDRESS.',
+    shared.backup.to === LOCAL_BACKUPS &&
+      "The coordinator's backups stay on its own disk. To store them elsewhere, run setup again with --backup-to.",
+    `Back up each database after its first deploy: p2p backups set PROJECT --to ${machines.length > 1 ? `node:${machines.at(-1)?.nodeId}` : 'DESTINATION'}${profile}`,
+    `Add a second factor (p2p account totp${profile}) and alerts, as the production checklist describes.`,
+  ].filter((task) => typeof task === 'string')
+  const lines = [
+    `The cluster is ready at ${url}, and you are signed in as ${request.admin}. Next: p2p deploy${profile}`,
+    '',
+    "DNS records to create for each of your sites' hostnames:",
+    ...gateways.flatMap(({ nodeId, machine }) => recordsOf(machine).map((record) => `  ${record}  (${nodeId})`)),
+    ...(otherGateways.length > 0 ? [`  and the addresses of ${otherGateways.join(', ')}`] : []),
+    '',
+    'TCP ports that a firewall must allow:',
+    `  80, 443 on ${view.gateways.join(', ')}, from everywhere`,
+    `  ${ports(machines, ({ port }) => port)} on every machine, from the other machines and from the computers that use p2p`,
+    '  8802 on every machine, from the coordinators',
+    ...(view.coordinators.length > 1 ? [`  ${ports(coordinators, etcdPortOf)} between the coordinators`] : []),
+    '',
+    'Left for you:',
+    ...tasks.map((task) => `  - ${task}`),
+  ]
+  return textOf(lines)
+}
+
+function recordsOf({ host, addresses }: Machine): string[] {
+  const known = /^[\d.]+$|:/.test(host) ? [host, ...addresses] : addresses
+  const typed = (address: string): string => `${address.includes(':') ? 'AAAA' : 'A   '}  ${address}`
+  const found = [...new Set(known)].filter((address) => !isPrivateAddress(address))
+  return found.length > 0 ? found.map(typed) : [`${typed(known[0] ?? host)}, or the public address that leads to it`]
+}
+
+/** Much of the text comes from the machines, so control characters are removed. */
+function textOf(lines: readonly string[]): string {
+  return lines.map((line) => `${line.split(' ').map(plain).join(' ')}\n`).join('')
+}

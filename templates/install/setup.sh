@@ -1,0 +1,207 @@
+# The steps that "p2p setup" runs as root over SSH. It sends machine.sh, this file, its variables and the name of one step on standard input.
+# A step runs to its end even if the connection is lost, and the next one waits for it.
+
+# Holds the ID of the machine's cluster. On the first machine it holds "new" until the user has received the recovery key.
+marker=/etc/p2p-core/setup-cluster
+upload=$program.upload
+listener=p2p-setup-check
+lock=/run/p2p-setup.lock
+# These exist while the running node has not picked up a change. A reboot rightly removes them.
+needs_reload=/run/p2p-setup.reload
+needs_restart=/run/p2p-setup.restart
+
+# Reports a value. The prefix tells it apart from whatever the login shell prints.
+fact() {
+  printf 'p2p-fact %s %s\n' "$1" "$(printf %s "$2" | base64 -w 0)" 2>/dev/null || :
+}
+
+file_fact() {
+  if [ -f "$2" ]; then fact "$1" "$(cat "$2")"; fi
+}
+
+say() {
+  fact progress "$*"
+}
+
+fail() {
+  printf '%s\n' "$*" >&2
+  exit 1
+}
+
+other_way() {
+  fail "$1"
+}
+
+step() {
+  set -e
+  umask 022
+  trap '' HUP PIPE
+  export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C
+  cd /
+  # The checks write nothing, not even the lock file.
+  case $1 in inspect | listen | probe) ;; *) : >>"$lock" ;; esac
+  if [ -e "$lock" ]; then
+    exec 9<"$lock"
+    flock -n 9 || { say 'Waiting for an earlier p2p setup to finish' && flock -w 600 9; } ||
+      fail 'Another p2p setup is still working on this machine. Run the command again when it has finished'
+  fi
+  p2p=$program/bin/p2p
+  if [ -e /usr/lib/p2p-core/bin/p2p ] && [ ! -e "$p2p" ]; then p2p=/usr/bin/p2p; fi
+  "$1"
+  fact done yes
+}
+
+inspect() {
+  fact system "$(uname -s)"
+  fact processor "$(uname -m)"
+  file_fact os_release /etc/os-release
+  has_systemd || return 0
+  fact systemd yes
+  # An interrupted check may still occupy the ports.
+  stop_listening
+  fact hostname "$(uname -n)"
+  fact identity "$(cat /etc/machine-id /proc/sys/kernel/random/boot_id 2>/dev/null || :)"
+  fact addresses "$(hostname -I 2>/dev/null || :)"
+  fact memory_kb "$(sed -n 's/^MemTotal: *\([0-9]*\).*/\1/p' /proc/meminfo)"
+  fact free_kb "$(df -Pk "$([ -d /opt ] && echo /opt || echo /)" | { read -r _ && read -r _ _ _ free _ && echo "$free"; })"
+  fact synchronised "$(timeout 5 timedatectl show -P NTPSynchronized 2>/dev/null || :)"
+  fact sockets "$(grep -h ' 0A ' /proc/net/tcp /proc/net/tcp6 2>/dev/null || :)"
+  fact listeners "$(ss -Hltnp 2>/dev/null || :)"
+  holder=$(find /proc/[0-9]*/fd -lname '/var/lib/dpkg/lock*' 2>/dev/null | head -n 1 | cut -d / -f 3)
+  if [ -n "$holder" ]; then fact dpkg_holder "$(cat "/proc/$holder/comm" 2>/dev/null || :) (process $holder)"; fi
+  if [ -n "$(ls /var/lib/dpkg/updates 2>/dev/null)" ]; then fact dpkg_interrupted yes; fi
+  fact missing "$(missing_packages)"
+  if command -v etcd >/dev/null; then fact etcd yes; fi
+  if has_docker; then fact docker yes; fi
+  if [ -n "$backup_parent" ] && [ -d "$backup_parent" ]; then fact backup_parent yes; fi
+  if grep -qs '^AWS_SECRET_ACCESS_KEY=' /etc/p2p/secrets.env; then fact s3_credentials yes; fi
+  file_fact config "$config"
+  file_fact marker "$marker"
+  file_fact operator "$state/state/operator.json"
+  if [ -e "$state/state/vault" ]; then fact vault yes; fi
+  if [ "$p2p" = /usr/bin/p2p ]; then fact debian_package yes; fi
+  if [ -x "$program/bin/p2p" ] && [ -x "$program/lib/node" ]; then file_fact package "$program/lib/p2p-core/package.json"; fi
+  file_fact unit "$(systemctl show p2p -P FragmentPath)"
+  fact enabled "$(systemctl is-enabled p2p 2>/dev/null || :)"
+  if systemctl is-active --quiet p2p; then
+    fact running yes
+    fact revision "$(tr '\0' '\n' <"/proc/$(systemctl show p2p -P MainPID)/environ" | sed -n 's/^P2P_UNIT_REVISION=//p')"
+    if [ -e "$needs_reload" ]; then fact needs_reload yes; fi
+    if [ -e "$needs_restart" ]; then fact needs_restart yes; fi
+  fi
+  fact time_s "$(date +%s)"
+}
+
+stop_listening() {
+  if systemctl is-active --quiet "$listener"; then systemctl stop "$listener"; fi
+}
+
+# Answers connections to $ports with $answer, for a minute at most. Without ports, it only stops doing so. Every Debian system has this much Perl.
+listen() {
+  stop_listening
+  [ -n "$ports" ] || return 0
+  # The process forks once it listens, which is when systemd-run returns.
+  systemd-run --quiet --collect --unit "$listener" -p Type=forking -p RuntimeMaxSec=60 perl -MIO::Socket::IP -MIO::Select -e '
+    my ($answer, @ports) = @ARGV;
+    my $sockets = IO::Select->new(map {
+      my @options = (LocalPort => $_, Listen => 128, ReuseAddr => 1);
+      IO::Socket::IP->new(@options, LocalHost => "::", V6Only => 0, GetAddrInfoFlags => 0) || IO::Socket::IP->new(@options, LocalHost => "0.0.0.0") || die
+    } @ports);
+    exit if fork;
+    $SIG{PIPE} = "IGNORE";
+    while (1) { for ($sockets->can_read) { my $client = $_->accept or next; print $client $answer, chr 10 } }' "$answer" $ports ||
+    fail "Cannot listen on the ports $ports to check the network. See \"journalctl -u $listener\""
+}
+
+# Tries each line of $targets: "HOST PORT ANSWER". Without an answer, a connection is enough.
+probe() {
+  try='exec 3<>"/dev/tcp/$1/$2" && { [ -z "$3" ] || { read -r said <&3 && [ "$said" = "$3" ]; }; }'
+  printf '%s\n' "$targets" | {
+    while read -r host port answer; do
+      if timeout 5 bash -c "$try" bash "$host" "$port" "$answer" 2>/dev/null; then fact "reached:$host:$port" yes; fi &
+    done
+    wait
+  }
+}
+
+# Replaces a file atomically.
+write_file() {
+  mkdir -p "${1%/*}"
+  printf '%s\n' "$2" >"$1.new"
+  sync "$1.new"
+  mv "$1.new" "$1"
+}
+
+prepare() {
+  had_sandbox=$(command -v bwrap || :)
+  install_packages $packages || fail 'The packages could not be installed. Fix the error above, or skip a program with --without'
+  case $packages in *etcd-server*)
+    command -v etcd >/dev/null || fail 'Several coordinators need etcd. Install the package etcd-server, or use --coordinators 1' ;;
+  esac
+  if [ "$had_sandbox" != "$(command -v bwrap || :)" ]; then : >"$needs_restart"; fi
+  fact missing "$(missing_packages)"
+  if has_docker; then fact docker yes; fi
+  [ -n "$digest" ] || return 0
+  rm -rf "$new"
+  mkdir "$new"
+  mv "$upload" "$new/archive"
+  unpack 'the upload is incomplete'
+  try_program
+  sync -f "$new"
+  put_in_place
+}
+
+# Writes the config file, and brings the service to the running state.
+start() {
+  if [ -n "$cluster" ]; then write_file "$marker" "$cluster"; fi
+  if [ -n "$config_text" ]; then
+    : >"$needs_reload"
+    write_file "$config" "$config_text"
+  fi
+  if is_wanted docker && has_docker && ! grep -q '^container_engine:' "$config"; then : >"$needs_restart"; fi
+  use_docker
+  if [ -n "$backup_directory" ] && [ ! -d "$backup_directory" ]; then
+    create_user
+    mkdir -p "${backup_directory%/*}"
+    install -d -m 700 -o p2p -g p2p "$backup_directory"
+  fi
+  export P2P_JOIN_TOKEN AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY AWS_SESSION_TOKEN
+  before=$(systemctl show p2p -P MainPID)
+  if [ -n "$installs_unit" ]; then
+    say 'Installing the service'
+    said=$("$p2p" service install --config "$config" --yes 2>&1 9>&-) || fail "$(printf %s "$said" | grep -v P2PR- | tail -n 14)"
+    if [ "$cluster" = new ]; then fact recovery_key "$(printf %s "$said" | grep -o 'P2PR-[A-Za-z0-9-]*' || :)"; fi
+  fi
+  if [ "$before" = "$(systemctl show p2p -P MainPID)" ]; then
+    if [ "$before" = 0 ] || [ -e "$needs_restart" ] || [ -n "$restarts" ]; then
+      say 'Starting the node'
+      systemctl daemon-reload
+      systemctl restart p2p
+    elif [ -e "$needs_reload" ]; then
+      say 'Reloading the node'
+      said=$("$p2p" service reload 2>&1 9>&-) || fail "$said"
+    fi
+  fi
+  systemctl is-enabled --quiet p2p || systemctl enable --quiet p2p
+  rm -f "$needs_reload" "$needs_restart"
+  waits=0
+  until "$p2p" service status >/dev/null 2>&1; do
+    [ $((waits += 1)) -le 60 ] || fail "The node does not start. Its last log lines: $(journalctl -u p2p -n 8 -o cat --no-pager)"
+    sleep 1
+  done
+  say 'The node is running'
+  file_fact operator "$state/state/operator.json"
+}
+
+# Replaces a recovery key that an interrupted run may not have delivered. The cluster has nothing to serve yet.
+replace_recovery_key() {
+  systemctl stop p2p
+  key=$(setpriv --reuid=p2p --regid=p2p --init-groups "$p2p" storage rekey --new-recovery-key --config "$config" 2>&1) || failure=$key
+  systemctl start p2p
+  [ -z "${failure:-}" ] || fail "$failure"
+  fact recovery_key "$(printf %s "$key" | grep -o 'P2PR-[A-Za-z0-9-]*')"
+}
+
+mark() {
+  write_file "$marker" "$cluster"
+}

@@ -1,0 +1,232 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { VERSION } from '../../../../src/base/version.ts'
+import type { Login } from '../../../../src/cli/session/sign-in/login-file.ts'
+import { leadOf, ownershipProblems, systemProblems } from '../../../../src/cli/setup/checks.ts'
+import type { ClusterView } from '../../../../src/cli/setup/cluster.ts'
+import { profileProblem } from '../../../../src/cli/setup/credentials.ts'
+import { CONFIG_FILE, type Machine, machineOf } from '../../../../src/cli/setup/machine.ts'
+import { changedConfig, newConfig } from '../../../../src/cli/setup/node-settings.ts'
+import { planSetup } from '../../../../src/cli/setup/plan.ts'
+import type { SetupRequest } from '../../../../src/cli/setup/request.ts'
+import { changesOf, planText } from '../../../../src/cli/setup/texts.ts'
+import { systemdUnit, UNIT_REVISION } from '../../../../src/cli/system-service/systemd-unit.ts'
+
+const REQUEST: SetupRequest = {
+  without: [],
+  coordinators: undefined,
+  acme: undefined,
+  backupTo: undefined,
+  s3Credentials: {},
+  admin: 'ada',
+  profile: 'default',
+}
+const UNIT = systemdUnit({
+  command: ['/opt/p2p-core/bin/p2p'],
+  configurationFile: CONFIG_FILE,
+  user: 'p2p',
+  writablePaths: [],
+})
+const BACKUP = { backup: { every: '6h', to: '/var/backups/p2p-core' } }
+const addressOf = (name: string): string => `10.0.0.${name.charCodeAt(0)}`
+
+type Changes = Record<string, string | undefined>
+
+function empty(name: string, changes: Changes = {}): Machine {
+  const facts = {
+    os_release: 'PRETTY_NAME="Debian 12"\nVERSION_ID="12"\nID=debian',
+    processor: 'x86_64',
+    systemd: 'yes',
+    hostname: name,
+    addresses: addressOf(name),
+    memory_kb: '2000000',
+    free_kb: '9000000',
+    time_s: '1001',
+    ...changes,
+  }
+  const present = Object.entries(facts).filter(([, value]) => value !== undefined)
+  return machineOf({ destination: `root@${name}`, host: name }, new Map(present), {
+    fromMs: 1_000_000,
+    toMs: 1_002_000,
+  })
+}
+
+function worker(name: string, changes: Changes = {}): Machine {
+  const installed = {
+    vault: 'yes',
+    marker: 'p2p-1',
+    package: JSON.stringify({ version: VERSION }),
+    unit: UNIT,
+    enabled: 'enabled',
+  }
+  return empty(name, {
+    ...installed,
+    config: newConfig(name, 'a:8001', {}),
+    running: 'yes',
+    revision: UNIT_REVISION,
+    ...changes,
+  })
+}
+
+function coordinator(name: string, changes: Changes = {}): Machine {
+  return worker(name, {
+    config: `# mine\n${newConfig(name, undefined, BACKUP)}`,
+    operator: '{"cluster":"p2p-1"}',
+    etcd: 'yes',
+    ...changes,
+  })
+}
+
+function viewOf(nodes: string, coordinators = 'a'): ClusterView {
+  return {
+    version: VERSION,
+    nodes: nodes.split('').map((id) => ({ id, address: addressOf(id), isAlive: true })),
+    coordinators: coordinators.split('').map((id) => ({ node_id: id, state: 'standby' })),
+    gateways: nodes.split('').slice(0, 3),
+    users: ['ada'],
+  }
+}
+
+const plan = (machines: Machine[], view?: ClusterView, request: Partial<SetupRequest> = {}) =>
+  planSetup(machines, leadOf(machines, undefined), view, { ...REQUEST, ...request })
+
+function roles(...args: Parameters<typeof plan>): string[] {
+  return plan(...args).machines.map(
+    (one) => `${one.nodeId}${one.isCoordinator ? ' coordinator' : ''}${one.becomesGateway ? ' gateway' : ''}`,
+  )
+}
+
+test('gives three or more machines three coordinators and three gateways, unless told otherwise', () => {
+  const machines = ['a', 'b', 'c', 'd'].map((name) => empty(name))
+  assert.deepEqual(roles(machines), ['a coordinator gateway', 'b coordinator gateway', 'c coordinator gateway', 'd'])
+  assert.deepEqual(
+    plan(machines).machines.map(({ packages }) => packages.join()),
+    ['etcd-server', 'etcd-server', 'etcd-server', ''],
+  )
+  assert.deepEqual(roles(machines.slice(0, 2)), ['a coordinator gateway', 'b gateway'])
+  assert.deepEqual(roles(machines, undefined, { coordinators: 1 }), [
+    'a coordinator gateway',
+    'b gateway',
+    'c gateway',
+    'd',
+  ])
+  assert.match(plan(machines, undefined, { coordinators: 5 }).problems.join(), /needs as many machines/)
+})
+
+test('names nodes after their machines, without using a name twice', () => {
+  const machines = [
+    coordinator('a'),
+    empty('x', { hostname: 'B.example' }),
+    empty('y', { hostname: 'b' }),
+    empty('z', { hostname: '$(;)' }),
+  ]
+  assert.deepEqual(
+    plan(machines, viewOf('ab')).machines.map(({ nodeId }) => nodeId),
+    ['a', 'b-2', 'b-3', 'node'],
+  )
+})
+
+test('plans nothing for machines that are right, and only the new one of one more', () => {
+  const { machines, problems } = plan(
+    [coordinator('a'), coordinator('b'), coordinator('c'), empty('d')],
+    viewOf('abc', 'abc'),
+  )
+  assert.deepEqual([problems, machines.map((one) => changesOf(one).length)], [[], [0, 0, 0, 3]])
+  assert.deepEqual(roles([coordinator('a'), empty('d')], viewOf('abc', 'abc')), ['a coordinator', 'd'])
+})
+
+test('resumes a promotion, and a start whose recovery key was not delivered', () => {
+  const view = viewOf('abc', 'ab')
+  const joining = { ...view, coordinators: [...view.coordinators, { node_id: 'c', state: 'joining' as const }] }
+  assert.deepEqual(plan([coordinator('a'), coordinator('b'), coordinator('c')], joining).machines.map(changesOf), [
+    [],
+    [],
+    ['make it a coordinator'],
+  ])
+  assert.equal(plan([coordinator('a', { marker: 'new' })], viewOf('a')).isNewCluster, true)
+})
+
+test("updates an outdated command only to the cluster's release", () => {
+  const old = [coordinator('a', { package: '{"version":"3.0.0"}' })]
+  assert.equal(plan(old, viewOf('a')).lead.installsProgram, true)
+  const older = { ...viewOf('a'), version: '3.0.0' }
+  assert.equal(plan(old, older).lead.installsProgram, false)
+  assert.equal(plan([coordinator('a', { package: '{"version":"99.0.0"}' })], viewOf('a')).lead.installsProgram, false)
+  assert.match(plan([...old, empty('b')], older).problems.join(), /the cluster runs 3\.0\.0\. Run "p2p upgrade" first/)
+})
+
+test("adds a setting to every coordinator, keeps the file's comments, and names the terms", () => {
+  const request = { ...REQUEST, acme: { email: 'ops@shop.example', directory: undefined } }
+  const planned = plan([coordinator('a'), worker('b')], viewOf('ab'), request)
+  assert.deepEqual(
+    planned.machines.map(({ changedKeys }) => changedKeys),
+    [['acme'], []],
+  )
+  assert.match(
+    changedConfig(planned.lead.machine, planned.shared),
+    /^# mine\n[\s\S]*letsencrypt[\s\S]*ops@shop\.example/,
+  )
+  assert.match(planText(planned, request, undefined), /you accept its Subscriber Agreement/)
+  assert.match(plan([coordinator('a')], viewOf('abc', 'abc'), request).problems.join(), /Name the machines of b, c too/)
+})
+
+test('refuses systems that cannot run a node', () => {
+  const problem = (changes: Changes): string => systemProblems([empty('a', changes)]).join()
+  for (const release of [
+    'ID=debian\nVERSION_ID="13"',
+    'ID=ubuntu\nVERSION_ID="24.04"',
+    'ID=ubuntu\nVERSION_ID="26.04"',
+  ])
+    assert.equal(problem({ os_release: release, processor: 'aarch64' }), '')
+  for (const release of [
+    'ID=debian\nVERSION_ID="11"',
+    'ID=ubuntu\nVERSION_ID="22.04"',
+    'ID=fedora\nVERSION_ID=41',
+    undefined,
+  ])
+    assert.match(problem({ os_release: release }), /not supported/)
+  assert.match(problem({ processor: 'armv7l' }), /on armv7l, which is not supported/)
+  assert.match(problem({ systemd: undefined }), /without systemd/)
+  assert.match(problem({ time_s: '900' }), /100 s behind/)
+  assert.match(problem({ memory_kb: '250000' }), /only 244 MB/)
+})
+
+test('refuses what would fail halfway', () => {
+  const problem = (changes: Changes, request = {}): string =>
+    plan([empty('a', changes)], undefined, request).problems.join()
+  const listeners = 'LISTEN 0 511 0.0.0.0:80 0.0.0.0:* users:(("nginx",pid=7,fd=6))'
+  assert.match(
+    problem({ sockets: '   0: 00000000:0050 00000000:0000 0A 0', listeners }),
+    /Port 80 of root@a is in use by nginx/,
+  )
+  assert.match(problem({ free_kb: '102400' }), /100 MB free/)
+  assert.match(problem({ dpkg_interrupted: 'yes', missing: 'git' }), /dpkg --configure -a/)
+  assert.match(problem({}, { backupTo: '/mnt/nas' }), /has no directory \/mnt\/nas/)
+  assert.match(problem({}, { backupTo: 's3://bucket/p2p' }), /Set AWS_ACCESS_KEY_ID/)
+  const lost = { ...viewOf('a'), nodes: [{ id: 'b', address: addressOf('b'), isAlive: false }] }
+  assert.match(plan([coordinator('a'), empty('b')], lost).problems.join(), /p2p nodes remove b/)
+})
+
+test("never takes over a node's state", () => {
+  const problem = (machines: Machine[], view?: ClusterView, signedIn?: string): string =>
+    ownershipProblems(machines, leadOf(machines, signedIn), { view, signedIn }).join()
+  assert.match(problem([empty('a'), worker('b')]), /root@b belongs to another cluster/)
+  assert.match(problem([empty('b'), coordinator('a')]), /root@a belongs to another cluster/)
+  assert.equal(problem([empty('b'), coordinator('a')], viewOf('a'), 'p2p-1'), '')
+  assert.equal(problem([worker('b'), coordinator('a')], viewOf('ab')), '')
+  assert.match(problem([worker('b')]), /as a worker/)
+  assert.match(problem([coordinator('a'), worker('b', { marker: 'p2p-2' })], viewOf('ab')), /another cluster, p2p-2/)
+  assert.match(problem([coordinator('a', { marker: undefined })], viewOf('a')), /which setup did not create/)
+  assert.match(problem([worker('a', { config: undefined })]), /has a node's data/)
+  assert.match(problem([empty('a', { unit: '[Service]' })]), /installed by hand/)
+  const joined = [coordinator('a'), worker('b', { marker: undefined })]
+  assert.equal(problem(joined, viewOf('ab')), '')
+  assert.match(problem(joined, viewOf('a')), /belongs to another cluster/)
+})
+
+test('keeps the login to another cluster', () => {
+  const problem = (url: string) =>
+    profileProblem({ url, cluster: 'p2p-2' } as Login, 'default', undefined, [empty('a')])
+  assert.match(problem('https://other:8001') ?? '', /--profile NAME/)
+  assert.deepEqual([problem('https://127.0.0.1:8001'), problem('https://a:8001')], [undefined, undefined])
+})

@@ -35,8 +35,18 @@ const EVENT = fc.record({
   backup: fc.constantFrom(null, { to: '/nas' }, { to: '/other' }),
   isFailing: fc.constantFrom(false, false, false, true),
   /** Time until what follows. */
-  gapMs: fc.constantFrom(0, 500, 1_500, 2_500, 4_500),
-  next: fc.constantFrom('overlap', 'overlap', 'wait', 'cancel', 'cancel', 'force cancel', 'lose leader'),
+  gapMs: fc.constantFrom(0, 0, 500, 1_000, 1_500, 2_500, 4_500),
+  next: fc.constantFrom(
+    'overlap',
+    'overlap',
+    'overlap',
+    'overlap',
+    'wait',
+    'cancel',
+    'cancel',
+    'force cancel',
+    'lose leader',
+  ),
 })
 type Event = typeof EVENT extends fc.Arbitrary<infer Value> ? Value : never
 
@@ -71,6 +81,7 @@ class World {
   readonly #wasUp = new Map<number, Set<string>>()
   readonly #coverage: Set<string>
   #versions = 0
+  #hasReportedTakeover = false
   hasLostWorker = false
   wasRollingOut = false
   wasMoving = false
@@ -242,7 +253,7 @@ class World {
     this.wasRollingOut = before.length > 0 || statuses.some(({ rollout }) => rollout?.state === 'running')
     this.wasMoving = statuses.some(({ move }) => move) || before.some(({ kind }) => kind === 'move' || kind === 'drain')
     await cluster.awaited(this.#perform(event)).then(
-      () => void this.#coverage.add(before.length > 0 ? 'accepted during an operation' : 'accepted'),
+      () => this.#checkAccepted(event, before),
       (error: unknown) => this.#checkRefusal(event, error),
     )
     await cluster.pass(event.gapMs)
@@ -256,6 +267,19 @@ class World {
 
   #cancel(id: number, isForced: boolean): Promise<unknown> {
     return this.leader.operations.cancel(id, { by: 'eve', mayRestorePrivileges: true, isForced })
+  }
+
+  /** A change may go ahead only once the earlier operations on its project have ended. */
+  #checkAccepted({ command, service }: Event, before: readonly OperationStatus[]): void {
+    this.#coverage.add(before.length > 0 ? 'accepted during an operation' : 'accepted')
+    // A rollback or a move of one service may instead cancel its rollout or its move.
+    if (!/^(project|service (?!rollback|move))/.test(command)) return
+    const subject = command.startsWith('service') && service === 'blog' ? 'blog' : 'shop'
+    const rivals = before.filter((each) => each.subject === subject && each.kind !== 'secret')
+    assert.deepEqual(
+      this.#running().filter(({ id }) => rivals.some((rival) => rival.id === id)),
+      [],
+    )
   }
 
   #checkRefusal(event: Event, error: unknown): void {
@@ -299,6 +323,7 @@ class World {
       const isOpenEnded =
         message.startsWith('Superseded') ||
         (cancelledBy !== undefined && (!isUndoing || steps.some((step) => step.isUndo && step.state !== 'succeeded')))
+      this.#hasReportedTakeover ||= isOpenEnded
       for (const [service, version] of this.#wanted.get(id) ?? []) {
         const [step, undo] = [false, true].map((isUndo) =>
           steps.find((each) => each.service === service && (each.isUndo ?? false) === isUndo),
@@ -324,6 +349,9 @@ class World {
     await cluster.pass(2_000)
     this.#readReports()
     assert.ok(cluster.orchestrator.list().every(({ hold }) => !hold))
+    for (const service of SERVICES.filter((each) => this.has(each) && !this.#hasReportedTakeover))
+      for (const { state } of await cluster.orchestrator.history(service))
+        assert.notEqual(state, 'superseded', `A rollout of ${service} was silently replaced`)
     const { number = 0, differingServices = [] } = this.leader.projects.get('shop')?.revision ?? {}
     for (const service of SERVICES)
       for (const version of this.versionsOf(service)) {
@@ -399,17 +427,22 @@ class World {
 
 test('operations report what runs, are refused only for a reason, lose no file, and leave a way back to a running shop', async () => {
   const coverage = new Set<string>()
-  const property = fc.asyncProperty(fc.array(EVENT, { minLength: 4, maxLength: 9 }), async (events) => {
-    const world = new World(coverage)
-    try {
-      await world.start()
-      for (const event of events) await world.apply(event)
-      await world.recover()
-    } finally {
-      await world.cluster.stop()
-    }
-  })
-  await fc.assert(property, { numRuns: Number(process.env['P2P_TEST_RUNS'] ?? 25), endOnFailure: true })
+  const property = fc.asyncProperty(
+    fc.array(EVENT, { minLength: 4, maxLength: 9 }),
+    fc.boolean(),
+    async (events, isPatient) => {
+      const world = new World(coverage)
+      try {
+        await world.start()
+        for (const event of events) await world.apply(event)
+        if (isPatient) await world.settle()
+        await world.recover()
+      } finally {
+        await world.cluster.stop()
+      }
+    },
+  )
+  await fc.assert(property, { numRuns: Number(process.env['P2P_TEST_RUNS'] ?? 40), endOnFailure: true, unbiased: true })
   const expected = [
     'accepted during an operation',
     'refused as busy',

@@ -59,6 +59,7 @@ export { findServerCode, SITE_OR_PROGRAM, serverCodeText } from './definition/se
 export { isWholeSite } from './definition/site.ts'
 export { isWebAppManifest } from './definition/web-app-manifest.ts'
 export type { RunnerEntry } from './drivers/driver-needs.ts'
+export { CHILDREN_FIRST } from './drivers/children-first.ts'
 export { MAIN_FILES } from './drivers/main-file.ts'
 export { packageFolders } from './drivers/package-folders.ts'
 export { escapePlaceholders } from './drivers/placeholders.ts'

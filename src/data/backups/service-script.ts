@@ -3,7 +3,7 @@ import { pipeline } from 'node:stream/promises'
 import { cutText } from '../../base/cut-text.ts'
 import { SecretMask } from '../../base/secret-mask.ts'
 import { shellCommand } from '../../platform/os/index.ts'
-import type { HostCommand, ServiceHost, ServiceSpec } from '../../service/index.ts'
+import { CHILDREN_FIRST, type HostCommand, type ServiceHost, type ServiceSpec } from '../../service/index.ts'
 import type { WriteChunk } from './repository.ts'
 
 const ERROR_CHARACTERS_MAX = 64 * 1_024
@@ -82,7 +82,7 @@ export async function runScript(
   }
   const { code, signal: killedBy } = await run({
     ...shellCommand(line),
-    env,
+    env: { ...env, [CHILDREN_FIRST]: '1' },
     signal: AbortSignal.any([signal, failed.signal]),
     takeOutput(stdout, stderr) {
       follow(copyOutput(stdout))

@@ -16,6 +16,8 @@ export interface AttachedStreams {
   ended: Promise<void>
   /** Returns the start of the output, where Docker explains why it could not start a command. */
   firstOutput(): string
+  /** Reads the rest of the output without passing it on. The input stays open. */
+  discardOutput(): void
   close(): void
 }
 
@@ -26,6 +28,7 @@ export interface AttachedStreams {
 export function attachedStreams(socket: Socket, isTerminal = false): AttachedStreams {
   const [stdout, stderr] = [new PassThrough(), new PassThrough()]
   const closing = new AbortController()
+  const discarding = new AbortController()
   let first = ''
   const copy = async (): Promise<void> => {
     let header = Buffer.alloc(0)
@@ -38,7 +41,8 @@ export function attachedStreams(socket: Socket, isTerminal = false): AttachedStr
         if (left > 0) {
           left -= part.length
           first ||= part.toString('latin1', 0, FIRST_BYTES_MAX)
-          if (!target.write(part)) await once(target, 'drain', { signal: closing.signal })
+          const { signal } = discarding
+          if (!signal.aborted && !target.write(part)) await once(target, 'drain', { signal }).catch(() => {})
           continue
         }
         header = Buffer.concat([header, part])
@@ -61,8 +65,9 @@ export function attachedStreams(socket: Socket, isTerminal = false): AttachedStr
     final: (done) => void socket.end(done),
   })
   const close = (): void => {
+    discarding.abort()
     closing.abort()
     socket.destroy()
   }
-  return { stdin, stdout, stderr, ended, firstOutput: () => first, close }
+  return { stdin, stdout, stderr, ended, firstOutput: () => first, discardOutput: () => discarding.abort(), close }
 }

@@ -1,11 +1,12 @@
 import type { Socket } from 'node:net'
 import { messageOf, RpcError } from '../../base/errors.ts'
-import { delay } from '../../base/time.ts'
+import { abortAfter, delay, untilAborted } from '../../base/time.ts'
 import { attachedStreams } from '../containers/attached-streams.ts'
 import type { MountNeeds } from '../containers/container-mounts.ts'
 import { type EngineClient, ignoreStatuses } from '../containers/engine-client.ts'
 import { withSignal } from '../processes/exit-text.ts'
 import { familyOf, innerPidOf } from '../processes/linux-processes.ts'
+import { signalScript } from './children-first.ts'
 import { Container } from './container.ts'
 import type { DriverNeeds } from './driver-needs.ts'
 import type { ExecResult, ExecRequest, RunSpec } from './instance-run.ts'
@@ -13,6 +14,7 @@ import { commandOutput } from './exec-command.ts'
 
 /** An engine closes a command's streams shortly before it records the exit code. */
 const POLL_MS = 100
+const SIGNAL_MS_MAX = 30_000
 /** How container runtimes report a command that does not exist. */
 const NOT_FOUND = /exec: .*(executable file not found|no such file or directory)|executable file .* not found/i
 const NOT_FOUND_CODE = 127
@@ -75,12 +77,25 @@ export async function runInContainer(
  * of other users.
  * @throws {EngineError}
  */
-export async function signalCommand(
-  { engine: { client }, clock }: CommandNeeds,
+export function signalCommand(
+  needs: CommandNeeds,
   container: string,
   path: string,
   name: NodeJS.Signals,
   mayBeStarting = (): boolean => false,
+): Promise<void> {
+  const late = (): Error => new Error(`The container engine did not deliver ${name} within ${SIGNAL_MS_MAX / 1_000} s`)
+  return abortAfter(needs.clock, SIGNAL_MS_MAX, { late }, (signal) =>
+    untilAborted(deliver(needs, container, path, name, mayBeStarting), signal),
+  )
+}
+
+async function deliver(
+  { engine: { client }, clock }: CommandNeeds,
+  container: string,
+  path: string,
+  name: NodeJS.Signals,
+  mayBeStarting: () => boolean,
 ): Promise<void> {
   const inspect = () => client.call<ExecFacts>('GET', `${path}/json`)
   let facts = await inspect()
@@ -90,7 +105,7 @@ export async function signalCommand(
   const pids = (await Promise.all(family.map(innerPidOf))).filter((pid) => pid !== undefined)
   if (pids.length === 0) return
   const killer = await exec(client, container, {
-    Cmd: ['sh', '-c', `kill -s ${name.slice(3)} ${pids.join(' ')}`],
+    Cmd: ['sh', '-c', signalScript(name, pids)],
     Tty: false,
   })
   await new Promise((resolve) => killer.socket.resume().once('end', resolve).once('close', resolve))
@@ -190,7 +205,11 @@ async function follow(
     }
   } finally {
     signal.removeEventListener('abort', onAbort)
-    if (signal.aborted) await send('SIGKILL')
+    if (signal.aborted) {
+      // Docker answers no request about a command that has exited while its output is unread.
+      streams.discardOutput()
+      await send('SIGKILL')
+    }
     streams.close()
   }
 }

@@ -41,6 +41,9 @@ export const MONGODB = join(condaFolder('mongodb'), 'bin')
 /** Prefix of the newest PostgreSQL. */
 export const NEW_POSTGRES = condaFolder('postgresql')
 
+/** Prefix of the oldest PostgreSQL that can be backed up continuously. A folder is named after its first package. */
+export const OLD_POSTGRES = condaFolder('libpq')
+
 /** Prefix of the newest PostgreSQL with PostGIS and pgvector. */
 export const POSTGIS = condaFolder('postgis')
 
@@ -182,6 +185,13 @@ export const PARTS: readonly Part[] = [
     isThere: () => existsSync(join(RESTIC.current, 'restic')),
     debianPackages: [],
     condaPackage: 'restic',
+  },
+  {
+    name: 'postgresql 13',
+    usedBy: 'continuous backups of the oldest PostgreSQL',
+    isThere: () => existsSync(join(OLD_POSTGRES, 'bin/postgres')),
+    debianPackages: [],
+    condaPackage: 'libpq postgresql=13',
   },
   {
     name: 'postgresql 18',

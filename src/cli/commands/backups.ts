@@ -112,6 +112,10 @@ async function list(cli: CliContext, name: string | undefined, flags: FlagsOf<ty
     const details = await session.call('GET /api/backups/{name}', { params })
     const { backups, failure, warning } = details
     printNotes(cli, details)
+    for (const [reason, unusable] of Map.groupBy(backups, (backup) => backup.unusable)) {
+      const ids = unusable.map(({ id }) => id).join(', ')
+      if (reason !== undefined) cli.stderr.write(`${ids} can be restored only with --into: ${plain(reason)}\n`)
+    }
     rows.push(...backups.map((backup) => ({ ...backup, name: each })))
     if (failure)
       cli.stderr.write(`The last backup of ${plain(each)} failed ${ago(failure.time)}. ${plain(failure.reason)}\n`)

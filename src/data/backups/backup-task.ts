@@ -51,9 +51,16 @@ const SOURCE = {
   /** Replays the log after a physical copy that was complete at `from`. The log's last change is known to be at `changed` or later. */
   replay: z.strictObject({ repository: REPOSITORY, from: TIME, until: TIME, changed: TIME.optional() }).optional(),
 }
-/** What one `store_log` hands to the next: it needs to store nothing while `token` describes the server, and may continue at `stored`. */
+/**
+ * What one `store_log` hands to the next: it needs to store nothing while `token` describes the server, and may continue at `stored`. Without
+ * `stored`, it reads the repository first.
+ */
 const LOG_CURSOR = z.object({ token: z.string().max(64).optional(), stored: z.number().optional() })
 export type LogCursor = z.infer<typeof LOG_CURSOR>
+
+/** A stretch of a chain that the repository holds without a hole: its positions, and the time of its last piece. */
+const LOG_SPAN = z.object({ chain: LOG_CHAIN, start: z.number(), end: z.number(), time: TIME })
+export type LogSpan = z.infer<typeof LOG_SPAN>
 
 /** Keeps restic's command line short enough. */
 export const PRUNED_MAX = 1_000
@@ -139,6 +146,9 @@ const TASK_RESULT = z.object({
   log: LOG_CURSOR.extend({ time: TIME, is_changed: z.boolean() }).optional(),
   /** Why the chain has ended. */
   log_gap: TEXT.optional(),
+  /** What the log's repository held, if the task has read it. Nodes before 3.6 report only `log_ends`. */
+  log_spans: z.array(LOG_SPAN).optional(),
+  is_log_missing: z.boolean().optional(),
   /** The time of each chain's last stored change. */
   log_ends: z.record(LOG_CHAIN, TIME).optional(),
   check_ms: z.number().optional(),

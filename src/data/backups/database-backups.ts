@@ -7,7 +7,7 @@ import { entriesBeside } from './backup-restorer.ts'
 import type { TaskOf, TaskResult } from './backup-task.ts'
 import { databaseOf, toolsOf, toolVariables } from './databases.ts'
 import { describeServer, POSTGRES_COPY } from './postgres-copy.ts'
-import { beginLog } from './postgres-log.ts'
+import { beginLog, withQueryDeadline } from './postgres-log.ts'
 import type { WriteChunk } from './repository.ts'
 import { factsOf, runScript, type ScriptRunner } from './service-script.ts'
 import { listens } from './temporary-copy.ts'
@@ -94,7 +94,9 @@ export class DatabaseBackups {
         ...logical,
         notes: [cutReason(`Warning: this is a dump instead of a physical copy, because ${facts['no_copy']}`)],
       }
-    const { chain, hasSetLimit = false } = task.log ? await beginLog(this.run, task.log, signal) : {}
+    const { chain, hasSetLimit = false } = task.log
+      ? await beginLog(withQueryDeadline(this.#needs.clock, this.run), task.log, signal)
+      : {}
     const server = { ...(await describeServer(this.run, facts, signal)), chain }
     const beside = await entriesBeside(dataDirectoryOf(this.#needs.stateDirectory, directory), server.path)
     const leftOut = `Warning: only PGDATA is backed up, and a restore leaves the rest as it is: ${beside.join(', ')}`

@@ -1,4 +1,5 @@
 import type { CopiedServer } from '../contract/service-backups.ts'
+import type { LogSpan } from './backup-task.ts'
 
 /* Pure questions about the stored pieces of a write-ahead log. */
 
@@ -9,6 +10,8 @@ export interface LogPiece {
   start: number
   end: number
   time: string
+  /** Identifies the server's history up to `end`. Absent before 3.6. */
+  mark?: string | undefined
 }
 
 /** The log of a server, as positions in bytes. */
@@ -41,6 +44,19 @@ function essential(pieces: readonly LogPiece[], chain: string | undefined): LogP
   for (const piece of pieces.filter((each) => each.chain === chain).sort((a, b) => b.end - a.end || a.start - b.start))
     if (piece.start < (kept.at(-1)?.start ?? Infinity)) kept.push(piece)
   return kept.reverse()
+}
+
+/** Joins the pieces that follow each other without a hole. */
+export function spansOf(pieces: readonly LogPiece[]): LogSpan[] {
+  const spans: LogSpan[] = []
+  for (const chain of new Set(pieces.map((piece) => piece.chain))) {
+    for (const { start, end, time } of essential(pieces, chain)) {
+      const last = spans.at(-1)
+      if (last?.chain === chain && start <= last.end) Object.assign(last, { end, time })
+      else spans.push({ chain, start, end, time })
+    }
+  }
+  return spans
 }
 
 /** @param keep the position from which each chain is needed. Other chains are not needed at all */

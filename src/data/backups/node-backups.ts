@@ -37,7 +37,7 @@ import type { WriteChunk } from './repository.ts'
 import { dumpOld, loadNew } from './postgres-upgrade.ts'
 import { startRestic } from './restic-process.ts'
 import { RunningTask } from './running-task.ts'
-import { endLog, openLog, scanLog, storeLog } from './postgres-log.ts'
+import { endLog, openLog, scanLog, storeLog, withLogDeadline, withQueryDeadline } from './postgres-log.ts'
 
 const OPENING: TaskProgress = { phase: 'opening', bytes: 0 }
 /** A backup that stops the services lets a job finish first, because both are often scheduled for the same hour. */
@@ -156,10 +156,8 @@ export class NodeBackups {
         task.action === 'dump_old' ? dumpOld(this.#needs, upgrade) : loadNew(this.#needs, this.#restorer, upgrade),
       )
     }
-    if (task.action === 'end_log')
-      return endLog((await this.#database(task.service, run.signal)).run, task.resets_limit, run.signal).then(
-        () => ({}),
-      )
+    if (task.action === 'store_log' || task.action === 'scan_log' || task.action === 'end_log')
+      return this.#performOnLog(task, run)
     return this.#needs.destinations.use(task.repository, run.signal, async (open): Promise<TaskResult> => {
       const { repository } = open
       switch (task.action) {
@@ -175,10 +173,6 @@ export class NodeBackups {
           return repository.prune(task.ids).then(() => ({}))
         case 'backup':
           return this.#backUp(task, open, run)
-        case 'store_log':
-          return storeLog((await this.#database(task.service, run.signal)).run, repository, task, run.signal)
-        case 'scan_log':
-          return scanLog(repository, task.keep)
         case 'stage':
         case 'restore':
         case 'verify':
@@ -188,6 +182,19 @@ export class NodeBackups {
               )
             : this.#restore(task, open, run)
       }
+    })
+  }
+
+  #performOnLog(task: TaskOf<'store_log' | 'scan_log' | 'end_log'>, run: Run): Promise<TaskResult> {
+    const { clock, destinations } = this.#needs
+    return withLogDeadline(clock, task, run.signal, async (signal, onProgress) => {
+      if (task.action === 'scan_log')
+        return destinations.use(task.repository, signal, ({ repository }) => scanLog(repository, task.keep))
+      const script = withQueryDeadline(clock, (await this.#database(task.service, signal)).run)
+      if (task.action === 'end_log') return endLog(script, task.resets_limit, signal).then(() => ({}))
+      return destinations.use(task.repository, signal, ({ repository }) =>
+        storeLog({ run: script, repository, signal, onProgress }, task),
+      )
     })
   }
 

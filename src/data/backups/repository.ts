@@ -70,7 +70,7 @@ const CAUSES = [
   [
     'locked',
     /already locked/i,
-    'Wait for the other restic process. A lock that a lost machine left expires after 30 minutes',
+    'Wait for the other restic process. A lock that another machine has left is removed once it is 30 minutes old',
   ],
   [
     'unreachable',
@@ -146,12 +146,22 @@ export class Repository {
   }
 
   async snapshots(ifMissing: 'fail' | 'create' | 'ignore'): Promise<Snapshot[]> {
-    const text = await this.#run(['snapshots', '--no-lock', '--json', TAG]).catch(async (error: unknown) => {
-      if (ifMissing === 'fail' || !(error instanceof RepositoryError) || error.kind !== 'missing') throw error
-      if (ifMissing === 'create') await this.#run(['init'])
-      return '[]'
+    if (ifMissing === 'fail') return this.#snapshots()
+    const found = await this.snapshotsIfExists()
+    if (!found && ifMissing === 'create') await this.#run(['init'])
+    return found ?? []
+  }
+
+  /** @returns undefined if the repository is missing */
+  snapshotsIfExists(): Promise<Snapshot[] | undefined> {
+    return this.#snapshots().catch((error: unknown) => {
+      if (error instanceof RepositoryError && error.kind === 'missing') return undefined
+      throw error
     })
-    return snapshotsOf(SNAPSHOTS.parse(JSON.parse(text)))
+  }
+
+  async #snapshots(): Promise<Snapshot[]> {
+    return snapshotsOf(SNAPSHOTS.parse(JSON.parse(await this.#run(['snapshots', '--no-lock', '--json', TAG]))))
   }
 
   /**
@@ -176,6 +186,15 @@ export class Repository {
   /** Removes the locks of processes that are gone, which also proves that the repository can be opened. */
   async unlock(): Promise<void> {
     await this.#run(['unlock'])
+  }
+
+  /** Repeats work that a lock has refused, after removing the stale locks. restic never does that by itself. */
+  unlocking<T>(work: () => Promise<T>): Promise<T> {
+    return work().catch(async (error: unknown) => {
+      if (!(error instanceof RepositoryError) || error.kind !== 'locked') throw error
+      await this.unlock()
+      return work()
+    })
   }
 
   async store(
@@ -250,18 +269,14 @@ export class Repository {
   }
 
   async forget(id: string): Promise<void> {
-    await this.#run(['forget', id])
+    await this.unlocking(() => this.#run(['forget', id]))
   }
 
   /** Removes backups, and the data that only they need. */
   async prune(ids: readonly string[]): Promise<void> {
-    const prune = (): Promise<string> =>
-      this.#run(['forget', '--quiet', '--prune', ...ids], MAINTENANCE_MS_MAX, RETRIES_MAX.transfer)
-    await prune().catch(async (error: unknown) => {
-      if (!(error instanceof RepositoryError) || error.kind !== 'locked') throw error
-      await this.unlock()
-      await prune()
-    })
+    await this.unlocking(() =>
+      this.#run(['forget', '--quiet', '--prune', ...ids], MAINTENANCE_MS_MAX, RETRIES_MAX.transfer),
+    )
   }
 
   #run(args: readonly string[], limitMs = OPEN_MS_MAX, retriesMax = RETRIES_MAX.opening): Promise<string> {

@@ -41,6 +41,16 @@ export function backupProblems(status: ServiceBackupStatus, nowMs: number): Find
       detail: sentence(warning),
     })
   }
+  if (good && status.latest_recoverable === undefined) {
+    found.push({
+      ...about,
+      id: `${id}/unusable`,
+      title: `No backup of ${name} fits its version of PostgreSQL`,
+      brief: 'has only backups of another version',
+      detail: 'The files of one major version cannot be restored into another.',
+      remedy: `Make a new one: p2p backups run ${name}`,
+    })
+  }
   if (status.log_problem !== undefined) {
     found.push({
       ...about,
@@ -77,14 +87,14 @@ export function withRestoreRemedy(
 ): DeployedService {
   const { service, isStopped } = deployed.deployment
   const status = lost.find(({ services }) => services.includes(service))
-  if (!status?.last_good) return deployed
-  const { name, last_good: good, restore_node: node, node_id: nodeId = '' } = status
+  if (status?.latest_recoverable === undefined) return deployed
+  const { name, latest_recoverable: latest, restore_node: node, node_id: nodeId = '' } = status
   // The planner reports a problem only after a grace period.
   const isDead = !isStopped && dead.some(({ record }) => record.nodeId === nodeId)
   const waiting = { nodeId, text: `${service} is waiting for ${nodeId}, which has its data and is offline` }
   const problem = deployed.data?.problem ?? (isDead && waiting)
   if (!problem) return deployed
-  const age = spanText(nowMs - Math.max(Date.parse(good.time), Date.parse(status.recoverable?.[0]?.to ?? good.time)))
+  const age = spanText(nowMs - Date.parse(latest))
   const first = node === nodeId ? 'mount its disk, or' : `start ${nodeId} again, or make sure that it is off and`
   const remedy = `${first} restore the last backup, which loses the changes of the last ${age}: p2p backups restore ${name} --node ${node}`
   return { ...deployed, data: { ...deployed.data, problem: { ...problem, remedy } } }

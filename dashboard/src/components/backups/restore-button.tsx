@@ -14,7 +14,7 @@ import { escapeInvisible } from '../visible-text.ts'
 /** Restores a backup, after saying what it replaces and how much is lost. If the data's node is lost, the user chooses another. */
 export function RestoreButton(props: { details: ApiResult<'GET /api/backups/{name}'>; backup: ServiceBackup }) {
   const { name, services, group, node_id: from, restore_node: suggested } = props.details
-  const { id, time } = props.backup
+  const { id, time, unusable } = props.backup
   const queries = useQueryClient()
   const now = useNow()
   const directories = useBackups().data
@@ -23,9 +23,10 @@ export function RestoreButton(props: { details: ApiResult<'GET /api/backups/{nam
   const node = suggested && [chosen, suggested, ...online].find((one) => online.includes(one))
   const lossSince = (since: string): string => `loses the changes of the last ${duration(now - toUnixMs(since))}`
   const fateOf = (other: string): string => {
-    const good = directories?.find((status) => status.name === other)?.last_good
-    return good ? `goes back to its newest backup, and ${lossSince(good.time)}` : 'has no backup, so it starts empty'
+    const latest = directories?.find((status) => status.name === other)?.latest_recoverable
+    return latest ? `goes back to its newest backup, and ${lossSince(latest)}` : 'has no backup, so it starts empty'
   }
+  if (unusable !== undefined) return <span title={escapeInvisible(unusable)}>Other version</span>
   return (
     <ConfirmButton
       text="Restore…"

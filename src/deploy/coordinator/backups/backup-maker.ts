@@ -28,7 +28,7 @@ import type { BackupWork } from './backup-operations.ts'
 import { type BackupRecord, type BackupRecords, withFailedAttempt } from './backup-records.ts'
 import type { BackupTasks } from './backup-tasks.ts'
 import { type DataDirectory, databaseIn, formatOf } from './data-directories.ts'
-import { isContinuous, logRepository } from './log-periods.ts'
+import { hasChains, isContinuous, logRepository } from './log-periods.ts'
 import { databaseFolderOf, databaseFolderText, fallbackText, leftOutOf, omissionsOf } from './left-out.ts'
 
 const KEY_BYTES = 32
@@ -43,6 +43,10 @@ export interface BackupMakerNeeds {
   leader: NodeId
   /** Returns an online node that can open the directory's repository, even if the directory's own node is lost. */
   reachableNode(directory: DataDirectory): NodeId
+  /** Checks or creates the repository of a directory's log. */
+  prepareLog(name: string, nodeId: NodeId, operation: BackupWork): Promise<void>
+  /** Returns the major version of the directory's PostgreSQL, if it is known. */
+  majorVersionOf(directory: DataDirectory): number | undefined
   /** Makes sure that a node's plan has a service meanwhile, even if the service is stopped or runs elsewhere. */
   withService<T>(nodeId: NodeId, service: string, signal: AbortSignal, work: () => Promise<T>): Promise<T>
 }
@@ -97,6 +101,8 @@ export class BackupMaker {
     const method = await this.#chooseMethod(directory, settings, operation)
     const opened = isDeferred ? undefined : await this.#open(nodeId, access, ifMissing, before, operation)
     if (isDryRun) return `${name} can be backed up to ${settings.to}`
+    if (mayStartAgain && settings.continuous && opened && hasChains(opened))
+      await tasks.run(nodeId, { action: 'open', repository: logRepository(access), if_missing: 'create' }, operation)
     if (isDeferred)
       await tasks.run(nodeId, { action: 'probe' }, operation).catch((error: unknown) => {
         notes.push(`Warning: its backups would fail. ${messageOf(error)}`)
@@ -194,12 +200,16 @@ export class BackupMaker {
       isScheduled ? { attemptedMs: clock.wallMs(), attemptedPoint: point, failedAttempts } : {}
     try {
       const message = await this.#backUp(directory, point, operation)
-      await records.update(name, attempt(0))
+      await records.update(name, { begunMs: undefined, ...attempt(0) })
       return message
     } catch (error) {
       operation.signal.throwIfAborted()
       const failure = { time: isoTime(clock.wallMs()), reason: cutReason(messageOf(error)) }
-      await records.update(name, { failure, ...attempt(withFailedAttempt(records.all.get(name) as BackupRecord)) })
+      await records.update(name, {
+        failure,
+        begunMs: undefined,
+        ...attempt(withFailedAttempt(records.all.get(name) as BackupRecord)),
+      })
       throw error
     }
   }
@@ -237,18 +247,11 @@ export class BackupMaker {
       await this.#prune(pruner, repository, attempted, operation).catch(() => signal.throwIfAborted())
     }
     const { unfinished = 0, backups: known, inherited } = current()
-    await records.update(name, { unfinished: unfinished + 1 })
+    await records.update(name, { unfinished: unfinished + 1, begunMs: clock.wallMs() })
     status.total_bytes = known[0]?.size_bytes
     const { service } = deployment
     const hasLog = format === 'postgres-copy' && isContinuous(current())
-    if (hasLog) {
-      await tasks.run(
-        nodeId,
-        { action: 'open', repository: logRepository(repository), if_missing: 'create' },
-        operation,
-      )
-      await records.updateLog(name, { hasSlot: true })
-    }
+    if (hasLog) await this.#needs.prepareLog(name, nodeId, operation)
     const what = {
       directory: name,
       service,
@@ -277,10 +280,23 @@ export class BackupMaker {
         await tasks.run(pruner, { action: 'forget', repository, id: backup.id }, operation).catch(() => {})
       throw new Error(`The backup could not be read back: ${unreadable}`)
     }
-    const backups = [{ ...backup, restore_point: point }, ...known].slice(0, BACKUPS_MAX)
+    const major = format === 'files' ? this.#needs.majorVersionOf(directory) : undefined
+    const made = { ...backup, restore_point: point, ...(major !== undefined && { major_version: major }) }
+    const backups = [made, ...known].slice(0, BACKUPS_MAX)
+    const said = backup.server && {
+      server: { artifact: deployment.artifact, majorVersion: backup.server.major_version },
+    }
     // The service may have been removed meanwhile, which makes this its last backup.
     const left = current().inherited !== inherited && { inherited: backups.map(({ id }) => id) }
-    await records.update(name, { backups, ...left, failure: undefined, warning, isEmpty: false })
+    await records.update(name, {
+      backups,
+      ...left,
+      ...said,
+      failure: undefined,
+      begunMs: undefined,
+      warning,
+      isEmpty: false,
+    })
     if (hasLog) await records.updateLog(name, { chain: backup.server?.chain, ...(hasSetLimit && { hasSetLimit }) })
     const problem =
       warning ??

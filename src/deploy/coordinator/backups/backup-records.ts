@@ -1,7 +1,7 @@
 import { type ControlStore, jsonValue, parseJsonValue, put } from '../../../base/control-store.ts'
 import { nextRunMs } from '../../../base/cron.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
-import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../../base/time.ts'
+import { DAY_MS, HOUR_MS, isoTime, MINUTE_MS } from '../../../base/time.ts'
 import {
   BACKUP_DEFAULTS,
   type BackupKey,
@@ -49,6 +49,10 @@ export interface BackupRecord extends Pick<ServiceBackupStatus, 'failure' | 'war
   failedAttempts?: number
   /** Attempts since the last success, each of which may have left one snapshot that is not in `backups`. */
   unfinished?: number
+  /** When the backup that is in progress began. */
+  begunMs?: number | undefined
+  /** The major version that PostgreSQL reported at its last physical copy, and the bundle that it ran. */
+  server?: { artifact: string; majorVersion: number }
   /** Set while the directory has always been empty. */
   isEmpty?: boolean
   /** How a database is read, and why if that is not the best way. Absent for schedules from before 3.5, which keep their dumps. */
@@ -65,12 +69,16 @@ export interface LogRecord {
   hasSetLimit?: boolean
   /** For each chain, the last change that is stored, and until when there was no later one. The leader knows more recent values. */
   ends: Record<string, LogEnd>
+  /** Set while the log's repository is missing. */
+  isMissing?: boolean
   gap?: { time: string; reason: string }
 }
 
 export interface LogEnd {
   changed?: string | undefined
   checked: string
+  /** For each physical copy after which the repository lacks a part of the log, the last time that it reaches. */
+  reach?: Record<string, string> | undefined
 }
 
 /** Holds the records in memory and in the cluster's store. A record is never changed in place. */
@@ -85,7 +93,7 @@ export class BackupRecords {
 
   async load(): Promise<void> {
     for (const { key, value } of await this.#store.range(PREFIX))
-      this.#records.set(key.slice(PREFIX.length), parseJsonValue(value) as BackupRecord)
+      this.#records.set(key.slice(PREFIX.length), withInterruption(parseJsonValue(value) as BackupRecord))
   }
 
   get all(): ReadonlyMap<string, BackupRecord> {
@@ -110,6 +118,13 @@ export class BackupRecords {
       this.#records.set(name, record)
     })
   }
+}
+
+/** A backup that an earlier leader began has failed. A leader before 3.6 may have made later ones without clearing `begunMs`. */
+function withInterruption({ begunMs, ...record }: BackupRecord): BackupRecord {
+  if (begunMs === undefined || Date.parse(record.backups[0]?.time ?? '') > begunMs) return record
+  const reason = 'It was interrupted, because the coordinator stopped or another one took over'
+  return { ...record, failure: { time: isoTime(begunMs), reason } }
 }
 
 /** Counts a failed scheduled attempt. The count starts again with the next scheduled backup after the last retry. */

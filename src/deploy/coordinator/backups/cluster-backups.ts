@@ -1,7 +1,7 @@
 import type { ControlStore } from '../../../base/control-store.ts'
 import { formatBytes, toHex } from '../../../base/bytes.ts'
 import { scheduleProblem } from '../../../base/cron.ts'
-import { DeployError } from '../../../base/errors.ts'
+import { DeployError, messageOf } from '../../../base/errors.ts'
 import type { NodeId } from '../../../base/identity.ts'
 import type { Logger } from '../../../base/log.ts'
 import { isOnline } from '../../../base/member.ts'
@@ -24,7 +24,7 @@ import type { Reconciler } from '../reconciler.ts'
 import { deploymentOf } from '../../plan/index.ts'
 import { beginGroupMove, groupPlans } from '../../plan/move-group.ts'
 import { BackupMaker, type BackupMakerNeeds, type ConfiguredRecord, separateDataText } from './backup-maker.ts'
-import type { TaskResult } from '../../../data/index.ts'
+import { postgresMajorOf, type TaskResult } from '../../../data/index.ts'
 import { type PlannedUpgrade, planUpgrade } from './major-upgrade.ts'
 import { BackupOperations, type BackupWork } from './backup-operations.ts'
 import {
@@ -51,8 +51,9 @@ import {
 } from './data-directories.ts'
 import { ContinuousBackups, LOG_EVERY_MS } from './continuous-backups.ts'
 import { adviceFor, differencesOf, leftOutOf } from './left-out.ts'
-import { baseFor, LOG_SUFFIX, type LogPeriod } from './log-periods.ts'
-import { outsidePeriods, type RestoreFacts, type RestorePart } from './plan-restore.ts'
+import { hasChains, LOG_SUFFIX } from './log-periods.ts'
+import { latestOf, replayFor, type RestoreFacts, type RestorePart } from './plan-restore.ts'
+import { baseFor, periodOf, type Recoverable } from './recoverable.ts'
 import { scheduledPointId } from './restore-points.ts'
 import { restoreStatus } from './restore-status.ts'
 
@@ -101,6 +102,8 @@ export class ClusterBackups implements ServiceBackups {
       leader: needs.identity.nodeId,
       reachableNode: this.#reachableNode.bind(this),
       withService: this.#withService.bind(this),
+      majorVersionOf: this.#majorVersionOf.bind(this),
+      prepareLog: (name: string, nodeId: NodeId, work: BackupWork) => this.#continuous.prepare(name, nodeId, work),
     }
     this.#maker = new BackupMaker(shared)
     this.#restores = new BackupRestores(shared)
@@ -136,7 +139,7 @@ export class ClusterBackups implements ServiceBackups {
   restoreCommands(project: string, atMs: number): string[] {
     const at = isoTime(atMs)
     return [...this.#directories().values()]
-      .filter(({ name, deployment }) => deployment.project === project && baseFor(this.#openPeriods(name), at))
+      .filter((each) => each.deployment.project === project && baseFor(this.#recoverable(each.name, each, true), at))
       .map(({ name }) => `p2p backups restore ${name} --at ${at}`)
   }
 
@@ -182,7 +185,11 @@ export class ClusterBackups implements ServiceBackups {
     const record = this.#records.all.get(name)
     const directory = record ? this.#directories().get(name) : this.#directory(name)
     const group = directory ? this.#groupOf(directory).map((other) => other.name) : []
-    return { ...this.#status(name, directory), backups: record?.backups ?? [], group }
+    const { unusable } = this.#recoverable(name, directory)
+    const backups = (record?.backups ?? []).map((backup) =>
+      unusable.has(backup.id) ? { ...backup, unusable: unusable.get(backup.id) } : backup,
+    )
+    return { ...this.#status(name, directory), backups, group }
   }
 
   set(name: string, request: Request<'set'>, by: string): BackupOperation {
@@ -195,9 +202,14 @@ export class ClusterBackups implements ServiceBackups {
     const { project } = directory.deployment
     const ofProject = [...this.#directories().values()].filter((each) => project && each.deployment.project === project)
     this.#requireLog(settings, [directory, ...ofProject])
-    return this.#start(name, 'set', by, (operation) =>
-      this.#maker.configure(() => this.#directory(name), request, operation),
-    )
+    return this.#start(name, 'set', by, async (operation) => {
+      const message = await this.#maker.configure(() => this.#directory(name), request, operation)
+      if (request.dry_run) return message
+      await this.#continuous.scan(name, this.#reachableNode(directory), operation).catch((error: unknown) => {
+        operation.status.notes.push(`Warning: the log could not be read. ${messageOf(error)}`)
+      })
+      return message
+    })
   }
 
   async unset(name: string, by: string): Promise<void> {
@@ -284,7 +296,7 @@ export class ClusterBackups implements ServiceBackups {
     const nodeId = node ?? this.#reachableNode(this.#directories().get(name))
     return this.#start(name, 'scan', by, async (operation) => {
       const message = await this.#maker.scan(name, this.#configured(name), nodeId, operation)
-      await this.#continuous.flush(this.#directories().get(name))
+      await this.#continuous.flush(this.#directories().get(name), operation.signal)
       await this.#continuous.scan(name, nodeId, operation)
       return message
     })
@@ -300,7 +312,7 @@ export class ClusterBackups implements ServiceBackups {
       onlineNode: (directory) => this.#onlineNode(directory),
       isOnline: (nodeId) => this.#isOnline(nodeId),
       groupOf: (directory) => this.#groupOf(directory),
-      periods: (name) => this.#openPeriods(name),
+      recoverable: this.#recoverable.bind(this),
       differingAccounts: (source, target) => differingAccounts(source, target, this.#needs),
       differences: ({ name, deployment }, format, isOtherService) =>
         differencesOf(name, this.#needs.artifacts.get(deployment.artifact)?.manifest, format, isOtherService),
@@ -329,15 +341,13 @@ export class ClusterBackups implements ServiceBackups {
       const record = this.#configured(name)
       const backup = record.backups.find((each) => each.id === id)
       if (!backup) throw new Error(`Backup ${id} of ${name} has been pruned`)
-      if (until !== undefined) await this.#continuous.flush(this.#directories().get(name))
+      if (until !== undefined) await this.#continuous.flush(this.#directories().get(name), operation.signal)
       if (isLatest) await this.#continuous.scan(name, nodeId, operation)
-      const periods = this.#continuous.periods(name)
-      const period = periods.find(({ chain }) => chain === backup.server?.chain)
-      if (until !== undefined && isLatest) until = period?.to ?? until
-      if (until !== undefined && !(Date.parse(until) <= Date.parse(period?.to ?? '')))
-        throw outsidePeriods(name, until, periods)
-      const replay = until === undefined ? until : { until, changed: period?.changed }
-      const part = { name, record, backup, target: this.#directory(directory), nodeId, replay }
+      const target = this.#directory(directory)
+      const replay =
+        until === undefined ? until : replayFor(name, this.#recoverable(name, target), backup, until, isLatest)
+      until = replay?.until
+      const part = { name, record, backup, target, nodeId, replay }
       copy = await this.#restores.stage(part, { is_held: isHeld, without_isolation: withoutIsolation }, operation)
       return `Backup ${id} ${copy === undefined ? 'waits for its services to stop' : 'is staged'}`
     })
@@ -402,8 +412,7 @@ export class ClusterBackups implements ServiceBackups {
   key(name: string): ReturnType<ServiceBackups['key']> {
     const { location, password, earlierKeys: earlier } = this.#configured(name)
     if (!location) throw noBackups(name)
-    const hasLog = this.#continuous.periods(name).length > 0
-    const log = hasLog && { log_repository: location.repository + LOG_SUFFIX }
+    const log = hasChains(this.#configured(name)) && { log_repository: location.repository + LOG_SUFFIX }
     return { ...location, password, ...log, ...(earlier && { earlier }) }
   }
 
@@ -433,7 +442,7 @@ export class ClusterBackups implements ServiceBackups {
       const { project = directory.deployment.service } = directory.deployment
       const point = isRetry ? all.get(name)?.attemptedPoint : scheduledPointId(project, backupMs)
       const mayVerify = verifyMs <= nowMs && directory.nodes.length === 1 && !this.#isUnavailable(directory)
-      if (mayVerify) this.verify(name, SCHEDULE)
+      if (mayVerify && this.#recoverable(name, directory).latest) this.verify(name, SCHEDULE)
       if (backupMs <= nowMs) this.run(name, SCHEDULE, point)
     }
   }
@@ -442,7 +451,7 @@ export class ClusterBackups implements ServiceBackups {
     const { clock, artifacts } = this.#needs
     const record = this.#records.all.get(name)
     const lastGood = record?.backups[0]
-    const periods = this.#continuous.periods(name)
+    const { shown, latest } = this.#recoverable(name, directory)
     const hasData = lastGood !== undefined || (directory?.hasData === true && !record?.isEmpty)
     const status: ServiceBackupStatus = {
       name,
@@ -452,7 +461,8 @@ export class ClusterBackups implements ServiceBackups {
       has_data: hasData,
       format: directory || !lastGood ? formatOf(directory, record ?? {}, artifacts) : lastGood.format,
       last_good: lastGood,
-      ...(periods.length > 0 && { recoverable: periods.map(({ from, to }) => ({ from, to })) }),
+      ...(shown.length > 0 && { recoverable: shown }),
+      ...(latest && { latest_recoverable: latest.time }),
       verification: record?.verification,
       restore_node: directory && lastGood && this.#isUnavailable(directory) ? this.#nodeFor(directory) : undefined,
       operations: this.#operationsOf(name),
@@ -509,19 +519,27 @@ export class ClusterBackups implements ServiceBackups {
 
   #newest(name: string): BackupToRead {
     const [target, record] = [this.#directory(name), this.#configured(name)]
-    const [backup] = record.backups
-    if (!backup) throw noBackups(name)
-    const period = this.#continuous.periods(name).find(({ bases }) => bases.includes(backup))
+    const choice = this.#recoverable(name, target)
+    const backup = latestOf(name, choice)
+    const period = periodOf(choice, backup)
     const replay = period && { until: period.to, changed: period.changed }
     return { name, record, backup, target, nodeId: this.#onlineNode(target), replay }
   }
 
-  /** A restore first stores the rest of a running server's log, so its period reaches the present. */
-  #openPeriods(name: string): LogPeriod[] {
-    const directory = this.#directories().get(name)
-    const open = directory && this.#serverNode(directory) !== undefined ? this.record(name)?.log?.chain : undefined
-    const to = isoTime(this.#needs.clock.wallMs())
-    return this.#continuous.periods(name).map((period) => (period.chain === open ? { ...period, to } : period))
+  /** @param isFlushed whether the rest of a running server's log counts, which a restore stores first */
+  #recoverable(name: string, target: DataDirectory | undefined, isFlushed = false): Recoverable {
+    const source = isFlushed ? this.#directories().get(name) : undefined
+    const receiver = { name: target?.name ?? name, majorVersion: target && this.#majorVersionOf(target) }
+    return this.#continuous.recoverable(name, receiver, source !== undefined && this.#serverNode(source) !== undefined)
+  }
+
+  /** What the server has said counts for as long as it runs the same bundle. */
+  #majorVersionOf(directory: DataDirectory): number | undefined {
+    const { artifacts } = this.#needs
+    const { artifact } = directory.deployment
+    const [{ server } = {}, { manifest } = {}] = [this.record(directory.name), artifacts.get(artifact)]
+    if (!manifest || databaseIn(directory, artifacts) !== 'postgres') return undefined
+    return server?.artifact === artifact ? server.majorVersion : postgresMajorOf(manifest)
   }
 
   #serverNode(directory: DataDirectory): NodeId | undefined {

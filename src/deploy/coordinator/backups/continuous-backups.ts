@@ -4,15 +4,16 @@ import type { NodeId } from '../../../base/identity.ts'
 import type { Logger } from '../../../base/log.ts'
 import { spanText } from '../../../base/relative-time.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
-import { type Clock, DAY_MS, isoTime, MINUTE_MS } from '../../../base/time.ts'
+import { type Clock, DAY_MS, isoTime, MINUTE_MS, untilAborted } from '../../../base/time.ts'
 import { destinationOf } from '../../../data/contract/service-backups.ts'
-import type { LogCursor, RepositoryAccess } from '../../../data/index.ts'
+import type { LogCursor, RepositoryAccess, TaskResult } from '../../../data/index.ts'
 import type { ConfiguredRecord } from './backup-maker.ts'
 import { newBackupWork, type BackupWork } from './backup-operations.ts'
 import type { BackupRecords, LogEnd } from './backup-records.ts'
 import type { BackupTasks } from './backup-tasks.ts'
 import type { DataDirectory } from './data-directories.ts'
-import { isContinuous, latest, type LogPeriod, logRepository, periodsOf } from './log-periods.ts'
+import { hasChains, isContinuous, latest, LOG_SUFFIX, logRepository, reachOf, retainedChains } from './log-periods.ts'
+import { type Recoverable, recoverable, type RecoverableFacts } from './recoverable.ts'
 
 /** A lost machine costs the commits of this interval, and of the time that it takes to store a piece. */
 export const LOG_EVERY_MS = 15_000
@@ -22,6 +23,8 @@ const FIRST_COPY_RETRY_MS = 2 * MINUTE_MS
 const PIECES_PER_PRUNE = 40
 /** A new leader shows the period as it was last saved. */
 const SAVE_EVERY_MS = MINUTE_MS
+/** How soon the periods follow a repository that has lost something, although storing works or the database is idle. */
+const LIST_EVERY_MS = 5 * MINUTE_MS
 
 export interface ContinuousBackupsNeeds {
   clock: Clock
@@ -42,6 +45,8 @@ interface Progress {
   isWorking: boolean
   ends: Record<string, LogEnd>
   last?: { chain: string; cursor: LogCursor }
+  /** When the repository was last read, by the wall clock, which also advances while a machine is suspended. */
+  listedMs: number
   unpruned: number
   /** The newest backup at the last pruning. Each one may end the retention of an older one, and of its log. */
   lastPrunedFor?: string | undefined
@@ -84,10 +89,28 @@ export class ContinuousBackups {
     await Promise.all(this.#progress.values().map(({ queue }) => queue.settled))
   }
 
-  periods(name: string): LogPeriod[] {
-    const record = this.#needs.records.all.get(name)
-    const ends = { ...record?.log?.ends, ...this.#progress.get(name)?.ends }
-    return record ? periodsOf(record, ends, this.#needs.clock.wallMs()) : []
+  /** @param isRunning whether the server can store the rest of its log, as it does before a restore */
+  recoverable(name: string, receiver: RecoverableFacts['receiver'], isRunning: boolean): Recoverable {
+    const record = this.#needs.records.all.get(name) ?? ({ backups: [] } as RecoverableFacts['record'])
+    const nowMs = this.#needs.clock.wallMs()
+    const isOpen = isRunning && !record.log?.isMissing
+    return recoverable({
+      record,
+      ends: this.#ends(name),
+      receiver,
+      nowMs,
+      openUntil: isOpen ? isoTime(nowMs) : undefined,
+    })
+  }
+
+  /** Checks the log's repository before a physical copy. Only the first copy creates it. */
+  async prepare(name: string, nodeId: NodeId, operation: BackupWork): Promise<void> {
+    const { records, tasks } = this.#needs
+    const isFirst = !hasChains(records.all.get(name) as ConfiguredRecord)
+    if (isFirst)
+      await tasks.run(nodeId, { action: 'open', repository: this.#repository(name), if_missing: 'create' }, operation)
+    else await this.scan(name, nodeId, operation)
+    await records.updateLog(name, { hasSlot: true, ...(isFirst && { isMissing: false }) })
   }
 
   /** Whether a running database has no open period until it gets a physical copy. */
@@ -104,33 +127,75 @@ export class ContinuousBackups {
     const record = records.all.get(name)
     if (!record || !isContinuous(record)) return undefined
     const { goodMs = Infinity, failure } = this.#progress.get(name) ?? {}
-    const { chain, gap } = record.log ?? {}
+    const { chain, gap, isMissing } = record.log ?? {}
+    if (isMissing) return this.#missingText(name)
     const reason =
       chain === undefined ? (record.failure?.reason ?? `It needs a physical copy: p2p backups run ${name}`) : failure
     if (clock.nowMs() - goodMs > LAG_MS_MAX)
       return `The log has not been stored for ${spanText(clock.nowMs() - goodMs)}${reason ? `. ${reason}` : ''}`
     if (!gap || clock.wallMs() - Date.parse(gap.time) > DAY_MS) return undefined
-    return `The log has a gap before ${gap.time.slice(0, 19)}Z, because ${gap.reason}. It starts again with a new physical copy`
+    return `The log has a gap before ${gap.time.slice(0, 19)}Z, because ${gap.reason}. It continues from a later physical copy`
   }
 
   /** Stores what a running server has committed so far. A failure only leaves the period as it is. */
-  async flush(directory: DataDirectory | undefined): Promise<void> {
+  async flush(directory: DataDirectory | undefined, signal: AbortSignal): Promise<void> {
     const nodeId = directory && this.#needs.serverNode(directory)
     if (!directory || nodeId === undefined || !this.#needs.records.all.get(directory.name)?.log?.chain) return
-    await this.#inTurn(directory.name, (operation) => this.#store(directory, nodeId, operation)).catch(() => {})
+    const stored = this.#inTurn(directory.name, (operation) => this.#store(directory, nodeId, operation))
+    await untilAborted(
+      stored.catch(() => {}),
+      signal,
+    )
   }
 
-  /** Learns from the repository how far each chain reaches, which an earlier leader may not have recorded. */
+  /** Learns from the repository how far each chain reaches, which may be more or less than was recorded. */
   async scan(name: string, nodeId: NodeId, operation: BackupWork): Promise<void> {
-    if (this.periods(name).length === 0 || !this.#needs.tasks.supports(nodeId, 'physicalBackups')) return
+    const { records, tasks } = this.#needs
+    if (this.#chains(name).length === 0 || !tasks.supports(nodeId, 'physicalBackups')) return
+    const before = this.#ends(name)
     const task = { action: 'scan_log', repository: this.#repository(name) } as const
-    const { log_ends: found = {} } = await this.#needs.tasks.run(nodeId, task, operation)
-    for (const { chain, changed, to } of this.periods(name)) {
-      const time = found[chain]
+    await this.#learn(name, before, await tasks.run(nodeId, task, operation))
+    const record = records.all.get(name) as ConfiguredRecord
+    if (record.log?.isMissing && isContinuous(record))
+      operation.status.notes.push(`Warning: ${this.#missingText(name)}`)
+  }
+
+  /** @param before what was known to be stored before the repository was read */
+  async #learn(name: string, before: Readonly<Record<string, LogEnd>>, result: TaskResult): Promise<void> {
+    const { log_spans: spans, log_ends: found, is_log_missing: isMissing = false } = result
+    if (!found) return
+    const progress = this.#progressOf(name)
+    const { chain: current } = this.#needs.records.all.get(name)?.log ?? {}
+    // The ends come first, because they decide which copies still have a log.
+    for (const { chain } of this.#chains(name)) {
+      const [known, time] = [this.#ends(name)[chain], found[chain]]
       if (time !== undefined)
-        this.#progressOf(name).ends[chain] = { changed: latest(time, changed), checked: latest(time, to) }
+        progress.ends[chain] = {
+          ...known,
+          changed: latest(time, known?.changed),
+          checked: latest(time, known?.checked),
+        }
     }
-    await this.#save(name)
+    let [hasNewHole, isCurrentCut] = [false, false]
+    for (const { chain, bases } of this.#chains(name)) {
+      const [known, time] = [this.#ends(name)[chain], found[chain]]
+      const expected = time === undefined ? before[chain]?.changed : latest(time, before[chain]?.changed)
+      if (!spans || !known || expected === undefined) continue
+      const own = spans.filter((span) => span.chain === chain)
+      const reach = reachOf(bases, own, expected)
+      hasNewHole ||= Object.keys(reach).some((id) => known.reach?.[id] === undefined)
+      isCurrentCut ||= chain === current && reach[bases[0]?.id ?? ''] !== undefined
+      progress.ends[chain] = { ...known, reach }
+    }
+    // A missing repository may come back, and the slot keeps the log meanwhile.
+    if (isMissing) return this.#save(name, { isMissing })
+    const gap = this.#gap('its repository has lost a part of it')
+    if (isCurrentCut) progress.attemptedMs = -Infinity
+    await this.#save(name, {
+      isMissing,
+      ...((hasNewHole || isCurrentCut) && { gap }),
+      ...(isCurrentCut && { chain: undefined }),
+    })
   }
 
   /** Ends the chain, because the directory now has another history. Data that was set aside may bring the slot of an ended chain back. */
@@ -178,21 +243,29 @@ export class ContinuousBackups {
     const { chain } = records.all.get(name)?.log ?? {}
     if (chain === undefined) return
     const progress = this.#progressOf(name)
-    const end = progress.ends[chain]
-    const task = { action: 'store_log', repository: this.#repository(name), service, chain } as const
-    const { log, log_gap: reason } = await tasks
-      .run(nodeId, { ...task, ...(progress.last?.chain === chain && progress.last.cursor) }, operation)
+    const before = this.#ends(name)
+    const { token, stored } = progress.last?.chain === chain ? progress.last.cursor : ({} as LogCursor)
+    // After a failure, the repository may hold a piece more than the cursor says, or be gone.
+    const lists = progress.failure !== undefined || Math.abs(clock.wallMs() - progress.listedMs) > LIST_EVERY_MS
+    if (lists) progress.listedMs = clock.wallMs()
+    const task = { action: 'store_log', repository: this.#repository(name), service, chain, token } as const
+    const result = await tasks
+      .run(nodeId, { ...task, ...(!lists && { stored }) }, operation)
       .catch((error: unknown) => {
         progress.unpruned++
+        progress.failure = cutReason(messageOf(error))
         throw error
       })
+    await this.#learn(name, before, result)
+    const { log, log_gap: reason } = result
+    if (result.is_log_missing) progress.failure = this.#missingText(name)
     if (reason !== undefined && records.all.get(name)?.log?.chain === chain) {
       progress.attemptedMs = -Infinity
-      await this.#save(name, { chain: undefined, gap: { time: isoTime(clock.wallMs()), reason } })
+      await this.#save(name, { chain: undefined, gap: this.#gap(reason) })
     }
     if (!log) return
     const { time, is_changed: isChanged, ...cursor } = log
-    progress.ends[chain] = { changed: isChanged ? time : end?.changed, checked: time }
+    progress.ends[chain] = { ...this.#ends(name)[chain], ...(isChanged && { changed: time }), checked: time }
     if (isChanged) progress.unpruned++
     Object.assign(progress, { last: { chain, cursor }, goodMs: clock.nowMs(), failure: undefined })
   }
@@ -201,7 +274,7 @@ export class ContinuousBackups {
     const { tasks, leader, log } = this.#needs
     const repository = this.#repository(name)
     const keep = Object.fromEntries(
-      this.periods(name).map(({ chain, bases }) => [chain, bases.at(-1)?.server?.lsn ?? 0]),
+      this.#chains(name).map(({ chain, bases }) => [chain, bases.at(-1)?.server?.lsn ?? 0]),
     )
     // Only the leader may delete from a repository on a node.
     const pruner = destinationOf(repository.to).kind === 'node' ? leader : nodeId
@@ -217,6 +290,23 @@ export class ContinuousBackups {
     const task = { action: 'end_log', service: deployment.service, resets_limit: hasSetLimit } as const
     await this.#needs.tasks.run(nodeId, task, operation)
     await this.#save(name, { chain: undefined, hasSlot: false, hasSetLimit: false })
+  }
+
+  #ends(name: string): Record<string, LogEnd> {
+    return { ...this.#needs.records.all.get(name)?.log?.ends, ...this.#progress.get(name)?.ends }
+  }
+
+  #chains(name: string): ReturnType<typeof retainedChains> {
+    const record = this.#needs.records.all.get(name)
+    return record ? retainedChains(record, this.#ends(name), this.#needs.clock.wallMs()) : []
+  }
+
+  #gap(reason: string): { time: string; reason: string } {
+    return { time: isoTime(this.#needs.clock.wallMs()), reason }
+  }
+
+  #missingText(name: string): string {
+    return `The log is not stored, because its repository ${name}${LOG_SUFFIX} is missing. Put it back, or start again with p2p backups set, --continuous and --new-repository`
   }
 
   #save(name: string, change: Parameters<BackupRecords['updateLog']>[1] = {}): Promise<void> {
@@ -240,6 +330,7 @@ export class ContinuousBackups {
       queue: new SerialQueue(),
       isWorking: false,
       ends: {},
+      listedMs: -Infinity,
       unpruned: 0,
       goodMs: nowMs,
       savedMs: nowMs,

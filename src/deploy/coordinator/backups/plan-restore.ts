@@ -6,8 +6,11 @@ import type { RestoreRequest } from '../../../data/contract/restores.ts'
 import type { BackupFormat, ServiceBackup } from '../../../data/contract/service-backups.ts'
 import { separateDataText } from './backup-maker.ts'
 import { type DataDirectory, noBackups, refusal } from './data-directories.ts'
-import { baseFor, type LogPeriod } from './log-periods.ts'
+import { isAfter } from './log-periods.ts'
+import { baseFor, periodOf, type Recoverable } from './recoverable.ts'
 import { type BackupsByName, chooseBackups } from './restore-points.ts'
+
+const OTHER_VERSION = 'Deploy a service with that version, and restore into it with --into'
 
 /** What the planner needs to know about the cluster. */
 export interface RestoreFacts {
@@ -20,8 +23,11 @@ export interface RestoreFacts {
   /** @throws {DeployError} with another node to use, if the directory's own is offline */
   onlineNode(directory: DataDirectory): NodeId
   isOnline(nodeId: NodeId): boolean
-  /** The periods of a directory's continuous backups, newest first. That of a running server reaches the present. */
-  periods(name: string): LogPeriod[]
+  /**
+   * Says what a directory's backups can restore into another, or into itself.
+   * @param isFlushed whether the period of a running server reaches the present
+   */
+  recoverable(name: string, target: DataDirectory, isFlushed?: boolean): Recoverable
   /** Lists the variables that hold a database's accounts, if they differ between two directories' services. */
   differingAccounts(source: DataDirectory, target: DataDirectory): string[]
   /** Says how a database that is restored from a backup of this format differs from the original. */
@@ -69,7 +75,17 @@ export function planRestore(
   if (id !== undefined && at !== undefined) throw refusal(name, 'Give either the ID of a backup or --at, not both')
   const available = new Map([...facts.backups].filter(([each]) => names.includes(each)))
   if (available.size === 0) throw noBackups(name)
-  const chosen = at === undefined ? chooseBackups(available, id) : chooseAt(facts, name, available, at)
+  const targetOf = (source: string): DataDirectory =>
+    facts.directory(into ? counterpart(facts, source, into, available.size) : source)
+  const choices = new Map(
+    [...available.keys()].map((each) => [each, facts.recoverable(each, targetOf(each), at !== undefined)]),
+  )
+  const chosen =
+    at !== undefined
+      ? chooseAt(name, choices, at)
+      : id !== undefined
+        ? chooseBackups(available, id)
+        : new Map([...choices].map(([each, choice]) => [each, { backup: latestOf(each, choice), isGuess: false }]))
   if (!chosen) throw unknownBackup(name, id)
   const consequences = id !== undefined && chosen.size > 1 ? [`The backups of ${id} have IDs of their own`] : []
   const parts: RestorePart[] = []
@@ -78,7 +94,9 @@ export function planRestore(
     const backup = facts.backups.get(source)?.find((each) => each.id === confirmed)
     if (!backup) throw unknownBackup(source, confirmed)
     requireSameAccounts(facts, source, backup, target)
-    const period = facts.periods(source).find(({ bases }) => bases.includes(backup))
+    const choice = facts.recoverable(source, target, at !== undefined)
+    if (choice.unusable.has(backup.id)) throw unusableBackup(source, choice, backup.id)
+    const period = periodOf(choice, backup)
     const until = id === undefined && period ? (at ?? period.to) : undefined
     const age = spanText(Math.max(0, facts.wallMs - Date.parse(until ?? backup.time)))
     const what = `backup ${backup.id}${until === undefined ? '' : ` and its log up to ${until}`}`
@@ -91,7 +109,7 @@ export function planRestore(
     )
   }
   for (const [source, { backup, isGuess }] of [...chosen].sort(([a], [b]) => a.localeCompare(b))) {
-    const target = facts.directory(into ? counterpart(facts, source, into, available.size) : source)
+    const target = targetOf(source)
     if (target.nodes.length > 1) throw refusal(target.name, separateDataText(target))
     if (isGuess)
       consequences.push(
@@ -111,7 +129,7 @@ export function planRestore(
       throw refusal(target.name, `${sharing}. Move them first: p2p move ${target.deployment.service} ${nodeId}`)
     }
     for (const other of others) {
-      const [newest] = facts.backups.get(other.name) ?? []
+      const newest = facts.backups.has(other.name) && latestOf(other.name, facts.recoverable(other.name, other))
       mentioned.add(other.name)
       consequences.push(
         `${other.name} must be on the same node${newest ? '' : ', and has no backup, so it starts empty'}`,
@@ -133,30 +151,61 @@ export function planRestore(
 
 /** A directory without continuous backups gets its last backup before the time, or else its first. */
 function chooseAt(
-  facts: RestoreFacts,
   name: string,
-  available: BackupsByName,
+  choices: ReadonlyMap<string, Recoverable>,
   at: string,
 ): ReturnType<typeof chooseBackups> {
-  if ([...available.keys()].every((each) => facts.periods(each).length === 0))
+  const hasLog = ({ periods, unusable }: Recoverable): boolean => periods.length > 0 || unusable.size > 0
+  if (![...choices.values()].some(hasLog))
     throw refusal(
       name,
       `${name} has no continuous backup, which --at needs and only PostgreSQL can have. Choose a backup from: p2p backups ${name}`,
     )
-  const chosen = [...available].map(([each, backups]) => {
-    const periods = facts.periods(each)
-    const earlier = backups.find(({ time }) => Date.parse(time) <= Date.parse(at)) ?? backups.at(-1)
-    const backup = periods.length > 0 ? baseFor(periods, at) : earlier
-    if (!backup) throw outsidePeriods(each, at, periods)
-    return [each, { backup, isGuess: periods.length === 0 }] as const
+  const chosen = [...choices].map(([each, choice]) => {
+    const earlier = choice.backups.find(({ time }) => Date.parse(time) <= Date.parse(at)) ?? choice.backups.at(-1)
+    const backup = hasLog(choice) ? baseFor(choice, at) : earlier
+    if (!backup) throw outsidePeriods(each, at, choice)
+    return [each, { backup, isGuess: !hasLog(choice) }] as const
   })
   return new Map(chosen)
 }
 
-export function outsidePeriods(name: string, at: string, periods: readonly LogPeriod[]): DeployError {
+/** @throws {DeployError} if there is no backup that the service can read */
+export function latestOf(name: string, choice: Recoverable): ServiceBackup {
+  const [id] = choice.unusable.keys()
+  if (choice.latest) return choice.latest.backup
+  throw id === undefined ? noBackups(name) : unusableBackup(name, choice, id)
+}
+
+/**
+ * Says how far to replay the log after a backup.
+ * @param isLatest whether to go on after `until`, if more has been stored since
+ * @throws {DeployError} if the log does not reach that time
+ */
+export function replayFor(
+  name: string,
+  choice: Recoverable,
+  backup: ServiceBackup,
+  until: string,
+  isLatest = false,
+): RestorePart['replay'] {
+  const period = periodOf(choice, backup)
+  if (!period || isAfter(until, period.to)) throw outsidePeriods(name, until, choice)
+  return { until: isLatest ? period.to : until, changed: period.changed }
+}
+
+function unusableBackup(name: string, { unusable }: Recoverable, id: string): DeployError {
+  return refusal(name, `Backup ${id} of ${name} cannot be restored, because ${unusable.get(id)}. ${OTHER_VERSION}`)
+}
+
+function outsidePeriods(name: string, at: string, { shown, unusable }: Recoverable): DeployError {
+  const covered =
+    shown.length > 0 ? `covers ${periodsText(shown)}. Choose a time from that, or` : 'covers no time. Choose'
+  const [[id, reason] = []] = unusable
+  const others = id === undefined ? '' : ` Backup ${id} is left out, because ${reason}. ${OTHER_VERSION}.`
   return refusal(
     name,
-    `${name} cannot be restored to ${at}. Its log covers ${periodsText(periods)}. Choose a time from that, or a backup from: p2p backups ${name}`,
+    `${name} cannot be restored to ${at}.${others} Its log ${covered} a backup from: p2p backups ${name}`,
   )
 }
 

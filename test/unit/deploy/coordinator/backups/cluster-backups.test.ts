@@ -72,7 +72,7 @@ function leader({ project = undefined as string | undefined, hasData = true } = 
     throw new TransportError('P2P_TRANSPORT_CHANNEL_CLOSED', 'the peer stopped responding')
   }
   const clock = new ManualClock()
-  const backups = new ClusterBackups({
+  const needs = {
     clock,
     random: systemRandom,
     log: silentLogger,
@@ -94,12 +94,14 @@ function leader({ project = undefined as string | undefined, hasData = true } = 
       call: async (_method: string, { task }: { task?: BackupTask }) =>
         !task || (node.isFailing && task.action === 'backup') ? breakOff() : [perform(task)],
     },
-  } as unknown as ClusterBackupsNeeds)
+  } as unknown as ClusterBackupsNeeds
+  const backups = new ClusterBackups(needs)
   const ended = async (operation: BackupOperation): Promise<string> => {
     await until(() => operation.state !== 'running')
     return [`${operation.state}: ${operation.message}`, ...operation.notes].join('\n')
   }
   return {
+    needs,
     clock,
     node,
     deployment,
@@ -226,6 +228,24 @@ test("warns of a missing restic for a project's service that has no data yet", a
   node.hasRestic = false
   assert.match(await set(), /once it has data\nWarning: .*restic is not installed/)
   assert.equal(await run(), 'skipped: db has no data to back up')
+})
+
+test('the next leader lists a backup that was interrupted', async () => {
+  const { needs, clock, node, backups, set, run } = leader()
+  const failureOfNext = async () => {
+    const next = new ClusterBackups(needs)
+    await next.load()
+    return next.record('db')?.failure?.reason
+  }
+  await set()
+  await run()
+  assert.equal(await failureOfNext(), undefined)
+  clock.advance(5_000)
+  node.isFailing = true
+  backups.run('db', 'ada')
+  await until(() => !node.isOnline)
+  await backups.stop()
+  assert.match((await failureOfNext()) ?? '', /interrupted/)
 })
 
 test('a backup waits for a lost node, but only until a restore is requested', async () => {

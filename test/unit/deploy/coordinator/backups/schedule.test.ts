@@ -53,6 +53,7 @@ test('a backup that never ran becomes a problem, although nothing failed', () =>
     format: 'files',
     operations: [],
     last_good: good,
+    latest_recoverable: good.time,
   }
   const problems = (more: Partial<ServiceBackupStatus>) =>
     backupProblems({ ...status, ...more }, at('03T05:00')).map(
@@ -62,5 +63,9 @@ test('a backup that never ran becomes a problem, although nothing failed', () =>
   assert.deepEqual(problems({ settings: { to: '/nas' }, late_since: isoTime(at('03T03:00')) }), [
     'warning: The backup of db is late. The last good backup is 26 hours old.',
   ])
+  assert.match(
+    problems({ settings: { to: '/nas' }, latest_recoverable: undefined }).join(),
+    /^warning: No backup of db fits/,
+  )
   assert.match(problems({}).join(), /^info: The data of db is not backed up/)
 })

@@ -1,11 +1,11 @@
 /*
- * A client notes when each numbered row was sent and acknowledged, through faults, a move and earlier restores. A restore to a time must give
- * the rows that were committed by then. P2P_TEST_SEED and P2P_TEST_ROUNDS choose other and more rounds.
+ * An application keeps writing numbered rows through faults, moves and earlier restores. A restore to a time that is shown must give the rows
+ * that were committed by then. P2P_TEST_SEED and P2P_TEST_ROUNDS choose other and more rounds, and P2P_TEST_EVENTS lists their events.
  */
 import '../e2e/support/own-network.ts'
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { chmodSync, globSync, readFileSync, writeFileSync } from 'node:fs'
+import { chmodSync, existsSync, globSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -15,20 +15,21 @@ import type { ServiceBackup, ServiceBackupStatus } from '../../src/data/contract
 import { SimulatedRandom } from '../../src/testing/simulated-random.ts'
 import { isLeftOut } from '../e2e/support/left-out.ts'
 import { type Cleanup, eventually } from '../e2e/support/node-process.ts'
+import { leaveStaleLock } from '../e2e/support/stale-lock.ts'
 import { withCleanup } from '../support/cleanup.ts'
 import { SEED } from '../support/seed.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
-import { startWithDatabase, WORKERS } from './support/database-cluster.ts'
+import { APP, startWithDatabase, WORKERS } from './support/database-cluster.ts'
 
-const ROUNDS = Number(process.env['P2P_TEST_ROUNDS'] ?? 2)
-const EVENTS = ['kill', 'partition', 'full disk', 'move'] as const
+const ROUNDS = Number(process.env['P2P_TEST_ROUNDS'] ?? 3)
+const WRITE_PAUSE_MS = 300
 const missing = ['restic 0.14', 'nginx, mosquitto, gunicorn, postgres', 'network namespaces'].find(isLeftOut)
 
 /** Writes about this many segments to the log, and changes nothing. */
 const segments = (count: number) =>
   `SELECT FROM pg_logical_emit_message(true, '', repeat(md5(random()::text), ${count} * 32768))`
 
-/** The table's rows, as they were from one acknowledgement until the next row was sent. */
+/** The table's rows, as they were from one commit until the next row was sent. */
 interface Moment {
   at: string
   rows: string
@@ -52,23 +53,45 @@ async function run(t: TestContext, cleanup: Cleanup): Promise<void> {
     const nodeId = await place()
     return WORKERS.find((each) => each !== nodeId) as string
   }
-  const sql = async (query: string) =>
+  const sql = async (query: string | string[], login?: typeof APP) =>
     (await eventually(
-      async () => cluster.sql(await place(), query),
+      async () => cluster.sql(await place(), query, login),
       (result) => result !== undefined,
     )) as string
   const ROWS = "SELECT coalesce(string_agg(n::text, ' ' ORDER BY n), '') FROM rows"
+  const readRows = () => sql(ROWS, APP)
   const moments: Moment[] = []
-  let last = 0
   /** The filler makes the log span several segments, so that the slot advances. */
-  const write = async (count: number) => {
-    for (let i = 0; i < count; i++) {
-      const filler = `(SELECT string_agg(md5(random()::text), '') FROM generate_series(1, ${1 + randomInt(random, 30_000)}))`
-      await sql(`INSERT INTO rows VALUES (${++last}, ${filler}) ON CONFLICT DO NOTHING`)
-      await pause(2)
-      moments.push({ at: new Date().toISOString(), rows: await sql(ROWS) })
-    }
+  const insertion = (fillers: number) => [
+    `INSERT INTO rows SELECT ${moments.length}, string_agg(md5(random()::text), '') FROM generate_series(1, ${fillers}) ON CONFLICT DO NOTHING`,
+    `SELECT extract(epoch FROM clock_timestamp()), (${ROWS}) FROM pg_sleep(0.002)`,
+  ]
+  const note = (output: string) => {
+    const [seconds, rows = ''] = output.split('|')
+    moments.push({ at: new Date(Number(seconds) * 1_000).toISOString(), rows })
   }
+  const write = async (count: number) => {
+    for (let i = 0; i < count; i++) note(await sql(insertion(1 + randomInt(random, 30_000)), APP))
+  }
+  /** Writes to whichever server answers. */
+  const whileWriting = async (work: () => Promise<unknown>) => {
+    const done = new AbortController()
+    const writing = (async () => {
+      for (; !done.signal.aborted; await pause(WRITE_PAUSE_MS)) {
+        for (const nodeId of WORKERS) {
+          const output = await cluster.sql(nodeId, insertion(2_000), APP)
+          if (output !== undefined) note(output)
+        }
+      }
+    })()
+    await work().finally(() => done.abort())
+    await writing
+  }
+  const untilWritten = (count: number, before = moments.length) =>
+    eventually(
+      async () => moments.length,
+      (length) => length >= before + count,
+    )
   /** Waits until the present is in the period, which needs a new physical copy after a restore. */
   const untilCovered = async () => {
     const now = new Date().toISOString()
@@ -78,30 +101,112 @@ async function run(t: TestContext, cleanup: Cleanup): Promise<void> {
     const { code, stderr, stdout } = await cluster.attempt('backups', 'restore', 'db', '--at', at, '--yes')
     assert.equal(code, 0, stderr)
     assert.ok((stdout + stderr).includes(`its log up to ${at}`))
-    assert.equal(await sql(ROWS), rows, `at ${at}`)
-    await untilCovered()
+    assert.equal(await readRows(), rows, `at ${at}`)
+  }
+  const setUp = (...more: string[]) =>
+    cluster.run('backups', 'set', 'db', '--to', 'node:c1', '--continuous', '--cron', '0 0 29 2 *', ...more)
+  const whileStopped = async (work: (data: string) => unknown) => {
+    const nodeId = await place()
+    await cluster.run('stop', 'db')
+    await eventually(
+      async () => existsSync(join(cluster.dataOf(nodeId), 'main/postmaster.pid')),
+      (isRunning) => !isRunning,
+    )
+    await work(join(cluster.dataOf(nodeId), 'main'))
+    await cluster.run('start', 'db')
+    await untilWritten(3)
+  }
+  /** The repository then holds a history that the server abandons. */
+  const storeMore = async () => {
+    await untilWritten(6)
+    await cluster.run('backups', 'db', '--scan')
+  }
+  const fault = (name: keyof typeof cluster.faults) => () =>
+    whileWriting(async () => {
+      const victim = ['c1', await place()][randomInt(random, 2)] as string
+      t.diagnostic(`of ${victim}`)
+      await cluster.faults[name](victim, randomInt(random, 8_000))
+    })
+  const events: Record<string, () => Promise<void>> = {
+    kill: fault('kill'),
+    partition: fault('partition'),
+    'full disk': fault('full disk'),
+    move: () => whileWriting(async () => cluster.run('move', 'db', await other(), '--yes')),
+    async 'backup while stopped'() {
+      await whileWriting(() => whileStopped(() => cluster.run('backups', 'run', 'db')))
+      await write(1)
+      const expected = await readRows()
+      await cluster.run('backups', 'restore', 'db', '--yes')
+      assert.equal(await readRows(), expected)
+    },
+    import: () =>
+      whileWriting(async () => {
+        await cluster.run('data', 'export', 'db', 'export.tar', '--yes')
+        await storeMore()
+        await cluster.run('data', 'import', 'db', 'export.tar', '--yes')
+        rmSync(join(cluster.cwd, 'export.tar'))
+      }),
+    'disk snapshot': () =>
+      whileWriting(async () => {
+        const snapshot = join(cluster.cwd, 'snapshot')
+        await whileStopped((data) => execFileSync('cp', ['-a', data, snapshot]))
+        await storeMore()
+        await whileStopped((data) => {
+          rmSync(data, { recursive: true })
+          execFileSync('mv', [snapshot, data])
+        })
+        await until(({ log_problem: problem }) => problem?.includes('went back to an earlier state'))
+      }),
+    'deleted log': () =>
+      whileWriting(async () => {
+        await storeMore()
+        rmSync(cluster.repository('db_wal'), { recursive: true, maxRetries: 5 })
+        assert.match((await cluster.attempt('backups', 'run', 'db')).stderr, /Warning: .*db_wal is missing/)
+        const { recoverable, log_problem: problem = '' } = await status()
+        assert.deepEqual([recoverable, existsSync(cluster.repository('db_wal/config'))], [undefined, false])
+        assert.match(problem, /--new-repository/)
+        await setUp('--new-repository')
+      }),
+    'stale lock': () =>
+      whileWriting(async () => {
+        const { password } = JSON.parse(await cluster.run('backups', 'key', 'db', '-o', 'json'))
+        await leaveStaleLock({ repository: cluster.repository('db_wal'), password }, cluster.cwd)
+      }),
   }
 
-  await sql('CREATE TABLE IF NOT EXISTS rows (n int PRIMARY KEY, filler text)')
-  await cluster.run('backups', 'set', 'db', '--to', 'node:c1', '--continuous', '--cron', '0 0 29 2 *')
-  await cluster.run('backups', 'run', 'db')
-  const events = shuffle(random, [...EVENTS])
+  await sql(`CREATE ROLE ${APP.user} LOGIN PASSWORD '${APP.password}'`)
+  await sql(`CREATE DATABASE ${APP.database} OWNER ${APP.user}`)
+  await sql('CREATE TABLE rows (n int PRIMARY KEY, filler text)', APP)
+  await setUp()
+  const names = process.env['P2P_TEST_EVENTS']?.split(',') ?? shuffle(random, Object.keys(events))
+  let mayHaveCrashed = false
   for (let round = 0; round < ROUNDS; round++) {
-    await write(6)
-    const [event, victim] = [
-      events[round % events.length] ?? 'move',
-      ['c1', await place()][randomInt(random, 2)] as string,
-    ]
-    t.diagnostic(`${event} of ${victim}`)
-    if (event === 'move') await cluster.run('move', 'db', await other(), '--yes')
-    else await cluster.faults[event](victim, randomInt(random, 8_000))
-    await write(6)
+    const name = names[round % names.length] as string
+    t.diagnostic(name)
+    await cluster.run('backups', 'run', 'db')
+    const first = moments.length
+    await write(3)
+    await (events[name] as () => Promise<void>)()
     await untilCovered()
-    // From the second round on, this may be before an earlier restore.
-    await restore(moments[randomInt(random, round === 0 ? moments.length : 12)] as Moment)
+    await write(3)
+    await cluster.run('backups', 'db', '--scan')
+    const { recoverable: periods = [] } = await status()
+    const shown = (from: number) =>
+      moments
+        .slice(from)
+        .filter(({ at }) =>
+          periods.some(
+            (period) => Date.parse(period.from) <= Date.parse(at) && Date.parse(at) <= Date.parse(period.to),
+          ),
+        )
+    // The second time may be before an earlier restore.
+    for (const choices of [shown(first), shown(0)]) await restore(choices[randomInt(random, choices.length)] as Moment)
+    // PostgreSQL cannot survive without room for its log.
+    mayHaveCrashed ||= name === 'full disk'
+    if (!mayHaveCrashed)
+      assert.doesNotMatch(await cluster.run('logs', 'db', '--limit', '1000'), /terminated by signal|reinitializing/)
   }
-  await write(2)
-  await restore(moments.at(-4) as Moment)
+  await untilCovered()
   await write(2)
   assert.match(await cluster.run('backups', 'db', '--scan'), /postgres-copy/)
   assert.match((await cluster.attempt('backups', 'verify', 'db')).stderr, /has 1 table as of/)
@@ -110,7 +215,7 @@ async function run(t: TestContext, cleanup: Cleanup): Promise<void> {
     const { code, stderr } = await cluster.attempt('backups', 'restore', 'db', '--at', '1d', '--yes')
     assert.notEqual(code, 0)
     assert.match(stderr, /cannot be restored to .* Its log covers \d{4}/)
-    assert.equal(await sql(ROWS), moments.at(-1)?.rows)
+    assert.equal(await readRows(), moments.at(-1)?.rows)
   })
 
   await t.test('restic and PostgreSQL alone can do the same, as the guide says', async (own) => {
@@ -123,7 +228,7 @@ async function run(t: TestContext, cleanup: Cleanup): Promise<void> {
     chmodSync(directory, 0o777)
     const script = `mkdir -m 700 "$PGDATA"; restic --no-lock dump ${base?.id} /base.tar | tar -xf - -C "$PGDATA"
 ${block}
-echo "${ROWS}" | runuser -u postgres -- postgres --single postgres`
+echo "${ROWS}" | runuser -u postgres -- postgres --single ${APP.database}`
     const env = {
       PATH: `${RESTIC.oldest}:${process.env['PATH']}:/usr/lib/postgresql/15/bin`,
       RESTIC_REPOSITORY: repository,
@@ -160,7 +265,7 @@ echo "${ROWS}" | runuser -u postgres -- postgres --single postgres`
     for (const [path, bytes] of added) writeFileSync(path, bytes)
     assert.notEqual(code, 0)
     assert.match(stderr, /The log cannot be read after \d{4}-\S+Z\. Restore to an earlier time with --at/)
-    assert.equal(await sql(ROWS), moments.at(-1)?.rows)
+    assert.equal(await readRows(), moments.at(-1)?.rows)
   })
 
   await t.test('gives up the period when the log exceeds its limit, and begins again', async () => {
@@ -190,14 +295,14 @@ echo "${ROWS}" | runuser -u postgres -- postgres --single postgres`
     await write(2)
     await untilCovered()
     const [lost, spare] = [await place(), await other()]
-    const expected = await sql(ROWS)
+    const expected = await readRows()
     const back = Promise.withResolvers<void>()
     const outage = cluster.whilePartitioned(lost, back.promise)
     await until(({ restore_node: node }) => node)
-    await cluster.sql(lost, 'INSERT INTO rows VALUES (-1)')
+    await cluster.sql(lost, 'INSERT INTO rows VALUES (-1)', APP)
     await cluster.run('backups', 'restore', 'db', '--node', spare, '--yes').finally(() => back.resolve())
     await outage
-    assert.equal(await sql(ROWS), expected)
+    assert.equal(await readRows(), expected)
     await untilCovered()
     assert.equal(await sql('SELECT count(*) FROM pg_replication_slots'), '1')
     await cluster.run('backups', 'unset', 'db')

@@ -8,6 +8,7 @@ import { startCluster } from '../../e2e/support/cluster.ts'
 import { makeMachines, type TestMachine } from '../../e2e/support/namespaces.ts'
 import { type Cleanup, makeHome, type NodeProcess, p2p, p2pRunner } from '../../e2e/support/node-process.ts'
 import { getJson, signIn } from '../../e2e/support/node-api.ts'
+import { dataDirectoryOf } from '../../../src/service/index.ts'
 import { mount } from './scenario.ts'
 
 export const WORKERS = ['w1', 'w2']
@@ -34,9 +35,13 @@ const startScript = (segmentMb: number): string => `#!/bin/sh
 PATH=$PATH:${POSTGRES}
 if [ ! -s "$PGDATA/PG_VERSION" ]; then
   initdb --username=postgres --auth=trust --no-sync --wal-segsize=${segmentMb} || exit
-  printf '%s\\n' 'host all all all trust' 'host replication all all trust' >> "$PGDATA/pg_hba.conf"
+  printf '%s\\n' 'host all app all scram-sha-256' 'host all all all trust' 'host replication all all trust' >> "$PGDATA/pg_hba.conf"
 fi
 exec postgres -h 0.0.0.0 -k ''`
+
+/** The login of an application, which a scenario may create. Unlike the superuser, it needs its password. */
+export const APP = { user: 'app', password: 'secret', database: 'shop' }
+const SUPERUSER = { user: 'postgres', password: '', database: 'postgres' }
 
 const execute = promisify(execFile)
 
@@ -112,6 +117,8 @@ export async function startWithDatabase(cleanup: Cleanup, { segmentMb = 1 } = {}
     whilePartitioned,
     run,
     machineOf,
+    cwd,
+    dataOf: (nodeId: string) => dataDirectoryOf(disks.get(nodeId) as string, 'db'),
     /** Returns the directory of a repository that the coordinator stores. */
     repository: (name: string) => join(disks.get('c1') as string, 'service-backups', name),
     get: <T>(path: string) => getJson<T>(api, path),
@@ -119,11 +126,27 @@ export async function startWithDatabase(cleanup: Cleanup, { segmentMb = 1 } = {}
     attempt: (...args: string[]) => p2p(args, cli),
     logs: () => NODES.map((nodeId) => `# ${nodeId}\n${nodeOf(nodeId).output().slice(-20_000)}`).join('\n'),
     /** Queries a node's server over the control network, which no partition cuts. @returns undefined if that fails */
-    sql: (nodeId: string, query: string): Promise<string | undefined> =>
+    sql: (
+      nodeId: string,
+      query: string | string[],
+      { user, password, database } = SUPERUSER,
+    ): Promise<string | undefined> =>
       execute(
         join(POSTGRES, 'psql'),
-        ['-XqAtw', '-h', machineOf(nodeId).controlAddress, '-U', 'postgres', '-c', query],
+        [
+          '-XqAtw',
+          '-h',
+          machineOf(nodeId).controlAddress,
+          '-U',
+          user,
+          '-d',
+          database,
+          '-v',
+          'ON_ERROR_STOP=1',
+          ...[query].flat().flatMap((each) => ['-c', each]),
+        ],
         {
+          env: { ...process.env, PGPASSWORD: password },
           timeout: 30_000,
         },
       ).then(

@@ -124,4 +124,16 @@ test('PostgreSQL in containers', { skip: NO_ENGINE || (missing && `needs ${missi
     assert.equal(await contents('staging'), expected)
     await assert.rejects(inside('staging', 'PGPASSWORD=wrong psql -h 127.0.0.1 -c ""'), /authentication failed/)
   })
+
+  await t.test('a restore to just before DROP DATABASE brings it back, and names the unlogged tables', async () => {
+    await inside(
+      'shop',
+      'createdb archive; psql -d archive -c "create table orders as select 42; create unlogged table carts ()"',
+    )
+    const at = new Date().toISOString()
+    await inside('shop', 'dropdb archive')
+    assert.match(await run('backups', 'restore', 'shop', '--at', at, '--yes'), /come back empty: archive\.carts/)
+    await untilUp('shop')
+    assert.equal((await inside('shop', 'psql -d archive -Atc "table orders"')).trim(), '42')
+  })
 })

@@ -8,6 +8,9 @@ import { test, type TestContext } from 'node:test'
 import { promisify } from 'node:util'
 import { MARIADB } from '../../scripts/parts.ts'
 import { toolsOf } from '../../src/data/backups/databases.ts'
+import { checkRestore, checkTestRestore } from '../../src/data/backups/restore-check.ts'
+import type { ScriptRunner } from '../../src/data/backups/service-script.ts'
+import type { BackupFormat } from '../../src/data/contract/service-backups.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { isLeftOut } from './support/left-out.ts'
 import { eventually } from './support/node-process.ts'
@@ -48,6 +51,22 @@ async function server(t: TestContext, variables: Variables, scripts: { start: st
   return run
 }
 
+/** Checks a server as a restore does, or as a test restore does. */
+function checks(run: Awaited<ReturnType<typeof server>>, format: BackupFormat, variables: Variables = {}) {
+  const runner: ScriptRunner = async ({ line, env, output }) => {
+    const printed = await run(line, '', { ...env, ...variables })
+    await output?.(Buffer.from(printed))
+  }
+  const source = (tables: number) => ({
+    task: { directory: 'db', id: '', format, tables },
+    signal: new AbortController().signal,
+  })
+  return {
+    restore: async (tables: number) => (await checkRestore(runner, source(tables))).join('\n'),
+    test: (tables: number) => checkTestRestore(runner, source(tables)),
+  }
+}
+
 test('a PostgreSQL dump loads after init scripts', lacks('nginx, mosquitto, gunicorn, postgres'), async (t) => {
   const asOwner = process.getuid?.() === 0 ? 'setpriv --reuid postgres --regid postgres --clear-groups' : ''
   const psql = 'psql -XqAt -v ON_ERROR_STOP=1 -U postgres -h "$D"'
@@ -74,13 +93,28 @@ exec ${asOwner} $bin/postgres -D main -h '' -k "$D" -F`
   await staging(load, dumped, OTHER)
   assert.deepEqual([await staging(`${psql} -d shop`, 'table notes'), await password()], [`${row}\n`, before])
   await assert.rejects(staging(load, dumped, { ...OTHER, POSTGRES_DB: 'staging' }), /no database staging.*shop/)
+
+  await t.test('what is missing, empty or closed is reported', async () => {
+    const { restore, test: testRestore } = checks(production, 'postgres-copy')
+    assert.equal(await restore(1), '')
+    assert.match(await restore(2), /Warning: .* 1 tables, but had 2/)
+    await assert.rejects(testRestore(2), /1 tables, but had 2/)
+    await production(`${psql} -d shop`, 'create unlogged table carts (); create unlogged table "Old carts" ()')
+    assert.match(await testRestore(1), /has 1 table\. Warning: .*empty: shop\."Old carts", shop\.carts\. /)
+    assert.match(await checks(production, 'postgres', { POSTGRES_DB: 'gone' }).restore(1), /"gone" does not exist/)
+    await production(psql, "alter database shop set session_preload_libraries = 'missing'")
+    await assert.rejects(restore(1), /could not access file "missing"/)
+    // This is the first thing that DROP DATABASE does.
+    await production(psql, "update pg_database set datconnlimit = -2 where datname = 'shop'")
+    await assert.rejects(restore(1), /DROP DATABASE had already begun for shop.*earlier time/)
+  })
 })
 
-test("a MariaDB dump keeps another service's passwords", lacks('mariadb'), async (t) => {
+test("a MariaDB dump keeps the service's current passwords", lacks('mariadb'), async (t) => {
   const client = 'mariadb --no-defaults -N --socket="$D/socket"'
   const start = `set -- --no-defaults --basedir=${MARIADB}/usr --datadir="$D/main" --user="$(id -un)" --innodb-log-file-size=4M
 mariadb-install-db "$@" --skip-test-db --auth-root-authentication-method=normal
-exec mariadbd "$@" --skip-networking --socket="$D/socket"`
+exec mariadbd "$@" --log-bin=changes --server-id=1 --skip-networking --socket="$D/socket"`
   const mariadb = async (password: string) => {
     const variables = {
       MARIADB_ROOT_PASSWORD: password,
@@ -100,8 +134,22 @@ exec mariadbd "$@" --skip-networking --socket="$D/socket"`
   const [production, staging] = await Promise.all([mariadb('first'), mariadb("it's a \\ $second")])
   const as = (user: string): string => `MYSQL_PWD=$MYSQL_PASSWORD ${client} -u${user} shop`
   await production(as('app'), 'create table orders as select 42')
+  // With a binary log, a function that is not declared as deterministic needs this setting.
+  await production(
+    as('root'),
+    'set global log_bin_trust_function_creators = 1; create function total() returns int return (select * from orders)',
+  )
   const dumped = await production(dump)
-  await staging(load, dumped, OTHER)
-  for (const user of ['app', 'root']) assert.equal(await staging(as(user), 'select * from orders'), '42\n')
+  // Without OTHER, staging stands for the same service after a change of its passwords.
+  for (const variables of [{}, OTHER]) {
+    await staging(load, dumped, variables)
+    for (const user of ['app', 'root']) assert.equal(await staging(as(user), 'select total()'), '42\n')
+  }
+  assert.equal(await checks(staging, 'mysql').restore(1), '')
+  assert.match(
+    await checks(staging, 'mysql', { MYSQL_USER: 'newer' }).restore(1),
+    /Warning: .*Access denied for user 'newer'/,
+  )
+  await assert.rejects(checks(staging, 'mysql', { MARIADB_ROOT_PASSWORD: 'first' }).restore(1), /Access denied/)
   await assert.rejects(staging(load, dumped, { ...OTHER, MYSQL_DATABASE: 'staging' }), /no database staging/)
 })

@@ -11,7 +11,7 @@ import { databaseOf, holdsDatabase, toolsOf, volumesBesideDatabase } from './dat
 import { isolated, isolationGap, NO_PRIVATE_NETWORK } from './isolation.ts'
 import { type CopySource, recoverCopy } from './postgres-copy.ts'
 import { openPrivateNetwork } from './private-network.ts'
-import { COMMON, factsOf } from './service-script.ts'
+import { checkTestRestore } from './restore-check.ts'
 import { TemporaryCopy, type TemporaryCopyNeeds } from './temporary-copy.ts'
 
 const COPY_PREFIX = 'p2p-restore-'
@@ -176,7 +176,8 @@ export class BackupRestorer {
       }
       await workspace.copy.stop()
       await workspace.copy.start(databaseOf(spec.manifest) !== undefined, signal)
-      return `Restored into a temporary copy, which became healthy${await checkedContents(restore, workspace)}`
+      const contents = await checkTestRestore((script) => workspace.copy.run(script), restore)
+      return `Restored into a temporary copy, which became healthy${contents}`
     })
   }
 
@@ -189,7 +190,10 @@ export class BackupRestorer {
     // The user's command may talk to the service's own server.
     const needsServer = tools !== undefined || isDatabase || (hasPorts && hasOwnNetwork && isSelfContained)
     try {
-      if (task.format === 'postgres-copy') return await recoverCopy(copy, restore, hasOwnNetwork)
+      if (task.format === 'postgres-copy') {
+        await recoverCopy(copy, restore, hasOwnNetwork)
+        return await restore.check?.(copy)
+      }
       if (needsServer && runsProgram(spec.kind)) await copy.start(isDatabase, signal)
       if (tools?.loadsOffline) await copy.stop()
       const line = tools?.load ?? task.load ?? ''
@@ -299,19 +303,6 @@ function manifestFor({ task, spec: { manifest }, isOtherService }: Restore): Ser
   const { mounts, fileMounts, volumes, tmpfs } = container
   const rest = { mounts: others(mounts), fileMounts: others(fileMounts), volumes: others(volumes) }
   return { ...manifest, container: { ...container, ...rest, tmpfs: { ...others(tmpfs), [INIT_SCRIPTS]: '' } } }
-}
-
-/** An empty database passes a health check too. The log may have dropped tables, but not the server's identity, which the recovery checks. */
-async function checkedContents({ task, signal }: Restore, { copy }: Workspace): Promise<string> {
-  const database = databaseFor(task.format)
-  if (database === undefined || task.tables === undefined) return ''
-  const line = `${COMMON}await sh -c "$P2P_BACKUP_FACTS"; exec sh -c "$P2P_BACKUP_FACTS"`
-  const env = { P2P_BACKUP_FACTS: toolsOf(database).facts }
-  const facts = await factsOf((script) => copy.run(script), { title: 'Counting the tables', line, env, signal })
-  const tables = Number(facts['tables'])
-  if (!task.replay && !(tables >= task.tables))
-    throw new Error(`The restored database has ${tables} tables, but had ${task.tables} when its backup began`)
-  return `, and has ${tables} ${tables === 1 ? 'table' : 'tables'}${task.replay ? ` as of ${task.replay.until}` : ''}`
 }
 
 /** A test restore runs unattended beside the real service, so nothing is started that could reach that service's data or the outside world. */

@@ -138,7 +138,12 @@ const TASK_RESULT = z.object({
   unreadable: TEXT.optional(),
   /** Why the database cannot be dumped, or not copied physically. `is_unknown` is set if it did not respond. */
   trial: z
-    .object({ no_dump: TEXT.optional(), no_copy: TEXT.optional(), is_unknown: z.boolean().optional() })
+    .object({
+      no_dump: TEXT.optional(),
+      no_copy: TEXT.optional(),
+      is_unknown: z.boolean().optional(),
+      unlogged: TEXT.optional(),
+    })
     .optional(),
   /** Set if the backup has limited how much log the server keeps for its slots. */
   has_set_limit: z.boolean().optional(),

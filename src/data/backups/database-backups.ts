@@ -2,12 +2,12 @@ import { cutReason } from '../../base/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
 import { type Clock, delay, HOUR_MS, idleTimer } from '../../base/time.ts'
 import { dataDirectoryOf, type HostCommand, type ServiceHost, type ServiceSpec } from '../../service/index.ts'
-import { databaseFor, type ServiceBackup } from '../contract/service-backups.ts'
+import { databaseFor, type ServiceBackup, unloggedNotes } from '../contract/service-backups.ts'
 import { entriesBeside } from './backup-restorer.ts'
 import type { TaskOf, TaskResult } from './backup-task.ts'
 import { databaseOf, toolsOf, toolVariables } from './databases.ts'
-import { describeServer, POSTGRES_COPY } from './postgres-copy.ts'
 import { beginLog, withQueryDeadline } from './postgres-log.ts'
+import { describeServer, POSTGRES_COPY, unloggedIn } from './postgres-copy.ts'
 import type { WriteChunk } from './repository.ts'
 import { factsOf, runScript, type ScriptRunner } from './service-script.ts'
 import { listens } from './temporary-copy.ts'
@@ -66,7 +66,8 @@ export class DatabaseBackups {
       try {
         if (manifest.container && (pid === undefined || !(await listens(pid, manifest))))
           throw new Error('It does not listen on any port')
-        return { no_copy: (await this.#facts(signal))['no_copy'] }
+        const facts = await this.#facts(signal)
+        return { no_copy: facts['no_copy'], ...unloggedIn(facts) }
       } catch (error) {
         signal.throwIfAborted()
         const reason = cutReason(messageOf(error))
@@ -100,7 +101,8 @@ export class DatabaseBackups {
     const server = { ...(await describeServer(this.run, facts, signal)), chain }
     const beside = await entriesBeside(dataDirectoryOf(this.#needs.stateDirectory, directory), server.path)
     const leftOut = `Warning: only PGDATA is backed up, and a restore leaves the rest as it is: ${beside.join(', ')}`
-    const notes = beside.length > 0 ? [cutReason(leftOut)] : []
+    const notes = unloggedNotes(directory, server).map((text) => `Warning: ${text}`)
+    if (beside.length > 0) notes.push(cutReason(leftOut))
     return { format, server, tables, hasSetLimit, notes, produce: reading(POSTGRES_COPY) }
   }
 

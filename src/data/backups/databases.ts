@@ -1,7 +1,7 @@
 import { posix } from 'node:path'
 import { type Manifest, programOf, type ServiceSpec } from '../../service/index.ts'
 import type { Database } from '../contract/service-backups.ts'
-import { POSTGRES_DUMP, POSTGRES_FACTS, POSTGRES_LOAD } from './postgres-tools.ts'
+import { POSTGRES_DUMP, POSTGRES_FACTS, POSTGRES_LOAD, POSTGRES_LOGIN } from './postgres-tools.ts'
 import { COMMON } from './service-script.ts'
 
 /*
@@ -21,12 +21,16 @@ interface DatabaseTools {
   facts: string
   dump: string
   load: string
+  /** Fails if the account or the database that the service's variables name for its clients cannot be used. */
+  login?: string
   /** Set if `load` replaces the files that the server has created, so the server must stop first. */
   loadsOffline?: true
   /** What the dump lacks, apart from other files. */
   omits?: string
   /** What another service does not get from the backup. */
   keeps?: string
+  /** The accounts that keep their current password when a service gets its own backup. */
+  current?: string
 }
 
 const SYSTEM_SCHEMAS = "'mysql', 'sys', 'performance_schema', 'information_schema'"
@@ -46,35 +50,48 @@ if [ -n "$P2P_DATA" ]; then
 fi
 `
 
-/**
- * The databases of init scripts are dropped first, and the dump replaces all users. MariaDB's image creates one for its health check, whose
- * password is in the new data directory. Another service also keeps the passwords in its variables, and must find the database that they name.
- */
-const MYSQL_LOAD = String.raw`${MYSQL}await "$client" "$@" -e 'SET GLOBAL max_allowed_packet = 1073741824'
-check=$(sed -n 's/^password=//p' /var/lib/mysql/.my-healthcheck.cnf 2>/dev/null || true)
+/** Reads the variables of either image. */
+const MYSQL_ACCOUNT = String.raw`${MYSQL}
 first() { if [ -n "$1" ]; then printf %s "$1"; elif [ -n "$2" ]; then printf %s "$2"; else secret "$3" "$4"; fi; }
-own() { [ -z "$P2P_IS_OTHER_SERVICE" ] || eval "first \"\$MARIADB_$1\" \"\$MYSQL_$1\" \"\$MARIADB_$1_FILE\" \"\$MYSQL_$1_FILE\""; }
+own() { eval "first \"\$MARIADB_$1\" \"\$MYSQL_$1\" \"\$MARIADB_$1_FILE\" \"\$MYSQL_$1_FILE\""; }
+database=$(own DATABASE) user=$(own USER) password=$(own PASSWORD)
+`
+
+const MYSQL_LOGIN = `${MYSQL_ACCOUNT}[ -z "$database" ] || set -- "$@" --database="$database"
+[ -z "$user" ] || [ -z "$password" ] || { set -- "$@" --user="$user"; MYSQL_PWD=$password; }
+"$client" "$@" -e 'SELECT 1'`
+
+/**
+ * The databases of init scripts are dropped first, and the dump replaces all users. The accounts in the service's variables then get their
+ * current passwords, which MySQL's password history must not refuse. So does the account that MariaDB's image creates for its health check.
+ * Another service must also find the database that its variables name. The original may have relaxed the checks that the settings turn off.
+ */
+const MYSQL_LOAD = String.raw`${MYSQL_ACCOUNT}await "$client" "$@" -e 'SET GLOBAL max_allowed_packet = 1073741824'
+"$client" "$@" -e 'SET GLOBAL log_bin_trust_function_creators = 1' </dev/null
+check=$(sed -n 's/^password=//p' /var/lib/mysql/.my-healthcheck.cnf 2>/dev/null || true)
 text() { printf "'%s'" "$(printf %s "$1" | sed "s/[\\\\']/\\\\&/g")"; }
-database=$(own DATABASE) user=$(own USER) tick=$(printf '\140')
+tick=$(printf '\140')
 name=$tick$(printf %s "$database" | sed "s/$tick/&&/g")$tick
 drops=$("$client" "$@" --default-character-set=utf8mb4 -Nr -e "SELECT concat('DROP DATABASE $tick', replace(schema_name, '$tick', '$tick$tick'), '$tick;')
   FROM information_schema.schemata WHERE schema_name NOT IN (${SYSTEM_SCHEMAS}) AND schema_name NOT LIKE '#mysql50#%'" </dev/null)
 {
-  printf '%s\n' 'SET NAMES utf8mb4; SET foreign_key_checks = 0;' "$drops"
+  printf '%s\n' 'SET NAMES utf8mb4; SET foreign_key_checks = 0, innodb_strict_mode = 0 /*!80013 , sql_require_primary_key = 0 */;' "$drops"
   cat
   echo "FLUSH PRIVILEGES; SET sql_mode = '';"
   [ -z "$check" ] || for host in localhost 127.0.0.1 ::1; do
     printf "ALTER USER IF EXISTS healthcheck@'%s' IDENTIFIED BY '%s';\n" "$host" "$check"
   done
-  [ -z "$P2P_IS_OTHER_SERVICE" ] || [ -z "$MYSQL_PWD" ] || for host in localhost 127.0.0.1 % "$(own ROOT_HOST)"; do
+  printf "/*!80003 DELETE FROM mysql.password_history WHERE user IN ('root', '%s') */;\n" "$(printf %s "$user" | tr -cd 'A-Za-z0-9_.-')"
+  [ -z "$MYSQL_PWD" ] || for host in localhost 127.0.0.1 % "$(own ROOT_HOST)"; do
     [ -z "$host" ] || printf 'ALTER USER IF EXISTS root@%s IDENTIFIED BY %s;\n' "$(text "$host")" "$(text "$MYSQL_PWD")"
   done
-  if [ -n "$user" ]; then
-    printf 'CREATE USER IF NOT EXISTS %s; ALTER USER %s IDENTIFIED BY %s;\n' "$(text "$user")" "$(text "$user")" "$(text "$(own PASSWORD)")"
+  if [ -n "$user" ] && [ -n "$P2P_IS_OTHER_SERVICE" ]; then
+    printf 'CREATE USER IF NOT EXISTS %s;\n' "$(text "$user")"
     [ -z "$database" ] || printf 'GRANT ALL ON %s.* TO %s;\n' "$name" "$(text "$user")"
   fi
+  [ -z "$user" ] || [ -z "$password$P2P_IS_OTHER_SERVICE" ] || printf 'ALTER USER IF EXISTS %s IDENTIFIED BY %s;\n' "$(text "$user")" "$(text "$password")"
 } | "$client" "$@" --binary-mode --max-allowed-packet=1G
-[ -z "$database" ] || "$client" "$@" --database="$database" -e 'SELECT 1' >/dev/null ||
+[ -z "$P2P_IS_OTHER_SERVICE" ] || [ -z "$database" ] || "$client" "$@" --database="$database" -e 'SELECT 1' >/dev/null ||
   { echo "ERROR: the backup has no database $database. Give both services the same MYSQL_DATABASE or MARIADB_DATABASE" >&2; exit 1; }`
 
 const MONGODB = String.raw`${COMMON}
@@ -124,8 +141,10 @@ const TOOLS: Readonly<Record<Database, DatabaseTools>> = {
     facts: COMMON + POSTGRES_FACTS,
     dump: COMMON + POSTGRES_DUMP,
     load: COMMON + POSTGRES_LOAD,
+    login: COMMON + POSTGRES_LOGIN,
     omits: 'changes to postgresql.conf',
     keeps: 'its own settings and passwords',
+    current: 'its superuser',
   },
   mysql: {
     title: 'MariaDB or MySQL (mariadb-dump or mysqldump)',
@@ -138,8 +157,10 @@ const TOOLS: Readonly<Record<Database, DatabaseTools>> = {
     dump: `${MYSQL}"$dumper" --version | grep -qi mariadb || set -- "$@" --set-gtid-purged=OFF
 exec "$dumper" "$@" --all-databases --single-transaction --routines --events --hex-blob --max-allowed-packet=1G`,
     load: MYSQL_LOAD,
+    login: MYSQL_LOGIN,
     omits: "MySQL's SET PERSIST settings, the history of MariaDB's system-versioned tables",
     keeps: 'the passwords in its variables',
+    current: 'the accounts in its variables',
   },
   mongodb: {
     title: 'MongoDB (mongodump)',
@@ -150,6 +171,7 @@ exec "$dumper" "$@" --all-databases --single-transaction --routines --events --h
     dump: `${MONGODB}run mongodump "$@"`,
     load: MONGODB_LOAD,
     keeps: 'its own users',
+    current: 'the root user in its variables',
   },
   redis: {
     title: 'Redis (redis-cli --rdb)',

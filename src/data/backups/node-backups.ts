@@ -36,8 +36,10 @@ import type { Destinations, OpenRepository } from './destinations.ts'
 import type { WriteChunk } from './repository.ts'
 import { dumpOld, loadNew } from './postgres-upgrade.ts'
 import { startRestic } from './restic-process.ts'
+import { checkRestore } from './restore-check.ts'
 import { RunningTask } from './running-task.ts'
 import { endLog, openLog, scanLog, storeLog, withLogDeadline, withQueryDeadline } from './postgres-log.ts'
+import type { TemporaryCopy } from './temporary-copy.ts'
 
 const OPENING: TaskProgress = { phase: 'opening', bytes: 0 }
 /** A backup that stops the services lets a job finish first, because both are often scheduled for the same hour. */
@@ -357,10 +359,13 @@ export class NodeBackups {
     }
     try {
       if (task.action === 'verify') return { notes: [await this.#restorer.verify(restore, task.may_start)] }
+      const notes: string[] = []
+      const check = async (copy: TemporaryCopy): Promise<void> =>
+        void notes.push(...(await checkRestore((script) => copy.run(script), restore)))
       return await this.#needs.exclusively(task, async () =>
         task.action === 'stage'
-          ? { copy: await this.#restorer.stage(restore, task.is_held) }
-          : { notes: await this.#restorer.restore(restore, (data) => (run.data = data)) },
+          ? { copy: await this.#restorer.stage({ ...restore, check }, task.is_held), notes }
+          : { notes: (await this.#restorer.restore({ ...restore, check }, (data) => (run.data = data))).concat(notes) },
       )
     } catch (error) {
       // Whatever reads the backup reports only that it ended early.

@@ -1,5 +1,6 @@
 import { posix } from 'node:path'
-import { COPIED_SERVER, type CopiedServer } from '../contract/service-backups.ts'
+import { cutText } from '../../base/cut-text.ts'
+import { COPIED_SERVER, UNLOGGED_CHARACTERS_MAX, type CopiedServer } from '../contract/service-backups.ts'
 import type { TaskOf } from './backup-task.ts'
 import { CONNECTION, PASSWORDS, PLATFORM, REQUIRE_DATABASE } from './postgres-tools.ts'
 import { COMMON, factsOf, outputOf, type ScriptRunner } from './service-script.ts'
@@ -26,7 +27,13 @@ export async function describeServer(
   const { lsn } = await factsOf(run, { title: 'The query of the server', line: POSITION, signal })
   const { data = '', pgdata = '', major_version: major } = facts
   const path = data === '' ? '' : posix.relative(data, pgdata)
-  return COPIED_SERVER.parse({ ...facts, path, major_version: Number(major), lsn: Number(lsn) })
+  const numbers = { major_version: Number(major), lsn: Number(lsn) }
+  return COPIED_SERVER.parse({ ...facts, ...unloggedIn(facts), ...numbers, path })
+}
+
+/** @param facts from `POSTGRES_FACTS` */
+export function unloggedIn({ unlogged }: Partial<Record<string, string>>): Pick<CopiedServer, 'unlogged'> {
+  return unlogged === undefined ? {} : { unlogged: cutText(unlogged, UNLOGGED_CHARACTERS_MAX) }
 }
 
 /** For scripts that run while the server does not. A program that sets no PGDATA has it where the original had. */
@@ -60,14 +67,39 @@ if [ -n "$P2P_BACKUP_IS_APART" ] && [ -f pg_hba.conf ]; then
 fi
 own`
 
-/** The copy's own segments are complete, which the log's last one may not be. Recovery fails unless it reaches the target. */
+/**
+ * With a time as its target, PostgreSQL replays everything before the first later commit, and DROP DATABASE deletes its files before it commits.
+ * This prints the positions of the transactions that ended on either side of the time, as arithmetic expressions.
+ */
+const AROUND_TARGET = String.raw`TZ=UTC LC_ALL=C PATH=/usr/lib/postgresql/$(cat PG_VERSION)/bin:$PATH pg_waldump --path=pg_wal --rmgr=Transaction \
+  --timeline="$(sed -n 's/^START TIMELINE: //p' backup_label)" --start="$(sed -n 's/^START WAL LOCATION: \([^ ]*\).*/\1/p' backup_label)" |
+  awk -v target="$P2P_BACKUP_TARGET" -v last=0 '/desc: (COMMIT|ABORT|PREPARE)/ && match($0, /[0-9]+-[0-9]+-[0-9]+ [0-9:]+\.[0-9]+/) {
+    time = substr($0, RSTART, RLENGTH)
+    match($0, /lsn: [0-9A-F\/]+/); split(substr($0, RSTART + 5, RLENGTH - 5), half, "/")
+    position = "(0x" half[1] "<<32)+0x" half[2]
+    if (time > target) { print last, position; exit }
+    last = position
+  }'`
+
+/**
+ * The copy's own segments are complete, which the log's last one may not be. Recovery stops after them and after the last commit before the
+ * target. If that is unknown, it gets the time, and fails unless it reaches it. It reads that before it knows any abbreviation of a time zone.
+ */
 const ADD_LOG = String.raw`${LOCATE}cd "$PGDATA"; mkdir p2p-log
 tar -xof - -C p2p-log; cat >/dev/null
 for file in pg_wal/*; do rm -f "p2p-log/$(basename "$file")"; done
+file=$(ls pg_wal | grep -E '^[0-9A-F]{24}$' | tail -n 1)
+end=$(((0x$(echo "$file" | cut -c 9-16) << 32) + (0x$(echo "$file" | cut -c 17-24) + 1) * $(wc -c <"pg_wal/$file")))
 find p2p-log -type f -exec sh -c 'mv "$@" pg_wal' sh {} +
 rmdir p2p-log; touch recovery.signal
-printf '%s\n' "recovery_target = ''" "recovery_target_lsn = ''" "recovery_target_name = ''" "recovery_target_xid = ''" \
-  "recovery_target_time = '$P2P_BACKUP_TARGET'" 'recovery_target_inclusive = on' 'recovery_target_action = promote' \
+stop="recovery_target_time = '$P2P_BACKUP_TARGET+00'" inclusive=on
+set -- $({ ${AROUND_TARGET}; } 2>/dev/null)
+if [ $# = 2 ] && [ $(($2)) -ge $end ]; then
+  [ $(($1)) -lt $end ] || end=$(($1 + 1))
+  stop=$(printf "recovery_target_lsn = '%X/%X'" $((end >> 32)) $((end & 0xffffffff))) inclusive=off
+fi
+printf '%s\n' "recovery_target = ''" "recovery_target_lsn = ''" "recovery_target_name = ''" "recovery_target_xid = ''" "recovery_target_time = ''" \
+  "$stop" "recovery_target_inclusive = $inclusive" 'recovery_target_action = promote' \
   'recovery_target_timeline = current' "restore_command = 'false'" "recovery_end_command = ''" >>postgresql.auto.conf
 own`
 
@@ -95,6 +127,12 @@ tick=$(printf '\140')
 PGUSER=$own PGHOST=$usual psql -Xw -d postgres -c '' </dev/null
 for file in "$PGDATA"/p2p-own/*; do mv -f "$file" "$PGDATA"; done
 rmdir "$PGDATA/p2p-own"`
+
+/** Formats a time as pg_waldump does, so that the two can be compared as text. */
+function serverTime(time: string): string {
+  const [seconds = '', fraction = ''] = time.replace('T', ' ').replace('Z', '').split('.')
+  return `${seconds}.${fraction.padEnd(6, '0').slice(0, 6)}`
+}
 
 export interface CopySource {
   task: Pick<TaskOf<'stage'>, 'directory' | 'id' | 'format' | 'load' | 'server' | 'tables' | 'replay'>
@@ -133,8 +171,7 @@ export async function recoverCopy(copy: TemporaryCopy, source: CopySource, isApa
   }
   await run({ title: 'Unpacking the copy', line: UNPACK, input: source.read(), signal })
   if (log) {
-    // PostgreSQL reads this setting before it knows any abbreviation of a time zone.
-    const target = { P2P_BACKUP_TARGET: log.target.replace('Z', '+00') }
+    const target = { P2P_BACKUP_TARGET: serverTime(log.target) }
     await run({ title: 'Unpacking the log', line: ADD_LOG, env: target, input: log.segments, signal })
   }
   await copy.start(true, signal, { skipsHealthCheck: true })

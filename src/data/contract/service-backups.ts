@@ -107,6 +107,8 @@ export function databaseFor(format: BackupFormat): Database | undefined {
 /** Names one unbroken history of a server's write-ahead log. A restore or a gap begins a new one. */
 export const LOG_CHAIN = z.string().regex(/^[\da-f]{8}$/)
 
+export const UNLOGGED_CHARACTERS_MAX = 160
+
 /** What a restore has to know about the server of a physical copy. */
 export const COPIED_SERVER = z.object({
   major_version: z.int(),
@@ -116,8 +118,20 @@ export const COPIED_SERVER = z.object({
   path: describe(z.string().max(256), "Of PGDATA within a program's data directory"),
   lsn: describe(z.number(), 'Position in the write-ahead log just before the copy began'),
   chain: describe(LOG_CHAIN.optional(), 'Set if the log that follows the copy is stored too'),
+  unlogged: describe(
+    z.string().max(UNLOGGED_CHARACTERS_MAX).optional(),
+    'Names of the unlogged tables, whose rows the copy lacks. A long list is truncated',
+  ),
 })
 export type CopiedServer = z.infer<typeof COPIED_SERVER>
+
+/** Says which rows a physical copy leaves out, if any. */
+export function unloggedNotes(name: string, { unlogged }: Pick<CopiedServer, 'unlogged'> = {}): string[] {
+  if (unlogged === undefined) return []
+  return [
+    `A physical copy of ${name} has no rows of unlogged tables, so these come back empty: ${unlogged}. To keep their rows, run ALTER TABLE … SET LOGGED, or back up with --logical`,
+  ]
+}
 
 export const BACKUP_ID = describe(
   z.string().regex(/^[\da-f]{8}$/, 'is not an ID from p2p backups'),

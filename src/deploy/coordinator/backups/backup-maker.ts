@@ -13,6 +13,7 @@ import {
   repositoryAt,
   type ServiceBackup,
   type ServiceBackups,
+  unloggedNotes,
 } from '../../../data/contract/service-backups.ts'
 import type { OrchestratorArtifacts } from '../orchestrator-artifacts.ts'
 import {
@@ -175,6 +176,8 @@ export class BackupMaker {
       return wanted
     }
     const reason = noDump ?? (format === 'postgres-copy' ? noCopy : undefined)
+    if (reason === undefined && format === 'postgres-copy')
+      operation.status.notes.push(...unloggedNotes(name, trial).map((text) => `Warning: ${text}`))
     if (reason === undefined) return wanted
     if (settings.continuous && format === 'postgres-copy')
       throw new Error(`${name} cannot be backed up continuously: ${reason}. Fix that, or omit --continuous`)

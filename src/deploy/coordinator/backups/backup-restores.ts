@@ -31,9 +31,10 @@ export class BackupRestores {
     const { nodeId, backup } = part
     const task = { action: 'stage', ...this.source(part), ...options } as const
     operation.status.total_bytes = backup.size_bytes
-    const { copy } = await this.#needs.withService(nodeId, task.service, operation.signal, () =>
+    const { copy, notes = [] } = await this.#needs.withService(nodeId, task.service, operation.signal, () =>
       this.#needs.tasks.run(nodeId, task, operation),
     )
+    operation.status.notes.push(...notes)
     return copy === undefined ? undefined : `${nodeId}-${copy}`
   }
 

@@ -15,6 +15,7 @@ import {
   backupSettingsProblem,
   type ServiceBackups,
   type ServiceBackupStatus,
+  unloggedNotes,
 } from '../../../data/contract/service-backups.ts'
 import { BACKUP_PHASES } from '../../../data/contract/backup-progress.ts'
 import { directoriesOf } from '../../contract/volumes.ts'
@@ -314,8 +315,8 @@ export class ClusterBackups implements ServiceBackups {
       groupOf: (directory) => this.#groupOf(directory),
       recoverable: this.#recoverable.bind(this),
       differingAccounts: (source, target) => differingAccounts(source, target, this.#needs),
-      differences: ({ name, deployment }, format, isOtherService) =>
-        differencesOf(name, this.#needs.artifacts.get(deployment.artifact)?.manifest, format, isOtherService),
+      differences: (target, format, isOtherService) =>
+        differencesOf(target, this.#needs.artifacts.get(target.deployment.artifact)?.manifest, format, isOtherService),
     }
   }
 
@@ -333,11 +334,13 @@ export class ClusterBackups implements ServiceBackups {
     { directory, nodeId, backup: source }: Pick<Step<'stage'>, 'directory' | 'nodeId' | 'backup'>,
     isHeld: boolean,
     context: TaskContext,
-  ): Promise<{ copy: string | undefined; backup: BackupSource } | StepResult> {
+  ): Promise<{ copy: string | undefined; backup: BackupSource; notes: string[] } | StepResult> {
     const { name, id, withoutIsolation, isLatest } = source
     let { until } = source
     let copy: string | undefined
+    let notes: string[] = []
     const failure = await this.#runStep(name, directory, context, async (operation) => {
+      notes = operation.status.notes
       const record = this.#configured(name)
       const backup = record.backups.find((each) => each.id === id)
       if (!backup) throw new Error(`Backup ${id} of ${name} has been pruned`)
@@ -351,7 +354,7 @@ export class ClusterBackups implements ServiceBackups {
       copy = await this.#restores.stage(part, { is_held: isHeld, without_isolation: withoutIsolation }, operation)
       return `Backup ${id} ${copy === undefined ? 'waits for its services to stop' : 'is staged'}`
     })
-    return failure ?? { copy, backup: { ...source, until } }
+    return failure ?? { copy, backup: { ...source, until }, notes }
   }
 
   /** @throws {DeployError} P2P_DEPLOY_REFUSED */
@@ -473,6 +476,7 @@ export class ClusterBackups implements ServiceBackups {
     const { manifest } = artifacts.get(directory.deployment.artifact) ?? {}
     const leftOut = [
       ...(record.settings ? leftOutOf(directory, manifest, status.format, record.settings) : []),
+      ...unloggedNotes(name, lastGood?.server),
       ...homeWarnings(this.#needs.reconciler.reports(), directory.services),
     ]
     return {

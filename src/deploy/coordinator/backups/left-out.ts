@@ -1,5 +1,10 @@
-import { type BackupFormat, type BackupSettings, databaseFor } from '../../../data/contract/service-backups.ts'
-import { databaseOf, isDatabasePath, toolsOf, volumesBesideDatabase } from '../../../data/index.ts'
+import {
+  type BackupFormat,
+  type BackupSettings,
+  type Database,
+  databaseFor,
+} from '../../../data/contract/service-backups.ts'
+import { databaseOf, holdsDatabase, isDatabasePath, toolsOf, volumesBesideDatabase } from '../../../data/index.ts'
 import type { Manifest } from '../../../service/index.ts'
 import type { BackupRecord } from './backup-records.ts'
 import type { DataDirectory } from './data-directories.ts'
@@ -72,7 +77,7 @@ export function omissionsOf(name: string, manifest: Manifest | undefined, format
 
 /** Says how a restored database differs from the original. */
 export function differencesOf(
-  name: string,
+  { name, deployment }: DataDirectory,
   manifest: Manifest | undefined,
   format: BackupFormat,
   isOtherService: boolean,
@@ -80,9 +85,22 @@ export function differencesOf(
   const database = databaseFor(format)
   const keeps = database && isOtherService ? toolsOf(database).keeps : undefined
   const hasSeeds = database === 'mongodb' && (isOtherService || !manifest?.container)
+  const isOwn =
+    !isOtherService && manifest && holdsDatabase(name, manifest, { ...deployment, name: deployment.service })
   return [
+    ...(isOwn ? passwordNotes(name, databaseOf(manifest), format) : []),
     ...(keeps === undefined ? [] : [`${name} keeps ${keeps}`]),
     ...(hasSeeds ? [`Collections that the init scripts of ${name} create exist even if the backup lacks them`] : []),
     ...omissionsOf(name, manifest, format),
+  ]
+}
+
+/** A database keeps its accounts with its data, so a password that has been changed since the backup would lock its user out. */
+function passwordNotes(name: string, database: Database | undefined, format: BackupFormat): string[] {
+  const current = database && toolsOf(database).current
+  if (current === undefined || format === 'dump') return []
+  const except = format === 'files' ? '' : `, except for ${current}`
+  return [
+    `The passwords in ${name} return to those in the backup${except}. If you have changed one since, change it again`,
   ]
 }

@@ -3,7 +3,7 @@ import type { NodeId } from '../../../base/identity.ts'
 import { spanText } from '../../../base/relative-time.ts'
 import { periodsText } from '../../../data/contract/backup-progress.ts'
 import type { RestoreRequest } from '../../../data/contract/restores.ts'
-import type { BackupFormat, ServiceBackup } from '../../../data/contract/service-backups.ts'
+import { type BackupFormat, type ServiceBackup, unloggedNotes } from '../../../data/contract/service-backups.ts'
 import { separateDataText } from './backup-maker.ts'
 import { type DataDirectory, noBackups, refusal } from './data-directories.ts'
 import { isAfter } from './log-periods.ts'
@@ -106,6 +106,7 @@ export function planRestore(
         ? `${source} goes back to ${what}, and loses the changes of the last ${age}`
         : `All data of ${target.name} is replaced with ${what} of ${source}, which is ${age} old`,
       ...facts.differences(target, backup.format, source !== target.name),
+      ...unloggedNotes(source, backup.server).map((text) => `Warning: ${text}`),
     )
   }
   for (const [source, { backup, isGuess }] of [...chosen].sort(([a], [b]) => a.localeCompare(b))) {

@@ -52,8 +52,9 @@ export function dataSteps(
         if (step.copy !== undefined) return DONE
         const staged = await backups.stage(step, false, context)
         if ('state' in staged) return staged
-        await context.save(staged)
-        return DONE
+        const { notes, ...result } = staged
+        await context.save(result)
+        return { ...DONE, ...(notes.length > 0 && { notes }) }
       },
     },
     convert: {
@@ -179,11 +180,13 @@ async function swap(needs: DataStepNeeds, step: Step<'swap'>, context: StepConte
   const { directory, nodeId, backup } = step
   let copy =
     step.copy ?? stepsOf(context.operation(), 'stage', 'convert').findLast((each) => each.directory === directory)?.copy
+  const notes: string[] = []
   if (copy === undefined && backup) {
     const staged = await backups.stage({ directory, nodeId, backup }, true, context)
     if ('state' in staged) return staged
-    await context.save(staged)
+    await context.save({ copy: staged.copy, backup: staged.backup })
     copy = staged.copy
+    notes.push(...staged.notes)
   }
   const id = copy as string
   let mayHaveSwapped = step.hasBegun === true
@@ -197,7 +200,10 @@ async function swap(needs: DataStepNeeds, step: Step<'swap'>, context: StepConte
     await copies.swapOn(nodeId, directory, id)
   })
   await backups.replaced(directory, backup)
-  return { ...DONE, notes: [`Any previous data is kept. To restore or delete it, see: p2p data ${directory}`] }
+  return {
+    ...DONE,
+    notes: [...notes, `Any previous data is kept. To restore or delete it, see: p2p data ${directory}`],
+  }
 }
 
 async function unswap(needs: DataStepNeeds, step: Step<'unswap'>, context: StepContext<'unswap'>): Promise<StepResult> {

@@ -108,7 +108,14 @@ test('PostgreSQL in containers', { skip: NO_ENGINE || (missing && `needs ${missi
     )
     assert.deepEqual([await contents('shop'), await major()], [before, '15'])
     await inside('shop', 'psql -c "drop view old"')
-    assert.match(await run(...command.split(' '), '--yes'), /All 4 tables have the same number of rows/)
+    // The old pg_dumpall would name this grantor, whom version 18 does not accept.
+    await inside(
+      'shop',
+      'psql -c "create role lead createrole; create role readers; create role app; set role lead; grant readers to app"',
+    )
+    const upgraded = await run(...command.split(' '), '--yes')
+    assert.match(upgraded, /All 4 tables have the same number of rows/)
+    assert.doesNotMatch(upgraded, /old version's pg_dumpall/)
     await deploy('shop', 18)
     assert.deepEqual([await contents('shop'), await major()], [before, '18'])
   })

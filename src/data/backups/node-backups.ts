@@ -34,7 +34,7 @@ import { BackupRestorer, type BackupRestorerNeeds } from './backup-restorer.ts'
 import { copyFiles, type CopyFilesNeeds } from './copy-files.ts'
 import type { Destinations, OpenRepository } from './destinations.ts'
 import type { WriteChunk } from './repository.ts'
-import { dumpOld, loadNew } from './postgres-upgrade.ts'
+import { PostgresUpgrades } from './postgres-upgrade.ts'
 import { startRestic } from './restic-process.ts'
 import { checkRestore } from './restore-check.ts'
 import { RunningTask } from './running-task.ts'
@@ -72,6 +72,7 @@ interface Run {
 export class NodeBackups {
   readonly #needs: NodeBackupsNeeds
   readonly #restorer: BackupRestorer
+  readonly #upgrades: PostgresUpgrades
   readonly #stopping = new AbortController()
   /** The last task of each directory. A new leader's task waits until the previous leader's has been undone. */
   readonly #running = new Map<string | symbol, RunningTask>()
@@ -82,6 +83,7 @@ export class NodeBackups {
   constructor(needs: NodeBackupsNeeds) {
     this.#needs = needs
     this.#restorer = new BackupRestorer(needs)
+    this.#upgrades = new PostgresUpgrades(needs, this.#restorer)
   }
 
   async load(): Promise<void> {
@@ -149,14 +151,12 @@ export class NodeBackups {
     if (task.action === 'dump_old' || task.action === 'load_new') {
       const { service } = task
       const { spec } = await this.#needs.planned(service, run.signal)
-      const upgrade = {
-        spec,
-        progress: enter(run, task.action === 'dump_old' ? 'storing' : 'restoring'),
-        signal: run.signal,
-      }
-      return this.#needs.exclusively({ service, directory: service }, () =>
-        task.action === 'dump_old' ? dumpOld(this.#needs, upgrade) : loadNew(this.#needs, this.#restorer, upgrade),
-      )
+      return this.#needs.exclusively({ service, directory: service }, async () => {
+        if (task.action === 'load_new')
+          return this.#upgrades.convert({ spec, progress: enter(run, 'restoring'), signal: run.signal })
+        this.#upgrades.begin(spec)
+        return {}
+      })
     }
     if (task.action === 'store_log' || task.action === 'scan_log' || task.action === 'end_log')
       return this.#performOnLog(task, run)

@@ -24,6 +24,8 @@ const PORTS = { min: 20_000, max: 30_000 }
 /** The node is not in the copy's network, so a script makes the request of an `http` health check. */
 const HTTP_CHECK = `http.get(process.argv[1], (response) => process.exit(response.statusCode < 400 ? 0 : 1))`
 
+type SharedNetwork = NonNullable<Manifest['container']>['network']
+
 export interface TemporaryCopyNeeds {
   clock: Clock
   host: ServiceHost
@@ -39,14 +41,21 @@ export class TemporaryCopy {
   readonly #network: PrivateNetwork | undefined
   readonly #hasPorts: boolean
 
-  constructor(needs: TemporaryCopyNeeds, name: string, original: ServiceSpec, network: PrivateNetwork | undefined) {
+  /** @param shared lets the copy of one container use the loopback interface of another */
+  constructor(
+    needs: TemporaryCopyNeeds,
+    name: string,
+    original: ServiceSpec,
+    network: PrivateNetwork | undefined,
+    shared?: SharedNetwork,
+  ) {
     this.#needs = needs
     this.#network = network
     this.#hasPorts = Object.keys(original.manifest.ports ?? {}).length > 0
     const { lease: _lease, ...spec } = original
     const manifest = { ...spec.manifest, name, restart: { ...RESTART_DEFAULT, policy: 'never' } } as const
     const copy = { ...spec, name, instances: 1, manifest }
-    this.#spec = manifest.container ? containerCopy(copy, original.name) : programCopy(copy, network)
+    this.#spec = manifest.container ? containerCopy(copy, original.name, shared) : programCopy(copy, network)
   }
 
   /**
@@ -110,7 +119,7 @@ function notHealthy(reason: string): Error {
   return new Error(`A temporary copy of the service did not become healthy: ${reason.replace(/\.$/, '')}`)
 }
 
-function containerCopy(spec: ServiceSpec, service: string): ServiceSpec {
+function containerCopy(spec: ServiceSpec, service: string, network: SharedNetwork): ServiceSpec {
   const { ports: _ports, health, permissions, container = {}, ...rest } = spec.manifest
   const { network: _network, ...program } = container
   // The listeners of `uses` need a network, but the copy does not need its project's.
@@ -119,7 +128,7 @@ function containerCopy(spec: ServiceSpec, service: string): ServiceSpec {
     ...rest,
     health: health?.kind === 'script' ? health : { kind: 'none' },
     ...(permissions && { permissions: { ...permissions, net } }),
-    container: { ...program, hostname: hostnameOf(service, container) },
+    container: { ...program, hostname: hostnameOf(service, container), ...(network && { network }) },
   }
   return { ...spec, manifest, permissions: { ...spec.permissions, net } }
 }

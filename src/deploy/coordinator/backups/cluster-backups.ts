@@ -377,7 +377,7 @@ export class ClusterBackups implements ServiceBackups {
       result = await this.#withService(nodeId, service, operation.signal, () =>
         this.#tasks.run(nodeId, { action, service }, operation),
       )
-      return `The data was ${action === 'dump_old' ? 'dumped' : 'loaded'} for an upgrade`
+      return `The data was ${action === 'dump_old' ? 'prepared' : 'converted'} for an upgrade`
     })
     return failure ?? { state: 'succeeded', copy: result.copy && `${nodeId}-${result.copy}`, notes: result.notes }
   }

@@ -133,9 +133,9 @@ export class DataReplacements {
       if (!upgrade) continue
       const add = (step: PlannedStep): void => void steps.push({ ...step, needs: allOf(steps) })
       const { next: request, back } = upgrade
-      add({ action: 'convert', title: 'Dump the data with the old version', half: 'dump_old', directory, nodeId })
+      add({ action: 'convert', title: 'Prepare the old version', half: 'dump_old', directory, nodeId })
       add({ action: 'deploy', title: 'Change the image', service: directory, request, back, replaces: [] })
-      add({ action: 'convert', title: 'Load and check it with the new version', half: 'load_new', directory, nodeId })
+      add({ action: 'convert', title: 'Convert and check the data', half: 'load_new', directory, nodeId })
     }
     const stopped = allOf(steps)
     for (const { directory, nodeId, backup, copy, upgrade } of replacements) {

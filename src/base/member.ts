@@ -44,6 +44,7 @@ export const NODE_FEATURES = {
   containers: 'containers',
   env: 'environment variables',
   hostname: "a container's hostname or domainname",
+  imageVariables: "recognising a database by its image's variables",
   name: '--name',
   physicalBackups: 'physical and continuous backups of PostgreSQL',
   portVariables: 'container.portVariables (used by Compose files)',

@@ -19,8 +19,10 @@ export {
   databaseOf,
   holdsDatabase,
   isDatabasePath,
+  type PackedService,
   postgresMajorOf,
   toolsOf,
+  unmountedDataPath,
   volumesBesideDatabase,
 } from './backups/databases.ts'
 export type { MoveItem } from './directories/copy-ahead.ts'

@@ -32,7 +32,7 @@ export {
   RESTART_DEFAULT,
 } from './definition/manifest.ts'
 export { CONTAINER_OPTIONS, type NetworkSegment, privilegesOf } from './definition/container-options.ts'
-export { type ContainerImage, type ContainerProgram, hostnameOf } from './definition/container.ts'
+export { type ContainerImage, type ImageProgram, type ContainerProgram, hostnameOf } from './definition/container.ts'
 export { stopFirstReason } from './definition/update-order.ts'
 export {
   importedFile,

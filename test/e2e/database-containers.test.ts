@@ -21,6 +21,9 @@ if [ ! -s "$PGDATA/PG_VERSION" ]; then
 fi
 exec "$@"`
 
+/** Only the images' variables tell what they are. */
+const IMAGES = { 15: 'localhost/store:old', 18: 'localhost/store:new' }
+
 const missing = ['restic 0.14', 'postgresql 18', 'nginx, mosquitto, gunicorn, postgres'].find(isLeftOut)
 
 test('PostgreSQL in containers', { skip: NO_ENGINE || (missing && `needs ${missing}`) }, async (t) => {
@@ -45,7 +48,7 @@ test('PostgreSQL in containers', { skip: NO_ENGINE || (missing && `needs ${missi
       { name: 'entrypoint', content: ENTRYPOINT },
       { name: 'etc/passwd', content: passwd },
     ]
-    await engine.load(await busyboxImage(config, files), `localhost/postgres:${major}`)
+    await engine.load(await busyboxImage(config, files), IMAGES[major as `${15 | 18}`])
   }
   const home = makeHome(t)
   const cwd = home.directory
@@ -59,7 +62,7 @@ test('PostgreSQL in containers', { skip: NO_ENGINE || (missing && `needs ${missi
   const folders = ['/usr', '/lib', '/lib64', prefix]
   const deploy = (name: string, major: 15 | 18) => {
     const db = {
-      image: `localhost/postgres:${major}`,
+      image: IMAGES[major],
       environment: { POSTGRES_USER: name, POSTGRES_PASSWORD: `it's "${name}"`, POSTGRES_DB: 'postgres' },
       volumes: [`pg:${versions[major].volume}`, ...folders.map((path) => `${path}:${path}:ro`)],
     }

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
 import { z } from 'zod'
+import type { ImageProgram } from '../../service/index.ts'
 import { BUNDLE_LIMITS } from '../archive/bundle-limits.ts'
 
 const SHA256 = z.string().regex(/^[0-9a-f]{64}$/)
@@ -29,6 +30,8 @@ const IMAGE_CONFIG = z.object({
   config: z
     .object({
       Entrypoint: z.array(z.string()).nullish(),
+      // Bundles of earlier releases were accepted without a look at it.
+      Env: z.array(z.string()).nullish().catch(undefined),
       Cmd: z.array(z.string()).nullish(),
       ExposedPorts: z.record(z.string(), z.unknown()).nullish(),
       Volumes: z.record(z.string(), z.unknown()).nullish(),
@@ -65,4 +68,15 @@ export function parseImageConfig(text: string): ImageConfig {
     created: data.created ?? undefined,
     diffIds: (data.rootfs.diff_ids ?? []).map((id) => id.slice('sha256:'.length)),
   }
+}
+
+/** Other variables could hold secrets. */
+const PROGRAM_VARIABLE = /^(PATH|PGDATA|PGTARGET|\w{1,32}_(?:MAJOR|VERSION))=(.{0,1024})$/
+
+export function programIn({ Env, Cmd, Entrypoint }: Pick<ImageConfig, 'Env' | 'Cmd' | 'Entrypoint'>): ImageProgram {
+  const variables = (Env ?? []).flatMap((text) => {
+    const [, name, value = ''] = PROGRAM_VARIABLE.exec(text) ?? []
+    return name === undefined ? [] : [[name, value] as const]
+  })
+  return { env: Object.fromEntries(variables), command: Cmd?.[0] ?? Entrypoint?.[0] ?? '' }
 }

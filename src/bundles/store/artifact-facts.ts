@@ -1,9 +1,9 @@
-import type { Manifest } from '../../service/index.ts'
+import type { ImageProgram, Manifest } from '../../service/index.ts'
 import type { BundleKind, BundleManifest, BundleMethod } from '../archive/bundle-manifest.ts'
 import type { SignedBundle } from '../archive/signed-bundle.ts'
 import type { StoredLayer } from '../contract/artifact-uploads.ts'
 import type { ArtifactDigest } from '../contract/artifact.ts'
-import { parseImageConfig } from '../image/bundle-image.ts'
+import { parseImageConfig, programIn } from '../image/bundle-image.ts'
 
 /** Bundle metadata, stored next to the bundle so that the bundle need not be opened. */
 export interface ArtifactFacts {
@@ -16,8 +16,8 @@ export interface ArtifactFacts {
   manifest: Manifest
   /** The service's methods; undefined if they can only be discovered at run time. */
   methods?: readonly BundleMethod[]
-  /** Set for kind `container`. */
-  image?: { platform: string; layers: readonly StoredLayer[]; port?: number | undefined }
+  /** Set for kind `container`. A bundle that was stored before 3.6 has no `program`. */
+  image?: { platform: string; layers: readonly StoredLayer[]; port?: number | undefined; program?: ImageProgram }
   fileCount: number
   /** Total unpacked size of all files. */
   unpackedBytes: number
@@ -32,6 +32,7 @@ export function factsOf(
   stored: Pick<ArtifactFacts, 'digest' | 'sizeBytes' | 'storedAtMs' | 'signed'>,
 ): ArtifactFacts {
   const { service, version, kind, manifest, methods, image, files } = bundle
+  const config = image && parseImageConfig(image.config)
   return {
     ...stored,
     service,
@@ -39,8 +40,8 @@ export function factsOf(
     kind,
     manifest,
     ...(methods && { methods }),
-    ...(image && {
-      image: { platform: parseImageConfig(image.config).platform, layers: image.layers, port: image.port },
+    ...(config && {
+      image: { platform: config.platform, layers: image.layers, port: image.port, program: programIn(config) },
     }),
     fileCount: files.length,
     unpackedBytes: files.reduce((sum, file) => sum + file.sizeBytes, 0),

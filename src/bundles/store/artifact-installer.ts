@@ -6,7 +6,7 @@ import { bundleError } from '../archive/bundle-error.ts'
 import type { BundleFolders, UnpackedBundle } from '../archive/bundle-folders.ts'
 import { claimedStatement, type SignedBundle } from '../archive/signed-bundle.ts'
 import type { ArtifactDigest } from '../contract/artifact.ts'
-import { type BundleImage, parseImageConfig } from '../image/bundle-image.ts'
+import { type BundleImage, parseImageConfig, programIn } from '../image/bundle-image.ts'
 import { imageArchive } from '../image/image-archive.ts'
 import { imageFailure } from '../image/image-failure.ts'
 import type { FetchProgress } from './artifact-download.ts'
@@ -132,11 +132,12 @@ export function createArtifactInstaller(
   }
 
   const imageOf = (bundle: ArtifactDigest, image: BundleImage): ContainerImage => {
-    const { id, platform } = parseImageConfig(image.config)
+    const { id, platform, ...config } = parseImageConfig(image.config)
     return {
       bundle,
       id,
       platform,
+      program: programIn(config),
       async *archive(tag, signal) {
         await fetchLayers(bundle, image, { signal })
         yield* imageArchive(image, tag, ({ digest }) => store.read(digest, 0, signal))

@@ -128,10 +128,10 @@ export class BackupRestorer {
     if (format === 'files')
       return use(() => incoming.unpack(restore.read(), clock.wallMs(), { freesChunks: true }), incoming.needsStop)
     const volumes = spec.manifest.container
-      ? foldersIn(directory, spec, volumesBesideDatabase(spec.manifest))
+      ? foldersIn(directory, spec, volumesBesideDatabase(spec))
       : await entriesBeside(dataDirectoryOf(stateDirectory, directory), task.server?.path)
     // Before 3.5, a database was also dumped for a directory that has only its other volumes.
-    const keepsAll = format === 'dump' || !holdsDatabase(directory, spec.manifest, spec)
+    const keepsAll = format === 'dump' || !holdsDatabase(directory, spec, spec)
     const keepsFiles = (keepsAll || volumes.length > 0) && (await data.has(directory))
     return this.#withWorkspace(restore, async (workspace) => {
       if (workspace.gap !== undefined)
@@ -175,7 +175,7 @@ export class BackupRestorer {
         return `Read ${untested}${workspace.gap === undefined ? '' : `. On this node, you can only ${WITHOUT_ISOLATION}`}`
       }
       await workspace.copy.stop()
-      await workspace.copy.start(databaseOf(spec.manifest) !== undefined, signal)
+      await workspace.copy.start(databaseOf(spec) !== undefined, signal)
       const contents = await checkTestRestore((script) => workspace.copy.run(script), restore)
       return `Restored into a temporary copy, which became healthy${contents}`
     })
@@ -185,7 +185,7 @@ export class BackupRestorer {
     const { task, spec, signal, isSelfContained } = restore
     const database = databaseFor(task.format)
     const tools = database && toolsOf(database)
-    const isDatabase = databaseOf(spec.manifest) !== undefined
+    const isDatabase = databaseOf(spec) !== undefined
     const hasPorts = Object.keys(spec.manifest.ports ?? {}).length > 0
     // The user's command may talk to the service's own server.
     const needsServer = tools !== undefined || isDatabase || (hasPorts && hasOwnNetwork && isSelfContained)

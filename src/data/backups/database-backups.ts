@@ -107,7 +107,7 @@ export class DatabaseBackups {
   }
 
   #facts(signal: AbortSignal): ReturnType<typeof factsOf> {
-    const database = databaseOf(this.#spec.manifest)
+    const database = databaseOf(this.#spec)
     return factsOf(this.run, {
       title: 'The test of the connection',
       line: database ? toolsOf(database).facts : '',

@@ -1,5 +1,5 @@
 import { posix } from 'node:path'
-import { type Manifest, programOf, type ServiceSpec } from '../../service/index.ts'
+import { type ImageProgram, type Manifest, programOf, type ServiceSpec } from '../../service/index.ts'
 import type { Database } from '../contract/service-backups.ts'
 import { POSTGRES_DUMP, POSTGRES_FACTS, POSTGRES_LOAD, POSTGRES_LOGIN } from './postgres-tools.ts'
 import { COMMON } from './service-script.ts'
@@ -15,6 +15,10 @@ interface DatabaseTools {
   /** Matches the last part of an image's name. */
   image: RegExp
   command: RegExp
+  /** Matches a variable that the official image sets, and that images built from it inherit. */
+  variable: RegExp
+  /** Where the server keeps its data by default. */
+  dataPath: string
   /** Where the official image keeps its files. */
   paths: RegExp
   /** Fails if the dump could not sign in. Prints NAME=VALUE lines, with the number of `tables` if the database has any. */
@@ -137,6 +141,8 @@ const TOOLS: Readonly<Record<Database, DatabaseTools>> = {
     title: 'PostgreSQL (pg_dumpall)',
     image: /^(?:postgres|postgis|pgvector|timescaledb)$/,
     command: /^(?:postgres|postmaster)$/,
+    variable: /^(?:PG_MAJOR|PGDATA)$/,
+    dataPath: '/var/lib/postgresql/data',
     paths: /^\/var\/lib\/postgresql(?:\/|$)/,
     facts: COMMON + POSTGRES_FACTS,
     dump: COMMON + POSTGRES_DUMP,
@@ -150,6 +156,8 @@ const TOOLS: Readonly<Record<Database, DatabaseTools>> = {
     title: 'MariaDB or MySQL (mariadb-dump or mysqldump)',
     image: /^(?:mariadb|mysql)$/,
     command: /^(?:mariadbd|mysqld)(?:[-_]safe)?$/,
+    variable: /^(?:MARIADB|MYSQL)_(?:MAJOR|VERSION)$/,
+    dataPath: '/var/lib/mysql',
     paths: /^\/var\/lib\/mysql$/,
     facts: `${MYSQL}"$dumper" --version >/dev/null
 "$client" "$@" -N -e "SELECT concat('tables=', count(*)) FROM information_schema.tables
@@ -166,6 +174,8 @@ exec "$dumper" "$@" --all-databases --single-transaction --routines --events --h
     title: 'MongoDB (mongodump)',
     image: /^mongo$/,
     command: /^mongod$/,
+    variable: /^MONGO_(?:MAJOR|VERSION)$/,
+    dataPath: '/data/db',
     paths: /^\/data(?:\/(?:db|configdb))?$/,
     facts: `${MONGODB}run mongodump "$@" --db=admin --collection=system.version >/dev/null`,
     dump: `${MONGODB}run mongodump "$@"`,
@@ -177,6 +187,8 @@ exec "$dumper" "$@" --all-databases --single-transaction --routines --events --h
     title: 'Redis (redis-cli --rdb)',
     image: /^(?:redis|valkey)$/,
     command: /^(?:redis|valkey)-server$/,
+    variable: /^(?:REDIS|VALKEY)_VERSION$/,
+    dataPath: '/data',
     paths: /^\/data$/,
     facts: REDIS_CLIENT,
     // Before version 7, redis-cli can write only to a file.
@@ -197,57 +209,113 @@ export function toolsOf(database: Database): DatabaseTools {
   return TOOLS[database]
 }
 
+/** A service's manifest and image, as a bundle's facts and a service's spec both have them. */
+export interface PackedService {
+  manifest: Manifest
+  image?: { program?: ImageProgram | undefined } | undefined
+}
+
+const KINDS = Object.keys(TOOLS) as Database[]
+
 /** Recognises a database server by its image or its command, or PostgreSQL behind a start script by PGDATA. */
-export function databaseOf(manifest: Manifest): Database | undefined {
+export function databaseOf(service: PackedService): Database | undefined {
+  const { manifest } = service
   const { command, args = [] } = programOf(manifest) ?? {}
-  const { image = '' } = manifest.container ?? {}
   // Bitnami's images have their own paths and variables, and a new member of a replica set accepts no writes.
-  if (image.includes('bitnami') || args.some((arg) => arg.includes('--replSet'))) return undefined
-  const imageName = posix.basename(image.replace(/@.*/, '')).replace(/:.*/, '')
+  if (manifest.container?.image?.includes('bitnami') || args.some((arg) => arg.includes('--replSet'))) return undefined
   const program = posix.basename(command ?? args[0] ?? '')
-  const found = (Object.keys(TOOLS) as Database[]).find(
-    (name) => TOOLS[name].image.test(imageName) || TOOLS[name].command.test(program),
-  )
+  const found =
+    serverIn(service) ??
+    KINDS.find((name) => TOOLS[name].image.test(imageNameOf(manifest)) || TOOLS[name].command.test(program))
   if (found) return found
   const env = { ...manifest.exec?.env, ...manifest.env }
   if (env['PGDATA']?.startsWith('{data}')) return 'postgres'
   return env['MYSQL_UNIX_PORT']?.startsWith('{data}') ? 'mysql' : undefined
 }
 
-/** Returns the major version of a PostgreSQL image, as far as its variables or its tag tell. */
-export function postgresMajorOf(manifest: Manifest): number | undefined {
-  const { env = {}, image = '' } = manifest.container ?? {}
-  if (!manifest.container || databaseOf(manifest) !== 'postgres') return undefined
+/** Tools such as those for backups are built from a database's image too, so the container must also run the server. */
+function serverIn({ manifest, image }: PackedService): Database | undefined {
+  const { command, args = [] } = manifest.container ?? {}
+  const { env = {}, command: usual = '' } = image?.program ?? {}
+  // The official entrypoints pass options on to the server.
+  const isUsual = command === undefined && (args[0]?.startsWith('-') ?? true)
+  // A shell's line may end in the server.
+  const programs = isUsual
+    ? [usual]
+    : [command ?? '', args[0] ?? '', /\bexec (?:\S*entrypoint\S* )?(\S+)/.exec(args.join(' '))?.[1] ?? '']
+  return KINDS.find(
+    (name) =>
+      Object.keys(env).some((key) => TOOLS[name].variable.test(key)) &&
+      programs.some((program) => TOOLS[name].command.test(posix.basename(program))),
+  )
+}
+
+function imageNameOf({ container }: Manifest): string {
+  return posix.basename((container?.image ?? '').replace(/@.*/, '')).replace(/:.*/, '')
+}
+
+function variablesOf({ manifest, image }: PackedService): Partial<Record<string, string>> {
+  return { ...image?.program?.env, ...manifest.container?.env, ...manifest.env }
+}
+
+/** Returns the major version of a PostgreSQL image, as far as its variables or its tag tell. pgautoupgrade reads older versions too. */
+export function postgresMajorOf(service: PackedService): number | undefined {
+  const { container } = service.manifest
+  const env = variablesOf(service)
+  if (!container || databaseOf(service) !== 'postgres' || env['PGTARGET'] !== undefined) return undefined
   const [, inPath] = /\/postgresql\/(\d+)\/bin/.exec(env['PATH'] ?? '') ?? []
-  const [, inTag] = /:(?:.*pg)?(\d\d)(?:[-.@]|$)/.exec(image) ?? []
+  const [, inTag] = /:(?:.*pg)?(\d\d)(?:[-.@]|$)/.exec(container.image ?? '') ?? []
   const major = Number.parseInt(env['PG_MAJOR'] ?? inPath ?? inTag ?? '', 10)
   return Number.isNaN(major) ? undefined : major
 }
 
 /** Whether a database's container keeps its files at a path inside it. */
-export function isDatabasePath(manifest: Manifest, written: string): boolean {
-  const database = databaseOf(manifest)
-  const path = posix.resolve('/', written)
-  const { PGDATA: chosen = '' } = { ...manifest.container?.env, ...manifest.env }
-  return database !== undefined && (TOOLS[database].paths.test(path) || `${chosen}/`.startsWith(`${path}/`))
+export function isDatabasePath(service: PackedService, written: string): boolean {
+  const database = databaseOf(service)
+  const { PGDATA: chosen } = variablesOf(service)
+  if (database === undefined) return false
+  return TOOLS[database].paths.test(posix.resolve('/', written)) || (chosen !== undefined && contains(written, chosen))
+}
+
+/**
+ * Returns where a database's container would keep its data although nothing is mounted there.
+ * @param env the deployment's variables
+ */
+export function unmountedDataPath(service: PackedService, env: ServiceSpec['env']): string | undefined {
+  const database = serverIn(service)
+  const { args = [], volumes, mounts, tmpfs } = service.manifest.container ?? {}
+  if (database === undefined) return undefined
+  const [, inArguments] =
+    /(?:^| )(?:-D ?|--(?:datadir|dbpath|dir)[= ]|data_directory=)(\/\S+)/.exec(args.join(' ')) ?? []
+  const inVariables = database === 'postgres' ? (env?.['PGDATA'] ?? variablesOf(service)['PGDATA']) : undefined
+  const paths = [inArguments, inVariables ?? TOOLS[database].dataPath].filter((path) => path !== undefined)
+  const mounted = Object.keys({ ...volumes, ...mounts, ...tmpfs })
+  // PostgreSQL's -D may name only the directory of its settings.
+  const candidates = database === 'postgres' ? paths : paths.slice(0, 1)
+  return candidates.some((path) => mounted.some((each) => contains(each, path))) ? undefined : paths[0]
+}
+
+function contains(directory: string, path: string): boolean {
+  return `${posix.resolve('/', path)}/`.startsWith(`${posix.resolve('/', directory)}/`)
 }
 
 /** Returns the volumes of a database's container that its dump does not cover. There are none if the database's own volume is unknown. */
-export function volumesBesideDatabase(manifest: Manifest): Record<string, string> {
-  const all = Object.entries(manifest.container?.volumes ?? {})
-  const others = all.filter(([path]) => !isDatabasePath(manifest, path))
+export function volumesBesideDatabase(service: PackedService): Record<string, string> {
+  const all = Object.entries(service.manifest.container?.volumes ?? {})
+  const others = all.filter(([path]) => !isDatabasePath(service, path))
   return others.length < all.length ? Object.fromEntries(others) : {}
 }
 
 /** Whether a database keeps its files in this one of its service's data directories. Any of a container's may hold an unknown path. */
 export function holdsDatabase(
   directory: string,
-  manifest: Manifest,
+  service: PackedService,
   { name, volumes = {}, env }: Pick<ServiceSpec, 'name' | 'volumes' | 'env'>,
 ): boolean {
+  const { manifest } = service
   const holds = (volume = ''): boolean => (volumes[volume]?.directory ?? name) === directory
   if (manifest.container) {
-    const own = Object.entries(manifest.container.volumes ?? {}).filter(([path]) => isDatabasePath(manifest, path))
+    const own = Object.entries(manifest.container.volumes ?? {}).filter(([path]) => isDatabasePath(service, path))
     return own.length === 0 || own.some(([, volume]) => holds(volume))
   }
   const settings = JSON.stringify([env, manifest.env, manifest.exec])

@@ -122,7 +122,7 @@ export class PostgresUpgrades {
       // The server may refuse connections over TCP, or be the newer of the two.
       const refusal = await tools
         .run({ ...remote, line: `${COMMON}${ACCOUNT}pg_dumpall --no-password --globals-only` })
-        .catch(messageOf)
+        .then(() => undefined, messageOf)
       if (refusal === undefined) await tools.run({ ...remote, line: COMMON + ACCOUNT + DUMP_ALL, output })
       else await server.run({ title, line: COMMON + CONNECTION + DUMP_ALL, output, signal })
       const warning = `Warning: the old version's pg_dumpall was used, so check your users' privileges. The new one could not read the server. ${refusal}`

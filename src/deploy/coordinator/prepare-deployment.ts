@@ -27,6 +27,7 @@ import {
   interruptedStartWarnings,
   withEngineLabel,
 } from './container-checks.ts'
+import { unmountedDataWarnings } from './backups/left-out.ts'
 import { majorVersionProblem } from './backups/major-upgrade.ts'
 import { limitRefusals } from './limited-deploy.ts'
 import { applyChanges, keptFrom, nextDeployment } from './next-deployment.ts'
@@ -119,7 +120,7 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
     (volume) =>
       `the new version would not use the data of ${volume}: mount a volume of that name ("container.volumes" in manifest.json, or "volumes" in p2p.yaml or a Compose file)`,
   )
-  const unreadable = majorVersionProblem(plan, before, next)
+  const unreadable = majorVersionProblem(plan, deployment, input.artifactBefore, input.artifact)
   // The data of a stopped service may be about to be replaced.
   const refusesData = unreadable !== undefined && !force && !base?.isStopped
   const broken = [...brokenUses(deployment, input), ...(refusesData ? [] : unused)]
@@ -163,6 +164,7 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
     ...shared.warnings,
     ...(keepsOwnHome(next.manifest, deployment.env) ? (input.homeWarnings ?? []) : []),
     ...droppedVolumeWarnings(before, deployment, plans),
+    ...unmountedDataWarnings(deployment, input.artifact),
     ...hostnameWarnings(input.artifactBefore, input.artifact),
     ...interruptedStartWarnings(plan, input.artifactBefore),
     ...preview.warnings,

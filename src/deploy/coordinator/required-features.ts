@@ -12,6 +12,8 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     containers: manifest.kind === 'container',
     env: Object.keys({ ...manifest.env, ...deployment.env }).length > 0,
     hostname: (manifest.container?.hostname ?? manifest.container?.domainname) !== undefined,
+    // The leader checks this for each backup.
+    imageVariables: false,
     // A program does not know its own service name.
     name: manifest.renamedFrom !== undefined && !programOf(manifest),
     // The leader checks this for each backup.

@@ -81,6 +81,14 @@ export function hostnameOf(service: string, { hostname }: ContainerProgram, suff
   return suffix === '' ? name.replace(/-+$/, '') : name + suffix
 }
 
+/** What an image says about the program in it. */
+export interface ImageProgram {
+  /** The variables that name its version or its paths. */
+  env: Readonly<Record<string, string>>
+  /** The first word of CMD, or else of ENTRYPOINT. */
+  command: string
+}
+
 /** A verified image on this node's disk. */
 export interface ContainerImage {
   /** Digest of the bundle that holds the image. */
@@ -89,6 +97,7 @@ export interface ContainerImage {
   id: string
   /** For example, `linux/amd64`. */
   platform: string
+  program?: ImageProgram
   /**
    * Streams a tar archive for the engine's `POST /images/load`. Layers that this node has lost are fetched first.
    * @param tag the name that the engine gives the image

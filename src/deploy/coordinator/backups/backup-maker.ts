@@ -18,6 +18,7 @@ import {
 import type { OrchestratorArtifacts } from '../orchestrator-artifacts.ts'
 import {
   BACKUPS_MAX,
+  databaseOf,
   MISSING_REMEDY,
   PRUNED_MAX,
   type RepositoryAccess,
@@ -135,13 +136,13 @@ export class BackupMaker {
       notes.push(
         `The repository has backups of an earlier ${name}. They are not pruned until you restore one: p2p backups restore ${name}`,
       )
-    const { manifest } = artifacts.get(deployment.artifact) ?? {}
+    const packed = artifacts.get(deployment.artifact)
     const format = formatOf(directory, { settings, method }, artifacts)
-    const folder = format === 'dump' ? undefined : databaseFolderOf(manifest)
+    const folder = format === 'dump' ? undefined : databaseFolderOf(packed)
     if (folder !== undefined) return `Warning: ${databaseFolderText(name, folder)}`
     notes.push(...sameNodeNotes(directory, settings))
-    notes.push(...leftOutOf(directory, manifest, format, settings).map((text) => `Warning: ${text}`))
-    notes.push(...omissionsOf(name, manifest, format))
+    notes.push(...leftOutOf(directory, packed, format, settings).map((text) => `Warning: ${text}`))
+    notes.push(...omissionsOf(name, packed, format))
     if (method.reason !== undefined) notes.push(`Warning: ${fallbackText(name, method)}`)
     if (settings.continuous && hasData && databaseIn(directory, artifacts) !== 'postgres')
       notes.push(`${name} is not PostgreSQL, so it is backed up on the schedule only, not continuously`)
@@ -165,7 +166,7 @@ export class BackupMaker {
     const format = formatOf(directory, { settings, method: wanted }, artifacts)
     const nodeId = this.#needs.reachableNode(directory)
     if (databaseFor(format) === undefined || !nodes.includes(nodeId)) return wanted
-    const { trial = {} } = tasks.supports(nodeId, 'physicalBackups')
+    const { trial = {} } = this.#canCopy(nodeId, directory)
       ? await this.#needs.withService(nodeId, deployment.service, operation.signal, () =>
           tasks.run(nodeId, { action: 'try', service: deployment.service }, operation),
         )
@@ -182,6 +183,13 @@ export class BackupMaker {
     if (settings.continuous && format === 'postgres-copy')
       throw new Error(`${name} cannot be backed up continuously: ${reason}. Fix that, or omit --continuous`)
     return { kind: noDump === undefined ? 'logical' : 'files', reason }
+  }
+
+  /** A node can dump a database that it does not recognise, but can neither try it nor copy it physically. */
+  #canCopy(nodeId: NodeId, { deployment }: DataDirectory): boolean {
+    const { tasks, artifacts } = this.#needs
+    const { manifest = {} } = artifacts.get(deployment.artifact) ?? {}
+    return tasks.supports(nodeId, databaseOf({ manifest }) ? 'physicalBackups' : 'imageVariables')
   }
 
   /** Reads the list of backups from the repository. */
@@ -235,8 +243,8 @@ export class BackupMaker {
     if (other !== undefined) throw new Error(separateDataText(directory))
     const repository = tasks.access(name, settings, password)
     const wanted = formatOf(directory, current(), artifacts)
-    const format = wanted === 'postgres-copy' && !tasks.supports(nodeId, 'physicalBackups') ? 'postgres' : wanted
-    const folder = format === 'dump' ? undefined : databaseFolderOf(artifacts.get(deployment.artifact)?.manifest)
+    const format = wanted === 'postgres-copy' && !this.#canCopy(nodeId, directory) ? 'postgres' : wanted
+    const folder = format === 'dump' ? undefined : databaseFolderOf(artifacts.get(deployment.artifact))
     if (folder !== undefined) throw new Error(databaseFolderText(name, folder))
     if (!current().location) {
       if (format !== 'dump' && !directory.plan.data) return skip()

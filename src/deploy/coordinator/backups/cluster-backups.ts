@@ -316,7 +316,7 @@ export class ClusterBackups implements ServiceBackups {
       recoverable: this.#recoverable.bind(this),
       differingAccounts: (source, target) => differingAccounts(source, target, this.#needs),
       differences: (target, format, isOtherService) =>
-        differencesOf(target, this.#needs.artifacts.get(target.deployment.artifact)?.manifest, format, isOtherService),
+        differencesOf(target, this.#needs.artifacts.get(target.deployment.artifact), format, isOtherService),
     }
   }
 
@@ -364,7 +364,7 @@ export class ClusterBackups implements ServiceBackups {
     const nodeId = this.#onlineNode(directory)
     if (!this.#tasks.supports(nodeId, 'physicalBackups'))
       throw refusal(service, `Node ${nodeId} runs an earlier release. Run p2p upgrade first`)
-    return planUpgrade(directory, nodeId, artifact, (digest) => this.#needs.artifacts.get(digest)?.manifest)
+    return planUpgrade(directory, nodeId, artifact, (digest) => this.#needs.artifacts.get(digest))
   }
 
   /** Has a node do one half of a major upgrade. */
@@ -473,9 +473,9 @@ export class ClusterBackups implements ServiceBackups {
     if (!record?.isScheduled || !directory) return status
     const { backupMs } = scheduleOf(record)
     const lateMs = hasData ? lateSinceMs(record, clock.wallMs(), this.#operations.running(name) > 0) : undefined
-    const { manifest } = artifacts.get(directory.deployment.artifact) ?? {}
+    const packed = artifacts.get(directory.deployment.artifact)
     const leftOut = [
-      ...(record.settings ? leftOutOf(directory, manifest, status.format, record.settings) : []),
+      ...(record.settings ? leftOutOf(directory, packed, status.format, record.settings) : []),
       ...unloggedNotes(name, lastGood?.server),
       ...homeWarnings(this.#needs.reconciler.reports(), directory.services),
     ]
@@ -541,9 +541,9 @@ export class ClusterBackups implements ServiceBackups {
   #majorVersionOf(directory: DataDirectory): number | undefined {
     const { artifacts } = this.#needs
     const { artifact } = directory.deployment
-    const [{ server } = {}, { manifest } = {}] = [this.record(directory.name), artifacts.get(artifact)]
-    if (!manifest || databaseIn(directory, artifacts) !== 'postgres') return undefined
-    return server?.artifact === artifact ? server.majorVersion : postgresMajorOf(manifest)
+    const [{ server } = {}, packed] = [this.record(directory.name), artifacts.get(artifact)]
+    if (!packed || databaseIn(directory, artifacts) !== 'postgres') return undefined
+    return server?.artifact === artifact ? server.majorVersion : postgresMajorOf(packed)
   }
 
   #serverNode(directory: DataDirectory): NodeId | undefined {

@@ -62,8 +62,8 @@ export function databaseIn(
   artifacts: Pick<OrchestratorArtifacts, 'get'>,
 ): Database | undefined {
   const { name, deployment } = directory
-  const { manifest } = artifacts.get(deployment.artifact) ?? {}
-  const isHere = manifest && holdsDatabase(name, manifest, { ...deployment, name: deployment.service })
+  const service = artifacts.get(deployment.artifact)
+  const isHere = service && holdsDatabase(name, service, { ...deployment, name: deployment.service })
   return isHere ? databaseOfSoleUser(directory, artifacts) : undefined
 }
 
@@ -72,8 +72,8 @@ export function databaseOfSoleUser(
   directory: DataDirectory,
   artifacts: Pick<OrchestratorArtifacts, 'get'>,
 ): Database | undefined {
-  const { manifest } = artifacts.get(directory.deployment.artifact) ?? {}
-  return manifest && directory.services.length === 1 && !directory.deployment.job ? databaseOf(manifest) : undefined
+  const service = artifacts.get(directory.deployment.artifact)
+  return service && directory.services.length === 1 && !directory.deployment.job ? databaseOf(service) : undefined
 }
 
 /** A stopped database cannot be dumped, but its files are consistent. */

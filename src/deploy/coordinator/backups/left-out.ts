@@ -4,20 +4,38 @@ import {
   type Database,
   databaseFor,
 } from '../../../data/contract/service-backups.ts'
-import { databaseOf, holdsDatabase, isDatabasePath, toolsOf, volumesBesideDatabase } from '../../../data/index.ts'
-import type { Manifest } from '../../../service/index.ts'
+import {
+  databaseOf,
+  holdsDatabase,
+  isDatabasePath,
+  type PackedService,
+  toolsOf,
+  unmountedDataPath,
+  volumesBesideDatabase,
+} from '../../../data/index.ts'
+import type { Deployment } from '../../contract/deployment.ts'
 import type { BackupRecord } from './backup-records.ts'
 import type { DataDirectory } from './data-directories.ts'
 
 /** Returns the folder of the node in which a database's container keeps its files. No backup can restore those. */
-export function databaseFolderOf(manifest: Manifest | undefined): string | undefined {
-  const { mounts = {}, volumes = {} } = manifest?.container ?? {}
-  if (!manifest || Object.keys(volumes).some((path) => isDatabasePath(manifest, path))) return undefined
-  return Object.entries(mounts).find(([path, source]) => source.startsWith('/') && isDatabasePath(manifest, path))?.[1]
+export function databaseFolderOf(service: PackedService | undefined): string | undefined {
+  const { mounts = {}, volumes = {} } = service?.manifest.container ?? {}
+  if (!service || Object.keys(volumes).some((path) => isDatabasePath(service, path))) return undefined
+  return Object.entries(mounts).find(([path, source]) => source.startsWith('/') && isDatabasePath(service, path))?.[1]
 }
 
 export function databaseFolderText(name: string, folder: string): string {
   return `${name} keeps its database in ${folder}, a folder of the node, which is not backed up. Move the files into a volume, or back that folder up by other means`
+}
+
+/** Some images of databases declare no VOLUME, and every start creates a new container. */
+export function unmountedDataWarnings({ job, env }: Deployment, service: PackedService | undefined): string[] {
+  const path = service && !job ? unmountedDataPath(service, env) : undefined
+  return path === undefined
+    ? []
+    : [
+        `its database is in ${path}, which is on no volume, so every restart loses the data. Mount a volume there, or a tmpfs if that is intended`,
+      ]
 }
 
 /** Says how a directory could be backed up in a better way. */
@@ -41,12 +59,12 @@ export function fallbackText(name: string, { kind, reason }: NonNullable<BackupR
 /** Says what a directory's service can write but its backups do not hold, or may hold only in part. */
 export function leftOutOf(
   { name, deployment }: DataDirectory,
-  manifest: Manifest | undefined,
+  service: PackedService | undefined,
   format: BackupFormat,
   { dump = '' }: BackupSettings,
 ): string[] {
-  const isDatabaseDump = format !== 'files' && format !== 'dump' && manifest && databaseOf(manifest)
-  const volumes = Object.entries(isDatabaseDump ? volumesBesideDatabase(manifest) : {}).flatMap(([path, volume]) =>
+  const isDatabaseDump = format !== 'files' && format !== 'dump' && service && databaseOf(service)
+  const volumes = Object.entries(isDatabaseDump ? volumesBesideDatabase(service) : {}).flatMap(([path, volume]) =>
     (deployment.volumes?.[volume]?.directory ?? deployment.service) === name ? path : [],
   )
   return [
@@ -64,11 +82,11 @@ export function leftOutOf(
 }
 
 /** Says what a database's own tools never read, and a restore therefore takes away. A program's files beside PGDATA outlast a physical copy. */
-export function omissionsOf(name: string, manifest: Manifest | undefined, format: BackupFormat): string[] {
+export function omissionsOf(name: string, service: PackedService | undefined, format: BackupFormat): string[] {
   const database = databaseFor(format)
   const isCopy = format === 'postgres-copy'
-  if (database === undefined || !manifest || (isCopy && !manifest.container)) return []
-  const paths = Object.keys(manifest.container?.volumes ?? {}).filter((path) => isDatabasePath(manifest, path))
+  if (database === undefined || !service || (isCopy && !service.manifest.container)) return []
+  const paths = Object.keys(service.manifest.container?.volumes ?? {}).filter((path) => isDatabasePath(service, path))
   const place = paths.join(' and ') || 'its data directory'
   const { omits } = toolsOf(database)
   const lacking = isCopy ? `files in ${place} outside PGDATA` : `${omits ? `${omits} and ` : ''}other files in ${place}`
@@ -78,20 +96,19 @@ export function omissionsOf(name: string, manifest: Manifest | undefined, format
 /** Says how a restored database differs from the original. */
 export function differencesOf(
   { name, deployment }: DataDirectory,
-  manifest: Manifest | undefined,
+  service: PackedService | undefined,
   format: BackupFormat,
   isOtherService: boolean,
 ): string[] {
   const database = databaseFor(format)
   const keeps = database && isOtherService ? toolsOf(database).keeps : undefined
-  const hasSeeds = database === 'mongodb' && (isOtherService || !manifest?.container)
-  const isOwn =
-    !isOtherService && manifest && holdsDatabase(name, manifest, { ...deployment, name: deployment.service })
+  const hasSeeds = database === 'mongodb' && (isOtherService || !service?.manifest.container)
+  const isOwn = !isOtherService && service && holdsDatabase(name, service, { ...deployment, name: deployment.service })
   return [
-    ...(isOwn ? passwordNotes(name, databaseOf(manifest), format) : []),
+    ...(isOwn ? passwordNotes(name, databaseOf(service), format) : []),
     ...(keeps === undefined ? [] : [`${name} keeps ${keeps}`]),
     ...(hasSeeds ? [`Collections that the init scripts of ${name} create exist even if the backup lacks them`] : []),
-    ...omissionsOf(name, manifest, format),
+    ...omissionsOf(name, service, format),
   ]
 }
 

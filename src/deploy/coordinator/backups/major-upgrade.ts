@@ -1,9 +1,8 @@
 import type { NodeId } from '../../../base/identity.ts'
-import { databaseOf, postgresMajorOf } from '../../../data/index.ts'
+import { databaseOf, type PackedService, postgresMajorOf } from '../../../data/index.ts'
 import type { Manifest } from '../../../service/index.ts'
 import type { Deployment, DeployRequest } from '../../contract/deployment.ts'
 import type { ServicePlan } from '../../plan/index.ts'
-import type { DescribedDeployment } from '../check-variables.ts'
 import { type DataDirectory, refusal } from './data-directories.ts'
 
 export interface PlannedUpgrade {
@@ -15,10 +14,11 @@ export interface PlannedUpgrade {
 /** Says why a new image of PostgreSQL cannot read the service's data, if it cannot. */
 export function majorVersionProblem(
   plan: ServicePlan | undefined,
-  before: DescribedDeployment | undefined,
-  { deployment: { service, artifact }, manifest }: DescribedDeployment,
+  { service, artifact }: Deployment,
+  before: PackedService | undefined,
+  next: PackedService | undefined,
 ): string | undefined {
-  const [from, to] = [before && postgresMajorOf(before.manifest), postgresMajorOf(manifest)]
+  const [from, to] = [before && postgresMajorOf(before), next && postgresMajorOf(next)]
   if (!plan?.data?.length || from === undefined || to === undefined || from === to) return undefined
   return `its data is of PostgreSQL ${from}, which version ${to} cannot read. To convert it and keep the old data, run: p2p data upgrade ${service} ${artifact}`
 }
@@ -28,15 +28,15 @@ export function planUpgrade(
   { name, services, deployment }: DataDirectory,
   nodeId: NodeId,
   artifact: string,
-  manifestOf: (artifact: string) => Manifest | undefined,
+  serviceIn: (artifact: string) => PackedService | undefined,
 ): PlannedUpgrade {
-  const [before, next] = [manifestOf(deployment.artifact), manifestOf(artifact)]
+  const [before, next] = [serviceIn(deployment.artifact), serviceIn(artifact)]
   if (!next)
     throw refusal(
       name,
       `The bundle ${artifact} is unknown or has expired. Deploy again, and use the command that it prints`,
     )
-  if (![before, next].every((manifest) => manifest?.container && databaseOf(manifest) === 'postgres'))
+  if (![before, next].every((each) => each?.manifest.container && databaseOf(each) === 'postgres'))
     throw refusal(
       name,
       `Only PostgreSQL in a container can be converted. Otherwise, back ${name} up with --logical, and restore that into the new version`,
@@ -45,8 +45,8 @@ export function planUpgrade(
   if (services.length > 1 || Object.values(deployment.volumes ?? {}).some(({ directory }) => directory !== name))
     throw refusal(name, `${name} shares a volume with another service. Deploy it without that volume first`)
   const upgrade = {
-    next: requestFor(deployment, artifact, next),
-    back: requestFor(deployment, deployment.artifact, before),
+    next: requestFor(deployment, artifact, next.manifest),
+    back: requestFor(deployment, deployment.artifact, before?.manifest),
   }
   return { directory: name, nodeId, upgrade }
 }

@@ -94,7 +94,10 @@ test('PostgreSQL in containers', { skip: NO_ENGINE || (missing && `needs ${missi
   }
   await deploy('shop', 15)
   await untilUp('shop')
-  await inside('shop', 'pgbench -iq; pgbench -t 50')
+  await inside(
+    'shop',
+    'pgbench -iq; pgbench -t 50; psql -c "alter table pgbench_accounts alter bid set (n_distinct = 1)"',
+  )
   const before = await contents('shop')
   const major = async () => (await inside('shop', 'psql -Atc "show server_version"')).slice(0, 2)
 

@@ -91,7 +91,8 @@ END`
 
 /**
  * The superuser exists already. It keeps its password, because psql signs in again for each database. The dump empties the search path, but
- * a function in an index may need `public`. TimescaleDB must be told before its catalog is loaded, and again afterwards.
+ * a function in an index may need `public`. TimescaleDB must be told before its catalog is loaded, and again afterwards. Recent minor
+ * releases give each column the option pg_attver. A pg_dump that was built before them prints it, and its own server refuses it.
  */
 const LOAD = String.raw`LC_ALL=C sed -E '1,/^-- PostgreSQL database cluster dump$/{
 /^-- p2p-file /w '"$saved"'
@@ -103,6 +104,8 @@ const LOAD = String.raw`LC_ALL=C sed -E '1,/^-- PostgreSQL database cluster dump
 /^COPY .* FROM stdin;$/,/^\\\.$/!{
 s/^(SELECT pg_catalog\.set_config\(.search_path., .)(., false\);)$/\1pg_catalog, public\2/
 s/^CREATE EXTENSION IF NOT EXISTS timescaledb WITH SCHEMA (.*);$/& SELECT \1.timescaledb_pre_restore();/
+/^ALTER .* ALTER COLUMN .* SET \(pg_attver=[^,]*\);$/d
+/^ALTER .* ALTER COLUMN .* SET \(/s/pg_attver=[^,)]*, |, pg_attver=[^,)]*//
 }' | psql -Xqw -v ON_ERROR_STOP=1 -d postgres >/dev/null
 names=$(${databaseNames(true)})
 printf '%s\n' "$names" | while IFS= read -r name; do PGDATABASE=$name psql -Xqw -v ON_ERROR_STOP=1 >/dev/null <<'END' || exit

@@ -60,7 +60,7 @@ const WHOLE = {
   'routine-kills': [1, 'routine-operations', 90, SHOP],
   'routine-compose': [1, 'routine-compose', 180, COMPOSE_SHOP],
   'routine-compose-kills': [7, 'routine-compose', 130, COMPOSE_SHOP],
-  'service-backups': [6, 'service-backups', 240, ['restic 0.14', 'nginx, mosquitto, gunicorn, postgres']],
+  'service-backups': [6, 'service-backups', 280, ['restic 0.14', 'nginx, mosquitto, gunicorn, postgres']],
   postgres15: [6, 'round-trip', 85, [...WITH_DJANGO, 'nginx, mosquitto, gunicorn, postgres']],
   postgres18: [5, 'round-trip', 85, [...WITH_DJANGO, 'postgis, pgvector']],
   mariadb: [3, 'round-trip', 140, [...WITH_DJANGO, 'mariadb', 'python3-mysqldb']],

@@ -1,17 +1,20 @@
 /* Backups, restores, moves and updates of a database, each interrupted by a fault. P2P_TEST_SEED and P2P_TEST_ROUNDS choose other and more rounds. */
 import '../e2e/support/own-network.ts'
 import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
 import { setTimeout as pause } from 'node:timers/promises'
+import { promisify } from 'node:util'
+import { RESTIC } from '../../scripts/parts.ts'
 import { randomInt, shuffle } from '../../src/base/random.ts'
 import type { DeploymentStatus } from '../../src/deploy/contract/deployment.ts'
 import type { ServiceBackupStatus } from '../../src/data/contract/service-backups.ts'
 import { SimulatedRandom } from '../../src/testing/simulated-random.ts'
 import { eventually } from '../e2e/support/node-process.ts'
-import { type DatabaseCluster, startWithDatabase, WORKERS } from './support/database-cluster.ts'
+import { type DatabaseCluster, POSTGRES, startWithDatabase, WORKERS } from './support/database-cluster.ts'
 import { scenario } from './support/scenario.ts'
 import { SEED } from '../support/seed.ts'
 
-const ROUNDS = Number(process.env['P2P_TEST_ROUNDS'] ?? 5)
+const ROUNDS = Number(process.env['P2P_TEST_ROUNDS'] ?? 6)
 const WRITE_PAUSE_MS = 150
 const FAULT_MS_MAX = 12_000
 const OUTAGE_MS = 25_000
@@ -19,7 +22,8 @@ const FAULTS = ['kill', 'partition', 'full disk'] as const
 
 /** Each operation's command, given the worker that does not run the database, and about how long it takes. */
 const OPERATIONS = {
-  backup: { ms: 3_000, args: () => ['backups', 'run', 'db'] },
+  'physical copy': { ms: 4_000, args: () => ['backups', 'run', 'db'] },
+  dump: { ms: 3_000, args: () => ['backups', 'run', 'db'] },
   restore: { ms: 6_000, args: () => ['backups', 'restore', 'db', '--yes'] },
   'restore elsewhere': { ms: 6_000, args: (other: string) => ['backups', 'restore', 'db', '--node', other, '--yes'] },
   move: { ms: 4_000, args: (other: string) => ['move', 'db', other, '--yes'] },
@@ -61,18 +65,10 @@ async function runRounds(cluster: DatabaseCluster, report: string[]): Promise<vo
     (results) => results.includes(''),
   )
   let { nodeId, rows } = await settle(cluster)
-  await cluster.run(
-    'backups',
-    'set',
-    'db',
-    '--to',
-    `node:${otherThan(nodeId)}`,
-    '--logical',
-    '--keep',
-    '2',
-    '--cron',
-    '0 0 29 2 *',
-  )
+  const settings = ['--to', `node:${otherThan(nodeId)}`, '--keep', '2', '--cron', '0 0 29 2 *']
+  const setMethod = (isLogical: boolean) =>
+    cluster.run('backups', 'set', 'db', ...settings, ...(isLogical ? ['--logical'] : []))
+  await setMethod(randomInt(random, 2) === 0)
   await cluster.run('backups', 'run', 'db')
   const backups = await readBackups(cluster)
   /** What the table held after each round. */
@@ -82,6 +78,8 @@ async function runRounds(cluster: DatabaseCluster, report: string[]): Promise<vo
     const victim = ['c1', nodeId, otherThan(nodeId)][randomInt(random, 3)] as string
     const [afterMs, forMs] = [randomInt(random, OPERATIONS[operation].ms), randomInt(random, FAULT_MS_MAX)]
     report.push(`${operation} on ${nodeId}, ${fault} of ${victim} after ${afterMs} ms for ${forMs} ms`)
+    const isBackup = operation === 'physical copy' || operation === 'dump'
+    if (isBackup) await setMethod(operation === 'dump')
     const writer = keepWriting(cluster)
     const before = rows
     let result: Awaited<ReturnType<DatabaseCluster['attempt']>>
@@ -115,7 +113,7 @@ async function runRounds(cluster: DatabaseCluster, report: string[]): Promise<vo
         tables.some((table) => isPrefix(content, table)),
         `backup ${id} is not a prefix of the rows`,
       )
-    if (operation === 'backup' && code === 0)
+    if (isBackup && code === 0)
       assert.ok(isPrefix(before, backups.rows.get(/Backup (\w+)/.exec(stderr)?.[1] ?? '') ?? []), 'the backup is old')
   }
   const listed = JSON.parse(await cluster.run('backups', 'db', '-o', 'json')) as { id: string }[]
@@ -229,9 +227,16 @@ async function readBackups(cluster: DatabaseCluster) {
   const key = JSON.parse(await cluster.run('backups', 'key', 'db', '-o', 'json'))
   const rows = new Map<string, Rows>()
   const refresh = async (): Promise<void> => {
-    for (const snapshot of (await cluster.restic(key, 'list', 'snapshots')).trim().split('\n')) {
-      const id = snapshot.slice(0, 8)
+    const snapshots = JSON.parse(await cluster.restic(key, 'snapshots', '--json')) as {
+      short_id: string
+      paths: string[]
+    }[]
+    for (const { short_id: id, paths } of snapshots) {
       if (rows.has(id)) continue
+      if (paths[0]?.endsWith('base.tar')) {
+        rows.set(id, await rowsOfCopy(key, id))
+        continue
+      }
       const dump = await cluster.restic(key, 'dump', id, '/postgres.sql')
       assert.match(dump, /database cluster dump complete/, `backup ${id} is incomplete`)
       rows.set(id, rowsIn(/^COPY public\.rows .*\n([^\\]*)/m.exec(dump)?.[1] ?? ''))
@@ -239,6 +244,21 @@ async function readBackups(cluster: DatabaseCluster) {
   }
   await refresh()
   return { rows, refresh }
+}
+
+/** Lets PostgreSQL recover a physical copy, which fails if that is incomplete. */
+async function rowsOfCopy(key: { repository: string; password: string }, id: string): Promise<Rows> {
+  const script = `cd "$(mktemp -d)"; trap 'rm -rf "$PWD"' EXIT
+restic --no-cache --no-lock dump ${id} /base.tar | tar -xf -
+chown -R postgres .
+echo "COPY rows TO '$PWD/rows'" | runuser -u postgres -- ${POSTGRES}/postgres --single -F -D . postgres >&2
+cat rows`
+  const env = {
+    PATH: `${RESTIC.oldest}:${process.env['PATH']}`,
+    RESTIC_REPOSITORY: key.repository,
+    RESTIC_PASSWORD: key.password,
+  }
+  return rowsIn((await promisify(execFile)('sh', ['-ec', script], { env })).stdout)
 }
 
 /** Parses the output of COPY. @throws if a number is missing */

@@ -3,7 +3,7 @@ name: nightly
 
 on:
   schedule:
-    - cron: '17 2 * * *'
+    - cron: "17 2 * * *"
   workflow_dispatch:
 
 permissions:
@@ -14,7 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        script: ['test:explore -- --minutes 60', 'test:full -- all']
+        script: ["test:explore -- --minutes 60", "test:full -- all"]
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     # The tests install Debian 12 packages, and create namespaces and cgroups as root.

@@ -117,7 +117,7 @@ if (isset($_SERVER['HTTP_X_FORWARDED_PROTO'])) (static function () {
     $_SERVER['SERVER_NAME'] = $address['host'] ?? $_SERVER['SERVER_NAME'];
     $_SERVER['SERVER_PORT'] = (string) ($address['port'] ?? ($isSecure ? 443 : 80));
 })();
-define('P2P_IS_REWRITTEN', (static function () {
+define('ROUTER_FOUND_INDEX', (static function () {
     // The server names this script when the URL matches no file. SCRIPT_NAME is then the decoded and normalised path.
     if (realpath($_SERVER['SCRIPT_FILENAME']) !== realpath(__FILE__)) return false;
     $path = $_SERVER['SCRIPT_NAME'];
@@ -164,7 +164,7 @@ if (!(static function () {
     }
     return false;
 })()) {
-    if (!P2P_IS_REWRITTEN) return false;
+    if (!ROUTER_FOUND_INDEX) return false;
     chdir(dirname($_SERVER['SCRIPT_FILENAME']));
     require $_SERVER['SCRIPT_FILENAME'];
     return true;

@@ -139,6 +139,10 @@ async function run(t: TestContext, cleanup: Cleanup): Promise<void> {
       await cluster.run('backups', 'restore', 'db', '--yes')
       assert.equal(await readRows(), expected)
     },
+    async 'dropped database'() {
+      await sql(`DROP DATABASE ${APP.database} WITH (FORCE)`)
+      await restore(moments.at(-1) as Moment)
+    },
     import: () =>
       whileWriting(async () => {
         await cluster.run('data', 'export', 'db', 'export.tar', '--yes')
